@@ -1,6 +1,6 @@
-//! A program that trains nothing attacks those that do, from inside the run.
+//! Attacks by a peer inside the run that trains nothing.
 //!
-//! Rule: it costs them time and nothing else. All end with the model of a training alone.
+//! Rule: an attack costs only time. Every honest node ends with the model of `train`.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -37,13 +37,13 @@ const SOME: u64 = 5;
 /// Honest nodes.
 const NODES: usize = 3;
 
-/// Things that nodes have said and that wait to be heard.
+/// Capacity of the queue from the nodes to the test.
 const SAID: usize = 1024;
 
 /// A run is over by then, or the attack has stopped it.
 const BOUND: Duration = Duration::from_secs(300);
 
-/// One attack at a time: nodes that share a machine with many others seem to be gone.
+/// Attacks run one at a time: on an overloaded host, nodes take each other for dead.
 static TURN: Mutex<()> = Mutex::const_new(());
 
 /// The most chapters that one node has recomputed in this turn, in full or in part.
@@ -54,9 +54,9 @@ fn run(placement: Placement) -> Checked {
     settings.placement(placement).check(Data::open("digits:2000+200").unwrap()).unwrap()
 }
 
-/// What a node tells the test.
+/// A node's report to the test.
 enum Said {
-    /// Where it listens.
+    /// Its addresses.
     Ready(Vec<String>),
     /// A chapter is done.
     Made,
@@ -142,8 +142,8 @@ async fn a_false_final_top_layer() {
     .await;
 }
 
-/// Takes chapters away from their owners, and says that they end with weights beyond all measure. Nobody trains from the
-/// last one, so that only a check finds it out.
+/// Takes over chapters and announces huge weights for them. No training follows the last chapter, so
+/// only an audit can catch that one.
 #[tokio::test(flavor = "multi_thread")]
 async fn weights_beyond_measure() {
     withstand(AUDIT_ALL, |it, heard| {
@@ -154,7 +154,7 @@ async fn weights_beyond_measure() {
     .await;
 }
 
-/// The same with bytes that are no checkpoints, or those of another step.
+/// The same with undecodable checkpoints, or those of another step.
 #[tokio::test(flavor = "multi_thread")]
 async fn checkpoints_that_are_none() {
     withstand(SOME, |it, heard| {
@@ -185,7 +185,7 @@ async fn layers_for_nobody() {
     .await;
 }
 
-/// Says what cannot be, with the largest numbers that there are.
+/// Sends impossible claims with the largest numbers.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_numbers() {
     withstand(SOME, |it, _| {
@@ -264,7 +264,7 @@ async fn false_claims() {
     .await;
 }
 
-/// Says that everything was classified right, in each epoch, before anybody has looked.
+/// Announces a perfect score for each epoch before any node has scored it.
 #[tokio::test(flavor = "multi_thread")]
 async fn perfect_scores() {
     withstand(SOME, |it, _| {

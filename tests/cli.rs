@@ -153,7 +153,7 @@ fn an_unfinished_run_is_not_exported() {
     let store = format!("--store={}", folder.path().join("store").display());
     let keep = [&store[..], "--replicas=1", "--batch-space=1", "--copy-space=0"];
     let mut node = Node::join(&[&network[..], &long, &keep].concat());
-    // Somebody who looks later knows of the checkpoints then.
+    // A later observer now hears of the checkpoints.
     node.wait("chapter");
     let (code, status, err) = run(&[&["status", "--json"], &network[..]].concat());
     assert_eq!(code, 0, "{err}");
@@ -168,7 +168,7 @@ fn an_unfinished_run_is_not_exported() {
     assert_eq!(code, 3, "{err}");
     assert!(err.contains("% done; --now") && err.contains("--wait"), "{err}");
     assert!(!std::path::Path::new(&out).exists());
-    // As far as it has come, once every layer has a checkpoint.
+    // A partial export works once every layer has a checkpoint.
     while node.wait("chapter")["shard"] != 1 {}
     let (code, said, err) = run(&[&["export", "--now", "--out", &out], &network[..]].concat());
     assert_eq!(code, 0, "{said}{err}");
@@ -242,7 +242,7 @@ fn a_port_in_use_is_named() {
     let listen = format!("--listen={address}");
     let port = taken.local_addr().unwrap().port().to_string();
     refused(&[&["join", "--no-mdns", &listen], TINY].concat(), &[&port]);
-    // One of several nodes that cannot start is no success of the others.
+    // `up` fails if one of its nodes cannot start.
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     let (meet, out) = (path("meet"), path("m"));

@@ -112,7 +112,7 @@ fn an_observer_is_not_reported() {
     status(&network);
     let mut kitchen = join(&network, "kitchen", LONG);
     kitchen.wait("ready");
-    // The first one reported is the second that works.
+    // The observer is skipped, so the first peer reported is the second worker.
     let joined = attic.wait("peer");
     assert_eq!((&joined["state"], &joined["name"]), (&"joined".into(), &"kitchen".into()));
     kitchen.signal("-KILL");

@@ -1,6 +1,4 @@
-//! `ffp2p doctor` finds what was put between two machines.
-//!
-//! Rule: each cause is planted in a LAN of network namespaces, and has to be the one that is named.
+//! `ffp2p doctor` names each fault that is planted between two network namespaces.
 
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
@@ -50,7 +48,7 @@ impl Machines {
         node
     }
 
-    /// What `doctor` finds on a machine.
+    /// The findings of `doctor` on a machine.
     fn finds(&self, number: usize, words: &[&str], secret: &str) -> Vec<String> {
         let words = [&["doctor", "--json"], words].concat();
         let (code, out, err) = said(self.command(number, &words, secret));

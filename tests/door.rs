@@ -1,6 +1,6 @@
-//! A locked run, as its owner and as everybody else meets it.
+//! Runs that are locked with a secret.
 //!
-//! Rule: who does not have the secret is told that there is one, in a line, and nothing else.
+//! Rule: a machine without the secret learns only that it needs one.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -87,7 +87,7 @@ fn a_secret_is_asked_for_at_a_terminal() {
         terminal.read_to_string(&mut rest).unwrap();
         say.send(rest).unwrap();
     });
-    // What is typed in the moment before the terminal hides it is dropped: a user types again.
+    // Input is dropped until echo is off, so the secret is typed repeatedly.
     let rest = loop {
         // Nobody may be left to read it.
         let _ = writeln!(typed, "{SECRET}");

@@ -1,6 +1,4 @@
-//! The examples as a reader of them starts them.
-//!
-//! Rule: an example is a program of at most 60 lines that opens with its idea and ends well.
+//! Each example has at most 60 lines, and runs.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -9,7 +7,7 @@ use std::{fs, path::Path, process::Command};
 /// Lines of an example, at most.
 const MAX_LINES: usize = 60;
 
-/// Runs an example to its end; what it printed.
+/// Runs an example and returns its output.
 fn run(name: &str) -> String {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("examples/{name}.rs"));
     let source = fs::read_to_string(file).unwrap();
@@ -20,7 +18,7 @@ fn run(name: &str) -> String {
     if !cfg!(debug_assertions) {
         cargo.arg("--release");
     }
-    // What cargo tells this test of its package would have some dependencies built anew, too.
+    // These variables would also rebuild some dependencies.
     for (name, _) in std::env::vars() {
         if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
             cargo.env_remove(name);

@@ -1,8 +1,7 @@
-//! Real training in virtual time, each machine on data of its own: everything that any of them
-//! sends is recorded and searched, and the record of who trained what is replayed.
+//! Federated training in virtual time. All traffic is searched for private data, and the record of
+//! trainers is replayed.
 //!
-//! Rule: whatever can be searched for is searched for in the bytes; messages, which have no room for
-//! it, are held to the kinds that a federated run has a use for.
+//! Blobs are searched byte by byte. Messages must be of the kinds that a federated run needs.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -31,10 +30,10 @@ use real::Real;
 /// Machines of a run.
 const MACHINES: usize = 3;
 
-/// Consecutive bytes that are no coincidence when they are found again.
+/// A match of this many consecutive bytes is no coincidence.
 const WINDOW: usize = 12;
 
-/// If they are not all alike.
+/// Distinct values that such a match needs.
 const DISTINCT: usize = 6;
 
 /// A run of 36 steps of three layers, on a machine's own digits: chapters that go round, or that all train at
@@ -47,7 +46,7 @@ fn own(machine: usize, objective: Objective) -> Checked {
     settings.check(data).unwrap()
 }
 
-/// The real training, and what it has made that must stay.
+/// Real training that records its private intermediate results.
 #[derive(Debug)]
 struct Noted {
     real: Real,
@@ -136,7 +135,7 @@ impl Secrets {
         }
     }
 
-    /// Everything that a machine has of its own.
+    /// The private data of a machine.
     fn add_machine(&mut self, checked: &Checked, noted: &Noted) {
         let mut schedule = Schedule::new(checked, 1).unwrap();
         (0..checked.spec.network.steps).for_each(|step| self.add(&schedule.labels(step)));

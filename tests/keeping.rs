@@ -1,5 +1,4 @@
-//! The trained model is never lost: what is kept without being asked for, what is refused before the
-//! first step, and what goes on where it was stopped.
+//! A trained model is never lost: default stores, checks before the first step, and resuming.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -39,7 +38,7 @@ fn path(folder: &Path, name: &str) -> String {
     folder.join(name).to_str().unwrap().to_owned()
 }
 
-/// The `done` event of a run that must be good.
+/// The `done` event of a run that must succeed.
 #[track_caller]
 fn done(home: &Path, args: &[&str]) -> Value {
     let (code, out, err) = said(at_home(home, args));
@@ -116,7 +115,7 @@ fn a_training_goes_on_where_it_was_killed_or_stopped() {
         training.signal(signal);
         if signal == "-INT" {
             let stopped = training.wait("stopped");
-            // A chapter that is not whole is kept as well.
+            // A partial chapter is saved, too.
             assert_eq!(stopped["shards"], stopped["kept"]);
             assert_eq!(
                 (&stopped["alone"], stopped["store"].as_str()),
@@ -243,7 +242,7 @@ fn the_run_that_was_trained_last_is_exported() {
         events(&said).into_iter().find(|event| event["event"] == "saved").unwrap()
     };
     assert_eq!(export()["model"], last);
-    // Looking at what is kept makes nothing younger.
+    // Listing runs does not change their age.
     let (_, listed, _) = said(at_home(home, &["runs", "--kept", "--json"]));
     assert_eq!(export()["model"], last);
     // No id, or too little of one, names no run.

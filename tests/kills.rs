@@ -1,9 +1,8 @@
 //! Nothing is lost: real nodes are killed, stopped and robbed of their folders at any moment, and
 //! the model is still the same bytes.
 //!
-//! Rule: the time and the victim of a kill follow from a seed and from the nodes' events, never from a
-//! clock. `SEED`
-//! in the environment replays another one; `FFP2P_MNIST` names a folder with the real MNIST.
+//! Rule: the time and the victim of a kill follow from a seed and the nodes' events, never from a
+//! clock. Set `SEED` for another seed, and `FFP2P_MNIST` for a folder with MNIST.
 
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
@@ -76,7 +75,7 @@ impl Chance {
     }
 }
 
-/// Waits until all living nodes are done and have ended well; what they said last.
+/// Waits until all running nodes have succeeded, and returns their `done` events.
 fn finish(cluster: &mut Cluster) -> Vec<Value> {
     let mut done = Vec::new();
     while !cluster.living().is_empty() {
@@ -135,7 +134,7 @@ fn kill_some(cluster: &mut Cluster, cells: &mut Cells, chance: &mut Chance, kill
     }
 }
 
-/// The next thing that is said in a run that must not be over yet.
+/// The next event of a run that must not be over yet.
 fn hear_on(cluster: &mut Cluster) -> Said {
     let said = cluster.hear();
     let is_over = said.event["event"] == "ended" && cluster.is_current(&said);
@@ -181,7 +180,7 @@ fn kill_ten_of(spec: &[String]) {
     finish_alike(&mut cluster, spec);
 }
 
-/// Waits until something is said that `is_it`.
+/// Waits for a matching event.
 fn wait_until(cluster: &mut Cluster, cells: &mut Cells, is_it: impl Fn(&Said) -> bool) {
     loop {
         let said = hear_on(cluster);
@@ -250,7 +249,7 @@ fn kills_and_a_cut_change_nothing() {
     finish_alike(&mut cluster, &spec);
 }
 
-/// Exports from a dead node's folder; exit code and what was said.
+/// Exports from a dead node's store; returns exit code and output.
 fn export(cluster: &Cluster, slot: usize) -> (i32, String, String) {
     let (store, file) = (cluster.store(slot), cluster.file("offline.safetensors"));
     run(&["export", "--json", "--store", store.to_str().unwrap(), "--out", file.to_str().unwrap()])
@@ -313,7 +312,7 @@ fn a_stopped_owner_comes_back_and_yields() {
     loop {
         let (shard, slot) = stop_an_owner(&mut cluster);
         let name = cluster.name(slot).unwrap().to_owned();
-        // One that had just given the shard away has told so already.
+        // A node that just gave the shard away has reported it already.
         let gave =
             wait_for_owner(&mut cluster, shard, |said| said.slot != slot, &name).contains(&slot);
         cluster.signal(slot, "-CONT");
@@ -362,7 +361,7 @@ fn wait_for_owner(
     }
 }
 
-/// A limit on the size of files does what a full disk does, and needs no rights.
+/// A file size limit imitates a full disk, and needs no privileges.
 #[test]
 fn a_folder_that_takes_no_more_stops_the_node() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,6 +1,4 @@
-//! A machine that trains falsely, in a run with two that check it.
-//!
-//! Rule: they find out whose work is false, go on without it, and end with the model of a training alone.
+//! Two nodes catch a third that trains on other data, and end with the model of `train`.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -22,10 +20,10 @@ use tokio::sync::mpsc;
 /// The name of the node that trains falsely.
 const LIAR: &str = "liar";
 
-/// Said before the peer that made a chapter.
+/// Precedes the name of a chapter's trainer in the record.
 const MADE: &str = "a chapter was made by ";
 
-/// What a node said.
+/// The record of a node's events.
 type Notes = Arc<Mutex<Vec<String>>>;
 
 fn run() -> Checked {

@@ -1,8 +1,7 @@
 //! Nodes of several hosts find each other, whatever stands between them.
 //!
-//! Rule: the hosts are network namespaces of this machine. Where those cannot be made, a test says
-//! that it has tested nothing. `FFP2P_STARTS` in the environment is how often two nodes are started
-//! where chance decides which of them dials first.
+//! The hosts are network namespaces. Where chance decides which node dials first, `FFP2P_STARTS` sets
+//! the number of repetitions.
 
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
@@ -19,7 +18,7 @@ use support::{
 /// Starts, if the environment does not say.
 const STARTS: usize = 10;
 
-/// Two nodes that are not together by then never would be: those that met took 3 s at most.
+/// Limit for two nodes to meet; 3 s is usual.
 const LATE: Duration = Duration::from_secs(20);
 
 /// A run that is not over before the test is.

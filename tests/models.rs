@@ -1,4 +1,4 @@
-//! What can be done with a trained model: ask it, look into it, judge it, give it to other programs.
+//! The commands on a trained model: `predict`, `inspect`, `eval` and `export`.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -151,7 +151,7 @@ fn a_record_tells_who_trained_a_model() {
     assert!(code == 2 && err.contains("of another one"), "{err}");
 }
 
-/// The layers go on, and a head learns the new classes.
+/// The layers are reused, and a head learns the new classes.
 #[test]
 fn a_model_is_the_beginning_of_another_one() {
     let (folder, _, model) = trained();

@@ -1,6 +1,4 @@
-//! One word on every other machine: `ffp2p join` finds the run, its settings and its data.
-//!
-//! Rule: what is joined is found; nothing of it is typed here but on the first machine.
+//! A plain `ffp2p join` finds the run, its settings and its data.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -177,7 +175,7 @@ fn who_waits_joins_what_others_begin() {
     assert!(code == 2 && err.contains("its settings come from the run"), "{err}");
 }
 
-/// Where data are private nobody is given any, and who joins names data of its own.
+/// In a federated run no data are shared, and each machine names its own.
 #[test]
 fn private_data_are_given_to_nobody() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
@@ -196,7 +194,7 @@ fn private_data_are_given_to_nobody() {
     first.wait_for("second", |it| it["event"] == "peer" && it["state"] == "joined");
 }
 
-/// Whether only its user can read what is in a folder.
+/// Whether only its owner can read a folder's content.
 fn is_private(folder: &Path) -> bool {
     use std::os::unix::fs::PermissionsExt as _;
     std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).all(|path| {
@@ -205,7 +203,7 @@ fn is_private(folder: &Path) -> bool {
     })
 }
 
-/// What a killed machine has fetched is not fetched again, and a set that is here is never fetched.
+/// Pieces that were fetched before a kill are not fetched again, nor is a cached set.
 #[test]
 fn a_set_is_fetched_once() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };

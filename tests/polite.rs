@@ -1,6 +1,4 @@
-//! A node that makes room for the person at its machine: pauses, a low priority, a limit of bandwidth.
-//!
-//! Rule: none of it changes the model.
+//! Pauses, a low priority and a bandwidth limit, none of which changes the model.
 
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
@@ -46,7 +44,7 @@ fn all_pause_and_go_on_and_the_model_is_the_same() {
             waited.retain(|peer| !state_of(event, peer, "paused"));
             waited.is_empty()
         });
-        // What is in the trainer is still done; after that nothing is.
+        // Queued steps still finish; no new ones start.
         let mut last = None;
         node.wait_for("second without a step", |event| {
             let now = own_steps(event);
@@ -59,7 +57,7 @@ fn all_pause_and_go_on_and_the_model_is_the_same() {
     nodes[1].signal("-USR2");
     let resumed = |event: &Value| state_of(event, &peers[1], "resumed");
     nodes[0].wait_for("end of the other's pause", resumed);
-    // One is enough, and the one that pauses gets the model, too.
+    // One worker is enough, and the paused node also gets the model.
     let models = nodes.each_mut().map(|node| node.wait("done")["model"].clone());
     let alone = model_of(&[&["train", "--json"], &RUN[..]].concat());
     assert!(models.iter().all(|model| *model == alone), "{models:?} {alone}");

@@ -1,7 +1,6 @@
-//! Faults in virtual time, with the real mathematics in the cells: what the simulated nodes end
-//! with is, byte for byte, what one process alone would have trained.
+//! Simulated faults with the real mathematics: the nodes end with the bytes of a single process.
 //!
-//! Rule: as in the simulator's own tests, a seed gives everything; `SEED=n` replays one.
+//! `SEED=n` replays one seed.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 

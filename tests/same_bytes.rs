@@ -176,7 +176,7 @@ fn placements_with_changes_of_half_a_byte() {
     check_placements(&["--objective=softmax", "--delta=u4"]);
 }
 
-/// Three nodes that own chapters, or branches, in turn: with the same data each, they make what one alone makes.
+/// Three federated nodes with equal data produce the model of a single process.
 fn check_federated(flags: &[&str]) {
     let folder = tempfile::tempdir().unwrap();
     let meet = format!("--rendezvous={}", folder.path().display());

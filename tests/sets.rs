@@ -66,7 +66,7 @@ fn sets_that_cannot_be_used_are_told_in_one_line() {
     }
 }
 
-/// A folder of two classes of grey images, with a file that is none.
+/// A folder with two classes of grey images and one other file.
 fn folder(dir: &Path) -> String {
     for (half, class) in [("train", "cat"), ("train", "dog"), ("test", "cat"), ("test", "dog")] {
         let class_folder = dir.join(half).join(class);

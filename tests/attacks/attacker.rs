@@ -1,7 +1,5 @@
-//! A peer that trains nothing and says what a test wants, with the same network as honest ones.
-//!
-//! Rule: it does all that the protocol lets it do, and is there as long as the run: it greets, beats, and
-//! serves blobs.
+//! A peer that trains nothing and sends any message that a test wants. Like an honest node, it greets,
+//! sends heartbeats and serves blobs until the run ends.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -23,7 +21,7 @@ use tokio::sync::mpsc::Receiver;
 /// Chapters that it takes from their owners, at most: each costs some seconds.
 const MAX_THEFTS: usize = 5;
 
-/// What to do whenever something is heard.
+/// The reaction to each received message.
 pub(crate) type Attack = fn(&mut Attacker, &Message);
 
 /// The speed that attackers claim. They ignore peers that claim it, or they would answer each other for ever.
@@ -38,7 +36,7 @@ pub(crate) fn chapter_in(heard: &Message) -> Option<u64> {
     (mean.shard == ShardId(0)).then_some(mean.chapter)
 }
 
-/// What it announces.
+/// The blobs that it announces.
 #[derive(Default)]
 struct Blobs(Mutex<HashMap<Hash, Bytes>>);
 
@@ -56,7 +54,7 @@ pub(crate) struct Attacker {
     blobs: Arc<Blobs>,
     /// Heartbeats so far.
     beats: u64,
-    /// What it has taken.
+    /// Its leases.
     leases: HashMap<Task, Lease>,
 }
 
@@ -100,14 +98,14 @@ impl Attacker {
         self.net.broadcast(message);
     }
 
-    /// The heartbeat of a fast worker that has what it took.
+    /// The heartbeat of a fast worker that holds these leases.
     pub(crate) fn beat(&mut self) -> Heartbeat {
         self.beats += 1;
         let leases = self.leases.values().copied().take(100).collect();
         Heartbeat { seq: self.beats, speed: SPEED, leases, ..Heartbeat::default() }
     }
 
-    /// Takes the leases of others that are told of; the steps at which their chapters end.
+    /// Takes over the leases in a message; returns the last steps of their chapters.
     pub(crate) fn steal(&mut self, heard: &Message) -> Vec<u64> {
         self.steal_for(heard, self.id())
     }

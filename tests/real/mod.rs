@@ -1,7 +1,6 @@
 //! The real mathematics in the cells of a simulated run.
 //!
-//! Rule: a step is a function of bytes, as a trainer's is; what a step computes is kept nowhere but
-//! in what it returns.
+//! Rule: a step is a pure function from bytes to bytes.
 
 use std::{cell::RefCell, collections::BTreeMap};
 

@@ -47,7 +47,7 @@ pub(crate) struct Said {
 struct Running {
     child: Child,
     life: u32,
-    /// By which the others know it, once it has said so.
+    /// Its peer id, once it is ready.
     name: Option<String>,
 }
 
@@ -104,7 +104,7 @@ impl Cluster {
         (0..self.slots.len()).filter(|&slot| self.slots[slot].is_none()).collect()
     }
 
-    /// Whether these are words of the node as it runs now, not of an earlier life.
+    /// Whether the node's current process reported this.
     pub(crate) fn is_current(&self, said: &Said) -> bool {
         self.slots[said.slot].as_ref().is_some_and(|running| running.life == said.life)
     }
@@ -165,7 +165,7 @@ impl Cluster {
     pub(crate) fn empty(&mut self, slot: usize) {
         assert!(self.slots[slot].is_none(), "node {slot} runs");
         self.note(slot, "emptied");
-        // One that was killed early enough never made a folder.
+        // A node that was killed early has no folder.
         let gone = std::fs::remove_dir_all(self.store(slot));
         assert!(gone.is_ok() || !self.store(slot).exists(), "{gone:?}");
     }
@@ -191,7 +191,7 @@ impl Cluster {
         assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
     }
 
-    /// The next thing that any of them says.
+    /// The next event of any node.
     pub(crate) fn hear(&mut self) -> Said {
         loop {
             let left = BOUND.saturating_sub(self.begun.elapsed());
@@ -210,7 +210,7 @@ impl Cluster {
         }
     }
 
-    /// Takes in by which name a node goes.
+    /// Records a node's peer id.
     fn learn_name(&mut self, said: &Said) {
         if said.event["event"] == "ready" && self.is_current(said) {
             let name = said.event["peer"].as_str().map(str::to_owned);
@@ -218,7 +218,7 @@ impl Cluster {
         }
     }
 
-    /// By which name the others know a node, once it has said so.
+    /// A node's peer id, once it is ready.
     pub(crate) fn name(&self, slot: usize) -> Option<&str> {
         self.slots[slot].as_ref()?.name.as_deref()
     }
@@ -305,7 +305,7 @@ impl Drop for Cluster {
 pub(crate) struct Cells(BTreeSet<(u64, u64)>);
 
 impl Cells {
-    /// Takes in an event; how many cells are known.
+    /// Records an event and returns the number of known cells.
     pub(crate) fn see(&mut self, said: &Said) -> usize {
         if said.event["event"] == "chapter" {
             let number = |name: &str| said.event[name].as_u64().unwrap();

@@ -1,6 +1,6 @@
 //! A real node inside the test's own process.
 //!
-//! Rule: it listens on this host alone, trains with one thread, and ends by itself when the run is done.
+//! It listens on loopback, trains with one thread, and ends with its run.
 
 use ffp2p::{
     events::{Event, EventSink},

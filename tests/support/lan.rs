@@ -95,7 +95,7 @@ impl Place {
         }
     }
 
-    /// A command line that runs what follows it inside.
+    /// A prefix that runs a command in this namespace.
     fn enter(&self, is_root: bool) -> Command {
         let mut command = Command::new("nsenter");
         command.arg("--target").arg(self.keeper.id().to_string()).arg("--net");
@@ -118,15 +118,14 @@ fn good(what: &str, output: std::io::Result<Output>) -> Result<(), String> {
     if output.status.success() { Ok(()) } else { Err(format!("{what}: {error}")) }
 }
 
-/// Without what it needs a test cannot say anything, which it does loudly; on the build machine
-/// that is a failure.
+/// Reports that a test is skipped because the system lacks something; in CI that is a failure.
 fn tell<T>(made: Result<T, String>) -> Option<T> {
     match made {
         Ok(made) => Some(made),
         Err(reason) => {
             let is_gate = std::env::var("CI").is_ok_and(|ci| ci == "true");
             assert!(!is_gate, "no LAN to test in: {reason}");
-            // Past the harness, which shows what a good test prints to nobody.
+            // Bypasses the harness, which hides the output of passing tests.
             let _ = writeln!(std::io::stderr(), "NOT TESTED: no LAN to test in: {reason}");
             None
         }
@@ -158,7 +157,7 @@ impl Lan {
         unshare.args(["unshare", "--net"]);
         let node = Place::make(unshare)?;
         let (root, pid) = (self.is_root, node.keeper.id());
-        // One for containers, which came first, so that the system prefers it; it leads nowhere.
+        // A container bridge without peers. It comes first, so that the system prefers it.
         node.ip(root, "link add inner type bridge")?;
         node.ip(root, "link set inner addrgenmode none")?;
         node.ip(root, "link set inner up")?;
@@ -170,7 +169,7 @@ impl Lan {
             node.ip(root, "link set eth0 addrgenmode none")?;
         }
         for address in addresses.of(number) {
-            // Nobody else has it: there is no need to wait until that is known.
+            // The address is unique, so duplicate detection is skipped.
             let at_once = if address.contains(':') { " nodad" } else { "" };
             node.ip(root, &format!("addr add {address} dev eth0{at_once}"))?;
         }
@@ -179,7 +178,7 @@ impl Lan {
         Ok(())
     }
 
-    /// A LAN for `nodes` nodes; none where the test cannot say anything.
+    /// A LAN for `nodes` nodes; `None` if the test must be skipped.
     pub(crate) fn new(nodes: usize) -> Option<Self> {
         Self::with(nodes, Addresses::V4)
     }
@@ -189,7 +188,7 @@ impl Lan {
         tell(Self::try_new(nodes, addresses))
     }
 
-    /// A command line that runs what follows it as node `number`.
+    /// A prefix that runs a command on host `number`.
     pub(crate) fn enter(&self, number: usize) -> Command {
         self.nodes[number].enter(self.is_root)
     }
@@ -205,7 +204,7 @@ impl Lan {
         good("nft", nft.wait_with_output())
     }
 
-    /// Puts a firewall up at a node. False where the test cannot say anything.
+    /// Puts a firewall up at a node; false if the test must be skipped.
     pub(crate) fn firewall(&self, number: usize, wall: Wall) -> bool {
         tell(self.try_firewall(number, wall)).is_some()
     }

@@ -31,8 +31,7 @@ const KEPT: usize = 40;
 /// Nothing is kept here.
 const NO_HOME: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/nothing");
 
-/// The binary with these arguments. What would keep its work in the user's home keeps nothing, unless
-/// a test says where.
+/// The binary with these arguments. It stores nothing unless the test names a store.
 pub(crate) fn ffp2p(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ffp2p"));
     command.args(args).stdin(Stdio::null()).env("XDG_STATE_HOME", NO_HOME);
@@ -62,7 +61,7 @@ pub(crate) fn said(mut command: Command) -> (i32, String, String) {
     (output.status.code().unwrap_or(-1), text(output.stdout), text(output.stderr))
 }
 
-/// Runs to the end, which must be good, and returns the model's hash from the last `done` event.
+/// Runs a command that must succeed, and returns the model's hash from the last `done` event.
 pub(crate) fn model_of(args: &[&str]) -> String {
     let (code, out, err) = run(args);
     assert_eq!(code, 0, "{args:?}\n{out}\n{err}");
@@ -113,7 +112,7 @@ impl Node {
         Self { child, lines, seen: VecDeque::new() }
     }
 
-    /// Waits for an event that `is_it`; everything before it is gone.
+    /// Waits for a matching event, and discards earlier ones.
     pub(crate) fn wait_for(&mut self, what: &str, mut is_it: impl FnMut(&Value) -> bool) -> Value {
         let until = Instant::now() + BOUND;
         loop {
