@@ -1,6 +1,6 @@
-//! Rehearses a run in virtual time: the speed-up of several machines, before any of them is bought.
+//! Simulates a run in virtual time, to predict the speed-up of several machines.
 //!
-//! Rule: the decisions are those of real nodes; only the time of a step comes from a model.
+//! The decisions are those of real nodes; only durations come from a cost model.
 
 #![allow(clippy::print_stdout, reason = "it talks to its user")]
 

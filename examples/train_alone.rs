@@ -1,6 +1,4 @@
 //! Trains a small network in this process, without a network or a disk, and prints its accuracy.
-//!
-//! Rule: the spec determines every byte of the model; nothing else does.
 
 #![allow(clippy::print_stdout, reason = "it talks to its user")]
 

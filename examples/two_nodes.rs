@@ -1,6 +1,4 @@
 //! Two nodes in one program share a run over loopback, and end with the same model.
-//!
-//! Rule: whichever node trains what, the bytes are those of a training alone.
 
 #![allow(clippy::print_stdout, reason = "it talks to its user")]
 

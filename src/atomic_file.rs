@@ -1,7 +1,6 @@
-//! Writing a user's file: behind links, and only where it can be written.
+//! Output files that the user names.
 //!
-//! Rule: a file is complete or absent (`ffp2p_net::atomic_file` sees to that); a link keeps pointing
-//! where it does, and what cannot be written is found out without a trace.
+//! Rule: writes are atomic and follow links. Checking a path changes nothing.
 
 use std::{
     fs, io,

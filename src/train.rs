@@ -1,7 +1,6 @@
 //! Training a whole run in one process, without a network: the reference.
 //!
-//! Rule: every other way to train the run has to give this model. The work is kept as a node keeps it,
-//! and continued.
+//! Rule: every other way to train the run must give this model.
 
 use std::{
     path::PathBuf,
@@ -25,16 +24,16 @@ use crate::{
     store::{Disk, Durability, Saves, StoreError},
 };
 
-/// The options of a training that are no part of the spec.
+/// Options that do not affect the model.
 #[derive(Debug)]
 pub struct TrainOptions {
     /// Training threads.
     pub threads: usize,
     /// File for the trained model.
     pub out: Option<PathBuf>,
-    /// Store to keep checkpoints in and to go on from; without one all is in memory.
+    /// The store to save to and resume from.
     pub disk: Option<Disk>,
-    /// Weight of a failure to keep checkpoints.
+    /// Whether a failing store is an error.
     pub durability: Durability,
     /// Set by the caller to stop after the step in progress.
     pub stop: Arc<AtomicBool>,
@@ -79,7 +78,7 @@ pub enum TrainError {
     Interrupted,
 }
 
-/// Trains a run to its end, or on from what its store has, and returns the model.
+/// Trains a run to its end, resuming from its store, and returns the model.
 ///
 /// ```
 /// use ffp2p::{data::Data, events::Event, spec::Spec, train::{TrainOptions, train}};
@@ -119,14 +118,15 @@ pub(crate) fn train_and_store(
     let schedule = Schedule::new(checked, threads)?;
     let mut run = Sequential::new(checked.spec.clone(), schedule);
     let kept_step = run.resume(&stored.unwrap_or_default());
-    let keeping = Keeping { saves, step: kept_step, durability, failure: None };
+    let checkpointing = Checkpointing { saves, step: kept_step, durability, failure: None };
     let (pool, rate) = (Pool::new(threads), StepRate::start());
-    let mut training = Training { checked, run, pool, sink, rate, chapters: 0, keeping, stop };
+    let mut training =
+        Training { checked, run, pool, sink, rate, chapters: 0, checkpointing, stop };
     training.report_resumed();
     training.run()?;
-    let Training { run, mut keeping, sink, chapters, .. } = training;
-    keeping.close(sink);
-    let store = keeping.folder();
+    let Training { run, mut checkpointing, sink, chapters, .. } = training;
+    checkpointing.close(sink);
+    let store = checkpointing.folder();
     let trained = vec![chapters; checked.spec.network.shards().len()];
     let (spec, step) = (checked.spec.clone(), checked.spec.network.steps);
     let model = Model { spec, network: run.into_network(), provenance: Vec::new(), step };
@@ -153,26 +153,26 @@ pub(crate) fn train_and_store(
     }
     saved?;
     let nowhere = (needs_file && file.is_none()).then_some(TrainError::Nowhere);
-    Ok((model, nowhere.or(keeping.failure.map(TrainError::from))))
+    Ok((model, nowhere.or(checkpointing.failure.map(TrainError::from))))
 }
 
 /// The checkpoints of a training on disk.
-struct Keeping {
+struct Checkpointing {
     saves: Option<Saves>,
-    /// Steps up to which it is kept.
+    /// The last saved step.
     step: u64,
     durability: Durability,
     /// The failure of a store that was required.
     failure: Option<StoreError>,
 }
 
-impl Keeping {
+impl Checkpointing {
     /// The store, for the user.
     fn folder(&self) -> Option<String> {
         self.saves.as_ref().map(|saves| saves.folder().to_owned())
     }
 
-    /// Keeps the run as it is now, if it can go on from here.
+    /// Saves the run, if it can be resumed from this point.
     fn keep(&mut self, run: &Sequential, sink: &mut dyn EventSink) {
         let (Some(saves), Some(step)) = (&mut self.saves, run.step()) else { return };
         match saves.keep(run.checkpoints()) {
@@ -181,14 +181,14 @@ impl Keeping {
         }
     }
 
-    /// Waits until what was kept is on disk; nothing is kept after that.
+    /// Flushes and closes the store.
     fn close(&mut self, sink: &mut dyn EventSink) {
         if let Some(Err(error)) = self.saves.as_mut().map(Saves::close) {
             self.give_up(error, sink);
         }
     }
 
-    /// Goes on in memory: there is no peer to hand the work to.
+    /// Continues in memory: there is no peer to hand the work to.
     fn give_up(&mut self, error: StoreError, sink: &mut dyn EventSink) {
         (self.saves, self.step) = (None, 0);
         let message = format!("{error}; from here on this run is in memory only");
@@ -206,21 +206,21 @@ struct Training<'a> {
     rate: StepRate,
     /// Chapters trained by this process.
     chapters: u64,
-    keeping: Keeping,
+    checkpointing: Checkpointing,
     stop: Arc<AtomicBool>,
 }
 
 impl Training<'_> {
-    /// Trains what is left, unless it is stopped.
+    /// Trains the remaining chapters, unless it is stopped.
     fn run(&mut self) -> Result<(), TrainError> {
         let plan = self.checked.spec.plan();
-        let mut done = vec![self.keeping.step; self.checked.spec.network.shards().len()];
+        let mut done = vec![self.checkpointing.step; self.checked.spec.network.shards().len()];
         self.report_progress(&done);
         while let Some(from) = self.run.step().filter(|step| *step < plan.steps) {
             let chapter = plan.chapter_of(from);
             let is_stopped = self.stop.load(Ordering::Relaxed);
             let losses = if is_stopped { None } else { self.chapter(chapter, &mut done)? };
-            self.keeping.keep(&self.run, self.sink);
+            self.checkpointing.keep(&self.run, self.sink);
             let Some(losses) = losses else { return Err(self.interrupted(done)) };
             self.chapters += 1;
             self.report_chapter(chapter, &losses);
@@ -263,11 +263,11 @@ impl Training<'_> {
         }
     }
 
-    /// Reports where the run goes on, if it does.
+    /// Reports the step from which a stored run resumes.
     fn report_resumed(&mut self) {
         let Checked { spec, .. } = self.checked;
-        let (step, steps) = (self.keeping.step, spec.network.steps);
-        let Some(folder) = self.keeping.folder().filter(|_| step > 0) else { return };
+        let (step, steps) = (self.checkpointing.step, spec.network.steps);
+        let Some(folder) = self.checkpointing.folder().filter(|_| step > 0) else { return };
         let shards = vec![step; spec.network.shards().len()];
         let checkpoints = shards.len();
         self.sink.on_event(&Event::Restored { shards, checkpoints });
@@ -283,15 +283,15 @@ impl Training<'_> {
 
     /// Reports how far it came.
     fn interrupted(&mut self, shards: Vec<u64>) -> TrainError {
-        self.keeping.close(self.sink);
+        self.checkpointing.close(self.sink);
         self.sink.on_event(&Event::Stopped(Stopped {
-            kept: vec![self.keeping.step; shards.len()],
+            kept: vec![self.checkpointing.step; shards.len()],
             shards,
             steps: self.checked.spec.network.steps,
             alone: true,
-            store: self.keeping.folder(),
+            store: self.checkpointing.folder(),
         }));
-        self.keeping.failure.take().map_or(TrainError::Interrupted, TrainError::from)
+        self.checkpointing.failure.take().map_or(TrainError::Interrupted, TrainError::from)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Files that are there whole or not at all.
+//! Atomic writes: a file has its old content or all of the new.
 //!
 //! Rule: bytes go to a temporary name next to the target, reach the disk, and only then take the
 //! target's place; the folder is synced, so that a power cut does not undo it. A failed write leaves
@@ -13,10 +13,10 @@ use tempfile::NamedTempFile;
 /// Bytes written at once by [`check_room`].
 const PIECE: usize = 1 << 20;
 
-/// Beginning and end of the name of a file that is not whole yet.
+/// Prefix and suffix of temporary files.
 const PART: (&str, &str) = (".ffp2p-", ".part");
 
-/// Whether this is the name of a file that is not whole yet, or never will be.
+/// Whether this is the name of an unfinished or abandoned write.
 pub fn is_part(name: &str) -> bool {
     name.starts_with(PART.0) && name.ends_with(PART.1)
 }
@@ -101,7 +101,7 @@ fn cause(error: &io::Error) -> String {
     text.split(" at path ").next().unwrap_or_default().to_owned()
 }
 
-/// Has a folder's names reach the disk; where folders cannot be opened as files, the system does so.
+/// Syncs a folder's entries. Only Unix needs and allows that.
 fn sync_folder(folder: &Path) -> io::Result<()> {
     if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
 }

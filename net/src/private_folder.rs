@@ -1,8 +1,8 @@
 //! Folders and files for this user alone.
 //!
-//! Rule: what the program makes, nobody else can read; what it keeps in a place of its own choice has to
-//! be this user's, and no link is followed there: its owner could lead writing anywhere. A folder that the
-//! user names keeps its permissions, and may be behind a link.
+//! Rule: only the user can read new files. A default folder must belong to the user and must not be a
+//! link, which could redirect writes. A folder that the user names keeps its permissions and may be a
+//! link.
 
 use std::fs::{DirBuilder, File, OpenOptions, symlink_metadata};
 use std::io::{Error, ErrorKind, Result};
@@ -20,7 +20,7 @@ pub fn create_private_folder(folder: &Path) -> Result<()> {
     builder.create(folder)
 }
 
-/// The same for a folder that the program chose itself: one that is there already is closed to others.
+/// The same for a default folder; an existing one is made private.
 ///
 /// # Errors
 /// The system's; or it is a link, no folder, or another user's.
@@ -35,7 +35,7 @@ pub fn claim_private_folder(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Refuses what is no folder, or another user's, who could replace what is in it.
+/// Checks that this is a folder of this user's: another owner could replace its content.
 ///
 /// # Errors
 /// The reason.
@@ -58,7 +58,7 @@ pub fn check_own_folder(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Opens a file to read and write, with what is in it; a new one is for this user only.
+/// Opens a file to read and write, without truncating it. A new one is private.
 ///
 /// # Errors
 /// The system's, also where a link is in its place.

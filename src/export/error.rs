@@ -1,10 +1,8 @@
-//! The reasons why there is no model.
-//!
-//! Rule: a model that is not complete is an error that names the shard that is missing.
+//! Errors of reading, writing and assembling a model.
 
 use crate::{ff::NetworkError, spec::ForeignSpecError};
 
-/// The reason why there is no model.
+/// A model cannot be read, written or assembled.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ModelError {
@@ -21,7 +19,7 @@ pub enum ModelError {
         /// Its place in the layer.
         index: usize,
     },
-    /// A shard's bytes are not what the spec asks for.
+    /// A shard's checkpoint does not match the spec.
     #[error("shard {shard}: {reason}")]
     Shard {
         /// The shard.
@@ -48,7 +46,7 @@ pub enum ModelError {
         /// The problem.
         reason: String,
     },
-    /// The file is in a form that is written and not read.
+    /// The file's format can only be written.
     #[error(
         "{path}: ffp2p writes {form} for other programs and reads safetensors only; give the file that this one was \
          made from, or write one with `ffp2p export --out model.safetensors`"
@@ -56,10 +54,10 @@ pub enum ModelError {
     Form {
         /// The file.
         path: String,
-        /// What it is in.
+        /// The format.
         form: &'static str,
     },
-    /// The file does not say who trained the model.
+    /// The file is not this model's record of trainers.
     #[error(
         "--trained-by {path}: this is not what `ffp2p export --trained-by` wrote for this model: {reason}"
     )]
@@ -69,7 +67,7 @@ pub enum ModelError {
         /// The problem.
         reason: String,
     },
-    /// The file's spec is not one that this program runs.
+    /// This program cannot run the file's spec.
     #[error(transparent)]
     Spec(#[from] ForeignSpecError),
     /// A run cannot begin with it.
@@ -85,7 +83,7 @@ pub enum ModelError {
         /// Those of the run.
         wanted: String,
     },
-    /// The file says it has another hash than it has.
+    /// The tensors do not match the hash in the metadata.
     #[error("{path}: the tensors have hash {found}, the file says {said}; it is damaged")]
     Hash {
         /// The file.

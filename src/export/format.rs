@@ -1,6 +1,4 @@
-//! The forms of a model's file.
-//!
-//! Rule: the ending of the file's name chooses, unless the user does.
+//! The file formats of a model.
 
 use std::path::Path;
 
@@ -11,10 +9,10 @@ use crate::spec::{Spec, weights};
 /// Bytes of weights in an ONNX file: protocol buffers end at 2 GiB, and the rest of the file needs some room.
 const MOST_ONNX: usize = (1 << 31) - (64 << 20);
 
-/// A form in which a model is written.
+/// A file format for models.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// What this program reads, and PyTorch, numpy and others with the library of that name.
+    /// For ffp2p itself, PyTorch, NumPy and others.
     Safetensors,
     /// A graph with its preprocessing, for onnxruntime and others.
     Onnx,
@@ -33,7 +31,7 @@ impl Format {
         Ok(())
     }
 
-    /// The form of a file of this name.
+    /// The format for a file's extension.
     #[must_use]
     pub fn of(path: &Path) -> Self {
         let ending = path.extension().map(|ending| ending.to_ascii_lowercase());
@@ -45,10 +43,10 @@ impl Format {
     }
 }
 
-/// Bytes in which the name of an archive's first file ends.
+/// The name of an archive's first file ends within this many bytes.
 const FIRST_NAME: usize = 256;
 
-/// What a file is in that begins like this, if that is a form which is written and not read.
+/// Recognises the formats that can be written but not read.
 pub(super) fn only_written(bytes: &[u8]) -> Option<&'static str> {
     let start = &bytes[..bytes.len().min(FIRST_NAME)];
     match start {

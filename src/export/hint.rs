@@ -1,6 +1,4 @@
-//! The command line that writes the model of a run that is kept.
-//!
-//! Rule: it can be pasted into a shell.
+//! The command that exports a stored run, ready to paste into a shell.
 
 use crate::spec::Spec;
 

@@ -1,13 +1,11 @@
-//! How a model does on a data set, class by class.
-//!
-//! Rule: the classifier is the run's, and an answer that is not a number is a mistake.
+//! A model's confusion matrix and worst mistakes, by the run's classifier.
 
 use crate::{
     ff::{Answers, Evaluation},
     spec::{Classifier, Spec},
 };
 
-/// Mistakes that are kept: as many as anybody looks at.
+/// Mistakes that are listed, at most.
 const MAX_MISTAKES: usize = 60;
 
 /// How a model does on a data set.
@@ -15,22 +13,22 @@ const MAX_MISTAKES: usize = 60;
 pub struct Judgement {
     /// How often each classifier is right.
     pub evaluation: Evaluation,
-    /// Samples of each class (a row each) that were taken for each class (a column each).
+    /// Counts by true class (rows) and predicted class (columns).
     pub confusion: Vec<Vec<u32>>,
-    /// The mistakes of which the model was surest, the worst first.
+    /// The most confident mistakes, the worst first.
     pub mistakes: Vec<Mistake>,
 }
 
-/// A sample that was taken for something else.
+/// A misclassified sample.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Mistake {
-    /// Its place among the test samples.
+    /// Its index among the test samples.
     pub sample: u32,
     /// Its class.
     pub label: u8,
-    /// What the model took it for.
+    /// The predicted class.
     pub taken_for: u8,
-    /// How sure the model was, 0 to 1.
+    /// The probability of the predicted class.
     pub probability: f32,
 }
 
@@ -40,7 +38,7 @@ impl Judgement {
         Self { confusion: vec![vec![0; classes]; classes], ..Self::default() }
     }
 
-    /// Takes in the answers about these samples, of all whose labels are given.
+    /// Adds the answers for `samples`, which index into `labels`.
     pub(super) fn add(&mut self, spec: &Spec, samples: &[u32], labels: &[u8], answers: &Answers) {
         let labels: Vec<u8> = samples.iter().map(|&sample| labels[sample as usize]).collect();
         self.evaluation =
@@ -64,7 +62,7 @@ impl Judgement {
         self.mistakes.truncate(MAX_MISTAKES);
     }
 
-    /// The share of a class that was recognised; none without samples.
+    /// The recall of a class; `None` if it has no samples.
     #[must_use]
     pub fn recognised(&self, class: usize) -> Option<f64> {
         let row = self.confusion.get(class)?;

@@ -13,7 +13,7 @@ use zip::{CompressionMethod, DateTime, ZipWriter, write::SimpleFileOptions};
 use super::safetensors::write_values;
 use crate::ff::TensorView;
 
-/// What every array begins with: the magic text and the version, 1.0.
+/// The magic text and the version, 1.0.
 const START: &[u8] = b"\x93NUMPY\x01\x00";
 
 /// The header's length with all that is before it is a multiple of this.
@@ -35,7 +35,7 @@ pub(super) fn write_npz(
         write_values(&mut file, tensor)?;
     }
     for (name, text) in metadata {
-        // A text without characters would have no room for one.
+        // NumPy has no string type of length 0.
         let kind = format!("|S{}", text.len().max(1));
         let bytes = if text.is_empty() { b"\0" } else { text.as_bytes() };
         file.start_file(format!("{name}.npy"), options)?;
@@ -45,7 +45,7 @@ pub(super) fn write_npz(
     file.finish()?.flush()
 }
 
-/// What is before the numbers of an array.
+/// The header of an array.
 fn header(kind: &str, shape: &[usize]) -> Vec<u8> {
     let extents: String = shape.iter().map(|extent| format!("{extent},")).collect();
     let text = format!("{{'descr': '{kind}', 'fortran_order': False, 'shape': ({extents}), }}");

@@ -25,11 +25,10 @@ const LEAST_CONVOLUTIONAL: usize = 50;
 /// Test samples in memory as floating point at once.
 const BLOCK: usize = 1_000;
 
-/// Scores a network at the end of `epoch`, on a part of the test set; after the last epoch, on all. Also returns
-/// what was taken for what: a row for each class.
+/// Returns the score and confusion matrix after `epoch`.
 ///
 /// # Errors
-/// If a layer cannot be had.
+/// If a layer cannot be loaded.
 pub(crate) fn score<L: Layers>(
     layers: &mut L,
     spec: &Spec,
@@ -68,7 +67,7 @@ pub(crate) fn scored_samples(spec: &Spec, epoch: u64) -> usize {
     }
 }
 
-/// Layers that are asked about another number of views.
+/// Layers with another number of test-time views.
 struct WithViews<'a, L> {
     layers: &'a mut L,
     spec: NetworkSpec,
@@ -90,8 +89,7 @@ impl<L: Layers> Layers for WithViews<'_, L> {
     }
 }
 
-/// Right answers of the other classifier than softmax: goodness, or the last layer alone where the
-/// objective has no goodness to compare.
+/// Correct answers of the second classifier: goodness, or the last layer with the softmax objective.
 #[must_use]
 pub fn other_correct(spec: &Spec, found: &Evaluation) -> u32 {
     match spec.network.objective {
@@ -100,7 +98,7 @@ pub fn other_correct(spec: &Spec, found: &Evaluation) -> u32 {
     }
 }
 
-/// The numbers of so many samples, as many together as are in memory as floating point at once.
+/// The indices of `count` samples, in blocks.
 pub(super) fn blocks(count: usize) -> impl Iterator<Item = Vec<u32>> {
     let block = move |start: usize| (start as u32..(start + BLOCK).min(count) as u32).collect();
     (0..count).step_by(BLOCK).map(block)

@@ -1,6 +1,6 @@
-//! A run that begins with a model.
+//! Initial weights from a model.
 //!
-//! Rule: layers have to have the model's shapes; heads begin anew where the classes are others.
+//! Rule: layers must have the model's shapes. If the classes differ, the heads start from scratch.
 
 use std::path::Path;
 
@@ -20,7 +20,7 @@ fn is_of_head(tensor: &Tensor) -> bool {
 /// The same run, beginning with the model in `file`, which is called `name` in errors.
 ///
 /// # Errors
-/// If it is no model, or one of other layers.
+/// If the file is not a model, or has other layers.
 pub(crate) fn begin_with(
     mut checked: Checked,
     name: &Path,

@@ -1,7 +1,6 @@
 //! A trained network in its shards' checkpoints, a layer at a time.
 //!
-//! Rule: at most one layer is in memory, whatever the network's depth, and without the part that only
-//! training needs.
+//! Rule: at most one layer is in memory, without its optimiser state.
 
 use std::borrow::Cow;
 
@@ -53,7 +52,7 @@ impl<'a, F: FnMut(ShardId) -> Option<Bytes>> Stored<'a, F> {
     /// BLAKE3 of the model's tensors.
     ///
     /// # Errors
-    /// If a shard is missing or is not what the spec asks for.
+    /// If a shard is missing or does not match the spec.
     pub(crate) fn hash(&mut self) -> Result<Hash, ModelError> {
         Ok(Hash(*hash_layers(self)?.as_bytes()))
     }

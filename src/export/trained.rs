@@ -1,6 +1,4 @@
-//! Who trained which chapters of a model, as a file that `export --trained-by` writes.
-//!
-//! Rule: a file that names what the model does not have is of another model.
+//! The record of each chapter's trainer, which `export --trained-by` writes.
 
 use std::{
     collections::BTreeMap,
@@ -15,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::error::ModelError;
 use crate::{atomic_file, spec::Spec};
 
-/// Length of such a file that is read, at most, bytes: a few times what a run has on record.
+/// The largest record that is read, in bytes.
 const MAX_BYTES: u64 = 64 << 20;
 
 /// One line of the record.
@@ -27,7 +25,7 @@ struct Trained {
     peer: String,
 }
 
-/// How many chapters of a layer each peer trained, the most first; of a layer in several shards, those of each.
+/// The chapters that each peer trained, summed over a layer's shards, the most first.
 pub(crate) type Trainers = Vec<(NodeId, u64)>;
 
 /// Writes a record.
@@ -44,10 +42,10 @@ pub(super) fn save(path: &Path, spans: &[Span]) -> Result<(), ModelError> {
         .map_err(|source| ModelError::Io { path: path.display().to_string(), source })
 }
 
-/// Who trained each layer of the model of `spec`, the lowest first, by the record in a file.
+/// Reads the trainers of each layer, the lowest layer first.
 ///
 /// # Errors
-/// If it is no such file, or that of another model.
+/// If the file is not the record of this model.
 pub(crate) fn trainers(path: &Path, spec: &Spec) -> Result<Vec<Trainers>, ModelError> {
     let wrong = |reason: String| ModelError::TrainedBy { path: path.display().to_string(), reason };
     let text =
@@ -82,7 +80,7 @@ pub(crate) fn trainers(path: &Path, spec: &Spec) -> Result<Vec<Trainers>, ModelE
     Ok(layers.into_iter().map(sorted).collect())
 }
 
-/// One byte more than there may be, at most.
+/// Reads at most one byte beyond the limit.
 fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
     File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut text)?;
