@@ -8,7 +8,7 @@ use ffp2p::{
 use ffp2p_proto::{AUDIT_ALL, Correction, Heartbeat, Message, ShardId, Span};
 
 use super::attacker::{Attacker, chapter_in};
-use crate::{NODES, SOME, withstand_all};
+use super::{NODES, SOME, withstand_all};
 
 fn run() -> Checked {
     let settings = Spec::builder().objective(Objective::Softmax).layers([784, 40, 40]).branches(4);

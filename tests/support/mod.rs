@@ -3,12 +3,10 @@
 //! Rule: no test sleeps. It waits for an event, and the only clock is a bound after which a test
 //! fails and prints what the processes said.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-#![allow(dead_code, reason = "each test uses its part")]
-
 pub(crate) mod cluster;
 pub(crate) mod inside;
 pub(crate) mod lan;
+pub(crate) mod mathematics;
 pub(crate) mod process;
 
 use std::{

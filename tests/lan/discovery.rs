@@ -4,13 +4,10 @@
 //! the number of repetitions.
 
 #![cfg(unix)]
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
 
 use std::time::{Duration, Instant};
 
-use support::{
+use crate::support::{
     Node, ffp2p,
     lan::{Addresses, Lan, Wall},
 };
@@ -119,7 +116,7 @@ fn status(lan: &Lan, number: usize) -> String {
     let meet = format!("--rendezvous={}", folder.path().display());
     let (mut command, status) = (lan.enter(number), ffp2p(&["status", &meet]));
     let output =
-        support::process::output(command.arg(status.get_program()).args(status.get_args()));
+        crate::support::process::output(command.arg(status.get_program()).args(status.get_args()));
     let said = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(3), "{said}");
     assert!(!said.contains("libp2p") && !said.contains("ERROR"), "{said}");

@@ -1,13 +1,10 @@
 //! The commands on a trained model: `predict`, `inspect`, `eval` and `export`.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
-
 use std::{fs, path::Path};
 
 use serde_json::Value;
-use support::run;
+
+use crate::support::run;
 
 /// An image of which the left or the right half is bright, with some noise.
 fn image(path: &Path, side: u32, is_left: bool, number: u32) {
@@ -216,7 +213,8 @@ fn the_library_learns_pixels_and_answers_as_the_command_does() {
     assert!(matches!(model.predict_file("Cargo.toml"), Err(PredictError::Image(..))));
     let (file, photo) = (tempfile::NamedTempFile::new().unwrap(), "tests/data/colour.jpg");
     model.save(file.path()).unwrap();
-    let (_, said, _) = support::run(&["predict", "--json", file.path().to_str().unwrap(), photo]);
+    let (_, said, _) =
+        crate::support::run(&["predict", "--json", file.path().to_str().unwrap(), photo]);
     let said: Value = serde_json::from_str(&said).unwrap();
     let found = model.predict_file(photo).unwrap();
     assert_eq!(said["label"], found.class, "{said}");

@@ -1,16 +1,13 @@
 //! A plain `ffp2p join` finds the run, its settings and its data.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
-
 use std::{
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
-use support::{Node, lan::Lan, model_of, said};
 use tempfile::TempDir;
+
+use crate::support::{Node, lan::Lan, model_of, said};
 
 /// Files in MNIST's form, of which the images need several pieces.
 fn files(folder: &Path) -> String {
@@ -151,7 +148,7 @@ fn who_joins_gets_the_model_that_the_run_begins_with() {
     let file = machines.place.path().join("first.safetensors");
     let (out, init) = (format!("--out={}", file.display()), format!("--init={}", file.display()));
     let first = ["train", "--layers=784,24", "--epochs=1", "--data=digits:400+50", &out];
-    assert_eq!(support::run(&first).0, 0);
+    assert_eq!(crate::support::run(&first).0, 0);
     let words = ["--data=digits:400+50:3", "--epochs=1500", "--branches=1", &init];
     let mut knows = machines.join(0, &words);
     knows.wait("training");

@@ -1,11 +1,8 @@
 //! Nodes' reports of each other: peers, peers of other runs, observers.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
-
 use serde_json::Value;
-use support::{Node, run};
+
+use crate::support::{Node, run};
 
 /// A run that outlasts the test.
 const LONG: &[&str] =

@@ -5,12 +5,10 @@
 //! clock. Set `SEED` for another seed, and `FFP2P_MNIST` for a folder with MNIST.
 
 #![cfg(unix)]
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
 
 use serde_json::Value;
-use support::{
+
+use crate::support::{
     cluster::{Cells, Cluster, Said},
     ffp2p,
     lan::Lan,
@@ -373,7 +371,7 @@ fn a_folder_that_takes_no_more_stops_the_node() {
     shell.args(node.get_args()).args(["--data=digits:400+50", "--layers=784,3000,16"]);
     shell.args(["--epochs=2", "--batch-size=20", "--chapter-steps=2"]);
     shell.arg("--rendezvous").arg(folder.path().join("meet"));
-    let output = support::process::output(shell.stdin(std::process::Stdio::null()));
+    let output = crate::support::process::output(shell.stdin(std::process::Stdio::null()));
     let (out, err) =
         (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert_eq!(output.status.code(), Some(1), "{out}\n{err}");

@@ -1,9 +1,5 @@
 //! Two nodes catch a third that trains on other data, and end with the model of `train`.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
-
 use std::sync::{Arc, Mutex};
 
 use ffp2p::{
@@ -14,8 +10,9 @@ use ffp2p::{
     train::{TrainOptions, train},
 };
 use ffp2p_proto::{AUDIT_ALL, Config};
-use support::inside;
 use tokio::sync::mpsc;
+
+use crate::support::inside;
 
 /// The name of the node that trains falsely.
 const LIAR: &str = "liar";
@@ -88,17 +85,17 @@ fn status_counts_the_chapters_that_were_checked() {
     let folder = tempfile::tempdir().unwrap();
     let meet = format!("--rendezvous={}", folder.path().display());
     let run = ["--no-mdns", &meet, "--data=digits:200+50", "--layers=784,16", "--epochs=3"];
-    let mut first = support::Node::join(&run);
+    let mut first = crate::support::Node::join(&run);
     first.wait("done");
     for (audit, says) in [("--audit=5", "was not checked"), ("--audit=all", "was checked")] {
-        let mut late = support::Node::join(&[&run[..], &[audit]].concat());
+        let mut late = crate::support::Node::join(&[&run[..], &[audit]].concat());
         let mut checked = 0;
         late.wait_for(says, |event| {
             checked = event["checked"].as_u64().unwrap_or(checked);
             event["message"].as_str().is_some_and(|it| it.contains(says))
         });
         if audit == "--audit=all" {
-            let (_, status, _) = support::run(&["status", "--no-mdns", &meet]);
+            let (_, status, _) = crate::support::run(&["status", "--no-mdns", &meet]);
             assert!(
                 checked >= 2 && status.contains(&format!("{checked} checked, 0 due")),
                 "{status}"

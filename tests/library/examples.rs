@@ -1,7 +1,5 @@
 //! Each example has at most 60 lines, and runs.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use std::{fs, path::Path, process::Command};
 
 /// Lines of an example, at most.

@@ -1,16 +1,13 @@
 //! The binary as a terminal, a pipe and a system that sends signals meet it.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 #![cfg(unix)]
-
-mod support;
 
 use std::{
     io::{BufRead, BufReader},
     process::{Command, Stdio},
 };
 
-use support::{Node, ffp2p};
+use crate::support::{Node, ffp2p};
 
 const TINY: &[&str] = &["--data=digits:200+50", "--layers=784,32,32", "--epochs=2"];
 
@@ -87,7 +84,7 @@ fn a_pipe_whose_reader_went_away_stops_nothing() {
 
 #[test]
 fn a_pipe_gets_lines_about_the_whole_run() {
-    let (code, out, _) = support::run(&[&["train"], TINY].concat());
+    let (code, out, _) = crate::support::run(&[&["train"], TINY].concat());
     let lines: Vec<&str> = out.lines().collect();
     assert_eq!(code, 0);
     let last = lines.iter().position(|line| line.starts_with("done in")).unwrap();

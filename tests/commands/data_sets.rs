@@ -1,13 +1,10 @@
 //! Sets of files as the commands meet them: the input follows the data, and an error is one line.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
-
 use std::{fs, path::Path};
 
 use serde_json::Value;
-use support::run;
+
+use crate::support::run;
 
 /// The six files of CIFAR-10 with few samples, each of one colour by its label.
 fn cifar10(dir: &Path) -> String {

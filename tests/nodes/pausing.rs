@@ -1,14 +1,12 @@
 //! Pauses, a low priority and a bandwidth limit, none of which changes the model.
 
 #![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
 
 use std::{fs, path::Path};
 
 use serde_json::Value;
-use support::{Node, model_of, run};
+
+use crate::support::{Node, model_of, run};
 
 const RUN: [&str; 6] = [
     "--threads=1",

@@ -1,13 +1,10 @@
 //! A trained model is never lost: default stores, checks before the first step, and resuming.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
-
 use std::{fs, path::Path};
 
 use serde_json::Value;
-use support::{Node, at_home, ffp2p, run, said};
+
+use crate::support::{Node, at_home, ffp2p, run, said};
 
 const TINY: &[&str] =
     &["--data=digits:200+50", "--layers=784,32,32", "--epochs=2", "--batch-size=20"];

@@ -1,12 +1,9 @@
 //! The binary as a script meets it: events, exit codes, and one clear line for wrong input.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
-
 use ffp2p::export::Model;
 use serde_json::Value;
-use support::{Node, run};
+
+use crate::support::{Node, run};
 
 const TINY: &[&str] =
     &["--data=digits:200+50", "--layers=784,32,32", "--epochs=2", "--batch-size=20"];

@@ -1,13 +1,9 @@
 //! The rule of the whole system, with real processes: the model of a run is the same bytes
 //! whether one process trained it or four nodes, whatever the threads, and whichever nodes came or left.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
-
 use std::collections::BTreeSet;
 
-use support::{Node, model_of};
+use crate::support::{Node, model_of};
 
 /// A run of 60 steps in chapters of 5.
 const SMALL: &[&str] = &[

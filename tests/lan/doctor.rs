@@ -1,19 +1,17 @@
 //! `ffp2p doctor` names each fault that is planted between two network namespaces.
 
 #![cfg(unix)]
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
 
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use support::{
+use tempfile::TempDir;
+
+use crate::support::{
     Node, ffp2p,
     lan::{Lan, Wall},
     said,
 };
-use tempfile::TempDir;
 
 const RUN: &[&str] = &["--threads=1", "--data=digits:200+50", "--layers=784,16", "--epochs=90000"];
 

@@ -2,8 +2,6 @@
 //!
 //! Rule: a fixture is never written by the code that it pins.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use ffp2p::{
     data::Data,
     ff::{Delta, Encoding, Objective, Optimizer},
@@ -11,7 +9,7 @@ use ffp2p::{
 };
 
 /// The canonical bytes of the default spec.
-const DEFAULT_SPEC: &str = include_str!("fixtures/default-spec.json");
+const DEFAULT_SPEC: &str = include_str!("../fixtures/default-spec.json");
 
 #[test]
 fn the_default_spec_has_these_bytes() {

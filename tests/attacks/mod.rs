@@ -2,21 +2,16 @@
 //!
 //! Rule: an attack costs only time. Every honest node ends with the model of `train`.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
-
-mod attacks {
-    pub(crate) mod attacker;
-    mod merging;
-}
+mod attacker;
+mod liar;
+mod merging;
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 
-use attacks::attacker::{Attack, Attacker};
+use attacker::{Attack, Attacker};
 use ffp2p::{
     data::Data,
     events::Event,
@@ -28,8 +23,9 @@ use ffp2p_proto::{
     AUDIT_ALL, Batch, BatchRun, BlobRef, Change, Checkpoint, Config, Correction, Hash, Heartbeat,
     Lease, Message, NodeId, Score, ShardId, Span, Task, Term,
 };
-use support::inside;
 use tokio::sync::{Mutex, mpsc};
+
+use crate::support::inside;
 
 /// The share of others' work that each node checks, percent.
 const SOME: u64 = 5;

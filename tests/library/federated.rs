@@ -3,10 +3,6 @@
 //!
 //! Blobs are searched byte by byte. Messages must be of the kinds that a federated run needs.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod real;
-
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
@@ -25,7 +21,8 @@ use ffp2p_proto::{
     Hash, Message, ShardId,
     sim::{Fault, Mathematics, Report, Scenario, Sent, When, World, model_hash},
 };
-use real::Real;
+
+use crate::support::mathematics::Real;
 
 /// Machines of a run.
 const MACHINES: usize = 3;

@@ -2,10 +2,6 @@
 //!
 //! Rule: a machine without the secret learns only that it needs one.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
-
 use std::{
     io::{Read as _, Write as _},
     path::Path,
@@ -14,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use support::{Node, ffp2p, said};
+use crate::support::{Node, ffp2p, said};
 
 const SECRET: &str = "correct horse";
 
@@ -117,7 +113,7 @@ fn a_locked_run_stays_locked_after_a_power_cut() {
     let home = tempfile::tempdir().unwrap();
     let meet = format!("--rendezvous={}/meet", home.path().display());
     let join = |secret: &str, flags: &[&str]| {
-        let mut command = support::at_home(
+        let mut command = crate::support::at_home(
             home.path(),
             &[&["join", "--json", "--no-mdns", &meet], flags].concat(),
         );

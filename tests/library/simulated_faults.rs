@@ -2,10 +2,6 @@
 //!
 //! `SEED=n` replays one seed.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod real;
-
 use std::rc::Rc;
 
 use ffp2p::{
@@ -20,7 +16,8 @@ use ffp2p_proto::{
     Hash, Placement,
     sim::{Fault, Mathematics, Rng, Scenario, When, World},
 };
-use real::Real;
+
+use crate::support::mathematics::Real;
 
 /// Seeds without one in the environment.
 const SEEDS: u64 = 60;
@@ -97,7 +94,9 @@ fn real_training_survives_every_fault() {
         scenario.plan.placement = placements[(seed / 4 % 3) as usize];
         let report = World::new(scenario, lines).run().unwrap_or_else(|failure| {
             let lines = failure.lines.join("\n");
-            panic!("{lines}\n{failure}\nreplay: SEED={seed} cargo test --test rehearsal")
+            panic!(
+                "{lines}\n{failure}\nreplay: SEED={seed} cargo test --test program simulated_faults"
+            )
         });
         assert_eq!(report.model, *model, "SEED={seed}");
     }

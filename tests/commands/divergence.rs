@@ -1,10 +1,6 @@
 //! Runs whose numbers go out of range, with real processes: training alone and every node end with one
 //! line that says where and why, and leave no model behind.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod support;
-
 use std::{
     process::{Child, Stdio},
     sync::mpsc::sync_channel,
@@ -12,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use support::{ffp2p, run};
+use crate::support::{ffp2p, run};
 
 /// All nodes have ended by then, or the test fails.
 const BOUND: Duration = Duration::from_secs(120);

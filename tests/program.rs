@@ -1,0 +1,36 @@
+//! The program and the library, tested from outside. All of it is one binary, because linking is slow.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
+
+mod attacks;
+mod support;
+
+mod commands {
+    mod cli;
+    mod data_sets;
+    mod divergence;
+    mod models;
+    mod stores;
+    mod terminal;
+}
+
+mod lan {
+    mod discovery;
+    mod doctor;
+    mod joining;
+}
+
+mod library {
+    mod examples;
+    mod federated;
+    mod pinned;
+    mod simulated_faults;
+}
+
+mod nodes {
+    mod access;
+    mod kills;
+    mod pausing;
+    mod peers;
+    mod same_bytes;
+}
