@@ -73,7 +73,7 @@ impl Attacker {
     }
 
     /// Attacks until it is aborted.
-    pub(crate) async fn go_on(mut self, attack: Attack) {
+    pub(crate) async fn run(mut self, attack: Attack) {
         let mut events = self.events.take().unwrap();
         let mut honest = BTreeSet::new();
         while let Some(event) = events.recv().await {

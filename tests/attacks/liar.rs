@@ -54,6 +54,11 @@ async fn start(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn false_work_is_found_out_and_done_again() {
+    let limit = std::time::Duration::from_secs(300);
+    tokio::time::timeout(limit, train_with_a_liar()).await.expect("the nodes do not end");
+}
+
+async fn train_with_a_liar() {
     let alone = train(&run(), TrainOptions::default(), &mut |_: &Event| ()).unwrap().hash();
     let notes: [Notes; 3] = Default::default();
     let (tell, mut told) = mpsc::channel(1);

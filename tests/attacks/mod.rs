@@ -34,7 +34,7 @@ const SOME: u64 = 5;
 const NODES: usize = 3;
 
 /// Capacity of the queue from the nodes to the test.
-const SAID: usize = 1024;
+const QUEUE: usize = 1024;
 
 /// A run is over by then, or the attack has stopped it.
 const BOUND: Duration = Duration::from_secs(300);
@@ -51,7 +51,7 @@ fn run(placement: Placement) -> Checked {
 }
 
 /// A node's report to the test.
-enum Said {
+enum NodeEvent {
     /// Its addresses.
     Ready(Vec<String>),
     /// A chapter is done.
@@ -63,16 +63,16 @@ async fn start(
     run: Checked,
     peers: Vec<String>,
     audit_percent: u64,
-    tell: mpsc::Sender<Said>,
+    tell: mpsc::Sender<NodeEvent>,
 ) -> Node {
     // Nobody has to wait for an attacker that never scores and never gets the model.
     let config = Config { audit_percent, linger_ms: 1_000, score_ms: 1_000, ..Config::default() };
     let hear = move |event: &Event| {
         // Once the attack has begun, nobody listens.
         if let Event::Ready { listen, .. } = event {
-            let _ = tell.try_send(Said::Ready(listen.clone()));
+            let _ = tell.try_send(NodeEvent::Ready(listen.clone()));
         } else if let Event::Chapter { .. } = event {
-            let _ = tell.try_send(Said::Made);
+            let _ = tell.try_send(NodeEvent::Made);
         } else if let Event::Audits { checked, probed, .. } = event {
             RECOMPUTED.fetch_max(checked + probed, Ordering::Relaxed);
         }
@@ -94,13 +94,13 @@ async fn withstand_all(run: Checked, honest: usize, audit_percent: u64, attacks:
     let _turn = TURN.lock().await;
     RECOMPUTED.store(0, Ordering::Relaxed);
     let alone = train(&run, TrainOptions::default(), &mut |_: &Event| ()).unwrap().hash();
-    let (tell, mut told) = mpsc::channel(SAID);
+    let (tell, mut told) = mpsc::channel(QUEUE);
     let (mut listen, mut nodes) = (Vec::new(), Vec::new());
     for _ in 0..honest {
         let node = start(run.clone(), listen.clone(), audit_percent, tell.clone()).await;
         nodes.push(tokio::spawn(node.run(mpsc::channel(1).1)));
-        while let Some(said) = told.recv().await {
-            if let Said::Ready(at) = said {
+        while let Some(said) = tokio::time::timeout(BOUND, told.recv()).await.expect("no start") {
+            if let NodeEvent::Ready(at) = said {
                 listen.extend(at);
                 break;
             }
@@ -110,7 +110,7 @@ async fn withstand_all(run: Checked, honest: usize, audit_percent: u64, attacks:
     tokio::time::timeout(BOUND, told.recv()).await.expect("no chapter is done");
     let mut attackers = tokio::task::JoinSet::new();
     for attack in attacks {
-        attackers.spawn(Attacker::start(&run, listen.clone()).await.go_on(*attack));
+        attackers.spawn(Attacker::start(&run, listen.clone()).await.run(*attack));
     }
     for node in nodes {
         let end = tokio::time::timeout(BOUND, node).await.expect("the run does not end");

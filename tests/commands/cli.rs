@@ -3,14 +3,10 @@
 use ffp2p::export::Model;
 use serde_json::Value;
 
-use crate::support::{Node, run};
+use crate::support::{Node, events, run};
 
 const TINY: &[&str] =
     &["--data=digits:200+50", "--layers=784,32,32", "--epochs=2", "--batch-size=20"];
-
-fn events(out: &str) -> Vec<Value> {
-    out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
-}
 
 /// One line, no panic, code 2.
 #[track_caller]

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use serde_json::Value;
 
-use crate::support::run;
+use crate::support::{grey_png, run};
 
 /// The six files of CIFAR-10 with few samples, each of one colour by its label.
 fn cifar10(dir: &Path) -> String {
@@ -69,12 +69,7 @@ fn folder(dir: &Path) -> String {
         let class_folder = dir.join(half).join(class);
         fs::create_dir_all(&class_folder).unwrap();
         for (i, name) in ["1.png", "2.png"].iter().enumerate() {
-            let mut bytes = Vec::new();
-            let mut encoder = png::Encoder::new(&mut bytes, 4, 4);
-            encoder.set_color(png::ColorType::Grayscale);
-            let mut writer = encoder.write_header().unwrap();
-            writer.write_image_data(&[(40 * i + class.len()) as u8; 16]).unwrap();
-            writer.finish().unwrap();
+            let bytes = grey_png(4, &[(40 * i + class.len()) as u8; 16]);
             fs::write(class_folder.join(name), bytes).unwrap();
         }
     }

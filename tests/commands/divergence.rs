@@ -1,17 +1,9 @@
 //! Runs whose numbers go out of range, with real processes: training alone and every node end with one
 //! line that says where and why, and leave no model behind.
 
-use std::{
-    process::{Child, Stdio},
-    sync::mpsc::sync_channel,
-    thread,
-    time::{Duration, Instant},
-};
+use std::thread;
 
-use crate::support::{ffp2p, run};
-
-/// All nodes have ended by then, or the test fails.
-const BOUND: Duration = Duration::from_secs(120);
+use crate::support::run;
 
 /// A run of 100 steps in chapters of 10 with two layers.
 const SMALL: &[&str] = &["--data=digits:2000+100", "--layers=784,24,24", "--epochs=5"];
@@ -53,30 +45,15 @@ fn all_end(nodes: usize, flags: &[&str]) -> Vec<String> {
     let out = folder.path().join("m.safetensors");
     let write = format!("--out={}", out.display());
     let join = ["join", "--no-mdns", "--listen=127.0.0.1:0", "--threads=1", &meet, &write];
-    let start = |_| {
-        let mut command = ffp2p(&[&join, SMALL, flags].concat());
-        command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
-    };
-    let children: Vec<Child> = (0..nodes).map(start).collect();
-    let ids: Vec<u32> = children.iter().map(Child::id).collect();
-    let (say, ended) = sync_channel(nodes);
-    for child in children {
-        let say = say.clone();
-        thread::spawn(move || say.send(child.wait_with_output().unwrap()));
-    }
-    let until = Instant::now() + BOUND;
-    let said = ids.iter().map(|_| {
-        let Ok(output) = ended.recv_timeout(until.saturating_duration_since(Instant::now())) else {
-            for id in &ids {
-                let _ = std::process::Command::new("kill").args(["-9", &id.to_string()]).status();
-            }
-            panic!("{flags:?}: a node does not end");
-        };
-        let err = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(1), "{flags:?}: {err}");
+    let node = || {
+        let (code, _, err) = run(&[&join, SMALL, flags].concat());
+        assert_eq!(code, 1, "{flags:?}: {err}");
         err
+    };
+    let said = thread::scope(|scope| {
+        let nodes: Vec<_> = (0..nodes).map(|_| scope.spawn(node)).collect();
+        nodes.into_iter().map(|node| node.join().unwrap()).collect()
     });
-    let said = said.collect();
     assert!(!out.exists(), "{flags:?} left a model");
     said
 }

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use serde_json::Value;
 
-use crate::support::run;
+use crate::support::{events, grey_png, run};
 
 /// An image of which the left or the right half is bright, with some noise.
 fn image(path: &Path, side: u32, is_left: bool, number: u32) {
@@ -14,9 +14,7 @@ fn image(path: &Path, side: u32, is_left: bool, number: u32) {
         (at * 7 + number * 13) as u8 % 40 + if is_bright { 180 } else { 0 }
     };
     let pixels: Vec<u8> = (0..side * side).map(pixel).collect();
-    let mut encoder = png::Encoder::new(fs::File::create(path).unwrap(), side, side);
-    encoder.set_color(png::ColorType::Grayscale);
-    encoder.write_header().unwrap().write_image_data(&pixels).unwrap();
+    fs::write(path, grey_png(side, &pixels)).unwrap();
 }
 
 /// A folder of two classes, and a model that tells them apart.
@@ -37,10 +35,6 @@ fn trained() -> (tempfile::TempDir, String, String) {
     (folder, photos, model)
 }
 
-fn lines(out: &str) -> Vec<Value> {
-    out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
-}
-
 #[test]
 fn a_model_is_asked_judged_and_given_away() {
     let (folder, photos, model) = trained();
@@ -49,7 +43,7 @@ fn a_model_is_asked_judged_and_given_away() {
 
     let (code, out, err) = run(&["predict", &model, &file("large.png"), &photos, "--json"]);
     assert_eq!(code, 0, "{err}");
-    let said = lines(&out);
+    let said = events(&out);
     assert_eq!(said.len(), 1 + 80);
     assert_eq!(said[0]["label"], "right");
     let right = said[1..].iter().filter(|it| {
@@ -66,7 +60,7 @@ fn a_model_is_asked_judged_and_given_away() {
     assert!(code == 2 && err.contains("not a model"), "{err}");
 
     let (code, out, _) = run(&["inspect", &model, "--json"]);
-    let found = &lines(&out)[0];
+    let found = &events(&out)[0];
     assert_eq!((code, found["classes"].as_array().unwrap().len()), (0, 2));
     assert_eq!(found["settings"]["layers"], "64,32");
 
@@ -75,7 +69,7 @@ fn a_model_is_asked_judged_and_given_away() {
     let files = [format!("--confusion={counts}"), format!("--worst={}", file("worst.svg"))];
     let (code, out, err) = run(&["eval", &model, &data, &files[0], &files[1], "--json"]);
     assert_eq!(code, 0, "{err}");
-    let eval = &lines(&out)[0];
+    let eval = &events(&out)[0];
     let rows = eval["confusion"].as_array().unwrap().iter().flat_map(|row| row.as_array().unwrap());
     assert_eq!(rows.map(|it| it.as_u64().unwrap()).sum::<u64>(), eval["samples"].as_u64().unwrap());
     assert!(fs::read_to_string(counts).unwrap().starts_with("\u{feff}class,left,right\nleft,"));
@@ -99,9 +93,7 @@ fn a_model_is_asked_judged_and_given_away() {
 fn one(path: &Path, paper: u8, ink: u8) {
     let is_ink = |at: u32| (12..16).contains(&(at % 28)) && (4..24).contains(&(at / 28));
     let pixels: Vec<u8> = (0..28 * 28).map(|at| if is_ink(at) { ink } else { paper }).collect();
-    let mut encoder = png::Encoder::new(fs::File::create(path).unwrap(), 28, 28);
-    encoder.set_color(png::ColorType::Grayscale);
-    encoder.write_header().unwrap().write_image_data(&pixels).unwrap();
+    fs::write(path, grey_png(28, &pixels)).unwrap();
 }
 
 /// A model that has seen a few digits.
@@ -142,7 +134,7 @@ fn a_record_tells_who_trained_a_model() {
     let (code, out, _) = run(&["inspect", &model, &trained_by]);
     assert!(code == 0 && out.contains("layer 0   trained by abababab 100 %"), "{out}");
     let (_, out, _) = run(&["inspect", &model, &trained_by, "--json"]);
-    assert_eq!(lines(&out)[0]["trained_by"][0][0]["chapters"], 1);
+    assert_eq!(events(&out)[0]["trained_by"][0][0]["chapters"], 1);
     fs::write(file("who.json"), record(200)).unwrap();
     let (code, _, err) = run(&["inspect", &model, &trained_by]);
     assert!(code == 2 && err.contains("of another one"), "{err}");
@@ -165,7 +157,7 @@ fn a_model_is_the_beginning_of_another_one() {
     let (code, _, err) = run(&train);
     assert_eq!(code, 0, "{err}");
     let (_, said, _) = run(&["inspect", out.to_str().unwrap(), "--json"]);
-    let found = &lines(&said)[0];
+    let found = &events(&said)[0];
     assert_eq!(
         (found["classes"][0].as_str(), found["layers"].as_str()),
         (Some("cats"), Some("64,32"))

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use serde_json::Value;
 
-use crate::support::{Node, at_home, ffp2p, run, said};
+use crate::support::{Node, at_home, events, ffp2p, run, said};
 
 const TINY: &[&str] =
     &["--data=digits:200+50", "--layers=784,32,32", "--epochs=2", "--batch-size=20"];
@@ -25,10 +25,6 @@ const JOIN: &[&str] = &["join", "--json", "--no-mdns", "--rendezvous=meet", "--e
 fn saved(out: &str) -> String {
     let saved = events(out).into_iter().find(|event| event["event"] == "saved").expect(out);
     saved["file"].as_str().unwrap().to_owned()
-}
-
-fn events(out: &str) -> Vec<Value> {
-    out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 fn path(folder: &Path, name: &str) -> String {

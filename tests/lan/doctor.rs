@@ -31,9 +31,7 @@ impl Machines {
     }
 
     fn command(&self, number: usize, words: &[&str], secret: &str) -> std::process::Command {
-        let (mut command, home) = (self.lan.enter(number), self.home(number));
-        let program = ffp2p(words);
-        command.arg(program.get_program()).args(program.get_args());
+        let (mut command, home) = (self.lan.command(number, &ffp2p(words)), self.home(number));
         command.arg(format!("--rendezvous={}", home.join("meet").display()));
         command.env("XDG_STATE_HOME", home).env("FFP2P_SECRET", secret);
         command

@@ -2,6 +2,8 @@
 
 use std::{fs, path::Path, process::Command};
 
+use crate::support::said;
+
 /// Lines of an example, at most.
 const MAX_LINES: usize = 60;
 
@@ -25,11 +27,9 @@ fn run(name: &str) -> String {
     let built = cargo.current_dir(env!("CARGO_MANIFEST_DIR")).status().unwrap();
     assert!(built.success(), "{name} cannot be built");
     let programs = Path::new(env!("CARGO_BIN_EXE_ffp2p")).parent().unwrap();
-    let output = Command::new(programs.join("examples").join(name)).output().unwrap();
-    let (out, err) =
-        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{name}: {out}\n{err}");
-    out.into_owned()
+    let (code, out, err) = said(Command::new(programs.join("examples").join(name)));
+    assert_eq!(code, 0, "{name}: {out}\n{err}");
+    out
 }
 
 #[test]

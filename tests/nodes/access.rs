@@ -68,13 +68,15 @@ fn a_secret_is_asked_for_at_a_terminal() {
     let status = with("", meet.path(), &["status"]);
     let mut words = vec![status.get_program().to_str().unwrap()];
     words.extend(status.get_args().map(|word| word.to_str().unwrap()));
-    let mut script = Command::new("script");
-    script.args(["-qec", &words.join(" "), "/dev/null"]).env_remove("FFP2P_SECRET");
+    let mut script = Command::new("timeout");
+    script
+        .args(["120", "script", "-qec", &words.join(" "), "/dev/null"])
+        .env_remove("FFP2P_SECRET");
     let mut script = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let (mut typed, mut terminal) = (script.stdin.take().unwrap(), script.stdout.take().unwrap());
     let (mut shown, mut byte) = (Vec::new(), [0]);
     while !shown.ends_with(b"is locked; its secret: ") {
-        assert_eq!(terminal.read(&mut byte).unwrap(), 1, "{}", String::from_utf8_lossy(&shown));
+        assert_eq!(terminal.read(&mut byte).unwrap(), 1, "no prompt: {}", shown.escape_ascii());
         shown.push(byte[0]);
     }
     let (say, answer) = sync_channel(1);
@@ -94,7 +96,7 @@ fn a_secret_is_asked_for_at_a_terminal() {
         }
     };
     reader.join().unwrap();
-    assert!(script.wait().unwrap().success() && rest.contains("784"), "{rest}");
+    assert!(script.wait().unwrap().success() && rest.contains("784"), "no status: {rest}");
 }
 
 #[test]

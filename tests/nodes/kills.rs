@@ -9,7 +9,7 @@
 use serde_json::Value;
 
 use crate::support::{
-    cluster::{Cells, Cluster, Said},
+    cluster::{Cells, Cluster, NodeEvent},
     ffp2p,
     lan::Lan,
     model_of, run,
@@ -133,7 +133,7 @@ fn kill_some(cluster: &mut Cluster, cells: &mut Cells, chance: &mut Chance, kill
 }
 
 /// The next event of a run that must not be over yet.
-fn hear_on(cluster: &mut Cluster) -> Said {
+fn hear_on(cluster: &mut Cluster) -> NodeEvent {
     let said = cluster.hear();
     let is_over = said.event["event"] == "ended" && cluster.is_current(&said);
     assert!(!is_over, "the run was over too early; {}", cluster.report());
@@ -179,7 +179,7 @@ fn kill_ten_of(spec: &[String]) {
 }
 
 /// Waits for a matching event.
-fn wait_until(cluster: &mut Cluster, cells: &mut Cells, is_it: impl Fn(&Said) -> bool) {
+fn wait_until(cluster: &mut Cluster, cells: &mut Cells, is_it: impl Fn(&NodeEvent) -> bool) {
     loop {
         let said = hear_on(cluster);
         cells.see(&said);
@@ -190,12 +190,12 @@ fn wait_until(cluster: &mut Cluster, cells: &mut Cells, is_it: impl Fn(&Said) ->
 }
 
 /// Whether a node reports that a peer has come, or fell silent.
-fn reports_peer(said: &Said, state: &str) -> bool {
+fn reports_peer(said: &NodeEvent, state: &str) -> bool {
     said.event["event"] == "peer" && said.event["state"] == state
 }
 
 /// Whether a node reports an owner other than `name` for each shard.
-fn reports_other_owners(said: &Said, name: &str) -> bool {
+fn reports_other_owners(said: &NodeEvent, name: &str) -> bool {
     let owners = said.event["owners"].as_array();
     let is_other = |owner: &Value| *owner != "" && *owner != name;
     owners.is_some_and(|owners| owners.iter().all(is_other))
@@ -341,7 +341,7 @@ fn stop_an_owner(cluster: &mut Cluster) -> (usize, usize) {
 fn wait_for_owner(
     cluster: &mut Cluster,
     shard: usize,
-    is_it: impl Fn(&Said) -> bool,
+    is_it: impl Fn(&NodeEvent) -> bool,
     name: &str,
 ) -> Vec<usize> {
     let mut told = Vec::new();

@@ -35,7 +35,7 @@ const LINES: usize = 4096;
 
 /// One line of one node.
 #[derive(Debug)]
-pub(crate) struct Said {
+pub(crate) struct NodeEvent {
     /// The node's place in the cluster.
     pub(crate) slot: usize,
     /// The number of the node's start.
@@ -58,8 +58,8 @@ pub(crate) struct Cluster {
     folder: TempDir,
     slots: Vec<Option<Running>>,
     lives: u32,
-    say: SyncSender<Said>,
-    said: Receiver<Said>,
+    say: SyncSender<NodeEvent>,
+    said: Receiver<NodeEvent>,
     log: VecDeque<String>,
     begun: Instant,
 }
@@ -105,7 +105,7 @@ impl Cluster {
     }
 
     /// Whether the node's current process reported this.
-    pub(crate) fn is_current(&self, said: &Said) -> bool {
+    pub(crate) fn is_current(&self, said: &NodeEvent) -> bool {
         self.slots[said.slot].as_ref().is_some_and(|running| running.life == said.life)
     }
 
@@ -121,7 +121,7 @@ impl Cluster {
         command.env("FFP2P_LOG", "warn").stdin(Stdio::piped());
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = process::spawn(&mut command);
-        let said = move |event| Said { slot, life, event };
+        let said = move |event| NodeEvent { slot, life, event };
         read(child.stdout.take().unwrap(), self.say.clone(), said, |line| {
             line.map_or(Some(json!({"event": "ended"})), |line| serde_json::from_str(&line).ok())
         });
@@ -135,8 +135,7 @@ impl Cluster {
     fn command(&self, slot: usize, args: &[&str]) -> Command {
         let node = ffp2p(args);
         let Some(lan) = &self.lan else { return node };
-        let mut command = lan.enter(slot);
-        command.arg(node.get_program()).args(node.get_args());
+        let mut command = lan.command(slot, &node);
         command.arg(format!("--listen={}:0", address(slot)));
         command
     }
@@ -192,7 +191,7 @@ impl Cluster {
     }
 
     /// The next event of any node.
-    pub(crate) fn hear(&mut self) -> Said {
+    pub(crate) fn hear(&mut self) -> NodeEvent {
         loop {
             let left = BOUND.saturating_sub(self.begun.elapsed());
             let Ok(said) = self.said.recv_timeout(left) else {
@@ -211,7 +210,7 @@ impl Cluster {
     }
 
     /// Records a node's peer id.
-    fn learn_name(&mut self, said: &Said) {
+    fn learn_name(&mut self, said: &NodeEvent) {
         if said.event["event"] == "ready" && self.is_current(said) {
             let name = said.event["peer"].as_str().map(str::to_owned);
             self.slots[said.slot].iter_mut().for_each(|running| running.name.clone_from(&name));
@@ -224,7 +223,7 @@ impl Cluster {
     }
 
     /// The shards that living nodes other than the speaker own, each with its owner.
-    pub(crate) fn owners(&self, said: &Said) -> Vec<(usize, usize)> {
+    pub(crate) fn owners(&self, said: &NodeEvent) -> Vec<(usize, usize)> {
         let owners = said.event["owners"].as_array().into_iter().flatten().enumerate();
         let slot = |owner: &Value| {
             let known = |slot: &usize| self.name(*slot).is_some_and(|name| *owner == name);
@@ -276,8 +275,8 @@ fn damage_blobs(folder: &std::path::Path) {
 /// Reads lines on a thread of its own, until they end or the test does.
 fn read(
     from: impl Read + Send + 'static,
-    say: SyncSender<Said>,
-    said: impl Fn(Value) -> Said + Send + 'static,
+    say: SyncSender<NodeEvent>,
+    said: impl Fn(Value) -> NodeEvent + Send + 'static,
     event: impl Fn(Option<String>) -> Option<Value> + Send + 'static,
 ) {
     std::thread::spawn(move || {
@@ -306,7 +305,7 @@ pub(crate) struct Cells(BTreeSet<(u64, u64)>);
 
 impl Cells {
     /// Records an event and returns the number of known cells.
-    pub(crate) fn see(&mut self, said: &Said) -> usize {
+    pub(crate) fn see(&mut self, said: &NodeEvent) -> usize {
         if said.event["event"] == "chapter" {
             let number = |name: &str| said.event[name].as_u64().unwrap();
             self.0.insert((number("shard"), number("chapter")));

@@ -193,6 +193,14 @@ impl Lan {
         self.nodes[number].enter(self.is_root)
     }
 
+    /// The same command on host `number`.
+    pub(crate) fn command(&self, number: usize, local: &Command) -> Command {
+        let mut command = self.enter(number);
+        command.arg(local.get_program()).args(local.get_args()).stdin(Stdio::null());
+        command.envs(local.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command
+    }
+
     /// Puts a firewall up at a node; why not, when this system cannot.
     fn try_firewall(&self, number: usize, wall: Wall) -> Result<(), String> {
         let mut command = self.enter(number);

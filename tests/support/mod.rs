@@ -72,6 +72,20 @@ pub(crate) fn model_of(args: &[&str]) -> String {
         .to_owned()
 }
 
+/// The lines of JSON output.
+pub(crate) fn events(out: &str) -> Vec<Value> {
+    out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// A PNG file with `width` pixels in a row.
+pub(crate) fn grey_png(width: u32, pixels: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let mut encoder = png::Encoder::new(&mut bytes, width, pixels.len() as u32 / width);
+    encoder.set_color(png::ColorType::Grayscale);
+    encoder.write_header().unwrap().write_image_data(pixels).unwrap();
+    bytes
+}
+
 /// A running node.
 pub(crate) struct Node {
     pub(crate) child: Child,
@@ -87,11 +101,7 @@ impl Node {
 
     /// The same as host `number` of a LAN.
     pub(crate) fn join_in(lan: &lan::Lan, number: usize, args: &[&str]) -> Self {
-        let node = ffp2p(&[&["join", "--json"], args].concat());
-        let mut command = lan.enter(number);
-        command.arg(node.get_program()).args(node.get_args()).stdin(Stdio::null());
-        command.envs(node.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        Self::start(command)
+        Self::start(lan.command(number, &ffp2p(&[&["join", "--json"], args].concat())))
     }
 
     /// Starts a command that ends in the binary and prints its events.
