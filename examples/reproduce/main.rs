@@ -1,7 +1,7 @@
 //! Trains a table of runs, several seeds each, and compares their accuracy with the paper's figures.
 //!
-//! Rule: what counts is the last epoch on the whole test set, chosen before the first step. Each
-//! finished run is one line of a file, so that an interrupted table goes on where it stopped.
+//! Rule: the result is that of the last epoch on the whole test set, never of the best epoch. Each
+//! finished run is saved, so an interrupted table resumes.
 //!
 //! ```sh
 //! cargo run --release --example reproduce -- --data mnist=mnist:DIR --data cifar10=folder:PATH
@@ -74,7 +74,7 @@ pub(crate) struct Run {
     pub(crate) seeds: u64,
     /// Its spec, data and seed aside.
     pub(crate) spec: SpecArgs,
-    /// Whose data, if not everybody's.
+    /// The split of the data in a federated run.
     pub(crate) federation: Option<Federation>,
     /// The paper's figures, in words.
     pub(crate) paper: String,

@@ -1,6 +1,4 @@
 //! The page: accuracies next to the paper's and the best published figures.
-//!
-//! Rule: a figure comes from a line of the results and a run without one is left out.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;

@@ -109,11 +109,8 @@ fn a_folder_of_photographs_is_a_set() {
         let class = dir.path().join("photos").join(["cat", "dog"][i as usize % 2]);
         fs::create_dir_all(&class).unwrap();
         let (columns, rows) = (200 + i, 300 - i);
-        let file = fs::File::create(class.join(format!("{i}.png"))).unwrap();
-        let mut encoder = png::Encoder::new(file, columns, rows);
-        encoder.set_color(png::ColorType::Grayscale);
         let pixels = vec![(i % 2 * 200 + i) as u8; (columns * rows) as usize];
-        encoder.write_header().unwrap().write_image_data(&pixels).unwrap();
+        fs::write(class.join(format!("{i}.png")), grey_png(columns, &pixels)).unwrap();
     }
     let model = dir.path().join("model");
     let (model, data) =

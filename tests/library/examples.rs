@@ -2,13 +2,13 @@
 
 use std::{fs, path::Path, process::Command};
 
-use crate::support::said;
+use crate::support::{grey_png, said};
 
 /// Lines of an example, at most.
 const MAX_LINES: usize = 60;
 
 /// Runs an example and returns its output.
-fn run(name: &str) -> String {
+fn run(name: &str, files: &[&Path]) -> String {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("examples/{name}.rs"));
     let source = fs::read_to_string(file).unwrap();
     assert!(source.starts_with("//! ") && source.lines().count() <= MAX_LINES, "{name}");
@@ -27,31 +27,43 @@ fn run(name: &str) -> String {
     let built = cargo.current_dir(env!("CARGO_MANIFEST_DIR")).status().unwrap();
     assert!(built.success(), "{name} cannot be built");
     let programs = Path::new(env!("CARGO_BIN_EXE_ffp2p")).parent().unwrap();
-    let (code, out, err) = said(Command::new(programs.join("examples").join(name)));
+    let mut example = Command::new(programs.join("examples").join(name));
+    example.args(files);
+    let (code, out, err) = said(example);
     assert_eq!(code, 0, "{name}: {out}\n{err}");
     out
 }
 
 #[test]
 fn train_alone() {
-    let out = run("train_alone");
+    let out = run("train_alone", &[]);
     assert!(out.contains("epoch 4: ") && out.contains("model "), "{out}");
 }
 
 #[test]
 fn two_nodes() {
-    let out = run("two_nodes");
+    let out = run("two_nodes", &[]);
     let ends: Vec<&str> = out.lines().filter(|line| line.starts_with("model ")).collect();
     assert!(ends.len() == 2 && ends[0] == ends[1], "{out}");
 }
 
 #[test]
-fn rehearse() {
-    let out = run("rehearse");
+fn simulate() {
+    let out = run("simulate", &[]);
     assert_eq!(out.lines().count(), 4, "{out}");
 }
 
 #[test]
 fn own_data() {
-    assert_eq!(run("own_data"), "[0.1, -0.2]: class 1\n[1.1, 1.1]: class 0\n");
+    assert_eq!(run("own_data", &[]), "[0.1, -0.2]: class 1\n[1.1, 1.1]: class 0\n");
+}
+
+#[test]
+fn own_images() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let vertical: Vec<u8> = (0..24 * 24).map(|at| if at % 24 / 2 == 5 { 255 } else { 9 }).collect();
+    fs::write(&file, grey_png(24, &vertical)).unwrap();
+    let out = run("own_images", &[file.path()]);
+    let classes: Vec<_> = out.lines().filter_map(|line| line.rsplit(' ').next()).collect();
+    assert_eq!(classes, ["0", "1", "1"], "{out}");
 }
