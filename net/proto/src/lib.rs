@@ -12,9 +12,9 @@
 mod audit;
 mod config;
 mod event;
+#[cfg(any(test, fuzzing, feature = "sim"))]
+mod fake;
 mod flow;
-#[cfg(any(test, fuzzing))]
-pub mod fuzz;
 mod id;
 mod jobs;
 mod known;
@@ -25,6 +25,7 @@ mod placement;
 mod plan;
 mod recent;
 mod replication;
+mod scores;
 #[cfg(feature = "sim")]
 pub mod sim;
 mod snapshot;
@@ -38,6 +39,8 @@ pub use config::{
     MAX_FETCHES, MAX_MEMBERS, MAX_TRAIN_IN_FLIGHT,
 };
 pub use event::{Input, Merge, Notice, Output, Parts, Recomputed};
+#[cfg(any(test, fuzzing))]
+pub use fake::fuzz;
 pub use id::{BlobRef, Hash, NodeId, ShardId, Term, Time};
 pub use message::{
     Audits, Batch, BatchRun, Change, Checkpoint, Correction, Heartbeat, Kept, Lease, MAX_LIST,

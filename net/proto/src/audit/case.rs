@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::announced::{Announced, Receipt};
+use super::receipts::{Announced, Receipt};
 use super::starts::Starts;
 use crate::known::Known;
 use crate::outbox::{Fact, Outbox};

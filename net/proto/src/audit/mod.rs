@@ -3,11 +3,10 @@
 //! Rule: nobody's word counts against a computation. Who finds a chapter false says so with all that it
 //! takes to compute it, and each peer does before it believes it.
 
-mod announced;
-pub(crate) mod auditing;
+pub(crate) mod auditor;
 mod case;
-pub(crate) mod corrections;
 mod draw;
+mod receipts;
 mod starts;
 
 use crate::Hash;

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use crate::known::Known;
 use crate::outbox::Outbox;
-use crate::replication::retention::needed_steps;
+use crate::replication::checkpoint_eviction::needed_steps;
 use crate::{Batch, BlobRef, Hash, ShardId};
 
 /// Batches by shard and step, each held.

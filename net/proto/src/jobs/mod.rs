@@ -6,7 +6,7 @@
 mod branch;
 mod inputs;
 mod job;
-mod merging;
+mod merges;
 mod shard;
 mod trainer;
 
@@ -20,7 +20,7 @@ use crate::known::own::{JobsView, Phase};
 use crate::outbox::{Fact, Outbox};
 use crate::{Batch, BlobRef, Hash, Lease, Merge, NodeId, ShardId, Task};
 use job::{Job, Work};
-use merging::Merging;
+use merges::Merging;
 use trainer::InTrainer;
 
 /// A step that the trainer has answered, and the load under which it was asked.

@@ -11,27 +11,28 @@ pub(crate) mod chapters;
 pub(crate) mod checkpoints;
 pub(crate) mod connectivity;
 pub(crate) mod heartbeat;
-pub(crate) mod learning;
+mod leases;
 pub(crate) mod members;
 pub(crate) mod own;
+pub(crate) mod positions;
 pub(crate) mod provenance;
-pub(crate) mod standing;
+pub(crate) mod results;
 pub(crate) mod supply;
 pub(crate) mod trust;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::audit::corrections::Corrections;
+use crate::known::trust::corrections::Corrections;
 use crate::outbox::Outbox;
-use crate::placement::leases::Leases;
 use crate::{Config, Lease, NodeId, Notice, Plan, Role, Score, ShardId, Task, Time};
 use changes::Changes;
 use checkpoints::Checkpoints;
 use connectivity::Connectivity;
+use leases::Leases;
 use members::Members;
 use own::{AuditsView, BatchesView, JobsView, Own, ScoringView};
 use provenance::Provenance;
-use trust::{Trust, waiting::Awaited};
+use trust::{Trust, stalls::Awaited};
 
 /// A peer to which nothing happened for so long was away, ms.
 const AWAY_MS: u64 = 30_000;

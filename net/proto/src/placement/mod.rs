@@ -5,12 +5,11 @@
 //! has a version, and it is computed again when that changes.
 
 pub(crate) mod assignment;
+pub(crate) mod branch_claims;
 mod branch_pace;
 pub(crate) mod candidates;
-pub(crate) mod chapter_order;
-pub(crate) mod claiming;
-pub(crate) mod hand_over;
-pub(crate) mod leases;
+pub(crate) mod lease_handover;
+pub(crate) mod shard_claims;
 
 use std::collections::BTreeSet;
 
@@ -18,9 +17,9 @@ use crate::known::Known;
 use crate::outbox::Outbox;
 use crate::{MAX_TRAIN_IN_FLIGHT, NodeId, ShardId};
 use assignment::Assignment;
-use chapter_order::ChapterOrder;
-use claiming::Claiming;
-use hand_over::HandOver;
+use branch_claims::ChapterOrder;
+use lease_handover::HandOver;
+use shard_claims::Claiming;
 
 /// The duty to take and give away tasks.
 #[derive(Debug, Default)]

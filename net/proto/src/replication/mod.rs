@@ -4,7 +4,7 @@
 //! what nobody waits for holds nothing up.
 
 pub(crate) mod blobs;
-pub(crate) mod copies;
-pub(crate) mod fetching;
-pub(crate) mod pacing;
-pub(crate) mod retention;
+pub(crate) mod checkpoint_eviction;
+pub(crate) mod fetch_pace;
+pub(crate) mod fetches;
+pub(crate) mod replicas;

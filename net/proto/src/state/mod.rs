@@ -7,19 +7,19 @@
 
 mod intake;
 
-use crate::audit::auditing::Auditing;
-use crate::flow::announcing::Announcing;
+use crate::audit::auditor::Auditing;
+use crate::flow::announcements::Announcing;
 use crate::flow::flow_control::FlowControl;
 use crate::flow::starvation::Starvation;
 use crate::jobs::Jobs;
 use crate::known::Known;
 use crate::lifecycle::completion::Completion;
-use crate::lifecycle::leaving::may_stop;
-use crate::lifecycle::scoring::Scoring;
+use crate::lifecycle::shutdown::may_stop;
 use crate::outbox::{Effect, Outbox};
 use crate::placement::Placement;
-use crate::replication::fetching::Fetching;
-use crate::replication::retention;
+use crate::replication::checkpoint_eviction;
+use crate::replication::fetches::Fetching;
+use crate::scores::Scoring;
 use crate::timers::Timers;
 use crate::{Config, Input, Message, NodeId, Output, Plan, Role, Snapshot, Time};
 
@@ -132,7 +132,7 @@ impl State {
         self.jobs.settle(&self.known, &mut self.out);
         self.absorb();
         self.publish();
-        retention::settle(&self.known, &mut self.out);
+        checkpoint_eviction::settle(&self.known, &mut self.out);
         self.absorb();
         self.flow_control.settle(&self.known, &mut self.out);
         self.known.publish_lacking(self.flow_control.view());

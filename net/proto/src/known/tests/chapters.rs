@@ -1,7 +1,7 @@
 //! Tests of chapters and branches: which are open, taken, and can be begun.
 
 use super::*;
-use crate::known::trust::waiting::{GRACE_MS, PATIENCE};
+use crate::known::trust::stalls::{GRACE_MS, PATIENCE};
 use crate::testing::*;
 use crate::{Checkpoint, Heartbeat, Plan, Role};
 

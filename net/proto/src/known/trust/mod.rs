@@ -6,14 +6,15 @@
 //! this process lives. A peer that does not deliver what it says it holds is a suspect until it is
 //! met again.
 
-mod belief;
+mod acceptance;
+pub(crate) mod corrections;
 mod delivery;
-pub(super) mod waiting;
+pub(super) mod stalls;
 
 use crate::outbox::Outbox;
 use crate::recent::Recent;
 use crate::{NodeId, Notice, ShardId};
-use belief::Record;
+use acceptance::Record;
 use delivery::Deliveries;
 
 /// False blobs that a peer may send; with the next it is shut out.

@@ -3,7 +3,7 @@
 //! Rule: no node that stays is left without the model, and the model is the sequential run's.
 
 use crate::Hash;
-use crate::audit::corrections::MAX_CORRECTIONS;
+use crate::known::trust::corrections::MAX_CORRECTIONS;
 use crate::sim::machine::node::Node;
 use crate::sim::stage::Stage;
 

@@ -4,9 +4,8 @@
 
 pub(crate) mod boot;
 pub(crate) mod fleet;
-pub(crate) mod job;
 pub(crate) mod node;
-pub(crate) mod scoring;
+pub(crate) mod scorer;
 pub(crate) mod shell;
 pub(crate) mod speedometer;
 pub(crate) mod store;

@@ -7,7 +7,7 @@ use crate::sim::clock::Moment;
 use crate::sim::events::Event;
 use crate::sim::machine::boot::boot;
 use crate::sim::machine::training::{self, Training};
-use crate::sim::network::bluffing::bluff;
+use crate::sim::network::bluffs::bluff;
 use crate::sim::network::byzantine::Byzantine;
 use crate::sim::network::cables::Cause;
 use crate::sim::network::transport::Transport;

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
+use crate::fake::shell::undone;
 use crate::sim::forecast::costs::Costs;
-use crate::sim::machine::job::undone;
-use crate::sim::machine::scoring::Scoring;
+use crate::sim::machine::scorer::Scoring;
 use crate::sim::machine::speedometer::Speedometer;
 use crate::sim::machine::store::Store;
 use crate::sim::mathematics::digest::{loss_micro, score};

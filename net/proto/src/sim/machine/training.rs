@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use crate::fake::shell::{reads_of, undone};
 use crate::sim::events::Event;
-use crate::sim::machine::job::{reads_of, undone};
 use crate::sim::machine::node::Node;
 use crate::sim::mathematics::reference::chapter_again;
 use crate::sim::stage::Stage;

@@ -2,7 +2,7 @@
 //!
 //! Rule: it is never kinder than a real one, and decides nothing.
 
-pub(crate) mod bluffing;
+pub(crate) mod bluffs;
 pub(crate) mod byzantine;
 pub(crate) mod cables;
 pub(crate) mod links;

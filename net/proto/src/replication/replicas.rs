@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use crate::known::Known;
 use crate::known::checkpoints::Entry;
-use crate::lifecycle::scoring_order::scorer_at;
+use crate::scores::order::scorer_at;
 use crate::{BlobRef, NodeId, Role, ShardId, Time};
 
 /// Another peer tries after this long without the wanted copies, ms: longer than pacing holds them back.

@@ -186,5 +186,5 @@ impl Known {
 }
 
 #[cfg(test)]
-#[path = "tests/standing.rs"]
+#[path = "tests/positions.rs"]
 mod tests;

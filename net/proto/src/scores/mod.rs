@@ -3,13 +3,15 @@
 //! Rule: each epoch is scored by one peer, and by the next in order if that one does not say that it
 //! does. What an epoch is scored with is held until its score is here.
 
+pub(crate) mod order;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::scoring_order::turn_to_score;
 use crate::known::Known;
 use crate::known::own::ScoringView;
 use crate::outbox::{Fact, Outbox};
 use crate::{Hash, Message, Output, Score, Time};
+use order::turn_to_score;
 
 /// A peer that says that it scores an epoch is believed for this many times `score_ms`.
 const SCORING_PATIENCE: u64 = 10;

@@ -250,7 +250,7 @@ fn a_mean_that_would_be_given_up_at_once_is_not_fetched() {
     scene.hold([large(0, 50)]);
     fetch_mean(&mut scene, &mut fetching, &change(1, 0, None));
     scene.drain();
-    crate::replication::retention::settle(&scene.known, &mut scene.out);
+    crate::replication::checkpoint_eviction::settle(&scene.known, &mut scene.out);
     assert!(scene.facts().contains(&Fact::Settled(change(1, 0, None))));
     scene.known.settle_change(&change(1, 0, None), &mut scene.out);
     assert_eq!(asked(&mut scene, &mut fetching), [(large(0, 20).blob, A)]);

@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::assignment::{Assigned, time};
-use super::claiming::vacant;
+use super::shard_claims::vacant;
 use crate::known::Known;
 use crate::known::own::{JobStatus, Phase};
 use crate::outbox::{Fact, Outbox};
@@ -194,5 +194,5 @@ fn overloads(known: &Known, (shard, target): Move, speed: u64) -> bool {
 }
 
 #[cfg(test)]
-#[path = "hand_over_tests.rs"]
+#[path = "tests/lease_handover.rs"]
 mod tests;

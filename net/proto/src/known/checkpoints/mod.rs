@@ -252,5 +252,4 @@ impl Checkpoints {
 }
 
 #[cfg(test)]
-#[path = "tests/checkpoints.rs"]
 mod tests;

@@ -113,5 +113,5 @@ fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
 }
 
 #[cfg(test)]
-#[path = "tests/retention.rs"]
+#[path = "tests/checkpoint_eviction.rs"]
 mod tests;

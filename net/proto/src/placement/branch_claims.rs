@@ -179,5 +179,5 @@ fn in_turn(costs: &[u64], candidates: &[Candidate]) -> usize {
 }
 
 #[cfg(test)]
-#[path = "tests/chapter_order.rs"]
+#[path = "tests/branch_claims.rs"]
 mod tests;

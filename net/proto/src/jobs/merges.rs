@@ -240,5 +240,5 @@ fn made(
 }
 
 #[cfg(test)]
-#[path = "tests/merging.rs"]
+#[path = "tests/merges.rs"]
 mod tests;

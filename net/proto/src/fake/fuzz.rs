@@ -301,7 +301,7 @@ mod tests {
     /// What a fuzzer found on its way: each line comes to other lines of the code.
     #[test]
     fn a_peer_goes_on_whatever_it_was_told_before() {
-        let found = include_str!("../../../tests/fuzz/decisions.txt");
+        let found = include_str!("../../../../tests/fuzz/decisions.txt");
         let byte =
             |digits: &[u8]| u8::from_str_radix(std::str::from_utf8(digits).unwrap(), 16).unwrap();
         for line in found.lines() {

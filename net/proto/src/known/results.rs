@@ -367,5 +367,5 @@ impl Known {
 }
 
 #[cfg(test)]
-#[path = "tests/learning.rs"]
+#[path = "tests/results.rs"]
 mod tests;

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::copies::{Turns, bridges, copy_duties, rescues};
-use super::pacing::Pacing;
+use super::fetch_pace::Pacing;
+use super::replicas::{Turns, bridges, copy_duties, rescues};
 use crate::known::Known;
 use crate::known::own::Phase;
 use crate::outbox::{Fact, Outbox};
@@ -201,5 +201,5 @@ fn routes<'a>(known: &Known, cells: impl Iterator<Item = &'a Cell>) -> BTreeSet<
 }
 
 #[cfg(test)]
-#[path = "tests/fetching.rs"]
+#[path = "tests/fetches.rs"]
 mod tests;
