@@ -33,6 +33,7 @@ mod state;
 #[cfg(test)]
 mod testing;
 mod timers;
+mod turn;
 
 pub use config::{
     AUDIT_ALL, Config, MAX_BATCHES_PER_MESSAGE, MAX_CHECKPOINTS_PER_SHARD, MAX_FETCH_BYTES,

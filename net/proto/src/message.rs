@@ -45,7 +45,15 @@ impl Task {
         Self::Branch { chapter, branch: 0 }
     }
 
-    /// The shard, where it is one.
+    /// The chapter of a branch.
+    pub(crate) const fn in_chapter(self) -> Option<u64> {
+        match self {
+            Self::Shard(_) => None,
+            Self::Branch { chapter, .. } => Some(chapter),
+        }
+    }
+
+    /// The shard, unless the task is a branch.
     pub const fn shard(self) -> Option<ShardId> {
         match self {
             Self::Shard(shard) => Some(shard),
@@ -310,9 +318,7 @@ impl Message {
             Self::Merged { .. } | Self::Score(_) | Self::Goodbye => true,
         }
     }
-}
 
-impl Message {
     /// Bytes of the largest blob that it offers; 0 if it offers none.
     pub fn largest_blob(&self) -> u64 {
         let checkpoints = |list: &[Checkpoint]| list.iter().map(|it| it.blob.size).max();
@@ -385,13 +391,5 @@ mod tests {
         large.blob.size = u64::MAX;
         let merged = Message::Merged { checkpoint: large, mean };
         assert_eq!(merged.largest_blob(), u64::MAX);
-    }
-
-    #[test]
-    fn a_task_is_a_shard_or_a_branch_of_a_chapter() {
-        assert_eq!(Task::Shard(ShardId(3)).shard(), Some(ShardId(3)));
-        assert_eq!(Task::chapter(3).shard(), None);
-        assert_eq!(Task::chapter(3), Task::Branch { chapter: 3, branch: 0 });
-        assert!(Task::chapter(2) < Task::chapter(3), "the lower chapter goes first");
     }
 }

@@ -17,10 +17,7 @@ use crate::{BlobRef, Change, Hash, Output, ShardId, Task};
 
 /// The chapter of a branch.
 pub(super) fn chapter(task: Task) -> u64 {
-    match task {
-        Task::Branch { chapter, .. } => chapter,
-        Task::Shard(_) => 0,
-    }
+    task.in_chapter().unwrap_or(0)
 }
 
 /// The number of a branch within its chapter.

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::known::Known;
 use crate::outbox::{Fact, Outbox};
-use crate::{BlobRef, Change, Checkpoint, Hash, Merge, NodeId, Output, Parts, Role, ShardId, Time};
+use crate::turn::Turns;
+use crate::{BlobRef, Change, Checkpoint, Hash, Merge, NodeId, Output, Parts, Role, ShardId};
 
 /// A shard and a chapter.
 type Cell = (u64, ShardId);
@@ -33,16 +34,15 @@ struct Open {
 pub(super) struct Merging {
     open: BTreeMap<Cell, Open>,
     /// Since when the branches of a chapter could be merged.
-    since: BTreeMap<Cell, Time>,
+    turns: Turns<Cell>,
 }
 
 impl Merging {
     /// Hands to the trainer what can be merged and is this peer's to merge.
     pub(super) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         let cells = mergeable(known);
-        self.since.retain(|cell, _| cells.contains(cell));
+        self.turns.track(cells.iter().copied(), known.now());
         for &(chapter, shard) in &cells {
-            self.since.entry((chapter, shard)).or_insert(known.now());
             let start = known.plan().chapter_start(chapter);
             if start == 0 || known.holds(shard, start) {
                 self.merge_branches((chapter, shard), known, out);
@@ -158,8 +158,8 @@ impl Merging {
         if !known.takes_work() {
             return wanted;
         }
-        let mine = self.since.iter().filter(|(cell, since)| is_mine(**cell, **since, known));
-        for (&(chapter, shard), _) in mine {
+        let turn = |cell| self.turns.turn(cell, known.now(), known.config().silent_ms);
+        for (chapter, shard) in self.turns.waiting().filter(|it| place(*it, known) <= turn(*it)) {
             let branches = (0..known.plan().branches_of(chapter)).map(Some);
             let entries = branches.filter_map(|it| known.changes().at(chapter, shard, it));
             let start = known.checkpoints().at(shard, known.plan().chapter_start(chapter));
@@ -197,16 +197,16 @@ fn held(known: &Known, (chapter, shard): Cell, branch: Option<u16>) -> Option<Ch
     entry.holders.contains(&known.me()).then_some(entry.change)
 }
 
-/// Whether this peer merges a cell: it made the change that names the merger, or nobody has merged it
-/// for so long that all may who hold the start, and then all: those could be unable to reach each other.
-fn is_mine((chapter, shard): Cell, since: Time, known: &Known) -> bool {
+/// This peer's place in the order of mergers. First comes the maker of the merging branch, then all
+/// holders of the start, then everybody, because the holders may be unable to reach each other.
+fn place((chapter, shard): Cell, known: &Known) -> u64 {
     let (plan, start) = (known.plan(), known.plan().chapter_start(chapter));
-    let holds_start = start == 0 || known.holds(shard, start);
-    let merger = known.changes().at(chapter, shard, Some(plan.merging_branch(chapter, shard)));
-    let merger = merger.map(|entry| entry.change.by);
-    let waited = known.now().since(since) / known.config().silent_ms.max(1);
-    let is_gone = merger.is_some_and(|it| !known.members().contains(it));
-    holds_start && (merger == Some(known.me()) || is_gone || waited >= 1) || waited >= 2
+    if start > 0 && !known.holds(shard, start) {
+        return 2;
+    }
+    let branch = known.changes().at(chapter, shard, Some(plan.merging_branch(chapter, shard)));
+    let is_another = |maker| maker != known.me() && known.members().contains(maker);
+    u64::from(branch.is_none_or(|entry| is_another(entry.change.by)))
 }
 
 /// The trainer has merged a cell; the store has the checkpoint and the mean, held.

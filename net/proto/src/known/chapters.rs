@@ -132,8 +132,7 @@ impl Known {
         if self.is_overdue() {
             return Some(first);
         }
-        let is_later =
-            |task: &Task| matches!(task, Task::Branch { chapter, .. } if *chapter > first);
+        let is_later = |task: &Task| task.in_chapter() > Some(first);
         let waits = self.own.jobs.jobs.keys().any(is_later);
         let end = self.plan.chapter_start(first + 1);
         (waits && self.checkpoints.has_unreadable_from(end)).then_some(first)
@@ -151,12 +150,8 @@ impl Known {
 
     /// The checkpoints that this peer's branches need or will need, those needed first in front.
     pub(crate) fn branch_needs(&self) -> Vec<(ShardId, u64)> {
-        let branches = || {
-            self.own.jobs().filter_map(|job| match job.task {
-                Task::Branch { chapter, .. } => Some((chapter, job.shard)),
-                Task::Shard(_) => None,
-            })
-        };
+        let branches =
+            || self.own.jobs().filter_map(|job| Some((job.task.in_chapter()?, job.shard)));
         let needs = branches().flat_map(|(chapter, shard)| {
             let shards = self.plan.shards().skip(usize::from(shard.0));
             shards.map(move |shard| (shard, self.entry_step(shard, chapter)))
@@ -178,10 +173,7 @@ impl Known {
         {
             return Vec::new();
         }
-        let last = branches().next_back().and_then(|job| match job.task {
-            Task::Branch { chapter, .. } => Some(chapter),
-            Task::Shard(_) => None,
-        });
+        let last = branches().next_back().and_then(|job| job.task.in_chapter());
         let is_free = |chapter: &u64| self.free_branches(*chapter).next().is_some();
         let next = last.and_then(|last| (last..self.plan.chapters()).find(is_free));
         let start = next.map(|chapter| self.plan.chapter_start(chapter));

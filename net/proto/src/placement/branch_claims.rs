@@ -17,13 +17,14 @@ use super::branch_pace;
 use super::candidates::{Candidate, Candidates};
 use crate::known::Known;
 use crate::outbox::{Fact, Outbox};
-use crate::{Lease, Message, NodeId, Plan, Task, Time};
+use crate::turn::Turns;
+use crate::{Lease, Message, NodeId, Plan, Task};
 
 /// Whose turn it is, and who let it pass.
 #[derive(Debug, Default)]
 pub(crate) struct ChapterOrder {
     /// The peer that is to take each branch, and since when.
-    turns: BTreeMap<Task, (NodeId, Time)>,
+    turns: Turns<(Task, NodeId)>,
     /// Peers that did not, each with the last branch that it had taken by then.
     passed: BTreeMap<NodeId, Option<Task>>,
 }
@@ -35,19 +36,12 @@ impl ChapterOrder {
         self.pass_over(known);
         let named = takers_of(known, &takeable, |id| !self.passed.contains_key(&id));
         let named = takeable.iter().zip(named).filter_map(|(task, taker)| Some((*task, taker?)));
-        let before = std::mem::take(&mut self.turns);
-        self.turns = named
-            .map(|(task, taker)| {
-                let since =
-                    before.get(&task).filter(|(it, _)| *it == taker).map(|(_, since)| *since);
-                (task, (taker, since.unwrap_or(known.now())))
-            })
-            .collect();
+        self.turns.track(named, known.now());
         if known.only_listens() || !known.takes_work() {
             return;
         }
-        let mine = self.turns.iter().filter(|(_, (taker, _))| *taker == known.me());
-        let mut mine: Vec<Lease> = mine.map(|(task, _)| lease(known, *task)).collect();
+        let mine = self.turns.waiting().filter(|(_, taker)| *taker == known.me());
+        let mut mine: Vec<Lease> = mine.map(|(task, _)| lease(known, task)).collect();
         if mine.is_empty() && !known.plan().is_private() {
             mine.extend(branch_pace::meanwhile(known, &takeable).map(|task| lease(known, task)));
         }
@@ -62,23 +56,19 @@ impl ChapterOrder {
     fn pass_over(&mut self, known: &Known) {
         let last = |id: NodeId| known.leases().of(id).next_back().map(|lease| lease.task);
         self.passed.retain(|id, before| known.members().contains(*id) && last(*id) <= *before);
-        let is_late = |task: &Task, id: NodeId, since: Time| {
+        let is_late = |&(task, id): &(Task, NodeId)| {
             // Those who see first that nobody takes a branch do; the others learn from that.
-            let is_others = known.leases().owner(*task).is_some_and(|owner| owner != id);
+            let is_others = known.leases().owner(task).is_some_and(|owner| owner != id);
             let patience = known.config().silent_ms / if is_others { 2 } else { 1 };
-            id != known.me() && known.now().since(since) >= patience
+            id != known.me() && self.turns.turn((task, id), known.now(), patience) > 0
         };
-        let late = self.turns.iter().filter(|(task, (id, since))| is_late(task, *id, *since));
-        self.passed.extend(late.map(|(_, (id, _))| (*id, last(*id))));
+        self.passed.extend(self.turns.waiting().filter(is_late).map(|(_, id)| (id, last(id))));
     }
 }
 
 /// The lease by which this peer takes a branch.
 fn lease(known: &Known, task: Task) -> Lease {
-    let Task::Branch { chapter, .. } = task else {
-        return Lease { task, term: known.leases().next_term(task), owner: known.me(), from: 0 };
-    };
-    let from = known.plan().chapter_start(chapter);
+    let from = known.plan().chapter_start(task.in_chapter().unwrap_or(0));
     Lease { task, term: known.leases().next_term(task), owner: known.me(), from }
 }
 
@@ -105,8 +95,7 @@ fn takers_of(
     let mut free = free.into_iter().map(|it| it.id);
     let last = |id: NodeId| known.leases().of(id).next_back().map(|lease| lease.task);
     let furthest = busy.iter().max_by_key(|it| last(it.id));
-    let is_lowest =
-        |task: Task| matches!(task, Task::Branch { chapter, .. } if chapter == open.start);
+    let is_lowest = |task: Task| task.in_chapter() == Some(open.start);
     let stuck =
         |task: Task| furthest.filter(|_| is_lowest(task) && !known.plan().merged).map(|it| it.id);
     takeable.iter().map(|&task| free.next().or_else(|| stuck(task))).collect()

@@ -7,6 +7,7 @@
 use super::assignment::time;
 use super::candidates::{Candidate, Candidates};
 use crate::known::Known;
+use crate::turn::place;
 use crate::{NodeId, Task};
 
 /// Among equals the slower one has at least this part of the faster one's speed, in quarters.
@@ -26,12 +27,8 @@ pub(super) fn worthwhile(known: &Known, candidates: &[Candidate]) -> usize {
 fn left(known: &Known) -> u64 {
     let (plan, near) = (known.plan(), known.near_chapters());
     let far = (plan.chapters() - near.end).saturating_mul(u64::from(plan.branches));
-    far + near.flat_map(|chapter| tasks(known, chapter)).filter(|it| !known.is_done(*it)).count()
-        as u64
-}
-
-fn tasks(known: &Known, chapter: u64) -> impl Iterator<Item = Task> + use<> {
-    (0..known.plan().branches_of(chapter)).map(move |branch| Task::Branch { chapter, branch })
+    let tasks = near.flat_map(|chapter| plan.tasks_of(chapter));
+    far + tasks.filter(|it| !known.is_done(*it)).count() as u64
 }
 
 fn of_branches((branches, left): (u16, u64), costs: &[u64], candidates: &[Candidate]) -> usize {
@@ -77,7 +74,7 @@ pub(super) fn meanwhile(known: &Known, takeable: &[Task]) -> Option<Task> {
     } else {
         &[]
     };
-    let before = known.members().workers().filter(|(id, _)| *id < known.me()).count();
+    let before = place(known.me(), known.members().workers().map(|(id, _)| id)) as usize;
     list.get(before.checked_rem(list.len())?).copied()
 }
 
@@ -107,14 +104,11 @@ fn speed_of(candidates: &[Candidate], id: NodeId) -> Option<u64> {
 
 /// Whether a peer much slower than this one owns a branch that is not done and below all of this peer's.
 fn waits_for_slower(known: &Known, candidates: &[Candidate]) -> bool {
-    let chapter = |task: Task| match task {
-        Task::Branch { chapter, .. } => Some(chapter),
-        Task::Shard(_) => None,
-    };
-    let lowest = known.own().jobs().filter_map(|job| chapter(job.task)).min().unwrap_or(0);
+    let lowest = known.own().jobs().filter_map(|job| job.task.in_chapter()).min().unwrap_or(0);
     let mine = speed_of(candidates, known.me()).unwrap_or(0);
     let is_slower = |speed: u64| speed.saturating_mul(4) < mine.saturating_mul(EQUAL_QUARTERS);
-    let mut below = (known.open_chapters().start..lowest).flat_map(|chapter| tasks(known, chapter));
+    let mut below =
+        (known.open_chapters().start..lowest).flat_map(|chapter| known.plan().tasks_of(chapter));
     below.any(|task| {
         let owner = known.leases().owner(task).filter(|_| !known.is_done(task));
         owner.and_then(|owner| speed_of(candidates, owner)).is_some_and(is_slower)

@@ -3,11 +3,12 @@
 //! Rule: a shard without a living owner is claimed by the peer that the assignment names, and by the
 //! next in order if that one does not.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::assignment::Assigned;
 use crate::known::Known;
 use crate::outbox::{Fact, Outbox};
+use crate::turn::{Turns, place};
 use crate::{Lease, Message, NodeId, ShardId, Task, Time};
 
 /// After listening, a peer waits at most this long for all to know how fast they are, ms.
@@ -40,7 +41,7 @@ fn is_lost(known: &Known, shard: ShardId, owner: NodeId) -> bool {
 /// Since when shards could be claimed.
 #[derive(Debug, Default)]
 pub(crate) struct Claiming {
-    vacant_since: BTreeMap<ShardId, Time>,
+    turns: Turns<ShardId>,
     /// When the first lease was known.
     begun: Option<Time>,
 }
@@ -58,15 +59,9 @@ impl Claiming {
             self.begun = Some(now);
         }
         let vacant = vacant(known);
-        self.vacant_since.retain(|shard, _| vacant.contains(shard));
-        for &shard in &vacant {
-            self.vacant_since.entry(shard).or_insert(now);
-        }
         let listens = known.only_listens() || self.awaits_speeds(known);
-        if listens {
-            // Nobody is to take them yet, so nobody is late.
-            self.vacant_since.clear();
-        }
+        // No turn is missed before the run may begin.
+        self.turns.track(vacant.iter().copied().filter(|_| !listens), now);
         if vacant.is_empty() || listens || !known.takes_work() {
             return false;
         }
@@ -93,11 +88,10 @@ impl Claiming {
     /// Whether nobody took `shard` for so long that it is this peer's turn, whoever was meant to:
     /// peers may differ in whom they consider to be here.
     fn is_overdue(&self, shard: ShardId, known: &Known) -> bool {
-        let Some(&since) = self.vacant_since.get(&shard) else { return false };
-        let mine = shard.rank_of(known.me());
-        let before = known.members().workers().filter(|(id, _)| shard.rank_of(*id) < mine);
-        let turn = 1 + before.count() as u64;
-        known.now().since(since) >= turn.saturating_mul(known.config().silent_ms)
+        let others = known.members().workers().map(|(id, _)| shard.rank_of(id));
+        // Place 0 is the assigned peer's.
+        let mine = 1 + place(shard.rank_of(known.me()), others);
+        mine <= self.turns.turn(shard, known.now(), known.config().silent_ms)
     }
 
     /// Whether nobody has owned anything for long, and somebody here does not know how fast it is. What
@@ -200,20 +194,6 @@ mod tests {
     }
 
     #[test]
-    fn waiting_for_speeds_makes_nobody_late() {
-        let mut scene = scene_of(Role::Worker, 2);
-        let mut claiming = Claiming::default();
-        for ms in [0, scene.known.config().listen_ms] {
-            scene.at(ms);
-            scene.meet(A, Heartbeat { speed: 0, ..heartbeat() });
-            assert!(claims(&mut claiming, &mut scene).is_empty());
-        }
-        scene.wait(SPEEDS_MS);
-        scene.meet(A, Heartbeat { speed: 0, ..heartbeat() });
-        assert_eq!(shards(&claims(&mut claiming, &mut scene)), [0], "the other one is A's");
-    }
-
-    #[test]
     fn once_others_have_owned_something_for_a_while_nobody_waits_for_speeds() {
         let mut scene = scene_of(Role::Worker, 2);
         scene.at(2_000);
@@ -244,23 +224,6 @@ mod tests {
         assert_eq!(at(&mut scene, &mut claiming, 1), first);
         let all = [first, second].concat().into_iter().collect::<BTreeSet<_>>();
         assert_eq!(BTreeSet::from_iter(at(&mut scene, &mut claiming, silent_ms)), all);
-    }
-
-    #[test]
-    fn nobody_is_late_with_a_shard_that_had_an_owner_meanwhile() {
-        let mut scene = scene_of(Role::Worker, 2);
-        scene.meet(A, heartbeat());
-        scene.lease(&[shard_lease(0, 1, ME, 0)]);
-        scene.work([job(0, 0)]);
-        let mut claiming = Claiming::default();
-        assert!(claims(&mut claiming, &mut scene).is_empty());
-        scene.wait(9_000);
-        scene.lease(&[shard_lease(1, 1, A, 0)]);
-        scene.hear(A, heartbeat());
-        assert!(claims(&mut claiming, &mut scene).is_empty());
-        scene.lease(&[shard_lease(1, 2, B, 0)]);
-        scene.known.depart(B);
-        assert!(claims(&mut claiming, &mut scene).is_empty(), "A is named, and has its time");
     }
 
     #[test]

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fetch_pace::Pacing;
-use super::replicas::{Turns, bridges, copy_duties, rescues};
+use super::replicas::{Shortages, bridges, copy_duties, rescues};
 use crate::known::Known;
 use crate::known::own::Phase;
 use crate::outbox::{Fact, Outbox};
@@ -24,7 +24,7 @@ pub(crate) struct Fetching {
     /// Blobs asked for and not answered, with the peer that was asked and their bytes.
     in_flight: BTreeMap<Hash, (NodeId, u64)>,
     pacing: Pacing,
-    turns: Turns,
+    shortages: Shortages,
     routes: BTreeSet<Cell>,
 }
 
@@ -33,7 +33,7 @@ impl Fetching {
         Self {
             in_flight: BTreeMap::new(),
             pacing: Pacing::new(now),
-            turns: Turns::default(),
+            shortages: Shortages::default(),
             routes: BTreeSet::new(),
         }
     }
@@ -41,8 +41,9 @@ impl Fetching {
     /// Asks for the blobs that are needed and not on their way, as far as the bounds allow.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         self.pacing.look(known);
-        self.turns.look(known);
-        let (needed, wanted) = (needed_checkpoints(known), wanted_checkpoints(known, &self.turns));
+        self.shortages.look(known);
+        let (needed, wanted) =
+            (needed_checkpoints(known), wanted_checkpoints(known, &self.shortages));
         self.routes = routes(known, needed.iter().chain(&wanted));
         if known.role() == Role::Onlooker || self.in_flight.len() >= MAX_FETCHES {
             return;
@@ -60,7 +61,7 @@ impl Fetching {
             for &source in &known.own().audits.sources {
                 self.ask(source, Some(MAX_FETCH_BYTES), out);
             }
-            let cells = unhurried(known, &self.turns);
+            let cells = unhurried(known, &self.shortages);
             self.routes.append(&mut routes(known, cells.iter()));
             let mut due = elsewhere(known, cells);
             due.retain(|(blob, _)| !self.in_flight.contains_key(&blob.hash));
@@ -146,23 +147,23 @@ fn needed_checkpoints(known: &Known) -> Vec<Cell> {
 
 /// Checkpoints that this peer will need, those of the whole model, and those that somebody cannot
 /// reach.
-fn wanted_checkpoints(known: &Known, turns: &Turns) -> Vec<Cell> {
+fn wanted_checkpoints(known: &Known, shortages: &Shortages) -> Vec<Cell> {
     let (plan, mut cells) = (known.plan(), known.needs_ahead());
     let at_end = |shard| known.checkpoints().at(shard, plan.steps).is_some();
     if plan.model_shards().all(at_end) {
         cells.extend(plan.model_shards().map(|shard| (shard, plan.steps)));
     }
-    cells.extend(bridges(known, turns));
+    cells.extend(bridges(known, shortages));
     cells
 }
 
 /// Fetches that nobody waits for: what an epoch is scored with, and what this peer has the duty to hold.
-fn unhurried(known: &Known, turns: &Turns) -> Vec<Cell> {
+fn unhurried(known: &Known, shortages: &Shortages) -> Vec<Cell> {
     let scoring = known.own().scoring;
     let scored = scoring.evaluating.filter(|_| !scoring.under_way);
     let scored = scored.map(|epoch| known.plan().epoch_end(epoch)).into_iter();
     let scored = scored.flat_map(|end| known.plan().model_shards().map(move |shard| (shard, end)));
-    scored.chain(copy_duties(known, turns)).collect()
+    scored.chain(copy_duties(known, shortages)).collect()
 }
 
 /// What to fetch for those of these checkpoints that others hold and this peer does not: the checkpoints

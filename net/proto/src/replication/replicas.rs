@@ -4,53 +4,53 @@
 //! come first in an order that shard and peers fix. If somebody cannot reach any of the holders, one
 //! peer that reaches both holds a copy, too. While copies do not come, more and more peers try.
 
-use std::collections::BTreeMap;
-
 use crate::known::Known;
 use crate::known::checkpoints::Entry;
 use crate::scores::order::scorer_at;
-use crate::{BlobRef, NodeId, Role, ShardId, Time};
+use crate::turn::{Turns, place};
+use crate::{BlobRef, NodeId, Role, ShardId};
 
 /// Another peer tries after this long without the wanted copies, ms: longer than pacing holds them back.
 const TURN_MS: u64 = 15_000;
 
 /// Peers that fetch the finished branches of a leaving peer.
-const RESCUERS: usize = 2;
+const RESCUERS: u64 = 2;
 
-/// The shards that lack copies: the last step that had enough, and since when.
+/// The shards that lack replicas, each with the last step that had enough.
 #[derive(Debug, Default)]
-pub(crate) struct Turns(BTreeMap<ShardId, (u64, Time)>);
+pub(crate) struct Shortages(Turns<(ShardId, u64)>);
 
-impl Turns {
+impl Shortages {
     pub(crate) fn look(&mut self, known: &Known) {
         let (wanted, anyone_cut) = (known.wanted_holders(), anyone_is_cut(known));
         let is_safe = |it: &&Entry| {
             it.holders.len() >= wanted && !(anyone_cut && known.is_cut_off(&it.holders))
         };
-        for shard in known.plan().shards() {
-            if known.checkpoints().latest(shard).is_none_or(|it| is_safe(&it)) {
-                self.0.remove(&shard);
-                continue;
-            }
-            let safe =
-                known.checkpoints().of(shard).rfind(is_safe).map_or(0, |it| it.checkpoint.step);
-            if self.0.get(&shard).is_none_or(|(before, _)| *before < safe) {
-                self.0.insert(shard, (safe, known.now()));
-            }
-        }
+        let shortage = |shard| {
+            known.checkpoints().latest(shard).filter(|it| !is_safe(it))?;
+            let safe = known.checkpoints().of(shard).rfind(is_safe).map(|it| it.checkpoint.step);
+            // Only progress restarts the turns; losing a replica does not.
+            Some((shard, safe.unwrap_or(0))).max(self.of(shard))
+        };
+        let shortages: Vec<_> = known.plan().shards().filter_map(shortage).collect();
+        self.0.track(shortages, known.now());
+    }
+
+    fn of(&self, shard: ShardId) -> Option<(ShardId, u64)> {
+        self.0.waiting().find(|(it, _)| *it == shard)
     }
 
     /// The number of peers that have let their turn pass.
     fn missed(&self, entry: &Entry, known: &Known) -> usize {
-        let lacking = self.0.get(&entry.checkpoint.shard);
-        lacking.map_or(0, |(_, since)| (known.now().since(*since) / TURN_MS) as usize)
+        let shortage = self.of(entry.checkpoint.shard);
+        shortage.map_or(0, |it| self.0.turn(it, known.now(), TURN_MS) as usize)
     }
 }
 
 /// The changes that this peer saves from leaving peers, each with its holder.
 pub(crate) fn rescues(known: &Known) -> Vec<(BlobRef, NodeId)> {
-    let before = known.members().keepers().take_while(|(id, _)| *id < known.me());
-    if known.role() != Role::Worker || known.is_leaving() || before.count() >= RESCUERS {
+    let mine = place(known.me(), known.members().keepers().map(|(id, _)| id));
+    if known.role() != Role::Worker || known.is_leaving() || mine >= RESCUERS {
         return Vec::new();
     }
     let lost = known.changes_lost_with(|id| known.members().get(id).is_some_and(|it| it.leaving));
@@ -60,7 +60,7 @@ pub(crate) fn rescues(known: &Known) -> Vec<(BlobRef, NodeId)> {
 /// The checkpoints of which this peer should hold copies: the latest of each shard, and tables,
 /// that have too few holders and have this peer among the first in the order that shard and peers
 /// fix. Shards that could lose most come first.
-pub(crate) fn copy_duties(known: &Known, turns: &Turns) -> Vec<(ShardId, u64)> {
+pub(crate) fn copy_duties(known: &Known, shortages: &Shortages) -> Vec<(ShardId, u64)> {
     if known.role() != Role::Worker {
         return Vec::new();
     }
@@ -73,7 +73,7 @@ pub(crate) fn copy_duties(known: &Known, turns: &Turns) -> Vec<(ShardId, u64)> {
         let taker = known.taker_at(entry.checkpoint.step);
         let taker = taker.filter(|id| !entry.holders.contains(id));
         let holders = entry.holders.iter().filter(stays).count() + usize::from(taker.is_some());
-        let missing = (wanted + turns.missed(entry, known)).saturating_sub(holders);
+        let missing = (wanted + shortages.missed(entry, known)).saturating_sub(holders);
         !(anyone_cut && known.is_cut_off(&entry.holders))
             && is_among_first(known, entry, missing, &takers, taker)
     });
@@ -85,7 +85,7 @@ pub(crate) fn copy_duties(known: &Known, turns: &Turns) -> Vec<(ShardId, u64)> {
 
 /// The checkpoints of which this peer should hold copies so that those who cannot reach their
 /// makers reach them; for that, there is always room.
-pub(crate) fn bridges(known: &Known, turns: &Turns) -> Vec<(ShardId, u64)> {
+pub(crate) fn bridges(known: &Known, shortages: &Shortages) -> Vec<(ShardId, u64)> {
     if known.role() != Role::Worker || !anyone_is_cut(known) {
         return Vec::new();
     }
@@ -96,7 +96,7 @@ pub(crate) fn bridges(known: &Known, turns: &Turns) -> Vec<(ShardId, u64)> {
         is_among_first(
             known,
             entry,
-            1 + turns.missed(entry, known),
+            1 + shortages.missed(entry, known),
             &able.collect::<Vec<_>>(),
             None,
         )
@@ -131,10 +131,10 @@ fn is_among_first(
     }
     // The peer that will score the epoch fetches all of this anyhow, and comes first.
     let scorer = scorer_at(known, entry.checkpoint.step);
-    let place = |id: NodeId| (scorer != Some(id), shard.rank_of(id));
+    let rank = |id: NodeId| (scorer != Some(id), shard.rank_of(id));
     // A rank is a hash, and there may be many others: most often few of them tell enough.
-    let mine = place(known.me());
-    let before = others.iter().filter(|id| lacks(id) && place(**id) < mine);
+    let mine = rank(known.me());
+    let before = others.iter().filter(|id| lacks(id) && rank(**id) < mine);
     before.take(missing).count() < missing
 }
 
@@ -173,11 +173,11 @@ mod tests {
     }
 
     fn copy_duties(known: &Known) -> Vec<(ShardId, u64)> {
-        super::copy_duties(known, &Turns::default())
+        super::copy_duties(known, &Shortages::default())
     }
 
     fn bridges(known: &Known) -> Vec<(ShardId, u64)> {
-        super::bridges(known, &Turns::default())
+        super::bridges(known, &Shortages::default())
     }
 
     #[test]

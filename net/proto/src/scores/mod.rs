@@ -5,12 +5,13 @@
 
 pub(crate) mod order;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::known::Known;
 use crate::known::own::ScoringView;
 use crate::outbox::{Fact, Outbox};
-use crate::{Hash, Message, Output, Score, Time};
+use crate::turn::Turns;
+use crate::{Hash, Message, Output, Score};
 use order::turn_to_score;
 
 /// A peer that says that it scores an epoch is believed for this many times `score_ms`.
@@ -32,7 +33,7 @@ pub(crate) struct Scoring {
     /// Epochs that this peer tried to score and could not.
     unscored: BTreeSet<u64>,
     /// Since when each epoch could be scored.
-    scorable: BTreeMap<u64, Time>,
+    scorable: Turns<u64>,
 }
 
 impl Scoring {
@@ -77,34 +78,39 @@ impl Scoring {
             let end = plan.epoch_end(epoch);
             plan.model_shards().all(|shard| known.checkpoints().at(shard, end).is_some())
         };
-        self.scorable.retain(|epoch, _| !scores.contains_key(epoch) && exist(*epoch));
         // This is asked all the time, and most epochs of a long run are still to come.
         let latest =
             |shard| known.checkpoints().latest(shard).map_or(0, |entry| entry.checkpoint.step);
         let furthest = plan.model_shards().map(latest).min().unwrap_or(0);
         let ended = (1..=plan.epochs()).take_while(|epoch| plan.epoch_end(*epoch) <= furthest);
-        for epoch in ended.filter(|epoch| !scores.contains_key(epoch) && exist(*epoch)) {
-            self.scorable.entry(epoch).or_insert(known.now());
-        }
+        let scorable = ended.filter(|epoch| !scores.contains_key(epoch) && exist(*epoch));
+        self.scorable.track(scorable, known.now());
     }
 
-    /// The first of them that it is this peer's turn to score.
+    /// The first epoch that it is this peer's turn to score.
     fn due_epoch(&self, known: &Known) -> Option<u64> {
-        let is_due = |epoch: u64, since: Time| {
-            let turn = || turn_to_score(known, epoch).saturating_mul(known.config().score_ms);
-            !self.unscored.contains(&epoch)
-                && !is_being_scored(known, epoch, since)
-                && known.now().since(since) >= turn()
-        };
-        let mut epochs = self.scorable.iter().map(|(&epoch, &since)| (epoch, since));
-        epochs.find(|&(epoch, since)| is_due(epoch, since)).map(|(epoch, _)| epoch)
+        let mut untried = self.unclaimed(known).filter(|epoch| !self.unscored.contains(epoch));
+        untried.find(|&epoch| turn_to_score(known, epoch) <= self.turn(epoch, known))
+    }
+
+    fn turn(&self, epoch: u64, known: &Known) -> u64 {
+        self.scorable.turn(epoch, known.now(), known.config().score_ms)
+    }
+
+    /// The scorable epochs that no other peer is scoring. A claim on the last epoch is ignored, because
+    /// the user waits for that score and peers have nothing else to do.
+    fn unclaimed(&self, known: &Known) -> impl Iterator<Item = u64> {
+        self.scorable.waiting().filter(|&epoch| {
+            epoch == known.plan().epochs()
+                || self.turn(epoch, known) >= SCORING_PATIENCE
+                || known.members().workers().all(|(_, member)| member.evaluating != epoch)
+        })
     }
 
     /// The number of epochs that could be scored and nobody does.
     fn waiting(&self, known: &Known) -> usize {
         let mine = self.evaluating.filter(|_| self.under_way.is_some());
-        let is_left = |epoch, since| mine != Some(epoch) && !is_being_scored(known, epoch, since);
-        self.scorable.iter().filter(|(epoch, since)| is_left(**epoch, **since)).count()
+        self.unclaimed(known).filter(|epoch| mine != Some(*epoch)).count()
     }
 
     /// The scorer has answered; without samples when it could not do it.
@@ -131,7 +137,7 @@ impl Scoring {
     pub(crate) fn go_back(&mut self) {
         self.is_void = self.under_way.is_some();
         self.unscored.clear();
-        self.scorable.clear();
+        self.scorable = Turns::default();
     }
 
     /// The store lost a blob: the scorer cannot read it, and what checkpoints of these steps it was can
@@ -149,15 +155,6 @@ impl Scoring {
         let (evaluating, waiting) = (self.evaluating, self.waiting(known));
         ScoringView { evaluating, under_way: self.under_way.is_some(), waiting }
     }
-}
-
-/// Whether another peer scores `epoch`, which could be scored since then. After the last epoch
-/// there is nothing else to do, and a score that does not come would keep the user waiting.
-fn is_being_scored(known: &Known, epoch: u64, since: Time) -> bool {
-    let patience = known.config().score_ms.saturating_mul(SCORING_PATIENCE);
-    epoch != known.plan().epochs()
-        && known.now().since(since) < patience
-        && known.members().workers().any(|(_, member)| member.evaluating == epoch)
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 
 use crate::known::Known;
 use crate::placement::assignment::time;
+use crate::turn;
 use crate::{Hash, NodeId, ShardId, Task};
 
 /// A place in the order of those that could score an epoch; the smallest comes first.
@@ -28,7 +29,7 @@ pub(crate) fn turn_to_score(known: &Known, epoch: u64) -> u64 {
     let mine = place(known.me(), known.own().speed, 0);
     let others = known.members().workers();
     let others = others.map(|(id, it)| place(id, it.speed, it.evaluating));
-    others.filter(|other| *other < mine).count() as u64
+    turn::place(mine, others)
 }
 
 /// The peer that shall score the epoch that ends at `step` and has no score yet, as things stand.

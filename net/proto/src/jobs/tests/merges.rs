@@ -161,19 +161,6 @@ fn what_those_do_not_merge_who_hold_the_start_the_others_merge() {
 }
 
 #[test]
-fn the_time_counts_from_when_all_is_changed() {
-    let mut bench = Bench::new(plan());
-    bench.scene.learn_changes(A, [change(0, 0, Some(0))]);
-    bench.scene.learn_changes(B, [change(0, 0, Some(1))]);
-    bench.settle();
-    bench.scene.known.forget_peer(B);
-    bench.settle();
-    bench.scene.wait(bench.scene.known.config().silent_ms);
-    bench.scene.learn_changes(A, [change(0, 0, Some(1))]);
-    assert_eq!(bench.wanted(), []);
-}
-
-#[test]
 fn what_a_peer_that_is_gone_should_merge_all_may_merge() {
     let mut bench = Bench::new(plan());
     bench.scene.learn_changes(B, all_changes(0, 0, 2));

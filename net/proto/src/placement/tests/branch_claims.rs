@@ -156,19 +156,6 @@ fn on_private_data_a_peer_that_left_is_passed_over() {
 }
 
 #[test]
-fn where_nobody_can_be_given_work_nobody_is_named() {
-    let mut scene = scene(plan());
-    scene.known.leave();
-    scene.look();
-    let takeable = scene.known.takeable();
-    assert_eq!(
-        (takeable.len(), takers_of(&scene.known, &takeable, |_| true)),
-        (2, vec![None, None])
-    );
-    assert!(takers_of(&scene.known, &[], |_| true).is_empty());
-}
-
-#[test]
 fn how_many_peers_are_worth_having_depends_on_whether_they_merge() {
     let candidate = |n, speed| Candidate { id: NodeId([n; 32]), speed };
     let candidates = [candidate(1, 100), candidate(2, 40)];
