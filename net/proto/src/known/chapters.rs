@@ -7,9 +7,8 @@
 use std::ops::Range;
 
 use super::Known;
-use super::members::Member;
 use super::own::{JobStatus, Phase};
-use crate::{Lease, NodeId, Role, ShardId, Task};
+use crate::{Lease, NodeId, ShardId, Task};
 
 impl Known {
     /// The chapters that are not over in every shard.
@@ -31,27 +30,17 @@ impl Known {
     /// peer only if one of the two says so.
     pub(super) fn may_lease(&self, lease: Lease, from: NodeId) -> bool {
         let is_claimed = from == self.me || from == lease.owner;
-        // Nor does it go to one who does not do it, or does it from something that was false.
-        let rests_elsewhere = |it: &Member| it.basis != self.basis();
-        let is_idle = lease.owner != self.me
-            && (self.is_idle(lease.owner)
-                || self.members.get(lease.owner).is_some_and(rests_elsewhere));
+        let is_trusted = lease.owner == self.me || self.standing(lease.owner).is_trusted();
         let is_given = || self.leases.owner(lease.task) == Some(from);
         let is_free = || lease.task.shard().is_some() || !self.is_taken(lease.task);
-        !is_idle && self.accepts_lease(lease) && (is_claimed || is_given() || is_free())
+        is_trusted && self.accepts_lease(lease) && (is_claimed || is_given() || is_free())
     }
 
     /// Whether somebody who is here owns `task`.
     pub(crate) fn is_taken(&self, task: Task) -> bool {
         match self.leases.owner(task) {
             Some(owner) if owner == self.me => self.own.jobs.jobs.contains_key(&task),
-            Some(owner) => {
-                let member = self.members.get(owner);
-                let can = |it: &Member| {
-                    it.heard && !it.leaving && it.role != Role::Paused && it.basis == self.basis()
-                };
-                member.is_some_and(can) && !self.is_idle(owner)
-            }
+            Some(owner) => self.standing(owner).gets_work(),
             None => false,
         }
     }

@@ -37,6 +37,10 @@ impl Connectivity {
         self.links.contains(&peer)
     }
 
+    pub(super) fn is_avoided(&self, peer: NodeId) -> bool {
+        self.avoided.contains(&peer)
+    }
+
     pub(super) fn unlink(&mut self, peer: NodeId) {
         self.links.remove(&peer);
     }
@@ -113,19 +117,14 @@ impl Known {
         apart.chain(self.trust.shut_out()).take(MAX_AVOIDED).collect()
     }
 
-    /// Whether what `peer` holds is out of reach.
-    pub(crate) fn is_avoided(&self, peer: NodeId) -> bool {
-        self.connectivity.avoided.contains(&peer)
-    }
-
     /// Whether a worker says that it avoids anybody.
     pub(crate) fn anyone_avoids(&self) -> bool {
-        self.members.workers().any(|(_, member)| !member.avoids.is_empty())
+        self.workers().any(|(_, member)| !member.avoids.is_empty())
     }
 
     /// Whether a worker cannot reach any of `holders`, as it says.
     pub(crate) fn is_cut_off(&self, holders: &BTreeSet<NodeId>) -> bool {
-        let mut lonely = self.members.workers().filter(|(_, member)| !member.avoids.is_empty());
+        let mut lonely = self.workers().filter(|(_, member)| !member.avoids.is_empty());
         lonely.any(|(id, _)| self.is_cut_from(id, holders))
     }
 
@@ -191,7 +190,7 @@ mod tests {
         let version = scene.known.version();
         scene.wait(1);
         scene.look();
-        assert!(scene.known.avoids() == [A] && scene.known.is_avoided(A));
+        assert!(scene.known.avoids() == [A] && !scene.known.standing(A).is_reachable());
         assert_ne!(scene.known.version(), version, "it can be given no work");
         let latest = scene.known.checkpoints().latest(S0).map(|entry| entry.checkpoint.step);
         assert_eq!(latest, Some(10));

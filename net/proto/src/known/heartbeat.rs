@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::Known;
 use crate::outbox::Outbox;
-use crate::{BatchRun, Checkpoint, Heartbeat, Kept, MAX_LIST, NodeId, Role};
+use crate::{BatchRun, Checkpoint, Heartbeat, Kept, MAX_LIST, NodeId};
 
 /// A speed beyond this is no honest one, in millions of multiply-accumulates a second.
 const MAX_SPEED: u64 = 1 << 40;
@@ -93,32 +93,14 @@ impl Known {
 
     /// The data that this peer keeps now.
     pub(crate) fn kept(&self) -> Kept {
-        let checkpoints = self.held_bytes();
+        let sizes = self.checkpoints.held_by(self.me).map(|it| it.blob.size);
+        let checkpoints = sizes.fold(0, u64::saturating_add);
         Kept {
             batches: self.own.batches.bytes.saturating_add(self.own.jobs.bytes),
             checkpoints,
             on_disk: self.config.on_disk,
             full: checkpoints >= self.config.copy_bytes,
         }
-    }
-
-    fn held_bytes(&self) -> u64 {
-        let held = self.checkpoints.held_by(self.me);
-        held.fold(0, |sum, it| sum.saturating_add(it.blob.size))
-    }
-
-    /// The peers that take copies of others' checkpoints, this one perhaps among them.
-    pub(crate) fn takers(&self) -> impl Iterator<Item = NodeId> + '_ {
-        let others = self.members.keepers().filter(|(_, member)| !member.kept.full);
-        let others = others.filter(|(id, _)| !self.is_avoided(*id));
-        let takes = self.role == Role::Worker && self.held_bytes() < self.config.copy_bytes;
-        others.map(|(id, _)| id).chain(takes.then_some(self.me))
-    }
-
-    /// The number of peers that shall hold each checkpoint: its maker and the replicas, as far as there
-    /// are peers with room.
-    pub(crate) fn wanted_holders(&self) -> usize {
-        self.config.replicas.saturating_add(1).min(self.takers().count()).max(1)
     }
 
     /// The checkpoints of this peer that a heartbeat has room for, the most wanted first: the newest
@@ -146,7 +128,7 @@ mod tests {
     use super::*;
     use crate::known::own::ScoringView;
     use crate::testing::*;
-    use crate::{Config, Plan, Score, ShardId};
+    use crate::{Config, Plan, Role, Score, ShardId};
 
     fn progress_of(scene: &Scene, shard: u16) -> u64 {
         scene.known.position(ShardId(shard))

@@ -13,7 +13,7 @@ use crate::{Audits, BatchRun, Config, Heartbeat, Kept, MAX_MEMBERS, NodeId, Role
 const OVERTAKEN_MS: u64 = 10_000;
 
 /// Knowledge about one peer.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Member {
     pub(crate) role: Role,
     pub(crate) leaving: bool,
@@ -53,8 +53,6 @@ pub(crate) struct Members {
     map: BTreeMap<NodeId, Member>,
     /// The last peers that said goodbye: an overtaken heartbeat must not bring them back.
     departed: Recent<NodeId>,
-    /// The corrections that this peer rests on: who rests on others works on another run, for now.
-    basis: u64,
     version: u64,
 }
 
@@ -68,22 +66,9 @@ impl Members {
             return None;
         }
         let member = self.map.entry(id).or_insert_with(|| Member {
-            role: Role::Worker,
-            leaving: false,
-            complete: false,
-            basis: self.basis,
-            speed: 0,
-            batches: Vec::new(),
-            evaluating: 0,
-            kept: Kept::default(),
-            audits: Audits::default(),
-            avoids: Vec::new(),
-            heard: false,
             since: now,
-            gone_at: now,
-            heartbeat_seq: 0,
             beaten: now,
-            request_seq: 0,
+            ..Member::default()
         });
         member.gone_at = now.after(config.silent_ms);
         Some(member)
@@ -133,12 +118,6 @@ impl Members {
         member.avoids.clone_from(&beat.avoids);
         self.version += u64::from(changed);
         Some(is_new)
-    }
-
-    /// This peer rests on other corrections from now on.
-    pub(crate) fn rest_on(&mut self, basis: u64) {
-        self.basis = basis;
-        self.version += 1;
     }
 
     /// An epoch has its score: whoever was scoring it can score the next one, though its heartbeat
@@ -202,28 +181,6 @@ impl Members {
     pub(crate) fn iter(&self) -> impl Iterator<Item = (NodeId, &Member)> {
         self.map.iter().map(|(&id, member)| (id, member))
     }
-
-    /// The peers that can be given work: those that said of themselves that they take it.
-    pub(crate) fn workers(&self) -> impl Iterator<Item = (NodeId, &Member)> {
-        self.keepers().filter(|(_, member)| member.role == Role::Worker)
-    }
-
-    /// Whether at least as many other workers rest on what `from` does as on what this peer does, `against` aside.
-    pub(crate) fn most_follow(&self, from: NodeId, against: Option<NodeId>) -> bool {
-        let theirs = self.get(from).map(|it| it.basis).filter(|basis| *basis != self.basis);
-        let follows = |it: &Member| it.heard && it.role == Role::Worker && Some(it.basis) == theirs;
-        let gone = self.iter().filter(|(id, it)| *id != from && follows(it)).count();
-        let stay = self.workers().filter(|(id, _)| *id != from && Some(*id) != against).count();
-        gone >= stay
-    }
-
-    /// The peers that keep copies: those that can be given work, and those that pause.
-    pub(crate) fn keepers(&self) -> impl Iterator<Item = (NodeId, &Member)> {
-        let keeps = |role: Role| matches!(role, Role::Worker | Role::Paused);
-        self.iter().filter(move |(_, member)| {
-            member.heard && keeps(member.role) && !member.leaving && member.basis == self.basis
-        })
-    }
 }
 
 #[cfg(test)]
@@ -276,52 +233,12 @@ mod tests {
     }
 
     #[test]
-    fn a_goodbye_is_final() {
-        let config = Config::default();
-        let mut members = Members::default();
-        members.heartbeat(A, &beat(1), Time(0), &config);
-        assert_eq!(members.depart(A), Some(Role::Worker));
-        assert_eq!(members.depart(A), None);
-        assert_eq!(members.heartbeat(A, &beat(2), Time(1), &config), None);
-    }
-
-    #[test]
     fn hearsay_keeps_nobody_alive() {
         let config = Config::default();
         let mut members = Members::default();
         members.told_of(A, Time(0), &config);
-        assert!(members.contains(A) && members.workers().next().is_none());
+        assert!(members.get(A).is_some_and(|it| !it.heard));
         members.told_of(A, Time(2_000), &config);
         assert_eq!(members.expire(Time(2_500)), [(A, Role::Worker)]);
-    }
-
-    #[test]
-    fn a_lost_connection_shortens_the_patience() {
-        let config = Config::default();
-        let mut members = Members::default();
-        members.heartbeat(A, &beat(1), Time(0), &config);
-        members.disconnected(A, Time(10), &config);
-        assert_eq!(members.expire(Time(1_010)), [(A, Role::Worker)]);
-    }
-
-    #[test]
-    fn a_peer_holds_the_batches_of_the_runs_that_it_told() {
-        let (config, mut members) = (Config::default(), Members::default());
-        let batches = vec![BatchRun { shard: ShardId(1), from: 3, until: 5 }];
-        members.heartbeat(A, &Heartbeat { batches, ..beat(1) }, Time(0), &config);
-        let holds = |shard, step| members.get(A).is_some_and(|it| it.holds_batch(shard, step));
-        assert!((0..9).filter(|&step| holds(ShardId(1), step)).eq([3, 4]));
-        assert!(!holds(ShardId(0), 3));
-    }
-
-    #[test]
-    fn whoever_looks_or_leaves_is_given_no_work() {
-        let (config, mut members) = (Config::default(), Members::default());
-        members.heartbeat(A, &beat(1), Time(0), &config);
-        assert_eq!(members.workers().count(), 1);
-        members.heartbeat(A, &Heartbeat { leaving: true, ..beat(2) }, Time(0), &config);
-        assert_eq!(members.workers().count(), 0);
-        members.heartbeat(A, &Heartbeat { role: Role::Onlooker, ..beat(3) }, Time(0), &config);
-        assert_eq!((members.workers().count(), members.iter().count()), (0, 1));
     }
 }

@@ -17,6 +17,7 @@ pub(crate) mod own;
 pub(crate) mod positions;
 pub(crate) mod provenance;
 pub(crate) mod results;
+mod standing;
 pub(crate) mod supply;
 pub(crate) mod trust;
 
@@ -368,11 +369,6 @@ impl Known {
     /// `peer` made something false, as this peer has computed itself.
     pub(crate) fn convict(&mut self, peer: NodeId, reason: &'static str, out: &mut Outbox) {
         self.trust.convict(peer, reason, out);
-    }
-
-    /// Whether `peer` keeps work without doing it.
-    pub(crate) fn is_idle(&self, peer: NodeId) -> bool {
-        self.trust.is_idle(peer) || (self.plan.is_by_chapter() && self.withholds(peer))
     }
 
     /// `from` announces batches of these shards: whatever was suspected of it is worth a try.

@@ -28,9 +28,8 @@ impl Known {
             return self.blame(holder, "a checkpoint of a cell that the run does not have", out);
         }
         let rests_elsewhere = checkpoint.basis != self.corrections.basis(checkpoint.step);
-        if !self.is_avoided(holder)
+        if self.standing(holder).is_reachable()
             && !rests_elsewhere
-            && !self.withholds(holder)
             && self.accepts_checkpoint(&checkpoint, holder)
         {
             self.learn(checkpoint, holder, out);
@@ -286,7 +285,6 @@ impl Known {
         let evidence = self.corrections.add(correction, end, computed);
         evidence.into_iter().for_each(|hash| out.release(hash));
         let basis = self.corrections.basis(end);
-        self.members.rest_on(self.basis());
         self.own_version += 1;
         let made = ends.into_iter().filter(|_| computed);
         made.for_each(|it| self.made(Checkpoint { basis, ..it }, out));

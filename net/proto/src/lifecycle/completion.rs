@@ -34,7 +34,7 @@ impl Completion {
         }
         let is_scored = known.scores().contains_key(&plan.epochs());
         // Who pauses scores nothing, and the others may have gone.
-        let is_left = known.own().paused && known.members().workers().next().is_none();
+        let is_left = known.own().paused && known.workers().next().is_none();
         let is_over = (is_scored || is_left) && !known.own().audits.is_open;
         // A peer that still trains may yet contradict a model that this one was only told of.
         let is_told = |it: &Checkpoint| {

@@ -31,14 +31,14 @@ fn nobody_waits(known: &Known) -> bool {
 
 /// Whether leaving now loses nothing that somebody here would miss.
 fn may_leave(known: &Known) -> bool {
-    if known.members().keepers().next().is_none() {
+    if known.keepers().next().is_none() {
         return true;
     }
     let latest = known.plan().shards().filter_map(|shard| known.checkpoints().latest(shard));
     let mut missed = latest.chain(known.tables_at_least(known.first_table()));
     let copied = missed.all(|entry| entry.holders.iter().any(|holder| *holder != known.me()))
         && known.changes_lost_with(|id| id == known.me()).next().is_none();
-    if known.members().workers().next().is_none() {
+    if known.workers().next().is_none() {
         // Those who pause take copies, and nothing else.
         return copied;
     }

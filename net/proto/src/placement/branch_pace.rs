@@ -74,7 +74,7 @@ pub(super) fn meanwhile(known: &Known, takeable: &[Task]) -> Option<Task> {
     } else {
         &[]
     };
-    let before = place(known.me(), known.members().workers().map(|(id, _)| id)) as usize;
+    let before = place(known.me(), known.workers().map(|(id, _)| id)) as usize;
     list.get(before.checked_rem(list.len())?).copied()
 }
 

@@ -29,7 +29,7 @@ pub(crate) struct Candidates {
 impl Candidates {
     /// Those by what is known now. A peer whose speed is unknown counts as the average of the others.
     pub(crate) fn of(known: &Known) -> Self {
-        let workers = known.members().workers().filter(|(id, _)| !known.is_idle(*id));
+        let workers = known.workers().filter(|(id, _)| known.standing(*id).gets_work());
         let mut list: Vec<_> =
             workers.map(|(id, member)| Candidate { id, speed: member.speed }).collect();
         let me = known.me();

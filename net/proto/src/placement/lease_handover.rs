@@ -185,7 +185,7 @@ fn is_stuck(known: &Known, job: &JobStatus) -> bool {
 /// a chapter's end later.
 fn overloads(known: &Known, (shard, target): Move, speed: u64) -> bool {
     let open = known.open_chapters();
-    let others = known.members().workers().map(|(id, member)| (id, member.speed));
+    let others = known.workers().map(|(id, member)| (id, member.speed));
     let times = others
         .chain([(known.me(), known.own().speed)])
         .map(|(id, speed)| time(known.work_of(id, &open), speed));

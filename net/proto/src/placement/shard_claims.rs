@@ -35,7 +35,9 @@ pub(crate) fn vacant(known: &Known) -> BTreeSet<ShardId> {
 /// batches do not come, or it has finished and cannot hear that they are gone.
 fn is_lost(known: &Known, shard: ShardId, owner: NodeId) -> bool {
     let ended = known.position(shard) >= known.plan().steps;
-    known.is_idle(owner) || ((ended || known.is_suspect(shard, owner)) && known.is_avoided(owner))
+    let standing = known.standing(owner);
+    !standing.is_trusted()
+        || (!standing.is_reachable() && (ended || known.is_suspect(shard, owner)))
 }
 
 /// Since when shards could be claimed.
@@ -88,7 +90,7 @@ impl Claiming {
     /// Whether nobody took `shard` for so long that it is this peer's turn, whoever was meant to:
     /// peers may differ in whom they consider to be here.
     fn is_overdue(&self, shard: ShardId, known: &Known) -> bool {
-        let others = known.members().workers().map(|(id, _)| shard.rank_of(id));
+        let others = known.workers().map(|(id, _)| shard.rank_of(id));
         // Place 0 is the assigned peer's.
         let mine = 1 + place(shard.rank_of(known.me()), others);
         mine <= self.turns.turn(shard, known.now(), known.config().silent_ms)
@@ -97,7 +99,7 @@ impl Claiming {
     /// Whether nobody has owned anything for long, and somebody here does not know how fast it is. What
     /// the slowest says of its speed may come after the shards that it then took.
     fn awaits_speeds(&self, known: &Known) -> bool {
-        let others = known.members().workers().map(|(_, member)| member.speed);
+        let others = known.workers().map(|(_, member)| member.speed);
         let mut speeds = others.chain([known.own().speed]);
         let begun =
             self.begun.is_some_and(|at| known.now().since(at) >= known.heartbeat_interval_ms());
@@ -303,7 +305,7 @@ mod tests {
         scene.wait(6_000);
         scene.hear(A, says(20));
         scene.look();
-        assert!(scene.known.is_avoided(A));
+        assert!(!scene.known.standing(A).is_reachable());
         assert!(vacant(&scene.known).is_empty(), "it may come back into reach");
         scene.known.suspect_holders(ShardId(0), 5);
         assert_eq!(vacant(&scene.known), BTreeSet::from([ShardId(0)]));

@@ -108,7 +108,7 @@ impl Pacing {
     /// behind.
     pub(crate) fn may_ask(&self, known: &Known) -> bool {
         let is_trained = |shard| known.checkpoints().at(shard, known.plan().steps).is_some();
-        let others = known.members().workers().count() as u64;
+        let others = known.workers().count() as u64;
         self.is_due(known.now(), others.max(1))
             || known.members().iter().any(|(_, member)| member.leaving)
             || known.own().scoring.waiting > 1

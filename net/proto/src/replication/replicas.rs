@@ -49,7 +49,7 @@ impl Shortages {
 
 /// The changes that this peer saves from leaving peers, each with its holder.
 pub(crate) fn rescues(known: &Known) -> Vec<(BlobRef, NodeId)> {
-    let mine = place(known.me(), known.members().keepers().map(|(id, _)| id));
+    let mine = place(known.me(), known.keepers().map(|(id, _)| id));
     if known.role() != Role::Worker || known.is_leaving() || mine >= RESCUERS {
         return Vec::new();
     }
@@ -91,7 +91,7 @@ pub(crate) fn bridges(known: &Known, shortages: &Shortages) -> Vec<(ShardId, u64
     }
     let entries = worth_copies(known).chain(at_open_chapters(known));
     let mine = entries.filter(|entry| known.is_cut_off(&entry.holders)).filter(|entry| {
-        let workers = known.members().workers().map(|(id, _)| id).chain([known.me()]);
+        let workers = known.workers().map(|(id, _)| id).chain([known.me()]);
         let able = workers.filter(|id| !known.is_cut_from(*id, &entry.holders));
         is_among_first(
             known,

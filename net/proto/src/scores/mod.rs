@@ -103,7 +103,7 @@ impl Scoring {
         self.scorable.waiting().filter(|&epoch| {
             epoch == known.plan().epochs()
                 || self.turn(epoch, known) >= SCORING_PATIENCE
-                || known.members().workers().all(|(_, member)| member.evaluating != epoch)
+                || known.workers().all(|(_, member)| member.evaluating != epoch)
         })
     }
 

@@ -27,7 +27,7 @@ struct Place {
 pub(crate) fn turn_to_score(known: &Known, epoch: u64) -> u64 {
     let place = places(known, epoch);
     let mine = place(known.me(), known.own().speed, 0);
-    let others = known.members().workers();
+    let others = known.workers();
     let others = others.map(|(id, it)| place(id, it.speed, it.evaluating));
     turn::place(mine, others)
 }
@@ -40,7 +40,7 @@ pub(crate) fn scorer_at(known: &Known, step: u64) -> Option<NodeId> {
     let own = known.own();
     let scores = own.scoring.evaluating.unwrap_or(0);
     let mine = (place(known.me(), own.speed, scores), known.me());
-    let others = known.members().workers();
+    let others = known.workers();
     let others = others.map(|(id, it)| (place(id, it.speed, it.evaluating), id));
     others.chain([mine]).min().map(|(_, id)| id)
 }

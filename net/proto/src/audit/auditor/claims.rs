@@ -93,7 +93,7 @@ impl Auditing {
         }
         if !known.can_audit() {
             // Workers adopt it if it is true; a few may never do so.
-            if known.members().most_follow(from, claim.against) {
+            if known.most_follow(from, claim.against) {
                 out.fact(Fact::Believed(claim));
             }
             return;

@@ -291,7 +291,7 @@ impl Auditing {
 fn is_chosen(chapter: u64, known: &Known) -> bool {
     let (chapters, percent) = (known.plan().chapters(), known.config().audit_percent);
     // All others together do as many times this peer's work as they are.
-    let others = (known.members().workers().count() as u64).max(1);
+    let others = (known.workers().count() as u64).max(1);
     let is_long = chapters.saturating_mul(percent) >= 100 * LAST_CHECK_CHAPTERS * (others + 1);
     let was_lied_to = known.basis() != 0;
     (chapter + 1 == chapters && (is_long || was_lied_to))

@@ -199,10 +199,10 @@ impl Known {
         let open = self.remembered();
         let rests_elsewhere =
             change.basis != self.corrections.basis(self.plan.chapter_start(chapter + 1));
-        if self.is_avoided(holder) || !open.contains(&chapter) || rests_elsewhere {
+        if !open.contains(&chapter) || rests_elsewhere {
             return;
         }
-        if self.withholds(holder) || !self.accepts_change(&change, holder) {
+        if !self.standing(holder).is_reachable() || !self.accepts_change(&change, holder) {
             return;
         }
         let is_new = self.changes.at(chapter, shard, branch).is_none();

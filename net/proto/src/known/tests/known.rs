@@ -49,7 +49,7 @@ fn an_owner_that_is_only_told_of_gets_the_time_to_be_heard() {
     let mut scene = scene();
     scene.lease(&[shard_lease(0, 1, A, 0), shard_lease(1, 1, ME, 0)]);
     assert!(scene.known.members().contains(A) && !scene.known.members().contains(ME));
-    assert_eq!(scene.known.members().workers().count(), 0, "it said nothing of itself");
+    assert_eq!(scene.known.workers().count(), 0, "it said nothing of itself");
     scene.wait(scene.known.config().silent_ms);
     assert_eq!(scene.known.expire(), [(A, Role::Worker)]);
 }

@@ -56,7 +56,7 @@ impl Known {
     /// Whether this peer can verify workers, or can follow workers that it verified before its pause.
     fn needs_proof(&self) -> bool {
         self.checks_others()
-            && (self.can_audit() || self.members.workers().any(|(id, _)| self.is_verified(id)))
+            && (self.can_audit() || self.workers().any(|(id, _)| self.is_verified(id)))
     }
 
     fn takes_word_of(&self, peer: NodeId) -> bool {
@@ -181,7 +181,7 @@ impl Known {
     /// The first heartbeat of `peer`.
     pub(in crate::known) fn note_arrival(&mut self, peer: NodeId, heartbeat: &Heartbeat) {
         // A peer that does not train loses sight of the run with the last worker.
-        self.is_newcomer |= !self.takes_work() && self.members.workers().all(|(id, _)| id == peer);
+        self.is_newcomer |= !self.takes_work() && self.workers().all(|(id, _)| id == peer);
         let was_met = std::mem::replace(&mut self.trust.records.entry(peer).was_met, true);
         if !heartbeat.held.is_empty() && (self.is_newcomer || !(was_met || self.needs_proof())) {
             self.trust.records.entry(peer).is_senior = true;

@@ -25,7 +25,7 @@ pub(super) struct Deliveries {
 
 impl Known {
     /// Whether the offers of `peer` are ignored for now.
-    pub(crate) fn withholds(&self, peer: NodeId) -> bool {
+    pub(in crate::known) fn withholds(&self, peer: NodeId) -> bool {
         self.trust.deliveries.ignored.is_paused(peer, self.now)
     }
 
@@ -86,6 +86,6 @@ mod tests {
             scene.wait(FAILING_MS);
         }
         scene.learn_changes(A, [claim]);
-        assert!(!scene.known.is_done(Task::chapter(0)) && scene.known.is_idle(A));
+        assert!(!scene.known.is_done(Task::chapter(0)) && !scene.known.standing(A).is_trusted());
     }
 }
