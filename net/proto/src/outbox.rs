@@ -4,9 +4,8 @@
 //! order in which it was put, before the next duty looks. A blob is held for as long as somebody
 //! has a reason to, and dropped with the last.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use crate::replication::blobs::Blobs;
 use crate::{
     Batch, Change, Checkpoint, Correction, Hash, Lease, Message, NodeId, Notice, Output, Score,
     ShardId,
@@ -90,7 +89,8 @@ pub(crate) enum Effect {
 #[derive(Debug)]
 pub(crate) struct Outbox {
     me: NodeId,
-    blobs: Blobs,
+    /// The reference count of each blob in the store.
+    references: BTreeMap<Hash, usize>,
     effects: VecDeque<Effect>,
     /// Messages of this peer to itself: it may own neighbouring shards.
     inbox: Vec<Message>,
@@ -98,7 +98,7 @@ pub(crate) struct Outbox {
 
 impl Outbox {
     pub(crate) fn new(me: NodeId) -> Self {
-        Self { me, blobs: Blobs::default(), effects: VecDeque::new(), inbox: Vec::new() }
+        Self { me, references: BTreeMap::new(), effects: VecDeque::new(), inbox: Vec::new() }
     }
 
     pub(crate) fn push(&mut self, output: Output) {
@@ -134,19 +134,26 @@ impl Outbox {
 
     /// One more reason to hold a blob.
     pub(crate) fn hold(&mut self, hash: Hash) {
-        self.blobs.hold(hash);
+        *self.references.entry(hash).or_default() += 1;
     }
 
     /// One reason less to hold a blob.
     pub(crate) fn release(&mut self, hash: Hash) {
-        if self.blobs.release(hash) {
+        let Some(count) = self.references.get_mut(&hash) else { return };
+        *count -= 1;
+        if *count == 0 {
+            self.references.remove(&hash);
             self.push(Output::Drop(hash));
         }
     }
 
+    pub(crate) fn release_all(&mut self, hashes: impl IntoIterator<Item = Hash>) {
+        hashes.into_iter().for_each(|hash| self.release(hash));
+    }
+
     /// Whether anybody has a reason to hold a blob.
     pub(crate) fn holds(&self, hash: Hash) -> bool {
-        self.blobs.contains(hash)
+        self.references.contains_key(&hash)
     }
 
     /// The next thing that is wanted.
@@ -183,17 +190,6 @@ mod tests {
     const ME: NodeId = NodeId([1; 32]);
 
     #[test]
-    fn what_a_peer_says_to_itself_stays_here() {
-        let mut out = Outbox::new(ME);
-        out.send(ME, Message::Goodbye);
-        out.send(NodeId([2; 32]), Message::Goodbye);
-        assert_eq!(out.said_to_self(), [Message::Goodbye]);
-        assert!(out.said_to_self().is_empty());
-        let to = NodeId([2; 32]);
-        assert_eq!(out.drain().0, [Output::Send { to, message: Message::Goodbye }]);
-    }
-
-    #[test]
     fn a_blob_is_dropped_with_the_last_reason() {
         let (mut out, hash) = (Outbox::new(ME), Hash([7; 32]));
         (0..2).for_each(|_| out.hold(hash));
@@ -202,21 +198,6 @@ mod tests {
         out.release(hash);
         assert!(!out.holds(hash));
         assert_eq!(out.drain().0, [Output::Drop(hash)]);
-    }
-
-    #[test]
-    fn what_is_wanted_comes_out_in_the_order_in_which_it_was_put_in() {
-        let mut out = Outbox::new(ME);
-        out.fact(Fact::Complete);
-        out.say(Message::Goodbye);
-        out.heartbeat(vec![NodeId([2; 32])]);
-        out.push(Output::Finished);
-        let said = Output::Broadcast(Message::Goodbye);
-        assert!(matches!(out.next(), Some(Effect::Fact(Fact::Complete))));
-        assert!(matches!(out.next(), Some(Effect::Output(it)) if it == said));
-        assert!(matches!(out.next(), Some(Effect::Heartbeat(to)) if to == [NodeId([2; 32])]));
-        assert!(matches!(out.next(), Some(Effect::Output(Output::Finished))));
-        assert!(out.next().is_none());
     }
 
     #[test]

@@ -240,7 +240,6 @@ impl Scene {
 
     /// All looks again at where each shard stands, as before the duties are asked.
     pub(crate) fn look(&mut self) {
-        self.known.note_apart();
         self.known.look();
     }
 

@@ -132,7 +132,7 @@ impl Merging {
             }
             Merge::Refused(None) => {}
         }
-        open.reads.into_iter().for_each(|hash| out.release(hash));
+        out.release_all(open.reads);
     }
 
     /// `chapter` was false: what is being merged of it and of later ones counts for nothing.
@@ -145,9 +145,7 @@ impl Merging {
     /// The store lost a blob: what reads it will be answered as not done.
     pub(super) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
         for open in self.open.values_mut() {
-            let before = open.reads.len();
-            open.reads.retain(|read| *read != hash);
-            (open.reads.len()..before).for_each(|_| out.release(hash));
+            out.release_all(open.reads.extract_if(.., |it| *it == hash));
         }
     }
 

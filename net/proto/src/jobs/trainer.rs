@@ -51,7 +51,7 @@ impl InTrainer {
     /// A step was answered; what it read is not needed for that any more.
     pub(super) fn end(&mut self, load: u64, step: u64, out: &mut Outbox) {
         let read = self.steps.remove(&(load, step)).unwrap_or_default();
-        read.into_iter().for_each(|hash| out.release(hash));
+        out.release_all(read);
     }
 
     /// Whether it has that step.
@@ -67,9 +67,7 @@ impl InTrainer {
     /// The store lost a blob: what reads it may be answered as not done. Returns the loads that read it.
     pub(super) fn lost(&mut self, hash: Hash, out: &mut Outbox) -> Vec<u64> {
         for reads in self.steps.values_mut() {
-            let before = reads.len();
-            reads.retain(|it| *it != hash);
-            (reads.len()..before).for_each(|_| out.release(hash));
+            out.release_all(reads.extract_if(.., |it| *it == hash));
         }
         let lost: Vec<u64> =
             self.loads.iter().filter(|(_, it)| **it == hash).map(|(load, _)| *load).collect();

@@ -69,7 +69,7 @@ impl Connectivity {
 
 impl Known {
     /// Looks again which of those who own what this peer's jobs read or feed it cannot reach.
-    pub(crate) fn note_apart(&mut self) {
+    pub(super) fn note_apart(&mut self) {
         let shards = self.own.jobs.jobs.keys().filter_map(|task| task.shard());
         let near = shards.flat_map(|shard| {
             [self.plan.inputs(shard), self.plan.readers(shard), self.table_mates(shard)].concat()

@@ -54,6 +54,8 @@ pub(crate) struct Members {
     /// The last peers that said goodbye: an overtaken heartbeat must not bring them back.
     departed: Recent<NodeId>,
     version: u64,
+    /// Counts the heartbeats that changed anything else that a duty reads.
+    updates: u64,
 }
 
 impl Members {
@@ -103,6 +105,10 @@ impl Members {
             || member.avoids != beat.avoids
             || member.basis != beat.basis
             || member.speed != beat.speed;
+        let is_update = member.complete != beat.complete
+            || member.batches != beat.batches
+            || member.evaluating != beat.evaluating
+            || member.kept.full != beat.kept.full;
         member.heartbeat_seq = beat.seq;
         member.beaten = now;
         member.heard = true;
@@ -117,6 +123,7 @@ impl Members {
         member.audits = beat.audits;
         member.avoids.clone_from(&beat.avoids);
         self.version += u64::from(changed);
+        self.updates += u64::from(is_update);
         Some(is_new)
     }
 
@@ -168,6 +175,10 @@ impl Members {
     /// Grows with everything that decides who can be given work.
     pub(crate) fn version(&self) -> u64 {
         self.version
+    }
+
+    pub(super) fn updates(&self) -> u64 {
+        self.updates
     }
 
     pub(crate) fn contains(&self, id: NodeId) -> bool {

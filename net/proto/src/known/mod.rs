@@ -57,6 +57,8 @@ pub(crate) struct Known {
     scores: BTreeMap<u64, Score>,
     /// Steps done of each shard, as its owner last said.
     progress: BTreeMap<ShardId, u64>,
+    /// Counts changes of `progress` that can move a window.
+    progress_updates: u64,
     trust: Trust,
     connectivity: Connectivity,
     own: Own,
@@ -92,6 +94,7 @@ impl Known {
             corrections: Corrections::default(),
             scores: BTreeMap::new(),
             progress: BTreeMap::new(),
+            progress_updates: 0,
             trust: Trust::default(),
             connectivity: Connectivity::default(),
             own: Own::default(),
@@ -200,6 +203,12 @@ impl Known {
         [members, leases, self.own_version, self.connectivity.version(), self.trust.version()]
     }
 
+    /// Changes when a message brings news for the duties. Anything that it misses waits for the next tick.
+    pub(crate) fn revision(&self) -> impl PartialEq + use<> {
+        let tables = [self.members.updates(), self.checkpoints.updates(), self.changes.updates()];
+        (self.version(), tables, self.progress_updates, self.scores.len())
+    }
+
     pub(crate) fn set_now(&mut self, now: Time) {
         // A machine that slept has no view of its own any more.
         self.is_newcomer |= now.since(self.now) >= AWAY_MS;
@@ -208,6 +217,7 @@ impl Known {
 
     /// Looks again where each shard would start, and closes what is over.
     pub(crate) fn look(&mut self) {
+        self.note_apart();
         self.starts = self.start_points();
         if self.plan.is_by_chapter() {
             self.leases.close(self.open_chapters().start);
@@ -310,7 +320,9 @@ impl Known {
 
     /// The owner of `shard` says how many steps of it are done.
     pub(crate) fn note_progress(&mut self, shard: ShardId, done: u64) {
-        self.progress.insert(shard, done.min(self.plan.steps));
+        let done = done.min(self.plan.steps);
+        let has_moved = self.progress.insert(shard, done) != Some(done);
+        self.progress_updates += u64::from(has_moved && !self.plan.is_by_chapter());
     }
 
     /// A sign of life of `peer`. Returns whether it is heard at all.

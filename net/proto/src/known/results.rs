@@ -83,9 +83,7 @@ impl Known {
         }
         let learned = self.checkpoints.learn_own(checkpoint, self.me);
         self.on_learned(learned, checkpoint, self.me, out);
-        if let Some(before) = before {
-            out.release(before);
-        }
+        out.release_all(before);
         if before != Some(blob.hash) {
             out.push(Output::Keep(checkpoint));
         }
@@ -157,9 +155,7 @@ impl Known {
         let held = entry.filter(|entry| entry.holders.contains(&self.me));
         let hash = held.map(|entry| entry.checkpoint.blob.hash);
         self.checkpoints.forget_copy(shard, step, self.me);
-        if let Some(hash) = hash {
-            out.release(hash);
-        }
+        out.release_all(hash);
     }
 
     /// The store lost a blob: this peer has none of the checkpoints that it was. Returns their steps.
@@ -283,7 +279,7 @@ impl Known {
         let end = self.plan.chapter_start(chapter + 1);
         self.forget_from(chapter, out);
         let evidence = self.corrections.add(correction, end, computed);
-        evidence.into_iter().for_each(|hash| out.release(hash));
+        out.release_all(evidence);
         let basis = self.corrections.basis(end);
         self.own_version += 1;
         let made = ends.into_iter().filter(|_| computed);
@@ -295,7 +291,7 @@ impl Known {
         let end = self.plan.chapter_start(chapter + 1);
         self.corrections.forget_from(end);
         let held = self.checkpoints.forget_where(self.me, |it, _| it.step >= end);
-        held.into_iter().for_each(|hash| out.release(hash));
+        out.release_all(held);
         self.forget_changes_from(chapter, out);
         self.provenance.forget_from(chapter);
         let Self { scores, plan, progress, .. } = self;

@@ -115,9 +115,7 @@ impl Scoring {
 
     /// The scorer has answered; without samples when it could not do it.
     pub(crate) fn scored(&mut self, score: Score, known: &Known, out: &mut Outbox) {
-        for hash in self.under_way.take().into_iter().flatten() {
-            out.release(hash);
-        }
+        out.release_all(self.under_way.take().unwrap_or_default());
         self.evaluating = None;
         if std::mem::take(&mut self.is_void) {
             return;
@@ -144,9 +142,7 @@ impl Scoring {
     /// be scored once they are here again.
     pub(crate) fn lost(&mut self, hash: Hash, steps: &[u64], known: &Known, out: &mut Outbox) {
         if let Some(read) = &mut self.under_way {
-            let before = read.len();
-            read.retain(|it| *it != hash);
-            (read.len()..before).for_each(|_| out.release(hash));
+            out.release_all(read.extract_if(.., |it| *it == hash));
         }
         self.unscored.retain(|epoch| !steps.contains(&known.plan().epoch_end(*epoch)));
     }

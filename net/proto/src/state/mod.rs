@@ -71,18 +71,17 @@ impl State {
     /// Never fails: what makes no sense is ignored, and blamed on its sender.
     pub fn handle(&mut self, input: Input, now: Time) -> Vec<Output> {
         self.known.set_now(now);
-        let is_inner = matches!(input, Input::Trained { checkpoint: None, .. });
+        let (revision, is_for_duty) = (self.known.revision(), self.is_for_duty(&input));
         self.take_in(input);
         self.absorb();
-        if is_inner && self.known.plan().is_by_chapter() && now < self.next_wakeup() {
-            // Nobody else reads the step. What else may be due can wait until then.
+        if is_for_duty || self.known.revision() != revision || now >= self.next_wakeup() {
+            self.settle();
+        } else if !self.timers.is_finished() && self.known.plan().is_by_chapter() {
             self.jobs.hand_out(&self.known, &mut self.out);
             self.absorb();
-            return std::mem::take(&mut self.outputs);
         }
-        self.settle();
         loop {
-            // Looking at everything costs more than hearing something: once for all that it said.
+            // Settling costs more than a message, so it is done once for all of them.
             let said = self.out.said_to_self();
             if said.is_empty() {
                 return std::mem::take(&mut self.outputs);
@@ -93,6 +92,19 @@ impl State {
             self.absorb();
             self.settle();
         }
+    }
+
+    /// Whether `input` can give a duty work even if it adds no knowledge.
+    fn is_for_duty(&self, input: &Input) -> bool {
+        if let Input::Received { message, .. } = input {
+            return matches!(
+                message,
+                Message::Request { .. } | Message::Announce(_) | Message::Corrected(_)
+            );
+        }
+        // Only its own job reads a step inside a branch.
+        !(self.known.plan().is_by_chapter()
+            && matches!(input, Input::Trained { checkpoint: None, .. }))
     }
 
     /// When `handle(Input::Wakeup, …)` must be called next, at the latest.
@@ -115,12 +127,10 @@ impl State {
             self.on_gone(peer, role, false);
         }
         self.absorb();
-        self.publish();
-        self.known.note_apart();
         self.known.look();
         if self.known.plan().is_by_chapter() {
             self.jobs.follow(&self.known, &mut self.out);
-            self.publish();
+            self.absorb();
         }
         self.placement.settle(&self.known, &mut self.out);
         self.known.publish_moves(self.placement.view());
@@ -128,10 +138,8 @@ impl State {
         self.starvation.settle(&self.known, &mut self.out);
         self.known.publish_starving(self.starvation.view(&self.known));
         self.absorb();
-        self.publish();
         self.jobs.settle(&self.known, &mut self.out);
         self.absorb();
-        self.publish();
         checkpoint_eviction::settle(&self.known, &mut self.out);
         self.absorb();
         self.flow_control.settle(&self.known, &mut self.out);
@@ -147,10 +155,8 @@ impl State {
         self.absorb();
         self.announcing.settle(&self.known, &mut self.out);
         self.absorb();
-        self.publish();
         self.jobs.hand_out(&self.known, &mut self.out);
         self.absorb();
-        self.publish();
         self.scoring.settle(&self.known, &mut self.out);
         self.absorb();
         self.known.publish_scoring(self.scoring.view(&self.known));
@@ -197,6 +203,7 @@ impl State {
                 }
             }
         }
+        self.publish();
     }
 
     fn heartbeat(&mut self) -> Message {

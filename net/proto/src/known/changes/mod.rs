@@ -40,6 +40,8 @@ pub(crate) struct Changes {
     map: BTreeMap<Cell, ChangeEntry>,
     /// Bytes that had their hash and were no change: not learned again.
     refused: VecDeque<Hash>,
+    /// Counts the times that a holder was added or removed.
+    updates: u64,
 }
 
 fn cell(change: &Change) -> Cell {
@@ -47,21 +49,17 @@ fn cell(change: &Change) -> Cell {
 }
 
 impl Changes {
+    pub(super) fn updates(&self) -> u64 {
+        self.updates
+    }
+
     fn learn(&mut self, change: Change, holder: NodeId) {
         if self.refused.contains(&change.blob.hash) {
             return;
         }
-        match self.map.get_mut(&cell(&change)) {
-            Some(entry) => {
-                if entry.change.blob == change.blob {
-                    entry.holders.insert(holder);
-                }
-            }
-            None => {
-                let holders = BTreeSet::from([holder]);
-                self.map.insert(cell(&change), ChangeEntry { change, holders, told_by: holder });
-            }
-        }
+        let new = || ChangeEntry { change, holders: BTreeSet::new(), told_by: holder };
+        let entry = self.map.entry(cell(&change)).or_insert_with(new);
+        self.updates += u64::from(entry.change.blob == change.blob && entry.holders.insert(holder));
     }
 
     pub(crate) fn at(
@@ -79,18 +77,22 @@ impl Changes {
         held.map(|entry| entry.change)
     }
 
-    /// Changes entries, then drops those that nobody holds.
-    fn forget(&mut self, mut change: impl FnMut(&mut ChangeEntry)) {
+    /// Removes `holder` from the chosen changes, and forgets those left without a holder. Returns the
+    /// blobs that it held.
+    fn remove_holder(&mut self, holder: NodeId, is_chosen: impl Fn(&Change) -> bool) -> Vec<Hash> {
+        let mut held = Vec::new();
         self.map.retain(|_, entry| {
-            change(entry);
+            if is_chosen(&entry.change) && entry.holders.remove(&holder) {
+                held.push(entry.change.blob.hash);
+            }
             !entry.holders.is_empty()
         });
+        self.updates += held.len() as u64;
+        held
     }
 
     pub(super) fn forget_peer(&mut self, holder: NodeId) {
-        self.forget(|entry| {
-            entry.holders.remove(&holder);
-        });
+        self.remove_holder(holder, |_| true);
     }
 }
 
@@ -245,7 +247,7 @@ impl Known {
         }
         if self.has_change(change.chapter, change.shard, change.branch) {
             let known = self.changes.map.get(&cell(&change)).map(|entry| entry.change.blob.hash);
-            known.into_iter().for_each(|hash| out.release(hash));
+            out.release_all(known);
         }
         let holders = match self.changes.map.remove(&cell(&change)) {
             Some(entry) if entry.change.blob == change.blob => entry.holders,
@@ -269,14 +271,9 @@ impl Known {
 
     /// `holder` does not hold the changes that a blob is (any more).
     pub(crate) fn lose_change(&mut self, hash: Hash, holder: NodeId, out: &mut Outbox) {
-        let mut lost = 0;
-        self.changes.forget(|entry| {
-            if entry.change.blob.hash == hash && entry.holders.remove(&holder) {
-                lost += 1;
-            }
-        });
+        let lost = self.changes.remove_holder(holder, |it| it.blob.hash == hash);
         if holder == self.me {
-            (0..lost).for_each(|_| out.release(hash));
+            out.release_all(lost);
         }
     }
 
@@ -289,28 +286,17 @@ impl Known {
 
     /// A blob is none of the changes that it passes for, whoever holds it.
     pub(crate) fn refuse_change(&mut self, hash: Hash, out: &mut Outbox) {
-        let me = self.me;
         if self.changes.refused.len() >= MAX_REFUSED {
             self.changes.refused.pop_front();
         }
         self.changes.refused.push_back(hash);
-        self.changes.map.retain(|_, entry| {
-            let is_it = entry.change.blob.hash == hash;
-            if is_it && entry.holders.contains(&me) {
-                out.release(hash);
-            }
-            !is_it
-        });
+        self.lose_change(hash, self.me, out);
+        self.changes.map.retain(|_, entry| entry.change.blob.hash != hash);
     }
 
     /// This peer's copy of a change is not needed any more.
     pub(crate) fn settle_change(&mut self, change: &Change, out: &mut Outbox) {
-        let me = self.me;
-        let Some(entry) = self.changes.map.get_mut(&cell(change)) else { return };
-        if entry.holders.remove(&me) {
-            out.release(entry.change.blob.hash);
-        }
-        self.changes.forget(|_| {});
+        out.release_all(self.changes.remove_holder(self.me, |it| cell(it) == cell(change)));
     }
 
     /// `holder` holds exactly these changes, as far as a heartbeat has room.
@@ -323,12 +309,9 @@ impl Known {
             kind.next_back().map_or(0, |((chapter, ..), _)| *chapter)
         };
         let last = [last(false), last(true)];
-        self.changes.forget(|entry| {
-            let at = cell(&entry.change);
-            let last = last[usize::from(at.2.is_none())];
-            if (are_all || at.0 < last) && !told.contains(&(at, entry.change.blob.hash)) {
-                entry.holders.remove(&holder);
-            }
+        self.changes.remove_holder(holder, |it| {
+            let had_room = are_all || it.chapter < last[usize::from(it.branch.is_none())];
+            had_room && !told.contains(&(cell(it), it.blob.hash))
         });
         held.into_iter().for_each(|change| self.learn_change(change, holder, out));
     }

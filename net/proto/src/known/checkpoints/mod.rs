@@ -39,9 +39,15 @@ pub(crate) struct Checkpoints {
     shards: BTreeMap<ShardId, BTreeMap<u64, Entry>>,
     /// Bytes that had their hash and were no checkpoint: not learned again from others.
     unreadable: VecDeque<(ShardId, u64, Hash)>,
+    /// Counts the times that a holder was added or removed.
+    updates: u64,
 }
 
 impl Checkpoints {
+    pub(super) fn updates(&self) -> u64 {
+        self.updates
+    }
+
     /// Whether the bytes of `checkpoint` were tried and are none.
     fn is_unreadable(&self, checkpoint: &Checkpoint) -> bool {
         let Checkpoint { shard, step, blob, .. } = checkpoint;
@@ -78,13 +84,14 @@ impl Checkpoints {
         match shard.get_mut(&checkpoint.step) {
             Some(entry) if entry.checkpoint.blob != checkpoint.blob => Learned::Conflict,
             Some(entry) => {
-                entry.holders.insert(holder);
+                self.updates += u64::from(entry.holders.insert(holder));
                 Learned::Known
             }
             None => {
                 let (holders, told_by) = (BTreeSet::from([holder]), holder);
                 let entry = Entry { checkpoint, holders, told_by };
                 shard.insert(checkpoint.step, entry);
+                self.updates += 1;
                 Learned::New
             }
         }
@@ -126,35 +133,21 @@ impl Checkpoints {
     /// there was no room, it still holds what it was known to hold and is older than these: of each
     /// shard, the newest are named.
     pub(crate) fn replace(&mut self, holder: NodeId, held: &[Checkpoint], are_all: bool) {
-        let stays: BTreeSet<_> = held.iter().map(|c| (c.shard, c.step, c.blob.hash)).collect();
-        let mut oldest = BTreeMap::new();
-        for Checkpoint { shard, step, .. } in held {
-            let oldest = oldest.entry(*shard).or_insert(*step);
-            *oldest = (*oldest).min(*step);
-        }
-        self.forget(|entry| {
-            let Checkpoint { shard, step, blob, .. } = entry.checkpoint;
-            let is_older = !are_all && oldest.get(&shard).is_some_and(|oldest| step < *oldest);
-            if !is_older && !stays.contains(&(shard, step, blob.hash)) {
-                entry.holders.remove(&holder);
-            }
+        self.remove_holder(holder, |known| {
+            let mut listed = held.iter().filter(|it| it.shard == known.shard);
+            let is_older = !are_all && listed.clone().map(|it| it.step).min() > Some(known.step);
+            !is_older && !listed.any(|it| it.step == known.step && it.blob.hash == known.blob.hash)
         });
     }
 
     /// `holder` is gone, and with it what only it held.
     pub(crate) fn forget_peer(&mut self, holder: NodeId) {
-        self.forget(|entry| {
-            entry.holders.remove(&holder);
-        });
+        self.remove_holder(holder, |_| true);
     }
 
     /// `holder` does not hold that checkpoint (any more).
     pub(crate) fn forget_copy(&mut self, shard: ShardId, step: u64, holder: NodeId) {
-        self.forget(|entry| {
-            if entry.checkpoint.shard == shard && entry.checkpoint.step == step {
-                entry.holders.remove(&holder);
-            }
-        });
+        self.remove_holder(holder, |it| it.shard == shard && it.step == step);
     }
 
     /// Forgets those that are false by themselves or by who told of them first. Returns the blobs that `me`
@@ -177,11 +170,12 @@ impl Checkpoints {
         held
     }
 
-    /// Changes entries, then drops those that nobody holds.
-    fn forget(&mut self, mut change: impl FnMut(&mut Entry)) {
+    /// Removes `holder` from the chosen checkpoints, and forgets those left without a holder.
+    fn remove_holder(&mut self, holder: NodeId, is_chosen: impl Fn(&Checkpoint) -> bool) {
         for shard in self.shards.values_mut() {
             shard.retain(|_, entry| {
-                change(entry);
+                self.updates +=
+                    u64::from(is_chosen(&entry.checkpoint) && entry.holders.remove(&holder));
                 !entry.holders.is_empty()
             });
         }

@@ -71,6 +71,21 @@ fn a_newcomer_is_told_of_once_and_hears_at_once_how_this_peer_is() {
 }
 
 #[test]
+fn duties_run_only_on_news_or_at_a_tick() {
+    let mut me = worker(chain(2, 40, 10));
+    // Running the duties postpones the next tick.
+    let mut next_tick = |message, now| {
+        hear(&mut me, A, message, now);
+        me.next_wakeup().0
+    };
+    let offer = || Message::Checkpoints(vec![checkpoint(0, 10)]);
+    assert_eq!([next_tick(beat(1), 0), next_tick(beat(2), 10)], [100, 100]);
+    assert_eq!([next_tick(offer(), 20), next_tick(offer(), 30)], [120, 120]);
+    assert_eq!(next_tick(beat(3), 40), 140, "the offer is withdrawn");
+    assert_eq!(next_tick(beat(4), 140), 240);
+}
+
+#[test]
 fn a_goodbye_is_told_and_nothing_is_heard_after_it() {
     let mut me = worker(chain(2, 40, 10));
     hear(&mut me, A, beat(1), 10);
