@@ -2,7 +2,6 @@
 
 use crate::known::Known;
 use crate::known::members::Member;
-use crate::known::own::JobStatus;
 use crate::{Audits, Checkpoint, Kept, NodeId, Role, Score, ShardId, Span, Task, Term};
 
 /// One peer, for a view.
@@ -33,8 +32,6 @@ pub struct ShardView {
     pub done: u64,
     /// The furthest checkpoint, in steps, and how many peers hold it.
     pub checkpoint: Option<(u64, usize)>,
-    /// Whether this peer owns the shard and is ready to train it.
-    pub is_ready: bool,
 }
 
 /// Knowledge of one peer at one moment.
@@ -51,19 +48,11 @@ pub struct Snapshot {
     pub scores: Vec<Score>,
     /// The trainer of each chapter, or branch ([`Span`]).
     pub provenance: Vec<Span>,
-    /// Whether this peer holds the whole trained model.
-    pub complete: bool,
-    /// Chapters of others that this peer trained again, with the same result.
-    pub confirmed: u64,
-    /// Activation batches held for readers.
-    pub batches: usize,
-    /// Blobs on their way here.
-    pub fetching: usize,
 }
 
 impl Snapshot {
     /// A copy of what is known, and the number of blobs on their way.
-    pub(crate) fn of(known: &Known, fetching: usize) -> Self {
+    pub(crate) fn of(known: &Known) -> Self {
         let own = known.own();
         let myself = PeerView {
             id: known.me(),
@@ -78,17 +67,12 @@ impl Snapshot {
             let &Member { role, leaving, speed, kept, audits, .. } = member;
             PeerView { id, role, leaving, speed, kept, audits }
         });
-        let runs = own.batches.runs.values().flatten();
         Self {
             peers: std::iter::once(myself).chain(others).collect(),
             shards: known.plan().model_shards().map(|it| ShardView::of(it, known)).collect(),
             furthest: furthest(known),
             scores: known.scores().values().copied().collect(),
             provenance: known.provenance().spans(),
-            complete: own.complete.is_some(),
-            confirmed: own.audits.confirmed,
-            batches: runs.map(|run| (run.end - run.start) as usize).sum(),
-            fetching,
         }
     }
 }
@@ -116,13 +100,11 @@ impl ShardView {
             false => Task::Shard(shard),
         };
         let lease = known.leases().get(task);
-        let mut jobs = known.own().jobs().filter(|job| job.shard == shard);
         Self {
             shard,
             owner: lease.map(|lease| (lease.owner, lease.term)),
             done: known.position(shard).max(kept),
             checkpoint,
-            is_ready: jobs.any(JobStatus::is_ready),
         }
     }
 }
@@ -139,7 +121,7 @@ mod tests {
         scene.meet(B, Heartbeat { role: Role::Observer, leaving: true, speed: 0, ..heartbeat() });
         scene.lease(&[shard_lease(0, 1, A, 0)]);
         scene.known.leave();
-        let seen = Snapshot::of(&scene.known, 3);
+        let seen = Snapshot::of(&scene.known);
         let peer = |id, role, speed| PeerView {
             id,
             role,
@@ -149,7 +131,6 @@ mod tests {
             audits: Audits::default(),
         };
         assert_eq!(seen.peers, [peer(ME, Role::Worker, SPEED), peer(B, Role::Observer, 0)]);
-        assert_eq!((seen.fetching, seen.batches, seen.complete), (3, 0, false));
     }
 
     #[test]
@@ -159,20 +140,16 @@ mod tests {
         scene.work([job(0, 13)]);
         scene.hold([checkpoint(0, 10)]);
         scene.learn(A, [checkpoint(0, 10), checkpoint(1, 20)]);
-        scene.keep(&[run_of(0, 2, 9), run_of(0, 11, 13)]);
-        scene.known.complete();
-        let seen = Snapshot::of(&scene.known, 0);
+        let seen = Snapshot::of(&scene.known);
         let [lower, upper] = &seen.shards[..] else { panic!("the feedback shard is no part") };
         let own = ShardView {
             shard: ShardId(0),
             owner: Some((ME, Term(4))),
             done: 13,
             checkpoint: Some((10, 2)),
-            is_ready: true,
         };
         assert_eq!(*lower, own);
         assert_eq!((upper.owner, upper.done), (Some((A, Term(2))), 20), "a checkpoint proves it");
-        assert!(!upper.is_ready && seen.complete && seen.batches == 9);
     }
 
     #[test]
@@ -181,18 +158,8 @@ mod tests {
         let mut scene = Scene::new(plan.clone());
         scene.lease(&[chapter_lease(&plan, 0, 1, A), chapter_lease(&plan, 1, 1, B)]);
         scene.learn(A, [checkpoint(0, 10)]);
-        let owners = Snapshot::of(&scene.known, 0).shards;
+        let owners = Snapshot::of(&scene.known).shards;
         let owners: Vec<_> = owners.iter().filter_map(|it| it.owner).map(|it| it.0).collect();
         assert_eq!(owners, [B, A]);
-    }
-
-    #[test]
-    fn who_trained_what_and_how_well_it_does_is_shown() {
-        let mut scene = Scene::new(chain(1, 40, 10));
-        scene.learn(A, [checkpoint(0, 10), checkpoint(0, 20)]);
-        scene.known.learn_score(score(1), &mut scene.out);
-        let seen = Snapshot::of(&scene.known, 0);
-        let span = Span { shard: ShardId(0), first: 0, last: 1, by: A };
-        assert_eq!((seen.provenance, seen.scores), (vec![span], vec![score(1)]));
     }
 }

@@ -97,8 +97,6 @@ pub(crate) struct AuditsView {
     /// Whether there is no room for another case.
     pub(crate) is_full: bool,
     pub(crate) counts: Audits,
-    /// Chapters of others that were computed again and found to be right.
-    pub(crate) confirmed: u64,
 }
 
 /// All of it, and what was decided for this peer.

@@ -121,11 +121,6 @@ impl Fetching {
         let asked = self.in_flight.iter().filter(|(_, (from, _))| *from == peer);
         asked.map(|(hash, _)| *hash).collect()
     }
-
-    /// Blobs on their way.
-    pub(crate) fn len(&self) -> usize {
-        self.in_flight.len()
-    }
 }
 
 /// Batches announced and not here, the earliest step first.

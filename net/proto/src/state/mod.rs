@@ -114,7 +114,7 @@ impl State {
 
     /// This peer's knowledge now.
     pub fn snapshot(&self) -> Snapshot {
-        Snapshot::of(&self.known, self.fetching.len())
+        Snapshot::of(&self.known)
     }
 
     /// Lets each duty do whatever is due.

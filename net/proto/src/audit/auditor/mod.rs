@@ -48,8 +48,6 @@ pub(crate) struct Auditing {
     /// When each peer that rests on other corrections was last told of this one's.
     told: BTreeMap<NodeId, Time>,
     counts: Audits,
-    /// Chapters that were found to be right.
-    confirmed: u64,
     /// Whether the user was told that others found this peer's work false.
     is_accused: bool,
 }
@@ -201,7 +199,6 @@ impl Auditing {
         }
         self.count(&case, known);
         if verdict == Verdict::Right && case.is_whole {
-            self.confirmed += 1;
             let next = chapter + 1;
             let is_next = next == self.next && next < known.plan().chapters();
             if known.checks_all() && (is_next || self.cases.contains_key(&next)) {
@@ -283,7 +280,6 @@ impl Auditing {
             is_open: !self.cases.is_empty(),
             is_full: self.is_full(),
             counts: self.counts,
-            confirmed: self.confirmed,
         }
     }
 }

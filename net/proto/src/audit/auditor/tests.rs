@@ -45,7 +45,7 @@ fn what_is_the_same_again_is_confirmed() {
     let (mut scene, mut auditing) = scene(Role::Worker);
     assert_eq!(audit(&mut scene, &mut auditing, again(false)), []);
     let view = auditing.view(&scene.known);
-    assert_eq!(view.confirmed, 1);
+    assert_eq!(view.counts.checked, 1);
     assert!(scene.out.holds(checkpoint(0, 10).blob.hash), "the next audit starts from it");
     auditing.go_back(0, &scene.known, &mut scene.out);
     assert!(!scene.out.holds(checkpoint(0, 10).blob.hash));

@@ -45,7 +45,7 @@ fn batches_are_asked_for_step_by_step_and_so_many_at_once() {
     let first: Vec<_> = (0..16).map(|step| (batch_blob(0, step), A)).collect();
     assert_eq!(asked(&mut scene, &mut fetching), first);
     assert_eq!(asked(&mut scene, &mut fetching), []);
-    assert_eq!(fetching.len(), MAX_FETCHES);
+    assert_eq!(fetching.in_flight.len(), MAX_FETCHES);
     fetching.fetched(batch_blob(0, 3).hash, Time(0));
     announce(&mut scene, 16..20);
     assert_eq!(asked(&mut scene, &mut fetching), [(batch_blob(0, 16), A)]);
@@ -82,7 +82,7 @@ fn what_is_here_under_another_name_is_not_asked_for() {
     scene.out.hold(batch_blob(0, 0).hash);
     fetching.settle(&scene.known, &mut scene.out);
     assert_eq!(scene.drain(), (Vec::new(), vec![Fact::Here(batch_blob(0, 0).hash)]));
-    assert_eq!(fetching.len(), 0);
+    assert_eq!(fetching.in_flight.len(), 0);
 }
 
 #[test]

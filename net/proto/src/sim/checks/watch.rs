@@ -134,7 +134,9 @@ impl Watch {
                 ensure(is_new, || "it fetches what it has".to_owned())?;
                 let twice = self.fetching.insert(blob.hash, *from);
                 ensure(twice.is_none(), || format!("{:?} is being fetched twice", blob.hash))?;
-                ensure(self.fetching.len() <= MAX_FETCHES, || "too many fetches".to_owned())
+                ensure(self.fetching.len() <= MAX_FETCHES, || {
+                    "too many fetches".to_owned()
+                })
             }
             Output::Drop(_) | Output::HurryScore | Output::Diverged | Output::Finished => Ok(()),
             Output::Keep(checkpoint) => {

@@ -63,7 +63,7 @@ impl Alone {
                 }
             }
         }
-        assert!(alone.state.snapshot().complete, "the run does not end: {fault:?}");
+        assert!(alone.state.known.own().complete.is_some(), "the run does not end: {fault:?}");
         alone
     }
 

@@ -119,7 +119,6 @@ fn what_was_asked_of_a_peer_that_is_cut_off_is_asked_of_another() {
     let first = fetched_from(&hear(&mut me, A, Message::Heartbeat(says(1)), 1_400));
     assert_eq!(first, Some(A));
     assert_eq!(fetched_from(&hear(&mut me, B, Message::Heartbeat(says(1)), 1_410)), None);
-    assert_eq!(me.snapshot().fetching, 1);
     let second = fetched_from(&me.handle(Input::Disconnected(A), Time(1_420)));
     let later = fetched_from(&me.handle(Input::Wakeup, Time(3_400)));
     assert_eq!(second.or(later), Some(B));
