@@ -93,7 +93,7 @@ impl Transport {
         let paths = self.paths(stage, node);
         let is_direct = paths.len() <= MAX_LINKS && paths.iter().all(|path| path.len() == 2);
         let copies = if is_direct { 1 } else { paths.len().min(GOSSIP_MESH) as u64 };
-        let size = if stage.is_predicted() { message_size::gossip(&message) } else { 0 };
+        let size = message_size::gossip(&message);
         for path in paths {
             let ends = (node, path[path.len() - 1]);
             self.traffic.gossip(stage, &mut self.links.cables, ends, size, copies);
@@ -106,7 +106,7 @@ impl Transport {
         let Some(to) = stage.nodes.number(to).filter(|to| self.links.is_up(node, *to)) else {
             return;
         };
-        let size = if stage.is_predicted() { message_size::direct(&message) } else { 0 };
+        let size = message_size::direct(&message);
         self.traffic.direct(stage, &mut self.links.cables, (node, to), size);
         self.transmit(stage, &[node, to], &Rc::new(message));
     }
@@ -150,7 +150,7 @@ impl Transport {
         // Everything that is fetched of one peer at one moment is asked for in one request.
         let request = (node, server, now);
         if self.asked.replace(request) != Some(request) {
-            let size = if stage.is_predicted() { message_size::REQUEST } else { 0 };
+            let size = message_size::REQUEST;
             self.traffic.direct(stage, &mut self.links.cables, (node, server), size);
         }
         if !self.links.cables.loses() {
