@@ -4,6 +4,7 @@
 //! nothing is set from outside that a run could not bring about.
 
 use crate::audit::trained_from;
+use crate::fake::shell::done;
 use crate::known::Known;
 use crate::known::own::{BatchesView, JobStatus, JobsView, Phase};
 use crate::outbox::{Fact, Outbox};
@@ -272,22 +273,7 @@ pub(crate) fn blamed(outputs: &[Output]) -> Vec<NodeId> {
     outputs.iter().filter_map(blamed).collect()
 }
 
-/// The answers of a shell whose trainer does all that it is told.
+/// The shell's answer on success. Merges stay unanswered, so that a test can choose their outcome.
 pub(crate) fn answer(output: &Output) -> Option<Input> {
-    if let Output::Load { shard, load, .. } = *output {
-        Some(Input::Loaded { shard, load, ok: true })
-    } else if let Output::Train { shard, load, step, emit, checkpoint, .. } = *output {
-        let batch = emit.then(|| batch_blob(shard.0, step));
-        let made = self::checkpoint(shard.0, step + 1).blob;
-        let checkpoint = checkpoint.then_some((made, 0));
-        Some(Input::Trained { shard, load, step, batch, checkpoint })
-    } else if let Output::Refresh { shard, load, step, .. } = *output {
-        Some(Input::Refreshed { shard, load, step, batch: batch_blob(shard.0, step) })
-    } else if let Output::Fetch { blob, .. } = *output {
-        Some(Input::Fetched { hash: blob.hash })
-    } else if let Output::Evaluate { epoch, .. } = *output {
-        Some(Input::Evaluated(score(epoch)))
-    } else {
-        None
-    }
+    done(output).filter(|answer| !matches!(answer, Input::Merged { .. }))
 }

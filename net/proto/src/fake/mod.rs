@@ -2,4 +2,5 @@
 
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+pub(crate) mod messages;
 pub(crate) mod shell;

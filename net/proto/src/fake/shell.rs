@@ -1,6 +1,6 @@
-//! The jobs of a trainer: the blobs that they read, and the answer when they are not done.
-//!
-//! Rule: every job is answered exactly once, done or not.
+//! A shell without state: the blobs that a job reads, and its answer on success and on failure.
+
+#![expect(clippy::wildcard_enum_match_arm, reason = "most outputs are not jobs")]
 
 use crate::{Hash, Input, Merge, Output, Score};
 
@@ -18,20 +18,49 @@ pub(crate) fn reads_of(job: &Output) -> Vec<Hash> {
     if let Output::Evaluate { checkpoints, .. } = job { checkpoints.clone() } else { Vec::new() }
 }
 
-/// The answer to a job that is not done; `None` where none is due.
-pub(crate) fn undone(job: &Output) -> Option<Input> {
-    if let Output::Load { shard, load, .. } = *job {
-        return Some(Input::Loaded { shard, load, ok: false });
-    }
-    if let Output::Train { shard, load, step, .. } | Output::Refresh { shard, load, step, .. } =
-        *job
-    {
-        return Some(Input::Refused { shard, load, step, bad: None });
-    }
-    if let Output::Merge { shard, step, .. } = *job {
-        return Some(Input::Merged { shard, step, outcome: Merge::Refused(None) });
-    }
-    let &Output::Evaluate { epoch, .. } = job else { return None };
-    let (samples, softmax_correct, other_correct) = (0, 0, 0);
-    Some(Input::Evaluated(Score { epoch, samples, softmax_correct, other_correct }))
+/// The answer to a job that failed, perhaps because of the blob `bad`; `None` if no answer is due.
+pub(crate) fn undone(job: &Output, bad: Option<Hash>) -> Option<Input> {
+    Some(match *job {
+        Output::Load { shard, load, .. } => Input::Loaded { shard, load, ok: false },
+        Output::Train { shard, load, step, .. } | Output::Refresh { shard, load, step, .. } => {
+            Input::Refused { shard, load, step, bad }
+        }
+        Output::Merge { shard, step, .. } => {
+            Input::Merged { shard, step, outcome: Merge::Refused(bad) }
+        }
+        Output::Fetch { blob, from } => Input::FetchFailed { hash: blob.hash, from, lied: false },
+        Output::Evaluate { epoch, .. } => {
+            Input::Evaluated(Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 })
+        }
+        _ => return None,
+    })
+}
+
+/// The answer to a job that succeeded. Its blobs are named after their kind, shard and step.
+#[cfg(any(test, fuzzing))]
+pub(crate) fn done(job: &Output) -> Option<Input> {
+    let blob = |kind, shard, step| {
+        let hash = Hash::of(format!("{kind} {shard} {step}").as_bytes());
+        crate::BlobRef { hash, size: 1 }
+    };
+    Some(match *job {
+        Output::Load { shard, load, .. } => Input::Loaded { shard, load, ok: true },
+        Output::Train { shard, load, step, emit, checkpoint, .. } => {
+            let batch = emit.then(|| blob("batch", shard, step));
+            let checkpoint = checkpoint.then(|| (blob("checkpoint", shard, step + 1), 0));
+            Input::Trained { shard, load, step, batch, checkpoint }
+        }
+        Output::Refresh { shard, load, step, .. } => {
+            Input::Refreshed { shard, load, step, batch: blob("batch", shard, step) }
+        }
+        Output::Merge { shard, step, .. } => {
+            let (checkpoint, mean) = (blob("merged", shard, step), blob("mean", shard, step));
+            Input::Merged { shard, step, outcome: Merge::Made { checkpoint, mean } }
+        }
+        Output::Fetch { blob, .. } => Input::Fetched { hash: blob.hash },
+        Output::Evaluate { epoch, .. } => {
+            Input::Evaluated(Score { epoch, samples: 10, softmax_correct: 7, other_correct: 8 })
+        }
+        _ => return None,
+    })
 }

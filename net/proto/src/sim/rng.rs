@@ -50,6 +50,11 @@ impl Rng {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
+    /// One of `items`, which must not be empty.
+    pub(crate) fn pick<'a, T>(&mut self, items: &'a [T]) -> &'a T {
+        &items[self.below(items.len() as u64) as usize]
+    }
+
     /// True `per_mille` times in a thousand.
     pub fn hit(&mut self, per_mille: u64) -> bool {
         self.below(1000) < per_mille

@@ -175,7 +175,7 @@ impl Trainer {
         let Output::Evaluate { epoch, checkpoints } = &job else { return Ok(None) };
         match store.read(checkpoints)? {
             Some(read) => Ok(Some(Input::Evaluated(score(*epoch, &read)))),
-            None => Ok(undone(&job)),
+            None => Ok(undone(&job, None)),
         }
     }
 
@@ -202,7 +202,7 @@ impl Trainer {
             let speed = speedometer.and_then(|it| it.add(plan.cost(shard), self.takes));
             (finished.speed, finished.cell) = (speed.map(Input::Speed), Some((shard, step)));
         }
-        finished.answer = done.or_else(|| undone(&job));
+        finished.answer = done.or_else(|| undone(&job, None));
         Ok(finished)
     }
 

@@ -110,7 +110,7 @@ pub(crate) fn score(
     let is_forged = refuse_forged(stage, node, step, &checkpoints);
     let job = Output::Evaluate { epoch, checkpoints };
     if is_forged {
-        undone(&job).into_iter().for_each(|answer| stage.push_input(node, answer));
+        undone(&job, None).into_iter().for_each(|answer| stage.push_input(node, answer));
         return Ok(None);
     }
     if reads_in_vain(stage, node, &job) {
@@ -202,7 +202,7 @@ pub(crate) fn refuse_forged(
 /// Draws whether a blob turns out to be lost that a job reads; if so, the job is not done.
 fn reads_in_vain(stage: &mut Stage, node: usize, job: &Output) -> bool {
     let lost = reads_of(job).into_iter().find(|_| stage.draws_loss());
-    let Some((hash, undone)) = lost.zip(undone(job)) else { return false };
+    let Some((hash, undone)) = lost.zip(undone(job, None)) else { return false };
     stage.lose(node, hash);
     stage.push_input(node, undone);
     true

@@ -68,6 +68,12 @@ impl Forger<'_> {
     }
 }
 
+/// A false final model.
+pub(crate) fn leap(stage: &mut Stage, node: usize) -> Message {
+    let (by, end) = (stage.nodes[node].id, stage.facts.plan.chapters());
+    Message::Checkpoints(Forger { stage, node, by, basis: 0, delivers: true }.starts(end))
+}
+
 /// The messages that a bluffing node sends in place of its true heartbeat.
 pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<Message> {
     let (plan, by) = (stage.facts.plan.clone(), stage.nodes[node].id);

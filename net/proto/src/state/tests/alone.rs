@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::super::State;
-use crate::testing::{ME, blamed, blob};
-use crate::{
-    BlobRef, Config, Hash, Input, Merge, Message, Output, Plan, Role, Score, ShardId, Time,
-};
+use crate::fake::shell::{done, reads_of, undone};
+use crate::testing::{ME, blamed};
+use crate::{Config, Hash, Input, Merge, Message, Output, Plan, Role, ShardId, Time};
 
 /// A fault that happens once.
 #[derive(Clone, Copy, Debug)]
@@ -91,99 +90,45 @@ impl Alone {
         None
     }
 
-    fn keep(&mut self, what: &str, shard: ShardId, step: u64) -> BlobRef {
-        let blob = blob(&format!("{what} {shard} {step}"));
-        self.store.insert(blob.hash);
-        blob
-    }
-
-    fn answer(&mut self, output: Output) -> Vec<Input> {
-        if let Output::Drop(hash) = output {
+    fn answer(&mut self, job: Output) -> Vec<Input> {
+        if let Output::Drop(hash) = job {
             self.store.remove(&hash);
         }
-        assert!(blamed(std::slice::from_ref(&output)).is_empty(), "{output:?}");
-        let answer = if let Output::Evaluate { epoch, checkpoints } = &output {
-            let lost = self.read(checkpoints);
-            let samples = if lost.is_none() { 10 } else { 0 };
-            let score = Score { epoch: *epoch, samples, softmax_correct: 0, other_correct: 0 };
-            lost.into_iter().chain([Input::Evaluated(score)]).collect()
-        } else if matches!(output, Output::Load { .. }) {
-            self.load(&output)
-        } else if matches!(output, Output::Merge { .. }) {
-            self.merge(&output)
-        } else {
-            self.step(&output)
-        };
-        if !answer.is_empty() {
-            self.asked.push(output);
+        assert!(blamed(std::slice::from_ref(&job)).is_empty(), "{job:?}");
+        let (Some(success), reads) = (done(&job), reads_of(&job)) else { return Vec::new() };
+        self.asked.push(job.clone());
+        if matches!(self.fault, Fault::Refused(refuses) if refuses(&job)) {
+            self.fault = Fault::Nothing;
+            return Vec::from_iter(undone(&job, reads.first().copied()));
         }
-        answer
+        let lost = self.read(&reads);
+        if lost.is_some() || !self.advance(&job) {
+            return lost.into_iter().chain(undone(&job, None)).collect();
+        }
+        if let Input::Trained { batch, checkpoint, .. } = success {
+            self.trained += 1;
+            self.store.extend(batch.into_iter().chain(checkpoint.map(|it| it.0)).map(|it| it.hash));
+        } else if let Input::Refreshed { batch, .. } = success {
+            self.store.insert(batch.hash);
+        } else if let Input::Merged { outcome: Merge::Made { checkpoint, mean }, .. } = success {
+            self.store.extend([checkpoint.hash, mean.hash]);
+        }
+        vec![success]
     }
 
-    fn load(&mut self, output: &Output) -> Vec<Input> {
-        let Output::Load { shard, load, begin, checkpoint, .. } = *output else {
-            return Vec::new();
-        };
-        let lost = self.read(checkpoint.as_slice());
-        let ok = lost.is_none();
-        if ok {
+    /// Advances the trainer by a job. Returns false if the job is out of order.
+    fn advance(&mut self, job: &Output) -> bool {
+        let at = |shard, load| self.shards.get(&shard).filter(|it| it.0 == load).map(|it| it.1);
+        if let Output::Load { shard, load, begin, .. } = *job {
             self.shards.insert(shard, (load, begin));
-        }
-        lost.into_iter().chain([Input::Loaded { shard, load, ok }]).collect()
-    }
-
-    fn merge(&mut self, output: &Output) -> Vec<Input> {
-        let Output::Merge { shard, step, start, parts, .. } = output else { return Vec::new() };
-        let changes = parts.hashes();
-        let (shard, step) = (*shard, *step);
-        if matches!(self.fault, Fault::Refused(refuses) if refuses(output)) {
-            self.fault = Fault::Nothing;
-            let outcome = Merge::Refused(start.or(changes.first().copied()));
-            return vec![Input::Merged { shard, step, outcome }];
-        }
-        let lost = self.read(&[start.as_slice(), changes].concat());
-        let outcome = if lost.is_some() {
-            Merge::Refused(None)
-        } else {
-            let checkpoint = self.keep("checkpoint", shard, step);
-            Merge::Made { checkpoint, mean: self.keep("mean", shard, step) }
-        };
-        lost.into_iter().chain([Input::Merged { shard, step, outcome }]).collect()
-    }
-
-    /// Does a step if it can, and refuses it otherwise.
-    fn step(&mut self, output: &Output) -> Vec<Input> {
-        let (Output::Train { shard, load, step, inputs, feedback, .. }
-        | Output::Refresh { shard, load, step, inputs, feedback }) = output
-        else {
-            return Vec::new();
-        };
-        let (shard, load, step) = (*shard, *load, *step);
-        if matches!(self.fault, Fault::Refused(refuses) if refuses(output)) {
-            self.fault = Fault::Nothing;
-            let bad = feedback.or(Some(Hash::of(b"bad")));
-            return vec![Input::Refused { shard, load, step, bad }];
-        }
-        let lost = self.read(&[inputs.clone(), feedback.iter().copied().collect()].concat());
-        let loaded = self.shards.get(&shard).filter(|(of, _)| *of == load);
-        let done = loaded.map(|(_, done)| *done).filter(|_| lost.is_none());
-        let answer = match (output, done) {
-            (Output::Train { emit, checkpoint, .. }, Some(done))
-                if self.plan.can_train(shard, done, step) =>
-            {
-                self.shards.insert(shard, (load, step + 1));
-                self.trained += 1;
-                let batch = emit.then(|| self.keep("batch", shard, step));
-                let made = if self.plan.merged { "change" } else { "checkpoint" };
-                let checkpoint = checkpoint.then(|| (self.keep(made, shard, step + 1), 0));
-                Input::Trained { shard, load, step, batch, checkpoint }
+        } else if let Output::Refresh { shard, load, step, .. } = *job {
+            return at(shard, load).is_some_and(|done| self.plan.can_hand_on(shard, done, step));
+        } else if let Output::Train { shard, load, step, .. } = *job {
+            if !at(shard, load).is_some_and(|done| self.plan.can_train(shard, done, step)) {
+                return false;
             }
-            (Output::Refresh { .. }, Some(done)) if self.plan.can_hand_on(shard, done, step) => {
-                let batch = self.keep("refreshed batch", shard, step);
-                Input::Refreshed { shard, load, step, batch }
-            }
-            _ => Input::Refused { shard, load, step, bad: None },
-        };
-        lost.into_iter().chain([answer]).collect()
+            self.shards.insert(shard, (load, step + 1));
+        }
+        true
     }
 }
