@@ -14,6 +14,9 @@ const WIDTH: usize = 240;
 /// Runs from which on they are a sample: fewer say nothing about a sum.
 const SAMPLE: usize = 16;
 
+/// Without `FFP2P_LONG_TESTS=1`, a test runs one in this many of its seeds.
+const SHORT_PART: u64 = 10;
+
 /// The runs of a test, by seed.
 pub(crate) struct Runs {
     name: &'static str,
@@ -37,7 +40,8 @@ fn fail(name: &str, first: &str, seeds: &[u64]) -> ! {
 
 /// Runs the seeds of a test, or the one that the environment names.
 pub(crate) fn each(name: &'static str, seeds: u64, scenario: impl Fn(u64) -> Scenario) -> Runs {
-    let only = number("SEED");
+    let seeds = if number("FFP2P_LONG_TESTS") == Some(1) { seeds } else { seeds.div_ceil(SHORT_PART) };
+let only = number("SEED");
     let lines = only.map(|_| number("LINES").map_or(LINES, |lines| lines as usize));
     let seeds = only.map_or(0..number("SEEDS").unwrap_or(seeds), |seed| seed..seed + 1);
     let (mut runs, mut bad) = (Vec::new(), Vec::new());

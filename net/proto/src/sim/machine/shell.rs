@@ -120,9 +120,9 @@ impl Shells {
         let (now, name) = (stage.now(), (stage.nodes[node].machine, stage.nodes[node].id));
         stage.trace.line(now, Some(name), format_args!("<- {input:?}"));
         // A view costs more than an event, and owners change with a notice only.
-        let mut looks = input == Input::Wakeup;
+        let mut looks = false;
         for output in stage.nodes[node].handle(input, now) {
-            looks |= matches!(output, Output::Notify(Notice::Owner(_)));
+            looks |= matches!(output, Output::Notify(Notice::Owner(_)) | Output::Broadcast(_));
             self.check(node, &output)?;
             self.carry_out(node, output)?;
         }
