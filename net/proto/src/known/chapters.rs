@@ -1,8 +1,7 @@
-//! Chapters, where peers own branches of them: which are open, taken, and can be begun.
+//! The state of chapters and branches: open, taken, or ready to begin.
 //!
-//! Rule: what a branch has made within its chapter is lost with its owner, and done again from the
-//! same checkpoints: those before it are needed until all shards are beyond it. A shard that is
-//! refreshed is not trained again, only handed on, from the checkpoint that it left.
+//! Rule: a lost branch restarts from its chapter's checkpoints, so they are needed until all shards are
+//! beyond that chapter.
 
 use std::ops::Range;
 
@@ -20,14 +19,13 @@ impl Known {
         first..end
     }
 
-    /// The open chapters in which something may have been done: one a shard, and the one that follows.
+    /// The open chapters that may have results: one per shard, plus the next.
     pub(crate) fn near_chapters(&self) -> Range<u64> {
         let (open, span) = (self.open_chapters(), self.plan.shard_count() as u64 + 1);
         open.start..open.end.min(open.start.saturating_add(span))
     }
 
-    /// Whether to believe `from` about who owns a task. The work of an owner who is here passes to another
-    /// peer only if one of the two says so.
+    /// Whether to accept a lease from `from`. A taken branch moves only on its old or new owner's word.
     pub(super) fn may_lease(&self, lease: Lease, from: NodeId) -> bool {
         let is_claimed = from == self.me || from == lease.owner;
         let is_trusted = lease.owner == self.me || self.standing(lease.owner).is_trusted();
@@ -36,7 +34,7 @@ impl Known {
         is_trusted && self.accepts_lease(lease) && (is_claimed || is_given() || is_free())
     }
 
-    /// Whether somebody who is here owns `task`.
+    /// Whether `task` has an owner that can be expected to do it.
     pub(crate) fn is_taken(&self, task: Task) -> bool {
         match self.leases.owner(task) {
             Some(owner) if owner == self.me => self.own.jobs.jobs.contains_key(&task),
@@ -55,8 +53,7 @@ impl Known {
         })
     }
 
-    /// The work of a peer in a step of all shards; where peers own chapters, whether it has one
-    /// of the `open` ones.
+    /// The cost of one step of a peer's shards; by chapter, 1 if it has an `open` branch.
     pub(crate) fn work_of(&self, id: NodeId, open: &Range<u64>) -> u64 {
         if self.plan.is_by_chapter() {
             return u64::from(self.has_branch(id, open));
@@ -65,22 +62,22 @@ impl Known {
         shards.map(|shard| self.plan.cost(shard)).sum()
     }
 
-    /// The branches that nobody living owns and that can be begun, the lowest chapters first.
+    /// The free branches that can begin, lowest chapter first.
     pub(crate) fn takeable(&self) -> Vec<Task> {
         let open = self.open_chapters();
-        // More than one chapter a shard cannot be in work at once.
+        // At most one chapter per shard can be in progress.
         let span = self.plan.shard_count() as u64;
         let end = open.end.min(open.start.saturating_add(span));
         let chapters = (open.start..end).filter(|chapter| self.can_begin(*chapter));
         chapters.flat_map(|chapter| self.free_branches(chapter)).collect()
     }
 
-    /// The branches of a chapter that nobody living owns and that are not done.
+    /// The unfinished branches of a chapter that have no live owner.
     fn free_branches(&self, chapter: u64) -> impl Iterator<Item = Task> + '_ {
         self.plan.tasks_of(chapter).filter(|task| !self.is_taken(*task) && !self.is_done(*task))
     }
 
-    /// Whether all that this peer has to do waits for checkpoints or tables that do not exist (yet).
+    /// Whether all local jobs wait for checkpoints or tables that do not exist.
     pub(crate) fn is_blocked(&self) -> bool {
         let waits = |job: &JobStatus| match job.task {
             Task::Branch { chapter, branch } => {
@@ -98,8 +95,7 @@ impl Known {
         self.plan.merged && self.own.jobs().all(waits)
     }
 
-    /// Whether the checkpoint exists from which the first shard begins `chapter`, and its table; the
-    /// other shards' can come meanwhile.
+    /// Whether the first shard's start and table exist. The other starts can follow during training.
     pub(crate) fn can_begin(&self, chapter: u64) -> bool {
         let (start, first) = (self.plan.chapter_start(chapter), ShardId(0));
         let is_beyond = self.starts.first().is_some_and(|&at| at > start);
@@ -113,9 +109,8 @@ impl Known {
         table.is_some_and(|(step, shard)| self.checkpoints.at(shard, step).is_none())
     }
 
-    /// A chapter that is over for others, but not for this peer, which could not read what they
-    /// made of it and needs it; or one that is overdue. It does it for itself, whoever owns it: another
-    /// one may have to as well, and must not be kept from it.
+    /// A chapter that this peer trains without a lease, because it is overdue or its result was
+    /// unreadable here. A lease would block other peers with the same need.
     pub(crate) fn done_again(&self) -> Option<u64> {
         let first = self.open_chapters().start;
         if self.is_overdue() {
@@ -127,8 +122,7 @@ impl Known {
         (waits && self.checkpoints.has_unreadable_from(end)).then_some(first)
     }
 
-    /// The step at which a branch of `chapter` takes `shard` up: the chapter's begin, or its end, if it
-    /// was trained already and only what it hands on is missing.
+    /// The step at which a branch loads `shard`: the chapter's start, or its end if only refreshing is left.
     pub(crate) fn entry_step(&self, shard: ShardId, chapter: u64) -> u64 {
         let end = self.plan.chapter_start(chapter + 1);
         let is_trained = !self.plan.merged
@@ -137,7 +131,7 @@ impl Known {
         if is_trained { end } else { self.plan.chapter_start(chapter) }
     }
 
-    /// The checkpoints that this peer's branches need or will need, those needed first in front.
+    /// The checkpoints that this peer's branches need, most urgent first.
     pub(crate) fn branch_needs(&self) -> Vec<(ShardId, u64)> {
         let branches =
             || self.own.jobs().filter_map(|job| Some((job.task.in_chapter()?, job.shard)));
@@ -152,8 +146,7 @@ impl Known {
         tables.chain(needs.filter(|(_, step)| *step > 0)).collect()
     }
 
-    /// The checkpoints that the next chapter's first layer begins with, once this peer is at the
-    /// last layer of its own: it need not wait for it then, if it is free next.
+    /// The next free chapter's first-layer starts, to prefetch while this peer trains its last layer.
     pub(crate) fn needs_ahead(&self) -> Vec<(ShardId, u64)> {
         let top = self.plan.layers.len().saturating_sub(1);
         let branches = || self.own.jobs().filter(|job| job.task.shard().is_none());
@@ -171,7 +164,7 @@ impl Known {
         })
     }
 
-    /// The peer that takes up the shards at `step` next, and so will hold what they begin with.
+    /// The peer that continues from `step`, and so will fetch its checkpoints anyway.
     pub(crate) fn taker_at(&self, step: u64) -> Option<NodeId> {
         let chapter = self.plan.chapter_of(step);
         let by_chapter = self.plan.is_by_chapter() && self.plan.chapter_start(chapter) == step;

@@ -1,8 +1,6 @@
-//! Pairs of peers that cannot work together: cut from each other while others reach both, or
-//! fallen out because one sent the other false bytes.
+//! Pairs of peers that cannot work together, because of a broken link or false bytes.
 //!
-//! Rule: each peer tells whom it avoids, and all who hear it leave the same one of each such pair
-//! without work. So one link that is gone, or one liar, costs a machine and not the run.
+//! Each peer announces the peers that it avoids, so that the others can work around the pair.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +8,7 @@ use super::Known;
 use super::members::Member;
 use crate::{NodeId, ShardId, Time};
 
-/// A peer that is needed and not connected for this long is avoided, ms: longer than finding
-/// each other takes.
+/// A needed peer is avoided after this long without a connection, ms. Discovery is faster.
 const APART_MS: u64 = 5_000;
 
 /// Peers announced as avoided, at most.
@@ -21,9 +18,9 @@ const MAX_AVOIDED: usize = 32;
 #[derive(Debug, Default)]
 pub(crate) struct Connectivity {
     links: BTreeSet<NodeId>,
-    /// Since when.
+    /// Since when each needed peer has been unconnected.
     apart: BTreeMap<NodeId, Time>,
-    /// The peers that this one avoided when it last looked.
+    /// As of the last update.
     avoided: Vec<NodeId>,
     version: u64,
 }
@@ -45,12 +42,12 @@ impl Connectivity {
         self.links.remove(&peer);
     }
 
-    /// Grows when those whom this peer avoids change.
+    /// Grows when the avoided peers change.
     pub(super) fn version(&self) -> u64 {
         self.version
     }
 
-    /// Notes which of those who are needed cannot be reached.
+    /// Tracks the needed peers that are not connected.
     fn note(&mut self, needed: &BTreeSet<NodeId>, is_here: impl Fn(NodeId) -> bool, now: Time) {
         self.apart.retain(|id, _| is_here(*id) && !self.links.contains(id));
         for id in needed {
@@ -60,7 +57,7 @@ impl Connectivity {
         }
     }
 
-    /// The peers that are needed and cannot be reached for long.
+    /// The needed peers that have been unreachable for [`APART_MS`].
     fn apart(&self, now: Time) -> impl Iterator<Item = NodeId> + '_ {
         let apart = self.apart.iter().filter(move |(_, since)| now.since(**since) >= APART_MS);
         apart.map(|(&id, _)| id)
@@ -68,7 +65,7 @@ impl Connectivity {
 }
 
 impl Known {
-    /// Looks again which of those who own what this peer's jobs read or feed it cannot reach.
+    /// Updates the avoided peers from the needs of the local jobs.
     pub(super) fn note_apart(&mut self) {
         let shards = self.own.jobs.jobs.keys().filter_map(|task| task.shard());
         let near = shards.flat_map(|shard| {
@@ -102,7 +99,7 @@ impl Known {
         cut.flat_map(|entry| entry.holders.iter().copied()).collect()
     }
 
-    /// The shards that read what `shard` makes as the feedback shard, or whose tables it reads.
+    /// The shards that exchange tables with `shard`.
     fn table_mates(&self, shard: ShardId) -> Vec<ShardId> {
         match self.plan.feedback_shard() {
             Some(feedback) if feedback == shard => self.plan.shards_of(0),
@@ -111,7 +108,6 @@ impl Known {
         }
     }
 
-    /// The peers that this one avoids.
     pub(crate) fn avoids(&self) -> Vec<NodeId> {
         let apart = self.connectivity.apart(self.now);
         apart.chain(self.trust.shut_out()).take(MAX_AVOIDED).collect()
@@ -122,22 +118,21 @@ impl Known {
         self.workers().any(|(_, member)| !member.avoids.is_empty())
     }
 
-    /// Whether a worker cannot reach any of `holders`, as it says.
+    /// Whether some worker reports all `holders` as unreachable.
     pub(crate) fn is_cut_off(&self, holders: &BTreeSet<NodeId>) -> bool {
         let mut lonely = self.workers().filter(|(_, member)| !member.avoids.is_empty());
         lonely.any(|(id, _)| self.is_cut_from(id, holders))
     }
 
-    /// Whether `peer` cannot reach any of `holders`, as it says.
+    /// Whether `peer` reports all `holders` as unreachable.
     pub(crate) fn is_cut_from(&self, peer: NodeId, holders: &BTreeSet<NodeId>) -> bool {
         let says = |member: &Member| holders.iter().all(|holder| member.avoids.contains(holder));
         !holders.contains(&peer) && self.members.get(peer).is_some_and(says)
     }
 
-    /// The peers that the owners of `shard`'s readers cannot reach, as they say: what these hold of it,
-    /// nobody needs to count on.
+    /// The peers that a reader of `shard` cannot reach. Their batches do not count.
     pub(crate) fn avoided_by_readers(&self, shard: ShardId) -> BTreeSet<NodeId> {
-        // Asked often, and hardly ever anybody avoids anybody.
+        // Evaluated lazily: this is a hot path, and peers are rarely avoided.
         let reads = |id: NodeId| {
             let is_feedback = self.plan.feedback_shard() == Some(shard);
             let readers =
@@ -159,7 +154,7 @@ mod tests {
 
     const S0: ShardId = ShardId(0);
 
-    /// ME has the upper of two shards and reads what A makes, which it has heard of and never reached.
+    /// ME reads the shard of A, which it knows only through gossip.
     fn cut() -> Scene {
         let mut scene = Scene::new(chain(2, 40, 10));
         scene.hear(A, heartbeat());
@@ -181,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_needed_and_cannot_be_reached_for_long_is_avoided_with_what_it_holds() {
+    fn a_needed_peer_that_stays_unreachable_is_avoided_with_its_blobs() {
         let mut scene = cut();
         scene.learn(A, [checkpoint(0, 10), checkpoint(0, 20)]);
         scene.learn(B, [checkpoint(0, 10)]);
@@ -216,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_needed_may_be_out_of_reach() {
+    fn an_unneeded_peer_may_be_unreachable() {
         let mut scene = cut();
         scene.known.connected(A);
         scene.hear(B, heartbeat());
@@ -257,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn who_lies_again_and_again_is_avoided_and_so_many_are_told_of() {
+    fn repeated_liars_are_avoided_up_to_a_limit() {
         let mut scene = Scene::new(chain(2, 40, 10));
         for byte in 100..200 {
             let lies = |_| scene.known.lied(NodeId([byte; 32]), "junk", &mut scene.out);
@@ -267,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_works_and_reaches_no_holder_is_cut_off_from_them() {
+    fn a_worker_that_reaches_no_holder_is_cut_off() {
         let mut scene = Scene::new(chain(2, 40, 10));
         scene.meet_all(&[A, C]);
         assert!(!scene.known.anyone_avoids());
@@ -284,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_readers_of_a_shard_cannot_reach_nobody_counts_on() {
+    fn batches_that_readers_cannot_reach_do_not_count() {
         let mut scene = Scene::new(chain(2, 40, 10));
         scene.lease(&[shard_lease(1, 1, B, 0)]);
         scene.meet(A, Heartbeat { batches: vec![run_of(0, 0, 8)], ..heartbeat() });

@@ -1,7 +1,6 @@
-//! Heartbeats: a peer's account of itself, and how it takes in those of others.
+//! Writes and reads heartbeats.
 //!
-//! Rule: a heartbeat is whole: a peer that missed everything before it knows from the next one all
-//! that it needs of its sender, as far as lists are bounded.
+//! Rule: a heartbeat is self-contained, so that the next one makes up for any lost message.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,24 +9,23 @@ use super::Known;
 use crate::outbox::Outbox;
 use crate::{BatchRun, Checkpoint, Heartbeat, Kept, MAX_LIST, NodeId};
 
-/// A speed beyond this is no honest one, in millions of multiply-accumulates a second.
+/// No honest peer is faster, in millions of multiply-accumulates a second.
 const MAX_SPEED: u64 = 1 << 40;
 
-/// Checkpoints that a heartbeat tells of: more than there are shards.
+/// Checkpoints per heartbeat: more than there are shards.
 const MAX_HELD: usize = MAX_LIST / 2;
 
-/// Leases that a heartbeat tells of: more than there are shards, and those of the nearest chapters.
+/// Leases per heartbeat: enough for all shards, or for the nearest chapters.
 const MAX_LEASES: usize = MAX_LIST / 2;
 
-/// The latest scores that a heartbeat tells of.
+/// Scores per heartbeat.
 const MAX_SCORES: usize = 8;
 
-/// Runs of batches that a heartbeat tells of, per shard.
+/// Runs of batches per heartbeat and shard.
 const MAX_RUNS: usize = 3;
 
 impl Known {
-    /// Takes in what `from` says of itself, leases aside. Returns whether it is new here; `None` when
-    /// it is out of date.
+    /// Updates the member `from`. Returns whether it is new; `None` if the heartbeat is stale.
     pub(crate) fn on_heartbeat(&mut self, from: NodeId, heartbeat: &mut Heartbeat) -> Option<bool> {
         heartbeat.speed = heartbeat.speed.min(MAX_SPEED);
         heartbeat.batches.retain(|run| run.from < run.until && run.until <= self.plan.steps);
@@ -38,7 +36,7 @@ impl Known {
         Some(is_new)
     }
 
-    /// Takes in how far the shards of `from` are, what it holds, and the scores it knows.
+    /// Learns the progress, blobs and scores in a heartbeat.
     pub(crate) fn learn_status(&mut self, from: NodeId, heartbeat: Heartbeat, out: &mut Outbox) {
         for &(shard, done) in &heartbeat.progress {
             let is_its = self.owner(shard) == Some(from) || self.plan.is_by_chapter();
@@ -60,12 +58,10 @@ impl Known {
         }
     }
 
-    /// Between two heartbeats among those who are here, ms.
     pub(crate) fn heartbeat_interval_ms(&self) -> u64 {
         self.config.heartbeat_interval_ms(self.members.iter().count())
     }
 
-    /// The heartbeat of this peer, with that number.
     pub(crate) fn heartbeat(&self, seq: u64) -> Heartbeat {
         let runs = self.own.batches.runs.iter().flat_map(|(&shard, runs)| {
             let runs = runs.iter().take(MAX_RUNS);
@@ -91,7 +87,6 @@ impl Known {
         }
     }
 
-    /// The data that this peer keeps now.
     pub(crate) fn kept(&self) -> Kept {
         let sizes = self.checkpoints.held_by(self.me).map(|it| it.blob.size);
         let checkpoints = sizes.fold(0, u64::saturating_add);
@@ -103,8 +98,7 @@ impl Known {
         }
     }
 
-    /// The checkpoints of this peer that a heartbeat has room for, the most wanted first: the newest
-    /// of each shard of the model, from which it goes on; tables, which are read in turn; the others.
+    /// The checkpoints for a heartbeat: each shard's newest, then tables, then the rest.
     fn held_to_tell(&self) -> Vec<Checkpoint> {
         let mut newest = BTreeMap::new();
         for Checkpoint { shard, step, .. } in self.checkpoints.held_by(self.me) {
@@ -135,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_heartbeat_says_what_the_peer_is_and_does() {
+    fn a_heartbeat_describes_its_sender() {
         let mut scene = Scene::new(chain(2, 40, 10));
         let leases = [shard_lease(0, 1, ME, 0), shard_lease(1, 1, A, 0)];
         scene.lease(&leases);
@@ -181,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_do_not_crowd_out_what_shards_go_on_from() {
+    fn tables_do_not_crowd_out_the_newest_checkpoints() {
         let mut scene = Scene::new(with_feedback(chain(3, 1_000, 1)));
         let tables = (1..=200).map(|step| checkpoint(2, step));
         scene.hold(tables.chain([checkpoint(0, 6), checkpoint(0, 7), checkpoint(1, 5)]));
@@ -193,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_honest_peer_says_of_itself_is_cut() {
+    fn impossible_values_are_clipped() {
         let mut scene = Scene::new(chain(2, 40, 10));
         let batches = vec![run_of(0, 5, 5), run_of(0, 7, 3), run_of(0, 30, 41), run_of(0, 30, 40)];
         scene.meet(A, Heartbeat { speed: u64::MAX, batches, ..heartbeat() });
@@ -224,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_heartbeat_takes_back_what_its_sender_holds_no_more() {
+    fn a_heartbeat_withdraws_dropped_checkpoints() {
         let mut scene = Scene::new(chain(2, 40, 10));
         let holds = |held: &[Checkpoint]| Heartbeat { held: held.to_vec(), ..heartbeat() };
         scene.meet(A, holds(&[checkpoint(0, 10), checkpoint(0, 20)]));
@@ -265,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_go_to_those_who_have_room() {
+    fn replicas_go_to_peers_with_room() {
         let full = Heartbeat { kept: Kept { full: true, ..Kept::default() }, ..heartbeat() };
         let config = Config { copy_bytes: 2, replicas: 2, ..Config::default() };
         let mut scene = Scene::with(Role::Worker, chain(2, 40, 10), config.clone());

@@ -1,20 +1,19 @@
 //! The owner of each task.
 //!
-//! Rule: for each task the lease with the higher term stands, at equal terms the one of the
-//! smaller peer. Merging is therefore independent of order, and a fenced owner stays fenced.
+//! Rule: the higher term wins, then the smaller peer. Merging is therefore independent of order, and a
+//! fenced owner stays fenced.
 
 use std::collections::BTreeMap;
 
 use crate::{Lease, NodeId, Task, Term};
 
-/// A term further ahead than this is no honest one: terms must never run out.
+/// Larger jumps are refused, so that a liar cannot exhaust the terms.
 const MAX_TERM_STEP: u64 = 1 << 20;
 
-/// Chapters beyond the first open one whose owner is remembered, at most: no honest peer is further
-/// ahead of what others have heard.
+/// No honest peer is more chapters than this beyond the first open one.
 const MAX_AHEAD: u64 = 128;
 
-/// The standing lease of each task that is not long over.
+/// The winning lease of each current task.
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
     map: BTreeMap<Task, Lease>,
@@ -24,7 +23,7 @@ pub(crate) struct Leases {
 }
 
 impl Leases {
-    /// Takes in a lease. Returns whether it stands now and did not before.
+    /// Returns whether the lease is the new winner.
     pub(crate) fn merge(&mut self, lease: Lease) -> bool {
         let known = self.map.get(&lease.task);
         let term = known.map_or(Term(0), |old| old.term);
@@ -43,8 +42,7 @@ impl Leases {
         stands
     }
 
-    /// The chapters before `first` are over; the one just before it stays known, because the next
-    /// lease may follow from it.
+    /// Forgets the chapters before `first`, except the last: the federated rotation continues from it.
     pub(crate) fn close(&mut self, first: u64) {
         self.first = first.saturating_sub(1);
         let first = self.first;
@@ -69,12 +67,11 @@ impl Leases {
         self.map.values()
     }
 
-    /// The leases of `owner`, by task.
     pub(crate) fn of(&self, owner: NodeId) -> impl DoubleEndedIterator<Item = &Lease> {
         self.iter().filter(move |lease| lease.owner == owner)
     }
 
-    /// Grows with every lease that comes to stand.
+    /// Grows with every winning lease.
     pub(crate) fn version(&self) -> u64 {
         self.version
     }

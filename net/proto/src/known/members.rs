@@ -1,24 +1,21 @@
-//! The peers that are here.
+//! The live peers. A peer is a member until it says goodbye or times out.
 //!
-//! Rule: a peer is here from its first sign of life until it says goodbye or is silent for too
-//! long. A goodbye is final, because identities are fresh at every start; silence is not.
+//! Rule: a timed-out peer may return. After a goodbye it may not, since keys are new at every start.
 
 use std::collections::BTreeMap;
 
 use crate::recent::Recent;
 use crate::{Audits, BatchRun, Config, Heartbeat, Kept, MAX_MEMBERS, NodeId, Role, ShardId, Time};
 
-/// A heartbeat is taken for overtaken by a later one for this long, ms: none is under way longer. If a
-/// peer's numbers stay below one that it sent, that one was wrong.
+/// Lower sequence numbers count as reordered for this long, ms. After that, the high one was wrong.
 const OVERTAKEN_MS: u64 = 10_000;
 
-/// Knowledge about one peer.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Member {
     pub(crate) role: Role,
     pub(crate) leaving: bool,
     pub(crate) complete: bool,
-    /// The digest of the corrections that it rests on.
+    /// The digest of its corrections.
     pub(crate) basis: u64,
     /// Millions of multiply-accumulates a second, 0 when unknown.
     pub(crate) speed: u64,
@@ -30,17 +27,16 @@ pub(crate) struct Member {
     pub(crate) avoids: Vec<NodeId>,
     /// False while it is known by hearsay only.
     pub(crate) heard: bool,
-    /// When it came.
+    /// When it joined.
     pub(crate) since: Time,
     gone_at: Time,
     heartbeat_seq: u64,
-    /// When the last heartbeat came that was taken in.
+    /// When its last heartbeat was accepted.
     beaten: Time,
     request_seq: u64,
 }
 
 impl Member {
-    /// Whether it says that it holds the batch of `shard` for `step`.
     pub(crate) fn holds_batch(&self, shard: ShardId, step: u64) -> bool {
         let holds = |run: &BatchRun| run.shard == shard && (run.from..run.until).contains(&step);
         self.batches.iter().any(holds)
@@ -59,7 +55,7 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    /// A sign of life of `id`. Returns it, or `None` when it departed or the table is full.
+    /// Adds or renews a member. `None` if it has departed or the table is full.
     pub(crate) fn heard(&mut self, id: NodeId, now: Time, config: &Config) -> Option<&mut Member> {
         if self.departed.contains(&id) {
             return None;
@@ -76,8 +72,7 @@ impl Members {
         Some(member)
     }
 
-    /// Others tell of `id`: unless it is known already, it gets the time to be heard. What is
-    /// said of a peer is no sign of its life.
+    /// Gives a peer that others mention one timeout to be heard. Hearsay never renews a member.
     pub(crate) fn told_of(&mut self, id: NodeId, now: Time, config: &Config) {
         // Half of the table stays free for peers that speak for themselves.
         if !self.contains(id) && self.map.len() < MAX_MEMBERS / 2 {
@@ -85,8 +80,7 @@ impl Members {
         }
     }
 
-    /// Takes in what a peer says of itself. `None` when it is out of date; otherwise whether the
-    /// peer is new.
+    /// Returns whether the peer is new; `None` if the heartbeat is stale.
     pub(crate) fn heartbeat(
         &mut self,
         id: NodeId,
@@ -127,8 +121,7 @@ impl Members {
         Some(is_new)
     }
 
-    /// An epoch has its score: whoever was scoring it can score the next one, though its heartbeat
-    /// does not say so yet.
+    /// Frees the scorer of `epoch` without waiting for its next heartbeat.
     pub(crate) fn scored(&mut self, epoch: u64) {
         for member in self.map.values_mut().filter(|member| member.evaluating == epoch) {
             member.evaluating = 0;
@@ -143,21 +136,21 @@ impl Members {
         is_new
     }
 
-    /// The connection to `id` is lost: it has a shorter time left to be heard by other ways.
+    /// Shortens the timeout of `id`, which may still be heard through gossip.
     pub(crate) fn disconnected(&mut self, id: NodeId, now: Time, config: &Config) {
         if let Some(member) = self.map.get_mut(&id) {
             member.gone_at = member.gone_at.min(now.after(config.disconnected_ms));
         }
     }
 
-    /// `id` said goodbye. Returns what it was here for, if it was.
+    /// Removes `id` permanently. Returns its role if it was a member.
     pub(crate) fn depart(&mut self, id: NodeId) -> Option<Role> {
         self.departed.insert(id);
         self.version += 1;
         self.map.remove(&id).map(|member| member.role)
     }
 
-    /// Removes and returns the peers that were silent for too long, and what they were here for.
+    /// Removes and returns the peers that have timed out.
     pub(crate) fn expire(&mut self, now: Time) -> Vec<(NodeId, Role)> {
         let gone: Vec<_> = self
             .map
@@ -172,7 +165,7 @@ impl Members {
         gone
     }
 
-    /// Grows with everything that decides who can be given work.
+    /// Grows with every change that affects the assignment.
     pub(crate) fn version(&self) -> u64 {
         self.version
     }

@@ -1,10 +1,6 @@
-//! A peer's knowledge: of the run, of the others, and of itself.
+//! A peer's knowledge of the run, of the others, and of itself.
 //!
-//! Rule: facts come in here and nowhere else, and every duty reads them. What can be derived from
-//! them is derived in the files next to this one, each of which knows those that stand before it:
-//! `supply` (batches and tables that can be had), `standing` (where each shard stands and would
-//! start), `changes` (of branches of chapters), `chapters` (where peers own chapters), `waiting` (who keeps what
-//! all wait for), `heartbeat` (what is said of it).
+//! Rule: duties only read it. All changes come through `state`.
 
 pub(crate) mod changes;
 pub(crate) mod chapters;
@@ -35,10 +31,9 @@ use own::{AuditsView, BatchesView, JobsView, Own, ScoringView};
 use provenance::Provenance;
 use trust::{Trust, stalls::Awaited};
 
-/// A peer to which nothing happened for so long was away, ms.
+/// A peer without any input for this long was asleep, ms.
 const AWAY_MS: u64 = 30_000;
 
-/// Everything that a peer's decisions rest on.
 #[derive(Debug)]
 pub(crate) struct Known {
     me: NodeId,
@@ -62,18 +57,18 @@ pub(crate) struct Known {
     trust: Trust,
     connectivity: Connectivity,
     own: Own,
-    /// Grows with what others have to know of this peer in order to give it work.
+    /// Grows with every change of this peer that affects the assignment.
     own_version: u64,
     first: Awaited,
     /// Whether this peer has seen no training since it started or was last away.
     is_newcomer: bool,
-    /// The step at which each shard would be taken up, as of the last look.
+    /// The step from which each shard would resume, as of the last update.
     starts: Vec<u64>,
-    /// The first checkpoint of the feedback shard that any shard could need, as of the last look.
+    /// The first table that any shard could need, as of the last update.
     tables_from: u64,
 }
 
-/// Version of everything that an assignment rests on: equal versions give equal assignments.
+/// Equal versions give equal assignments.
 pub(crate) type Version = [u64; 5];
 
 impl Known {
@@ -150,7 +145,7 @@ impl Known {
         &self.corrections
     }
 
-    /// The digest of all corrections that this peer rests on.
+    /// The digest of all accepted corrections.
     pub(crate) fn basis(&self) -> u64 {
         self.corrections.basis(self.plan.steps)
     }
@@ -163,32 +158,31 @@ impl Known {
         &self.own
     }
 
-    /// The step at which `shard` would be taken up, as of the last look.
+    /// The step from which `shard` would resume.
     pub(crate) fn start(&self, shard: ShardId) -> u64 {
         self.starts.get(usize::from(shard.0)).copied().unwrap_or(0)
     }
 
-    /// The first table that any shard could need, as of the last look.
+    /// The first table that any shard could need.
     pub(crate) fn first_table(&self) -> u64 {
         self.tables_from
     }
 
-    /// Whether it only listens yet: it may not be the first.
+    /// Whether this peer has just started and is still waiting to hear of others.
     pub(crate) fn only_listens(&self) -> bool {
         self.now < self.started.after(self.config.listen_ms)
     }
 
-    /// Milliseconds since it was started.
     pub(crate) fn age_ms(&self) -> u64 {
         self.now.since(self.started)
     }
 
-    /// Whether it takes work: it is neither to go nor to pause.
+    /// Whether this peer is a worker that is neither leaving nor paused.
     pub(crate) fn takes_work(&self) -> bool {
         self.role == Role::Worker && self.own.leaving.is_none() && !self.own.paused
     }
 
-    /// Its role as others hear it.
+    /// The role in its heartbeats.
     pub(crate) fn role_now(&self) -> Role {
         if self.own.paused { Role::Paused } else { self.role }
     }
@@ -197,7 +191,6 @@ impl Known {
         self.own.leaving.is_some()
     }
 
-    /// The version of everything that an assignment rests on.
     pub(crate) fn version(&self) -> Version {
         let (members, leases) = (self.members.version(), self.leases.version());
         [members, leases, self.own_version, self.connectivity.version(), self.trust.version()]
@@ -215,7 +208,7 @@ impl Known {
         self.now = now;
     }
 
-    /// Looks again where each shard would start, and closes what is over.
+    /// Recomputes the derived knowledge, and forgets finished chapters.
     pub(crate) fn look(&mut self) {
         self.note_apart();
         self.starts = self.start_points();
@@ -230,7 +223,7 @@ impl Known {
         self.tables_from = step;
     }
 
-    /// The trainer's speed changed enough to tell others. Returns whether they may wait for it.
+    /// Ignores changes within 10 %. Returns whether this is the first speed, which others wait for.
     pub(crate) fn set_speed(&mut self, speed: u64) -> bool {
         let before = self.own.speed;
         let (low, high) = (before.saturating_mul(9) / 10, before.saturating_mul(11) / 10);
@@ -242,13 +235,11 @@ impl Known {
         before == 0
     }
 
-    /// This peer is to go.
     pub(crate) fn leave(&mut self) {
         self.own.leaving.get_or_insert(self.now);
         self.own_version += 1;
     }
 
-    /// This peer is to take no work for now, or to take it again.
     pub(crate) fn pause(&mut self, pauses: bool) {
         self.own.paused = pauses && self.role == Role::Worker;
         self.own_version += 1;
@@ -291,8 +282,7 @@ impl Known {
         self.own.scoring = scoring;
     }
 
-    /// Takes in a lease that `from` gave or announced. Returns whether it stands now and did not
-    /// before.
+    /// Returns whether the lease from `from` is the new winner.
     pub(crate) fn merge_lease(&mut self, lease: Lease, from: NodeId, out: &mut Outbox) -> bool {
         let is_task = match lease.task {
             Task::Shard(shard) => !self.plan.is_by_chapter() && self.plan.has(shard),
@@ -325,39 +315,34 @@ impl Known {
         self.progress_updates += u64::from(has_moved && !self.plan.is_by_chapter());
     }
 
-    /// A sign of life of `peer`. Returns whether it is heard at all.
+    /// Adds or renews a member. Returns false if its messages must be ignored.
     pub(crate) fn heard(&mut self, peer: NodeId) -> bool {
         !self.trust.is_shut_out(peer) && self.members.heard(peer, self.now, &self.config).is_some()
     }
 
-    /// Whether a request with this number is newer than the last one of `peer`.
     pub(crate) fn is_new_request(&mut self, peer: NodeId, seq: u64) -> bool {
         peer == self.me || self.members.is_new_request(peer, seq)
     }
 
-    /// The connection to `peer` is lost.
     pub(crate) fn disconnected(&mut self, peer: NodeId) {
         self.connectivity.unlink(peer);
         self.members.disconnected(peer, self.now, &self.config);
     }
 
-    /// There is a connection to `peer`.
     pub(crate) fn connected(&mut self, peer: NodeId) {
         self.connectivity.link(peer);
         self.trust.trust_again(peer);
     }
 
-    /// `peer` said goodbye, or is not to be heard any more. Returns what it was here for.
+    /// Removes `peer` permanently. Returns its role if it was a member.
     pub(crate) fn depart(&mut self, peer: NodeId) -> Option<Role> {
         self.members.depart(peer)
     }
 
-    /// Removes and returns the peers that were silent for too long.
     pub(crate) fn expire(&mut self) -> Vec<(NodeId, Role)> {
         self.members.expire(self.now)
     }
 
-    /// Forgets what only `peer` held, and what was suspected of it.
     pub(crate) fn forget_peer(&mut self, peer: NodeId) {
         self.checkpoints.forget_peer(peer);
         self.changes.forget_peer(peer);
@@ -368,22 +353,22 @@ impl Known {
         self.trust.blame(peer, reason, out);
     }
 
-    /// `peer` sent false bytes. Returns whether it is shut out for that.
+    /// Counts a false blob. Returns whether `peer` is now excluded.
     pub(crate) fn lied(&mut self, peer: NodeId, reason: &'static str, out: &mut Outbox) -> bool {
         self.trust.lied(peer, reason, out)
     }
 
-    /// `peer` made something false, perhaps of something false. Returns whether that is once too often.
+    /// Counts a false result that a false input may excuse. Returns whether `peer` is now excluded.
     pub(crate) fn doubts(&mut self, peer: NodeId) -> bool {
         self.trust.doubts(peer)
     }
 
-    /// `peer` made something false, as this peer has computed itself.
+    /// Excludes `peer` for a lie that was proved here.
     pub(crate) fn convict(&mut self, peer: NodeId, reason: &'static str, out: &mut Outbox) {
         self.trust.convict(peer, reason, out);
     }
 
-    /// `from` announces batches of these shards: whatever was suspected of it is worth a try.
+    /// A fresh announcement of batches clears the suspicion against `from`.
     pub(crate) fn announces(&mut self, from: NodeId, shards: impl Fn(ShardId) -> bool) {
         self.trust.trust_batches(from, shards);
     }

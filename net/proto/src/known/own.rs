@@ -1,7 +1,4 @@
 //! This peer's own state, as its duties last published it.
-//!
-//! Rule: a copy. A duty publishes its part after every change, and everybody else reads it here, as
-//! they read what other peers say of themselves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -15,11 +12,11 @@ pub(crate) enum Phase {
     NeedsCheckpoint,
     /// The trainer reads the checkpoint of this step, or begins without one.
     Loading(Option<u64>),
-    /// The trainer has it.
+    /// The trainer has the shard.
     Ready,
 }
 
-/// A task of this peer, and where it stands in it.
+/// The progress of a local task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct JobStatus {
     pub(crate) task: Task,
@@ -32,10 +29,9 @@ pub(crate) struct JobStatus {
     pub(crate) done: u64,
     /// The next step to hand to the trainer; more than `done` while steps are in flight.
     pub(crate) next: u64,
-    /// Steps whose batches were handed on; fewer than `done` when they are refreshed.
+    /// Steps whose batches were emitted; behind `done` in a refreshed shard.
     pub(crate) handed: u64,
-    /// The next step to hand to the trainer for refreshing; more than `handed` while steps are in
-    /// flight.
+    /// The next step to refresh; ahead of `handed` while steps are in flight.
     pub(crate) handing: u64,
 }
 
@@ -44,39 +40,34 @@ impl JobStatus {
         self.phase == Phase::Ready
     }
 
-    /// Whether the trainer has none of its steps.
+    /// Whether no step is in flight.
     pub(crate) fn is_idle(&self) -> bool {
         self.next == self.done && self.handing == self.handed
     }
 }
 
-/// The published part of the jobs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct JobsView {
-    /// By task.
     pub(crate) jobs: BTreeMap<Task, JobStatus>,
-    /// The shards whose batches of its next step were not announced to a job, by job.
+    /// For each job, the shards whose next batch was not announced.
     pub(crate) missing: BTreeMap<ShardId, Vec<ShardId>>,
-    /// Batches that jobs will read, announced and not here: the step, the batch, and who has it.
+    /// Batches to fetch: step, blob and holder.
     pub(crate) announced: Vec<(u64, BlobRef, NodeId)>,
     /// Changes to fetch for merging, and peers that have them.
     pub(crate) changes: Vec<(BlobRef, NodeId)>,
-    /// Load and step of what the trainer has.
+    /// Load and step of each step in flight.
     pub(crate) in_trainer: BTreeSet<(u64, u64)>,
-    /// Activation batches that branches have still to read, bytes.
+    /// Bytes of the branches' unread batches.
     pub(crate) bytes: u64,
 }
 
-/// The published part of the batches that this peer made.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BatchesView {
     /// Unbroken runs of batches that this peer made and still holds, by shard.
     pub(crate) runs: BTreeMap<ShardId, Vec<Range<u64>>>,
-    /// Their bytes.
     pub(crate) bytes: u64,
 }
 
-/// The published part of scoring.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ScoringView {
     /// The epoch that this peer scores, from the moment its turn comes.
@@ -87,10 +78,9 @@ pub(crate) struct ScoringView {
     pub(crate) waiting: usize,
 }
 
-/// The published part of the audits.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AuditsView {
-    /// What is missing, and peers that have it.
+    /// Starts to fetch, each with a holder.
     pub(crate) sources: Vec<(BlobRef, NodeId)>,
     /// Whether a chapter is still to be checked.
     pub(crate) is_open: bool,
@@ -99,33 +89,31 @@ pub(crate) struct AuditsView {
     pub(crate) counts: Audits,
 }
 
-/// All of it, and what was decided for this peer.
+/// This peer's status and the duties' views.
 #[derive(Debug, Default)]
 pub(crate) struct Own {
     /// In millions of multiply-accumulates a second; 0 when unknown.
     pub(crate) speed: u64,
-    /// Since when it is to go.
+    /// When it was asked to leave.
     pub(crate) leaving: Option<Time>,
-    /// Whether it is to take no work for now.
     pub(crate) paused: bool,
-    /// Since when it holds the whole model.
+    /// When it got the whole model.
     pub(crate) complete: Option<Time>,
     pub(crate) jobs: JobsView,
     pub(crate) batches: BatchesView,
-    /// Since when each own shard has lacked what it reads next, or room for what it makes of it.
+    /// Since when each local shard has lacked inputs or room for outputs.
     pub(crate) lacking: BTreeMap<ShardId, Time>,
     /// Own shards, and the steps at which each will be given away instead of trained.
     pub(crate) moves: BTreeSet<(ShardId, u64)>,
-    /// Checkpoints that it will make of means.
+    /// Checkpoints to rebuild from means.
     pub(crate) routes: BTreeSet<(ShardId, u64)>,
-    /// Shards whose readers have lacked batches for so long that they are to be made again.
+    /// Shards that must recompute batches for a starving reader.
     pub(crate) starving: BTreeSet<ShardId>,
     pub(crate) scoring: ScoringView,
     pub(crate) audits: AuditsView,
 }
 
 impl Own {
-    /// Its job on a shard, where peers own shards.
     pub(crate) fn job(&self, shard: ShardId) -> Option<&JobStatus> {
         self.jobs.jobs.get(&Task::Shard(shard))
     }
@@ -134,7 +122,6 @@ impl Own {
         self.jobs.jobs.values()
     }
 
-    /// Whether it still holds the batch of `shard` for `step`.
     pub(crate) fn has_batch(&self, shard: ShardId, step: u64) -> bool {
         self.batches.runs.get(&shard).is_some_and(|runs| runs.iter().any(|run| run.contains(&step)))
     }

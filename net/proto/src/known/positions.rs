@@ -1,8 +1,7 @@
-//! The position of each shard, and the step from which it would start if it had to be taken up now.
+//! The position of each shard, and the step from which it would resume.
 //!
-//! Rule: a shard starts from the furthest checkpoint at hand that leaves none of its readers without
-//! batches. If a reader needs batches that nobody holds any more, the shard goes back and makes them
-//! again; if others got further meanwhile, it adopts their checkpoint. Both give the same bytes.
+//! Rule: a shard resumes from the furthest checkpoint that leaves no reader without batches. That can
+//! mean rolling back or skipping ahead; both give the same bytes.
 
 use super::Known;
 use super::supply::end_of_cover;
@@ -22,8 +21,7 @@ impl Known {
         }
     }
 
-    /// Steps done of each shard this peer owns, of those it owned to the end, and of those that its
-    /// branches are at.
+    /// Steps done of this peer's leased shards, and of its branches' current shards.
     pub(crate) fn own_progress(&self) -> Vec<(ShardId, u64)> {
         let own = self.leases.of(self.me).filter_map(|lease| lease.task.shard());
         let shards = own.map(|shard| (shard, self.position(shard)));
@@ -31,7 +29,6 @@ impl Known {
         shards.chain(branches.map(|job| (job.shard, job.done))).collect()
     }
 
-    /// Whether this peer holds that checkpoint.
     pub(crate) fn holds(&self, shard: ShardId, step: u64) -> bool {
         self.checkpoints.at(shard, step).is_some_and(|it| it.holders.contains(&self.me))
     }
@@ -45,9 +42,7 @@ impl Known {
         self.plan.model_shards().map(held).collect()
     }
 
-    /// The first step whose batches `reader` needs. An owner that is alive says where it is; if
-    /// it knows a checkpoint beyond that and is not fed, it goes there by itself. Once this peer
-    /// holds the whole model, nobody needs a batch: whatever is lacked is taken from checkpoints.
+    /// The first step whose batches `reader` needs. Once the model is here, checkpoints replace all batches.
     pub(crate) fn need(&self, reader: ShardId) -> u64 {
         self.need_from(reader, &self.starts)
     }
@@ -80,12 +75,10 @@ impl Known {
         limits.min().unwrap_or(u64::MAX)
     }
 
-    /// For each shard, the step at which it would be taken up now.
+    /// The step from which each shard would resume.
     ///
-    /// Computed from the top, because a shard may not start beyond what its readers need; a reader
-    /// without a living owner needs what it would itself start from. The feedback shard is read by
-    /// the lowest: where none is missing to the end, there is nothing left for it to do; where one
-    /// is that they will need, it goes back, and all is computed again.
+    /// Readers limit their sources, so this goes from the top down. The feedback shard closes a loop:
+    /// if the lowest shards would miss a table, it rolls back and the computation repeats.
     pub(super) fn start_points(&self) -> Vec<u64> {
         let Some(feedback) = self.plan.feedback_shard() else {
             return self.starts_with(0);
@@ -106,8 +99,7 @@ impl Known {
         }
     }
 
-    /// For each shard, the step at which it would be taken up if the feedback shard, in a run that has
-    /// one, were at step `feedback`.
+    /// The same, with the feedback shard fixed at step `feedback`.
     fn starts_with(&self, feedback: u64) -> Vec<u64> {
         let mut starts = vec![0; self.plan.shard_count()];
         for shard in self.plan.shards().rev() {
@@ -121,8 +113,7 @@ impl Known {
         starts
     }
 
-    /// The feedback steps whose tables the lowest shards will need, each from where it stands, or
-    /// would start.
+    /// The steps of the tables that the lowest shards will need.
     pub(crate) fn tables_needed(&self) -> impl Iterator<Item = u64> + '_ {
         self.tables_needed_from(&self.starts)
     }
@@ -138,8 +129,7 @@ impl Known {
         self.tables_needed_from(starts).find(|step| self.table(*step).is_none())
     }
 
-    /// Whether every reader of `shard` finds its batches with somebody, up to those from `done` on;
-    /// or its tables.
+    /// Whether all needed batches or tables of `shard` before step `done` are available.
     pub(crate) fn feeds_from(&self, shard: ShardId, done: u64) -> bool {
         if self.plan.feedback_shard() == Some(shard) {
             return self.missing_table_from(&self.starts).is_none_or(|step| step > done);
@@ -158,8 +148,7 @@ impl Known {
         self.slowest_reader(shard).is_none_or(|it| next < it.saturating_add(window))
     }
 
-    /// Whether `shard` may make the batch of step `next`: not while what its readers still need
-    /// fills the bound by itself.
+    /// Whether the limits on kept batches allow the batch of step `next`.
     pub(crate) fn has_room_to_keep(&self, shard: ShardId, next: u64) -> bool {
         let slowest = self.slowest_reader(shard).unwrap_or(next);
         let most = self.config.window + 4 * self.plan.chapter_steps;
@@ -168,8 +157,7 @@ impl Known {
             && (next <= slowest || kept < self.config.batch_bytes)
     }
 
-    /// The tables that this peer's shards will read, and those that it answers for as the owner of
-    /// the feedback shard: known, and perhaps not here.
+    /// The known tables that this peer will read, or must keep as the feedback shard's owner.
     pub(crate) fn wanted_tables(&self) -> Vec<(ShardId, u64)> {
         let Some(feedback) = self.plan.feedback_shard() else { return Vec::new() };
         let from = if self.owner(feedback) == Some(self.me) {

@@ -1,20 +1,17 @@
-//! The trainer of each chapter: the record that an export carries.
+//! The trainer of each chapter, for the export's record.
 //!
-//! Rule: the first trainer learned for a cell stands, unless its checkpoint does not. The record is
-//! bounded, and nothing is decided by it.
+//! Rule: peers can lie about it, so no decision depends on it.
 
 use std::collections::BTreeMap;
 
 use crate::{NodeId, Plan, ShardId, Span};
 
-/// Cells on record, at most.
 pub(super) const MAX_CELLS: usize = 65_536;
 
-/// The trainer of each cell.
 #[derive(Debug, Default)]
 pub(crate) struct Provenance {
     chapters: BTreeMap<(ShardId, u64), NodeId>,
-    /// By branch, counted over the run, where each trains on data of its own: it stands for the others.
+    /// Replaces `chapters` in merged federated runs. Branches are numbered through the run.
     branches: BTreeMap<(ShardId, u64), NodeId>,
 }
 
@@ -24,15 +21,13 @@ impl Provenance {
         learn(&mut self.chapters, (shard, chapter), by)
     }
 
-    /// The cell was trained again, by `by`: where each trains on data of its own, the record has to
-    /// name whose checkpoint stands.
+    /// Names the trainer of a federated checkpoint that replaced its rival.
     pub(crate) fn correct(&mut self, shard: ShardId, chapter: u64, by: NodeId) {
         if let Some(trainer) = self.chapters.get_mut(&(shard, chapter)) {
             *trainer = by;
         }
     }
 
-    /// `chapter` and those after it are trained again.
     pub(crate) fn forget_from(&mut self, chapter: u64) {
         self.chapters.retain(|(_, at), _| *at < chapter);
     }
@@ -44,11 +39,11 @@ impl Provenance {
         }
     }
 
-    /// Takes in another peer's record, as far as the run has such cells.
+    /// Adds another peer's record, clipped to the run.
     pub(crate) fn learn_span(&mut self, span: Span, plan: &Plan) {
         let parts = plan.recorded_parts();
         let last = span.last.min(plan.chapters().saturating_mul(parts).saturating_sub(1));
-        // Of what is in the model: an export names nothing else.
+        // An export names only the model's shards.
         if !plan.model_shards().any(|shard| shard == span.shard) {
             return;
         }
@@ -60,7 +55,7 @@ impl Provenance {
         }
     }
 
-    /// The record, neighbouring chapters, or branches, of one trainer in one span.
+    /// The record, with consecutive parts of one trainer joined.
     pub(crate) fn spans(&self) -> Vec<Span> {
         let mut spans: Vec<Span> = Vec::new();
         let cells = if self.branches.is_empty() { &self.chapters } else { &self.branches };
@@ -76,7 +71,6 @@ impl Provenance {
     }
 }
 
-/// Puts a cell on record. Returns whether it was not yet.
 fn learn(record: &mut BTreeMap<(ShardId, u64), NodeId>, cell: (ShardId, u64), by: NodeId) -> bool {
     if record.contains_key(&cell) {
         return false;
@@ -123,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn who_trained_a_branch_stands_once_it_is_merged() {
+    fn the_trainer_of_a_merged_branch_is_final() {
         let (a, b) = (NodeId([1; 32]), NodeId([2; 32]));
         let mut provenance = Provenance::default();
         let by = |it: &Provenance| it.spans().iter().map(|span| span.by).collect::<Vec<_>>();

@@ -1,8 +1,6 @@
-//! Taking in checkpoints and scores, and giving them up.
+//! Accepts checkpoints and scores, and discards lost or false ones.
 //!
-//! Rule: an accepted checkpoint is a fact. One that this peer made is worth more than anything
-//! that was said; one that cannot be read is not believed again. A copy that is given up is dropped
-//! from the store.
+//! Rule: each checkpoint that this peer holds has exactly one reference to its blob.
 
 use super::Known;
 use super::checkpoints::Learned;
@@ -14,11 +12,10 @@ use crate::{Output, Role, Score, ShardId};
 /// Finished chapters whose starting checkpoints are kept, at most.
 const MAX_HISTORY: u64 = 8;
 
-/// Bytes of checkpoints that are kept for that; those of one chapter are kept however large they are.
+/// The byte limit for those. One chapter's are always kept.
 const HISTORY_BYTES: u64 = 64 << 20;
 
-/// Tables that others hold and that a lowest shard could need, remembered at most: one for each layer
-/// and some for what is under way.
+/// Needed tables of other peers to remember: one per layer, plus some in progress.
 const MAX_TABLES: usize = 2 * MAX_SHARDS;
 
 impl Known {
@@ -41,14 +38,13 @@ impl Known {
         ends.iter().for_each(|it| self.corrections.saw(it));
     }
 
-    /// `holder` holds `checkpoint`.
     fn learn(&mut self, checkpoint: Checkpoint, holder: NodeId, out: &mut Outbox) {
         self.settle_conflict(&checkpoint, out);
         let learned = self.checkpoints.learn(checkpoint, holder);
         self.on_learned(learned, checkpoint, holder, out);
     }
 
-    /// A checkpoint was in the store when this peer started; one of no cell of the run is forgotten.
+    /// Accepts a checkpoint found in the store at start, if it belongs to the run.
     pub(crate) fn restore(&mut self, checkpoint: Checkpoint, out: &mut Outbox) {
         let Checkpoint { shard, step, blob, .. } = checkpoint;
         out.hold(blob.hash);
@@ -62,19 +58,18 @@ impl Known {
         out.release(blob.hash);
     }
 
-    /// Whether `checkpoint`, which this peer has just made, gives way to another one of its cell: where
-    /// each trains on data of its own, somebody else's may stand.
+    /// Whether a new local checkpoint loses against a federated rival.
     pub(crate) fn gives_way(&self, checkpoint: &Checkpoint) -> bool {
         let known = self.checkpoints.at(checkpoint.shard, checkpoint.step);
         let is_other = known.is_some_and(|entry| entry.checkpoint.blob != checkpoint.blob);
         is_other && self.plan.is_private() && !self.checkpoints.unseats(checkpoint)
     }
 
-    /// This peer has just made `checkpoint`, which does not give way to another; the store has it, held.
+    /// Accepts a new local checkpoint, whose blob is already held.
     pub(crate) fn made(&mut self, checkpoint: Checkpoint, out: &mut Outbox) {
         let Checkpoint { shard, step, blob, .. } = checkpoint;
         self.settle_conflict(&checkpoint, out);
-        // Somebody may have announced another one, of which a copy was taken.
+        // This peer may hold a replica of a different one.
         let held =
             self.checkpoints.at(shard, step).filter(|entry| entry.holders.contains(&self.me));
         let before = held.map(|entry| entry.checkpoint.blob.hash);
@@ -89,7 +84,7 @@ impl Known {
         }
     }
 
-    /// A blob came: the checkpoints that it is are held here, too.
+    /// Makes this peer a holder of the checkpoints with this hash.
     pub(crate) fn fetched(&mut self, hash: Hash, out: &mut Outbox) {
         let is_new = |it: &Checkpoint| it.blob.hash == hash;
         let all = self.plan.shards().flat_map(|shard| self.checkpoints.of(shard));
@@ -103,7 +98,7 @@ impl Known {
         }
     }
 
-    /// `holder` did not deliver a blob: it does not hold the checkpoint that this is.
+    /// Removes `holder` from the checkpoint that it failed to deliver.
     pub(crate) fn not_delivered(&mut self, hash: Hash, holder: NodeId) {
         let found = |shard| self.checkpoints.of(shard).find(|it| it.checkpoint.blob.hash == hash);
         let found = self.plan.shards().find_map(found);
@@ -113,8 +108,7 @@ impl Known {
         }
     }
 
-    /// The bytes of a checkpoint have their hash and could not be read: they are not taken again.
-    /// Whose fault it is cannot be told from here.
+    /// Rejects a checkpoint that did not decode. Nobody is blamed, because the culprit is unknown.
     pub(crate) fn unreadable(&mut self, shard: ShardId, step: u64, out: &mut Outbox) {
         let Some(entry) = self.checkpoints.at(shard, step).cloned() else { return };
         self.checkpoints.distrust(shard, step);
@@ -123,9 +117,8 @@ impl Known {
         }
     }
 
-    /// Numbers went out of range after `step` steps, perhaps because others made something false: the last
-    /// that this peer heard of from them is not believed again, nor what came after it, so that this peer makes
-    /// it for itself. Returns whether there was anything, and something to begin with before it.
+    /// After an overflow at `step`, rejects the last foreign checkpoint and its successors, so that
+    /// they are recomputed here. Returns false if there is none, or no start to recompute it from.
     pub(crate) fn distrust_start(&mut self, step: u64, out: &mut Outbox) -> bool {
         let chapter = self.plan.chapter_of(step.saturating_sub(1));
         let start = self.plan.chapter_start(chapter);
@@ -144,12 +137,11 @@ impl Known {
         true
     }
 
-    /// Lets unreadable checkpoints of `shard` be tried again.
     pub(crate) fn retry(&mut self, shard: ShardId) {
         self.checkpoints.forgive(shard);
     }
 
-    /// This peer's copy of a checkpoint is not needed, or not there any more.
+    /// Drops this peer's copy of a checkpoint.
     pub(crate) fn lose_own_copy(&mut self, shard: ShardId, step: u64, out: &mut Outbox) {
         let entry = self.checkpoints.at(shard, step);
         let held = entry.filter(|entry| entry.holders.contains(&self.me));
@@ -158,7 +150,7 @@ impl Known {
         out.release_all(hash);
     }
 
-    /// The store lost a blob: this peer has none of the checkpoints that it was. Returns their steps.
+    /// Forgets the local copies of a lost blob. Returns their steps.
     pub(crate) fn lost(&mut self, hash: Hash, out: &mut Outbox) -> Vec<u64> {
         let held = self.checkpoints.held_by(self.me).filter(|it| it.blob.hash == hash);
         let cells: Vec<_> = held.map(|it| (it.shard, it.step)).collect();
@@ -170,16 +162,14 @@ impl Known {
         cells.into_iter().map(|(_, step)| step).collect()
     }
 
-    /// A checkpoint after `step` steps is not here any more: without those after the last step the
-    /// run is not complete.
+    /// Revokes completion if a final checkpoint is gone.
     pub(crate) fn lacks_model(&mut self, step: u64) {
         if step == self.plan.steps {
             self.own.complete = None;
         }
     }
 
-    /// Makes room for a checkpoint that stands against the known one of its cell, where each
-    /// trains on data of its own.
+    /// Removes the federated rival that `checkpoint` replaces.
     fn settle_conflict(&mut self, checkpoint: &Checkpoint, out: &mut Outbox) {
         if !self.plan.is_private() {
             return;
@@ -192,7 +182,6 @@ impl Known {
         }
     }
 
-    /// Draws the consequences of a checkpoint that was learned.
     fn on_learned(
         &mut self,
         learned: Learned,
@@ -227,7 +216,7 @@ impl Known {
             Learned::Conflict if self.plan.is_private() => {}
             Learned::Conflict => {
                 if self.checks_others() {
-                    // Who is wrong will be computed.
+                    // An audit will show which one is wrong.
                     out.fact(Fact::Disputed(self.plan.chapter_ending(checkpoint.step), holder));
                 } else {
                     self.blame(holder, "a checkpoint unlike another's", out);
@@ -236,7 +225,7 @@ impl Known {
         }
     }
 
-    /// Forgets some of what others hold.
+    /// Bounds the table of other peers' checkpoints.
     pub(crate) fn trim(&mut self) {
         let history = self.history_steps();
         let Self { checkpoints, plan, scores, tables_from, starts, .. } = self;
@@ -260,7 +249,7 @@ impl Known {
         checkpoints.trim(self.me, is_wanted, most);
     }
 
-    /// Takes in a score that somebody found. The first one that is possible stands.
+    /// The first plausible score of an epoch wins.
     pub(crate) fn learn_score(&mut self, score: Score, out: &mut Outbox) {
         let in_plan = (1..=self.plan.epochs()).contains(&score.epoch);
         let right = score.softmax_correct.max(score.other_correct);
@@ -272,8 +261,7 @@ impl Known {
         }
     }
 
-    /// Goes back to the end of a chapter that was false. If this peer has `computed` it, the store has its
-    /// checkpoints, held. Nothing is left of what came after it, nor of how it was scored.
+    /// Rolls back to the corrected end of a chapter. If it was `computed` here, its blobs are already held.
     pub(crate) fn go_back(&mut self, correction: Correction, computed: bool, out: &mut Outbox) {
         let (chapter, ends) = (correction.chapter, correction.ends.clone());
         let end = self.plan.chapter_start(chapter + 1);
@@ -300,7 +288,7 @@ impl Known {
         self.own.complete = None;
     }
 
-    /// Whether `claim` is one of a chapter of this run, of the right shards and steps.
+    /// Whether `claim` has the shards and steps of a chapter of this run.
     pub(crate) fn is_correction(&self, claim: &Correction) -> bool {
         let Correction { chapter, starts, ends, .. } = claim;
         if !self.has_audits() || *chapter >= self.plan.chapters() {
@@ -316,15 +304,13 @@ impl Known {
         begins && are_of(ends, end)
     }
 
-    /// Whether chapters can be computed again: where each peer trains on data of its own, only their owner
-    /// can; and tables of labels are no checkpoints of the chapter that reads them.
+    /// Whether a chapter can be recomputed from its starts alone, without private data or tables.
     fn has_audits(&self) -> bool {
         let plan = &self.plan;
         plan.is_by_chapter() && !plan.is_private() && plan.feedback_shard().is_none()
     }
 
-    /// How long a checkpoint is kept after the last peer has trained from it, in steps: what was made of it may
-    /// turn out to be false.
+    /// Steps for which a used checkpoint is kept, in case its successor proves false.
     pub(crate) fn history_steps(&self) -> u64 {
         let is_over = self.own.complete.is_some() && !self.own.audits.is_open;
         if is_over || !self.checks_others() {
@@ -335,17 +321,17 @@ impl Known {
         chapters.clamp(1, MAX_HISTORY).saturating_mul(self.plan.chapter_steps)
     }
 
-    /// Whether this peer relies on what can be computed again, not on who said it first.
+    /// Whether audits are both enabled and possible.
     pub(super) fn checks_others(&self) -> bool {
         self.audits_enabled() && self.has_audits()
     }
 
-    /// Whether this peer computes chapters again. Whoever rounds otherwise is paused.
+    /// Whether this peer can recompute chapters. A machine that rounds differently is paused.
     pub(crate) fn can_audit(&self) -> bool {
         self.has_audits() && self.role == Role::Worker && !self.own.paused
     }
 
-    /// Takes in who trained what, as another peer has it on record.
+    /// Adds another peer's record of trainers.
     pub(crate) fn learn_provenance(&mut self, spans: Vec<crate::Span>) {
         // A record of future chapters would suppress their events.
         let sees_run = self.audits_enabled() && !self.is_newcomer && !self.plan.is_private();

@@ -1,8 +1,7 @@
-//! Which activation batches and tables can be had.
+//! The available activation batches and tables.
 //!
-//! Rule: a batch can be had from a peer that says it holds it, unless it did not deliver or its
-//! readers cannot reach it. A table is a checkpoint of the feedback shard, which the lowest shards
-//! read some chapters later; the same holds for it.
+//! An offer counts unless its holder failed to deliver or the readers cannot reach it. Tables are the
+//! feedback shard's checkpoints, which the lowest shards read some chapters later.
 
 use std::ops::Range;
 
@@ -10,18 +9,17 @@ use super::Known;
 use super::checkpoints::Entry;
 use crate::{NodeId, ShardId};
 
-/// The end of the unbroken cover by `runs`, in order, that begins at `from`.
+/// The first step from `from` on that the sorted `runs` do not cover.
 pub(crate) fn end_of_cover(runs: &[Range<u64>], from: u64) -> u64 {
     runs.iter().fold(from, |end, run| if run.start <= end { end.max(run.end) } else { end })
 }
 
 impl Known {
-    /// Whether what `peer` says it holds of `shard` is not believed.
     pub(crate) fn is_suspect(&self, shard: ShardId, peer: NodeId) -> bool {
         self.trust.is_suspect(shard, peer)
     }
 
-    /// The runs of batches of `shard` that can be had, by their first step.
+    /// The available batches of `shard`, sorted.
     pub(crate) fn runs(&self, shard: ShardId) -> Vec<Range<u64>> {
         let cut = self.avoided_by_readers(shard);
         let believed = self
@@ -36,12 +34,12 @@ impl Known {
         runs
     }
 
-    /// The furthest step up to which the batches of `shard` from `from` on can be had.
+    /// The first step from `from` on whose batch is unavailable.
     pub(crate) fn covered(&self, shard: ShardId, from: u64) -> u64 {
         end_of_cover(&self.runs(shard), from)
     }
 
-    /// The table of the feedback shard's first `step` steps, if its readers can have it.
+    /// The table of `step`, if its readers can fetch it.
     pub(crate) fn table(&self, step: u64) -> Option<&Entry> {
         let shard = self.plan.feedback_shard()?;
         let cut = self.avoided_by_readers(shard);
@@ -55,7 +53,7 @@ impl Known {
         self.plan.table_of(shard, step).is_some_and(|table| self.table(table).is_none())
     }
 
-    /// Whether `shard` cannot do step `next` because nobody holds what it would read.
+    /// Whether an input of step `next` is unavailable.
     pub(crate) fn is_unfed(&self, shard: ShardId, next: u64) -> bool {
         let inputs = self.plan.inputs(shard);
         inputs.into_iter().any(|input| self.covered(input, next) <= next)
@@ -69,8 +67,7 @@ impl Known {
         tables.filter(move |entry| entry.checkpoint.step >= from)
     }
 
-    /// The peers that say they hold the batch, or the table, of `shard` for `step` do not deliver it:
-    /// from now on it is as if they did not say so.
+    /// Ignores the offers of the peers that claim this batch or table and have not delivered it.
     pub(crate) fn suspect_holders(&mut self, shard: ShardId, step: u64) {
         let entry = self.checkpoints.at(shard, step);
         let is_table = self.plan.feedback_shard() == Some(shard);
@@ -99,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_hold_and_what_this_peer_holds_count_together() {
+    fn local_and_remote_batches_count_together() {
         let mut scene = Scene::new(chain(2, 40, 10));
         let runs = vec![run_of(0, 4, 9), run_of(1, 0, 30)];
         scene.meet(A, Heartbeat { batches: runs, ..heartbeat() });
@@ -110,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_deliver_is_not_counted_on_until_it_announces_or_is_met_again() {
+    fn a_suspect_is_ignored_until_it_announces_or_reconnects() {
         let mut scene = Scene::new(chain(2, 40, 10));
         let says = Heartbeat { batches: vec![run_of(0, 0, 9)], ..heartbeat() };
         scene.meet(A, says.clone());
@@ -131,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_can_be_had_while_somebody_who_delivers_holds_it() {
+    fn a_table_is_available_while_a_reliable_peer_holds_it() {
         let mut scene = Scene::new(with_feedback(chain(3, 60, 10)));
         let feedback = ShardId(2);
         scene.learn(A, [checkpoint(2, 10), checkpoint(2, 20)]);

@@ -1,9 +1,7 @@
-//! Changes that branches made to shards: which exist, and who holds them.
+//! The changes that branches made to shards, and their holders.
 //!
-//! Rule: a change is a fact, like a checkpoint. The first one learned stands until nobody delivers it,
-//! or it turns out to be none; who lied when two differ cannot be told. It matters until the checkpoint
-//! that is made of it is held by enough peers; until then, a change that nobody holds any more is as
-//! if it had never been made.
+//! Rule: the first change learned for a branch wins, until it has no holder or fails to decode. A
+//! conflicting one proves nothing against either sender.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -12,33 +10,29 @@ use super::Known;
 use crate::outbox::Outbox;
 use crate::{Change, Hash, NodeId, Role, ShardId, Task};
 
-/// Changes that a heartbeat tells of: it has room for all of its lists within a broadcast.
+/// Changes per heartbeat, so that it fits into one broadcast.
 const MAX_TOLD: usize = 24;
 
-/// Chapters beyond the first open one whose changes are remembered, at most: no honest peer is further
-/// ahead.
+/// No honest peer is more chapters than this beyond the first open one.
 const MAX_AHEAD: u64 = 128;
 
-/// Refused changes remembered, at most.
 const MAX_REFUSED: usize = 64;
 
-/// The part of a run that a change is of: its chapter, its shard, and the branch or the mean of all.
+/// Chapter, shard and branch; `None` is the mean.
 type Cell = (u64, ShardId, Option<u16>);
 
-/// A change and the peers that hold it.
 #[derive(Clone, Debug)]
 pub(crate) struct ChangeEntry {
     pub(crate) change: Change,
     pub(crate) holders: BTreeSet<NodeId>,
-    /// The peer that told of it first.
+    /// The peer that announced it first.
     pub(crate) told_by: NodeId,
 }
 
-/// All known changes.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     map: BTreeMap<Cell, ChangeEntry>,
-    /// Bytes that had their hash and were no change: not learned again.
+    /// Blobs that did not decode. They are not learned again.
     refused: VecDeque<Hash>,
     /// Counts the times that a holder was added or removed.
     updates: u64,
@@ -101,7 +95,6 @@ impl Known {
         &self.changes
     }
 
-    /// Whether this peer holds that change.
     pub(crate) fn has_change(&self, chapter: u64, shard: ShardId, branch: Option<u16>) -> bool {
         self.changes.at(chapter, shard, branch).is_some_and(|it| it.holders.contains(&self.me))
     }
@@ -112,7 +105,7 @@ impl Known {
         branches.all(|branch| self.changes.at(chapter, shard, Some(branch)).is_some())
     }
 
-    /// Whether nothing of a task is left to train: what it changes exists, or what is made of that.
+    /// Whether every shard has the branch's change, or a checkpoint that includes it.
     pub(crate) fn is_done(&self, task: Task) -> bool {
         self.is_done_by(task, |_| true)
     }
@@ -151,25 +144,23 @@ impl Known {
         self.plan.merged && self.plan.shards().all(is_there)
     }
 
-    /// Whether this peer gives a change up: `copies` peers hold what was made of it. The mean serves those
-    /// that make it for themselves for some chapters more.
+    /// Whether a change can be dropped because `copies` peers hold its checkpoint. Means are kept a few
+    /// chapters longer, for peers that are catching up.
     pub(crate) fn is_settled(&self, change: &Change, copies: usize) -> bool {
         let Change { shard, chapter, branch, .. } = *change;
         let at = |chapter| self.plan.chapter_start(chapter);
         let (end, kept) = (at(chapter + 1), at(chapter + 1 + self.means_kept()));
         let until = if branch.is_some() { end } else { kept.max(end + 1) };
-        // Where what was made could not be read, it is made again.
+        // An unreadable checkpoint must be merged again.
         let is_made =
             self.checkpoints.at(shard, end).is_some() || chapter < self.open_chapters().start;
         is_made && self.checkpoints.stable(shard, copies) >= until
     }
 
-    /// How a checkpoint can be made of means: from the last one of the shard that this peer holds
-    /// below `step`, and the means of the chapters since, if all of these exist and are less than
-    /// `most` bytes together. One that would be given up as soon as it came leads nowhere: chapters far
-    /// behind the shard are done again where a lost peer had got further in it than in those above.
+    /// The held checkpoint, and the chapters whose means lead from it to `step` in less than `most`
+    /// bytes. Obsolete means do not count, because they would be dropped on arrival.
     pub(crate) fn route(&self, shard: ShardId, step: u64, most: u64) -> Option<(u64, Range<u64>)> {
-        // Only workers have a trainer, which merges.
+        // Merging needs a trainer.
         if !self.plan.merged || self.role != Role::Worker {
             return None;
         }
@@ -183,7 +174,7 @@ impl Known {
             (!self.is_settled(mean, copies)).then_some(mean.blob.size)
         };
         let sizes = chapters.clone().map(size);
-        // Sizes are what others claim.
+        // Peers can claim any size.
         let bytes = sizes.reduce(|sum, size| Some(sum?.saturating_add(size?))).flatten();
         bytes.filter(|bytes| *bytes < most).map(|_| (from, chapters))
     }
@@ -215,7 +206,7 @@ impl Known {
         self.record(&change);
     }
 
-    /// Puts on record who trained a branch, where that shows in its bytes.
+    /// Records the trainer of a federated branch.
     fn record(&mut self, told: &Change) {
         let Change { shard, chapter, branch: Some(branch), .. } = *told else { return };
         let Some(found) = self.changes.at(chapter, shard, Some(branch)) else { return };
@@ -228,8 +219,7 @@ impl Known {
         self.provenance.learn_branch((shard, at), found.change.by, is_merged);
     }
 
-    /// Chapters whose means are kept when they are over: machines that take part in turn make several at
-    /// once up.
+    /// Finished chapters whose means are kept, since a machine may skip several between its turns.
     pub(crate) fn means_kept(&self) -> u64 {
         self.plan.layers.len() as u64 + 1
     }
@@ -259,7 +249,7 @@ impl Known {
         self.record(&change);
     }
 
-    /// A blob came: the changes that it is are held here, too.
+    /// Makes this peer a holder of the changes with this hash.
     pub(crate) fn fetched_change(&mut self, hash: Hash, out: &mut Outbox) {
         let me = self.me;
         for entry in self.changes.map.values_mut().filter(|entry| entry.change.blob.hash == hash) {
@@ -269,7 +259,7 @@ impl Known {
         }
     }
 
-    /// `holder` does not hold the changes that a blob is (any more).
+    /// Removes `holder` from the changes with this hash.
     pub(crate) fn lose_change(&mut self, hash: Hash, holder: NodeId, out: &mut Outbox) {
         let lost = self.changes.remove_holder(holder, |it| it.blob.hash == hash);
         if holder == self.me {
@@ -277,14 +267,13 @@ impl Known {
         }
     }
 
-    /// Forgets the changes of `chapter` and of those after it.
     pub(super) fn forget_changes_from(&mut self, chapter: u64, out: &mut Outbox) {
         let later = self.changes.map.split_off(&(chapter, ShardId(0), None));
         let held = later.into_values().filter(|entry| entry.holders.contains(&self.me));
         held.for_each(|entry| out.release(entry.change.blob.hash));
     }
 
-    /// A blob is none of the changes that it passes for, whoever holds it.
+    /// Forgets an invalid change for all holders.
     pub(crate) fn refuse_change(&mut self, hash: Hash, out: &mut Outbox) {
         if self.changes.refused.len() >= MAX_REFUSED {
             self.changes.refused.pop_front();
@@ -294,16 +283,16 @@ impl Known {
         self.changes.map.retain(|_, entry| entry.change.blob.hash != hash);
     }
 
-    /// This peer's copy of a change is not needed any more.
+    /// Drops this peer's copy of a change.
     pub(crate) fn settle_change(&mut self, change: &Change, out: &mut Outbox) {
         out.release_all(self.changes.remove_holder(self.me, |it| cell(it) == cell(change)));
     }
 
-    /// `holder` holds exactly these changes, as far as a heartbeat has room.
+    /// Replaces the changes of `holder` with a heartbeat's list, which may be truncated.
     pub(super) fn replace_changes(&mut self, holder: NodeId, held: Vec<Change>, out: &mut Outbox) {
         let are_all = held.len() < MAX_TOLD;
         let told: BTreeSet<(Cell, Hash)> = held.iter().map(|it| (cell(it), it.blob.hash)).collect();
-        // Branches and means are told of apart, each from the earliest chapter on.
+        // Branches and means are listed separately, each from the earliest chapter on.
         let last = |is_mean: bool| {
             let mut kind = told.iter().filter(|((.., branch), _)| branch.is_none() == is_mean);
             kind.next_back().map_or(0, |((chapter, ..), _)| *chapter)
@@ -316,18 +305,17 @@ impl Known {
         held.into_iter().for_each(|change| self.learn_change(change, holder, out));
     }
 
-    /// The changes of this peer that a heartbeat has room for: first those of branches, without which nobody
-    /// can merge; whoever lacks a mean can do with the checkpoint.
+    /// The changes for a heartbeat. Branches come first, because a checkpoint can replace a mean.
     pub(super) fn changes_to_tell(&self) -> Vec<Change> {
         let (branches, means): (Vec<Change>, Vec<Change>) =
             self.changes.held_by(self.me).partition(|change| change.branch.is_some());
         branches.into_iter().chain(means).take(MAX_TOLD).collect()
     }
 
-    /// Forgets the changes of chapters that are over, and those of others that are ahead of all.
+    /// Forgets other peers' changes outside the remembered chapters.
     pub(super) fn close_changes(&mut self) {
         let (open, me) = (self.remembered(), self.me);
-        // What this peer holds is given up by itself, in its own time.
+        // Eviction drops this peer's own copies.
         self.changes
             .map
             .retain(|(chapter, ..), entry| open.contains(chapter) || entry.holders.contains(&me));

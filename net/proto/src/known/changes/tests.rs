@@ -18,7 +18,7 @@ fn first() -> Change {
     change(0, 0, Some(0))
 }
 
-/// The change that stands in a cell, and who holds it.
+/// The accepted change of a cell, and its holders.
 fn stands(scene: &Scene, of: &Change) -> Option<(Change, Vec<NodeId>)> {
     let entry = scene.known.changes().at(of.chapter, of.shard, of.branch)?;
     Some((entry.change, entry.holders.iter().copied().collect()))
@@ -34,7 +34,7 @@ fn holding(changes: &[Change]) -> Heartbeat {
 }
 
 #[test]
-fn a_change_is_learned_with_all_who_hold_it() {
+fn a_change_is_learned_with_all_its_holders() {
     let mut scene = scene();
     scene.learn_changes(A, [first(), change(0, 0, None)]);
     scene.learn_changes(B, [Change { by: B, loss_micro: 9, ..first() }]);
@@ -46,7 +46,7 @@ fn a_change_is_learned_with_all_who_hold_it() {
 }
 
 #[test]
-fn of_two_changes_the_first_stands_and_nobody_is_blamed() {
+fn the_first_of_two_changes_wins_without_blame() {
     let mut scene = scene();
     scene.learn_changes(A, [first()]);
     scene.learn_changes(B, [other_change(0, 0, Some(0), B)]);
@@ -100,7 +100,7 @@ fn changes_are_remembered_from_some_chapters_before_the_open_ones_and_so_far_ahe
 }
 
 #[test]
-fn who_is_shut_out_holds_nothing_that_could_be_had() {
+fn an_excluded_peer_is_no_holder() {
     let mut scene = scene();
     scene.learn_changes(A, [first()]);
     (0..3).for_each(|_| _ = scene.known.lied(A, "junk", &mut scene.out));
@@ -127,7 +127,7 @@ fn a_change_that_nobody_holds_any_more_is_as_if_it_had_never_been_made() {
 }
 
 #[test]
-fn what_was_no_change_is_not_learned_again_unless_it_is_our_own() {
+fn an_invalid_change_is_only_learned_again_if_made_here() {
     let mut scene = scene();
     scene.learn_changes(A, [first()]);
     scene.known.refuse_change(first().blob.hash, &mut scene.out);
@@ -209,7 +209,7 @@ fn a_fetched_blob_is_every_change_that_it_is_and_no_other() {
 }
 
 #[test]
-fn what_is_lost_or_refused_here_is_held_no_more() {
+fn lost_and_refused_changes_are_released() {
     for (loses, others) in [(true, vec![A]), (false, vec![])] {
         let mut scene = scene();
         scene.make_changes([first()]);
@@ -333,7 +333,7 @@ fn changes_of_chapters_that_are_over_are_forgotten_unless_they_are_held_here() {
     assert_eq!(others.collect::<Vec<_>>(), [first(), change(1, 0, Some(0))]);
 }
 
-/// A has the means of these chapters in the first shard, each of so many bytes.
+/// A holds the first shard's means of these chapters.
 fn with_means(scene: &mut Scene, chapters: &[u64], size: u64) {
     for &chapter in chapters {
         let mean = change(chapter, 0, None);
@@ -362,7 +362,7 @@ fn a_route_begins_with_the_last_own_checkpoint_and_needs_every_mean_from_there()
 }
 
 #[test]
-fn a_route_is_shorter_than_what_it_leads_to() {
+fn a_route_is_smaller_than_its_checkpoint() {
     let mut scene = scene();
     with_means(&mut scene, &[0, 1], 5);
     let mut is_taken = |most| scene.known.route(ShardId(0), 20, most).is_some();

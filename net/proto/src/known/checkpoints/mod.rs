@@ -1,43 +1,37 @@
-//! Which checkpoints exist, and who holds them.
+//! The known checkpoints and their holders.
 //!
-//! Rule: a checkpoint is a fact: any two honest ones of the same shard and step are the same bytes,
-//! so the first one learned stands and one that differs is evidence against its bearer. Only where
-//! each peer trains on data of its own there may be two, and an order decides ([`Checkpoints::unseat`]).
+//! Rule: honest checkpoints of one shard and step are equal, so the first one learned wins. Only a
+//! federated run can have two, and [`Checkpoints::unseats`] orders them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::{Checkpoint, Hash, MAX_CHECKPOINTS_PER_SHARD, NodeId, ShardId};
 
-/// Unreadable blobs remembered, at most.
 const MAX_UNREADABLE: usize = 64;
 
-/// A checkpoint and the peers that hold it.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub(crate) checkpoint: Checkpoint,
     pub(crate) holders: BTreeSet<NodeId>,
-    /// The peer that told of it first.
+    /// The peer that announced it first.
     pub(crate) told_by: NodeId,
 }
 
-/// Result of [`Checkpoints::learn`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Learned {
-    /// The checkpoint was unknown.
     New,
     /// The checkpoint was known; the holder may be new.
     Known,
     /// Another checkpoint of the same shard and step is known.
     Conflict,
-    /// These bytes were tried and are no checkpoint.
+    /// These bytes failed to decode before.
     Unreadable,
 }
 
-/// All known checkpoints by shard and step.
 #[derive(Debug, Default)]
 pub(crate) struct Checkpoints {
     shards: BTreeMap<ShardId, BTreeMap<u64, Entry>>,
-    /// Bytes that had their hash and were no checkpoint: not learned again from others.
+    /// Blobs that did not decode. They are not learned from others again.
     unreadable: VecDeque<(ShardId, u64, Hash)>,
     /// Counts the times that a holder was added or removed.
     updates: u64,
@@ -48,15 +42,13 @@ impl Checkpoints {
         self.updates
     }
 
-    /// Whether the bytes of `checkpoint` were tried and are none.
     fn is_unreadable(&self, checkpoint: &Checkpoint) -> bool {
         let Checkpoint { shard, step, blob, .. } = checkpoint;
         self.unreadable.contains(&(*shard, *step, blob.hash))
     }
 
-    /// Whether `checkpoint` takes the place of the known one of its cell. Where each peer trains on data
-    /// of its own, two of them may train one cell. Which of two such checkpoints stands must not depend
-    /// on who heard of which first: that of the smaller peer, then that of the smaller hash.
+    /// Whether a federated checkpoint replaces its rival. The smaller peer wins, then the smaller hash,
+    /// so that the order of arrival does not matter.
     pub(crate) fn unseats(&self, checkpoint: &Checkpoint) -> bool {
         let order = |it: &Checkpoint| (it.by, it.blob.hash);
         let Some(stands) = self.at(checkpoint.shard, checkpoint.step) else { return false };
@@ -67,7 +59,7 @@ impl Checkpoints {
         falls && !is_built_on && !self.is_unreadable(checkpoint)
     }
 
-    /// Forgets the known checkpoint of the cell if it cannot stand against `checkpoint`, and returns it.
+    /// Removes and returns the rival that `checkpoint` replaces.
     pub(crate) fn unseat(&mut self, checkpoint: &Checkpoint) -> Option<Entry> {
         if !self.unseats(checkpoint) {
             return None;
@@ -75,7 +67,6 @@ impl Checkpoints {
         self.shards.get_mut(&checkpoint.shard)?.remove(&checkpoint.step)
     }
 
-    /// `holder` holds `checkpoint`.
     pub(crate) fn learn(&mut self, checkpoint: Checkpoint, holder: NodeId) -> Learned {
         if self.is_unreadable(&checkpoint) {
             return Learned::Unreadable;
@@ -97,7 +88,7 @@ impl Checkpoints {
         }
     }
 
-    /// This peer computed `checkpoint` itself, which is worth more than anything that was said.
+    /// A checkpoint computed here overrides any announced one.
     pub(crate) fn learn_own(&mut self, checkpoint: Checkpoint, me: NodeId) -> Learned {
         self.unreadable.retain(|(_, _, hash)| *hash != checkpoint.blob.hash);
         let shard = self.shards.entry(checkpoint.shard).or_default();
@@ -108,7 +99,7 @@ impl Checkpoints {
         self.learn(checkpoint, me)
     }
 
-    /// The bytes of that checkpoint were none.
+    /// Forgets a checkpoint that did not decode.
     pub(crate) fn distrust(&mut self, shard: ShardId, step: u64) {
         let entry = self.shards.get_mut(&shard).and_then(|shard| shard.remove(&step));
         if let Some(entry) = entry {
@@ -119,7 +110,7 @@ impl Checkpoints {
         }
     }
 
-    /// Whether some shard's checkpoint after `step` steps or more was tried and was none.
+    /// Whether any checkpoint from `step` on failed to decode.
     pub(crate) fn has_unreadable_from(&self, step: u64) -> bool {
         self.unreadable.iter().any(|(_, at, _)| *at >= step)
     }
@@ -129,9 +120,8 @@ impl Checkpoints {
         self.unreadable.retain(|(of, _, _)| *of != shard);
     }
 
-    /// `holder` holds exactly these of the checkpoints that matter. Where they are not all, because
-    /// there was no room, it still holds what it was known to hold and is older than these: of each
-    /// shard, the newest are named.
+    /// Removes `holder` from the checkpoints that its heartbeat omits. A truncated list names the
+    /// newest of each shard, and says nothing about older ones.
     pub(crate) fn replace(&mut self, holder: NodeId, held: &[Checkpoint], are_all: bool) {
         self.remove_holder(holder, |known| {
             let mut listed = held.iter().filter(|it| it.shard == known.shard);
@@ -140,18 +130,15 @@ impl Checkpoints {
         });
     }
 
-    /// `holder` is gone, and with it what only it held.
     pub(crate) fn forget_peer(&mut self, holder: NodeId) {
         self.remove_holder(holder, |_| true);
     }
 
-    /// `holder` does not hold that checkpoint (any more).
     pub(crate) fn forget_copy(&mut self, shard: ShardId, step: u64, holder: NodeId) {
         self.remove_holder(holder, |it| it.shard == shard && it.step == step);
     }
 
-    /// Forgets those that are false by themselves or by who told of them first. Returns the blobs that `me`
-    /// held, one for each checkpoint.
+    /// Forgets the checkpoints chosen by content and first announcer. Returns the blobs that `me` held.
     pub(crate) fn forget_where(
         &mut self,
         me: NodeId,
@@ -181,10 +168,8 @@ impl Checkpoints {
         }
     }
 
-    /// Forgets checkpoints that only others hold, beyond the bound: the newest and the oldest
-    /// stay, and of the rest those that leave the widest gaps, so that whatever step a shard has to
-    /// go back to, some checkpoint is not far below. What this peer holds does not count, or it
-    /// could crowd out the news; and of what `is_wanted`, of each shard, as many may stay again.
+    /// Bounds the checkpoints that only others hold. The newest and oldest stay and the rest are
+    /// thinned evenly, so that no rollback is long. Up to `most` wanted ones per shard are exempt.
     pub(crate) fn trim(
         &mut self,
         me: NodeId,
@@ -235,7 +220,6 @@ impl Checkpoints {
         self.of(shard).rev().find(held).map_or(0, |entry| entry.checkpoint.step)
     }
 
-    /// The checkpoints that `holder` holds.
     pub(crate) fn held_by(&self, holder: NodeId) -> impl Iterator<Item = Checkpoint> + '_ {
         self.shards
             .values()

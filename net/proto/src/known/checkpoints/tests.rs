@@ -1,4 +1,4 @@
-//! Tests of the table of checkpoints: who holds which, and which of two stands.
+//! Tests of the checkpoint table: holders and conflicts.
 
 use super::*;
 use crate::BlobRef;
@@ -35,7 +35,7 @@ fn a_second_version_of_a_checkpoint_is_a_conflict() {
 }
 
 #[test]
-fn of_two_trainers_the_smaller_stands_whoever_is_heard_first() {
+fn the_smaller_trainer_wins_in_any_order() {
     let other = Checkpoint { by: B, ..checkpoint(10, 0) };
     for order in [[checkpoint(10, 1), other], [other, checkpoint(10, 1)]] {
         let mut known = Checkpoints::default();
@@ -54,13 +54,13 @@ fn of_two_trainers_the_smaller_stands_whoever_is_heard_first() {
 }
 
 #[test]
-fn what_was_no_checkpoint_is_not_believed_again_unless_it_is_our_own() {
+fn an_invalid_checkpoint_is_only_learned_again_if_made_here() {
     let mut known = Checkpoints::default();
     known.learn(checkpoint(10, 1), B);
     known.distrust(ShardId(0), 10);
     assert!(known.latest(ShardId(0)).is_none());
     assert_eq!(known.learn(checkpoint(10, 1), B), Learned::Unreadable);
-    // Whoever announced it of a step that it is not of does no harm to the one that it is of.
+    // Announcing a blob for the wrong step does not harm the right one.
     assert_eq!(known.learn(checkpoint(5, 1), B), Learned::New);
     known.learn(checkpoint(10, 2), B);
     assert_eq!(known.learn_own(checkpoint(10, 1), A), Learned::New);
@@ -68,7 +68,7 @@ fn what_was_no_checkpoint_is_not_believed_again_unless_it_is_our_own() {
 }
 
 #[test]
-fn the_table_is_bounded_and_keeps_what_is_ours() {
+fn the_table_is_bounded_and_keeps_local_checkpoints() {
     let mut known = Checkpoints::default();
     for step in 1..10 {
         known.learn(checkpoint(step, 1), A);
@@ -82,7 +82,7 @@ fn the_table_is_bounded_and_keeps_what_is_ours() {
 }
 
 #[test]
-fn what_could_not_be_read_may_be_tried_again_when_its_shard_is_forgiven() {
+fn an_unreadable_checkpoint_can_be_forgiven() {
     let mut known = Checkpoints::default();
     known.learn(checkpoint(10, 1), B);
     known.distrust(ShardId(0), 10);

@@ -57,7 +57,7 @@ fn a_chapter_is_taken_while_its_owner_is_here_to_do_it() {
     assert!(!scene.known.is_taken(other));
 }
 
-/// `from` says that `owner` has a chapter now. Whether that is so.
+/// `from` announces that `owner` has a chapter. Returns whether that is accepted.
 fn gives(scene: &mut Scene, from: NodeId, owner: NodeId) -> bool {
     let term = scene.known.leases().next_term(Task::chapter(0)).0;
     let lease = chapter_lease(&plan(), 0, term, owner);
@@ -113,7 +113,7 @@ fn a_peer_is_busy_with_a_chapter_that_is_open() {
 }
 
 #[test]
-fn where_peers_own_shards_their_work_is_what_these_cost() {
+fn the_work_of_a_shard_owner_is_the_cost_of_its_shards() {
     let mut scene = Scene::new(chain(3, 40, 10));
     scene.lease(&[shard_lease(0, 1, A, 0), shard_lease(2, 1, A, 0), shard_lease(1, 1, B, 0)]);
     let open = scene.known.open_chapters();
@@ -155,7 +155,7 @@ fn a_chapter_waits_for_the_table_that_it_reads() {
 }
 
 #[test]
-fn a_chapter_that_could_not_be_read_is_done_again_by_whoever_waits_for_it() {
+fn a_waiting_peer_repeats_an_unreadable_chapter() {
     let mut scene = at(plan(), &[]);
     scene.learn(A, [checkpoint(0, 10)]);
     scene.known.unreadable(ShardId(0), 10, &mut scene.out);
@@ -197,7 +197,7 @@ fn a_branch_needs_a_table_and_the_checkpoints_from_its_shard_up() {
 }
 
 #[test]
-fn who_is_at_the_top_of_its_chapter_looks_ahead_to_the_next_free_one() {
+fn a_peer_at_the_top_layer_prefetches_the_next_free_chapter() {
     let needs = |scene: &Scene| -> Vec<_> {
         scene.known.needs_ahead().iter().map(|it| (it.0.0, it.1)).collect()
     };
@@ -223,7 +223,7 @@ fn on_private_data_nobody_looks_ahead() {
 }
 
 #[test]
-fn whoever_has_the_chapter_that_begins_at_a_step_takes_the_shards_up_there() {
+fn the_owner_of_a_chapter_takes_its_starts() {
     let mut scene = at(plan(), &[]);
     scene.meet(A, heartbeat());
     scene.lease(&[chapter_lease(&plan(), 1, 1, A)]);
@@ -266,7 +266,7 @@ fn the_branches_of_a_chapter_are_taken_one_by_one_and_not_when_they_are_done() {
 }
 
 #[test]
-fn who_has_done_its_branch_is_not_busy() {
+fn a_finished_branch_leaves_its_owner_free() {
     let mut scene = at(cut(), &[]);
     scene.meet(A, heartbeat());
     scene.lease(&[branch_lease(&cut(), (0, 1), 1, A)]);
@@ -277,7 +277,7 @@ fn who_has_done_its_branch_is_not_busy() {
 }
 
 #[test]
-fn a_lease_of_a_branch_that_its_chapter_does_not_have_does_not_stand() {
+fn a_lease_on_an_unknown_branch_is_refused() {
     let mut scene = at(cut(), &[]);
     let plan = Plan { branches: 9, ..cut() };
     for (task, stands) in [((0, 1), true), ((5, 1), true), ((0, 2), false), ((6, 0), false)] {
@@ -288,7 +288,7 @@ fn a_lease_of_a_branch_that_its_chapter_does_not_have_does_not_stand() {
 }
 
 #[test]
-fn a_peer_is_blocked_when_all_that_it_has_waits_for_what_does_not_exist() {
+fn a_peer_is_blocked_when_all_its_jobs_lack_their_inputs() {
     let mut scene = at(cut(), &[]);
     let first = waiting((0, 0), 1);
     for (jobs, blocked) in [
@@ -333,7 +333,7 @@ fn the_owner_of_the_first_branch_that_is_taken_takes_the_shards_up() {
 }
 
 #[test]
-fn who_is_at_the_top_of_its_branch_looks_ahead_to_the_next_chapter_with_a_free_one() {
+fn a_peer_at_the_top_layer_prefetches_for_the_next_free_branch() {
     let mut scene = at(cut(), &[10]);
     scene.meet(A, heartbeat());
     let lease = |chapter, branch, owner| branch_lease(&cut(), (chapter, branch), 1, owner);

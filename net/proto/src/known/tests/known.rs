@@ -1,4 +1,4 @@
-//! Tests of what comes in: leases, signs of life, speeds, and what an assignment rests on.
+//! Tests of leases, membership, speeds and versions.
 
 use crate::testing::*;
 use crate::{
@@ -12,7 +12,7 @@ fn scene() -> Scene {
 }
 
 #[test]
-fn a_lease_of_what_the_run_does_not_have_is_not_taken_in() {
+fn a_lease_on_an_unknown_task_is_refused() {
     let (shards, chapters) = (chain(2, 40, 10), by_chapter(chain(2, 40, 10)));
     let lease = |task| Lease { task, term: Term(1), owner: A, from: 0 };
     let (shard, chapter) = (Task::Shard(S0), Task::chapter(3));
@@ -34,7 +34,7 @@ fn a_lease_of_what_the_run_does_not_have_is_not_taken_in() {
 }
 
 #[test]
-fn of_conflicting_leases_the_higher_term_stands_and_then_the_smaller_peer() {
+fn the_higher_term_wins_and_then_the_smaller_peer() {
     let leases = [(1, B), (2, C), (2, B), (1, ME)].map(|(term, by)| shard_lease(0, term, by, 0));
     for first in 0..leases.len() {
         let mut scene = scene();
@@ -45,7 +45,7 @@ fn of_conflicting_leases_the_higher_term_stands_and_then_the_smaller_peer() {
 }
 
 #[test]
-fn an_owner_that_is_only_told_of_gets_the_time_to_be_heard() {
+fn an_owner_known_by_hearsay_gets_time_to_be_heard() {
     let mut scene = scene();
     scene.lease(&[shard_lease(0, 1, A, 0), shard_lease(1, 1, ME, 0)]);
     assert!(scene.known.members().contains(A) && !scene.known.members().contains(ME));
@@ -55,7 +55,7 @@ fn an_owner_that_is_only_told_of_gets_the_time_to_be_heard() {
 }
 
 #[test]
-fn a_lease_says_from_where_its_shard_goes_on() {
+fn a_lease_sets_the_position_of_its_shard() {
     let mut scene = scene();
     scene.lease(&[shard_lease(0, 1, A, 20)]);
     assert_eq!(scene.known.position(S0), 20);
@@ -68,7 +68,7 @@ fn a_lease_says_from_where_its_shard_goes_on() {
 }
 
 #[test]
-fn nobody_is_told_who_has_the_feedback_shard() {
+fn the_owner_of_the_feedback_shard_is_not_reported() {
     let mut scene = Scene::new(with_feedback(chain(3, 40, 10)));
     scene.lease(&[shard_lease(2, 1, A, 0)]);
     assert!(scene.outputs().is_empty() && scene.known.owner(ShardId(2)) == Some(A));
@@ -88,7 +88,7 @@ fn chapters_that_are_over_are_forgotten_at_the_next_look() {
 }
 
 #[test]
-fn a_speed_is_told_of_when_it_is_new_or_changes_much() {
+fn a_speed_is_announced_when_it_is_new_or_changes_much() {
     let mut scene = Scene::new(chain(2, 40, 10));
     let version = scene.known.version();
     for (speed, told) in [(9, 10), (11, 10), (12, 12), (13, 12), (14, 14), (7, 7), (0, 0)] {
@@ -100,7 +100,7 @@ fn a_speed_is_told_of_when_it_is_new_or_changes_much() {
 }
 
 #[test]
-fn an_assignment_rests_on_who_is_here_what_they_own_and_how_fast_they_are() {
+fn the_version_follows_members_leases_and_speeds() {
     let mut scene = scene();
     scene.meet(A, heartbeat());
     let mut changes = |change: &dyn Fn(&mut Scene)| {
@@ -144,7 +144,7 @@ fn a_worker_that_is_not_to_go_takes_work_once_it_has_listened() {
 }
 
 #[test]
-fn what_is_asked_twice_or_overtaken_is_not_answered_except_to_oneself() {
+fn stale_requests_of_other_peers_are_ignored() {
     let mut scene = scene();
     assert!(!scene.known.is_new_request(A, 1), "it is not here");
     scene.meet(A, heartbeat());
@@ -154,7 +154,7 @@ fn what_is_asked_twice_or_overtaken_is_not_answered_except_to_oneself() {
 }
 
 #[test]
-fn a_peer_that_left_is_not_heard_and_one_that_fell_silent_is() {
+fn a_peer_returns_after_silence_but_not_after_a_goodbye() {
     let mut scene = scene();
     scene.meet_all(&[A, B]);
     scene.learn(A, [checkpoint(0, 10)]);

@@ -1,4 +1,4 @@
-//! Tests of where each shard stands, would start, and has room.
+//! Tests of the positions, starts and windows of shards.
 
 use crate::known::own::{JobStatus, Phase};
 use crate::testing::*;
@@ -13,7 +13,7 @@ fn starts(scene: &mut Scene) -> Vec<u64> {
     scene.known.plan().shards().map(|shard| scene.known.start(shard)).collect()
 }
 
-/// A and its shard 1, at that step of it.
+/// A reports the position of shard 1.
 fn reads_at(scene: &mut Scene, step: u64) {
     scene.meet(A, Heartbeat { progress: vec![(S1, step)], ..heartbeat() });
 }
@@ -28,7 +28,7 @@ fn two_shards() -> Scene {
 }
 
 #[test]
-fn an_own_job_says_where_its_shard_is_and_before_it_is_loaded_what_was_told_does() {
+fn a_loaded_job_overrides_the_announced_position() {
     let mut scene = Scene::new(chain(2, 40, 10));
     scene.lease(&[shard_lease(0, 1, ME, 10), shard_lease(1, 1, A, 0)]);
     assert_eq!(scene.known.position(S0), 10);
@@ -87,7 +87,7 @@ fn the_readers_of_a_shard_all_count() {
 }
 
 #[test]
-fn a_reader_without_a_living_owner_needs_what_it_would_itself_start_from() {
+fn a_reader_without_an_owner_needs_batches_from_its_start() {
     let mut scene = two_shards();
     scene.known.depart(A);
     assert_eq!(starts(&mut scene), [30, 30]);
@@ -102,7 +102,7 @@ fn a_reader_without_a_living_owner_needs_what_it_would_itself_start_from() {
 }
 
 #[test]
-fn whoever_holds_the_whole_model_needs_no_batch() {
+fn a_complete_model_needs_no_batches() {
     let mut scene = two_shards();
     assert!(!scene.known.feeds_from(S0, 35));
     scene.known.complete();
@@ -159,7 +159,7 @@ fn a_full_store_stops_a_shard_unless_its_slowest_reader_waits() {
 }
 
 #[test]
-fn tables_are_wanted_by_whoever_reads_them_or_answers_for_them() {
+fn tables_are_wanted_by_their_readers_and_their_owner() {
     let mut scene = Scene::new(with_feedback(chain(3, 60, 10)));
     scene.learn(B, [10, 20, 30, 40].map(|step| checkpoint(2, step)));
     scene.look();

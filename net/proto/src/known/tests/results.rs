@@ -1,4 +1,4 @@
-//! Tests of what is learned of checkpoints and scores, and what is kept and dropped of it.
+//! Tests of accepting and dropping checkpoints and scores.
 
 use super::MAX_TABLES;
 use crate::testing::*;
@@ -14,7 +14,7 @@ fn steps_known(scene: &Scene, shard: u16) -> Vec<u64> {
     scene.known.checkpoints().of(ShardId(shard)).map(|entry| entry.checkpoint.step).collect()
 }
 
-/// The checkpoint that stands in the cell.
+/// The accepted checkpoint of a cell.
 fn stands(scene: &Scene, shard: u16, step: u64) -> Option<Checkpoint> {
     scene.known.checkpoints().at(ShardId(shard), step).map(|entry| entry.checkpoint)
 }
@@ -30,7 +30,7 @@ fn a_checkpoint_of_a_cell_that_the_run_does_not_have_is_blamed_on_its_bearer() {
 }
 
 #[test]
-fn a_chapter_is_told_of_once_and_a_table_never() {
+fn a_chapter_is_reported_once_and_a_table_never() {
     let mut scene = Scene::new(with_feedback(chain(3, 40, 10)));
     scene.learn(A, [checkpoint(0, 10), checkpoint(2, 10)]);
     scene.learn(B, [checkpoint(0, 10)]);
@@ -40,7 +40,7 @@ fn a_chapter_is_told_of_once_and_a_table_never() {
 }
 
 #[test]
-fn whoever_says_something_else_of_a_known_cell_is_blamed_and_not_believed() {
+fn a_conflicting_checkpoint_is_blamed_and_ignored() {
     let mut scene = scene();
     scene.learn(A, [checkpoint(0, 10)]);
     scene.learn(B, [other_checkpoint(0, 10, ME)]);
@@ -49,7 +49,7 @@ fn whoever_says_something_else_of_a_known_cell_is_blamed_and_not_believed() {
 }
 
 #[test]
-fn on_private_data_the_checkpoint_of_the_smaller_trainer_stands_and_nobody_is_blamed() {
+fn the_smaller_federated_trainer_wins_without_blame() {
     for order in [[A, B], [B, A]] {
         let mut scene = Scene::new(private(chain(2, 40, 10)));
         for by in order {
@@ -62,7 +62,7 @@ fn on_private_data_the_checkpoint_of_the_smaller_trainer_stands_and_nobody_is_bl
 }
 
 #[test]
-fn a_copy_of_what_has_fallen_on_private_data_is_dropped_and_the_model_not_complete() {
+fn a_replaced_federated_checkpoint_is_dropped_and_revokes_completion() {
     let mut scene = Scene::new(private(chain(1, 40, 10)));
     let fallen = other_checkpoint(0, 40, B);
     scene.hold([fallen]);
@@ -73,7 +73,7 @@ fn a_copy_of_what_has_fallen_on_private_data_is_dropped_and_the_model_not_comple
 }
 
 #[test]
-fn only_on_private_data_does_what_was_made_give_way() {
+fn only_federated_results_give_way() {
     let (smaller, larger) = (other_checkpoint(0, 10, ME), other_checkpoint(0, 10, B));
     let mut common = scene();
     let mut alone = Scene::new(private(chain(2, 40, 10)));
@@ -86,7 +86,7 @@ fn only_on_private_data_does_what_was_made_give_way() {
 }
 
 #[test]
-fn what_this_peer_made_takes_the_place_of_what_was_said() {
+fn a_local_result_replaces_an_announced_one() {
     let (mut scene, forged) = (scene(), checkpoint(0, 10));
     let own = other_checkpoint(0, 10, ME);
     scene.hold([forged]);
@@ -121,7 +121,7 @@ fn a_copy_that_comes_is_held_and_kept_in_each_cell_that_it_is() {
 }
 
 #[test]
-fn who_does_not_deliver_a_checkpoint_does_not_hold_it() {
+fn a_peer_that_does_not_deliver_is_no_holder() {
     let mut scene = scene();
     let hash = checkpoint(0, 10).blob.hash;
     [A, B].iter().for_each(|&peer| scene.learn(peer, [checkpoint(0, 10)]));
@@ -191,7 +191,7 @@ fn a_stored_checkpoint_of_no_cell_or_of_a_cell_that_is_held_is_forgotten() {
 }
 
 #[test]
-fn a_stored_checkpoint_unlike_the_one_that_stands_is_forgotten() {
+fn a_conflicting_stored_checkpoint_is_forgotten() {
     for plan in [chain(2, 40, 10), private(chain(2, 40, 10))] {
         let mut scene = Scene::new(plan);
         scene.learn(A, [checkpoint(0, 10)]);
@@ -202,7 +202,7 @@ fn a_stored_checkpoint_unlike_the_one_that_stands_is_forgotten() {
 }
 
 #[test]
-fn what_an_epoch_can_be_scored_by_is_remembered_until_it_is_scored() {
+fn an_epochs_checkpoints_are_remembered_until_it_is_scored() {
     let mut scene = Scene::new(Plan { epoch_steps: 20, ..chain(1, 400, 1) });
     scene.learn(A, (1..=5).map(|step| checkpoint(0, step)));
     scene.learn(A, (19..=60).map(|step| checkpoint(0, step)));
@@ -236,7 +236,7 @@ fn so_many_tables_are_remembered_as_the_lowest_shards_could_need() {
 }
 
 #[test]
-fn the_first_score_that_is_possible_stands() {
+fn the_first_plausible_score_wins() {
     let mut scene = scene();
     let first = score(1);
     let wrong = [
@@ -255,7 +255,7 @@ fn the_first_score_that_is_possible_stands() {
 }
 
 #[test]
-fn who_trained_what_is_taken_over_as_far_as_it_is_not_known_better() {
+fn foreign_provenance_only_fills_gaps() {
     let mut scene = scene();
     scene.learn(A, [checkpoint(0, 20)]);
     let span = |first, last, by| Span { shard: S0, first, last, by };

@@ -171,7 +171,7 @@ impl Known {
         }
     }
 
-    /// `from` announced a lease. In a federated run even the loser of a race may make the result that stands.
+    /// In a federated run even the loser of a race for a lease may make the winning result.
     pub(in crate::known) fn note_lease(&mut self, lease: Lease, from: NodeId) {
         if self.plan.is_private() && lease.owner == from {
             self.trust.records.entry(from).is_active = true;

@@ -1,8 +1,7 @@
-//! Corrections: chapters that ended otherwise than was said, and what may still be believed since.
+//! The accepted corrections of false chapters.
 //!
-//! Rule: what was made of something false is false. So every fact names the corrections that it rests on
-//! by their digest, its *basis*, and a peer takes in only what rests on the same as its own. A correction
-//! undoes those of later chapters, which were computed from false checkpoints.
+//! Rule: work built on a false result is false. Every result therefore carries its *basis*, the digest
+//! of the corrections before it, and is accepted only if that matches. A correction undoes later ones.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +13,6 @@ pub(crate) const MAX_CORRECTIONS: usize = 8;
 /// Checkpoints whose hashes are remembered, at most.
 const MAX_SEEN: usize = 1 << 14;
 
-/// This peer's corrections, and what it believed.
 #[derive(Debug, Default)]
 pub(crate) struct Corrections {
     /// By chapter.
@@ -23,7 +21,7 @@ pub(crate) struct Corrections {
     seen: BTreeMap<(u64, ShardId), Hash>,
 }
 
-/// A correction that was taken in.
+/// An accepted correction.
 #[derive(Debug)]
 struct Taken {
     correction: Correction,
@@ -31,34 +29,31 @@ struct Taken {
     end: u64,
     /// The basis from there on.
     basis: u64,
-    /// What this peer holds of its chapter's start, for others to compute it: if it did so itself.
+    /// The starts that are held so that others can verify it; empty unless it was computed here.
     evidence: Vec<Hash>,
 }
 
 impl Corrections {
-    /// The digest of the corrections on which rests what there is after `step` steps; 0 for none.
+    /// The digest of the corrections up to `step`; 0 for none.
     pub(crate) fn basis(&self, step: u64) -> u64 {
         let before = self.list.iter().rev().find(|it| it.end <= step);
         before.map_or(0, |it| it.basis)
     }
 
-    /// All of them, the earliest chapter first.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Correction> {
         self.list.iter().map(|it| &it.correction)
     }
 
-    /// Whether this one, or one with the same result, was taken in.
+    /// Whether a correction with the same result was accepted.
     pub(crate) fn contains(&self, correction: &Correction) -> bool {
         self.iter().any(|it| it.chapter == correction.chapter && it.ends_with(&correction.ends))
     }
 
-    /// Whether there is room for one of `chapter`.
     pub(crate) fn has_room(&self, chapter: u64) -> bool {
         self.iter().filter(|it| it.chapter < chapter).count() < MAX_CORRECTIONS
     }
 
-    /// Takes one in whose chapter ends after `end` steps; where this peer has `computed` it, it holds what
-    /// the chapter began with. Returns what it held for those that are undone.
+    /// Accepts a correction that ends at step `end`. Returns the evidence of those that it undoes.
     pub(crate) fn add(&mut self, correction: Correction, end: u64, computed: bool) -> Vec<Hash> {
         let stays = self.list.partition_point(|it| it.correction.chapter < correction.chapter);
         let undone = self.list.split_off(stays);
@@ -79,7 +74,6 @@ impl Corrections {
         self.list.iter_mut().map(lose).sum()
     }
 
-    /// `checkpoint` is believed.
     pub(crate) fn saw(&mut self, checkpoint: &Checkpoint) {
         self.seen.insert((checkpoint.step, checkpoint.shard), checkpoint.blob.hash);
         if self.seen.len() > MAX_SEEN {
@@ -97,7 +91,7 @@ impl Corrections {
         self.seen.get(&(checkpoint.step, checkpoint.shard)) == Some(&checkpoint.blob.hash)
     }
 
-    /// Whether this peer believes, or could believe, that `checkpoint` is that of its cell.
+    /// Whether `checkpoint` is consistent with everything accepted so far.
     pub(crate) fn agrees(&self, checkpoint: &Checkpoint) -> bool {
         let seen = self.seen.get(&(checkpoint.step, checkpoint.shard));
         checkpoint.basis == self.basis(checkpoint.step)
@@ -155,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_believed_is_remembered_until_it_is_corrected() {
+    fn accepted_hashes_are_remembered_until_a_correction() {
         let mut corrections = Corrections::default();
         [10, 20].iter().for_each(|step| corrections.saw(&checkpoint(0, *step)));
         assert!(corrections.agrees(&checkpoint(0, 20)) && corrections.agrees(&checkpoint(0, 30)));

@@ -1,6 +1,6 @@
 //! Peers that announce checkpoints or changes and do not deliver them.
 //!
-//! Rule: the network may be at fault, so such a peer is not blamed. It is asked last, and if it keeps
+//! The network may be at fault, so such a peer is not blamed. It is asked last, and if it keeps
 //! failing, its offers and leases are ignored for a pause that doubles each time.
 
 use std::collections::BTreeSet;
@@ -15,7 +15,6 @@ const MAX_FAILURES: u32 = 5;
 /// The least time that they must span, ms: parallel fetches fail together.
 const FAILING_MS: u64 = 2_000;
 
-/// The record of failed fetches.
 #[derive(Debug, Default)]
 pub(super) struct Deliveries {
     /// Failures since a peer's last delivery, and the time of the first.

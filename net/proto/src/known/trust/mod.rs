@@ -1,10 +1,7 @@
-//! Whom this peer does not believe any more.
+//! Evidence against peers, and their exclusion.
 //!
-//! Rule: what somebody says and cannot be is ignored and told once. Bytes that do not have the
-//! hash they were asked for by, and batches that no honest peer makes, are counted, because a bit may
-//! flip anywhere once; a peer that sends them again and again is shut out, here and for as long as
-//! this process lives. A peer that does not deliver what it says it holds is a suspect until it is
-//! met again.
+//! A bit can flip anywhere, so only repeated false blobs exclude a peer. A lie proved by an audit does
+//! so at once.
 
 mod acceptance;
 pub(crate) mod corrections;
@@ -17,31 +14,29 @@ use crate::{NodeId, Notice, ShardId};
 use acceptance::Record;
 use delivery::Deliveries;
 
-/// False blobs that a peer may send; with the next it is shut out.
+/// False blobs that are tolerated from one peer.
 const MAX_FALSE_BLOBS: u32 = 2;
 
-/// A peer that has so often kept work without doing it counts as idle for good.
+/// After this many stalls a peer is no longer forgiven.
 const MAX_IDLE: u32 = 2;
 
-/// Findings about other peers.
 #[derive(Debug, Default)]
 pub(crate) struct Trust {
-    /// Reproaches told already: once is enough.
+    /// Each accusation is reported once.
     blamed: Recent<(NodeId, &'static str)>,
     /// False blobs by sender.
     lies: Recent<NodeId, u32>,
-    /// The shards whose batches a peer says it holds and does not deliver.
+    /// Peers that offered a shard's batches and did not deliver.
     suspects: Recent<(ShardId, NodeId)>,
-    /// How often peers have kept work without doing it, and whether they count as idle.
+    /// How often each peer has stalled, and whether it counts as stalled now.
     idle: Recent<NodeId, (u32, bool)>,
-    /// Grows whenever a peer begins or ceases to count as idle.
+    /// Grows when a peer stalls or is forgiven.
     version: u64,
     records: Recent<NodeId, Record>,
     deliveries: Deliveries,
 }
 
 impl Trust {
-    /// The peers that are shut out.
     pub(crate) fn shut_out(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.lies.iter().filter(|(_, count)| **count > MAX_FALSE_BLOBS).map(|(&id, _)| id)
     }
@@ -52,7 +47,7 @@ impl Trust {
         }
     }
 
-    /// `peer` sent false bytes. Returns whether it is shut out for that.
+    /// Counts a false blob. Returns whether `peer` is now excluded.
     pub(crate) fn lied(&mut self, peer: NodeId, reason: &'static str, out: &mut Outbox) -> bool {
         let is_out = self.doubts(peer);
         let again = "false bytes again and again, and is shut out";
@@ -60,25 +55,23 @@ impl Trust {
         is_out
     }
 
-    /// `peer` made something false, perhaps of something false. Returns whether that is once too often.
+    /// Counts a false result that a false input may excuse. Returns whether `peer` is now excluded.
     pub(crate) fn doubts(&mut self, peer: NodeId) -> bool {
         let count = self.lies.entry(peer);
         *count += 1;
         *count > MAX_FALSE_BLOBS
     }
 
-    /// `peer` made something false, which this peer has computed itself: it is shut out.
+    /// Excludes `peer` for a lie that was proved here.
     pub(crate) fn convict(&mut self, peer: NodeId, reason: &'static str, out: &mut Outbox) {
         *self.lies.entry(peer) = MAX_FALSE_BLOBS + 1;
         self.blame(peer, reason, out);
     }
 
-    /// Whether what `peer` says it holds of `shard` is not believed.
     pub(crate) fn is_suspect(&self, shard: ShardId, peer: NodeId) -> bool {
         self.suspects.contains(&(shard, peer))
     }
 
-    /// `peer` does not deliver what it says it holds of `shard`.
     pub(crate) fn suspect(&mut self, shard: ShardId, peer: NodeId) {
         self.suspects.insert((shard, peer));
     }
@@ -87,7 +80,7 @@ impl Trust {
         self.lies.get(&peer).is_some_and(|count| *count > MAX_FALSE_BLOBS)
     }
 
-    /// Whether `peer` keeps work without doing it: others may do what it leases.
+    /// Whether `peer` holds work without doing it.
     pub(crate) fn is_idle(&self, peer: NodeId) -> bool {
         self.idle.get(&peer).is_some_and(|(_, now)| *now)
     }
@@ -106,7 +99,7 @@ impl Trust {
         self.version += 1;
     }
 
-    /// `peer` has made something new.
+    /// A new result of `peer` ends its stall.
     pub(crate) fn works(&mut self, peer: NodeId) {
         if self.is_idle(peer) {
             let (times, now) = self.idle.entry(peer);
@@ -115,7 +108,7 @@ impl Trust {
         }
     }
 
-    /// `peer` is met again, or gone: nothing is suspected of it.
+    /// Clears the suspicions against a peer that has reconnected or left.
     pub(crate) fn trust_again(&mut self, peer: NodeId) {
         self.suspects.retain(|(_, id)| *id != peer);
     }
@@ -134,7 +127,7 @@ mod tests {
     const B: NodeId = NodeId([2; 32]);
 
     #[test]
-    fn the_third_lie_shuts_out_and_each_reproach_is_told_once() {
+    fn the_third_lie_excludes_and_each_accusation_is_reported_once() {
         let (mut trust, mut out) = (Trust::default(), Outbox::new(B));
         let lies: Vec<bool> = (0..4).map(|_| trust.lied(A, "junk", &mut out)).collect();
         assert_eq!(lies, [false, false, true, true]);
@@ -157,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn who_keeps_work_is_forgiven_once_it_does_some_but_not_for_ever() {
+    fn a_stall_is_forgiven_only_once() {
         let mut trust = Trust::default();
         let mut after = |works: bool| {
             trust.idles(A);

@@ -1,7 +1,6 @@
-//! What all others wait for, and who keeps it without doing it.
+//! Detects owners that stall the work which all others wait for.
 //!
-//! Rule: an owner has its time from the moment on at which the others wait for it, however often it takes its task
-//! anew. What it does not do then goes to others, and it gets nothing more until it has made something.
+//! Rule: renewing a lease does not restart an owner's time.
 
 use std::collections::BTreeMap;
 
@@ -11,17 +10,17 @@ use crate::{MAX_MEMBERS, NodeId, ShardId, Task, Time};
 /// An owner may take this many times as long for its part of a chapter as this peer would for the whole.
 pub(in crate::known) const PATIENCE: u64 = 8;
 
-/// And this much longer, ms: what it begins with has to come.
+/// Extra time for fetching the inputs, ms.
 pub(in crate::known) const GRACE_MS: u64 = 10_000;
 
 /// The work that all others wait for.
 #[derive(Debug)]
 pub(in crate::known) struct Awaited {
-    /// The first open chapter, or the next step of the shard that is least far.
+    /// The first open chapter, or the next step of the slowest shard.
     at: u64,
-    /// Since when, while this peer could work.
+    /// When the wait began, counted only while this peer could work.
     since: Time,
-    /// Since when each has owned it.
+    /// When each owner's time began.
     owners: BTreeMap<NodeId, Time>,
 }
 
@@ -32,14 +31,14 @@ impl Awaited {
 }
 
 impl Known {
-    /// Notes what is waited for, and since when. Who has kept it for too long counts as idle.
+    /// Tracks the awaited work, and marks overdue owners as stalled.
     pub(in crate::known) fn watch_first(&mut self) {
         let (at, tasks) = self.first_tasks();
         let has_begun = self.leases.iter().next().is_some();
         if at != self.first.at || !has_begun || !self.takes_work() || self.only_listens() {
             self.first = Awaited { at, ..Awaited::new(self.now) };
         }
-        // Who takes a chapter late can see that the others do it themselves by now.
+        // Taking a chapter late gains no time.
         let begins = if self.plan.is_by_chapter() { self.first.since } else { self.now };
         let owners = tasks.into_iter().filter_map(|task| self.leases.owner(task));
         for owner in owners.filter(|owner| *owner != self.me).collect::<Vec<_>>() {
@@ -52,7 +51,7 @@ impl Known {
         }
     }
 
-    /// The tasks that all others wait for, and how far the run is there.
+    /// The run's position, and the tasks that hold it there.
     fn first_tasks(&self) -> (u64, Vec<Task>) {
         if self.plan.is_by_chapter() {
             let chapter = self.open_chapters().start;
@@ -60,7 +59,7 @@ impl Known {
             let kept = tasks.filter(|task| !self.is_done(*task) && self.is_taken(*task));
             return (chapter, kept.collect());
         }
-        // Of equally far ones the lowest has what it reads, and the others wait for it.
+        // At equal positions the lowest shard has its inputs, and the others wait for it.
         let shards = self.plan.model_shards().map(|shard| (self.credible_position(shard), shard));
         let last = shards.min().filter(|(step, _)| *step < self.plan.steps);
         last.map_or((self.plan.steps, Vec::new()), |(step, it)| (step, vec![Task::Shard(it)]))
@@ -75,7 +74,7 @@ impl Known {
         self.position(shard).min(self.plan.chapter_end(kept) - 1)
     }
 
-    /// Whether what all others wait for should have been done long ago.
+    /// Whether the awaited work should have been done long ago.
     pub(in crate::known) fn is_overdue(&self) -> bool {
         self.is_too_long(self.first.since)
     }
@@ -83,7 +82,7 @@ impl Known {
     /// Whether a chapter that was begun at `since` should have been done long ago.
     fn is_too_long(&self, since: Time) -> bool {
         let late = self.now.since(since).saturating_sub(GRACE_MS);
-        // Where each trains on data of its own, nobody can do another's part. This is asked all the time.
+        // A federated peer cannot do another's part.
         if late == 0 || self.plan.is_private() {
             return false;
         }
