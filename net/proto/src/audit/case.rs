@@ -1,7 +1,7 @@
 //! One chapter that is to be recomputed: why, from which checkpoints, and with what verdict.
 //!
-//! Rule: a probe recomputes the first layer only. If that differs, the whole chapter is recomputed, and
-//! this peer goes back to the true result.
+//! A probe recomputes the first layer only. If that differs, the whole chapter is recomputed, and this
+//! peer goes back to the true result.
 
 use std::collections::BTreeSet;
 
@@ -22,11 +22,10 @@ const FETCHING_MS: u64 = 300_000;
 pub(super) enum Claim {
     /// It made this checkpoint of the first layer.
     Made(Checkpoint),
-    /// The chapter ends otherwise than was announced.
+    /// The chapter's true result differs from the announced one.
     Corrected(Correction),
 }
 
-/// The outcome of recomputing a case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Right,
@@ -35,7 +34,6 @@ pub(super) enum Verdict {
     Again,
 }
 
-/// A chapter that is to be recomputed.
 #[derive(Debug)]
 pub(super) struct Case {
     pub(super) chapter: u64,
@@ -152,7 +150,6 @@ impl Case {
         }
     }
 
-    /// The recomputed ends as checkpoints.
     pub(super) fn checkpoints(&self, made: &Recomputed, known: &Known) -> Vec<Checkpoint> {
         let (step, by) = (known.plan().chapter_start(self.chapter + 1), known.me());
         let basis = known.corrections().basis(step);
@@ -199,7 +196,6 @@ impl Case {
         is_true
     }
 
-    /// Judges the announced results.
     pub(super) fn judge(&mut self, made: &Recomputed, known: &Known, out: &mut Outbox) -> Verdict {
         let (found, ends) = (self.announced.compare(made), self.checkpoints(made, known));
         let is_wrong =

@@ -17,7 +17,6 @@ enum Part {
     End,
 }
 
-/// One announced result.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Receipt {
     pub(super) shard: ShardId,
@@ -30,7 +29,6 @@ pub(super) struct Receipt {
     loss_micro: u64,
 }
 
-/// The outcome of a comparison.
 #[derive(Debug, Default)]
 pub(super) struct Comparison {
     /// The false results, causes first.

@@ -1,6 +1,6 @@
 //! The checkpoints from which a chapter is recomputed.
 //!
-//! Rule: each is held from the moment it is here, because no other duty needs it for long.
+//! Each is held from the moment it is here, because no other duty needs it for long.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +47,6 @@ impl Starts {
         is_new
     }
 
-    /// The starts of the lowest `shards` shards.
     fn lowest(&self, shards: usize) -> impl Iterator<Item = &Start> {
         self.0.values().filter(move |it| usize::from(it.checkpoint.shard.0) < shards)
     }

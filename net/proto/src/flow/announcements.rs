@@ -1,9 +1,8 @@
-//! Announcing the batches that were made to their readers.
+//! Announces activation batches to their readers.
 //!
-//! Rule: what was made is kept at once and announced when no sibling of it is about to be made, so
-//! that readers hear of a layer's step once, and ask for its bytes once. What a reader will not read
-//! soon, or what is lost on the way, is announced in answer to its next request, with all that it has
-//! room for.
+//! The batches of one layer and step are announced together, so that a reader needs one message and one
+//! fetch. Batches that are not due yet, or whose announcement was lost, follow the reader's next
+//! request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -14,21 +13,17 @@ use crate::known::own::BatchesView;
 use crate::outbox::Outbox;
 use crate::{Batch, Hash, MAX_BATCHES_PER_MESSAGE, Message, NodeId, ShardId};
 
-/// The duty to keep and announce what was made.
 #[derive(Debug, Default)]
 pub(crate) struct Announcing {
     batches: Batches,
-    /// Batches made lately and not announced yet: at most the shards of the layers and steps
-    /// that the trainer has.
+    /// Bounded by the shards of the layers and steps that the trainer has.
     unannounced: Vec<Batch>,
-    /// Whether anything has changed since it was last published.
+    /// Whether the published view is stale.
     changed: bool,
 }
 
 impl Announcing {
-    /// Forgets what nobody can need, and tells the readers' owners of what was made. A reader needs the
-    /// batches of all shards of a layer, so those of which the trainer is about to make another wait for
-    /// it: one message, and one question for their bytes, for all.
+    /// Drops unneeded batches and announces new ones.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         self.changed |= self.batches.forget(known, out);
         let made = std::mem::take(&mut self.unannounced);
@@ -71,21 +66,19 @@ impl Announcing {
         announce(from, &batches, out);
     }
 
-    /// The store lost a blob.
     pub(crate) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
         self.changed = true;
         self.batches.lost(hash, out);
     }
 
-    /// The batches held, if that has changed since the last time.
+    /// The held batches, if they changed since the last call.
     pub(crate) fn view(&mut self) -> Option<BatchesView> {
         let changed = std::mem::take(&mut self.changed);
         changed.then(|| BatchesView { runs: self.batches.runs(), bytes: self.batches.bytes() })
     }
 }
 
-/// Whether `reader` does `step` before, or not long after, it says for the next time what it wants,
-/// which it does four times in a window.
+/// Whether `reader` reaches `step` around its next request. It sends four per window.
 fn reads_soon(reader: ShardId, step: u64, known: &Known) -> bool {
     step < known.need(reader).saturating_add(known.config().window / 2)
 }
@@ -97,7 +90,6 @@ fn makes_sibling(batch: &Batch, known: &Known) -> bool {
     jobs.any(|job| known.own().jobs.in_trainer.contains(&(job.load, batch.step)))
 }
 
-/// Announces batches to a reader's owner.
 fn announce(to: NodeId, batches: &[Batch], out: &mut Outbox) {
     for batches in batches.chunks(MAX_BATCHES_PER_MESSAGE) {
         out.send(to, Message::Announce(batches.to_vec()));
@@ -111,7 +103,7 @@ mod tests {
     use crate::testing::{A, ME, Scene, batch_blob, checkpoint, heartbeat, job, shard_lease};
     use crate::{Config, Heartbeat, Output, Plan, Role};
 
-    /// ME owns the two lower shards, and `upper` those that read them; shards may run so far ahead.
+    /// ME owns the two lower shards, and `upper` their readers.
     fn two_layers(upper: [NodeId; 2], window: u64) -> (Scene, Announcing) {
         let config = Config { window, ..Config::default() };
         let mut scene = Scene::with(Role::Worker, Plan::example(&[2, 2], 200, 50), config);
@@ -174,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_later_is_announced_in_answer_to_a_request() {
+    fn later_batches_are_announced_on_request() {
         let (mut scene, mut announcing) = two_layers([A, A], 2);
         make(&mut announcing, &mut scene, &[(0, 0), (1, 0), (0, 1), (1, 1)]);
         announcing.settle(&scene.known, &mut scene.out);
@@ -213,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_before_it_was_announced_is_not_announced() {
+    fn a_lost_batch_is_not_announced() {
         let (mut scene, mut announcing) = two_layers([A, A], 32);
         in_trainer(&mut scene, &[1], 0);
         make(&mut announcing, &mut scene, &[(0, 0)]);
@@ -227,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_held_is_published_when_it_has_changed() {
+    fn held_batches_are_published_when_they_change() {
         let (mut scene, mut announcing) = two_layers([A, A], 32);
         assert!(announcing.view().is_none());
         make(&mut announcing, &mut scene, &[(0, 0), (0, 1), (0, 5)]);

@@ -1,8 +1,7 @@
 //! The activation batches that this peer made and still holds.
 //!
-//! Rule: what is kept for recovery is bounded in bytes, and the bound never stops the run. What a
-//! reader has still to read is always kept; of what it has read the oldest goes first, which makes
-//! recovery dearer, never wrong.
+//! Rule: the byte limit never stops the run. Unread batches are always kept. Of the others the oldest
+//! go first, which makes recovery slower but never wrong.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -20,7 +19,6 @@ pub(super) struct Batches {
 }
 
 impl Batches {
-    /// Keeps a batch that was just made and is held.
     pub(super) fn put(&mut self, Batch { shard, step, blob }: Batch, out: &mut Outbox) {
         self.bytes = self.bytes.saturating_add(blob.size);
         if let Some(old) = self.made.entry(shard).or_default().insert(step, blob) {
@@ -29,12 +27,10 @@ impl Batches {
         }
     }
 
-    /// Whether that very batch is still held.
     pub(super) fn holds(&self, batch: &Batch) -> bool {
         self.made.get(&batch.shard).and_then(|it| it.get(&batch.step)) == Some(&batch.blob)
     }
 
-    /// The batches of `shard` for these steps.
     pub(super) fn of(&self, shard: ShardId, steps: Range<u64>) -> impl Iterator<Item = Batch> {
         let held = self.made.get(&shard).into_iter();
         let held = held.flat_map(move |it| it.range(steps.start..steps.end.max(steps.start)));
@@ -60,10 +56,8 @@ impl Batches {
         self.bytes
     }
 
-    /// Forgets the batches whose readers have a checkpoint beyond them; and beyond the bounds those
-    /// that every reader has read, the oldest first.
-    ///
-    /// Returns whether there were any.
+    /// Drops the batches that a stable checkpoint of each reader covers and, beyond the limits, those
+    /// already read. Returns whether it dropped any.
     pub(super) fn forget(&mut self, known: &Known, out: &mut Outbox) -> bool {
         if self.made.is_empty() {
             return false;
@@ -118,7 +112,7 @@ mod tests {
     use crate::testing::{A, B, ME, Scene, batch_blob, chain, checkpoint, heartbeat, shard_lease};
     use crate::{Config, Heartbeat, Output, Plan, Role};
 
-    /// ME owns a shard and has made so many batches; A reads them and is at step 15. B is here, too.
+    /// ME has made `made` batches. Their reader A is at step 15, and B is also here.
     fn read_by_a(made: u64, config: Config) -> (Scene, Batches) {
         let mut scene = Scene::with(Role::Worker, chain(2, 100, 10), config);
         scene.meet_all(&[A, B]);
@@ -138,8 +132,7 @@ mod tests {
         Batch { shard: ShardId(0), step, blob: batch_blob(0, step) }
     }
 
-    /// The steps whose batches are still there after what can be forgotten was, all of which are held,
-    /// and no others.
+    /// Drops the unneeded batches, and returns the remaining steps.
     fn left(scene: &mut Scene, batches: &mut Batches, made: u64) -> Range<u64> {
         let before = batches.bytes();
         let forgets = batches.forget(&scene.known, &mut scene.out);

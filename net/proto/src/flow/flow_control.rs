@@ -1,8 +1,7 @@
-//! Asking for the batches that own shards will read.
+//! Requests the batches that this peer's shards will read.
 //!
-//! Rule: a reader says how far it is and how much room it has, four times in a window, and again after
-//! a while if it lacks anything; so what it says may be lost. A peer that says that it holds what a
-//! reader lacks, and does not deliver it for long, is not believed.
+//! A reader reports its position and room four times per window, and retries while it lacks a batch, so
+//! requests may be lost.
 
 use std::collections::BTreeMap;
 
@@ -14,29 +13,26 @@ use crate::{MAX_BATCHES_PER_MESSAGE, Message, NodeId, ShardId, Time};
 /// Peers asked for one batch besides its owner.
 const MAX_ASKED: usize = 4;
 
-/// Retries after which a peer is not believed to hold the batches that it says it holds.
+/// Retries after which a peer that offers a batch without delivering it becomes a suspect.
 pub(crate) const LONG_PATIENCE: u64 = 16;
 
-/// The last request of a reader.
 #[derive(Clone, Copy, Debug)]
 struct Request {
     at: Time,
     /// The first step asked for.
     from: u64,
-    /// The load of the job that asked: another one asks again.
+    /// A new load requests again.
     load: u64,
 }
 
-/// Memory of an own shard that reads.
+/// A local shard that reads batches.
 #[derive(Clone, Copy, Debug)]
 struct Reader {
     request: Option<Request>,
-    /// Since when it has lacked inputs of its next step or room for its outputs, and which step
-    /// that is.
+    /// Since when, and at which step, it has lacked inputs or room for outputs.
     lacks: (Time, u64),
 }
 
-/// The duty to ask for batches.
 #[derive(Debug, Default)]
 pub(crate) struct FlowControl {
     readers: BTreeMap<ShardId, Reader>,
@@ -45,7 +41,6 @@ pub(crate) struct FlowControl {
 }
 
 impl FlowControl {
-    /// Asks the owners below for the batches that own shards will read.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         let own = known.own();
         self.readers.retain(|shard, _| own.job(*shard).is_some());
@@ -65,8 +60,7 @@ impl FlowControl {
         }
     }
 
-    /// Notes since when a shard lacks what it reads next or room for what it would make of it; and
-    /// suspects the peers that say they hold what it reads when that is long.
+    /// Tracks how long a shard is blocked, and eventually suspects the holders of its inputs.
     fn note_lacks(&mut self, job: &JobStatus, known: &Known, out: &mut Outbox) {
         let now = known.now();
         let missing = known.own().jobs.missing.get(&job.shard).map_or(&[][..], Vec::as_slice);
@@ -82,7 +76,7 @@ impl FlowControl {
         }
     }
 
-    /// Whether it is time for a request: the first, the next in the window, or one that is repeated.
+    /// Whether a first request, the window's next one or a retry is due.
     fn is_due(&self, job: &JobStatus, known: &Known) -> bool {
         let config = known.config();
         let stride = (config.window / 4).clamp(1, MAX_BATCHES_PER_MESSAGE as u64 / 2);
@@ -94,7 +88,7 @@ impl FlowControl {
         job.next >= from + stride || (lacks && known.now().since(at) >= config.retry_ms)
     }
 
-    /// Says to the peers that can feed `reader` that it has done `from` steps.
+    /// Tells the peers that can feed `reader` that it has done `from` steps.
     pub(crate) fn request(&mut self, reader: ShardId, from: u64, known: &Known, out: &mut Outbox) {
         let until = from.saturating_add(known.config().window).min(known.plan().steps);
         let mut asked: BTreeMap<NodeId, Vec<ShardId>> = BTreeMap::new();
@@ -119,7 +113,7 @@ impl FlowControl {
         }
     }
 
-    /// Asks again, but not at once: what `shard` reads in `step` was no good.
+    /// Requests again after a pause, because an input of `step` was invalid.
     pub(crate) fn ask_later(&mut self, shard: ShardId, step: u64, known: &Known) {
         let load = known.own().job(shard).map_or(0, |job| job.load);
         if let Some(reader) = self.readers.get_mut(&shard) {
@@ -127,14 +121,14 @@ impl FlowControl {
         }
     }
 
-    /// Asks again: what `shard` reads was lost.
+    /// Requests again at once, because an input was lost.
     pub(crate) fn ask_again(&mut self, shard: ShardId) {
         if let Some(reader) = self.readers.get_mut(&shard) {
             reader.request = None;
         }
     }
 
-    /// Since when each own shard has lacked what it reads next, or room for what it makes of it.
+    /// Since when each local shard has been blocked.
     pub(crate) fn view(&self) -> BTreeMap<ShardId, Time> {
         self.readers.iter().map(|(&shard, it)| (shard, it.lacks.0)).collect()
     }
@@ -161,7 +155,7 @@ mod tests {
         (scene, FlowControl::default())
     }
 
-    /// The reader has done so many steps, and was not told of these shards' batches of the next.
+    /// Publishes the reader's job, which lacks the next batches of the `missing` shards.
     fn works(scene: &mut Scene, status: JobStatus, missing: &[u16]) {
         let missing = missing.iter().copied().map(ShardId).collect();
         scene.known.publish_jobs(JobsView {
@@ -214,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lacked_is_asked_for_again_after_a_while_and_by_another_load_at_once() {
+    fn a_missing_batch_is_requested_again_after_a_pause_or_a_new_load() {
         let (mut scene, mut flow) = reader();
         works(&mut scene, job(2, 0), &[1]);
         assert_eq!(asked(&mut scene, &mut flow).len(), 2);
@@ -230,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_that_hold_what_is_lacked_are_asked_besides_its_owner_but_not_too_many() {
+    fn a_few_holders_are_asked_besides_the_owner() {
         let (mut scene, mut flow) = reader();
         scene.hear(C, Heartbeat { batches: vec![run_of(0, 2, 6)], ..heartbeat() });
         scene.keep(&[run_of(1, 2, 6)]);
@@ -308,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lowest_shard_asks_nobody_and_lacks_room_or_a_table_while_it_stands_still() {
+    fn a_blocked_lowest_shard_sends_no_requests() {
         let (mut scene, mut flow) = reader();
         scene.lease(&[shard_lease(0, 2, ME, 0)]);
         works(&mut scene, job(0, 3), &[]);

@@ -1,8 +1,6 @@
-//! Readers that lack batches, or tables, which the owner of their shard has left behind.
+//! Detects readers that lack batches or tables from steps that their source has already passed.
 //!
-//! Rule: a shard goes back and makes batches again only when a reader has lacked them for a while and
-//! nobody holds them. A peer that says it holds them and does not deliver them for long is not
-//! believed; the same holds for the tables that the feedback shard has left behind.
+//! Recomputing is expensive, so a shard rolls back only if the reader has waited and no holder delivers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,27 +10,24 @@ use crate::known::own::JobStatus;
 use crate::outbox::{Fact, Outbox};
 use crate::{ShardId, Time};
 
-/// Retries after which a shard goes back for a reader whose batches nobody holds.
+/// Retries after which a shard rolls back for a reader whose batches nobody holds.
 const PATIENCE: u64 = 3;
 
 /// A shard, and a reader of it.
 type Edge = (ShardId, ShardId);
 
-/// The duty to notice readers that starve.
 #[derive(Debug, Default)]
 pub(crate) struct Starvation {
-    /// Since when a reader (second) has lacked batches of a shard (first) that the shard's owner does
-    /// not hold, and from which step on.
+    /// Since when, and from which step, a reader has lacked batches that this peer does not hold.
     lacking: BTreeMap<Edge, (Time, u64)>,
 }
 
 impl Starvation {
-    /// Notes, as the owner of the feedback shard, since when a lowest shard has lacked a table that is
-    /// not here and that the feedback shard has left behind.
+    /// As the feedback shard's owner, tracks how long an earlier table has been missing.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         let Some(feedback) = known.plan().feedback_shard() else { return };
         if lacks_a_table(known) {
-            // One that was refused here while others have no fault to find with it is tried again.
+            // The table may be valid although it was refused here.
             out.fact(Fact::Retry(feedback));
         }
         let edge = (feedback, ShardId(0));
@@ -88,7 +83,7 @@ impl Starvation {
         self.lacking.retain(|(starved, _), _| *starved != shard);
     }
 
-    /// The shards whose readers have gone without for so long that they must go back.
+    /// The shards that must roll back for a starving reader.
     pub(crate) fn view(&self, known: &Known) -> BTreeSet<ShardId> {
         let patience = PATIENCE * known.config().retry_ms;
         let starving = self.lacking.iter();
@@ -97,7 +92,7 @@ impl Starvation {
     }
 }
 
-/// Whether an own shard has lacked a table for a while that nobody has.
+/// Whether a local shard has waited a while for a table that nobody holds.
 fn lacks_a_table(known: &Known) -> bool {
     let patience = PATIENCE * known.config().retry_ms;
     let own = known.own();
@@ -121,7 +116,7 @@ mod tests {
     const RETRY_MS: u64 = 500;
     const EDGE: Edge = (ShardId(0), ShardId(1));
 
-    /// ME owns a shard, of which it has handed on 20 steps; A owns the one that reads it. B is here.
+    /// ME has emitted 20 batches of its shard. A owns the reader, and B is also here.
     fn read_by_a() -> (Scene, Starvation) {
         let config = Config { retry_ms: RETRY_MS, ..Config::default() };
         let mut scene = Scene::with(Role::Worker, chain(2, 100, 10), config);
@@ -132,14 +127,14 @@ mod tests {
         (scene, Starvation::default())
     }
 
-    /// A asks from that step on. Returns what is found out.
+    /// A requests batches from step `from`.
     fn asks(scene: &mut Scene, starvation: &mut Starvation, from: u64) -> Vec<Fact> {
         starvation.on_request(EDGE, from, &scene.known, &mut scene.out);
         scene.facts()
     }
 
     #[test]
-    fn a_reader_starves_when_it_has_asked_for_a_while_for_what_nobody_holds() {
+    fn a_reader_starves_on_batches_that_nobody_holds() {
         let (mut scene, mut starvation) = read_by_a();
         scene.keep(&[run_of(0, 15, 20)]);
         assert_eq!(asks(&mut scene, &mut starvation, 12), []);
@@ -153,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_waits_for_what_is_still_to_be_made_does_not_starve() {
+    fn waiting_for_future_batches_is_not_starvation() {
         let (mut scene, mut starvation) = read_by_a();
         asks(&mut scene, &mut starvation, 20);
         scene.wait(60_000);
@@ -187,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_says_it_holds_what_a_reader_lacks_is_not_believed_for_ever() {
+    fn a_holder_that_never_delivers_is_reported() {
         let (mut scene, mut starvation) = read_by_a();
         scene.hear(B, Heartbeat { batches: vec![run_of(0, 0, 20)], ..heartbeat() });
         assert_eq!(asks(&mut scene, &mut starvation, 5), []);

@@ -1,10 +1,8 @@
 //! Jobs whose task is a branch of a chapter: the all-layers placement (the paper, section 4.2).
 //!
-//! The owner of a branch trains each shard in turn, from the checkpoints that the chapter before
-//! left. Checkpoints travel, activations stay. Rule: what a branch has handed on is lost with it, and
-//! it is done again from the same checkpoints. A shard that is refreshed is not trained again, only
-//! handed on, from the checkpoint that it left: where each trains on data of its own, what another
-//! has done is not lost and not done twice.
+//! The owner trains each shard in turn from the previous chapter's checkpoints. Activations stay local,
+//! so a lost branch restarts. A refreshed shard that is already trained only recomputes its outputs,
+//! which preserves the work of other federated peers.
 
 use std::collections::BTreeMap;
 
@@ -15,12 +13,10 @@ use crate::known::own::{JobStatus, Phase};
 use crate::outbox::{Fact, Outbox};
 use crate::{BlobRef, Change, Hash, Output, ShardId, Task};
 
-/// The chapter of a branch.
 pub(super) fn chapter(task: Task) -> u64 {
     task.in_chapter().unwrap_or(0)
 }
 
-/// The number of a branch within its chapter.
 fn number(task: Task) -> u16 {
     match task {
         Task::Branch { branch, .. } => branch,
@@ -28,13 +24,11 @@ fn number(task: Task) -> u16 {
     }
 }
 
-/// The order in which branches are trained: the lowest chapter first, and of its branches the one that is
-/// at the lowest shard, because the next chapter waits for what all of them changed there.
+/// The lowest chapter goes first, then the lowest shard, because the next chapter waits for its merge.
 pub(super) fn urgency(job: Option<&Job>) -> Option<(u64, ShardId)> {
     job.map(|job| (chapter(job.status.task), job.status.shard))
 }
 
-/// A branch from its first shard on.
 pub(super) fn new(task: Task, known: &Known) -> Job {
     let start = known.plan().branch_steps(chapter(task), number(task)).start;
     Job::new(task, ShardId(0), start, Work::Branch(BTreeMap::new()))
@@ -47,8 +41,8 @@ fn steps(job: &Job, known: &Known) -> (u64, u64) {
     (steps.start, steps.end)
 }
 
-/// Passes by the shards that are beyond the chapter and whose batches nobody lacks: parts of a
-/// chapter that is done again. Returns whether a shard is left.
+/// In a repeated chapter, skips the shards that are done and whose batches nobody needs. Returns
+/// whether a shard is left.
 pub(super) fn skip(job: &mut Job, known: &Known) -> bool {
     let start = known.plan().chapter_start(chapter(job.status.task));
     let beyond = |shard: &ShardId| start >= known.plan().end(*shard) || known.start(*shard) > start;
@@ -58,25 +52,23 @@ pub(super) fn skip(job: &mut Job, known: &Known) -> bool {
     next.is_some()
 }
 
-/// The step at which it takes up its shard, once the checkpoint is here.
+/// Whether the job awaits loading and its checkpoint is here.
 pub(super) fn can_load(job: &Job, known: &Known) -> bool {
     let at = known.entry_step(job.status.shard, chapter(job.status.task));
     !job.is_loaded() && (at == 0 || known.holds(job.status.shard, at))
 }
 
-/// Brings its shard into the trainer.
 pub(super) fn load(job: &mut Job, known: &Known, trainer: &mut InTrainer, out: &mut Outbox) {
     let at = known.entry_step(job.status.shard, chapter(job.status.task));
     let (start, _) = steps(job, known);
     job.load((at, at.max(start), start), known, trainer, out);
 }
 
-/// Whether it can do nothing before its table is here.
 pub(super) fn lacks_table(job: &Job, known: &Known) -> bool {
     !job.has_table(steps(job, known).0, known)
 }
 
-/// The step that the trainer can do now: one to hand on, or the next to train.
+/// The next step to train or refresh.
 pub(super) fn due(job: &Job, known: &Known) -> Option<u64> {
     let JobStatus { shard, done, next, handing, .. } = job.status;
     let (_, end) = steps(job, known);
@@ -90,15 +82,14 @@ pub(super) fn due(job: &Job, known: &Known) -> Option<u64> {
     hands_on.then_some(handing)
 }
 
-/// The inputs of `step`, which the branch has made itself; `None` when some are not here any more.
+/// The inputs of `step`; `None` if one was lost.
 pub(super) fn reads(job: &Job, step: u64, known: &Known) -> Option<Vec<Hash>> {
     let Work::Branch(made) = &job.work else { return None };
     let sources = known.plan().inputs(job.status.shard).into_iter();
     sources.map(|source| Some(made.get(&(source, step))?.hash)).collect()
 }
 
-/// The trainer has done a step. Returns whether the branch can go on: somebody else's checkpoint may
-/// stand, and is what the shards above have to read.
+/// Returns false if another peer's checkpoint wins, since the shards above must read from that one.
 pub(super) fn trained(
     job: &mut Job,
     step: u64,
@@ -124,7 +115,6 @@ pub(super) fn trained(
     true
 }
 
-/// The trainer has told what the branch changed in its shard.
 fn changed(job: &Job, (blob, loss_micro): (BlobRef, u64), known: &Known, out: &mut Outbox) {
     let (shard, task, by) = (job.status.shard, job.status.task, known.me());
     let (chapter, branch) = (chapter(task), Some(number(task)));
@@ -142,7 +132,6 @@ fn changed(job: &Job, (blob, loss_micro): (BlobRef, u64), known: &Known, out: &m
     }));
 }
 
-/// The trainer has handed on a step.
 pub(super) fn refreshed(job: &mut Job, step: u64, batch: BlobRef, known: &Known, out: &mut Outbox) {
     put(job, step, batch, out);
     handed_on(job, step, known, out);
@@ -165,7 +154,7 @@ fn handed_on(job: &mut Job, step: u64, known: &Known, out: &mut Outbox) {
     }
 }
 
-/// The last reader of a layer's batches has read those of `step`.
+/// Releases a layer's batches of `step` after their last reader.
 fn discard_read(job: &mut Job, step: u64, known: &Known, out: &mut Outbox) {
     let shard = job.status.shard;
     let sources = known.plan().inputs(shard);
@@ -178,7 +167,6 @@ fn discard_read(job: &mut Job, step: u64, known: &Known, out: &mut Outbox) {
     read.for_each(|blob| out.release(blob.hash));
 }
 
-/// It is through with its shard.
 fn next_shard(job: &mut Job, known: &Known, out: &mut Outbox) {
     let shard = job.status.shard;
     job.status.shard = ShardId(shard.0 + 1);
@@ -189,8 +177,7 @@ fn next_shard(job: &mut Job, known: &Known, out: &mut Outbox) {
     out.push(Output::Unload { shard });
 }
 
-/// The trainer could not do a step because of `bad`. What the branch made itself can be read; a table
-/// need not be one.
+/// Only a table can be invalid, because the branch made its other inputs itself.
 pub(super) fn refused(job: &Job, bad: Option<Hash>, known: &Known, out: &mut Outbox) {
     let table = job.table.filter(|(_, table)| bad == Some(*table));
     if let (Some(feedback), Some((step, _))) = (known.plan().feedback_shard(), table) {
@@ -198,19 +185,18 @@ pub(super) fn refused(job: &Job, bad: Option<Hash>, known: &Known, out: &mut Out
     }
 }
 
-/// Whether it has still to read a blob.
+/// Whether the job has yet to read a blob.
 pub(super) fn needs(job: &Job, hash: Hash) -> bool {
     let Work::Branch(made) = &job.work else { return false };
     job.table.is_some_and(|(_, table)| table == hash) || made.values().any(|blob| blob.hash == hash)
 }
 
-/// The activation batches that it has still to read, bytes.
+/// Bytes of unread activation batches.
 pub(super) fn bytes(job: &Job) -> u64 {
     let Work::Branch(made) = &job.work else { return 0 };
     made.values().fold(0, |sum, blob| sum.saturating_add(blob.size))
 }
 
-/// Gives up what was made of a branch.
 pub(super) fn close(mut job: Job, out: &mut Outbox) {
     if let Work::Branch(made) = &job.work {
         made.values().for_each(|blob| out.release(blob.hash));

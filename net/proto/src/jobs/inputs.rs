@@ -1,7 +1,6 @@
 //! The activation batches that a shard's job reads.
 //!
-//! Rule: a batch is known by its hash from the moment it is announced; of each, a few holders are
-//! remembered. Another batch of the same shard and step is not taken in its place.
+//! Rule: the first hash announced for a shard and step wins, until it fails to arrive or to decode.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -12,7 +11,6 @@ use crate::{Batch, BlobRef, Hash, NodeId, ShardId};
 /// Peers remembered as holders of one batch.
 const MAX_HOLDERS: usize = 4;
 
-/// An activation batch that a job will read.
 #[derive(Clone, Debug)]
 struct Input {
     blob: BlobRef,
@@ -22,7 +20,6 @@ struct Input {
     here: bool,
 }
 
-/// The batches that a job will read, as far as they are known.
 #[derive(Clone, Debug)]
 pub(super) struct Inputs {
     /// The shards that it reads from.
@@ -36,7 +33,6 @@ pub(super) struct Inputs {
 pub(super) struct Refusal {
     /// The peers that announced it.
     pub(super) senders: Vec<NodeId>,
-    /// Whether this peer made it itself.
     pub(super) is_own: bool,
 }
 
@@ -45,7 +41,7 @@ impl Inputs {
         Self { from, steps: BTreeMap::new() }
     }
 
-    /// `sender` announces these batches; those of the steps in `room` are taken in.
+    /// Records the announced batches whose steps are in `room`.
     pub(super) fn announce(
         &mut self,
         (sender, me): (NodeId, NodeId),
@@ -57,7 +53,7 @@ impl Inputs {
             let Some(position) = self.from.iter().position(|&input| input == shard) else {
                 continue;
             };
-            // What this peer announced to itself may be forgotten by now.
+            // A batch that this peer announced to itself may have been dropped since.
             if sender == me && !out.holds(blob.hash) {
                 continue;
             }
@@ -79,7 +75,6 @@ impl Inputs {
         }
     }
 
-    /// A blob is here.
     pub(super) fn fetched(&mut self, hash: Hash, out: &mut Outbox) {
         let lacking = |input: &&mut Input| input.blob.hash == hash && !input.here;
         for input in self.steps.values_mut().flatten().flatten().filter(lacking) {
@@ -88,7 +83,6 @@ impl Inputs {
         }
     }
 
-    /// `from` does not deliver a blob.
     pub(super) fn not_delivered(&mut self, hash: Hash, from: NodeId) {
         for entry in self.steps.values_mut().flatten() {
             let Some(input) = entry else { continue };
@@ -119,7 +113,7 @@ impl Inputs {
         lost
     }
 
-    /// Forgets the input of `step` that has this hash: it is no batch.
+    /// Forgets an input that did not decode.
     pub(super) fn refuse(&mut self, step: u64, bad: Hash, out: &mut Outbox) -> Refusal {
         let is_bad =
             |input: &&mut Option<Input>| input.as_ref().is_some_and(|input| input.blob.hash == bad);
@@ -135,7 +129,7 @@ impl Inputs {
         refusal
     }
 
-    /// Forgets what would have been read for the steps below `until`.
+    /// Forgets the inputs of the steps below `until`.
     pub(super) fn discard(&mut self, until: u64, out: &mut Outbox) {
         let kept = self.steps.split_off(&until);
         let read = std::mem::replace(&mut self.steps, kept);
@@ -169,7 +163,6 @@ impl Inputs {
         lacking.filter_map(|(step, input)| Some((step, input.blob, *input.holders.first()?)))
     }
 
-    /// The batches that `peer` announced.
     pub(super) fn announced_by(&self, peer: NodeId) -> impl Iterator<Item = Hash> + '_ {
         let inputs = self.steps.values().flatten().flatten();
         inputs.filter(move |it| it.holders.contains(&peer)).map(|input| input.blob.hash)
@@ -210,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_announcement_of_a_batch_stands_until_nobody_delivers_it() {
+    fn the_first_announcement_wins_until_nobody_delivers_it() {
         let (mut inputs, mut out) = inputs();
         let (one, other) = (batch(0, 3), Batch { blob: batch(5, 5).blob, ..batch(0, 3) });
         inputs.announce((A, ME), &[one], &(0..9), &mut out);
@@ -224,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn what_this_peer_made_itself_is_read_where_it_is() {
+    fn local_batches_are_read_in_place() {
         let (mut inputs, mut out) = inputs();
         let own = batch(1, 3);
         inputs.announce((ME, ME), &[own], &(0..9), &mut out);

@@ -1,8 +1,6 @@
-//! One job: a task that this peer owns, and where it stands in it.
+//! One job: a task of this peer, and the progress in it.
 //!
-//! Rule: a shard is loaded at a step, trained step by step from there, and handed on; the trainer
-//! answers by the load's number. What differs between a shard's job and a branch's is where they read
-//! from ([`Work`]), and stands in the files of the two.
+//! Shards and branches share loading and stepping. They differ in the source of their inputs ([`Work`]).
 
 use std::collections::BTreeMap;
 
@@ -14,11 +12,10 @@ use crate::known::own::{JobStatus, Phase};
 use crate::outbox::{Fact, Outbox};
 use crate::{BlobRef, Checkpoint, Hash, Output, ShardId, Task};
 
-/// A task of this peer.
 #[derive(Clone, Debug)]
 pub(super) struct Job {
     pub(super) status: JobStatus,
-    /// The feedback step whose table the chapter in hand reads, and the table, which is held.
+    /// The step and hash of the current chapter's table, which is held.
     pub(super) table: Option<(u64, Hash)>,
     pub(super) work: Work,
     /// The digest of the checkpoints from which it has trained its shards so far.
@@ -28,14 +25,13 @@ pub(super) struct Job {
 /// The source of a job's batches.
 #[derive(Clone, Debug)]
 pub(super) enum Work {
-    /// A shard reads what the owners of the layer below announce.
+    /// Batches announced by the owners of the layer below.
     Shard(Inputs),
-    /// A branch reads what it has made itself, by shard and step, and keeps it until it was read.
+    /// The branch's own unread batches, by shard and step.
     Branch(BTreeMap<(ShardId, u64), BlobRef>),
 }
 
 impl Job {
-    /// A job that has still to find the checkpoint to start from.
     pub(super) fn new(task: Task, shard: ShardId, start: u64, work: Work) -> Self {
         let (done, next, handed, handing) = (start, start, start, start);
         let phase = Phase::NeedsCheckpoint;
@@ -43,7 +39,7 @@ impl Job {
         Self { status, table: None, work, from: 0 }
     }
 
-    /// What it says that it was trained from.
+    /// The digest that its results carry.
     pub(super) fn from(&self) -> u64 {
         if matches!(self.work, Work::Branch(_)) { self.from } else { 0 }
     }
@@ -53,15 +49,14 @@ impl Job {
         self.status.phase != Phase::NeedsCheckpoint
     }
 
-    /// Gives up what the trainer has of it: a checkpoint is looked for.
+    /// Abandons the trainer's state, so that the job restarts from a checkpoint.
     pub(super) fn take_up_again(&mut self) {
         self.status.next = self.status.done;
         self.status.handing = self.status.handed;
         self.status.phase = Phase::NeedsCheckpoint;
     }
 
-    /// Brings its shard into the trainer as it is after `at` steps, to be trained from `begin`; `handed` of
-    /// its steps were handed on.
+    /// Loads the checkpoint of step `at`, to train from `begin`. `handed` steps have emitted their batches.
     pub(super) fn load(
         &mut self,
         (at, begin, handed): (u64, u64, u64),
@@ -83,7 +78,6 @@ impl Job {
         out.push(Output::Load { shard, load, step: at, begin, checkpoint });
     }
 
-    /// The trainer has read its checkpoint, or could not.
     pub(super) fn loaded(&mut self, ok: bool, out: &mut Outbox) {
         let Phase::Loading(step) = self.status.phase else { return };
         self.status.phase = if ok { Phase::Ready } else { Phase::NeedsCheckpoint };
@@ -92,7 +86,7 @@ impl Job {
         }
     }
 
-    /// Gives `step` to the trainer, which reads `inputs`: to train it, or to hand it on.
+    /// Asks the trainer to train or refresh `step`.
     pub(super) fn begin(
         &mut self,
         (step, inputs): (u64, Vec<Hash>),
@@ -115,21 +109,19 @@ impl Job {
         });
     }
 
-    /// Whether it lacks no table for `step`.
     pub(super) fn has_table(&self, step: u64, known: &Known) -> bool {
         let Some(table) = known.plan().table_of(self.status.shard, step) else { return true };
         let in_use = self.table.is_some_and(|(step, _)| step == table);
         in_use || known.plan().feedback_shard().is_some_and(|it| known.holds(it, table))
     }
 
-    /// The table that it reads for `step`, held from now on until another one takes its place:
-    /// a chapter is trained and handed on with one table, whatever becomes of it meanwhile.
+    /// The table for `step`. It stays held, so that a chapter is trained and refreshed with the same one.
     fn use_table(&mut self, step: u64, known: &Known, out: &mut Outbox) -> Option<Hash> {
         let table = known.plan().table_of(self.status.shard, step)?;
         if let Some((_, hash)) = self.table.filter(|(step, _)| *step == table) {
             return Some(hash);
         }
-        // It is here, whether or not others could have it.
+        // It is here, even if other peers cannot reach it.
         let feedback = known.plan().feedback_shard()?;
         let hash = known.checkpoints().at(feedback, table)?.checkpoint.blob.hash;
         out.hold(hash);
@@ -138,14 +130,13 @@ impl Job {
         Some(hash)
     }
 
-    /// Its table is not needed any more.
     pub(super) fn drop_table(&mut self, out: &mut Outbox) {
         if let Some((_, hash)) = self.table.take() {
             out.release(hash);
         }
     }
 
-    /// The trainer has made a chapter's checkpoint. Returns whether it stands.
+    /// Reports a new checkpoint. Returns false if another peer's wins.
     pub(super) fn made(
         &self,
         step: u64,

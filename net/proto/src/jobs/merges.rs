@@ -1,8 +1,7 @@
-//! Merging: the checkpoint of a chapter's end, made of what its branches changed.
+//! Merges the changes of a chapter's branches into its checkpoint.
 //!
-//! Rule: one peer merges and tells the others the mean, which is as short as one change; from that and
-//! an earlier checkpoint each makes the same bytes for itself, also of several chapters at once. If
-//! the peer whose turn it is does not merge, all do that can.
+//! One peer merges and announces the mean, which is as small as one change. The others rebuild the same
+//! bytes from an earlier checkpoint and the means since.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +10,6 @@ use crate::outbox::{Fact, Outbox};
 use crate::turn::Turns;
 use crate::{BlobRef, Change, Checkpoint, Hash, Merge, NodeId, Output, Parts, Role, ShardId};
 
-/// A shard and a chapter.
 type Cell = (u64, ShardId);
 
 /// A merge that the trainer has not answered.
@@ -21,24 +19,23 @@ struct Open {
     reads: Vec<Hash>,
     /// Steps done where it starts.
     from: u64,
-    /// The means that it is made of; none where it is made of branches.
+    /// Empty if branches are merged.
     means: Vec<Hash>,
     /// The peer that merged first, and the mean loss, in millionths.
     credit: (NodeId, u64),
-    /// Whether it starts from something that was false.
+    /// Whether a correction has invalidated its inputs.
     is_void: bool,
 }
 
-/// The duty to merge.
 #[derive(Debug, Default)]
 pub(super) struct Merging {
     open: BTreeMap<Cell, Open>,
-    /// Since when the branches of a chapter could be merged.
+    /// The cells that could be merged.
     turns: Turns<Cell>,
 }
 
 impl Merging {
-    /// Hands to the trainer what can be merged and is this peer's to merge.
+    /// Starts every merge whose inputs are all here.
     pub(super) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         let cells = mergeable(known);
         self.turns.track(cells.iter().copied(), known.now());
@@ -50,14 +47,14 @@ impl Merging {
         }
     }
 
-    /// Hands the routes to the trainer whose means are all here.
+    /// Rebuilds the wanted checkpoints whose means are all here.
     pub(super) fn follow(&mut self, known: &Known, out: &mut Outbox) {
         for &(shard, step) in &known.own().routes {
             self.follow_means((known.plan().chapter_ending(step), shard), known, out);
         }
     }
 
-    /// Merges the branches of a chapter, if what all of them changed is here.
+    /// Merges a chapter's branches if all their changes are here.
     fn merge_branches(&mut self, (chapter, shard): Cell, known: &Known, out: &mut Outbox) {
         let held = |branch| held(known, (chapter, shard), Some(branch));
         let all = (0..known.plan().branches_of(chapter)).map(held).collect::<Option<Vec<Change>>>();
@@ -69,7 +66,7 @@ impl Merging {
         self.begin((chapter, shard), (from, parts), credit, known, out);
     }
 
-    /// Makes a later checkpoint of the last one that is here, and of the means since.
+    /// Rebuilds a checkpoint from the last held one and the means since.
     fn follow_means(&mut self, (chapter, shard): Cell, known: &Known, out: &mut Outbox) {
         let step = known.plan().chapter_start(chapter + 1);
         let Some((from, chapters)) = known.route(shard, step, u64::MAX) else { return };
@@ -101,7 +98,6 @@ impl Merging {
         out.push(Output::Merge { shard, step, from, start, parts });
     }
 
-    /// The trainer has answered.
     pub(super) fn merged(
         &mut self,
         (shard, step): (ShardId, u64),
@@ -135,22 +131,21 @@ impl Merging {
         out.release_all(open.reads);
     }
 
-    /// `chapter` was false: what is being merged of it and of later ones counts for nothing.
+    /// Voids the open merges of `chapter` and later chapters.
     pub(super) fn go_back(&mut self, chapter: u64) {
         for (_, open) in self.open.range_mut((chapter, ShardId(0))..) {
             open.is_void = true;
         }
     }
 
-    /// The store lost a blob: what reads it will be answered as not done.
+    /// The trainer will refuse the merges that read a lost blob.
     pub(super) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
         for open in self.open.values_mut() {
             out.release_all(open.reads.extract_if(.., |it| *it == hash));
         }
     }
 
-    /// What this peer lacks of the cells that it has to merge, each with a peer that has it, the lowest
-    /// chapters first.
+    /// The missing inputs of the merges that are this peer's turn, lowest chapter first.
     pub(super) fn wanted(&self, known: &Known) -> Vec<(BlobRef, NodeId)> {
         let mut wanted = Vec::new();
         if !known.takes_work() {
@@ -170,8 +165,7 @@ impl Merging {
     }
 }
 
-/// The cells whose checkpoint exists nowhere and could be made: the checkpoint of the start and all changes
-/// exist.
+/// The cells that have a start and all changes, but no checkpoint yet.
 fn mergeable(known: &Known) -> BTreeSet<Cell> {
     let plan = known.plan();
     if !plan.merged || known.role() != Role::Worker {
@@ -189,7 +183,6 @@ fn mergeable(known: &Known) -> BTreeSet<Cell> {
     cells.filter(can).collect()
 }
 
-/// A change, if this peer holds it.
 fn held(known: &Known, (chapter, shard): Cell, branch: Option<u16>) -> Option<Change> {
     let entry = known.changes().at(chapter, shard, branch)?;
     entry.holders.contains(&known.me()).then_some(entry.change)
@@ -222,7 +215,7 @@ fn made(
         return [blob, mean].iter().for_each(|it| out.release(it.hash));
     }
     if !open.means.is_empty() && stands.is_some_and(|stands| stands.blob != blob) {
-        // One of them is false, and which one cannot be told from here: the checkpoint is fetched.
+        // Some mean is false, so the checkpoint is fetched instead.
         open.means.iter().for_each(|mean| out.fact(Fact::FalseChange(*mean)));
         return [blob, mean].iter().for_each(|it| out.release(it.hash));
     }

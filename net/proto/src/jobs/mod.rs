@@ -1,7 +1,6 @@
-//! This peer's training: one job for each task that it owns and has not finished.
+//! This peer's training: one job for each unfinished task that it owns.
 //!
-//! Rule: a job is in the hands of its lease; its steps go to the trainer in order, and what comes
-//! back under another load than the present one is of no use.
+//! Rule: steps go to the trainer in order, and answers for an earlier load are discarded.
 
 mod branch;
 mod inputs;
@@ -30,7 +29,6 @@ pub(crate) struct Answered {
     pub(crate) step: u64,
 }
 
-/// The duty to train what this peer owns.
 #[derive(Debug, Default)]
 pub(crate) struct Jobs {
     jobs: BTreeMap<Task, Job>,
@@ -38,12 +36,12 @@ pub(crate) struct Jobs {
     merging: Merging,
     /// The changes to fetch, and peers that have them.
     wanted: Vec<(BlobRef, NodeId)>,
-    /// Whether anything has changed since it was last published.
+    /// Whether the published view is stale.
     changed: bool,
 }
 
 impl Jobs {
-    /// Opens and closes jobs as the leases say, and brings each towards where it should be.
+    /// Opens, closes and loads jobs according to the leases.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         if known.plan().is_by_chapter() {
             self.follow(known, out);
@@ -69,7 +67,7 @@ impl Jobs {
         }
     }
 
-    /// A lease has come to stand: a shard's is followed at once.
+    /// Follows a new lease on a shard at once. Branches wait for [`Self::follow`].
     pub(crate) fn on_lease(&mut self, lease: Lease, known: &Known, out: &mut Outbox) {
         let Task::Shard(shard) = lease.task else { return };
         self.changed = true;
@@ -103,7 +101,6 @@ impl Jobs {
         }
     }
 
-    /// Merges what can be merged.
     fn merge(&mut self, known: &Known, out: &mut Outbox) {
         self.merging.settle(known, out);
         let wanted = self.merging.wanted(known);
@@ -111,12 +108,10 @@ impl Jobs {
         self.wanted = wanted;
     }
 
-    /// Makes the checkpoints of means that are all here.
     pub(crate) fn follow_means(&mut self, known: &Known, out: &mut Outbox) {
         self.merging.follow(known, out);
     }
 
-    /// The trainer has merged, or has not.
     pub(crate) fn merged(
         &mut self,
         cell: (ShardId, u64),
@@ -127,7 +122,7 @@ impl Jobs {
         self.merging.merged(cell, outcome, known, out);
     }
 
-    /// Brings the shard that each branch is at into the trainer, once its checkpoint is here.
+    /// Loads each branch's current shard once its checkpoint is here.
     fn walk(&mut self, known: &Known, out: &mut Outbox) {
         let tasks: Vec<Task> = self.jobs.keys().copied().collect();
         for task in tasks {
@@ -145,8 +140,8 @@ impl Jobs {
             let mut loaded = self.jobs.iter();
             let loaded = loaded.find(|(_, it)| it.status.shard == shard && it.is_loaded());
             if let Some((&other, job)) = loaded {
-                // The trainer has each shard once, and the lower chapter goes first; of branches that
-                // are merged, the one that has begun, unless it waits for what the other is to make.
+                // The trainer holds one copy of a shard. The lower chapter goes first, but in a merged
+                // run a loaded branch is only evicted while it lacks its table.
                 let goes_on = known.plan().merged && !branch::lacks_table(job, known);
                 if other < task || goes_on {
                     continue;
@@ -160,8 +155,7 @@ impl Jobs {
         }
     }
 
-    /// Hands steps to the trainer: of the shard that is furthest behind, the lower one of two; or of
-    /// the lowest chapter that can go on.
+    /// Fills the trainer's queue, starting with the shard or chapter that is furthest behind.
     pub(crate) fn hand_out(&mut self, known: &Known, out: &mut Outbox) {
         while self.trainer.has_room() {
             if known.plan().is_by_chapter() {
@@ -193,7 +187,6 @@ impl Jobs {
         }
     }
 
-    /// The trainer has answered a load.
     pub(crate) fn loaded(&mut self, load: u64, ok: bool, out: &mut Outbox) {
         self.trainer.loaded(load, out);
         self.changed = true;
@@ -202,7 +195,6 @@ impl Jobs {
         }
     }
 
-    /// The trainer has done a step.
     pub(crate) fn trained(
         &mut self,
         step: Answered,
@@ -223,7 +215,6 @@ impl Jobs {
         }
     }
 
-    /// The trainer has handed on a step.
     pub(crate) fn refreshed(
         &mut self,
         step: Answered,
@@ -240,8 +231,7 @@ impl Jobs {
         }
     }
 
-    /// The trainer has made `fresh` of a step. Returns the job that it is of; nothing when the shard
-    /// has been loaded again since, or is somebody else's.
+    /// Holds the `fresh` blobs of a step and returns its task; `None` if the load is stale.
     fn take_in(
         &mut self,
         step: Answered,
@@ -259,7 +249,7 @@ impl Jobs {
         found.map(|job| job.task)
     }
 
-    /// The trainer has not done a step, perhaps because of what it reads.
+    /// The trainer refused a step, perhaps because of the input `bad`.
     pub(crate) fn refused(
         &mut self,
         step: Answered,
@@ -279,7 +269,7 @@ impl Jobs {
         self.restart(task, known, out);
     }
 
-    /// `sender` announces batches. Those that a job will soon read are taken in.
+    /// Records the announced batches that a job will soon read.
     pub(crate) fn announced(
         &mut self,
         sender: NodeId,
@@ -297,14 +287,12 @@ impl Jobs {
         }
     }
 
-    /// A blob is here.
     pub(crate) fn fetched(&mut self, hash: Hash, out: &mut Outbox) {
         self.changed = true;
         let ready = self.jobs.values_mut().filter(|job| job.status.is_ready());
         ready.filter_map(shard::inputs).for_each(|inputs| inputs.fetched(hash, out));
     }
 
-    /// `from` does not deliver a blob.
     pub(crate) fn not_delivered(&mut self, hash: Hash, from: NodeId) {
         self.changed = true;
         let inputs = self.jobs.values_mut().filter_map(shard::inputs);
@@ -320,7 +308,6 @@ impl Jobs {
         inputs.flat_map(|inputs| inputs.announced_by(peer)).collect()
     }
 
-    /// The store lost a blob.
     pub(crate) fn lost(&mut self, hash: Hash, known: &Known, out: &mut Outbox) {
         self.changed = true;
         let loads = self.trainer.lost(hash, out);
@@ -338,14 +325,13 @@ impl Jobs {
         spoiled.into_iter().for_each(|task| self.restart(task, known, out));
     }
 
-    /// `chapter` was false: what is under way in it and in later ones begins again.
+    /// Restarts the work on `chapter` and later chapters.
     pub(crate) fn go_back(&mut self, chapter: u64, out: &mut Outbox) {
         let later = self.jobs.keys().copied().filter(|task| branch::chapter(*task) >= chapter);
         later.collect::<Vec<Task>>().into_iter().for_each(|task| self.close(task, out));
         self.merging.go_back(chapter);
     }
 
-    /// A shard has come to its end.
     fn end(&mut self, task: Task, out: &mut Outbox) {
         if let Some(job) = self.jobs.remove(&task) {
             let shard = job.status.shard;
@@ -355,13 +341,11 @@ impl Jobs {
         }
     }
 
-    /// A branch begins again.
     fn restart(&mut self, task: Task, known: &Known, out: &mut Outbox) {
         self.close(task, out);
         self.jobs.insert(task, branch::new(task, known));
     }
 
-    /// Gives up what was made of a branch.
     fn close(&mut self, task: Task, out: &mut Outbox) {
         if let Some(job) = self.jobs.remove(&task) {
             branch::close(job, out);
@@ -369,7 +353,7 @@ impl Jobs {
         }
     }
 
-    /// The part that others may read, if that has changed since the last time.
+    /// The view for other duties, if it changed since the last call.
     pub(crate) fn view(&mut self) -> Option<JobsView> {
         if !std::mem::take(&mut self.changed) {
             return None;

@@ -1,8 +1,7 @@
 //! Jobs whose task is a shard.
 //!
-//! Rule: a shard that is refreshed trains a chapter to its end, then hands it on, computed with the
-//! weights it then has, and only then begins the next. So the trainer hears, for each load, a
-//! chapter's steps and then its refreshing, in order; and what a chapter reads stays until then.
+//! Rule: a refreshed shard trains a whole chapter, then recomputes its outputs, and only then begins
+//! the next. The chapter's inputs are held until then.
 
 use super::inputs::Inputs;
 use super::job::{Job, Work};
@@ -12,26 +11,23 @@ use crate::known::own::{JobStatus, Phase};
 use crate::outbox::{Fact, Outbox};
 use crate::{Batch, BlobRef, Hash, Output, ShardId, Task};
 
-/// A job on `shard`.
 pub(super) fn new(shard: ShardId, known: &Known) -> Job {
     let inputs = Inputs::new(known.plan().inputs(shard));
     Job::new(Task::Shard(shard), shard, 0, Work::Shard(inputs))
 }
 
-/// The inputs of a shard's job.
 pub(super) fn inputs(job: &mut Job) -> Option<&mut Inputs> {
     if let Work::Shard(inputs) = &mut job.work { Some(inputs) } else { None }
 }
 
-/// Whether a shard that this peer has finished must be taken up again, because a reader lacks
-/// batches that nobody holds.
+/// Whether a finished shard must restart because a reader lacks batches that nobody holds.
 pub(super) fn must_reopen(shard: ShardId, known: &Known) -> bool {
     known.owner(shard) == Some(known.me())
         && known.start(shard) < known.plan().steps
         && known.own().starving.contains(&shard)
 }
 
-/// Moves a job towards where it should be. Returns whether it has come to its end.
+/// Loads the shard, or reloads it if it must skip ahead or roll back. Returns whether it is finished.
 pub(super) fn place(
     job: &mut Job,
     known: &Known,
@@ -56,15 +52,14 @@ pub(super) fn place(
         // Others have finished it, and nobody needs its batches.
         return true;
     }
-    // Fetching sees to it that the checkpoint comes.
+    // A missing checkpoint is being fetched.
     if start == 0 || known.holds(shard, start) {
         job.load((start, start, start), known, trainer, out);
     }
     false
 }
 
-/// The step that the trainer can do now: one to refresh, or the next one to train. One behind a step
-/// that was refused waits until its own refusal is here.
+/// The next step to refresh or train. A step queued behind a refused one waits for its own refusal.
 pub(super) fn due(job: &Job, known: &Known, trainer: &InTrainer) -> Option<(u64, Vec<Hash>)> {
     let Work::Shard(inputs) = &job.work else { return None };
     if !job.status.is_ready() {
@@ -77,7 +72,7 @@ pub(super) fn due(job: &Job, known: &Known, trainer: &InTrainer) -> Option<(u64,
     (!trainer.has(job.status.load, step)).then(|| (step, inputs.here(step).unwrap_or_default()))
 }
 
-/// Whether its next step has what it reads, room for its outputs, and no reason to wait.
+/// Whether the next step has its inputs, room for its outputs, and no reason to wait.
 fn can_train(job: &Job, inputs: &Inputs, known: &Known) -> bool {
     let (plan, JobStatus { shard, next, handed, .. }) = (known.plan(), job.status);
     if next >= plan.end(shard) || !job.has_table(next, known) {
@@ -89,13 +84,12 @@ fn can_train(job: &Job, inputs: &Inputs, known: &Known) -> bool {
     }
     let fed = inputs.here(next).is_some();
     let room = known.has_room(shard, next) && (refreshed || known.has_room_to_keep(shard, next));
-    // Between two chapters a shard that shall move waits for the steps in flight, then moves; that of
-    // a peer that pauses waits there, also while nobody can take it.
+    // A shard that is about to move, or whose owner is paused, stops between chapters.
     let waits = known.own().paused || known.own().moves.contains(&(shard, next));
     fed && room && !(begins && waits)
 }
 
-/// Whether it has ended a chapter and can hand on its next step.
+/// Whether it has finished a chapter and can refresh its next step.
 fn can_refresh(status: &JobStatus, known: &Known) -> bool {
     let JobStatus { shard, done, next, handing, .. } = *status;
     known.plan().is_refreshed(shard)
@@ -105,7 +99,7 @@ fn can_refresh(status: &JobStatus, known: &Known) -> bool {
         && known.has_room_to_keep(shard, handing)
 }
 
-/// The trainer has done a step. Returns whether the shard has come to its end.
+/// Returns whether the shard is finished.
 pub(super) fn trained(
     job: &mut Job,
     step: u64,
@@ -129,7 +123,7 @@ pub(super) fn trained(
     handed_on(job, step, known, out)
 }
 
-/// The trainer has handed on a step. Returns whether the shard has come to its end.
+/// Returns whether the shard is finished.
 pub(super) fn refreshed(
     job: &mut Job,
     step: u64,
@@ -141,7 +135,7 @@ pub(super) fn refreshed(
     handed_on(job, step, known, out)
 }
 
-/// Nothing of `step` is left to do: what it read is not needed any more.
+/// Releases the inputs of a finished step. Returns whether it was the last.
 fn handed_on(job: &mut Job, step: u64, known: &Known, out: &mut Outbox) -> bool {
     job.status.handed = step + 1;
     if let Some(inputs) = inputs(job) {
@@ -150,9 +144,8 @@ fn handed_on(job: &mut Job, step: u64, known: &Known, out: &mut Outbox) -> bool 
     step + 1 == known.plan().steps
 }
 
-/// The trainer has not done a step. Those in flight behind it are refused because of it, whatever
-/// they read. One that was trained and cannot be refreshed has been trained with what is bad: the
-/// shard is taken up again from a checkpoint.
+/// Only the first refused step says anything about its inputs. If a refresh fails, training has already
+/// used the bad input, so the shard restarts from a checkpoint.
 pub(super) fn refused(
     job: &mut Job,
     step: u64,
@@ -169,8 +162,7 @@ pub(super) fn refused(
     }
 }
 
-/// Refuses an input of `step`: the peers that announced it are to blame, and it is asked for
-/// again, after a while: it may be announced again at once. What this peer made itself is made again.
+/// Blames the senders of a bad input and requests it again after a pause. A local one is recomputed.
 fn refuse_input(job: &mut Job, step: u64, bad: Hash, known: &Known, out: &mut Outbox) {
     let shard = job.status.shard;
     if job.table.is_some_and(|(_, table)| table == bad) {
@@ -190,8 +182,7 @@ fn refuse_input(job: &mut Job, step: u64, bad: Hash, known: &Known, out: &mut Ou
     refusal.senders.into_iter().for_each(|sender| out.fact(Fact::FalseBatch(sender)));
 }
 
-/// The store lost a blob. A shard that was trained with it and has not handed that on yet is taken up
-/// again from a checkpoint.
+/// Restarts from a checkpoint if the lost blob was still needed for refreshing.
 pub(super) fn lost(job: &mut Job, hash: Hash, known: &Known, out: &mut Outbox) {
     let JobStatus { shard, done, handed, .. } = job.status;
     let hands_on = known.plan().is_refreshed(shard);

@@ -1,4 +1,4 @@
-//! Tests of jobs: from a lease to what the trainer is asked for, and back.
+//! Tests of jobs, from the lease to the trainer's answers.
 
 mod branch;
 mod ending;
@@ -10,7 +10,7 @@ use super::*;
 use crate::testing::{Scene, answer};
 use crate::{Config, Input, Output, Plan, Role, ShardId};
 
-/// The duty, and what is known and wanted. What the trainer makes is learned at once.
+/// The jobs and their scene, which learns the trainer's results at once.
 struct Bench {
     scene: Scene,
     jobs: Jobs,
@@ -27,7 +27,6 @@ impl Bench {
         Self { scene, jobs: Jobs::default(), facts: Vec::new() }
     }
 
-    /// These leases come to stand.
     fn lease(&mut self, leases: &[Lease]) -> Vec<Output> {
         let Self { scene, jobs, .. } = self;
         for &lease in leases {
@@ -37,7 +36,7 @@ impl Bench {
         self.wanted()
     }
 
-    /// Outputs for the shell; facts are put by.
+    /// Returns the outputs and collects the signals.
     fn wanted(&mut self) -> Vec<Output> {
         let (mut outputs, facts) = self.scene.drain();
         for fact in facts {
@@ -60,7 +59,7 @@ impl Bench {
         }
     }
 
-    /// Lets the duty look at what is known, and hand out steps; returns what it wants.
+    /// Runs the duty once.
     fn settle(&mut self) -> Vec<Output> {
         self.scene.look();
         let Self { scene, jobs, .. } = self;
@@ -75,7 +74,7 @@ impl Bench {
         outputs
     }
 
-    /// The shell says so; returns what is wanted then.
+    /// Delivers an answer of the shell.
     fn say(&mut self, input: Input) -> Vec<Output> {
         let Self { scene: Scene { known, out, .. }, jobs, .. } = self;
         if let Input::Loaded { load, ok, .. } = input {
@@ -99,8 +98,7 @@ impl Bench {
         self.wanted()
     }
 
-    /// The trainer does all that it is told, until there is nothing left to do; returns all that was
-    /// wanted, in order.
+    /// Answers every job until none is left, and returns all outputs.
     fn run(&mut self) -> Vec<Output> {
         let mut all = self.settle();
         let mut next = 0;
@@ -115,18 +113,16 @@ impl Bench {
         all
     }
 
-    /// The facts found out since the last time.
     fn facts(&mut self) -> Vec<Fact> {
         std::mem::take(&mut self.facts)
     }
 
-    /// Whether a blob is held.
     fn holds(&self, blob: BlobRef) -> bool {
         self.scene.out.holds(blob.hash)
     }
 }
 
-/// Shard and step of each load in these.
+/// Shard and step of each load.
 fn loads(outputs: &[Output]) -> Vec<(u16, u64)> {
     let load = |output: &Output| {
         let Output::Load { shard, step, .. } = output else { return None };
@@ -135,7 +131,7 @@ fn loads(outputs: &[Output]) -> Vec<(u16, u64)> {
     outputs.iter().filter_map(load).collect()
 }
 
-/// Shard and step of each training step in these.
+/// Shard and step of each training step.
 fn trains(outputs: &[Output]) -> Vec<(u16, u64)> {
     let train = |output: &Output| {
         let Output::Train { shard, step, .. } = output else { return None };
@@ -144,7 +140,7 @@ fn trains(outputs: &[Output]) -> Vec<(u16, u64)> {
     outputs.iter().filter_map(train).collect()
 }
 
-/// Shard and step of each step in these that is handed on.
+/// Shard and step of each refresh.
 fn refreshes(outputs: &[Output]) -> Vec<(u16, u64)> {
     let refresh = |output: &Output| {
         let Output::Refresh { shard, step, .. } = output else { return None };
@@ -153,7 +149,6 @@ fn refreshes(outputs: &[Output]) -> Vec<(u16, u64)> {
     outputs.iter().filter_map(refresh).collect()
 }
 
-/// The answer that a load was read, or not.
 fn loaded(load: u64, ok: bool) -> Input {
     Input::Loaded { shard: ShardId(0), load, ok }
 }

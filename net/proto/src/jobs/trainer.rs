@@ -1,31 +1,27 @@
-//! The requests made of the trainer that it has not answered.
+//! The trainer's unanswered requests.
 //!
-//! Rule: at most [`MAX_TRAIN_IN_FLIGHT`] steps are with the trainer. What it reads is held until it
-//! has answered, whatever becomes of the job meanwhile.
+//! Rule: a request's inputs stay held until its answer, even if the job is closed meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::outbox::Outbox;
 use crate::{Hash, MAX_TRAIN_IN_FLIGHT};
 
-/// Loads and steps handed to the trainer.
 #[derive(Debug, Default)]
 pub(super) struct InTrainer {
-    /// Steps not answered, by load and step, with the blobs that each reads: the trainer may not
-    /// have begun.
+    /// The inputs of each step, by load and step.
     steps: BTreeMap<(u64, u64), Vec<Hash>>,
-    /// Loads not answered, with the checkpoint that each reads.
+    /// The checkpoint of each load.
     loads: BTreeMap<u64, Hash>,
     last_load: u64,
 }
 
 impl InTrainer {
-    /// Whether it takes another step.
     pub(super) fn has_room(&self) -> bool {
         self.steps.len() < MAX_TRAIN_IN_FLIGHT
     }
 
-    /// The number of the next load, which reads this checkpoint.
+    /// Registers a load, and returns its number.
     pub(super) fn load(&mut self, checkpoint: Option<Hash>, out: &mut Outbox) -> u64 {
         self.last_load += 1;
         if let Some(hash) = checkpoint {
@@ -35,36 +31,33 @@ impl InTrainer {
         self.last_load
     }
 
-    /// A load was answered.
     pub(super) fn loaded(&mut self, load: u64, out: &mut Outbox) {
         if let Some(hash) = self.loads.remove(&load) {
             out.release(hash);
         }
     }
 
-    /// A step is handed to it, and reads these blobs.
     pub(super) fn begin(&mut self, load: u64, step: u64, reads: Vec<Hash>, out: &mut Outbox) {
         reads.iter().for_each(|hash| out.hold(*hash));
         self.steps.insert((load, step), reads);
     }
 
-    /// A step was answered; what it read is not needed for that any more.
+    /// Releases the inputs of an answered step.
     pub(super) fn end(&mut self, load: u64, step: u64, out: &mut Outbox) {
         let read = self.steps.remove(&(load, step)).unwrap_or_default();
         out.release_all(read);
     }
 
-    /// Whether it has that step.
     pub(super) fn has(&self, load: u64, step: u64) -> bool {
         self.steps.contains_key(&(load, step))
     }
 
-    /// Load and step of all it has.
+    /// Load and step of each unanswered step.
     pub(super) fn steps(&self) -> BTreeSet<(u64, u64)> {
         self.steps.keys().copied().collect()
     }
 
-    /// The store lost a blob: what reads it may be answered as not done. Returns the loads that read it.
+    /// Releases a lost blob. Returns the loads that needed it.
     pub(super) fn lost(&mut self, hash: Hash, out: &mut Outbox) -> Vec<u64> {
         for reads in self.steps.values_mut() {
             out.release_all(reads.extract_if(.., |it| *it == hash));
@@ -82,7 +75,7 @@ mod tests {
     use crate::NodeId;
 
     #[test]
-    fn what_is_read_is_held_until_the_answer() {
+    fn inputs_are_held_until_the_answer() {
         let (mut trainer, mut out) = (InTrainer::default(), Outbox::new(NodeId([1; 32])));
         let (a, b) = (Hash::of(b"a"), Hash::of(b"b"));
         let load = trainer.load(Some(a), &mut out);

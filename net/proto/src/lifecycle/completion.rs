@@ -1,20 +1,17 @@
-//! Completion: noticing that the whole model is here, and telling the user.
+//! Reports the finished model to the user.
 //!
-//! Rule: a run is complete for a peer when it holds every shard's last checkpoint, and told when the
-//! last epoch is scored, or nobody is left to score it, and no chapter is left to check. If some of it is
-//! lost, it is not complete any more, and is told again. It is done when the model could be put together:
-//! what others said was its last checkpoint may be none.
+//! The report waits for all final checkpoints, the last score and the open audits. It is repeated if a
+//! checkpoint is lost or proves invalid.
 
 use crate::known::Known;
 use crate::outbox::{Fact, Outbox};
 use crate::{Checkpoint, Notice, Role};
 
-/// The duty to notice completion.
 #[derive(Debug, Default)]
 pub(crate) struct Completion {
-    /// Whether the completion was told.
+    /// Whether the model was reported.
     told: bool,
-    /// Whether the model was put together of what was told.
+    /// Whether the shell has assembled the reported model.
     assembled: bool,
 }
 
@@ -33,7 +30,7 @@ impl Completion {
             out.heartbeat(Vec::new());
         }
         let is_scored = known.scores().contains_key(&plan.epochs());
-        // Who pauses scores nothing, and the others may have gone.
+        // A paused peer scores nothing, and the others may have left.
         let is_left = known.own().paused && known.workers().next().is_none();
         let is_over = (is_scored || is_left) && !known.own().audits.is_open;
         // A peer that still trains may yet contradict a model that this one was only told of.
@@ -47,12 +44,10 @@ impl Completion {
         }
     }
 
-    /// The model was put together.
     pub(crate) fn assembled(&mut self) {
         self.assembled = self.told;
     }
 
-    /// Whether the user has the model.
     pub(crate) fn is_done(&self) -> bool {
         self.assembled
     }
@@ -65,7 +60,7 @@ mod tests {
     use crate::testing::{A, Scene, chain, checkpoint, score, with_feedback};
     use crate::{Checkpoint, Config, Output, Plan};
 
-    /// The notices about the model that are sent now; the facts are taken in.
+    /// Runs the duty, and returns the model if it is reported.
     fn told(scene: &mut Scene, completion: &mut Completion) -> Option<Vec<Checkpoint>> {
         completion.settle(&scene.known, &mut scene.out);
         let mut model = None;
@@ -84,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn the_model_is_told_when_all_of_it_is_here_and_the_last_epoch_is_scored() {
+    fn the_model_is_reported_when_it_is_here_and_scored() {
         let (mut scene, mut completion) = (Scene::new(plan()), Completion::default());
         let model = [checkpoint(0, 20), checkpoint(1, 20)];
         scene.hold([model[0]]);
@@ -125,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn who_pauses_and_is_left_alone_does_not_wait_for_a_score() {
+    fn a_lone_paused_peer_does_not_wait_for_a_score() {
         let mut scene = Scene::new(plan());
         let mut completion = Completion::default();
         scene.meet_all(&[A]);
@@ -146,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_model_of_which_some_is_lost_is_told_again_when_it_is_whole() {
+    fn a_model_is_reported_again_after_a_loss() {
         let mut scene = Scene::with(Role::Observer, plan(), Config::default());
         let mut completion = Completion::default();
         scene.hold([checkpoint(0, 20), checkpoint(1, 20)]);

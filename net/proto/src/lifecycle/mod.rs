@@ -1,6 +1,4 @@
-//! Scores, completion, and leaving.
-//!
-//! Rule: each epoch is scored by one peer; a peer stops by itself only when nothing is lost by it.
+//! The end of a node's run: completion and shutdown.
 
 pub(crate) mod completion;
 pub(crate) mod shutdown;

@@ -1,14 +1,13 @@
-//! Leaving: when a peer may stop.
+//! When a peer may stop.
 //!
-//! Rule: a peer stops by itself only when nothing is lost by it: its shards have new owners, its
-//! readers have their batches, and every checkpoint and finished branch it holds has another holder; or when it waited
-//! long enough.
+//! Rule: it waits, for at most `linger_ms`, until its shards have new owners, its readers have their
+//! batches, and its latest checkpoints and finished branches have another holder.
 
 use crate::Role;
 use crate::known::Known;
 use crate::known::members::Member;
 
-/// Whether a peer that was asked to go, or that is `done` with the whole model, may stop now.
+/// Whether a peer that is leaving, or `done` with the model, may stop now.
 pub(crate) fn may_stop(known: &Known, done: bool) -> bool {
     let own = known.own();
     let lingered = |since| known.now().since(since) >= known.config().linger_ms;
@@ -21,10 +20,10 @@ pub(crate) fn may_stop(known: &Known, done: bool) -> bool {
     }
 }
 
-/// Whether all who want the model hold it, or go.
+/// Whether every peer that wants the model has it or is leaving.
 fn nobody_waits(known: &Known) -> bool {
     let mut others = known.members().iter().filter(|(_, member)| member.role != Role::Onlooker);
-    // Who rests on other corrections holds another model.
+    // A peer with another basis holds another model.
     let has_it = |member: &Member| member.complete && member.basis == known.basis();
     others.all(|(_, member)| has_it(member) || member.leaving)
 }
@@ -39,7 +38,7 @@ fn may_leave(known: &Known) -> bool {
     let copied = missed.all(|entry| entry.holders.iter().any(|holder| *holder != known.me()))
         && known.changes_lost_with(|id| id == known.me()).next().is_none();
     if known.workers().next().is_none() {
-        // Those who pause take copies, and nothing else.
+        // Paused peers take only replicas.
         return copied;
     }
     let own = known.own();
@@ -110,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_trainer_has_is_waited_for() {
+    fn steps_in_flight_are_awaited() {
         let mut scene = leaves(chain(2, 20, 10));
         let in_trainer = [(1, 3)].into_iter().collect();
         scene.known.publish_jobs(JobsView { in_trainer, ..JobsView::default() });
@@ -144,7 +143,7 @@ mod tests {
         assert!(!may_stop(&scene.known, false));
     }
 
-    /// ME holds the model and has told it; A is here in this role.
+    /// ME has reported the model; A is here in this role.
     fn done(role: Role) -> Scene {
         let mut scene = Scene::with(Role::Worker, chain(2, 20, 10), config());
         scene.meet(A, Heartbeat { role, ..heartbeat() });
@@ -153,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_done_waits_for_all_who_want_the_model_but_not_for_ever() {
+    fn a_finished_peer_lingers_for_peers_that_want_the_model() {
         let mut scene = done(Role::Worker);
         assert!(!may_stop(&scene.known, true));
         scene.wait(LINGER_MS);

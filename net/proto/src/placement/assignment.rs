@@ -1,22 +1,19 @@
-//! Which peer shall own which shard: a pure function of shards, costs, speeds and present owners.
+//! Assigns contiguous shards to peers, so that the slowest peer's step is as short as possible.
 //!
-//! Rule: a peer's shards are contiguous, the slowest peer's time per step is as small as that
-//! allows, and nothing moves for less than a stated gain. All peers that know the same compute
-//! the same; a first assignment that some have acted on already is carried on by the others.
+//! Rule: peers with the same knowledge compute the same assignment, even after some have claimed their
+//! part of it.
 
 use super::candidates::{Candidate, Candidates};
 use crate::known::{Known, Version};
 use crate::{NodeId, ShardId};
 
-/// An assignment, and what it rests on.
 #[derive(Debug, Default)]
 pub(crate) struct Assignment {
-    /// The version of what is known, and the margin in percent.
+    /// The cache key: the version of the knowledge, and the margin in percent.
     of: Option<(Version, u64)>,
     found: Assigned,
 }
 
-/// The peer that shall own each shard.
 #[derive(Debug, Default)]
 pub(crate) struct Assigned {
     owners: Vec<NodeId>,
@@ -24,7 +21,7 @@ pub(crate) struct Assigned {
 }
 
 impl Assigned {
-    /// The peer that shall own `shard`; nobody where nobody can be given work.
+    /// `None` if no peer can take work.
     pub(crate) fn owner(&self, shard: ShardId) -> Option<NodeId> {
         self.owners.get(usize::from(shard.0)).copied()
     }
@@ -36,7 +33,6 @@ impl Assigned {
 }
 
 impl Assignment {
-    /// The assignment by what is known now.
     pub(crate) fn look(&mut self, known: &Known, margin_percent: u64) -> &Assigned {
         let of = Some((known.version(), margin_percent));
         if self.of != of {
@@ -54,11 +50,10 @@ impl Assignment {
 /// Scale of predicted times, so that integer division loses little.
 const SCALE: u64 = 1_000_000;
 
-/// Speeds that were measured for a moment, of machines that may be busy then, are trusted for no less
-/// than this gain; what shards take in training is known by a chapter's end.
+/// Initial speeds are brief, noisy measurements, so they must promise at least this gain.
 const FIRST_MARGIN_PERCENT: u64 = 30;
 
-/// Peers that are slower than the fastest by more than two to this power are all alike.
+/// Peers slower than the fastest by more than two to this power rank equally.
 const MAX_HALVINGS: u32 = 16;
 
 /// The peer for each shard; empty when there is nobody.
@@ -96,10 +91,8 @@ fn assign(
     }
 }
 
-/// The assignment of shards that nobody owned yet, whoever owns some of them by now: equal pieces,
-/// unless the speeds are so unequal that others gain more than [`FIRST_MARGIN_PERCENT`]. Slow peers get
-/// the highest shards then: whoever owns part of a layer reads all of the layer below, which is much for
-/// a slow one, and the highest layer has nobody above to be sent anything.
+/// The initial assignment: equal pieces, unless unequal ones gain over [`FIRST_MARGIN_PERCENT`]. Slow
+/// peers then get the highest shards, which cause the least traffic.
 fn first(costs: &[u64], candidates: &[Candidate]) -> Vec<NodeId> {
     let nobody = vec![None; costs.len()];
     let line = in_line(&nobody, candidates);
@@ -111,10 +104,10 @@ fn first(costs: &[u64], candidates: &[Candidate]) -> Vec<NodeId> {
     if slowest(costs, &equal, &line).saturating_mul(100) <= most { equal } else { best }
 }
 
-/// The candidates by speed, the fastest first; those that are about equally fast stay as they are.
+/// Sorts by speed, fastest first, keeping the order of similar speeds.
 fn slowest_last(mut line: Vec<Candidate>) -> Vec<Candidate> {
     let fastest = line.iter().map(|it| it.speed).max().unwrap_or(1);
-    // How often it must be doubled to be nearer to the fastest than to half of that.
+    // The binary logarithm of its slowdown, rounded.
     let halvings = |it: &Candidate| {
         let enough = |n: &u32| it.speed.saturating_mul(10 << n) >= fastest.saturating_mul(7);
         (0..MAX_HALVINGS).find(enough).unwrap_or(MAX_HALVINGS)
@@ -123,8 +116,7 @@ fn slowest_last(mut line: Vec<Candidate>) -> Vec<Candidate> {
     line
 }
 
-/// The candidates in the order of the lowest shard each owns. Newcomers stand in the middle: the shards
-/// of all others shift towards them from both sides, and fewer change hands than from one.
+/// Orders the candidates by their lowest shard. Newcomers go in the centre, where fewer shards must move.
 fn in_line(owners: &[Option<NodeId>], candidates: &[Candidate]) -> Vec<Candidate> {
     let first = |it: &Candidate| owners.iter().position(|owner| *owner == Some(it.id));
     let (mut line, mut newcomers): (Vec<Candidate>, Vec<Candidate>) =
@@ -152,9 +144,8 @@ pub(crate) fn time(cost: u64, speed: u64) -> u64 {
     cost.saturating_mul(SCALE) / speed.max(1)
 }
 
-/// The best cut of the shards into one contiguous piece per candidate, in line, by dynamic
-/// programming over (candidates so far, shards so far); among equals, the one that moves fewest
-/// shards.
+/// The best contiguous partition, by dynamic programming over (candidates, shards). Ties go to the
+/// partition that moves the fewest shards.
 fn partition(costs: &[u64], owners: &[Option<NodeId>], line: &[Candidate]) -> Vec<NodeId> {
     let shards = costs.len();
     // best[r]: (slowest, moves) for the first r shards on the candidates so far.
@@ -259,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_first_assignment_is_carried_on_whoever_claims_first() {
+    fn the_first_assignment_survives_partial_claims() {
         let (costs, peers) = ([1, 1, 6, 6, 6, 6], candidates(&[3, 3, 3]));
         let first = assign(&costs, &[None; 6], &peers, 20);
         for claimed in 0..3u8 {
@@ -293,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn an_assignment_is_made_again_when_what_it_rests_on_changes() {
+    fn an_assignment_is_recomputed_when_its_inputs_change() {
         use crate::testing::{A, B, ME, Scene, chain, heartbeat, shard_lease};
         let mut scene = Scene::new(chain(4, 40, 10));
         let mut assignment = Assignment::default();

@@ -1,12 +1,10 @@
-//! The peer that takes the next branch, where peers own branches of chapters.
+//! Claims leases on the branches of chapters.
 //!
-//! Rule: a branch is taken when its first cell can be computed, by a peer that has none, the
-//! fastest first: so a slow peer takes fewer, and one that would only hold up those behind it takes
-//! none. One whose branches all wait for what others merge takes another meanwhile. Where nothing is
-//! merged, if all have one and the lowest is nobody's, the one that is furthest ahead does it, because
-//! it waits for it. Where each trains on data of its own, the branches go round instead, so that all
-//! data count alike. All who know the same name the same peer. Whoever lets its turn pass has none until it
-//! takes a branch again: what a peer says of its speed is worth nothing if it does not work.
+//! - A branch that can begin goes to the fastest free peer. Peers that would delay the others get none.
+//! - A peer whose branches are all blocked takes another.
+//! - Without merging, if all are busy, the peer furthest ahead takes an orphaned lowest chapter.
+//! - Federated branches rotate instead, so that all data count equally.
+//! - A peer that misses its turn is skipped until it takes a branch.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,17 +18,15 @@ use crate::outbox::{Fact, Outbox};
 use crate::turn::Turns;
 use crate::{Lease, Message, NodeId, Plan, Task};
 
-/// Whose turn it is, and who let it pass.
 #[derive(Debug, Default)]
 pub(crate) struct ChapterOrder {
-    /// The peer that is to take each branch, and since when.
+    /// Each free branch with the peer that should claim it.
     turns: Turns<(Task, NodeId)>,
-    /// Peers that did not, each with the last branch that it had taken by then.
+    /// Peers that missed their turn, each with its last branch at that time.
     passed: BTreeMap<NodeId, Option<Task>>,
 }
 
 impl ChapterOrder {
-    /// Takes the branches that are this peer's to take.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         let takeable = known.takeable();
         self.pass_over(known);
@@ -51,13 +47,12 @@ impl ChapterOrder {
         }
     }
 
-    /// Notes who did not take what was its to take: because it does no work, or because it names somebody
-    /// else, as peers may differ in whom they consider to be here.
+    /// Notes missed turns. The peer may be faulty, or just see different members.
     fn pass_over(&mut self, known: &Known) {
         let last = |id: NodeId| known.leases().of(id).next_back().map(|lease| lease.task);
         self.passed.retain(|id, before| known.members().contains(*id) && last(*id) <= *before);
         let is_late = |&(task, id): &(Task, NodeId)| {
-            // Those who see first that nobody takes a branch do; the others learn from that.
+            // Another peer has already given up waiting, so half the time is enough.
             let is_others = known.leases().owner(task).is_some_and(|owner| owner != id);
             let patience = known.config().silent_ms / if is_others { 2 } else { 1 };
             id != known.me() && self.turns.turn((task, id), known.now(), patience) > 0
@@ -66,13 +61,12 @@ impl ChapterOrder {
     }
 }
 
-/// The lease by which this peer takes a branch.
 fn lease(known: &Known, task: Task) -> Lease {
     let from = known.plan().chapter_start(task.in_chapter().unwrap_or(0));
     Lease { task, term: known.leases().next_term(task), owner: known.me(), from }
 }
 
-/// The peer that shall take each of the branches, of those that `work`.
+/// The peer that should take each branch, among those for which `works` holds.
 fn takers_of(
     known: &Known,
     takeable: &[Task],
@@ -101,9 +95,8 @@ fn takers_of(
     takeable.iter().map(|&task| free.next().or_else(|| stuck(task))).collect()
 }
 
-/// The peers whose turns the branches are in a round: of those who are here, the one after the owner of the
-/// branch before. Where a chapter has several, one that has a branch which no later one waits for takes
-/// its next turn when it is free, so that who joins meanwhile gets one.
+/// Gives each branch to the peer after the previous branch's owner. In a merged run a busy peer claims
+/// only once it is free, so that newcomers still get a turn.
 fn in_round(known: &Known, roster: &BTreeSet<NodeId>, takeable: &[Task]) -> Vec<Option<NodeId>> {
     let mut turns: BTreeMap<Task, NodeId> = BTreeMap::new();
     let first = known.open_chapters().start;
@@ -123,7 +116,7 @@ fn in_round(known: &Known, roster: &BTreeSet<NodeId>, takeable: &[Task]) -> Vec<
     takeable.iter().map(turn).collect()
 }
 
-/// The branch before one, perhaps the last of the chapter before.
+/// The previous branch, which may be in the previous chapter.
 fn branch_before(plan: &Plan, task: Task) -> Option<Task> {
     match task {
         Task::Branch { chapter, branch: 0 } => {
@@ -145,20 +138,19 @@ fn worthwhile(known: &Known, candidates: &[Candidate]) -> usize {
     in_turn(&costs, candidates)
 }
 
-/// Those who take whole chapters one after the other. Nobody overtakes anybody, so all go at the pace
-/// of the slowest, and one more is worth having only if what it does is more than what the others do
-/// less. Where equally many chapters come of it, fewer do them.
+/// The fewest peers that give the most unmerged chapters per round. Chapters finish in order, so an
+/// extra peer must add more than it slows the others.
 fn in_turn(costs: &[u64], candidates: &[Candidate]) -> usize {
     let Some(fastest) = candidates.first() else { return 0 };
     let (all, largest) = (costs.iter().sum::<u64>(), costs.iter().copied().max().unwrap_or(0));
     let rest = time(all.saturating_sub(largest), fastest.speed);
     let (mut begin, mut best) = (0u64, (0, u64::MAX));
     for (candidate, count) in candidates.iter().zip(1u64..) {
-        // It begins when those before it are through with the first shard; the fastest begins again
-        // so that its last shard follows on this one's.
+        // A peer begins once its predecessors finish the first shard. The fastest begins its next round
+        // so that its last shard follows this peer's.
         let alone = time(all, candidate.speed);
         let round = alone.max(begin.saturating_add(alone).saturating_sub(rest));
-        // Chapters a round: counted crosswise, because rounds are integers.
+        // Compares chapters per round by cross-multiplying.
         if u128::from(count) * u128::from(best.1) > u128::from(best.0) * u128::from(round) {
             best = (count, round);
         }

@@ -1,8 +1,7 @@
-//! How many peers take branches, and how many branches one takes at once, where speeds differ.
+//! How many peers take branches, and how many each takes at once, when speeds differ.
 //!
-//! Rule: a slow peer takes part as long as it holds up nobody for longer than its help is worth. The others
-//! go ahead of it meanwhile, by as many branches as their speed can make up for; a peer never goes ahead
-//! of its equals, which would only change the order.
+//! A slow peer takes part while its help outweighs the delay. Faster peers work ahead of it, but never
+//! ahead of their equals, which would only change the order.
 
 use super::assignment::time;
 use super::candidates::{Candidate, Candidates};
@@ -10,13 +9,11 @@ use crate::known::Known;
 use crate::turn::place;
 use crate::{NodeId, Task};
 
-/// Among equals the slower one has at least this part of the faster one's speed, in quarters.
+/// Peers count as equally fast down to this many quarters of the speed.
 const EQUAL_QUARTERS: u64 = 3;
 
-/// How many of the `candidates`, the fastest first, take branches: a chapter takes as long as all of them
-/// need together for its branches, and no less than the slowest needs for the largest shard of one,
-/// because the next chapter waits for that. Near the run's end, nobody begins what others would end
-/// earlier.
+/// How many `candidates`, fastest first, finish a chapter soonest. A chapter takes their joint time,
+/// but at least the slowest one's time for a shard. Near the end, slow peers drop out.
 pub(super) fn worthwhile(known: &Known, candidates: &[Candidate]) -> usize {
     let plan = known.plan();
     let costs: Vec<u64> = plan.shards().map(|shard| plan.cost(shard)).collect();
@@ -50,9 +47,8 @@ fn of_branches((branches, left): (u16, u64), costs: &[u64], candidates: &[Candid
     best.0
 }
 
-/// The branch that this peer takes because all that it has waits for others: one of the lowest chapter,
-/// which all wait for, or another one while it waits for a slower peer. Peers that wait at the same
-/// time begin at different places of the list, so that they seldom take the same.
+/// An extra branch for a blocked peer: from the lowest chapter, or a later one if it waits for a slower
+/// peer. Peers pick different entries to avoid collisions.
 pub(super) fn meanwhile(known: &Known, takeable: &[Task]) -> Option<Task> {
     let jobs = known.own().jobs().count() as u64;
     if jobs == 0 || !known.is_blocked() {
@@ -78,8 +74,7 @@ pub(super) fn meanwhile(known: &Known, takeable: &[Task]) -> Option<Task> {
     list.get(before.checked_rem(list.len())?).copied()
 }
 
-/// Whether this peer, if it has so many branches, ends them before the others could have done all that is
-/// left of the run.
+/// Whether this peer would finish `jobs` branches before the others finish the run.
 fn is_in_time(known: &Known, jobs: u64, candidates: &[Candidate]) -> bool {
     let plan = known.plan();
     let all: u64 = plan.shards().map(|shard| plan.cost(shard)).sum();
@@ -89,7 +84,7 @@ fn is_in_time(known: &Known, jobs: u64, candidates: &[Candidate]) -> bool {
     time(all.saturating_mul(jobs), mine) <= rest.saturating_add(time(all, mine))
 }
 
-/// This peer's share of the branches that can be in work at once, at least 1.
+/// This peer's share of the branches that can be in progress at once, at least 1.
 fn share(known: &Known, candidates: &[Candidate]) -> u64 {
     let all: u64 = candidates.iter().fold(0, |sum, it| sum.saturating_add(it.speed));
     let plan = known.plan();
@@ -137,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn near_the_end_nobody_begins_what_others_would_end_earlier() {
+    fn slow_peers_drop_out_near_the_end() {
         assert_eq!(count(4, 12, &[100, 100, 50, 25]), 4);
         assert_eq!(count(4, 4, &[100, 100, 50, 25]), 3);
         assert_eq!(count(4, 2, &[100, 100, 50, 25]), 2);

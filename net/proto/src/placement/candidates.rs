@@ -1,7 +1,7 @@
 //! The peers that can be given work, with their speeds.
 //!
-//! Rule: of two peers that cannot work together, all who hear of it leave out the same one, unless
-//! copies bridge what is cut, as they do where peers own chapters.
+//! Rule: of two owners of shards that cannot work together, all peers leave out the same one. Owners of
+//! chapters stay in, because replicas bridge the cut.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use crate::known::Known;
 use crate::{NodeId, Placement};
 
-/// One peer that can be given work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Candidate {
     pub(crate) id: NodeId,
@@ -17,17 +16,16 @@ pub(crate) struct Candidate {
     pub(crate) speed: u64,
 }
 
-/// The peers that can be given work, this one perhaps among them.
 #[derive(Debug)]
 pub(crate) struct Candidates {
-    /// By their keys.
+    /// Sorted by key.
     pub(crate) list: Vec<Candidate>,
     /// Whether this peer could work and is left out.
     pub(crate) sidelined: bool,
 }
 
 impl Candidates {
-    /// Those by what is known now. A peer whose speed is unknown counts as the average of the others.
+    /// An unknown speed counts as the average of the others.
     pub(crate) fn of(known: &Known) -> Self {
         let workers = known.workers().filter(|(id, _)| known.standing(*id).gets_work());
         let mut list: Vec<_> =
@@ -56,7 +54,7 @@ impl Candidates {
     }
 }
 
-/// The one peer that trains everything: the one that has most of it, else the fastest.
+/// Keeps only the peer with the most shards, or else the fastest.
 fn leave_one(known: &Known, candidates: &mut Vec<Candidate>) {
     let owns = |id: NodeId| known.leases().of(id).count();
     let best = candidates.iter().max_by_key(|it| (owns(it.id), it.speed, it.id)).copied();
@@ -75,8 +73,7 @@ fn able(known: &Known, mut candidates: Vec<Candidate>) -> Vec<Candidate> {
     candidates
 }
 
-/// The pairs of which the first avoids the second. A peer that avoids more than half of the others is
-/// alone with that opinion.
+/// The pairs whose first peer avoids the second. A peer that avoids most others is ignored.
 fn pairs(said: &[(NodeId, Vec<NodeId>)], candidates: &[Candidate]) -> Vec<(NodeId, NodeId)> {
     let is_here = |id: NodeId| candidates.iter().any(|candidate| candidate.id == id);
     let mut pairs = Vec::new();
@@ -90,7 +87,7 @@ fn pairs(said: &[(NodeId, Vec<NodeId>)], candidates: &[Candidate]) -> Vec<(NodeI
     pairs
 }
 
-/// The next one that is sidelined: of those in a pair the most avoided, then the slowest.
+/// The next peer to sideline: the most avoided, then the slowest.
 fn worst(pairs: &[(NodeId, NodeId)], candidates: &[Candidate]) -> Option<NodeId> {
     let votes = |id: NodeId| pairs.iter().filter(|(_, other)| *other == id).count();
     let in_pair = |id: NodeId| pairs.iter().any(|(by, other)| *by == id || *other == id);
@@ -104,7 +101,7 @@ mod tests {
     use crate::testing::{A, B, C, ME, SPEED, Scene, by_chapter, chain, heartbeat, shard_lease};
     use crate::{Heartbeat, Plan, Role};
 
-    /// Those by what is known, and how fast they are; whether this peer is sidelined.
+    /// The candidates with their speeds, and whether this peer is sidelined.
     fn found(scene: &Scene) -> (Vec<(NodeId, u64)>, bool) {
         let Candidates { list, sidelined } = Candidates::of(&scene.known);
         (list.into_iter().map(|it| (it.id, it.speed)).collect(), sidelined)
@@ -135,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn the_most_avoided_is_sidelined_and_one_who_avoids_all_is_not_heard() {
+    fn the_most_avoided_peer_is_sidelined_and_avoiding_all_is_ignored() {
         let said = [
             (id(1), vec![id(3)]),
             (id(2), vec![id(3)]),
@@ -149,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_takes_work_is_a_candidate_and_an_unknown_speed_the_average() {
+    fn workers_are_candidates_and_unknown_speeds_are_average() {
         let mut scene = Scene::new(chain(4, 40, 10));
         scene.meet(B, Heartbeat { speed: 40, ..heartbeat() });
         scene.meet(A, Heartbeat { speed: 0, ..heartbeat() });
@@ -165,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn all_who_hear_of_a_cut_pair_leave_out_the_same_one() {
+    fn all_peers_sideline_the_same_one_of_a_cut_pair() {
         let mut scene = Scene::new(chain(4, 40, 10));
         scene.meet(A, avoiding(&[B]));
         scene.meet(B, avoiding(&[A]));
@@ -195,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn where_one_trains_everything_whoever_has_most_stays_and_else_the_fastest_is_taken() {
+    fn the_sequential_owner_stays_or_else_the_fastest_is_chosen() {
         let plan = Plan { placement: Placement::Sequential, ..chain(3, 40, 10) };
         let mut scene = Scene::new(plan);
         assert_eq!(who(&scene), [ME]);

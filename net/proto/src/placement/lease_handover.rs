@@ -1,7 +1,6 @@
-//! Giving shards away: for balance, when this peer goes or pauses, when it is sidelined.
+//! Gives leases on shards away: for balance, or because this peer leaves, pauses or is sidelined.
 //!
-//! Rule: a shard is only given away between two chapters, in one message with what is held of it. For
-//! balance that is worth it only if nothing else is about to change; what was begun is finished.
+//! Rule: a lease moves in a heartbeat, so that the new owner also learns which blobs this peer holds.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -13,26 +12,24 @@ use crate::outbox::{Fact, Outbox};
 use crate::recent::Recent;
 use crate::{Lease, NodeId, ShardId, Task, Time};
 
-/// Losses of owners remembered, at most: the longest wait is the settling time, doubled as often
-/// as there are more than two.
+/// Lost owners to remember. Each beyond two doubles a newcomer's wait.
 const MAX_LOSSES: usize = 6;
 
 /// The settling time is doubled at most this often.
 const MAX_DOUBLINGS: u32 = 5;
 
-/// A loss longer ago than this counts no more, ms.
+/// Older losses are forgotten, ms.
 const LOSS_MEMORY_MS: u64 = 120_000;
 
-/// Retries after which a shard of a sidelined peer that cannot go on is given up.
+/// Retries after which a sidelined peer gives up a blocked shard.
 const STUCK_RETRIES: u64 = 3;
 
 /// A shard, and the peer that may get it.
 pub(crate) type Move = (ShardId, NodeId);
 
-/// The tasks given away, and the peers lost.
 #[derive(Debug, Default)]
 pub(crate) struct HandOver {
-    /// When this peer last gave a shard away for balance alone, and at which step that shard stood.
+    /// The time and step of the last move for balance.
     last: Option<(Time, u64)>,
     /// When shards were last given to a peer for balance, and how often.
     given: Recent<NodeId, (Time, u32)>,
@@ -41,8 +38,7 @@ pub(crate) struct HandOver {
 }
 
 impl HandOver {
-    /// Gives away the shards that the assignment wants elsewhere and that stand between two
-    /// chapters. Returns whether there are any.
+    /// Gives away the shards that are assigned elsewhere and between chapters. Returns whether it did.
     pub(crate) fn settle(&mut self, known: &Known, assigned: &Assigned, out: &mut Outbox) -> bool {
         let jobs = || known.own().jobs().filter(|job| job.task.shard().is_some());
         let may_give = jobs().filter(|job| may_give(known, assigned, job));
@@ -68,25 +64,24 @@ impl HandOver {
             owners.iter().for_each(|owner| self.note_given(*owner, known.now()));
         }
         out.fact(Fact::Leases(given));
-        // In one message with what this peer holds: whoever takes a shard and does not know that goes
-        // back as far as its readers seem to lack batches.
+        // Without the list of held batches, the new owner would roll back to recompute them.
         out.heartbeat(owners.into_iter().collect());
         true
     }
 
-    /// Whether this peer gives shards away for balance at a chapter's end that others of its shards have
-    /// yet to reach or stand at. What was begun is finished, however little the rest of it gains: each
-    /// shard that moves leaves less to gain, and those behind it would stay.
+    /// Whether more shards have yet to reach the step of the last move. They follow without a margin:
+    /// each move shrinks the remaining gain, which would strand them.
     pub(crate) fn is_balancing(&self, known: &Known) -> bool {
         let Some((_, end)) = self.last else { return false };
         known.own().jobs().any(|job| job.done <= end)
     }
 
-    /// Whether giving a shard that stands at `step` to a peer is worth it now: always when leaving,
-    /// pausing or sidelined; never while a shard is vacant, because then the assignment is about to change; to an
-    /// idle peer at once, to others no oftener than the settling time, but then all shards at that
-    /// step's end: many stops of one shard each cost more than one of many. The last shard is only given
-    /// to a faster peer, so that two peers without other work do not pass one shard to and fro.
+    /// Whether to give away a shard at `step` now:
+    ///
+    /// - always when leaving, paused or sidelined;
+    /// - never while a shard is vacant, because the assignment is about to change;
+    /// - to a peer without shards at once, to others once per `settle_ms`, with all shards of that step;
+    /// - the last shard only to a faster peer, so that it does not bounce.
     pub(crate) fn should_give(
         &self,
         known: &Known,
@@ -108,7 +103,7 @@ impl HandOver {
         let is_faster = member.speed > known.own().speed;
         let is_idle = known.leases().of(target).next().is_none();
         let is_idle = is_idle && !self.given_lately(target, known);
-        // Not one that came here at this step: peers that disagree would pass it to and fro.
+        // A shard that arrived at this step stays, or peers that disagree would bounce it.
         let came = known.leases().get(Task::Shard(shard)).map_or(0, |lease| lease.from);
         let is_same_end = |end| end == step && came < step;
         let settle_ms = known.config().settle_ms;
@@ -119,19 +114,18 @@ impl HandOver {
             && !overloads(known, (shard, target), member.speed)
     }
 
-    /// Whether `target` was given a shard not long ago and is idle again: it has no use for shards.
+    /// Whether `target` recently got a shard. If it has none now, it could not use it.
     fn given_lately(&self, target: NodeId, known: &Known) -> bool {
         let Some(&(at, times)) = self.given.get(&target) else { return false };
         known.now().since(at) < known.config().settle_ms << times.min(MAX_DOUBLINGS)
     }
 
-    /// Shards were given to `target` for balance.
     fn note_given(&mut self, target: NodeId, now: Time) {
         let (at, times) = self.given.entry(target);
         (*at, *times) = (now, *times + 1);
     }
 
-    /// An owner fell silent, or somebody who was none.
+    /// A peer timed out; only owners count.
     pub(crate) fn lost(&mut self, peer: NodeId, known: &Known) {
         if known.leases().of(peer).next().is_some() {
             if self.losses.len() >= MAX_LOSSES {
@@ -141,10 +135,8 @@ impl HandOver {
         }
     }
 
-    /// How long a peer must be here before it is given a shard for balance, ms: until it has heard of
-    /// all others, because it goes back for readers that it does not know to be further; and longer
-    /// and longer while owners keep falling silent, so that a node that comes and goes costs less each
-    /// time.
+    /// How long a newcomer waits for shards, ms. It must first learn the readers' progress. The wait
+    /// grows while owners keep timing out, which limits the cost of a flapping node.
     fn caution_ms(&self, known: &Known) -> u64 {
         let recent = |at: &&Time| known.now().since(**at) < LOSS_MEMORY_MS;
         let (listen_ms, settle_ms) = (known.config().listen_ms, known.config().settle_ms);
@@ -155,7 +147,7 @@ impl HandOver {
     }
 }
 
-/// Whether a job is between two chapters, with everything a new owner needs in hand.
+/// Whether a job can stop here for a new owner.
 fn may_give(known: &Known, assigned: &Assigned, job: &JobStatus) -> bool {
     let stuck = assigned.is_sidelined() && is_stuck(known, job);
     match job.phase {
@@ -165,24 +157,21 @@ fn may_give(known: &Known, assigned: &Assigned, job: &JobStatus) -> bool {
     }
 }
 
-/// Whether a job is at a chapter's end whose checkpoint is here, and has handed on all of it.
+/// Whether a job is at a chapter's end, with its checkpoint held and all batches emitted.
 fn is_between(known: &Known, job: &JobStatus) -> bool {
     job.handed == job.done
         && known.plan().is_boundary(job.done)
         && (job.done == 0 || known.holds(job.shard, job.done))
 }
 
-/// Whether a shard has nothing to read, or nobody who reads what it makes: what it did since its last
-/// checkpoint is given up.
+/// Whether a shard has lacked inputs or readers long enough to abandon its current chapter.
 fn is_stuck(known: &Known, job: &JobStatus) -> bool {
     let patience = STUCK_RETRIES * known.config().retry_ms;
     let lacking = known.own().lacking.get(&job.shard);
     lacking.is_some_and(|since| known.now().since(*since) >= patience)
 }
 
-/// Whether a peer of this speed would be busier with the shard than the busiest is now. Where all
-/// shards shift along the line, whoever shall get some has to give some away first, and may come to
-/// a chapter's end later.
+/// Whether the shard would make `target` the busiest peer, because it has yet to pass its own shards on.
 fn overloads(known: &Known, (shard, target): Move, speed: u64) -> bool {
     let open = known.open_chapters();
     let others = known.workers().map(|(id, member)| (id, member.speed));

@@ -1,8 +1,7 @@
-//! Giving each task an owner: claims of what nobody owns, hand-overs for balance, the order of chapters.
+//! Gives each task an owner, by claims and hand-overs.
 //!
-//! Rule: a task without a living owner is taken, with the next term, by the peer that all who know
-//! the same name; a task with one is only ever given away by that owner. What an assignment rests on
-//! has a version, and it is computed again when that changes.
+//! Rule: a task is claimed only if its owner is gone, unreachable or not trusted. Otherwise only the
+//! owner gives it away.
 
 pub(crate) mod assignment;
 pub(crate) mod branch_claims;
@@ -21,7 +20,6 @@ use branch_claims::ChapterOrder;
 use lease_handover::HandOver;
 use shard_claims::Claiming;
 
-/// The duty to take and give away tasks.
 #[derive(Debug, Default)]
 pub(crate) struct Placement {
     assignment: Assignment,
@@ -32,7 +30,6 @@ pub(crate) struct Placement {
 }
 
 impl Placement {
-    /// Takes what is this peer's to take, or gives away what is better elsewhere.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         if known.plan().is_by_chapter() {
             return self.chapters.settle(known, out);
@@ -45,7 +42,7 @@ impl Placement {
         let claims = self.claiming.settle(known, || assigned.look(known, margin), out);
         let gives =
             !claims && self.hand_over.settle(known, self.assignment.look(known, margin), out);
-        // After a hand-over, who shall have what is looked at again before anything waits for it.
+        // A hand-over changes the assignment, so no job waits for the old one.
         self.moves = if gives { BTreeSet::new() } else { self.moves_soon(known, margin) };
     }
 
@@ -66,7 +63,6 @@ impl Placement {
         moves
     }
 
-    /// An owner fell silent, or somebody who was none.
     pub(crate) fn lost(&mut self, peer: NodeId, known: &Known) {
         self.hand_over.lost(peer, known);
     }
@@ -94,7 +90,7 @@ mod tests {
         leases.flatten().collect()
     }
 
-    /// ME has three of four shards, and A is here that could have two of them.
+    /// ME has three of four shards; A could take two.
     fn scene() -> Scene {
         let mut scene = Scene::new(chain(4, 80, 4));
         scene.lease(&[0, 1, 2].map(|shard| shard_lease(shard, 1, ME, 0)));
@@ -106,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_owns_is_claimed_before_anything_is_given_away() {
+    fn claims_come_before_handovers() {
         let (mut scene, mut placement) = (scene(), Placement::default());
         scene.known.depart(A);
         assert_eq!(settle(&mut placement, &mut scene), [shard_lease(3, 1, ME, 0)]);

@@ -1,7 +1,4 @@
-//! Claiming shards that nobody owns.
-//!
-//! Rule: a shard without a living owner is claimed by the peer that the assignment names, and by the
-//! next in order if that one does not.
+//! Claims leases on vacant shards. The assigned peer has the first turn.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +8,10 @@ use crate::outbox::{Fact, Outbox};
 use crate::turn::{Turns, place};
 use crate::{Lease, Message, NodeId, ShardId, Task, Time};
 
-/// After listening, a peer waits at most this long for all to know how fast they are, ms.
+/// After listening, a peer waits at most this long for everyone's speed, ms.
 const SPEEDS_MS: u64 = 4_000;
 
-/// The shards that nobody living owns though they still need training: to their end, or again,
-/// because a reader lacks batches that nobody holds.
+/// The shards that need training or recomputing and have no live owner.
 pub(crate) fn vacant(known: &Known) -> BTreeSet<ShardId> {
     let plan = known.plan();
     let is_vacant = |shard: &ShardId| match known.owner(*shard) {
@@ -31,8 +27,7 @@ pub(crate) fn vacant(known: &Known) -> BTreeSet<ShardId> {
     plan.shards().filter(is_vacant).collect()
 }
 
-/// Whether `owner` is here for others, but what is needed of `shard` cannot be had from it: it does nothing, its
-/// batches do not come, or it has finished and cannot hear that they are gone.
+/// Whether a live owner is of no use: it is not trusted, or is unreachable and supplies no batches.
 fn is_lost(known: &Known, shard: ShardId, owner: NodeId) -> bool {
     let ended = known.position(shard) >= known.plan().steps;
     let standing = known.standing(owner);
@@ -40,7 +35,6 @@ fn is_lost(known: &Known, shard: ShardId, owner: NodeId) -> bool {
         || (!standing.is_reachable() && (ended || known.is_suspect(shard, owner)))
 }
 
-/// Since when shards could be claimed.
 #[derive(Debug, Default)]
 pub(crate) struct Claiming {
     turns: Turns<ShardId>,
@@ -87,8 +81,7 @@ impl Claiming {
         claims
     }
 
-    /// Whether nobody took `shard` for so long that it is this peer's turn, whoever was meant to:
-    /// peers may differ in whom they consider to be here.
+    /// Whether the turn for a shard that was assigned elsewhere has passed to this peer.
     fn is_overdue(&self, shard: ShardId, known: &Known) -> bool {
         let others = known.workers().map(|(id, _)| shard.rank_of(id));
         // Place 0 is the assigned peer's.
@@ -96,8 +89,7 @@ impl Claiming {
         mine <= self.turns.turn(shard, known.now(), known.config().silent_ms)
     }
 
-    /// Whether nobody has owned anything for long, and somebody here does not know how fast it is. What
-    /// the slowest says of its speed may come after the shards that it then took.
+    /// Whether the run is just starting and a speed is unknown. A peer's claims can arrive before its speed.
     fn awaits_speeds(&self, known: &Known) -> bool {
         let others = known.workers().map(|(_, member)| member.speed);
         let mut speeds = others.chain([known.own().speed]);
@@ -136,7 +128,7 @@ mod tests {
         leases.iter().filter_map(|lease| lease.task.shard()).map(|shard| shard.0).collect()
     }
 
-    /// The shards that a peer claims which has just come to this.
+    /// The shards claimed at the first turn.
     fn claimed(scene: &mut Scene) -> Vec<u16> {
         shards(&claims(&mut Claiming::default(), scene))
     }
@@ -146,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_without_an_owner_is_claimed_by_whom_the_assignment_names() {
+    fn the_assigned_peer_claims_a_vacant_shard() {
         let mut scene = scene_of(Role::Worker, 4);
         assert_eq!(claimed(&mut scene), [0, 1, 2, 3], "nobody else is here");
         scene.meet(A, heartbeat());
@@ -156,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_fences_the_owner_before_and_goes_on_from_the_furthest_checkpoint() {
+    fn a_claim_fences_the_old_owner_and_resumes_from_the_furthest_checkpoint() {
         let mut scene = scene_of(Role::Worker, 1);
         scene.meet(A, heartbeat());
         scene.lease(&[shard_lease(0, 7, A, 0)]);
@@ -168,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_listens_looks_or_leaves_claims_nothing() {
+    fn listening_observing_and_leaving_peers_claim_nothing() {
         for role in [Role::Observer, Role::Onlooker] {
             assert!(claimed(&mut scene_of(role, 2)).is_empty());
         }
@@ -272,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_owner_keeps_without_doing_it_is_vacant_and_stays_with_others() {
+    fn a_stalled_owner_loses_its_shards() {
         let mut scene = scene_of(Role::Worker, 3);
         scene.meet(A, Heartbeat { speed: 1_000 * SPEED, ..heartbeat() });
         scene.lease(&[0, 1, 2].map(|shard| shard_lease(shard, 1, A, 0)));
@@ -291,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_had_from_an_owner_out_of_reach_is_vacant() {
+    fn the_shard_of_an_unreachable_owner_is_vacant_without_its_batches() {
         let mut scene = Scene::new(Plan::example(&[1, 1], 40, 10));
         let says = |done| Heartbeat {
             progress: vec![(ShardId(0), done)],

@@ -1,8 +1,6 @@
-//! Which checkpoints and activation batches are still needed.
+//! Decides when this peer forgets a checkpoint, a table or a change.
 //!
-//! Rule: a checkpoint is forgotten only when no shard above could need it, an activation batch only
-//! when a checkpoint of every reader beyond it is held by enough peers, a table only when no lowest
-//! shard could need it, wherever that were taken up.
+//! Rule: a checkpoint is kept while any shard could have to resume from it, whichever peer is lost.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +8,9 @@ use crate::known::Known;
 use crate::outbox::{Fact, Outbox};
 use crate::{Role, ShardId};
 
-/// Epochs without a score whose checkpoints are kept for scoring: short epochs are several
-/// between the lowest shard and the highest.
+/// Unscored epochs whose checkpoints are kept. Several short ones can be in the pipeline at once.
 const MAX_UNSCORED: usize = 8;
 
-/// Forgets the checkpoints that nobody can need any more.
 pub(crate) fn settle(known: &Known, out: &mut Outbox) {
     let copies = known.wanted_holders();
     let floors = floors(known, &needed_steps(known, copies), copies);
@@ -29,9 +25,8 @@ pub(crate) fn settle(known: &Known, out: &mut Outbox) {
     }
 }
 
-/// For each shard, the step before which nothing that concerns it is needed: it has gone beyond
-/// it, enough peers hold a checkpoint at or beyond it, and its batches until there were handed
-/// on. A shard that went back lowers it.
+/// For each shard, the step before which no inputs are needed: it has passed that step, has a
+/// replicated checkpoint there, and need not roll back for a reader.
 pub(crate) fn needed_steps(known: &Known, copies: usize) -> Vec<u64> {
     let needed = |shard: ShardId| {
         if known.plan().feedback_shard() == Some(shard) {
@@ -43,8 +38,7 @@ pub(crate) fn needed_steps(known: &Known, copies: usize) -> Vec<u64> {
     known.plan().shards().map(needed).collect()
 }
 
-/// The step of the feedback shard before which no batches are needed: it has gone beyond it, and
-/// enough peers hold all its tables until then that will be read.
+/// The same for the feedback shard, whose needed tables must all be replicated.
 fn needed_tables(known: &Known, feedback: ShardId, copies: usize) -> u64 {
     let is_stable = |step: &u64| known.table(*step).is_some_and(|it| it.holders.len() >= copies);
     match known.tables_needed().find(|step| !is_stable(step)) {
@@ -56,9 +50,8 @@ fn needed_tables(known: &Known, feedback: ShardId, copies: usize) -> u64 {
     }
 }
 
-/// For each shard, the checkpoint that it could be taken up from, whoever is lost, so one with all
-/// its holders; for the feedback shard, the first that a lowest shard could then read, if that is
-/// lower.
+/// For each shard, the oldest checkpoint to keep: the fully replicated one from which it would resume.
+/// For the feedback shard, at most the first table that would then be read.
 fn floors(known: &Known, needed: &[u64], copies: usize) -> Vec<u64> {
     let plan = known.plan();
     let mut floor = vec![0; plan.shard_count()];
@@ -78,10 +71,10 @@ fn floors(known: &Known, needed: &[u64], copies: usize) -> Vec<u64> {
     floor
 }
 
-/// This peer's checkpoints below these floors, those aside that an epoch will be scored with.
+/// This peer's checkpoints below the floors, except those needed for a score.
 fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
     let (plan, me) = (known.plan(), known.me());
-    // News of a checkpoint may come after that of the steps behind it.
+    // News of a checkpoint may arrive after news of later steps.
     let comes = |shard, step: u64| {
         let done = known.need(shard);
         done < plan.steps && done <= step.saturating_add(known.config().window)
@@ -95,7 +88,7 @@ fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
     let steps: BTreeSet<u64> = known.checkpoints().held_by(me).map(|c| c.step).collect();
     let unscored = steps.into_iter().filter(is_unscored).filter(can_be_scored);
     let pinned: Vec<u64> = unscored.take(MAX_UNSCORED).collect();
-    // From its newest one a worker makes those to come.
+    // A worker rebuilds later checkpoints from its newest.
     let makes = plan.merged && known.role() == Role::Worker;
     let newest = |shard| {
         let mut held = known.checkpoints().of(shard).rev().filter(|it| it.holders.contains(&me));

@@ -1,39 +1,33 @@
-//! Pacinging out what nobody waits for: copies of checkpoints, and what a score is made from.
+//! Spreads background fetches over time: replicas, and checkpoints to score.
 //!
-//! Rule: shards end a chapter together, and what is due then would hold up every step for a while. So
-//! it is fetched blob by blob, with pauses that leave most of the time to training and that are never
-//! so long that the next chapter's come on top.
+//! Shards end a chapter together, and fetching everything at once would delay training. The pauses are
+//! short enough to finish before the next chapter does.
 
 use std::collections::BTreeMap;
 
 use crate::known::Known;
 use crate::{Hash, ShardId, Time};
 
-/// A pause is this many times as long as the fetch before it, for each peer that fetches, at most: all
-/// of them often fetch from the one who has just ended a chapter.
+/// The longest pause, in fetch times per peer. Peers often fetch from the same maker.
 const PAUSE_PER_FETCH: u64 = 9;
 
-/// All that is due at once is asked for within this, ms, if fetching it does not take longer: it is to
-/// be held by others soon, however long a chapter is.
+/// All due blobs are requested within this time, however long a chapter is, ms.
 const MAX_PACE_MS: u64 = 12_000;
 
-/// How much earlier than by then it is asked for, ms: chapters do not all take equally long, and a copy
-/// that comes after the next chapter's end does not help against losses then. Chapters below
-/// 2 s have no time for pauses.
+/// A margin for chapters that end early, ms. Chapters under 2 s get no pauses.
 const ROOM_MS: u64 = 1_500;
 
-/// When such blobs were fetched, and how long a chapter takes.
 #[derive(Debug)]
 pub(crate) struct Pacing {
     /// The blob on its way, and since when.
     under_way: Option<(Hash, Time)>,
     /// When the last one came or failed, and how long that took, ms.
     last: (Time, u64),
-    /// How many were due at once, at most, since none was.
+    /// The peak of the current backlog.
     most: u64,
     /// The furthest checkpoint of each shard, and since when it is known.
     furthest: BTreeMap<ShardId, (u64, Time)>,
-    /// Between two chapters of a shard, ms, as seen last; without end before the second.
+    /// The last observed chapter time; `u64::MAX` until there is one.
     chapter_ms: u64,
 }
 
@@ -43,12 +37,11 @@ impl Pacing {
         Self { under_way: None, last: (now, 0), most: 0, furthest, chapter_ms: u64::MAX }
     }
 
-    /// So many blobs are due.
     pub(crate) fn due(&mut self, count: usize) {
         self.most = if count == 0 { 0 } else { self.most.max(count as u64) };
     }
 
-    /// Within what all that is due is asked for, ms: three quarters of a chapter, less the room.
+    /// The time for requesting the whole backlog.
     fn pace_ms(&self) -> u64 {
         (self.chapter_ms / 4 * 3).saturating_sub(ROOM_MS).min(MAX_PACE_MS)
     }
@@ -58,7 +51,7 @@ impl Pacing {
         let (ended, took) = self.last;
         let share = self.pace_ms() / self.most.max(1);
         match self.under_way {
-            // Whoever does not answer is not waited for.
+            // A silent peer must not block the rest.
             Some((_, since)) => now.since(since) >= share,
             None => {
                 now.since(ended) >= {
@@ -69,12 +62,11 @@ impl Pacing {
         }
     }
 
-    /// A blob was asked for.
     pub(crate) fn asked(&mut self, hash: Hash, now: Time) {
         self.under_way = Some((hash, now));
     }
 
-    /// A blob came, or will not.
+    /// A fetch succeeded or failed.
     pub(crate) fn ended(&mut self, hash: Hash, now: Time) {
         if let Some((_, since)) = self.under_way.take_if(|(asked, _)| *asked == hash) {
             self.last = (now, now.since(since));
@@ -93,7 +85,7 @@ impl Pacing {
         }
     }
 
-    /// Looks how long chapters take.
+    /// Measures the chapter time.
     pub(crate) fn look(&mut self, known: &Known) {
         for shard in known.plan().shards() {
             if let Some(latest) = known.checkpoints().latest(shard) {
@@ -103,9 +95,8 @@ impl Pacing {
         }
     }
 
-    /// Whether a blob that nobody waits for may be asked for. A peer that leaves does wait for its
-    /// copies; and nothing is held up by them when nothing is trained any more, or when scores fall
-    /// behind.
+    /// Whether a background fetch may start. There are no pauses while a peer is leaving, when scores
+    /// fall behind, or after training.
     pub(crate) fn may_ask(&self, known: &Known) -> bool {
         let is_trained = |shard| known.checkpoints().at(shard, known.plan().steps).is_some();
         let others = known.workers().count() as u64;
@@ -176,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_answer_is_not_waited_for() {
+    fn a_silent_holder_is_not_awaited() {
         let mut pacing = Pacing::new(Time(0));
         pacing.due(4);
         assert!(pacing.is_due(Time(0), 1));
@@ -188,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_seen_to_pass_tells_how_long_chapters_take() {
+    fn only_observed_chapters_are_timed() {
         let mut pacing = Pacing::new(Time(0));
         pacing.note(ShardId(1), 4 * STEPS, STEPS, Time(20));
         assert_eq!(pacing.chapter_ms, u64::MAX, "they passed before this peer was here");

@@ -1,7 +1,6 @@
-//! Fetching: what is needed, from whom, and how much at once.
+//! Decides which blobs to fetch, from whom, and in which order.
 //!
-//! Rule: at most [`MAX_FETCHES`] blobs are on their way at once; batches and what a shard waits for come
-//! first, and nothing else is asked for while [`MAX_FETCH_BYTES`] are on their way.
+//! Rule: at most [`MAX_FETCHES`] are in flight. Beyond [`MAX_FETCH_BYTES`], only urgent blobs are added.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,10 +17,9 @@ type Cell = (ShardId, u64);
 /// A blob, and a peer that has it.
 type Source = (BlobRef, NodeId);
 
-/// The duty to fetch what is needed.
 #[derive(Debug)]
 pub(crate) struct Fetching {
-    /// Blobs asked for and not answered, with the peer that was asked and their bytes.
+    /// The holder and size of each requested blob.
     in_flight: BTreeMap<Hash, (NodeId, u64)>,
     pacing: Pacing,
     shortages: Shortages,
@@ -38,7 +36,7 @@ impl Fetching {
         }
     }
 
-    /// Asks for the blobs that are needed and not on their way, as far as the bounds allow.
+    /// Requests the missing blobs, most urgent first.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         self.pacing.look(known);
         self.shortages.look(known);
@@ -48,7 +46,7 @@ impl Fetching {
         if known.role() == Role::Onlooker || self.in_flight.len() >= MAX_FETCHES {
             return;
         }
-        // A shard that waits for a checkpoint does not wait for copies, too.
+        // Replicas must not delay a blocked job.
         let changes = known.own().jobs.changes.iter().copied();
         let waited_for = announced(known).into_iter().chain(changes).chain(rescues(known));
         for source in waited_for.chain(elsewhere(known, needed)) {
@@ -74,15 +72,14 @@ impl Fetching {
         }
     }
 
-    /// The checkpoints that this peer will make of means, all of which are here.
+    /// The checkpoints to rebuild from local means.
     pub(crate) fn routes(&self) -> BTreeSet<(ShardId, u64)> {
         self.routes.clone()
     }
 
-    /// Asks for a blob unless it is here or on its way, or so much else is, as far as that matters.
-    /// Returns whether it did.
+    /// Requests a blob unless it is here, in flight or over a limit. Returns whether it did.
     fn ask(&mut self, (blob, from): Source, most_bytes: Option<u64>, out: &mut Outbox) -> bool {
-        // Sizes are what others claim: none holds up what is waited for.
+        // Peers can claim any size, so sizes never block urgent blobs.
         let bytes = self.in_flight.values().map(|(_, size)| *size).fold(0, u64::saturating_add);
         let is_full = self.in_flight.len() >= MAX_FETCHES
             || most_bytes.is_some_and(|most_bytes| bytes >= most_bytes);
@@ -103,13 +100,11 @@ impl Fetching {
         self.in_flight.get(&hash).map(|(from, _)| *from)
     }
 
-    /// A blob is here.
     pub(crate) fn fetched(&mut self, hash: Hash, now: Time) {
         self.in_flight.remove(&hash);
         self.pacing.ended(hash, now);
     }
 
-    /// `from` did not deliver a blob.
     pub(crate) fn failed(&mut self, hash: Hash, from: NodeId, now: Time) {
         if self.in_flight.get(&hash).is_some_and(|(asked, _)| *asked == from) {
             self.fetched(hash, now);
@@ -140,8 +135,7 @@ fn needed_checkpoints(known: &Known) -> Vec<Cell> {
     cells
 }
 
-/// Checkpoints that this peer will need, those of the whole model, and those that somebody cannot
-/// reach.
+/// Prefetches, the final model, and bridges for cut-off peers.
 fn wanted_checkpoints(known: &Known, shortages: &Shortages) -> Vec<Cell> {
     let (plan, mut cells) = (known.plan(), known.needs_ahead());
     let at_end = |shard| known.checkpoints().at(shard, plan.steps).is_some();
@@ -152,7 +146,7 @@ fn wanted_checkpoints(known: &Known, shortages: &Shortages) -> Vec<Cell> {
     cells
 }
 
-/// Fetches that nobody waits for: what an epoch is scored with, and what this peer has the duty to hold.
+/// Background fetches: checkpoints to score, and replicas.
 fn unhurried(known: &Known, shortages: &Shortages) -> Vec<Cell> {
     let scoring = known.own().scoring;
     let scored = scoring.evaluating.filter(|_| !scoring.under_way);
@@ -161,8 +155,7 @@ fn unhurried(known: &Known, shortages: &Shortages) -> Vec<Cell> {
     scored.chain(copy_duties(known, shortages)).collect()
 }
 
-/// What to fetch for those of these checkpoints that others hold and this peer does not: the checkpoints
-/// themselves, or the means of which it can make them.
+/// The blobs to fetch for these cells: each missing checkpoint, or the means that rebuild it.
 fn elsewhere(known: &Known, cells: impl IntoIterator<Item = Cell>) -> Vec<Source> {
     let mut sources = Vec::new();
     for (shard, step) in cells {
@@ -182,8 +175,7 @@ fn elsewhere(known: &Known, cells: impl IntoIterator<Item = Cell>) -> Vec<Source
     sources
 }
 
-/// Those of these checkpoints that this peer lacks and can make, because all means that lead to them
-/// are here.
+/// The missing checkpoints among `cells` whose means are all here.
 fn routes<'a>(known: &Known, cells: impl Iterator<Item = &'a Cell>) -> BTreeSet<Cell> {
     let can = |&(shard, step): &Cell| {
         let entry = known.checkpoints().at(shard, step);

@@ -1,8 +1,7 @@
-//! Copies of checkpoints that must not be lost.
+//! Chooses the peers that replicate each checkpoint.
 //!
-//! Rule: the checkpoints that a shard would go on from are held by their maker and by the peers that
-//! come first in an order that shard and peers fix. If somebody cannot reach any of the holders, one
-//! peer that reaches both holds a copy, too. While copies do not come, more and more peers try.
+//! Rendezvous hashing gives the order, and one more peer tries with each missed turn. If a worker
+//! cannot reach any holder, a peer that reaches both holds an extra replica as a bridge.
 
 use crate::known::Known;
 use crate::known::checkpoints::Entry;
@@ -10,7 +9,7 @@ use crate::scores::order::scorer_at;
 use crate::turn::{Turns, place};
 use crate::{BlobRef, NodeId, Role, ShardId};
 
-/// Another peer tries after this long without the wanted copies, ms: longer than pacing holds them back.
+/// The patience for replicas, ms: longer than pacing can delay them.
 const TURN_MS: u64 = 15_000;
 
 /// Peers that fetch the finished branches of a leaving peer.
@@ -57,19 +56,17 @@ pub(crate) fn rescues(known: &Known) -> Vec<(BlobRef, NodeId)> {
     lost.filter_map(|it| known.source(it.change.blob, &it.holders)).collect()
 }
 
-/// The checkpoints of which this peer should hold copies: the latest of each shard, and tables,
-/// that have too few holders and have this peer among the first in the order that shard and peers
-/// fix. Shards that could lose most come first.
+/// The checkpoints that it is this peer's turn to replicate. Shards with the most work at risk come first.
 pub(crate) fn copy_duties(known: &Known, shortages: &Shortages) -> Vec<(ShardId, u64)> {
     if known.role() != Role::Worker {
         return Vec::new();
     }
     let (wanted, takers) = (known.wanted_holders(), known.takers().collect::<Vec<NodeId>>());
-    // What only those hold who are about to go is lost with them.
+    // Leaving holders do not count.
     let stays = |id: &&NodeId| known.members().get(**id).is_none_or(|member| !member.leaving);
     let anyone_cut = anyone_is_cut(known);
     let mine = worth_copies(known).filter(|entry| {
-        // A peer that goes on from it gets it without being told to.
+        // The next chapter's owner fetches it anyway.
         let taker = known.taker_at(entry.checkpoint.step);
         let taker = taker.filter(|id| !entry.holders.contains(id));
         let holders = entry.holders.iter().filter(stays).count() + usize::from(taker.is_some());
@@ -83,8 +80,7 @@ pub(crate) fn copy_duties(known: &Known, shortages: &Shortages) -> Vec<(ShardId,
     mine
 }
 
-/// The checkpoints of which this peer should hold copies so that those who cannot reach their
-/// makers reach them; for that, there is always room.
+/// The checkpoints that this peer should hold for cut-off workers, even beyond `copy_bytes`.
 pub(crate) fn bridges(known: &Known, shortages: &Shortages) -> Vec<(ShardId, u64)> {
     if known.role() != Role::Worker || !anyone_is_cut(known) {
         return Vec::new();
@@ -110,13 +106,12 @@ pub(crate) fn worth_copies(known: &Known) -> impl Iterator<Item = &Entry> {
     latest.chain(known.tables_at_least(known.first_table()))
 }
 
-/// Whether there may be checkpoints that somebody cannot reach and waits for: where peers own
-/// chapters, nobody is sidelined for that.
+/// Whether bridges may be needed. Owners of shards are sidelined instead.
 fn anyone_is_cut(known: &Known) -> bool {
     known.plan().is_by_chapter() && known.anyone_avoids()
 }
 
-/// Whether this peer is among the first `missing` of these that do not hold it; `taker` will.
+/// Whether this peer is among the first `missing` of `others` that lack the checkpoint, `taker` aside.
 fn is_among_first(
     known: &Known,
     entry: &Entry,
@@ -129,10 +124,10 @@ fn is_among_first(
     if missing == 0 || !lacks(&known.me()) || !others.contains(&known.me()) {
         return false;
     }
-    // The peer that will score the epoch fetches all of this anyhow, and comes first.
+    // The epoch's scorer fetches it anyway, so it comes first.
     let scorer = scorer_at(known, entry.checkpoint.step);
     let rank = |id: NodeId| (scorer != Some(id), shard.rank_of(id));
-    // A rank is a hash, and there may be many others: most often few of them tell enough.
+    // Each rank costs a hash, so counting stops early.
     let mine = rank(known.me());
     let before = others.iter().filter(|id| lacks(id) && rank(**id) < mine);
     before.take(missing).count() < missing
@@ -181,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_peers_copy_a_checkpoint_as_shall_hold_it_and_they_agree_on_who() {
+    fn peers_agree_on_exactly_the_wanted_replicas() {
         let duties = [B, C, ME].map(|id| copy_duties(&one_of_four(id, Config::default())));
         assert!(duties.iter().all(|it| (15..39).contains(&it.len())), "each has a share");
         for shard in (0..40).map(ShardId) {
@@ -211,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_peer_holds_that_leaves_is_copied_by_one_that_stays() {
+    fn a_leaving_peers_checkpoint_is_replicated() {
         let mut scene = Scene::new(chain(1, 100, 10));
         let held = vec![checkpoint(0, 100)];
         scene.meet(A, Heartbeat { leaving: true, held, ..heartbeat() });
@@ -294,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn one_peer_holds_what_another_cannot_reach() {
+    fn one_peer_bridges_a_cut() {
         let mut scene = cut(by_chapter(chain(2, 40, 10)));
         let open = vec![(ShardId(0), 20), (ShardId(0), 10), (ShardId(0), 20)];
         assert_eq!(bridges(&scene.known), open);

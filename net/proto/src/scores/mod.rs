@@ -1,7 +1,4 @@
-//! Scoring epochs.
-//!
-//! Rule: each epoch is scored by one peer, and by the next in order if that one does not say that it
-//! does. What an epoch is scored with is held until its score is here.
+//! Scores each epoch on one peer. The turn passes on unless that peer announces that it is scoring.
 
 pub(crate) mod order;
 
@@ -14,30 +11,29 @@ use crate::turn::Turns;
 use crate::{Hash, Message, Output, Score};
 use order::turn_to_score;
 
-/// A peer that says that it scores an epoch is believed for this many times `score_ms`.
+/// Turns for which another peer's claim to be scoring is respected.
 const SCORING_PATIENCE: u64 = 10;
 
-/// Epochs that may wait for their scores before one that is being scored is hurried.
+/// Waiting epochs beyond which the current score is hurried.
 const MAX_WAITING: usize = 2;
 
-/// The duty to score.
 #[derive(Debug, Default)]
 pub(crate) struct Scoring {
     /// The epoch this peer is to score, from the moment its turn comes.
     evaluating: Option<u64>,
-    /// The checkpoints being scored, and whether that was hurried.
+    /// The checkpoints being scored, which are held.
     under_way: Option<Vec<Hash>>,
     is_hurried: bool,
-    /// Whether they were false.
+    /// Whether a correction has invalidated them.
     is_void: bool,
     /// Epochs that this peer tried to score and could not.
     unscored: BTreeSet<u64>,
-    /// Since when each epoch could be scored.
+    /// The unscored epochs whose checkpoints all exist.
     scorable: Turns<u64>,
 }
 
 impl Scoring {
-    /// Has the next epoch scored, when it is this peer's turn.
+    /// Starts the next score that is this peer's turn.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         if !known.takes_work() {
             return;
@@ -78,7 +74,7 @@ impl Scoring {
             let end = plan.epoch_end(epoch);
             plan.model_shards().all(|shard| known.checkpoints().at(shard, end).is_some())
         };
-        // This is asked all the time, and most epochs of a long run are still to come.
+        // A hot path: skips the epochs that are still to come.
         let latest =
             |shard| known.checkpoints().latest(shard).map_or(0, |entry| entry.checkpoint.step);
         let furthest = plan.model_shards().map(latest).min().unwrap_or(0);
@@ -107,7 +103,7 @@ impl Scoring {
         })
     }
 
-    /// The number of epochs that could be scored and nobody does.
+    /// The number of scorable epochs that nobody is scoring.
     fn waiting(&self, known: &Known) -> usize {
         let mine = self.evaluating.filter(|_| self.under_way.is_some());
         self.unclaimed(known).filter(|epoch| mine != Some(*epoch)).count()
@@ -121,7 +117,7 @@ impl Scoring {
             return;
         }
         if score.samples == 0 {
-            // Where a checkpoint was lost, it can be scored once that is here again.
+            // An epoch with a lost checkpoint is tried again later.
             if known.held_at(known.plan().epoch_end(score.epoch)).is_some() {
                 self.unscored.insert(score.epoch);
             }
@@ -131,15 +127,14 @@ impl Scoring {
         out.say(Message::Score(score));
     }
 
-    /// A chapter was false: what is being scored may rest on it, and is scored again.
+    /// After a correction, the current score may be false and is repeated.
     pub(crate) fn go_back(&mut self) {
         self.is_void = self.under_way.is_some();
         self.unscored.clear();
         self.scorable = Turns::default();
     }
 
-    /// The store lost a blob: the scorer cannot read it, and what checkpoints of these steps it was can
-    /// be scored once they are here again.
+    /// Releases a lost blob, and lets the epochs that end at `steps` be tried again.
     pub(crate) fn lost(&mut self, hash: Hash, steps: &[u64], known: &Known, out: &mut Outbox) {
         if let Some(read) = &mut self.under_way {
             out.release_all(read.extract_if(.., |it| *it == hash));
@@ -183,7 +178,7 @@ mod tests {
         [0, 1].map(|shard| checkpoint(shard, 10 * epoch))
     }
 
-    /// The epoch that the scorer is asked for, when it is looked at.
+    /// Runs the duty, and returns the epoch that it starts to score.
     fn asked(scene: &mut Scene, scoring: &mut Scoring) -> Option<u64> {
         scoring.settle(&scene.known, &mut scene.out);
         scene.known.publish_scoring(scoring.view(&scene.known));
@@ -310,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_not_be_scored_and_is_then_lost_is_tried_again() {
+    fn a_failed_score_is_retried_after_a_loss() {
         let (mut scene, mut scoring) = scene();
         scene.hold(model(1));
         asked(&mut scene, &mut scoring);

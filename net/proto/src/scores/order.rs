@@ -1,7 +1,4 @@
-//! The order in which peers score epochs.
-//!
-//! Rule: the one with least to do, because the others wait for whoever has most; all who know the same
-//! name the same peer.
+//! The order in which peers score epochs. The least busy goes first, since the busiest sets the pace.
 
 use std::cmp::Reverse;
 
@@ -10,12 +7,12 @@ use crate::placement::assignment::time;
 use crate::turn;
 use crate::{Hash, NodeId, ShardId, Task};
 
-/// A place in the order of those that could score an epoch; the smallest comes first.
+/// A peer's rank for scoring an epoch; the smallest comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
-    /// 0 for a peer that scores it already, 1 for one that scores nothing, 2 for one with another.
+    /// 0 if it is scoring this epoch, 1 if none, 2 if another.
     readiness: u8,
-    /// Whether it has to fetch what it scores.
+    /// Whether it has to fetch the checkpoints.
     fetches: bool,
     /// How long its share of a step takes.
     busy: u64,
@@ -23,7 +20,7 @@ struct Place {
     rank: Hash,
 }
 
-/// The number of workers that shall score `epoch` before this peer.
+/// This peer's place in the order for `epoch`.
 pub(crate) fn turn_to_score(known: &Known, epoch: u64) -> u64 {
     let place = places(known, epoch);
     let mine = place(known.me(), known.own().speed, 0);
@@ -32,7 +29,7 @@ pub(crate) fn turn_to_score(known: &Known, epoch: u64) -> u64 {
     turn::place(mine, others)
 }
 
-/// The peer that shall score the epoch that ends at `step` and has no score yet, as things stand.
+/// The first peer in the order for the unscored epoch that ends at `step`.
 pub(crate) fn scorer_at(known: &Known, step: u64) -> Option<NodeId> {
     let mut epochs = known.plan().epochs_ending(step);
     let epoch = epochs.find(|epoch| !known.scores().contains_key(epoch))?;
@@ -45,9 +42,7 @@ pub(crate) fn scorer_at(known: &Known, step: u64) -> Option<NodeId> {
     others.chain([mine]).min().map(|(_, id)| id)
 }
 
-/// The place of a peer of some speed, which scores an epoch (0: none) now, among those that could
-/// score `epoch`. A peer that scores another one comes last. One that has made all of it need fetch
-/// nothing; then those with less to do. After the last epoch, for which nobody trains, the faster ones.
+/// Ranks a peer by its id, its speed and the epoch that it is scoring (0 for none).
 fn places(known: &Known, epoch: u64) -> impl Fn(NodeId, u64, u64) -> Place {
     let plan = known.plan();
     let is_last = epoch == plan.epochs();
@@ -80,7 +75,7 @@ mod tests {
         Plan { epoch_steps: 10, ..Plan::example(&[4], 100, 10) }
     }
 
-    /// ME, A and B own so many of four shards.
+    /// Of four shards, ME owns `me`, A owns `a`, and B the rest.
     fn owners(me: u16, a: u16) -> Scene {
         let mut scene = Scene::new(plan());
         scene.meet_all(&[A, B]);
@@ -119,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_scores_it_already_is_first_and_one_that_scores_another_is_last() {
+    fn the_current_scorer_ranks_first_and_a_busy_scorer_last() {
         let mut scene = owners(0, 2);
         scene.hear(B, Heartbeat { evaluating: 1, ..heartbeat() });
         assert_eq!(order(&scene, 1), (1, Some(B)));
@@ -143,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_scored_an_epoch_can_score_the_next_at_once() {
+    fn a_finished_scorer_is_free_at_once() {
         let plan = by_chapter(Plan { epoch_steps: 10, ..chain(2, 100, 10) });
         let mut scene = Scene::new(plan.clone());
         scene.meet_all(&[A]);

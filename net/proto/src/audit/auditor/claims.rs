@@ -1,6 +1,6 @@
 //! Audits that other peers cause: disputes, corrections, and work from further ahead.
 //!
-//! Rule: a peer that causes a useless audit waits for its next one, twice as long each time.
+//! A peer that causes a useless audit waits for its next one, twice as long each time.
 
 use super::Auditing;
 use crate::audit::case::{Case, Claim};
@@ -8,7 +8,7 @@ use crate::known::Known;
 use crate::outbox::{Fact, Outbox};
 use crate::{Checkpoint, Correction, Message, NodeId, Notice};
 
-/// A peer that does not know this one's corrections is told of them again after this long, ms.
+/// Interval for repeating our corrections to a peer that lacks them, ms.
 const TELL_MS: u64 = 2_000;
 
 impl Auditing {
@@ -66,7 +66,7 @@ impl Auditing {
         self.trial.is_none() && !self.claimants.is_paused(peer, known.now())
     }
 
-    /// `from` says that a chapter ends otherwise.
+    /// `from` claims that a chapter has a different result.
     pub(crate) fn claimed(
         &mut self,
         from: NodeId,
@@ -121,7 +121,7 @@ impl Auditing {
         }
     }
 
-    /// Sends this peer's corrections to the peers that rest on other ones.
+    /// Sends this peer's corrections to the peers with another basis.
     pub(super) fn tell(&mut self, known: &Known, out: &mut Outbox) {
         self.told
             .retain(|id, _| known.members().get(*id).is_some_and(|it| it.basis != known.basis()));

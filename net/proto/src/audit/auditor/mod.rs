@@ -30,12 +30,11 @@ const MAX_HELD_BYTES: u64 = 256 << 20;
 /// peers wait for that check, so a short run cannot afford it.
 const LAST_CHECK_CHAPTERS: u64 = 2;
 
-/// The duty to audit.
 #[derive(Debug, Default)]
 pub(crate) struct Auditing {
     /// Chapters of the run as this peer knows it.
     cases: BTreeMap<u64, Case>,
-    /// A chapter whose starts are only its claimant's word.
+    /// A chapter whose starts only its claimant vouches for.
     trial: Option<Case>,
     /// The next chapter to draw or pass over.
     next: u64,
@@ -45,7 +44,7 @@ pub(crate) struct Auditing {
     disputed: Recent<u64>,
     disputers: Backoff,
     claimants: Backoff,
-    /// When each peer that rests on other corrections was last told of this one's.
+    /// When we last sent our corrections to each peer that lacks them.
     told: BTreeMap<NodeId, Time>,
     counts: Audits,
     /// Whether the user was told that others found this peer's work false.
@@ -53,7 +52,7 @@ pub(crate) struct Auditing {
 }
 
 impl Auditing {
-    /// Draws chapters, and has one recomputed whose parts are here.
+    /// Draws chapters, and starts an audit whose inputs are here.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         // A pause holds cases back, but the user must not wait for them at the run's end.
         let is_over = !known.can_audit() && known.own().complete.is_some();
@@ -62,7 +61,7 @@ impl Auditing {
         }
         self.cases.values_mut().for_each(|case| case.gather(known, out));
         let is_lost = |(at, case): &(usize, &Case)| {
-            // Where all is checked, each result is the next start.
+            // With `--audit all`, each result is the next start.
             let follows = known.checks_all() && *at > 0 && case.chapter < self.next;
             is_over || (!follows && case.is_lost(known))
         };
@@ -237,7 +236,7 @@ impl Auditing {
         case.starts.release(out);
     }
 
-    /// This peer goes back to the end of `chapter`: later chapters are drawn again.
+    /// Rolls back to the end of `chapter`, so that later chapters are drawn again.
     pub(crate) fn go_back(&mut self, chapter: u64, known: &Known, out: &mut Outbox) {
         self.next = self.next.min(chapter + 1);
         self.counts.last &= chapter + 1 == known.plan().chapters();
@@ -250,7 +249,6 @@ impl Auditing {
         self.cases.values_mut().chain(&mut self.trial)
     }
 
-    /// A blob is here.
     pub(crate) fn fetched(&mut self, hash: Hash, now: Time, out: &mut Outbox) {
         for case in self.all() {
             if case.starts.fetched(hash, out) {
@@ -263,7 +261,6 @@ impl Auditing {
         self.all().for_each(|case| case.starts.not_delivered(hash, holder));
     }
 
-    /// The store lost a blob.
     pub(crate) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
         self.all().for_each(|case| case.starts.lost(hash, out));
     }
@@ -286,7 +283,7 @@ impl Auditing {
 
 fn is_chosen(chapter: u64, known: &Known) -> bool {
     let (chapters, percent) = (known.plan().chapters(), known.config().audit_percent);
-    // All others together do as many times this peer's work as they are.
+    // The others together do `others` times this peer's work.
     let others = (known.workers().count() as u64).max(1);
     let is_long = chapters.saturating_mul(percent) >= 100 * LAST_CHECK_CHAPTERS * (others + 1);
     let was_lied_to = known.basis() != 0;

@@ -1,4 +1,4 @@
-//! Tests of the duty to audit.
+//! Tests of the auditor.
 
 use super::*;
 use crate::outbox::Fact;
@@ -30,7 +30,7 @@ fn again(is_other: bool) -> Recomputed {
     Recomputed { ends: vec![checkpoint(0, 10).blob, last.blob], changes: Vec::new() }
 }
 
-/// The facts that follow from this result of the chapter that is asked for.
+/// Answers the requested audit with `made`, and returns the findings.
 fn audit(scene: &mut Scene, auditing: &mut Auditing, made: Recomputed) -> Vec<Fact> {
     auditing.settle(&scene.known, &mut scene.out);
     let asked = scene.outputs();
@@ -41,7 +41,7 @@ fn audit(scene: &mut Scene, auditing: &mut Auditing, made: Recomputed) -> Vec<Fa
 }
 
 #[test]
-fn what_is_the_same_again_is_confirmed() {
+fn an_equal_result_is_confirmed() {
     let (mut scene, mut auditing) = scene(Role::Worker);
     assert_eq!(audit(&mut scene, &mut auditing, again(false)), []);
     let view = auditing.view(&scene.known);
@@ -52,7 +52,7 @@ fn what_is_the_same_again_is_confirmed() {
 }
 
 #[test]
-fn whoever_made_something_false_of_something_true_is_named() {
+fn a_false_result_from_true_starts_names_its_maker() {
     let (mut scene, mut auditing) = scene(Role::Worker);
     let facts = audit(&mut scene, &mut auditing, again(true));
     let [Fact::Corrected(found)] = &facts[..] else { panic!("{facts:?}") };
@@ -62,7 +62,7 @@ fn whoever_made_something_false_of_something_true_is_named() {
 }
 
 #[test]
-fn whoever_began_elsewhere_is_only_doubted() {
+fn a_maker_with_other_starts_is_only_doubted() {
     let (mut scene, mut auditing) = scene(Role::Worker);
     scene.known.forget_peer(A);
     scene.learn(A, ends_of(10));
@@ -90,7 +90,7 @@ fn a_claim_is_computed_and_a_false_one_falls_back_on_its_author() {
 }
 
 #[test]
-fn what_the_store_lost_is_fetched_again() {
+fn a_lost_start_is_fetched_again() {
     let (mut scene, mut auditing) = scene(Role::Worker);
     let (starts, ends) = (ends_of(10).into(), ends_of(20).into());
     let claim = Correction { chapter: 1, starts, ends, against: None };
@@ -107,7 +107,7 @@ fn what_the_store_lost_is_fetched_again() {
 }
 
 #[test]
-fn who_cannot_compute_believes_and_claims_of_no_chapter_are_ignored() {
+fn an_observer_follows_the_workers_and_ignores_malformed_claims() {
     let (mut scene, mut auditing) = scene(Role::Observer);
     let other = Correction { chapter: 7, ..claim() };
     auditing.claimed(B, other, &scene.known, &mut scene.out);

@@ -26,13 +26,13 @@ fn reads(outputs: &[Output], of: u16) -> Vec<Vec<Hash>> {
     outputs.iter().filter_map(reads).collect()
 }
 
-/// All steps of these shards from one on up to another.
+/// A range of steps for each of these shards.
 fn steps(shards: &[u16], from: u64, until: u64) -> Vec<(u16, u64)> {
     shards.iter().flat_map(|&shard| (from..until).map(move |step| (shard, step))).collect()
 }
 
 #[test]
-fn a_branch_trains_each_shard_in_turn_and_reads_what_it_made_itself() {
+fn a_branch_trains_each_shard_in_turn_on_its_own_batches() {
     let mut bench = owner(by_chapter(Plan::example(&[2, 1], 8, 4)), &[0]);
     let wanted = bench.run();
     assert_eq!(loads(&wanted), [(0, 0), (1, 0), (2, 0)]);
@@ -48,7 +48,7 @@ fn a_branch_trains_each_shard_in_turn_and_reads_what_it_made_itself() {
 }
 
 #[test]
-fn what_a_branch_made_stays_until_the_last_shard_of_the_next_layer_has_read_it() {
+fn a_batch_stays_until_its_last_reader_has_read_it() {
     let mut bench = owner(by_chapter(Plan::example(&[1, 2], 4, 4)), &[0]);
     let wanted = bench.run();
     let place = |it: &Output| wanted.iter().position(|output| output == it);
@@ -60,7 +60,7 @@ fn what_a_branch_made_stays_until_the_last_shard_of_the_next_layer_has_read_it()
 }
 
 #[test]
-fn the_next_chapter_goes_on_from_the_checkpoints_of_the_one_before() {
+fn the_next_chapter_continues_from_the_previous_checkpoints() {
     let mut bench = owner(by_chapter(chain(2, 8, 4)), &[1]);
     assert_eq!(bench.settle(), []);
     bench.scene.learn(A, [checkpoint(0, 4)]);
@@ -121,7 +121,7 @@ fn a_peer_that_leaves_gives_its_chapters_up() {
 }
 
 #[test]
-fn where_data_is_private_a_branch_goes_on_from_the_checkpoint_that_stands() {
+fn a_federated_branch_continues_from_the_winning_checkpoint() {
     let plan = Plan { refreshed: true, ..private(chain(2, 4, 4)) };
     for (by, stands) in [(NodeId([0; 32]), true), (NodeId([9; 32]), false)] {
         let mut bench = owner(plan.clone(), &[0]);
@@ -143,7 +143,7 @@ fn where_data_is_private_a_branch_goes_on_from_the_checkpoint_that_stands() {
 }
 
 #[test]
-fn what_was_trained_and_is_refreshed_is_only_handed_on_by_a_branch_that_begins_again() {
+fn a_restarted_branch_only_refreshes_trained_shards() {
     let plan = Plan { refreshed: true, ..by_chapter(chain(2, 4, 4)) };
     let mut bench = owner(plan, &[0]);
     bench.scene.hold([checkpoint(0, 4)]);
@@ -166,7 +166,7 @@ fn a_chapter_is_trained_and_then_handed_on_to_the_next_shard() {
 }
 
 #[test]
-fn a_peer_that_could_not_read_what_another_made_of_a_chapter_does_it_for_itself() {
+fn a_peer_retrains_a_chapter_whose_result_is_unreadable() {
     let plan = by_chapter(chain(2, 8, 4));
     let mut bench = owner(plan.clone(), &[1]);
     bench.lease(&[chapter_lease(&plan, 0, 1, A)]);
@@ -207,8 +207,7 @@ fn a_branch_whose_batch_is_lost_begins_again() {
     assert_eq!(loads(&bench.settle()), [(0, 0)]);
 }
 
-/// ME owns the last chapter of a run of two layers with a feedback shard, and has what it begins with,
-/// and its table.
+/// ME owns the last chapter of a two-layer run with feedback, and holds its starts and its table.
 fn reads_a_table() -> Bench {
     let plan = with_feedback(by_chapter(chain(2, 8, 4)));
     let mut bench = owner(plan, &[1]);
@@ -286,7 +285,7 @@ fn the_second_branch_of_a_chapter_begins_in_the_middle_from_the_chapters_start()
 }
 
 #[test]
-fn a_branch_tells_at_its_end_what_it_changed_and_is_done() {
+fn a_branch_ends_by_announcing_its_changes() {
     for (task, end) in [((0, 0), 2), ((0, 1), 4)] {
         let mut bench = owner_of(&[task]);
         let wanted = bench.run();

@@ -34,7 +34,7 @@ fn a_shard_that_others_have_finished_ends_without_a_step() {
 }
 
 #[test]
-fn a_shard_that_goes_elsewhere_is_unloaded_and_what_comes_of_it_later_is_dropped() {
+fn a_moved_shard_is_unloaded_and_its_late_results_are_dropped() {
     let mut bench = Bench::new(chain(2, 100, 10));
     bench.scene.meet_all(&[A]);
     bench.lease(&[shard_lease(0, 1, ME, 0)]);
@@ -50,7 +50,7 @@ fn a_shard_that_goes_elsewhere_is_unloaded_and_what_comes_of_it_later_is_dropped
 }
 
 #[test]
-fn what_the_trainer_reads_is_held_until_it_answers_whoever_owns_the_shard_then() {
+fn the_trainers_inputs_outlive_a_change_of_owner() {
     let mut bench = Bench::new(chain(2, 100, 10));
     bench.scene.meet_all(&[A]);
     bench.lease(&[shard_lease(0, 1, A, 0), shard_lease(1, 1, ME, 0)]);

@@ -59,7 +59,7 @@ fn a_table_is_held_until_another_takes_its_place_whatever_becomes_of_the_copy() 
 }
 
 #[test]
-fn a_table_that_is_none_is_not_believed_and_nobody_is_blamed() {
+fn an_invalid_table_is_rejected_without_blame() {
     let mut bench = lowest(plan());
     bench.scene.hold([checkpoint(2, 2)]);
     bench.settle();

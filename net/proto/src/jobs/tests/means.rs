@@ -2,7 +2,6 @@
 
 use super::*;
 
-/// The output that asks for that, of means.
 fn follow(shard: u16, step: u64, start: Option<Checkpoint>, means: &[Change]) -> Output {
     let parts = Parts::Means(means.iter().map(|it| it.blob.hash).collect());
     let (from, start) = (start.map_or(0, |it| it.step), start.map(|it| it.blob.hash));
@@ -33,7 +32,7 @@ fn others_make_the_checkpoint_from_the_mean() {
 }
 
 #[test]
-fn what_is_made_of_a_mean_names_who_merged() {
+fn a_rebuilt_checkpoint_credits_the_first_merger() {
     let mut bench = Bench::new(plan());
     let mean = Change { loss_micro: 7, by: B, ..change(0, 0, None) };
     bench.fetch_means(&[mean]);
@@ -109,7 +108,7 @@ fn all_means_that_lead_to_another_checkpoint_than_the_known_one_are_refused() {
 }
 
 #[test]
-fn of_several_means_only_the_one_that_is_none_is_refused() {
+fn only_the_invalid_mean_is_refused() {
     let mut bench = Bench::new(plan());
     let means = [0, 1].map(|it| change(it, 0, None));
     bench.fetch_means(&means);

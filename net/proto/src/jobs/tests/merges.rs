@@ -1,4 +1,4 @@
-//! Tests of merging: who does it, of what, and what becomes of it.
+//! Tests of merges: their turns, inputs and results.
 
 use super::*;
 use crate::testing::{
@@ -12,7 +12,7 @@ mod means;
 
 const S0: ShardId = ShardId(0);
 
-/// The duty, and what is known. What it finds out is taken in at once.
+/// The duty and its scene, which applies signals at once.
 struct Bench {
     scene: Scene,
     merging: Merging,
@@ -23,7 +23,7 @@ impl Bench {
         Self::with(Role::Worker, plan)
     }
 
-    /// A is here.
+    /// A and B are here.
     fn with(role: Role, plan: Plan) -> Self {
         let mut scene = Scene::with(role, plan, Config::default());
         scene.meet_all(&[A, B]);
@@ -31,7 +31,7 @@ impl Bench {
         Self { scene, merging: Merging::default() }
     }
 
-    /// Lets the duty look at what is known; returns what it wants the trainer to do.
+    /// Runs the duty once.
     fn settle(&mut self) -> Vec<Output> {
         self.scene.look();
         self.scene.outputs();
@@ -60,7 +60,7 @@ impl Bench {
         self.merging.wanted(&self.scene.known)
     }
 
-    /// The trainer answers the merge of this cell; returns what the duty finds out.
+    /// Answers the merge of this cell, and returns the signals.
     fn answer(&mut self, (shard, step): (u16, u64), outcome: Merge) -> Vec<Fact> {
         let Self { scene: Scene { known, out, .. }, merging } = self;
         merging.merged((ShardId(shard), step), outcome, known, out);
@@ -78,12 +78,11 @@ impl Bench {
         facts
     }
 
-    /// Whether these blobs are held.
     fn holds<const N: usize>(&self, blobs: [BlobRef; N]) -> [bool; N] {
         blobs.map(|blob| self.scene.out.holds(blob.hash))
     }
 
-    /// This peer gives up all that it holds of changes and of these checkpoints.
+    /// Drops all changes and these checkpoints.
     fn give_up(&mut self, checkpoints: &[(u16, u64)]) {
         let Scene { known, out, .. } = &mut self.scene;
         let held: Vec<Change> = known.changes().held_by(ME).collect();
@@ -103,7 +102,6 @@ fn own(chapter: u64, shard: u16, branch: u16) -> Change {
     Change { by: ME, ..change(chapter, shard, Some(branch)) }
 }
 
-/// The output that asks for that.
 fn merge(shard: u16, step: u64, start: Option<Checkpoint>, changes: &[Change]) -> Output {
     let parts = Parts::Branches(changes.iter().map(|it| it.blob.hash).collect());
     let (from, start) = (start.map_or(0, |it| it.step), start.map(|it| it.blob.hash));
@@ -131,7 +129,7 @@ fn the_maker_of_the_named_branch_merges() {
 }
 
 #[test]
-fn what_nobody_merges_for_long_all_may_merge() {
+fn an_overdue_merge_passes_to_the_holders_of_the_start() {
     let mut bench = Bench::new(plan());
     bench.scene.learn_changes(A, all_changes(0, 0, 2));
     assert_eq!(bench.wanted(), []);
@@ -145,7 +143,7 @@ fn what_nobody_merges_for_long_all_may_merge() {
 }
 
 #[test]
-fn what_those_do_not_merge_who_hold_the_start_the_others_merge() {
+fn a_merge_that_is_overdue_twice_passes_to_all() {
     let mut bench = Bench::new(plan());
     bench.scene.learn(A, [checkpoint(0, 10)]);
     bench.scene.learn_changes(A, [change(1, 0, Some(0))]);
@@ -161,7 +159,7 @@ fn what_those_do_not_merge_who_hold_the_start_the_others_merge() {
 }
 
 #[test]
-fn what_a_peer_that_is_gone_should_merge_all_may_merge() {
+fn the_merge_of_a_departed_peer_passes_on_at_once() {
     let mut bench = Bench::new(plan());
     bench.scene.learn_changes(B, all_changes(0, 0, 2));
     assert_eq!(bench.wanted(), []);
@@ -172,7 +170,7 @@ fn what_a_peer_that_is_gone_should_merge_all_may_merge() {
 }
 
 #[test]
-fn whoever_has_all_changes_merges_them_whoever_is_named() {
+fn a_peer_with_all_changes_merges_out_of_turn() {
     let mut bench = Bench::new(plan());
     bench.scene.make_changes(all_changes(0, 0, 2));
     assert_eq!(bench.settle(), [merge(0, 10, None, &all_changes(0, 0, 2))]);
@@ -202,7 +200,7 @@ fn chapters_far_ahead_are_not_merged_yet() {
 }
 
 #[test]
-fn the_checkpoint_and_the_mean_are_told_of_with_the_mean_loss() {
+fn the_checkpoint_and_the_mean_carry_the_mean_loss() {
     let mut bench = Bench::new(plan());
     let losses = [10, 21].into_iter().zip(all_changes(0, 0, 2));
     bench.scene.make_changes(losses.map(|(loss_micro, it)| Change { loss_micro, ..it }));
@@ -229,7 +227,7 @@ fn losses_that_somebody_claims_are_never_too_large_to_add() {
 }
 
 #[test]
-fn what_is_merged_is_held_until_the_answer_and_what_is_made_from_then_on() {
+fn inputs_are_held_until_the_answer_and_results_after_it() {
     let mut bench = Bench::new(plan());
     bench.scene.hold([checkpoint(0, 10)]);
     bench.scene.make_changes(all_changes(1, 0, 2));
@@ -246,7 +244,7 @@ fn what_is_merged_is_held_until_the_answer_and_what_is_made_from_then_on() {
 }
 
 #[test]
-fn what_this_peer_merged_of_all_changes_stands_against_a_claimed_checkpoint() {
+fn a_local_merge_overrides_a_claimed_checkpoint() {
     let mut bench = Bench::new(plan());
     bench.scene.make_changes(all_changes(0, 0, 2));
     bench.settle();
@@ -259,7 +257,7 @@ fn what_this_peer_merged_of_all_changes_stands_against_a_claimed_checkpoint() {
 }
 
 #[test]
-fn on_private_data_what_this_peer_merged_gives_way_to_a_smaller_peers() {
+fn a_federated_merge_loses_to_a_smaller_peers() {
     let mut bench = Bench::new(private(plan()));
     bench.scene.make_changes(all_changes(0, 0, 2));
     bench.settle();
@@ -271,7 +269,7 @@ fn on_private_data_what_this_peer_merged_gives_way_to_a_smaller_peers() {
 }
 
 #[test]
-fn a_change_that_is_none_is_made_again() {
+fn an_invalid_change_is_made_again() {
     let mut bench = Bench::new(plan());
     bench.scene.make_changes(all_changes(0, 0, 2));
     bench.settle();

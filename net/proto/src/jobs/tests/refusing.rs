@@ -3,8 +3,7 @@
 use super::*;
 use crate::testing::{A, B, ME, batch_blob, chain, checkpoint, shard_lease};
 
-/// ME owns a shard that reads A's; so many of A's batches are here, and the first two steps are with
-/// the trainer.
+/// ME reads A's shard. Some batches are here, and the trainer has the first two steps.
 fn reader(plan: Plan, here: u64) -> Bench {
     let mut bench = Bench::new(plan);
     bench.scene.meet_all(&[A, B]);
@@ -39,7 +38,7 @@ fn a_refused_step_is_done_again_with_those_behind_it_once_all_are_answered() {
 }
 
 #[test]
-fn a_batch_that_is_none_is_blamed_on_those_that_announced_it() {
+fn an_invalid_batch_is_blamed_on_its_senders() {
     let mut bench = reader(chain(2, 100, 10), 2);
     let bad = batch_blob(0, 0).hash;
     bench.say(refused(1, 0, Some(bad)));
@@ -52,7 +51,7 @@ fn a_batch_that_is_none_is_blamed_on_those_that_announced_it() {
 }
 
 #[test]
-fn a_batch_of_this_peers_own_that_is_none_is_made_again() {
+fn an_invalid_local_batch_is_made_again() {
     let mut bench = Bench::new(chain(2, 100, 10));
     bench.lease(&[shard_lease(0, 1, ME, 0), shard_lease(1, 1, ME, 0)]);
     bench.run();
@@ -97,7 +96,7 @@ fn a_checkpoint_that_is_lost_while_it_is_loaded_is_looked_for_again() {
     assert_eq!(bench.facts(), [], "nothing is wrong with the one that was lost");
 }
 
-/// The same reader, of three layers, in a run whose chapters of two steps are handed on at their end.
+/// The same reader in a refreshed run of three layers, with chapters of two steps.
 fn refreshed_reader() -> Bench {
     let mut bench = reader(Plan { refreshed: true, ..chain(3, 8, 2) }, 2);
     for step in 0..2 {
@@ -109,7 +108,7 @@ fn refreshed_reader() -> Bench {
 }
 
 #[test]
-fn a_chapter_is_handed_on_at_its_end_and_then_what_it_read_is_dropped() {
+fn a_chapters_inputs_are_dropped_after_refreshing() {
     let mut bench = refreshed_reader();
     let wanted = bench.run();
     assert_eq!(refreshes(&wanted), [(1, 0), (1, 1)]);

@@ -1,10 +1,10 @@
-//! Taking up a shard, and training it step by step.
+//! Loading a shard, and training it step by step.
 
 use super::*;
 use crate::testing::{A, B, ME, batch_blob, chain, checkpoint, heartbeat, run_of, shard_lease};
 use crate::{Checkpoint, Heartbeat, ShardId};
 
-/// ME owns the lowest shard, and A the one that reads it.
+/// ME owns the lowest shard, and A its reader.
 fn lowest(config: Config) -> Bench {
     let mut bench = Bench::with(chain(2, 100, 10), config);
     bench.scene.meet_all(&[A, B]);
@@ -12,7 +12,7 @@ fn lowest(config: Config) -> Bench {
     bench
 }
 
-/// A says that it has done so many steps of its shard.
+/// A reports the progress of its shard.
 fn a_is_at(bench: &mut Bench, done: u64) {
     bench.scene.hear(A, Heartbeat { progress: vec![(ShardId(1), done)], ..heartbeat() });
 }
@@ -92,7 +92,7 @@ fn a_shard_waits_for_the_checkpoint_that_it_starts_from() {
 }
 
 #[test]
-fn a_checkpoint_that_is_none_is_reported_and_looked_for_again() {
+fn an_invalid_checkpoint_is_reported_and_sought_again() {
     let mut bench = Bench::new(chain(1, 100, 10));
     bench.scene.hold([checkpoint(0, 30)]);
     bench.lease(&[shard_lease(0, 1, ME, 0)]);
@@ -168,7 +168,7 @@ fn a_shard_that_shall_move_waits_at_a_chapters_begin() {
 }
 
 #[test]
-fn a_shard_adopts_what_others_made_when_that_is_a_chapter_further() {
+fn a_shard_adopts_a_checkpoint_that_is_a_chapter_ahead() {
     let mut bench = lowest(Config { window: 12, ..Config::default() });
     bench.run();
     let done = bench.scene.known.own().job(ShardId(0)).map(|job| job.done);
@@ -183,7 +183,7 @@ fn a_shard_adopts_what_others_made_when_that_is_a_chapter_further() {
 }
 
 #[test]
-fn a_shard_goes_on_by_itself_when_others_are_less_than_a_chapter_further() {
+fn a_shard_continues_when_others_are_less_than_a_chapter_ahead() {
     let mut bench = lowest(Config { window: 12, ..Config::default() });
     bench.run();
     a_is_at(&mut bench, 100);
@@ -192,7 +192,7 @@ fn a_shard_goes_on_by_itself_when_others_are_less_than_a_chapter_further() {
 }
 
 #[test]
-fn a_reader_that_is_not_fed_adopts_what_others_made_however_near() {
+fn an_unfed_reader_adopts_any_later_checkpoint() {
     let mut bench = Bench::new(chain(2, 100, 10));
     bench.scene.meet_all(&[A]);
     bench.lease(&[shard_lease(0, 1, A, 0), shard_lease(1, 1, ME, 0)]);

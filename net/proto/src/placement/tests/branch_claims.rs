@@ -45,7 +45,7 @@ fn worth(speeds: &[u64], shards: usize) -> usize {
 }
 
 #[test]
-fn who_only_holds_others_up_takes_no_chapter() {
+fn a_peer_that_would_delay_others_takes_no_chapter() {
     assert_eq!(worth(&[], 8), 0);
     assert_eq!(worth(&[1], 8), 1);
     assert_eq!(worth(&[100, 100, 100, 100], 8), 4);
@@ -87,7 +87,7 @@ fn a_chapter_whose_owner_is_gone_is_taken_with_the_next_term() {
 }
 
 #[test]
-fn only_the_one_that_is_furthest_ahead_takes_a_second_chapter() {
+fn only_the_furthest_peer_takes_a_second_chapter() {
     let mut scene = scene(plan());
     scene.meet(A, heartbeat());
     scene.hold([checkpoint(0, 30)]);
@@ -100,7 +100,7 @@ fn only_the_one_that_is_furthest_ahead_takes_a_second_chapter() {
 }
 
 #[test]
-fn whoever_listens_looks_or_leaves_takes_no_chapter() {
+fn listening_observing_and_leaving_peers_take_no_chapter() {
     let mut listener = scene(plan());
     listener.at(listener.known.config().listen_ms - 1);
     assert!(taken(&mut listener).is_empty());
@@ -112,7 +112,7 @@ fn whoever_listens_looks_or_leaves_takes_no_chapter() {
 }
 
 #[test]
-fn who_lets_its_turn_pass_has_none_until_it_takes_a_chapter() {
+fn a_peer_that_misses_its_turn_is_skipped_until_it_takes_a_chapter() {
     let mut scene = scene(plan());
     let (mut order, silent_ms) = (ChapterOrder::default(), scene.known.config().silent_ms);
     let tasks = |order: &mut ChapterOrder, scene: &mut Scene, ms| {
@@ -131,7 +131,7 @@ fn who_lets_its_turn_pass_has_none_until_it_takes_a_chapter() {
 }
 
 #[test]
-fn on_private_data_the_chapters_go_round_whoever_is_fast() {
+fn federated_chapters_rotate_regardless_of_speed() {
     let private = || private(plan());
     let mut scene = scene(private());
     scene.meet(A, of_speed(100 * SPEED));
@@ -179,8 +179,7 @@ fn waiting(number: u16) -> JobStatus {
     JobStatus { task: branch(1, number), phase, ..branch_job(1, 1, 16) }
 }
 
-/// A, which is slow, has the first chapter's branches but for the last so many; this peer has so many of
-/// the second's and waits with all of them.
+/// The slow A has all but `free` branches of the first chapter. ME has `own` blocked ones of the second.
 fn waits(free: u16, own: u16) -> Scene {
     let mut scene = Scene::new(cut());
     scene.meet(A, of_speed(7));
@@ -193,7 +192,7 @@ fn waits(free: u16, own: u16) -> Scene {
 }
 
 #[test]
-fn the_branches_of_a_chapter_go_to_those_who_are_free_the_fastest_first() {
+fn branches_go_to_the_fastest_free_peers() {
     let mut scene = Scene::new(cut());
     assert_eq!(taken(&mut scene), [branch(0, 0)]);
     scene.meet(A, of_speed(SPEED + 1));
@@ -205,7 +204,7 @@ fn the_branches_of_a_chapter_go_to_those_who_are_free_the_fastest_first() {
 }
 
 #[test]
-fn who_waits_for_what_a_slower_peer_has_to_do_takes_another_branch_meanwhile() {
+fn a_peer_blocked_by_a_slower_one_takes_another_branch() {
     let mut scene = waits(0, 1);
     assert_eq!(taken(&mut scene), [branch(1, 1)]);
     scene.hear(A, of_speed(8));
@@ -219,7 +218,7 @@ fn who_waits_for_what_a_slower_peer_has_to_do_takes_another_branch_meanwhile() {
 }
 
 #[test]
-fn who_waits_with_its_share_of_branches_takes_no_more_unless_all_wait_for_them() {
+fn beyond_its_share_a_peer_takes_only_the_lowest_branches() {
     let beside = |mut scene: Scene| {
         scene.meet(B, of_speed(7));
         taken(&mut scene)
@@ -231,7 +230,7 @@ fn who_waits_with_its_share_of_branches_takes_no_more_unless_all_wait_for_them()
 }
 
 #[test]
-fn those_who_wait_at_the_same_time_take_different_branches() {
+fn blocked_peers_take_different_branches() {
     let mut scene = waits(3, 2);
     assert_eq!(taken(&mut scene), [branch(0, 5)]);
     let other = NodeId([0; 32]);
@@ -248,7 +247,7 @@ fn where_branches_are_merged_nobody_is_called_back_from_its_branch() {
 }
 
 #[test]
-fn on_private_data_branches_go_round_and_whoever_is_busy_takes_its_turn_later() {
+fn federated_branches_rotate_and_a_busy_peer_claims_later() {
     let plan = || private(cut());
     let mut scene = Scene::new(plan());
     assert_eq!(taken(&mut scene), [branch(0, 0)], "others may still come for the next ones");

@@ -1,4 +1,4 @@
-//! Tests of hand-overs: what is given to whom, when, and what stays.
+//! Tests of hand-overs.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,7 @@ use crate::placement::assignment::Assignment;
 use crate::testing::*;
 use crate::{Config, Heartbeat, Plan, Term};
 
-/// A peer that owns four shards of a run, all after the first chapter's end, and another one that came
-/// long enough ago to be given some.
+/// ME owns four shards at the first chapter's end. A has waited long enough to get some.
 struct Giver {
     scene: Scene,
     hand_over: HandOver,
@@ -31,7 +30,6 @@ impl Giver {
         Self { scene, hand_over: HandOver::default() }
     }
 
-    /// A is as fast as that.
     fn of_speed(speed: u64) -> Self {
         let mut giver = Self::new();
         giver.scene.hear(A, Heartbeat { speed, ..heartbeat() });
@@ -68,7 +66,7 @@ impl Giver {
         self.given().into_iter().map(|(shard, _, _)| shard).collect()
     }
 
-    /// The hand-over stands, and A works on the task; this peer keeps these jobs.
+    /// Completes a hand-over to A; this peer keeps these jobs.
     fn handed_over(&mut self, given: &[Lease], jobs: impl IntoIterator<Item = JobStatus>) {
         self.scene.lease(given);
         self.scene.work(jobs);
@@ -208,7 +206,7 @@ fn a_busy_peer_is_given_shards_at_one_end_and_then_not_before_things_settle() {
 }
 
 #[test]
-fn a_shard_that_came_at_this_end_does_not_go_on_to_the_next_peer() {
+fn a_shard_does_not_move_twice_at_one_step() {
     let mut giver = Giver::of_speed(4 * SPEED);
     giver.scene.work([job(0, 2), job(1, 2), job(2, 2), job(3, 4)]);
     let given = giver.gives();
@@ -218,7 +216,7 @@ fn a_shard_that_came_at_this_end_does_not_go_on_to_the_next_peer() {
 }
 
 #[test]
-fn who_has_no_use_for_shards_is_given_fewer_and_fewer() {
+fn a_peer_that_returns_shards_gets_fewer_and_fewer() {
     let mut giver = Giver::new();
     for round in 0..4u32 {
         let given = giver.gives();
@@ -238,7 +236,7 @@ fn who_has_no_use_for_shards_is_given_fewer_and_fewer() {
 }
 
 #[test]
-fn what_was_begun_is_finished_however_little_it_gains() {
+fn a_started_rebalancing_is_finished() {
     let mut giver = Giver::new();
     giver.scene.work([job(0, 4), job(1, 4), job(2, 2), job(3, 4)]);
     assert!(!giver.hand_over.is_balancing(&giver.scene.known));
@@ -258,7 +256,7 @@ fn one_shard_stays_where_all_would_go_for_balance() {
 }
 
 #[test]
-fn whoever_leaves_gives_everything_at_once_to_whoever_is_here() {
+fn a_leaving_peer_gives_everything_at_once() {
     let mut giver = Giver::new();
     giver.scene.known.depart(A);
     giver.scene.meet(B, heartbeat());
@@ -272,7 +270,7 @@ fn whoever_leaves_gives_everything_at_once_to_whoever_is_here() {
 }
 
 #[test]
-fn whoever_leaves_alone_gives_nothing() {
+fn a_lone_leaving_peer_gives_nothing() {
     let mut giver = Giver::new();
     giver.scene.known.depart(A);
     giver.scene.known.leave();
@@ -280,7 +278,7 @@ fn whoever_leaves_alone_gives_nothing() {
 }
 
 #[test]
-fn a_sidelined_peer_gives_what_stands_at_an_end_and_then_what_is_stuck() {
+fn a_sidelined_peer_gives_finished_chapters_and_then_stuck_shards() {
     let mut giver = Giver::new();
     let says = || Heartbeat { avoids: vec![ME], ..heartbeat() };
     [A, B].iter().for_each(|&peer| giver.scene.meet(peer, says()));

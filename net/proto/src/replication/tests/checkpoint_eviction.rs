@@ -1,4 +1,4 @@
-//! Tests of what is kept and forgotten.
+//! Tests of eviction.
 
 use super::*;
 use crate::testing::{
@@ -7,7 +7,7 @@ use crate::testing::{
 };
 use crate::{Checkpoint, Config, Heartbeat, Plan};
 
-/// A and B are here, and hold these as this peer does; A owns all shards and has done so much.
+/// ME, A and B hold these checkpoints. A owns all shards and reports its progress.
 fn held_by_all(plan: Plan, done: &[u64], cells: &[(u16, u64)]) -> Scene {
     let mut scene = Scene::new(plan);
     let held: Vec<Checkpoint> = cells.iter().map(|it| checkpoint(it.0, it.1)).collect();
@@ -31,7 +31,7 @@ fn forgettable(scene: &mut Scene) -> Vec<(u16, u64)> {
 }
 
 #[test]
-fn what_a_shard_falls_back_to_has_all_its_holders() {
+fn the_fallback_checkpoint_is_fully_replicated() {
     let plan = by_chapter(chain(2, 100, 10));
     let mut scene = held_by_all(plan, &[], &[(0, 10), (0, 30), (1, 20)]);
     scene.learn(A, [checkpoint(0, 20)]);
@@ -61,7 +61,7 @@ fn in_merged_runs_a_worker_keeps_the_newest_that_it_has_of_each_shard() {
 }
 
 #[test]
-fn the_newest_that_is_kept_is_the_one_that_is_here_now() {
+fn the_newest_local_checkpoint_is_kept() {
     let mut scene = held_by_all(merged(chain(1, 100, 10), 2), &[], &[(0, 10), (0, 40)]);
     assert_eq!(forgettable(&mut scene), [(0, 10)]);
     scene.hold([checkpoint(0, 20)]);
@@ -69,7 +69,7 @@ fn the_newest_that_is_kept_is_the_one_that_is_here_now() {
 }
 
 #[test]
-fn a_shard_keeps_what_the_one_above_it_could_go_back_to() {
+fn a_shard_keeps_the_checkpoints_for_a_rollback_above() {
     let cells = [(0, 10), (0, 20), (0, 30), (1, 10)];
     let mut scene = held_by_all(chain(2, 100, 10), &[35, 25], &cells);
     scene.learn(A, [checkpoint(1, 20)]);
@@ -80,7 +80,7 @@ fn a_shard_keeps_what_the_one_above_it_could_go_back_to() {
 }
 
 #[test]
-fn what_a_peer_that_is_gone_held_counts_no_more() {
+fn a_departed_holder_no_longer_counts() {
     let mut scene = held_by_all(chain(1, 100, 10), &[25], &[(0, 10), (0, 20)]);
     assert_eq!(forgettable(&mut scene), [(0, 10)]);
     scene.known.depart(B);
@@ -89,7 +89,7 @@ fn what_a_peer_that_is_gone_held_counts_no_more() {
     assert_eq!(forgettable(&mut scene), [], "there are three peers and two holders");
 }
 
-/// All peers hold a checkpoint of the one shard after each of so many epochs of one chapter.
+/// All peers hold the single shard's checkpoint of each one-chapter epoch.
 fn epochs(count: u64) -> Scene {
     let plan = Plan { epoch_steps: 10, ..chain(1, 200, 10) };
     let cells: Vec<_> = (1..=count).map(|epoch| (0, 10 * epoch)).collect();
@@ -97,7 +97,7 @@ fn epochs(count: u64) -> Scene {
 }
 
 #[test]
-fn what_an_epoch_will_be_scored_with_is_kept() {
+fn checkpoints_of_unscored_epochs_are_kept() {
     let mut scene = epochs(3);
     assert_eq!(forgettable(&mut scene), []);
     scene.known.learn_score(score(1), &mut scene.out);
@@ -146,7 +146,7 @@ fn tables_are_kept_from_the_first_that_a_lowest_shard_could_read_again() {
 }
 
 #[test]
-fn tables_are_kept_that_are_read_where_all_go_back_for_one_that_is_not_held_by_all() {
+fn tables_are_kept_for_a_rollback_to_an_unreplicated_table() {
     let mut scene = with_tables(50, 30);
     scene.learn(A, [checkpoint(2, 40)]);
     // It would be made again from step 30, where the lowest shard reads the table after 20.
@@ -179,8 +179,7 @@ fn with_changes(scene: &mut Scene, chapters: std::ops::Range<u64>) {
 }
 
 #[test]
-fn a_change_is_kept_until_enough_peers_hold_what_was_made_of_it_and_a_mean_for_some_chapters_more()
-{
+fn a_change_is_kept_until_its_checkpoint_is_replicated_and_a_mean_longer() {
     let plan = || merged(chain(1, 60, 10), 2);
     for (held, expected) in [
         (vec![], vec![]),
@@ -203,7 +202,7 @@ fn a_change_is_kept_until_enough_peers_hold_what_was_made_of_it_and_a_mean_for_s
 }
 
 #[test]
-fn changes_are_kept_where_what_was_made_of_them_is_to_be_made_again() {
+fn changes_are_kept_if_their_merge_must_be_repeated() {
     let mut scene = held_by_all(merged(chain(2, 60, 10), 2), &[], &[(0, 10), (0, 40)]);
     with_changes(&mut scene, 0..1);
     scene.known.unreadable(ShardId(0), 10, &mut scene.out);
@@ -214,7 +213,7 @@ fn changes_are_kept_where_what_was_made_of_them_is_to_be_made_again() {
 }
 
 #[test]
-fn the_last_mean_stays_for_those_who_come_late() {
+fn the_last_mean_stays_for_latecomers() {
     let held = [(0, 10), (0, 20)];
     let mut scene = held_by_all(merged(chain(1, 20, 10), 2), &[], &held);
     with_changes(&mut scene, 0..2);

@@ -1,4 +1,4 @@
-//! Tests of what is fetched, from whom, and when.
+//! Tests of the choice, source and order of fetches.
 
 use super::*;
 use crate::known::own::{JobStatus, JobsView, ScoringView};
@@ -76,7 +76,7 @@ fn an_onlooker_fetches_nothing() {
 }
 
 #[test]
-fn what_is_here_under_another_name_is_not_asked_for() {
+fn a_blob_that_is_already_held_is_not_fetched() {
     let (mut scene, mut fetching) = scene(chain(2, 100, 10));
     announce(&mut scene, 0..1);
     scene.out.hold(batch_blob(0, 0).hash);
@@ -86,7 +86,7 @@ fn what_is_here_under_another_name_is_not_asked_for() {
 }
 
 #[test]
-fn what_a_shard_waits_for_comes_before_the_model_and_is_not_held_up_by_bytes() {
+fn urgent_blobs_precede_the_model_and_ignore_the_byte_limit() {
     let (mut scene, mut fetching) = scene(Plan::example(&[4], 100, 10));
     scene.learn(A, (0..4).map(|shard| large(shard, 100)));
     let model = [0, 1].map(|shard| (large(shard, 100).blob, A));
@@ -99,7 +99,7 @@ fn what_a_shard_waits_for_comes_before_the_model_and_is_not_held_up_by_bytes() {
 }
 
 #[test]
-fn a_size_that_somebody_claims_does_not_hold_up_what_a_shard_waits_for() {
+fn a_claimed_size_does_not_delay_urgent_blobs() {
     let (mut scene, mut fetching) = scene(Plan::example(&[3], 100, 10));
     let claims = |shard| {
         let it = checkpoint(shard, 100);
@@ -167,7 +167,7 @@ fn copies_come_one_by_one_with_pauses_unless_somebody_leaves() {
 }
 
 #[test]
-fn what_an_epoch_is_scored_with_is_fetched_while_the_scorer_waits_for_it() {
+fn checkpoints_are_fetched_for_a_waiting_scorer() {
     let plan = Plan { epoch_steps: 20, ..chain(1, 100, 10) };
     for (under_way, fetches) in [(false, true), (true, false)] {
         let (mut scene, mut fetching) = scene(plan.clone());
@@ -192,8 +192,7 @@ fn scores_that_fall_behind_are_not_paced() {
     assert_eq!(asked(&mut scene, &mut fetching).len(), 1);
 }
 
-/// A has the checkpoints of the one shard after each chapter, and the means that they were made of; this
-/// peer has the first branch of the third chapter, or looks on.
+/// A holds the checkpoints and means of two chapters. As a worker, ME has a branch of the third.
 fn after_two_chapters(role: Role) -> (Scene, Fetching) {
     let plan = merged(chain(1, 40, 10), 2);
     let mut scene = Scene::with(role, plan.clone(), Config::default());
@@ -241,7 +240,7 @@ fn a_mean_that_would_be_given_up_at_once_is_not_fetched() {
     scene.hold([large(0, 10)]);
     scene.learn(A, [large(0, 20)]);
     scene.learn_changes(A, [change(1, 0, None)]);
-    // The third chapter is done again for the second shard: whoever had made more of that is gone.
+    // The third chapter is repeated for the second shard, whose later results were lost.
     scene.lease(&[chapter_lease(&plan, 2, 1, ME)]);
     scene.work([JobStatus { phase: Phase::NeedsCheckpoint, ..branch_job(2, 0, 20) }]);
     let mut fetching = Fetching::new(Time(0));
