@@ -12,7 +12,7 @@ use crate::{
     ff::{NetworkSpec, Objective, Shard, encoded_len},
 };
 
-/// Operations, in thousands of millions.
+/// Billions of floating-point operations.
 type Gflop = f64;
 
 /// Thousands of multiply-accumulates, the simulator's unit, in a GFLOP.
@@ -61,15 +61,13 @@ const MEASURED: CostModel = CostModel {
     copy: 0.007,
 };
 
-/// Units of shards with which a machine trains half as fast, in operations, as with infinite ones.
+/// The shard width at which a machine reaches half of its peak speed.
 const HALF_SPEED_UNITS: f64 = 112.0;
 
-/// Cost of a step of the first layer, in operations of its products: it gathers and rounds as well, and
-/// has the fewest products to hide that behind.
+/// The first layer's cost relative to its products. It also gathers and rounds the inputs.
 const FIRST_LAYER: f64 = 1.0;
 
-/// The part of its full speed at which a machine trains such shards: in narrow ones their products hide
-/// less of the rest. Its network work does not get slower with them.
+/// The fraction of its peak speed that a machine reaches with these shards. Network work is unaffected.
 fn reach(network: &NetworkSpec) -> f64 {
     let shards = network.shards();
     let units: usize = shards.iter().map(|&shard| network.width(shard)).sum();
@@ -174,7 +172,7 @@ impl CostModel {
         };
         let table = self.encoding * f64::from(train_samples) / 1e6;
         let state = |shard| self.encoding * checkpoint::encoded_len(network, shard, 0) as f64 / 1e6;
-        // Its numbers are rounded, whatever bytes they are sent in.
+        // Rounding costs the same in every encoding.
         let change = |shard: Shard| {
             let [own, _, first, second, _] = network.tensor_shapes(shard);
             let numbers: usize = [own, first, second].iter().map(|it| it.0 * it.1).sum();

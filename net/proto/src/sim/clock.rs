@@ -1,7 +1,7 @@
 //! The simulation's own clock.
 //!
-//! Rule: it is finer than any node's, which counts milliseconds: a step may take less than one, and
-//! a thousand of them must not be rounded a thousand times.
+//! It is finer than any node's, which counts milliseconds: a step may take less than one, and a
+//! thousand of them must not be rounded a thousand times.
 
 use std::fmt;
 
@@ -12,7 +12,6 @@ use crate::Time;
 pub(crate) struct Moment(pub(crate) u64);
 
 impl Moment {
-    /// The moment `ms` milliseconds after the simulation began.
     pub(crate) const fn from_ms(ms: u64) -> Self {
         Self(ms.saturating_mul(1_000))
     }
@@ -22,7 +21,6 @@ impl Moment {
         self.after_us(ms.saturating_mul(1_000))
     }
 
-    /// This moment plus `us` microseconds.
     pub(crate) const fn after_us(self, us: u64) -> Self {
         Self(self.0.saturating_add(us))
     }
@@ -37,7 +35,6 @@ impl Moment {
         self.0 / 1_000
     }
 
-    /// The same, as the decisions count.
     pub(crate) const fn time(self) -> Time {
         Time(self.ms())
     }

@@ -1,6 +1,4 @@
 //! Scenarios drawn from a seed: plan, machines, weather and at times settings.
-//!
-//! Rule: a seed alone names a whole scenario; one that was found to fail fails again.
 
 use crate::sim::faults::When;
 use crate::sim::network::weather::{STRAY_MS, Weather};
@@ -51,7 +49,7 @@ impl Scenario {
     }
 }
 
-/// Settings of one machine that differ from the others': its window, and what it keeps.
+/// A machine's own window, limits and timeout.
 fn draw_config(default: &Config, rng: &mut Rng) -> Config {
     Config {
         window: rng.between(1, default.window),
@@ -64,7 +62,7 @@ fn draw_config(default: &Config, rng: &mut Rng) -> Config {
     }
 }
 
-/// Bytes that nothing made in a drawn run reaches.
+/// Larger than any blob of a drawn run.
 const MOST_BYTES: u64 = 1 << 20;
 
 /// A plan of 1 to 4 layers, 1 to 3 shards each, whose steps take some 5 to 30 ms; some with a feedback

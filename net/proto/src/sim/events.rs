@@ -1,7 +1,6 @@
-//! Everything that is yet to happen, in order.
+//! The event queue.
 //!
-//! Rule: events are ordered by time, and at one moment by the order in which they were planned.
-//! Nothing else decides what comes first, so a scenario has one course.
+//! Rule: only the time and the order of insertion decide the order, so that runs are reproducible.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -71,12 +70,10 @@ pub(crate) struct Events {
 }
 
 impl Events {
-    /// The current moment.
     pub(crate) fn now(&self) -> Moment {
         self.now
     }
 
-    /// Events planned so far.
     pub(crate) fn planned(&self) -> u64 {
         self.planned
     }

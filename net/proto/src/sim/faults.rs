@@ -1,7 +1,7 @@
 //! Faults: what can happen to a machine or to the network, and when.
 //!
-//! Rule: a fault waits for a time or for a part of the work to be done, so that one "in mid-run" is
-//! in mid-run for every plan.
+//! A fault waits for a time or for a part of the work to be done, so that one "in mid-run" is in
+//! mid-run for every plan.
 
 use crate::sim::network::weather::Weather;
 
@@ -30,7 +30,7 @@ pub enum Fault {
     Leave(usize),
     /// The user wants the node of this machine to pause.
     Pause(usize),
-    /// The user wants it to go on.
+    /// The user wants it to resume.
     Resume(usize),
     /// The node of this machine ends without a goodbye.
     Crash(usize),

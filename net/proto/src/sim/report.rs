@@ -1,6 +1,4 @@
 //! The end of a simulated run: its measures, or the rule that did not hold.
-//!
-//! Rule: plain data that can be compared; two runs of one scenario give equal reports.
 
 use std::fmt;
 

@@ -1,7 +1,4 @@
 //! A whole simulated run, as data: plan, machines, weather, and a schedule of faults.
-//!
-//! Rule: nothing here happens; everything that will happen follows from it. A schedule is
-//! worked off in order, and each entry waits for its moment.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -26,7 +23,7 @@ pub struct Machine {
     pub config: Option<Config>,
     /// Whether its nodes are Byzantine: they deliver wrong bytes and send false messages.
     pub lies: bool,
-    /// Chapters of its own that it makes false from the third on, well-formed, per mille.
+    /// Its chapters, from the third on, that are well-formed but false, per mille.
     pub cheats: u64,
 }
 
@@ -79,8 +76,7 @@ pub struct Scenario {
     pub lost: u64,
     /// The most forged checkpoints that Byzantine machines announce.
     pub forgeries: u64,
-    /// Whether Byzantine machines lease work that they do not do, to themselves and to peers that there
-    /// are not, also once the network has healed.
+    /// Whether Byzantine machines keep leasing work to themselves and to invented peers, even after healing.
     pub thefts: bool,
     /// Whether Byzantine machines announce well-formed false states after the last step.
     pub leaps: bool,
@@ -155,7 +151,6 @@ impl Scenario {
         configs.chain([&self.config]).map(window).min().unwrap_or(1).max(1)
     }
 
-    /// The computation of steps on a machine.
     pub(crate) fn mathematics_of(&self, machine: usize) -> Rc<dyn Mathematics> {
         Rc::clone(self.private.get(machine).unwrap_or(&self.mathematics))
     }

@@ -1,6 +1,6 @@
 //! The faults that are yet to come.
 //!
-//! Rule: an entry is due when its moment has come and the entry before it has happened.
+//! An entry is due when its moment has come and the entry before it has happened.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,6 @@ use crate::sim::clock::Moment;
 use crate::sim::events::{Event, Events};
 use crate::sim::faults::{Fault, When};
 
-/// Entries in order, the next one first.
 #[derive(Debug)]
 pub(crate) struct Schedule {
     entries: VecDeque<(When, Fault)>,
@@ -17,12 +16,10 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// A schedule of which nothing has happened.
     pub(crate) fn new(entries: &[(When, Fault)]) -> Self {
         Self { entries: entries.iter().cloned().collect(), is_armed: false }
     }
 
-    /// Whether all of it has happened.
     pub(crate) fn is_over(&self) -> bool {
         self.entries.is_empty()
     }

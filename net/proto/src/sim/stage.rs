@@ -1,7 +1,4 @@
-//! The stage on which a simulated run takes place: scenario, nodes, clock, and the truth about it.
-//!
-//! Rule: a part that acts is given the stage and returns what other parts have to do; nothing on the
-//! stage calls back.
+//! The state that all parts of the simulator share: scenario, nodes, clock and ground truth.
 
 use std::fmt;
 
@@ -14,7 +11,6 @@ use crate::sim::scenario::Scenario;
 use crate::sim::trace::Trace;
 use crate::{Hash, Input};
 
-/// All that the parts of a world share.
 #[derive(Debug)]
 pub(crate) struct Stage {
     pub(crate) scenario: Scenario,
@@ -28,7 +24,6 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    /// The stage of `scenario` before anything happened.
     pub(crate) fn new(scenario: Scenario, trace: Option<usize>) -> Self {
         Self {
             facts: Facts::of(&scenario),
@@ -41,7 +36,6 @@ impl Stage {
         }
     }
 
-    /// The current moment.
     pub(crate) fn now(&self) -> Moment {
         self.events.now()
     }
@@ -76,7 +70,7 @@ impl Stage {
         self.scenario.lost > 0 && !self.is_healed && self.rng.hit(self.scenario.lost)
     }
 
-    /// Has a node notice that its store does not have a blob any more.
+    /// Tells a node that its store has lost a blob.
     pub(crate) fn lose(&mut self, node: usize, hash: Hash) {
         self.push_input(node, Input::Lost { hash });
     }

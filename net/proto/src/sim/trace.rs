@@ -1,7 +1,7 @@
 //! The record of a run, as lines for a reader and as one hash for a comparison.
 //!
-//! Rule: nothing is written unless asked for; a run that failed is simply run again with the trace
-//! on, because the same seed gives the same run.
+//! Nothing is written unless asked for; a run that failed is simply run again with the trace on,
+//! because the same seed gives the same run.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -9,7 +9,6 @@ use std::fmt;
 use crate::sim::clock::Moment;
 use crate::{Hash, NodeId};
 
-/// The record of a run, when asked for.
 #[derive(Debug, Default)]
 pub(crate) struct Trace {
     written: Option<Written>,
@@ -53,7 +52,6 @@ impl Trace {
         self.written.as_ref().map(|written| Hash(*written.hasher.finalize().as_bytes()))
     }
 
-    /// The last lines.
     pub(crate) fn lines(&self) -> Vec<String> {
         self.written.iter().flat_map(|written| written.last.iter().cloned()).collect()
     }

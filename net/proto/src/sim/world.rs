@@ -1,8 +1,8 @@
 //! A simulated network of nodes, and the course of a run on it.
 //!
-//! Rule: a checked run has two phases, the faults and then the healing, and everything that must
-//! hold is checked after every event. A predicted run is the same without the checks; it ends
-//! when the first node has the model.
+//! A checked run has two phases, the faults and then the healing, and everything that must hold is
+//! checked after every event. A predicted run is the same without the checks; it ends when the first
+//! node has the model.
 
 use crate::Input;
 use crate::sim::checks::{final_checks, findings};
@@ -22,8 +22,7 @@ use crate::sim::schedule::Schedule;
 /// The time within which all faults must have happened, ms.
 const FAULTS_MS: u64 = 600_000;
 
-/// The time for which the world continues when all is done, to see that it stays so, ms: by then the
-/// last stray message of a dead node has arrived, and the silence after it is over.
+/// The run continues this long after its end, ms, until all stray messages and timeouts have passed.
 const AFTERWARDS_MS: u64 = 12_000;
 
 /// The most by which a leaving node exceeds its linger time, by a stall or a late wake-up, ms.
@@ -37,7 +36,6 @@ pub struct World {
     progress: Progress,
     /// The moment at which a machine was last started.
     started: Moment,
-    /// Nodes that crashed.
     crashes: u64,
     /// Steps of the plan, over all shards.
     steps: u64,
@@ -130,7 +128,7 @@ impl World {
         Failure { seed: stage.scenario.seed, at, rule, lines }
     }
 
-    /// A failure to get on, with the state of all nodes.
+    /// Describes a stuck run, with the state of all nodes.
     fn unfinished(&self, rule: &str) -> String {
         let done = self.shells.training.steps();
         format!("{rule}; {}", findings::situation(&self.shells.stage, done, self.steps))
@@ -285,7 +283,6 @@ impl World {
         node.map_or(Ok(()), |node| self.shells.handle(node, input))
     }
 
-    /// The faults are over.
     fn heal(&mut self) {
         let Shells { stage, transport, .. } = &mut self.shells;
         stage.note(format_args!("healed"));

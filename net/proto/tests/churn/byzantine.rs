@@ -1,6 +1,4 @@
-//! Machines that lie, and stores that lose what they held.
-//!
-//! Rule: wrong bytes, false messages and, where all work is checked, false work cost time and nothing else.
+//! Lying machines and failing stores. They may cost time, but never change the model.
 
 use ffp2p_proto::{
     AUDIT_ALL, Config, Placement, Plan, Role,
@@ -23,7 +21,7 @@ fn a_liar_changes_nothing() {
     });
 }
 
-/// A liar announces states of other steps, which only reading them tells from the right ones.
+/// A liar announces states of other steps, which are exposed only by loading them.
 #[test]
 fn a_forged_checkpoint_is_found_out() {
     each("a_forged_checkpoint_is_found_out", 100, |seed| {
@@ -51,8 +49,8 @@ fn lost_blobs_are_fetched_or_made_again() {
 
 /// A thief claims all work, for itself and for peers that do not exist, and never does any of it.
 #[test]
-fn who_takes_work_and_does_not_do_it_does_not_stop_the_run() {
-    each("who_takes_work_and_does_not_do_it_does_not_stop_the_run", 60, |seed| {
+fn stolen_leases_do_not_stop_the_run() {
+    each("stolen_leases_do_not_stop_the_run", 60, |seed| {
         let rng = &mut draws(seed);
         let mut plan = Scenario::drawn(seed, 1).plan;
         plan.placement = Placement::AllLayers;
@@ -80,7 +78,7 @@ fn cheated(seed: u64, percent: u64) -> Scenario {
     audited(scenario, percent)
 }
 
-/// The same run where each peer spends so much of its own work on others' chapters.
+/// The same run with this share of audits.
 fn audited(mut scenario: Scenario, audit_percent: u64) -> Scenario {
     let default = scenario.config.clone();
     for machine in &mut scenario.machines {
@@ -112,10 +110,10 @@ fn no_audit_accuses_an_honest_peer() {
     });
 }
 
-/// Somebody who trains nothing announces a whole false model, again and again, once others are at work.
+/// A peer that trains nothing keeps announcing a false final model.
 #[test]
-fn who_does_no_work_cannot_end_the_run() {
-    each("who_does_no_work_cannot_end_the_run", 60, |seed| {
+fn a_peer_that_trains_nothing_cannot_end_the_run() {
+    each("a_peer_that_trains_nothing_cannot_end_the_run", 60, |seed| {
         let rng = &mut draws(seed);
         let plan = Scenario::drawn(seed, 1).plan;
         let plan = Plan { placement: Placement::AllLayers, feedback: false, ..plan };

@@ -1,13 +1,11 @@
 //! Faults of honest machines and of the network: late joins, leaves, losses, cuts, stalls, crashes.
-//!
-//! Rule: they delay a run and never change or stop it.
 
 use ffp2p_proto::Role;
 use ffp2p_proto::sim::{Fault, Scenario, When, World};
 
 use crate::support::{all_return, any_fault, draws, each, late};
 
-/// Steps of training that scoring an epoch takes as long as, in the simulator.
+/// The simulated cost of scoring an epoch, in training steps.
 const SCORING_STEPS: u64 = 10;
 
 /// Epochs whose checkpoints are kept until they are scored.

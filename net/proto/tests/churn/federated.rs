@@ -1,8 +1,4 @@
-//! Runs in which each machine trains on data of its own, in rotation.
-//!
-//! Rule: there is no sequential run to compare with, so the record of who trained what takes its
-//! place: all the data and the record together give the same bytes. Nothing but checkpoints is ever
-//! given away; the simulator refuses anything else in every run.
+//! Federated runs. There is no sequential reference, so the provenance is replayed on all the data.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -57,7 +53,7 @@ impl Replay<'_> {
         sources.map(batch).collect()
     }
 
-    /// What a machine changes in every shard when it trains a branch of these steps.
+    /// A machine's changes to every shard for a branch of these steps.
     fn changes(&self, steps: &Range<u64>, machine: usize) -> Vec<Vec<u8>> {
         let mathematics = &self.mathematics[machine];
         let (mut made, mut changes): (Vec<Vec<Vec<u8>>>, _) = (Vec::new(), Vec::new());
@@ -87,7 +83,7 @@ impl Replay<'_> {
         changes
     }
 
-    /// A chapter whose end is made of what its branches changed.
+    /// Replays a merged chapter.
     fn merged(&mut self, chapter: u64) {
         let end = self.plan.chapter_start(chapter + 1);
         let branches = 0..self.plan.branches_of(chapter);
@@ -193,8 +189,7 @@ fn the_record_replays() {
         scenario
     };
     let runs = each("the_record_replays", 100, scenario);
-    // What a lost machine began, another one does again on its own data, and some may have heard of the
-    // first result alone.
+    // A crashed machine's work is redone on other data, and some peers may know only the first result.
     let is_exempt = |seed, report: &Report| {
         let is_loss = |(_, fault): &(When, Fault)| matches!(fault, Fault::Crash(_));
         report.rivals > 0 && scenario(seed).schedule.iter().any(is_loss)

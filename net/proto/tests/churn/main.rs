@@ -1,8 +1,7 @@
-//! Whole runs in the simulator, with everything that happens to a run.
+//! Whole runs in the simulator. Each must end with the sequential run's model, despite all faults.
 //!
-//! Rule: every run ends with the sequential run's model, whatever happened to it. A failing seed says
-//! how to replay it: `SEED=n` runs one seed alone and shows its last events (`LINES=n` of them,
-//! `WIDTH=n` characters of each); `SEEDS=n` runs another number of seeds.
+//! A tenth of the seeds run by default, all with `FFP2P_LONG_TESTS=1`, and n with `SEEDS=n`. `SEED=n`
+//! replays one and shows its last events (`LINES=n` of them, `WIDTH=n` characters each).
 
 mod byzantine;
 mod faults;

@@ -1,21 +1,19 @@
-//! Nodes whose user needs the machine for a while.
-//!
-//! Rule: who pauses begins nothing, keeps what it has, and goes on later; the model is the same.
+//! Paused nodes: they begin no work, keep their blobs, and resume later.
 
 use ffp2p_proto::sim::{Fault, Scenario, When};
 
 use crate::support::{again, all_return, any_fault, draws, each};
 
 #[test]
-fn pausing_nodes_go_on() {
-    each("pausing_nodes_go_on", 200, |seed| {
+fn paused_nodes_resume() {
+    each("paused_nodes_resume", 200, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(1, 5);
         let mut scenario = Scenario::drawn(seed, workers as usize);
         for _ in 0..rng.between(1, 4) {
             let machine = rng.below(workers) as usize;
             let (begin, length) = (rng.between(20, 900), rng.below(20_000));
-            // A lone node does nothing more until it goes on.
+            // A lone node makes no progress until it resumes.
             scenario = scenario
                 .then(When::Done(begin), Fault::Pause(machine))
                 .then(When::After(length), Fault::Resume(machine));
@@ -36,8 +34,7 @@ fn one_pauses_for_ever() {
     });
 }
 
-/// Nothing is lost, however long: the checkpoints are where they were, and each node has its shards or
-/// gives them to whoever is first to go on.
+/// No checkpoint is lost, and the first node to resume gets the shards.
 #[test]
 fn all_pause_at_once() {
     let runs = each("all_pause_at_once", 100, |seed| {

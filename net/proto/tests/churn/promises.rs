@@ -1,6 +1,6 @@
 //! Promises besides the model's bytes: chapters checked, copies held, messages sent.
 //!
-//! Rule: these runs have the sizes and times of real ones, because small fast runs hide such faults.
+//! These runs have the sizes and times of real ones, because small fast runs hide such faults.
 
 use std::rc::Rc;
 

@@ -1,6 +1,4 @@
 //! Seeds, and faults to draw from: shared by all tests of churn.
-//!
-//! Rule: a failing seed says how to replay it, in every test.
 
 use ffp2p_proto::Role;
 use ffp2p_proto::sim::{Fault, Report, Rng, Scenario, When, World};
@@ -11,7 +9,7 @@ const LINES: usize = 100;
 /// Characters of each of them to show.
 const WIDTH: usize = 240;
 
-/// Runs from which on they are a sample: fewer say nothing about a sum.
+/// Fewer runs than this say nothing about a sum.
 const SAMPLE: usize = 16;
 
 /// Without `FFP2P_LONG_TESTS=1`, a test runs one in this many of its seeds.
@@ -23,7 +21,6 @@ pub(crate) struct Runs {
     runs: Vec<(u64, Report)>,
 }
 
-/// A number from the environment.
 #[expect(clippy::disallowed_methods, reason = "the environment names the seeds")]
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
@@ -40,8 +37,9 @@ fn fail(name: &str, first: &str, seeds: &[u64]) -> ! {
 
 /// Runs the seeds of a test, or the one that the environment names.
 pub(crate) fn each(name: &'static str, seeds: u64, scenario: impl Fn(u64) -> Scenario) -> Runs {
-    let seeds = if number("FFP2P_LONG_TESTS") == Some(1) { seeds } else { seeds.div_ceil(SHORT_PART) };
-let only = number("SEED");
+    let seeds =
+        if number("FFP2P_LONG_TESTS") == Some(1) { seeds } else { seeds.div_ceil(SHORT_PART) };
+    let only = number("SEED");
     let lines = only.map(|_| number("LINES").map_or(LINES, |lines| lines as usize));
     let seeds = only.map_or(0..number("SEEDS").unwrap_or(seeds), |seed| seed..seed + 1);
     let (mut runs, mut bad) = (Vec::new(), Vec::new());
@@ -71,12 +69,10 @@ impl Runs {
         }
     }
 
-    /// A measure of every run.
     pub(crate) fn measure<T>(&self, of: impl Fn(&Report) -> T) -> Vec<T> {
         self.runs.iter().map(|(_, report)| of(report)).collect()
     }
 
-    /// A measure of all runs together.
     pub(crate) fn sum(&self, of: impl Fn(&Report) -> u64) -> u64 {
         self.runs.iter().map(|(_, report)| of(report)).sum()
     }

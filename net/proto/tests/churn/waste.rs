@@ -1,7 +1,4 @@
 //! The work and the time that churn costs.
-//!
-//! Rule: a machine that comes, goes or dies costs little beyond its own share, and the tests say how
-//! much.
 
 use ffp2p_proto::sim::{Fault, Report, Scenario, When};
 use ffp2p_proto::{Config, LayerPlan, Placement, Plan};
@@ -34,7 +31,7 @@ fn a_flapping_node_moves_few_shards() {
 
 /// Shards go to machines that come later, and hardly a chapter is trained twice for that.
 #[test]
-fn a_shard_that_moves_goes_on_where_it_was() {
+fn a_moved_shard_keeps_its_progress() {
     const CHAPTER: u64 = 100;
     let joined = |seed| {
         let rng = &mut draws(seed);
@@ -47,19 +44,17 @@ fn a_shard_that_moves_goes_on_where_it_was() {
         let scenario = late(scenario, share, 100);
         late(scenario, share + rng.between(100, 400), 100)
     };
-    let runs = each("a_shard_that_moves_goes_on_where_it_was", 16, joined);
+    let runs = each("a_moved_shard_keeps_its_progress", 16, joined);
     let (moves, again) = (runs.sum(|it| it.terms.saturating_sub(it.shards)), runs.sum(again));
     let is_little = again * 50 <= moves * CHAPTER;
     assert!(!runs.is_sample() || is_little, "{again} steps again for {moves} moves");
 }
 
-/// All die at once, and two of four come back. Any two have all checkpoints but the newest, and that
-/// one too when the next chapter is half done: copies are spread over that time, so that they hold up
-/// no step. Every shard goes back to the furthest checkpoint that is left of the one that has the
-/// least, because batches died with their makers; so each shard loses its lead over that one, too: at
-/// most a window a layer.
+/// All crash at once, and two of four return. Any two have the newest checkpoint once the next chapter
+/// is half done. Batches are lost, so each shard also loses its lead over the slowest: at most a window
+/// per layer.
 #[test]
-fn any_two_of_four_go_on_from_the_last_chapters() {
+fn any_two_of_four_resume_from_the_last_chapters() {
     const CHAPTER: u64 = 200;
     let layer = LayerPlan { shards: 1, step_cost: 250 };
     let plan = Plan { layers: vec![layer; 4], ..Scenario::drawn(0, 1).plan };
@@ -83,7 +78,7 @@ fn any_two_of_four_go_on_from_the_last_chapters() {
         }
         scenario
     };
-    let runs = each("any_two_of_four_go_on_from_the_last_chapters", 20, all_die);
+    let runs = each("any_two_of_four_resume_from_the_last_chapters", 20, all_die);
     let lead: u64 =
         (0..plan.layers.len() as u64).map(|layers| layers * Config::default().window).sum();
     let most = CHAPTER * 3 / 2 * plan.shard_count() as u64 + lead;
@@ -93,7 +88,7 @@ fn any_two_of_four_go_on_from_the_last_chapters() {
     assert!(!runs.is_sample() || is_less, "{again} steps again in {count} runs");
 }
 
-/// A fifth machine gets all its shards at one chapter's end, and makes up for the stop that this is.
+/// A fifth machine gets all its shards at one chapter's end, and makes up for that interruption.
 #[test]
 fn a_newcomer_soon_makes_a_run_faster() {
     let layer = LayerPlan { shards: 8, step_cost: 3_000 };

@@ -1,6 +1,4 @@
-//! The claims of a node: what it tells its peers, its user and its trainer.
-//!
-//! Rule: a claim is true in the sequential run, and whatever it says is held is in the store.
+//! Checks that a node's messages and notices match the sequential run and its store.
 
 use crate::sim::checks::facts::{Facts, ensure};
 use crate::sim::machine::store::Store;
@@ -35,13 +33,12 @@ pub(crate) fn message(facts: &Facts, store: &Store, message: &Message) -> Result
             let end = facts.plan.chapters() * facts.plan.recorded_parts();
             ensure(span.first <= span.last && span.last < end, || format!("{span:?}"))
         }),
-        // Found false by computing; its start is held for others.
+        // The starts must be held, so that others can verify it.
         Message::Corrected(it) => it.starts.iter().try_for_each(|it| stored(store, &it.blob.hash)),
         Message::Leases(_) | Message::Goodbye => Ok(()),
     }
 }
 
-/// Checks that a blob is in the store.
 pub(crate) fn stored(store: &Store, hash: &Hash) -> Result<(), String> {
     ensure(store.contains(hash), || format!("{hash:?} is not in the store"))
 }

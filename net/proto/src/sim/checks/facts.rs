@@ -1,6 +1,4 @@
-//! The truth about a simulated run, by which checks measure.
-//!
-//! Rule: it follows from the scenario, and from what trainers made where there is no other way.
+//! The ground truth of a simulated run.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -13,7 +11,6 @@ use crate::{
     Score, ShardId,
 };
 
-/// Facts that hold for every node.
 #[derive(Debug)]
 pub(crate) struct Facts {
     pub(crate) plan: Plan,
@@ -23,18 +20,15 @@ pub(crate) struct Facts {
     pub(crate) made: Option<Made>,
     /// Blobs that one node may hold at once.
     pub(crate) max_blobs: usize,
-    /// The nodes that lie.
     pub(crate) liars: BTreeSet<NodeId>,
-    /// Blobs of theirs that are offered or announced by their right hash, but are no batch and not
-    /// the checkpoint that they pass for.
+    /// The liars' blobs that match their hash but are invalid.
     pub(crate) junk: BTreeSet<Hash>,
-    /// Whether what is false in the middle of the run is left for audits to find.
+    /// Whether false intermediate results are left for audits to find.
     is_lax: bool,
 }
 
 impl Facts {
-    /// The facts of a scenario before anything happened. A run that is predicted is not checked, and
-    /// has none.
+    /// A forecast is not checked, so it gets no reference run.
     pub(crate) fn of(scenario: &Scenario) -> Self {
         let plan = scenario.plan.clone();
         let is_checked = scenario.costs.is_none();
@@ -51,7 +45,7 @@ impl Facts {
         }
     }
 
-    /// Whether anything is about that is well-formed and false.
+    /// Whether well-formed false results are in circulation.
     pub(crate) fn has_false(&self) -> bool {
         self.is_lax || !self.junk.is_empty()
     }
@@ -75,7 +69,6 @@ impl Facts {
         self.is_lax || self.reference.as_ref().is_none_or(|run| right(run).as_ref() == Some(found))
     }
 
-    /// Checks an announced checkpoint.
     pub(crate) fn checkpoint(&self, found: &Checkpoint) -> Result<(), String> {
         let what = (found.blob, found.loss_micro);
         let right = |run: &Reference| {
@@ -89,7 +82,6 @@ impl Facts {
         ensure(self.plan.is_boundary(found.step), || format!("{found:?} is no chapter's end"))
     }
 
-    /// Checks an announced change.
     pub(crate) fn change(&self, found: &Change) -> Result<(), String> {
         let Change { shard, chapter, branch, blob, loss_micro, .. } = *found;
         let right = |run: &Reference| run.change((chapter, shard, branch), &self.plan);
@@ -125,7 +117,6 @@ impl Facts {
         ensure(fits, || format!("shard {shard}: wrong changes are merged"))
     }
 
-    /// Checks an announced score.
     pub(crate) fn score(&self, found: &Score) -> Result<(), String> {
         ensure(self.is(found, |run| run.score(found.epoch)), || {
             format!("{found:?} is not what the sequential run has")
@@ -147,17 +138,14 @@ impl Facts {
     }
 }
 
-/// Chapters shorter than this make a checkpoint in nearly every step: there are many before others
-/// report their copies or the shards above advance, and only their number in the run bounds them.
+/// Shorter chapters make checkpoints faster than replicas are reported, so only the run's length bounds them.
 const SHORT_CHAPTER: u64 = 3;
 
 /// The least time that a step of a drawn plan takes, ms.
 const LEAST_STEP_MS: u64 = 5;
 
-/// Blobs that one node may hold: for every shard, a window and three chapters of its inputs and of
-/// its outputs, and its checkpoints; and what is being fetched. A shard that is refreshed needs a
-/// window of two chapters, or it could not train one while its reader reads the one before. Nothing is
-/// forgotten until it is noticed that a peer is gone which should have held it.
+/// The most blobs that a node may hold: per shard, a window and three chapters of inputs and outputs,
+/// and the checkpoints that pile up until a lost replica is noticed; plus the fetches in flight.
 fn max_blobs(plan: &Plan, config: &Config) -> usize {
     let least = if plan.refreshed { 2 * plan.chapter_steps } else { 0 };
     let batches = 2 * (config.window.max(least) + 3 * plan.chapter_steps) as usize;

@@ -1,6 +1,4 @@
 //! The checks once a healed world is done.
-//!
-//! Rule: no node that stays is left without the model, and the model is the sequential run's.
 
 use crate::Hash;
 use crate::known::trust::corrections::MAX_CORRECTIONS;
@@ -30,7 +28,7 @@ fn has_all(stage: &Stage, node: &Node) -> bool {
     is_model && node.scores.contains_key(&stage.scenario.plan.epochs())
 }
 
-/// Checks that a node which finishes was asked to, or shall once the run is done.
+/// Checks that a finishing node was asked to leave or to exit when done.
 pub(crate) fn may_finish(stage: &Stage, node: usize) -> Result<(), String> {
     if stage.nodes[node].leaving.is_none() && !stage.scenario.config.exit_when_done {
         return Err("a node finished that nobody asked to".to_owned());

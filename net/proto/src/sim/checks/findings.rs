@@ -1,6 +1,4 @@
 //! Findings about a whole world, from the views of its nodes.
-//!
-//! Rule: they are for reports and for the message of a failure; nothing is checked.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -11,8 +9,7 @@ use crate::sim::report::Trained;
 use crate::sim::stage::Stage;
 use crate::{Audits, NodeId, ShardView};
 
-/// The machine that trained each cell, as all nodes had it on record: those that are left know better
-/// than those that ended.
+/// The machine that trained each cell. The records of live nodes override those of stopped ones.
 pub(crate) fn ledger(stage: &Stage) -> Vec<Trained> {
     let machine = |id: NodeId| stage.nodes.number(id).map(|node| stage.nodes[node].machine);
     let honest = stage.nodes.iter().filter(|node| !lies(stage, node));

@@ -1,6 +1,4 @@
-//! Rules that must hold: after every event, and once all is done.
-//!
-//! Rule: a check changes nothing but its own memory.
+//! Invariants, checked after every event and at the end.
 
 pub(crate) mod claims;
 pub(crate) mod facts;

@@ -1,7 +1,4 @@
-//! The watch over one node: every input, every output, and the state between two events.
-//!
-//! Rule: it knows the sequential run and what this one node has asked for; nothing that is trained,
-//! fetched or forgotten escapes it, whichever nodes crash and whatever is lost.
+//! Checks every input and output of one node against the sequential run and its earlier requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +10,6 @@ use crate::{
     Term,
 };
 
-/// A load that was asked for.
 #[derive(Debug)]
 struct Load {
     load: u64,
@@ -37,7 +33,6 @@ pub(crate) struct Watch {
     /// Fetches not answered and not given up, with the peer that was asked.
     fetching: BTreeMap<Hash, NodeId>,
     terms: BTreeMap<ShardId, Term>,
-    /// Whether it was told to pause.
     paused: bool,
 }
 
@@ -68,7 +63,7 @@ impl Watch {
             Input::Trained { .. } | Input::Refreshed { .. } => self.training -= 1,
             Input::Refused { shard, load, step, .. } => {
                 self.training -= 1;
-                // It is asked for again, and what was in flight behind it after that.
+                // This step and those queued behind it will be requested again.
                 if let Some(found) = self.loads.get_mut(shard).filter(|found| found.load == *load) {
                     found.next = found.next.min(*step);
                 }
@@ -134,9 +129,7 @@ impl Watch {
                 ensure(is_new, || "it fetches what it has".to_owned())?;
                 let twice = self.fetching.insert(blob.hash, *from);
                 ensure(twice.is_none(), || format!("{:?} is being fetched twice", blob.hash))?;
-                ensure(self.fetching.len() <= MAX_FETCHES, || {
-                    "too many fetches".to_owned()
-                })
+                ensure(self.fetching.len() <= MAX_FETCHES, || "too many fetches".to_owned())
             }
             Output::Drop(_) | Output::HurryScore | Output::Diverged | Output::Finished => Ok(()),
             Output::Keep(checkpoint) => {
@@ -156,7 +149,7 @@ impl Watch {
                 if let Notice::PeerLeft { peer, .. } = notice {
                     self.fetching.retain(|_, from| from != peer);
                 }
-                // What a machine believes that computes falsely is no matter.
+                // A cheating machine's beliefs do not matter.
                 if facts.cheats(self.me) { Ok(()) } else { claims::notify(facts, notice) }
             }
         }

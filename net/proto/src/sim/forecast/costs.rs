@@ -1,8 +1,6 @@
-//! The work that takes a simulated machine's time, besides and within training.
+//! The cost of a simulated machine's work, in the unit of [`LayerPlan::step_cost`](crate::LayerPlan).
 //!
-//! Rule: one unit for all of it, that of [`LayerPlan::step_cost`](crate::LayerPlan): thousands of
-//! multiply-accumulates. A machine does one thing at a time, and what its network does is taken
-//! from its training, because a node trains on every core it has.
+//! Network work delays training, because a real node trains on all its cores.
 
 use crate::{Plan, ShardId};
 
@@ -21,7 +19,7 @@ pub struct Costs {
     pub refresh: Vec<u64>,
     /// Reading or writing a checkpoint of one shard.
     pub checkpoint: Vec<u64>,
-    /// Reading or writing what a branch changed in one shard.
+    /// Reading or writing a change of one shard.
     pub change: Vec<u64>,
     /// Scoring an epoch.
     pub evaluate: u64,

@@ -37,8 +37,7 @@ pub(crate) fn direct(message: &Message) -> u64 {
     DIRECT + encoded_size(message)
 }
 
-/// Bytes of the heartbeat of a node that trains nothing and knows of this many leases, as it goes to
-/// one peer. Numbers in it are taken to be as large as they usually become.
+/// Bytes of an idle node's heartbeat with this many leases, per receiver.
 pub fn idle_heartbeat_bytes(leases: usize) -> u64 {
     GOSSIP + (HEARTBEAT + leases * LEASE) as u64
 }

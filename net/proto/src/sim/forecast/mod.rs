@@ -1,6 +1,4 @@
-//! Predicting how long a run takes: what costs time, how big things are, how far the work is.
-//!
-//! Rule: a forecast adds costs to a simulated run and never changes what is decided in it.
+//! Predicts the duration of a run by adding costs to the real decisions.
 
 pub(crate) mod costs;
 pub(crate) mod message_size;

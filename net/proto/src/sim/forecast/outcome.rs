@@ -1,7 +1,7 @@
 //! The prediction of a run.
 //!
-//! Rule: times count from the first step, because how long nodes take to find each other says
-//! nothing of how fast they train.
+//! Times count from the first step, because how long nodes take to find each other says nothing of how
+//! fast they train.
 
 /// A part of the work.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,6 +1,4 @@
-//! The progress of a predicted run: when each part of its work was done, and the traffic until then.
-//!
-//! Rule: work that is done again is no progress.
+//! When each part of a predicted run was first done, and the traffic until then.
 
 use crate::Plan;
 use crate::sim::clock::Moment;
@@ -9,7 +7,6 @@ use crate::sim::forecast::outcome::Part;
 /// Parts into which all work is cut.
 const PARTS: u64 = 1_000;
 
-/// Work done so far.
 #[derive(Debug)]
 pub(crate) struct Progress {
     /// The moment of the first step.
@@ -21,13 +18,11 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// No progress yet.
     pub(crate) fn new(plan: &Plan) -> Self {
         let all = plan.shards().map(|shard| plan.cost(shard) * plan.end(shard)).sum();
         Self { began: None, work: (0, all), parts: Vec::new() }
     }
 
-    /// The moment of the first step.
     pub(crate) fn began(&self) -> Option<Moment> {
         self.began
     }

@@ -1,6 +1,4 @@
-//! The start of a node: its disk, its key, and the first reports of its trainer.
-//!
-//! Rule: a disk may have rotted meanwhile; what lost its hash is not used, as in a real folder.
+//! The start of a node: its disk, which may be damaged, and its first speed reports.
 
 use crate::sim::events::Event;
 use crate::sim::machine::node::{Disk, Node};
@@ -18,11 +16,7 @@ const MEASURE_MS: (u64, u64) = (50, 600);
 /// The time after which it reports its speed again, ms.
 const MEASURE_AGAIN_MS: (u64, u64) = (3_000, 9_000);
 
-/// Starts a node on `machine`, which keeps its disk or lost it; returns its number and the
-/// checkpoints that it found. Does nothing where a node is running.
-///
-/// # Errors
-/// If there is no such machine.
+/// Starts a node unless `machine` already runs one. Returns its number and the restored checkpoints.
 pub(crate) fn boot(
     stage: &mut Stage,
     machine: usize,
@@ -58,8 +52,7 @@ fn spoil(stage: &mut Stage, kept: &mut Disk) {
     kept.retain(|_, (checkpoint, bytes)| blob(mathematics, bytes) == checkpoint.blob);
 }
 
-/// Plans the reports of a trainer's speed: by a benchmark where the run is predicted, for then the
-/// trainer measures its steps; otherwise at some time, about right.
+/// Schedules the speed reports: a benchmark in a forecast, otherwise two noisy values.
 fn plan_speed(stage: &mut Stage, node: usize, speed: u64) {
     if stage.is_predicted() {
         stage.events.push(stage.now().after(BENCHMARK_MS), Event::Benchmarked { node });

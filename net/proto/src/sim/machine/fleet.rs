@@ -1,6 +1,6 @@
 //! Every node that there ever was, and the disks of machines that run none.
 //!
-//! Rule: nodes are numbered as they start and never removed; a machine runs at most one.
+//! Nodes are numbered as they start and never removed; a machine runs at most one.
 
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
@@ -8,7 +8,6 @@ use std::ops::{Index, IndexMut};
 use crate::NodeId;
 use crate::sim::machine::node::{Disk, Node};
 
-/// Nodes by number.
 #[derive(Debug, Default)]
 pub(crate) struct Fleet {
     nodes: Vec<Node>,
@@ -32,17 +31,14 @@ impl IndexMut<usize> for Fleet {
 }
 
 impl Fleet {
-    /// The number of nodes that there ever were.
     pub(crate) fn len(&self) -> usize {
         self.nodes.len()
     }
 
-    /// All nodes, in order of their numbers.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Node> {
         self.nodes.iter()
     }
 
-    /// The nodes that are running.
     pub(crate) fn living(&self) -> impl Iterator<Item = &Node> {
         self.nodes.iter().filter(|node| node.alive)
     }
@@ -52,7 +48,6 @@ impl Fleet {
         self.nodes.iter().position(|node| node.alive && node.machine == machine)
     }
 
-    /// The number of the node with this id.
     pub(crate) fn number(&self, id: NodeId) -> Option<usize> {
         self.by_id.get(&id).copied()
     }

@@ -1,6 +1,4 @@
 //! Machines: the decisions of a node, the shell around them, and a trainer.
-//!
-//! Rule: like a real shell it answers everything exactly once and decides nothing.
 
 pub(crate) mod boot;
 pub(crate) mod fleet;

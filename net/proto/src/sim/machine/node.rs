@@ -1,7 +1,4 @@
-//! One simulated node: the decisions and a shell of maps and queues around them.
-//!
-//! Rule: like a real shell it answers everything exactly once and decides nothing; and its clock
-//! agrees with no other node's.
+//! One simulated node: the state machine, its store, its trainer and its own drifting clock.
 
 use std::collections::BTreeMap;
 
@@ -66,7 +63,6 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// A process that starts now on a machine with `disk`.
     pub(crate) fn new(
         scenario: &Scenario,
         (number, machine): (usize, usize),
@@ -150,7 +146,7 @@ impl Node {
         Ok(())
     }
 
-    /// Checks what must hold between two events; with `looks`, also what a view shows.
+    /// Checks the invariants between two events; with `looks`, also those of a snapshot.
     pub(crate) fn after(&mut self, facts: &Facts, looks: bool) -> Result<(), String> {
         let Some(watch) = &mut self.watch else { return Ok(()) };
         let snapshot = looks.then(|| self.state.snapshot());

@@ -1,14 +1,11 @@
-//! Scoring an epoch, in the time that training leaves.
-//!
-//! Rule: it advances in short slices; while there is something to train, it gets a small part of the
-//! time, and a larger one where other epochs wait for their scores.
+//! Scores an epoch in short slices between training steps.
 
 use crate::Output;
 
 /// The time that scoring gets at once, microseconds.
 const SLICE_US: u64 = 20_000;
 
-/// Parts of the time that training gets for each one of scoring, and the same where others wait.
+/// Training time per unit of scoring time: normal, and hurried.
 const TRAINING_PARTS: (u64, u64) = (8, 1);
 
 /// The epoch that is being scored.
@@ -29,7 +26,6 @@ impl Scoring {
         self.hurries = false;
     }
 
-    /// Other epochs wait for this one.
     pub(crate) fn hurry(&mut self) {
         self.hurries = true;
     }
@@ -45,7 +41,6 @@ impl Scoring {
         (slice > 0).then_some(if trains { (1 + parts) * slice } else { slice })
     }
 
-    /// Takes the epoch that was scored.
     pub(crate) fn take(&mut self) -> Option<Output> {
         self.current.take().map(|(epoch, _)| epoch)
     }

@@ -1,6 +1,6 @@
 //! The shells of all nodes: they hand inputs to the decisions and carry out the outputs.
 //!
-//! Rule: nothing is carried out in zero time that takes time in a real node.
+//! Rule: work that takes time in a real node takes time here.
 
 use crate::sim::checks::final_checks;
 use crate::sim::clock::Moment;
@@ -30,7 +30,6 @@ pub(crate) struct Shells {
 }
 
 impl Shells {
-    /// No nodes yet.
     pub(crate) fn new(scenario: Scenario, trace: Option<usize>) -> Self {
         Self {
             transport: Transport::new(&scenario),
@@ -41,7 +40,6 @@ impl Shells {
         }
     }
 
-    /// The moment at which the first node had the whole model.
     pub(crate) fn complete(&self) -> Option<Moment> {
         self.complete
     }
@@ -50,7 +48,7 @@ impl Shells {
     pub(crate) fn start(&mut self, machine: usize, disk: bool) -> Result<(), String> {
         let Some((node, restored)) = boot(&mut self.stage, machine, disk)? else { return Ok(()) };
         for checkpoint in restored {
-            // Forged ones can share their bytes, and go with the first that is given up.
+            // Forged checkpoints can share a blob, which is dropped with the first of them.
             if self.stage.nodes[node].store.contains(&checkpoint.blob.hash) {
                 self.handle(node, Input::Restored(checkpoint))?;
             }
@@ -60,7 +58,6 @@ impl Shells {
         Ok(())
     }
 
-    /// A node ends.
     pub(crate) fn stop(&mut self, node: usize, cause: Cause) {
         self.stage.nodes.stop(node);
         self.transport.links.drop_node(&mut self.stage, node, cause);
@@ -119,7 +116,7 @@ impl Shells {
         let stage = &mut self.stage;
         let (now, name) = (stage.now(), (stage.nodes[node].machine, stage.nodes[node].id));
         stage.trace.line(now, Some(name), format_args!("<- {input:?}"));
-        // A view costs more than an event, and owners change with a notice only.
+        // Snapshots are expensive, so they are checked only at a new owner or a broadcast.
         let mut looks = false;
         for output in stage.nodes[node].handle(input, now) {
             looks |= matches!(output, Output::Notify(Notice::Owner(_)) | Output::Broadcast(_));

@@ -1,13 +1,9 @@
-//! The blobs of a node, and those that it lost.
-//!
-//! Rule: a blob that is read must be there, unless it was lost; anything else is an error of the
-//! decisions and ends the run.
+//! The blobs of a node. Reading one that the decisions have dropped fails the run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Hash;
 
-/// Blobs by name.
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     blobs: BTreeMap<Hash, Vec<u8>>,
@@ -22,27 +18,22 @@ impl FromIterator<(Hash, Vec<u8>)> for Store {
 }
 
 impl Store {
-    /// Adds a blob.
     pub(crate) fn insert(&mut self, hash: Hash, bytes: Vec<u8>) {
         self.blobs.insert(hash, bytes);
     }
 
-    /// The bytes of a blob.
     pub(crate) fn get(&self, hash: &Hash) -> Option<&Vec<u8>> {
         self.blobs.get(hash)
     }
 
-    /// Whether a blob is here.
     pub(crate) fn contains(&self, hash: &Hash) -> bool {
         self.blobs.contains_key(hash)
     }
 
-    /// The number of blobs.
     pub(crate) fn len(&self) -> usize {
         self.blobs.len()
     }
 
-    /// Forgets a blob.
     pub(crate) fn remove(&mut self, hash: &Hash) {
         self.blobs.remove(hash);
     }
@@ -53,15 +44,11 @@ impl Store {
         self.lost.insert(hash);
     }
 
-    /// Forgets every blob.
     pub(crate) fn clear(&mut self) {
         self.blobs.clear();
     }
 
-    /// The bytes of these blobs; `None` where one was lost.
-    ///
-    /// # Errors
-    /// If one is missing that was not lost.
+    /// The bytes of these blobs; `None` if one was lost, and an error if one was dropped.
     pub(crate) fn read(&self, hashes: &[Hash]) -> Result<Option<Vec<&[u8]>>, String> {
         let mut read = Vec::new();
         for hash in hashes {

@@ -1,7 +1,6 @@
-//! A trainer with one thread: it carries out its jobs, in order, and takes its time.
+//! A simulated trainer with one thread.
 //!
-//! Rule: it is no stricter than a real one: it does what [`Plan::can_train`] and
-//! [`Plan::can_hand_on`] say and refuses the rest.
+//! Rule: like a real one, it accepts exactly the steps of [`Plan::can_train`] and [`Plan::can_hand_on`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -17,10 +16,9 @@ use crate::sim::rng::Rng;
 use crate::sim::scenario::Scenario;
 use crate::{BlobRef, Input, Merge, Output, Parts, Plan, ShardId};
 
-/// Chapters in which whoever cheats does not, yet.
+/// A cheat trains this many chapters honestly first.
 const HONEST_CHAPTERS: u64 = 2;
 
-/// A shard that is in the trainer.
 #[derive(Clone, Debug)]
 struct Shard {
     load: u64,
@@ -37,7 +35,7 @@ pub(crate) struct Trainer {
     costs: Costs,
     /// Loads of a checkpoint that fail, per mille.
     unreadable: u64,
-    /// Chapters that it makes false, per mille.
+    /// Chapters that it falsifies, per mille.
     cheats: u64,
     rng: Rng,
     mathematics: Rc<dyn Mathematics>,
@@ -54,10 +52,8 @@ pub(crate) struct Trainer {
     speedometer: Option<Speedometer>,
 }
 
-/// The results of a job.
 #[derive(Debug, Default)]
 pub(crate) struct Finished {
-    /// The answer to the decisions.
     pub(crate) answer: Option<Input>,
     /// A report of the speed, when one is due.
     pub(crate) speed: Option<Input>,
@@ -92,13 +88,11 @@ impl Trainer {
         }
     }
 
-    /// The name of `bytes`.
     pub(crate) fn name(&self, bytes: &[u8]) -> BlobRef {
         blob(&*self.mathematics, bytes)
     }
 
-    /// The network passed on `size` bytes in these messages and copies of messages, which delays the
-    /// current job; returns the time that it took, microseconds.
+    /// Delays the current job by the cost of this traffic. Returns that cost, microseconds.
     pub(crate) fn steal(&mut self, size: u64, messages: u64, copies: u64) -> u64 {
         let costs = &self.costs;
         let work =
@@ -152,13 +146,11 @@ impl Trainer {
         Some(self.takes)
     }
 
-    /// Begins to score an epoch.
     pub(crate) fn score(&mut self, epoch: Output) {
         let us = (self.costs.evaluate * 1_000 / self.speed).max(self.costs.least_us);
         self.scoring.begin(epoch, us);
     }
 
-    /// The epoch that is being scored shall no longer wait for training.
     pub(crate) fn hurry_score(&mut self) {
         self.scoring.hurry();
     }
@@ -179,13 +171,12 @@ impl Trainer {
         }
     }
 
-    /// The speed by a benchmark; `None` where there was work that shows it.
+    /// The benchmarked speed; `None` if real steps are being measured.
     pub(crate) fn benchmark(&self) -> Option<u64> {
         let is_blank = self.speedometer.as_ref().is_none_or(Speedometer::is_blank);
         (self.jobs.is_empty() && is_blank).then_some(self.speed)
     }
 
-    /// Ends the current job.
     pub(crate) fn finish(&mut self, plan: &Plan, store: &mut Store) -> Result<Finished, String> {
         let Some(job) = self.jobs.pop_front() else { return Ok(Finished::default()) };
         // Each is `None` for jobs of another kind.
@@ -263,7 +254,7 @@ impl Trainer {
             let made = || mathematics.change(shard, &start, &state);
             let mut told = if plan.merges(shard) { made() } else { state.clone() };
             let is_free = shard == ShardId(0) && step >= HONEST_CHAPTERS * plan.chapter_steps;
-            // Where nobody cheats nothing is drawn: a seed stays the run that it was.
+            // Honest machines draw nothing here, which keeps their seeds stable.
             if is_free && self.cheats > 0 && self.rng.hit(self.cheats) {
                 // Well-formed, and wrong.
                 told.iter_mut().last().into_iter().for_each(|byte| *byte ^= 1);
@@ -343,7 +334,6 @@ impl Trainer {
     }
 }
 
-/// Puts bytes into the store.
 fn keep(mathematics: &dyn Mathematics, store: &mut Store, bytes: Vec<u8>) -> BlobRef {
     let blob = blob(mathematics, &bytes);
     store.insert(blob.hash, bytes);

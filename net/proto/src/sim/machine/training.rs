@@ -1,6 +1,6 @@
 //! The work of all trainers: jobs that begin, are lost or are done, and a record of their steps.
 //!
-//! Rule: a job takes time, and only the first training of a cell's step counts as progress.
+//! A job takes time, and only the first training of a cell's step counts as progress.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -15,7 +15,6 @@ use crate::{Hash, Input, Output, Recomputed, ShardId};
 /// A chapter takes this many times as long next to training as alone.
 const AUDIT_SHARE: u64 = 3;
 
-/// The steps that were trained.
 #[derive(Debug, Default)]
 pub(crate) struct Training {
     /// Cells' steps that were done by any node.
@@ -26,10 +25,8 @@ pub(crate) struct Training {
     trained: u64,
 }
 
-/// The results of a job.
 #[derive(Debug)]
 pub(crate) struct JobDone {
-    /// Inputs for the decisions.
     pub(crate) inputs: Vec<Input>,
     /// The shard that made a step that no node had done before.
     pub(crate) progress: Option<ShardId>,
@@ -41,20 +38,15 @@ impl Training {
         self.cells.len() as u64
     }
 
-    /// Steps trained, the repeated ones included.
     pub(crate) fn trained(&self) -> u64 {
         self.trained
     }
 
-    /// Machines that trained any.
     pub(crate) fn busy(&self) -> usize {
         self.busy.len()
     }
 
-    /// The current job of a node's trainer may be done; it is not where it was delayed meanwhile.
-    ///
-    /// # Errors
-    /// If it could not read a blob that was not lost.
+    /// Finishes a node's current job, or reschedules it if it was delayed.
     pub(crate) fn job_done(
         &mut self,
         stage: &mut Stage,
@@ -82,7 +74,7 @@ impl Training {
     }
 }
 
-/// Hands a job to a node's trainer, unless a blob turns out to be lost that it reads.
+/// Queues a job, unless one of its inputs turns out to be lost.
 pub(crate) fn begin(stage: &mut Stage, node: usize, job: Output) {
     if !reads_in_vain(stage, node, &job) && stage.nodes[node].trainer.push(job) {
         begin_job(stage, node);
@@ -95,11 +87,7 @@ fn begin_job(stage: &mut Stage, node: usize) {
     }
 }
 
-/// Has a node's trainer score an epoch, unless one of its checkpoints is forged or turns out to be
-/// lost. Returns what the decisions learn at once.
-///
-/// # Errors
-/// If the trainer could not read a blob that was not lost.
+/// Starts a score, unless a checkpoint is forged or lost. Returns any immediate answer.
 pub(crate) fn score(
     stage: &mut Stage,
     node: usize,
@@ -120,10 +108,7 @@ pub(crate) fn score(
     score_on(stage, node)
 }
 
-/// Continues scoring for a slice of time; returns the score once all is scored.
-///
-/// # Errors
-/// If the trainer could not read a blob that was not lost.
+/// Scores for one time slice; returns the score when it is done.
 pub(crate) fn score_on(stage: &mut Stage, node: usize) -> Result<Option<Input>, String> {
     if let Some(us) = stage.nodes[node].trainer.score_on() {
         stage.events.push(stage.now().after_us(us), Event::ScoringSlice { node });
@@ -133,10 +118,7 @@ pub(crate) fn score_on(stage: &mut Stage, node: usize) -> Result<Option<Input>, 
     trainer.scored(store).map_err(|rule| format!("{id}: {rule}"))
 }
 
-/// Has a node compute the lowest `layers` layers of a chapter again, next to its training.
-///
-/// # Errors
-/// If it could not read a blob that was not lost.
+/// Recomputes the lowest `layers` layers of a chapter, alongside training.
 pub(crate) fn audit(
     stage: &mut Stage,
     node: usize,
@@ -165,7 +147,7 @@ pub(crate) fn audit(
     Ok(())
 }
 
-/// A node has computed a chapter again; returns what its decisions learn.
+/// Stores an audit's results, and returns its answer.
 pub(crate) fn audited(
     stage: &mut Stage,
     node: usize,
@@ -182,8 +164,7 @@ pub(crate) fn audited(
     Input::Audited { chapter, made: Some(made) }
 }
 
-/// Has a node find the forged ones among the checkpoints of a model, which it reads all; returns
-/// whether there were any.
+/// Reports a model's forged checkpoints as unusable. Returns whether there were any.
 pub(crate) fn refuse_forged(
     stage: &mut Stage,
     node: usize,
@@ -199,7 +180,7 @@ pub(crate) fn refuse_forged(
     !forged.is_empty()
 }
 
-/// Draws whether a blob turns out to be lost that a job reads; if so, the job is not done.
+/// Draws whether an input of a job is lost, and if so fails the job.
 fn reads_in_vain(stage: &mut Stage, node: usize, job: &Output) -> bool {
     let lost = reads_of(job).into_iter().find(|_| stage.draws_loss());
     let Some((hash, undone)) = lost.zip(undone(job, None)) else { return false };

@@ -1,13 +1,11 @@
-//! Numbers that stand for what real training measures: hashes, losses, scores.
-//!
-//! Rule: each depends on everything that the real one depends on, and on nothing else.
+//! Stand-ins for the hashes, losses and scores of real training.
 
 use crate::{BlobRef, Hash, Score};
 
 /// Test samples that an evaluation pretends to look at.
 const SAMPLES: u32 = 10_000;
 
-/// One hash over parts, which their lengths keep apart.
+/// A hash of length-prefixed parts.
 pub(crate) fn mix(purpose: &str, numbers: &[u64], parts: &[&[u8]]) -> Hash {
     let mut hasher = blake3::Hasher::new();
     hasher.update(purpose.as_bytes());

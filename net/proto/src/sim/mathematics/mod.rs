@@ -46,11 +46,10 @@ pub trait Mathematics: fmt::Debug {
     /// The change that a branch made to `shard`, from its chapter's start to its own end.
     fn change(&self, shard: ShardId, start: &[u8], end: &[u8]) -> Vec<u8>;
 
-    /// The state of `shard` after `step` steps, made of the chapter's start and of what its branches
-    /// changed or their mean, and that mean.
+    /// Merges changes, or their mean, into `start`. Returns the state after `step` steps, and the mean.
     ///
     /// # Errors
-    /// The first of the changes that is none.
+    /// The index of the first invalid change.
     fn merge(
         &self,
         shard: ShardId,
@@ -62,8 +61,7 @@ pub trait Mathematics: fmt::Debug {
     /// Whether `state` is a state of `shard` after `step` steps.
     fn is_state(&self, shard: ShardId, step: u64, state: &[u8]) -> bool;
 
-    /// Whether a trainer can read `bytes` as a batch; where it cannot and the hash is right, their
-    /// sender lies. Needed only where a machine lies.
+    /// Whether `bytes` decode as a batch. Needed only if a machine lies.
     fn is_batch(&self, _bytes: &[u8]) -> bool {
         true
     }
@@ -74,7 +72,6 @@ pub trait Mathematics: fmt::Debug {
     }
 }
 
-/// The blob name of `bytes`.
 pub(crate) fn blob(mathematics: &dyn Mathematics, bytes: &[u8]) -> BlobRef {
     BlobRef { hash: Hash::of(bytes), size: mathematics.size(bytes) }
 }

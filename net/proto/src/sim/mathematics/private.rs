@@ -1,13 +1,9 @@
-//! The record of what was made in a run in which each machine has data of its own.
-//!
-//! Rule: there is no sequential run to compare with, so what was made is written down instead:
-//! activation batches, none of which may leave its machine, and cells that two machines trained.
+//! The record of a federated run: batches, which must stay on their machine, and rival checkpoints.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Hash, Input, ShardId};
 
-/// The results of all trainers.
 #[derive(Debug, Default)]
 pub(crate) struct Made {
     batches: BTreeSet<Hash>,
@@ -17,7 +13,6 @@ pub(crate) struct Made {
 }
 
 impl Made {
-    /// Notes the answer of a trainer.
     pub(crate) fn note(&mut self, answer: &Input) {
         if let Input::Refreshed { batch, .. } = answer {
             self.batches.insert(batch.hash);
@@ -29,7 +24,6 @@ impl Made {
         }
     }
 
-    /// Whether `hash` is of activations.
     pub(crate) fn is_batch(&self, hash: &Hash) -> bool {
         self.batches.contains(hash)
     }

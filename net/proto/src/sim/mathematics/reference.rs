@@ -1,7 +1,4 @@
-//! The sequential run: what one process alone would have trained.
-//!
-//! Rule: it goes through the plan in order, knows nothing of nodes, and every honest checkpoint,
-//! batch and score of a simulated run must equal one of its own.
+//! The sequential run. Every honest checkpoint, batch and score must equal one of its own.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,7 +16,7 @@ pub(crate) struct Reference {
     batches: Vec<Vec<BlobRef>>,
     /// By chapter, shard, and branch or the mean of all.
     changes: BTreeMap<(u64, ShardId, Option<u16>), BlobRef>,
-    /// The losses told with merged checkpoints, by shard and steps done.
+    /// The losses announced with merged checkpoints, by shard and step.
     losses: BTreeMap<(ShardId, u64), u64>,
     /// By epoch, from 1.
     scores: BTreeMap<u64, Score>,
@@ -35,7 +32,6 @@ struct Inputs<'a> {
 }
 
 impl Reference {
-    /// Trains `plan` in one go.
     pub(crate) fn of(plan: &Plan, mathematics: &dyn Mathematics) -> Self {
         let mut now: Vec<Vec<u8>> = plan.shards().map(|shard| mathematics.initial(shard)).collect();
         let mut reference = Self {
@@ -66,7 +62,7 @@ impl Reference {
         reference
     }
 
-    /// Trains the branches of a chapter, each from its start, and merges what they changed.
+    /// Trains and merges the branches of a chapter.
     fn branches(
         &mut self,
         plan: &Plan,
@@ -182,7 +178,6 @@ impl Reference {
         Some((*state, merged.unwrap_or_else(|| loss_micro(state))))
     }
 
-    /// The activation batch of `shard` for `step`.
     pub(crate) fn batch(&self, shard: ShardId, step: u64) -> Option<BlobRef> {
         self.batches.get(usize::from(shard.0))?.get(usize::try_from(step).ok()?).copied()
     }
@@ -203,8 +198,7 @@ impl Reference {
     }
 }
 
-/// The states of all shards at the end of `chapter`, made again of those at its start, and what each branch
-/// changed in each shard.
+/// Recomputes `chapter` from its starts. Returns the final states and the branches' changes.
 pub(crate) fn chapter_again(
     plan: &Plan,
     mathematics: &dyn Mathematics,
@@ -255,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_and_refreshing_change_what_is_trained() {
+    fn tables_and_refreshing_change_the_result() {
         let online = Plan::example(&[1; 3], 7, 2);
         let feedback = Plan { feedback: true, ..online.clone() };
         let refreshed = Plan { refreshed: true, ..online.clone() };

@@ -1,7 +1,4 @@
-//! Training of which only the sizes are known: what a forecast computes in place of a step.
-//!
-//! Rule: bytes name their cell and nothing else, and count as much on the network as the real ones
-//! would.
+//! Training for forecasts: blobs only name their cell, but count with their real size.
 
 use crate::sim::mathematics::Mathematics;
 use crate::{Plan, ShardId};
@@ -93,7 +90,7 @@ impl Mathematics for Shapes {
         _: &[u8],
         changes: &[&[u8]],
     ) -> Result<(Vec<u8>, Vec<u8>), usize> {
-        // One that is alone is the mean, as any is of itself.
+        // A single change is its own mean.
         let mean = if let [one] = changes { one.to_vec() } else { name(MEAN, shard, step) };
         Ok((name(STATE, shard, step), mean))
     }

@@ -1,6 +1,4 @@
 //! Byzantine machines that train nothing and announce well-formed results all the same.
-//!
-//! Rule: only recomputing, or a failed fetch, tells their results from true ones.
 
 use std::rc::Rc;
 

@@ -1,9 +1,6 @@
-//! Byzantine machines: false messages and bytes besides those of their decisions.
+//! Byzantine machines that add arbitrary messages, corrupt bytes and undecodable blobs to their work.
 //!
-//! Rule: nothing here is checked to be harmless, only to be something that a stranger can send: any
-//! message of the protocol with anything in it, bytes that do not have their hash, and bytes that
-//! have it and are no batch. Facts that only auditing could tell from true ones (a score, a
-//! checkpoint of a real cell) are left out.
+//! Results that only an audit could expose are in `bluffs`.
 
 use crate::fake::messages::Bytes;
 use crate::sim::network::bluffs::leap;
@@ -26,7 +23,6 @@ const FALSE_BATCHES: u64 = 400;
 /// True broadcasts that a forged checkpoint follows, while there may be more, per mille.
 const FALSE_FACTS: u64 = 200;
 
-/// All Byzantine machines of a world.
 #[derive(Debug, Default)]
 pub(crate) struct Byzantine {
     /// Checkpoints that were forged.
@@ -36,7 +32,7 @@ pub(crate) struct Byzantine {
 }
 
 impl Byzantine {
-    /// The messages to all that a node sends after a true one; none where it is honest.
+    /// The false broadcasts that follow a true one; empty for an honest node.
     pub(crate) fn lies(&mut self, stage: &mut Stage, node: usize) -> Vec<Message> {
         let mut lies = Vec::new();
         if stage.is_liar(node) && stage.scenario.thefts {
@@ -67,8 +63,7 @@ impl Byzantine {
     }
 }
 
-/// Leases on all that is being done or comes next, for the liar itself or for nobody; `term` is higher than
-/// any that honest peers have come to.
+/// Leases on all current work, for the liar or an invented peer. `term` fences every honest owner.
 fn steal(stage: &mut Stage, node: usize, term: Term) -> Message {
     let (plan, me) = (&stage.facts.plan, stage.nodes[node].id);
     let known = stage.nodes[node].state.snapshot();
@@ -80,15 +75,15 @@ fn steal(stage: &mut Stage, node: usize, term: Term) -> Message {
     Message::Leases(tasks.map(|task| Lease { task, term, owner, from: 0 }).collect())
 }
 
-/// Damages the bytes that a node is about to serve, at times, where it is Byzantine.
+/// Sometimes damages the bytes that a liar serves.
 pub(crate) fn spoil_answer(stage: &mut Stage, node: usize, bytes: &mut Option<Vec<u8>>) {
     if stage.is_liar(node) && stage.rng.hit(FALSE_BLOBS) {
         bytes.iter_mut().for_each(|bytes| damage(bytes, &mut stage.rng));
     }
 }
 
-/// The announcement of a shard's state before its first step as its checkpoint of a chapter that is
-/// not done yet. `None` where the node holds those bytes already, which it may be about to drop.
+/// Passes off a shard's initial state as a future checkpoint. `None` if the node already holds those
+/// bytes, which it may be about to drop.
 fn forge(stage: &mut Stage, node: usize) -> Option<Message> {
     let known = stage.nodes[node].state.snapshot();
     let view = stage.rng.pick(&known.shards);
@@ -108,8 +103,7 @@ fn forge(stage: &mut Stage, node: usize) -> Option<Message> {
     Some(Message::Checkpoints(vec![checkpoint]))
 }
 
-/// The offer of bytes by their right hash that are no batch, for a step that a peer is about to
-/// read.
+/// Offers an undecodable batch for a step that a peer is about to read.
 fn offer_junk(stage: &mut Stage, node: usize) -> Message {
     let known = stage.nodes[node].state.snapshot();
     let view = stage.rng.pick(&known.shards);
@@ -127,7 +121,7 @@ fn hold_junk(stage: &mut Stage, node: usize, blob: BlobRef, bytes: Vec<u8>) {
     stage.nodes[node].store.insert(blob.hash, bytes);
 }
 
-/// Changes some bytes, so that they no longer have their hash.
+/// Changes some bytes, so that they no longer match their hash.
 pub(crate) fn damage(bytes: &mut Vec<u8>, rng: &mut Rng) {
     let at = rng.below(bytes.len() as u64) as usize;
     match rng.below(4) {

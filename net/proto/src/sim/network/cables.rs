@@ -1,8 +1,6 @@
-//! The cables between machines: late, lossy, repeating, overtaking, and cut at times.
+//! The cables between machines, with delay, loss, duplication, reordering and cuts.
 //!
-//! Rule: they are never kinder than real ones. A cut takes effect at once, but the ends learn of it
-//! late; each copy of a message has a fate of its own; copies that are under way when a link is cut
-//! are lost. Machines are numbered; which process runs on one is not known here.
+//! A cut takes effect at once and loses the messages in flight, but the ends notice it late.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +17,7 @@ const RESET_MS: (u64, u64) = (1, 60);
 /// The time in which it notices that nothing answers any more, ms.
 const TIMEOUT_MS: (u64, u64) = (500, 8_000);
 
-/// The reason for which the ends of a link will notice something.
+/// Why a link changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     /// It can be used (again).
@@ -30,7 +28,6 @@ pub(crate) enum Cause {
     Dead,
 }
 
-/// All cables between machines.
 #[derive(Debug)]
 pub(crate) struct Cables {
     weather: Weather,
@@ -64,7 +61,6 @@ impl Cables {
         self.cuts.extend(from.iter().flat_map(|&a| to.iter().map(move |&b| (a, b))));
     }
 
-    /// Lets everything pass again.
     pub(crate) fn heal(&mut self) {
         self.cuts.clear();
     }
@@ -74,7 +70,7 @@ impl Cables {
         !self.cuts.contains(&(from, to))
     }
 
-    /// Whether a connection can live between two machines: it needs both directions.
+    /// A connection needs both directions.
     pub(crate) fn can_connect(&self, a: usize, b: usize) -> bool {
         self.is_open(a, b) && self.is_open(b, a)
     }
@@ -124,7 +120,7 @@ impl Cables {
         self.occupy(from, to, size, now).after_us(delay)
     }
 
-    /// Has the cables of both ends carry `size` bytes; returns when they have, latency aside.
+    /// Occupies both cables with `size` bytes. Returns the end of the transfer, without latency.
     pub(crate) fn occupy(&mut self, from: usize, to: usize, size: u64, now: Moment) -> Moment {
         if self.weather.bytes_per_ms == 0 {
             return now;

@@ -1,6 +1,4 @@
-//! The links between nodes: those that can live, and those that their ends believe in.
-//!
-//! Rule: an end learns of a change late, and only of one that still holds when it looks.
+//! The connections between nodes. Each end notices a change late, and only if it has lasted.
 
 use std::collections::BTreeSet;
 
@@ -15,14 +13,13 @@ use crate::sim::stage::Stage;
 #[derive(Debug)]
 pub(crate) struct Links {
     pub(crate) cables: Cables,
-    /// Pairs of which the node believes that it is connected to the peer.
+    /// The connections that each node believes to be up.
     up: BTreeSet<(usize, usize)>,
-    /// Pairs of which the node will look at its link to the peer.
+    /// The connections that a node is about to check.
     noticing: BTreeSet<(usize, usize)>,
 }
 
 impl Links {
-    /// No links yet.
     pub(crate) fn new(scenario: &Scenario) -> Self {
         let cables = Cables::new(scenario.seed, scenario.weather.clone());
         Self { cables, up: BTreeSet::new(), noticing: BTreeSet::new() }
@@ -38,7 +35,7 @@ impl Links {
         self.cables.is_open(nodes[from].machine, nodes[to].machine)
     }
 
-    /// Whether a connection between two nodes can live.
+    /// Whether two nodes can be connected.
     pub(crate) fn can_connect(&self, nodes: &Fleet, a: usize, b: usize) -> bool {
         let (a, b) = (&nodes[a], &nodes[b]);
         a.alive && b.alive && self.cables.can_connect(a.machine, b.machine)
@@ -50,7 +47,7 @@ impl Links {
         self.relink(stage, &[node], cause);
     }
 
-    /// Has both ends notice, after a while, changes to the links of some nodes.
+    /// Schedules both ends to notice changes to the links of these nodes.
     pub(crate) fn relink(&mut self, stage: &mut Stage, of: &[usize], cause: Cause) {
         for &node in of {
             for peer in (0..stage.nodes.len()).filter(|&peer| peer != node) {
@@ -60,7 +57,6 @@ impl Links {
         }
     }
 
-    /// As [`relink`](Self::relink), for all nodes.
     pub(crate) fn relink_all(&mut self, stage: &mut Stage, cause: Cause) {
         let living = (0..stage.nodes.len()).filter(|&node| stage.nodes[node].alive);
         let living: Vec<usize> = living.collect();

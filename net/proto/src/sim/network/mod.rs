@@ -1,6 +1,4 @@
 //! The network between machines: weather, cables, links, and the bytes that pass.
-//!
-//! Rule: it is never kinder than a real one, and decides nothing.
 
 pub(crate) mod bluffs;
 pub(crate) mod byzantine;

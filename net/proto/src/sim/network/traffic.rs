@@ -1,6 +1,6 @@
 //! The bytes that pass, and what passing them on costs both ends.
 //!
-//! Rule: counted only where the run is predicted; a checked run pays nothing for its messages.
+//! Counted only where the run is predicted; a checked run pays nothing for its messages.
 
 use crate::sim::network::cables::Cables;
 use crate::sim::scenario::Scenario;
@@ -16,17 +16,14 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    /// No traffic yet.
     pub(crate) fn new(scenario: &Scenario) -> Self {
         Self { bytes: vec![0; scenario.machines.len()], us: 0 }
     }
 
-    /// Bytes in and out, by machine.
     pub(crate) fn bytes(&self) -> &[u64] {
         &self.bytes
     }
 
-    /// The time that all machines together spent on it, microseconds.
     pub(crate) fn us(&self) -> u64 {
         self.us
     }
@@ -80,7 +77,7 @@ impl Traffic {
     }
 }
 
-/// Has the cables of two nodes' machines carry `size` bytes.
+/// Occupies the cables of two nodes with `size` bytes.
 fn occupy(stage: &Stage, cables: &mut Cables, (from, to): (usize, usize), size: u64) {
     if stage.is_predicted() {
         let (here, there) = (stage.nodes[from].machine, stage.nodes[to].machine);

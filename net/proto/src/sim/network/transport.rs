@@ -1,7 +1,4 @@
 //! The transport between nodes: messages and blobs on their way.
-//!
-//! Rule: an event that concerns two nodes depends on the link between them at that moment. Inputs
-//! for the decisions are returned, not delivered.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -26,7 +23,7 @@ const GOSSIP_MESH: usize = 4;
 /// gossip; otherwise all receive it from its source.
 const MAX_LINKS: usize = 64;
 
-/// Everything that is under way, and counts of what was.
+/// The links and their counters.
 #[derive(Debug)]
 pub(crate) struct Transport {
     pub(crate) links: Links,
@@ -38,13 +35,11 @@ pub(crate) struct Transport {
 }
 
 impl Transport {
-    /// An empty network.
     pub(crate) fn new(scenario: &Scenario) -> Self {
         let (links, traffic) = (Links::new(scenario), Traffic::new(scenario));
         Self { links, traffic, asked: None, messages: 0, blobs: 0 }
     }
 
-    /// Bytes that passed, and their time.
     pub(crate) fn traffic(&self) -> &Traffic {
         &self.traffic
     }
@@ -137,7 +132,6 @@ impl Transport {
         arrives.then(|| Input::Received { from, message: message.clone() })
     }
 
-    /// Asks a peer for a blob.
     pub(crate) fn fetch(&mut self, stage: &mut Stage, node: usize, blob: BlobRef, from: NodeId) {
         let (token, now) = (stage.nodes[node].begin_fetch(blob, from), stage.now());
         let server = stage.nodes.number(from).filter(|at| self.links.is_up(node, *at));
@@ -147,7 +141,7 @@ impl Transport {
         stage.events.push(now.after(FETCH_TIMEOUT_MS), Event::GiveUp { node, token });
         let (here, there) = (stage.nodes[node].machine, stage.nodes[server].machine);
         let at = now.after_us(self.links.cables.delay(here, there));
-        // Everything that is fetched of one peer at one moment is asked for in one request.
+        // Simultaneous fetches from one peer share a request.
         let request = (node, server, now);
         if self.asked.replace(request) != Some(request) {
             let size = message_size::REQUEST;
@@ -161,10 +155,7 @@ impl Transport {
         }
     }
 
-    /// A node looks a blob up for another one, at the moment at which it is asked.
-    ///
-    /// # Errors
-    /// If it is an activation batch of data that must not leave its machine.
+    /// Serves a blob. Serving an activation batch of private data fails the run.
     pub(crate) fn serve(
         &mut self,
         stage: &mut Stage,

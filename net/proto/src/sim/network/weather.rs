@@ -1,6 +1,4 @@
 //! The quality of a network: latency, loss, repeats, strays, bandwidth.
-//!
-//! Rule: plain data with its units; how it is carried out belongs to the cables.
 
 /// The quality of a network.
 #[derive(Clone, Debug, PartialEq, Eq)]
