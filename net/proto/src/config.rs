@@ -9,8 +9,7 @@ pub const MAX_BATCHES_PER_MESSAGE: usize = 64;
 /// Fetches in flight at once, over all peers.
 pub const MAX_FETCHES: usize = 16;
 
-/// Bytes in flight beyond which no further checkpoint is fetched: both ends have what is on its way
-/// in memory.
+/// Bytes in flight beyond which no further checkpoint is fetched: both ends hold them in memory.
 pub const MAX_FETCH_BYTES: u64 = 16 << 20;
 
 /// Training steps handed to the trainer and not yet answered.
@@ -28,17 +27,17 @@ pub const AUDIT_ALL: u64 = u64::MAX;
 /// Timers (milliseconds) and windows (steps) of one peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Between heartbeats, ms, where peers are few ([`Config::heartbeat_interval_ms`]).
+    /// Heartbeat interval among few peers, ms. See [`Config::heartbeat_interval_ms`].
     pub heartbeat_ms: u64,
     /// A peer that was silent for this long is considered dead, ms.
     pub silent_ms: u64,
-    /// A lost connection leaves a peer this long to be heard by other ways, ms.
+    /// After a lost connection, a peer has this long to be heard through gossip, ms.
     pub disconnected_ms: u64,
     /// After its start a peer only listens for this long, ms: it may not be the first.
     pub listen_ms: u64,
-    /// An unanswered request or fetch is repeated after this long, ms.
+    /// An unanswered request for batches is repeated after this long, ms.
     pub retry_ms: u64,
-    /// A scoring that nobody answers for this long falls to the next peer in order, ms.
+    /// An unclaimed score passes to the next peer after this long, ms.
     pub score_ms: u64,
     /// A leaving or finished peer waits at most this long for the others, ms.
     pub linger_ms: u64,
@@ -46,12 +45,12 @@ pub struct Config {
     pub window: u64,
     /// Peers besides its maker that hold each checkpoint.
     pub replicas: usize,
-    /// Activation batches kept for whoever takes a reader over, at most, bytes; what readers have
-    /// not read yet is kept anyhow, but no more is made then.
+    /// Bytes of activation batches kept for recovery. Unread batches are always kept, but at the limit
+    /// no more are made.
     pub batch_bytes: u64,
-    /// Checkpoints held, beyond which no copies of others' are taken, bytes.
+    /// Bytes of held checkpoints beyond which no replicas are taken.
     pub copy_bytes: u64,
-    /// Whether checkpoints outlive the process: told to others, decides nothing.
+    /// Whether checkpoints outlive the process. For display only.
     pub on_disk: bool,
     /// A shard is moved only when the slowest peer's share shrinks by more than this, percent.
     pub margin_percent: u64,
@@ -63,17 +62,16 @@ pub struct Config {
     /// [`AUDIT_ALL`] it computes all of them. Above 0 it also verifies each peer's first result; with 0 it
     /// believes every peer.
     pub audit_percent: u64,
-    /// By which it draws them: others must not know it.
+    /// The secret seed for drawing chapters to audit.
     pub audit_seed: u64,
 }
 
-/// Peers that are few. Among more, each says less often how it is: all hear all others, which
-/// would take a growing part of everybody's time.
+/// Beyond this many peers heartbeats slow down, because their total cost grows quadratically.
 const FEW: u64 = 4;
 
 impl Config {
-    /// Between two heartbeats of a peer that knows `others` other peers, ms: never so long that silence
-    /// is near, or that a connection that is quiet in between counts as cut, which costs more.
+    /// The heartbeat interval among `others` other peers, ms. It stays well below the timeouts for
+    /// peers and connections.
     #[must_use]
     pub fn heartbeat_interval_ms(&self, others: usize) -> u64 {
         let longest = (3 * self.heartbeat_ms / 2).min(3 * self.silent_ms / 10);

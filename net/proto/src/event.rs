@@ -1,17 +1,17 @@
-//! The whole vocabulary between the decisions and the shell that carries them out.
+//! The interface between the state machine and the shell that carries out its decisions.
 //!
-//! Rule: the shell answers every [`Output::Load`], [`Output::Train`], [`Output::Refresh`],
-//! [`Output::Merge`], [`Output::Fetch`], [`Output::Evaluate`], [`Output::Audit`] and [`Output::Probe`] with exactly one
-//! [`Input`] that repeats its keys, and decides nothing. Its trainer does a shard's steps in order and no other, as
-//! [`Plan::can_train`] and [`Plan::can_hand_on`] say: so steps in flight behind one that was refused
-//! are refused too. What the store cannot read is told as [`Input::Lost`], and what was to read it
-//! is answered as not done.
+//! Rule: the shell decides nothing. It answers every [`Output::Load`], [`Output::Train`],
+//! [`Output::Refresh`], [`Output::Merge`], [`Output::Fetch`], [`Output::Evaluate`], [`Output::Audit`]
+//! and [`Output::Probe`] with exactly one [`Input`] that repeats its keys. The trainer accepts steps
+//! only in order ([`Plan::can_train`], [`Plan::can_hand_on`]), so one refusal also fails the steps
+//! queued behind it. An unreadable blob is reported as [`Input::Lost`], and the job that needed it
+//! fails.
 
 #[cfg(doc)]
 use crate::Plan;
 use crate::{BlobRef, Checkpoint, Hash, Lease, Message, NodeId, Role, Score, ShardId};
 
-/// One thing that happened.
+/// An event for the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
     /// The moment named by `next_wakeup` has come (a spurious one is harmless).
@@ -20,9 +20,9 @@ pub enum Input {
     Connected(NodeId),
     /// It cannot be reached any more.
     Disconnected(NodeId),
-    /// A peer said something; `from` is authenticated by the shell.
+    /// A message arrived; the shell has authenticated `from`.
     Received {
-        /// The peer that said it.
+        /// The sender.
         from: NodeId,
         /// The message.
         message: Message,
@@ -70,12 +70,10 @@ pub enum Input {
         load: u64,
         /// The step that was not done.
         step: u64,
-        /// The input that is no activation batch or no table of this run; nothing where the step
-        /// is not the shard's next, or something was lost.
+        /// The batch or table that did not decode; `None` if the step was out of order or a blob was lost.
         bad: Option<Hash>,
     },
-    /// Numbers went out of range. Comes before the answer to what the trainer was asked, which it could not
-    /// do.
+    /// Numbers overflowed. Precedes the answer to the failed job.
     Diverged {
         /// The step after which that was noticed.
         step: u64,
@@ -100,7 +98,7 @@ pub enum Input {
         hash: Hash,
         /// The peer that was asked.
         from: NodeId,
-        /// Whether it sent bytes, but not those that the hash names.
+        /// Whether it sent bytes that do not match the hash.
         lied: bool,
     },
     /// Answer to [`Output::Evaluate`]; without samples when it could not be done.
@@ -109,30 +107,28 @@ pub enum Input {
     Audited {
         /// The chapter.
         chapter: u64,
-        /// What it gives; `None` when it could not be done.
+        /// The result; `None` if the audit could not be done.
         made: Option<Recomputed>,
     },
-    /// A blob that the store held cannot be read any more: its disk or file failed. Comes before the
-    /// answer to what was to read it.
+    /// A stored blob has become unreadable. Precedes the answer to the job that needed it.
     Lost {
         /// Its name.
         hash: Hash,
     },
-    /// The checkpoint of `shard` after `step` steps has its hash but is not one of this run.
+    /// A checkpoint matches its hash but is not valid for this run.
     Unusable {
         /// The shard.
         shard: ShardId,
         /// Steps done, as it was announced.
         step: u64,
     },
-    /// Answer to [`Notice::Complete`]: the model was put together of these checkpoints. Where one of them is
-    /// none, [`Input::Unusable`] comes instead.
+    /// Answer to [`Notice::Complete`]. An invalid checkpoint gives [`Input::Unusable`] instead.
     Assembled,
     /// The trainer's speed, in millions of multiply-accumulates a second.
     Speed(u64),
     /// A checkpoint that was on disk when the node started; it is in the store.
     Restored(Checkpoint),
-    /// The user wants this node to go: hand over, then finish.
+    /// The user wants this node to leave: hand over, then finish.
     Leave,
     /// The user wants this node to take no work until [`Input::Resume`]: hand over, and stay.
     Pause,
@@ -145,22 +141,21 @@ pub enum Input {
 pub struct Recomputed {
     /// The checkpoints at its end, one per recomputed shard; they are in the store.
     pub ends: Vec<BlobRef>,
-    /// What its branches changed, branch by branch and in each shard by shard; none where they are not
-    /// merged.
+    /// The changes by branch, then by shard; empty if the run does not merge.
     pub changes: Vec<Hash>,
 }
 
-/// Changes that make a later checkpoint of an earlier one.
+/// Changes that lead from one checkpoint to a later one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Parts {
     /// Those of all branches of one chapter, in order.
     Branches(Vec<Hash>),
-    /// The means of chapters that follow each other.
+    /// The means of consecutive chapters.
     Means(Vec<Hash>),
 }
 
 impl Parts {
-    /// The blobs that they are.
+    /// The hashes of the changes.
     pub fn hashes(&self) -> &[Hash] {
         match self {
             Self::Branches(list) | Self::Means(list) => list,
@@ -171,28 +166,27 @@ impl Parts {
 /// The outcome of [`Output::Merge`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Merge {
-    /// It is done.
+    /// The merge succeeded.
     Made {
         /// The checkpoint of the chapter's end, in the store.
         checkpoint: BlobRef,
         /// The mean of the branches' changes, in the store; the last one, where means were given.
         mean: BlobRef,
     },
-    /// It is not, because of this blob, which is no change, or no checkpoint, of the shard; or, without
-    /// one, because something was lost.
+    /// The merge failed because this blob is invalid, or (`None`) because a blob was lost.
     Refused(Option<Hash>),
 }
 
-/// One thing to do.
+/// A command for the shell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Say this to every peer of the run (gossip; may be lost).
+    /// Gossip a message to every peer of the run. It may be lost.
     Broadcast(Message),
-    /// Say this to one peer (may be lost).
+    /// Send a message to one peer. It may be lost.
     Send {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
-        /// What.
+        /// The message.
         message: Message,
     },
     /// Bring the shard into the trainer: from a checkpoint in the store, or as it is initialised.
@@ -223,13 +217,11 @@ pub enum Output {
         feedback: Option<Hash>,
         /// Whether anyone reads the outputs of the training pass.
         emit: bool,
-        /// Whether a branch ends with this step, so that what it changed is due, or a checkpoint where
-        /// checkpoints are not merged.
+        /// Whether a branch ends with this step, so that its change or checkpoint is due.
         checkpoint: bool,
     },
-    /// Compute what a loaded shard hands on for a step of the chapter that it has just ended, with
-    /// the weights it has now. Comes after all of the chapter's [`Output::Train`], step by step,
-    /// and before those of the next chapter.
+    /// Recompute a step's activation batch with the weights of the chapter's end. These come in order,
+    /// between the [`Output::Train`]s of that chapter and of the next.
     Refresh {
         /// The shard.
         shard: ShardId,
@@ -242,8 +234,7 @@ pub enum Output {
         /// The table that the step read, in the store.
         feedback: Option<Hash>,
     },
-    /// Make the checkpoint of a chapter's end from an earlier one and what changed since; all of it is in
-    /// the store.
+    /// Apply changes to an earlier checkpoint. All inputs are in the store.
     Merge {
         /// The shard.
         shard: ShardId,
@@ -256,7 +247,7 @@ pub enum Output {
         /// The changes from there on.
         parts: Parts,
     },
-    /// End: the run's numbers go out of range, whoever trains it.
+    /// Stop: the run overflows on any machine.
     Diverged,
     /// Forget the shard in the trainer.
     Unload {
@@ -265,9 +256,9 @@ pub enum Output {
     },
     /// Fetch a blob from a peer, verify it, put it into the store.
     Fetch {
-        /// What.
+        /// The blob.
         blob: BlobRef,
-        /// From whom.
+        /// Its holder.
         from: NodeId,
     },
     /// The store may forget a blob.
@@ -297,30 +288,29 @@ pub enum Output {
         /// The checkpoints of the first layer's shards at its start; none for the first chapter.
         starts: Vec<Hash>,
     },
-    /// Many epochs wait for their scores: until the one that is being scored is done, training no
-    /// longer comes first.
+    /// Scores are falling behind: give the current one the same priority as training.
     HurryScore,
     /// Tell the user.
     Notify(Notice),
-    /// All that can be done is done: the node may stop.
+    /// The node may stop.
     Finished,
 }
 
-/// Something that the user, or a script, is told.
+/// News for the user or a script.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// A peer of this run is here.
     PeerJoined {
-        /// Who.
+        /// The peer.
         peer: NodeId,
-        /// The purpose.
+        /// Its role.
         role: Role,
     },
     /// A peer said goodbye, or was silent for too long.
     PeerLeft {
-        /// Who.
+        /// The peer.
         peer: NodeId,
-        /// Its role, as far as it said so.
+        /// Its last announced role.
         role: Role,
         /// True when it said goodbye.
         goodbye: bool,
@@ -331,7 +321,7 @@ pub enum Notice {
     Chapter(Checkpoint),
     /// An epoch's accuracy is known.
     Score(Score),
-    /// A chapter was false. What came after it is forgotten, and the run goes on from its true end.
+    /// A chapter was false. Later work is discarded, and the run continues from the true result.
     Corrected {
         /// The chapter, from 0.
         chapter: u64,
@@ -346,7 +336,7 @@ pub enum Notice {
     /// Another peer says that this one made a false part of a chapter. Its memory or processor may be at
     /// fault.
     Accused {
-        /// Who says so.
+        /// The accuser.
         by: NodeId,
         /// The chapter, from 0.
         chapter: u64,
@@ -355,7 +345,7 @@ pub enum Notice {
     Complete(Vec<Checkpoint>),
     /// A peer said something that an honest one would not.
     Blame {
-        /// Who.
+        /// The peer.
         peer: NodeId,
         /// The reason.
         reason: &'static str,

@@ -1,13 +1,11 @@
-//! The names of things: peers, shards, blobs, moments.
+//! Identifiers of peers, shards and blobs, and time.
 //!
-//! Newtypes over plain integers and bytes, ordered so that ties have one answer everywhere.
-//! Nothing here knows how a value was made: keys, hashes and clocks belong to the shell.
+//! All are ordered, so that every peer breaks ties in the same way.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// 32 bytes as lower-case hexadecimal.
 fn hex(bytes: &[u8; 32], digits: usize, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     bytes.iter().take(digits.div_ceil(2)).try_for_each(|byte| write!(f, "{byte:02x}"))
 }
@@ -46,7 +44,7 @@ impl Hash {
         Self(*blake3::hash(bytes).as_bytes())
     }
 
-    /// The first eight bytes as a number: a digest where few are compared, or a draw.
+    /// The first eight bytes as a number, for short digests and random draws.
     pub(crate) fn head(&self) -> u64 {
         self.0.first_chunk().map_or(0, |head| u64::from_le_bytes(*head))
     }
@@ -74,7 +72,7 @@ impl fmt::Debug for Hash {
     }
 }
 
-/// A shard of the run: what has its own weights, a layer or a part of it. Numbered layer by layer.
+/// A unit with its own weights: a layer or a part of one. Numbered layer by layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ShardId(pub u16);
 
@@ -85,8 +83,8 @@ impl fmt::Display for ShardId {
 }
 
 impl ShardId {
-    /// A peer's place in the order that this shard fixes: every shard has its own, and it does not
-    /// change when other peers come or go (rendezvous hashing, Thaler and Ravishankar 1998).
+    /// A peer's rank for this shard. It does not change when other peers come or go (rendezvous
+    /// hashing, Thaler and Ravishankar 1998).
     pub(crate) fn rank_of(self, peer: NodeId) -> Hash {
         let mut bytes = [0; 34];
         bytes[..2].copy_from_slice(&self.0.to_le_bytes());
@@ -124,7 +122,7 @@ impl Time {
     }
 }
 
-/// A blob by name and size: what an announcement says, before any byte is fetched.
+/// The hash and size of a blob, as announced before it is fetched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BlobRef {
     /// BLAKE3 of the bytes.

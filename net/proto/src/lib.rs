@@ -1,13 +1,10 @@
-//! Owning, training, keeping and finishing: the decisions of `ffp2p`, as a state machine without IO.
+//! The decisions of `ffp2p`, as a state machine without IO.
 //!
-//! A run is a grid of cells, shard x chapter. What a cell computes is fixed; peers only decide
-//! *where*. Each peer runs one [`State`]: it takes one [`Input`] at a time with the time at which
-//! it happened, and returns the [`Output`]s to carry out. There is no leader: everything a peer
-//! needs to decide is in what the others say of themselves ([`Message`]), and every rule is a
-//! pure function of that.
+//! A run is a grid of cells, shard x chapter. Each cell's result is fixed; peers only decide *where* it
+//! is computed. Each peer runs one [`State`], which takes an [`Input`] and the time, and returns the
+//! [`Output`]s to carry out. There is no leader: peers decide from each other's [`Message`]s.
 //!
-//! What is absent: sockets, clocks, threads, entropy, files, floating-point numbers, and any
-//! knowledge of what training is.
+//! The package has no sockets, clocks, threads, entropy, files or floats, and knows nothing of training.
 
 mod audit;
 mod config;

@@ -40,7 +40,7 @@ pub enum Task {
 }
 
 impl Task {
-    /// The first branch of `chapter`, and most often the only one.
+    /// The first branch of `chapter`.
     pub const fn chapter(chapter: u64) -> Self {
         Self::Branch { chapter, branch: 0 }
     }
@@ -62,7 +62,7 @@ impl Task {
     }
 }
 
-/// The owner of a task, its term, and the step from which on it is theirs.
+/// The ownership of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
     /// The leased work.
@@ -88,13 +88,13 @@ pub struct Checkpoint {
     pub by: NodeId,
     /// Mean loss over that chapter, in millionths.
     pub loss_micro: u64,
-    /// The digest of the [`Correction`]s that it rests on; 0 for none.
+    /// The digest of the [`Correction`]s before it; 0 for none.
     pub basis: u64,
-    /// The digest of the checkpoints that it was trained from, as its maker says; 0 where nobody checks it.
+    /// The claimed digest of its parent checkpoints; 0 if it is not audited.
     pub from: u64,
 }
 
-/// A fact: what a branch of a chapter changed in a shard, or the mean of what all of them did.
+/// The change that a branch made to a shard, or the mean over all branches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     /// The shard.
@@ -109,22 +109,22 @@ pub struct Change {
     pub by: NodeId,
     /// Mean loss over the branch, in millionths, or over all of them.
     pub loss_micro: u64,
-    /// The digest of the [`Correction`]s that it rests on; 0 for none.
+    /// The digest of the [`Correction`]s before it; 0 for none.
     pub basis: u64,
-    /// The digest of the checkpoints that it was trained from, as its maker says; 0 where nobody checks it.
+    /// The claimed digest of its parent checkpoints; 0 if it is not audited.
     pub from: u64,
 }
 
-/// A chapter that a peer has computed again, and that ends otherwise than was said.
+/// A recomputed chapter whose result differs from the announced one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Correction {
     /// The chapter, from 0.
     pub chapter: u64,
     /// The checkpoints that it begins with, one per shard of the model; none for the first chapter.
     pub starts: Vec<Checkpoint>,
-    /// Those at its end, as they were computed.
+    /// The recomputed checkpoints at its end.
     pub ends: Vec<Checkpoint>,
-    /// The peer that made a false one, where that is known; to be told, and believed by nobody.
+    /// The accused peer, if known. It is reported, but is not proof.
     pub against: Option<NodeId>,
 }
 
@@ -177,7 +177,7 @@ pub struct Audits {
 pub struct Score {
     /// From 1.
     pub epoch: u64,
-    /// Test samples looked at.
+    /// The number of test samples.
     pub samples: u32,
     /// Right answers of the softmax classifier.
     pub softmax_correct: u32,
@@ -193,15 +193,15 @@ pub struct Heartbeat {
     pub seq: u64,
     /// Whether it takes work.
     pub role: Role,
-    /// Whether it is handing its shards over in order to go.
+    /// Whether it is handing its work over in order to leave.
     pub leaving: bool,
     /// Whether it holds every shard's last checkpoint and has nothing left to check.
     pub complete: bool,
-    /// The digest of all [`Correction`]s that it has taken in; 0 for none.
+    /// The digest of all its [`Correction`]s; 0 for none.
     pub basis: u64,
     /// Measured speed in millions of multiply-accumulates a second; 0 when unknown.
     pub speed: u64,
-    /// Every lease it knows of and that is not long over, its own and others'.
+    /// The current leases that it knows, of any owner.
     pub leases: Vec<Lease>,
     /// Steps done of each shard it owns.
     pub progress: Vec<(ShardId, u64)>,
@@ -223,8 +223,7 @@ pub struct Heartbeat {
     pub audits: Audits,
 }
 
-/// A run of chapters of one shard that one peer trained, for the export's record. Where each peer trains
-/// on data of its own and chapters are merged, of branches, counted over the run.
+/// Consecutive chapters of a shard that one peer trained. Merged federated runs count branches instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Span {
     /// The shard.
@@ -242,13 +241,13 @@ pub struct Span {
 pub struct Batch {
     /// The shard that made it.
     pub shard: ShardId,
-    /// The step it is of.
+    /// Its step.
     pub step: u64,
     /// Its bytes.
     pub blob: BlobRef,
 }
 
-/// One thing said by one peer.
+/// A message between peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     /// To all, periodically, and when leases are given away.
@@ -259,20 +258,18 @@ pub enum Message {
     Checkpoints(Vec<Checkpoint>),
     /// To all: the sender holds these changes now.
     Changes(Vec<Change>),
-    /// To all: the sender holds both now. Together, so that nobody fetches the one that is longer because
-    /// it has not heard of the other.
+    /// To all: the sender holds both now. One message, so that peers can choose the smaller blob.
     Merged {
         /// The checkpoint of a chapter's end.
         checkpoint: Checkpoint,
-        /// The mean of what the chapter's branches changed.
+        /// The mean of the chapter's changes.
         mean: Change,
     },
     /// To all: a score just found.
     Score(Score),
-    /// To all: the sender goes now.
+    /// To all: the sender stops now.
     Goodbye,
-    /// To the peers that hold what `reader` reads: its owner has done `from` steps and has room up to
-    /// `until`.
+    /// To the holders of `reader`'s inputs: it has done `from` steps and has room up to `until`.
     Request {
         /// Grows with every request of this peer; an overtaken one is dropped.
         seq: u64,
@@ -289,7 +286,7 @@ pub enum Message {
     Announce(Vec<Batch>),
     /// To a new connection: who trained what so far.
     Provenance(Vec<Span>),
-    /// To all, and to those who rest on other corrections: a chapter was false.
+    /// To all, and repeatedly to peers with another basis: a chapter was false.
     Corrected(Correction),
 }
 

@@ -1,8 +1,7 @@
-//! The duties' results: outputs for the shell, and facts for what is known.
+//! The duties' outputs and signals, and the reference counts of blobs.
 //!
-//! Rule: a duty changes nothing but itself. What it finds out goes here and is taken in, in the
-//! order in which it was put, before the next duty looks. A blob is held for as long as somebody
-//! has a reason to, and dropped with the last.
+//! Rule: a duty changes only itself. Its other effects are queued here, and applied in order before the
+//! next duty runs.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,46 +10,46 @@ use crate::{
     ShardId,
 };
 
-/// A finding or decision of a duty, for those that keep it.
+/// An internal event: a duty's finding or request. New blobs in it are already held.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Fact {
     /// This peer took these leases, or gave them away.
     Leases(Vec<Lease>),
-    /// The trainer made this checkpoint; the store has it, held.
+    /// The trainer made a checkpoint.
     Made(Checkpoint),
-    /// The trainer made this change of a branch; the store has it, held.
+    /// The trainer finished a branch in one shard.
     MadeChange(Change),
-    /// The trainer made this checkpoint, and this mean; the store has both, held.
+    /// The trainer made a checkpoint and its mean.
     Merged(Checkpoint, Change),
-    /// This peer does not need its copy of that change any more.
+    /// Drop this peer's copy of a change.
     Settled(Change),
-    /// The bytes of that blob have its hash and are no change.
+    /// A change matches its hash but does not decode.
     FalseChange(Hash),
-    /// The trainer made this batch for the readers of its shard; the store has it, held.
+    /// The trainer made a batch for the shard's readers.
     MadeBatch(Batch),
     /// A job has ended its shard: those below need not wait for it.
     Ended(ShardId),
-    /// A job is taken up again or given up: the readers of its shard will be fed by others.
+    /// A job restarted or closed, so its readers will be fed again.
     TakenUp(ShardId),
-    /// Inputs of a job in this step are asked for again after a while.
+    /// Request the inputs of this step again after a pause.
     AskLater(ShardId, u64),
-    /// Inputs of a job are asked for again at once.
+    /// Request a job's inputs again at once.
     AskAgain(ShardId),
-    /// The bytes of that checkpoint have its hash and are none.
+    /// A checkpoint matches its hash but does not decode.
     Unreadable(ShardId, u64),
-    /// This peer does not need its copy of that checkpoint any more.
+    /// Drop this peer's copy of a checkpoint.
     Forgettable(ShardId, u64),
     /// The first table that any shard could need.
     FirstTable(u64),
-    /// Peers that say they hold the batch, or the table, of that shard and step do not deliver it.
+    /// No holder delivers the batch or table of this shard and step.
     Undelivered(ShardId, u64),
     /// Tables that could not be read may be tried again.
     Retry(ShardId),
     /// A blob that was to be fetched is here already.
     Here(Hash),
-    /// A blob of this peer's own making is no good.
+    /// A blob made here is corrupt.
     Spoiled(Hash),
-    /// A peer sent a batch that is none.
+    /// A peer sent an undecodable batch.
     FalseBatch(NodeId),
     /// That peer has a second result of that chapter.
     Disputed(u64, NodeId),
@@ -60,13 +59,13 @@ pub(crate) enum Fact {
     Verdict(NodeId, bool),
     /// These are the true ends of a chapter.
     Recomputed(Vec<Checkpoint>),
-    /// This peer has computed a chapter again, and it was false; the store has its checkpoints, held.
+    /// An audit here found a false chapter.
     Corrected(Correction),
-    /// A peer has computed a chapter again, and it was false; this one cannot compute it.
+    /// Adopt a correction that this peer cannot verify.
     Believed(Correction),
-    /// A peer made something false, perhaps of something false that reached it.
+    /// A peer made a false result, perhaps from a false input.
     Doubtful(NodeId),
-    /// A peer said that a chapter was false, and it was not so.
+    /// A peer called a true chapter false.
     FalseClaim(NodeId),
     /// This peer found the score of an epoch.
     Scored(Score),
@@ -74,18 +73,16 @@ pub(crate) enum Fact {
     Complete,
 }
 
-/// One thing that a duty wants, in order.
+/// An entry of the queue.
 #[derive(Debug)]
 pub(crate) enum Effect {
-    /// For the shell.
     Output(Output),
-    /// For what is known, and for other duties.
     Fact(Fact),
-    /// A heartbeat ahead of its time, to these peers and then to all.
+    /// An early heartbeat, to these peers and then to all.
     Heartbeat(Vec<NodeId>),
 }
 
-/// The wishes of the duties, in order, and the blobs that are held.
+/// The queue of effects, and the held blobs.
 #[derive(Debug)]
 pub(crate) struct Outbox {
     me: NodeId,
@@ -109,12 +106,11 @@ impl Outbox {
         self.push(Output::Notify(notice));
     }
 
-    /// Says something to all others.
     pub(crate) fn say(&mut self, message: Message) {
         self.push(Output::Broadcast(message));
     }
 
-    /// Says something to one peer, which may be this one.
+    /// `to` may be this peer.
     pub(crate) fn send(&mut self, to: NodeId, message: Message) {
         if to == self.me {
             self.inbox.push(message);
@@ -127,17 +123,17 @@ impl Outbox {
         self.effects.push_back(Effect::Fact(fact));
     }
 
-    /// Says to these, and then to all, how this peer is now.
+    /// Sends an early heartbeat to these peers, and then to all.
     pub(crate) fn heartbeat(&mut self, to: Vec<NodeId>) {
         self.effects.push_back(Effect::Heartbeat(to));
     }
 
-    /// One more reason to hold a blob.
+    /// Adds a reference to a blob.
     pub(crate) fn hold(&mut self, hash: Hash) {
         *self.references.entry(hash).or_default() += 1;
     }
 
-    /// One reason less to hold a blob.
+    /// Removes a reference; the last one drops the blob.
     pub(crate) fn release(&mut self, hash: Hash) {
         let Some(count) = self.references.get_mut(&hash) else { return };
         *count -= 1;
@@ -151,17 +147,15 @@ impl Outbox {
         hashes.into_iter().for_each(|hash| self.release(hash));
     }
 
-    /// Whether anybody has a reason to hold a blob.
     pub(crate) fn holds(&self, hash: Hash) -> bool {
         self.references.contains_key(&hash)
     }
 
-    /// The next thing that is wanted.
     pub(crate) fn next(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
 
-    /// The messages of this peer to itself since the last look.
+    /// Takes this peer's messages to itself.
     pub(crate) fn said_to_self(&mut self) -> Vec<Message> {
         std::mem::take(&mut self.inbox)
     }
@@ -169,7 +163,6 @@ impl Outbox {
 
 #[cfg(test)]
 impl Outbox {
-    /// All that is wanted: outputs and facts, in order, apart.
     pub(crate) fn drain(&mut self) -> (Vec<Output>, Vec<Fact>) {
         let (mut outputs, mut facts) = (Vec::new(), Vec::new());
         while let Some(effect) = self.next() {
@@ -201,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_held_is_not_dropped() {
+    fn an_unheld_blob_is_not_dropped() {
         let (mut out, hash) = (Outbox::new(ME), Hash([7; 32]));
         out.release(hash);
         assert!(out.drain().0.is_empty() && !out.holds(hash));

@@ -1,7 +1,6 @@
-//! The shape of a run, as far as deciding needs it: shards, steps, chapters, costs.
+//! The shape of a run: shards, steps, chapters and costs.
 //!
-//! Rule: only integers. What a step computes is none of this package's business; that two peers
-//! with the same plan cut the run into the same cells is.
+//! Rule: only integers, so that peers with the same plan get the same cells.
 
 use std::ops::Range;
 
@@ -12,7 +11,7 @@ use crate::{Hash, ShardId, Task};
 /// Shards of one run, at most: bounds every table and the size of a heartbeat.
 pub const MAX_SHARDS: usize = 64;
 
-/// By which rule cells go to peers.
+/// The rule that assigns cells to peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Placement {
@@ -20,8 +19,7 @@ pub enum Placement {
     SingleLayer,
     /// An owner holds a chapter and trains every shard of it in turn (the paper, 4.2).
     AllLayers,
-    /// As all-layers, each owner on data of its own that never leaves it, in rotation (the paper,
-    /// 4.3).
+    /// As all-layers, but owners rotate and train on their private data (the paper, 4.3).
     Federated,
     /// One owner trains everything; the others hold copies and stand by.
     Sequential,
@@ -33,7 +31,7 @@ impl Placement {
         matches!(self, Self::AllLayers | Self::Federated)
     }
 
-    /// Whether peers own parts of chapters, so that a chapter may have this many.
+    /// Whether this placement supports that many branches.
     pub fn cuts(self, branches: u16) -> bool {
         branches == 1 || self.is_by_chapter()
     }
@@ -63,19 +61,16 @@ pub struct Plan {
     pub chapter_steps: u64,
     /// Parts of a chapter, at least 1, that are trained from the same state and averaged.
     pub branches: u16,
-    /// Whether a chapter's checkpoint is made of what its branches changed, and not by the last
-    /// step; only where peers own chapters.
+    /// Whether a chapter's checkpoint is merged from its branches' changes. Needs owners of chapters.
     pub merged: bool,
-    /// By which rule cells go to peers.
+    /// The rule that assigns cells to peers.
     pub placement: Placement,
     /// Whether the topmost layer is a pseudo-layer of one shard, the *feedback shard*: it reads like
     /// any shard, is no part of the model, and its checkpoints are tables that the lowest shards read.
     pub feedback: bool,
-    /// Whether a shard hands a chapter on only at its end, computed again with the weights it then
-    /// has.
+    /// Whether a shard emits its batches only after each chapter, recomputed with the final weights.
     pub refreshed: bool,
-    /// Bytes that no checkpoint, change, table or activation batch of the run exceeds. Whoever offers a
-    /// larger one is not believed.
+    /// The largest possible blob of the run, bytes. Larger offers are ignored.
     pub most_bytes: u64,
 }
 
@@ -112,14 +107,13 @@ impl Plan {
         self.shards_of(top).first().copied()
     }
 
-    /// Whether what a chapter changes in a shard is told and merged: tables of labels have no mean,
-    /// and are told as they are.
+    /// Whether a shard's changes are merged. Tables of labels have no mean.
     pub fn merges(&self, shard: ShardId) -> bool {
         self.merged && self.feedback_shard() != Some(shard)
     }
 
-    /// The step of the feedback shard whose checkpoint the lowest shards need in `chapter` (from 0):
-    /// what it knew as many chapters ago as there are layers, so that nobody waits for the top.
+    /// The step of the table that `chapter` reads. It lags by one chapter per layer, so that nobody
+    /// waits for the top.
     pub fn feedback_step(&self, chapter: u64) -> Option<u64> {
         self.feedback_shard()?;
         let delay = self.layers.len() as u64 - 1;
@@ -149,19 +143,18 @@ impl Plan {
         }
     }
 
-    /// Whether a trainer that has done `done` steps of `shard` does `step` now: a shard is trained step
-    /// by step, to its end and no further.
+    /// Whether `step` is next for a trainer that has done `done` steps of `shard`.
     pub fn can_train(&self, shard: ShardId, done: u64, step: u64) -> bool {
         step == done && step < self.end(shard)
     }
 
-    /// Whether a trainer that has done `done` steps of `shard` can hand on `step`: one of the chapter
-    /// that it has just ended.
+    /// Whether a trainer that has done `done` steps has just finished the branch of `step`, and may
+    /// refresh it.
     pub fn can_hand_on(&self, shard: ShardId, done: u64, step: u64) -> bool {
         self.is_refreshed(shard) && step < done && done == self.branch_end(step)
     }
 
-    /// Whether `shard` hands a chapter on only at its end; the top shard hands nothing on.
+    /// Whether `shard` emits its batches only after each chapter. The top layer emits none.
     pub fn is_refreshed(&self, shard: ShardId) -> bool {
         self.refreshed && self.layer(shard) + 1 < self.layers.len()
     }
@@ -183,7 +176,6 @@ impl Plan {
         self.layers.get(self.layer(shard)).map_or(1, |layer| layer.step_cost.max(1))
     }
 
-    /// The shards of one layer.
     pub(crate) fn shards_of(&self, layer: usize) -> Vec<ShardId> {
         let first: u16 = self.layers.iter().take(layer).map(|plan| plan.shards).sum();
         let count = self.layers.get(layer).map_or(0, |plan| plan.shards);
@@ -218,7 +210,7 @@ impl Plan {
         (self.chapter_of(step) + 1).saturating_mul(self.chapter_steps).min(self.steps)
     }
 
-    /// Number of chapters, a broken last one included.
+    /// Number of chapters, including a partial last one.
     pub fn chapters(&self) -> u64 {
         self.steps.div_ceil(self.chapter_steps.max(1))
     }
@@ -233,7 +225,7 @@ impl Plan {
         chapter.saturating_mul(self.chapter_steps).min(self.steps)
     }
 
-    /// Parts that `chapter` is cut into: as many as the run wants, if it has that many steps.
+    /// The number of branches of `chapter`: at most one per step.
     pub fn branches_of(&self, chapter: u64) -> u16 {
         let steps = self.chapter_start(chapter + 1) - self.chapter_start(chapter);
         u64::from(self.branches).min(steps).max(1) as u16
@@ -265,8 +257,7 @@ impl Plan {
         done > 0 && self.branch_end(done - 1) == done
     }
 
-    /// The branch, by its number, whose owner merges what all branches of `chapter` changed in `shard`:
-    /// another one for each shard, so that none has all to do.
+    /// The branch whose owner merges `shard` in `chapter`. It rotates to spread the work.
     pub fn merging_branch(&self, chapter: u64, shard: ShardId) -> u16 {
         let count = u64::from(self.branches_of(chapter));
         ((chapter % count + u64::from(shard.0)) % count) as u16
@@ -277,22 +268,22 @@ impl Plan {
         self.placement.is_by_chapter()
     }
 
-    /// Whether each peer trains on data of its own, so that who trained a cell shows in its bytes.
+    /// Whether each peer trains on its own data, so that a cell's bytes depend on its trainer.
     pub fn is_private(&self) -> bool {
         self.placement == Placement::Federated
     }
 
-    /// Parts of a chapter whose trainers are on record apart: its branches, where these show in its bytes.
+    /// Provenance entries per chapter and shard.
     pub fn recorded_parts(&self) -> u64 {
         if self.records_branches() { u64::from(self.branches) } else { 1 }
     }
 
-    /// Whether the record is of who trained each branch, and not of who made a chapter's checkpoint.
+    /// Whether the provenance names the trainer of each branch.
     pub(crate) fn records_branches(&self) -> bool {
         self.merged && self.is_private()
     }
 
-    /// Number of epochs, a broken last one included.
+    /// Number of epochs, including a partial last one.
     pub fn epochs(&self) -> u64 {
         self.steps.div_ceil(self.epoch_steps)
     }

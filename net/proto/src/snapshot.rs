@@ -1,4 +1,4 @@
-//! The content of a view: a copy of the facts, free of any decision.
+//! A copy of a peer's knowledge, for display.
 
 use crate::known::Known;
 use crate::known::members::Member;
@@ -7,11 +7,11 @@ use crate::{Audits, Checkpoint, Kept, NodeId, Role, Score, ShardId, Span, Task, 
 /// One peer, for a view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerView {
-    /// Who.
+    /// Its key.
     pub id: NodeId,
     /// Whether it takes work.
     pub role: Role,
-    /// Whether it is about to go.
+    /// Whether it is leaving.
     pub leaving: bool,
     /// Millions of multiply-accumulates a second; 0 when unknown.
     pub speed: u64,
@@ -24,7 +24,7 @@ pub struct PeerView {
 /// One shard, for a view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardView {
-    /// Which.
+    /// The shard.
     pub shard: ShardId,
     /// Its owner and the lease's term.
     pub owner: Option<(NodeId, Term)>,
@@ -41,8 +41,7 @@ pub struct Snapshot {
     pub peers: Vec<PeerView>,
     /// The shards of the model, bottom first.
     pub shards: Vec<ShardView>,
-    /// The furthest checkpoints of one step that there are of every shard, bottom first, and who has each;
-    /// none while no chapter is done.
+    /// The checkpoints of the latest step that all shards have, with their holders; empty at first.
     pub furthest: Vec<(Checkpoint, Vec<NodeId>)>,
     /// By epoch.
     pub scores: Vec<Score>,
@@ -51,7 +50,6 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// A copy of what is known, and the number of blobs on their way.
     pub(crate) fn of(known: &Known) -> Self {
         let own = known.own();
         let myself = PeerView {
@@ -77,7 +75,7 @@ impl Snapshot {
     }
 }
 
-/// What a model can be put together from now.
+/// The latest complete set of checkpoints.
 fn furthest(known: &Known) -> Vec<(Checkpoint, Vec<NodeId>)> {
     let all = known.checkpoints();
     let at = |step: u64| {
@@ -116,7 +114,7 @@ mod tests {
     use crate::testing::*;
 
     #[test]
-    fn this_peer_is_shown_first_and_nobody_who_was_only_told_of() {
+    fn this_peer_is_shown_first_and_hearsay_is_hidden() {
         let mut scene = Scene::new(chain(2, 40, 10));
         scene.meet(B, Heartbeat { role: Role::Observer, leaving: true, speed: 0, ..heartbeat() });
         scene.lease(&[shard_lease(0, 1, A, 0)]);

@@ -1,7 +1,6 @@
-//! Fixtures of unit tests: peers, plans and things said, and a scene of what one peer knows.
+//! Fixtures of unit tests: peers, plans, messages, and one peer's knowledge.
 //!
-//! Rule: a scene is brought about as in a run, through what is heard, restored, leased and published;
-//! nothing is set from outside that a run could not bring about.
+//! Rule: a scene uses only the entry points of a real run, so that it cannot reach impossible states.
 
 use crate::audit::trained_from;
 use crate::fake::shell::done;
@@ -21,10 +20,10 @@ pub(crate) const C: NodeId = NodeId([4; 32]);
 /// A moment at which a peer that was started at 0 has listened long enough.
 pub(crate) const SETTLED: u64 = 10_000;
 
-/// The speed of whoever says nothing else.
+/// The default speed.
 pub(crate) const SPEED: u64 = 10;
 
-/// One layer of one shard above the other, each read by the next.
+/// A stack of layers with one shard each.
 pub(crate) fn chain(layers: usize, steps: u64, chapter_steps: u64) -> Plan {
     Plan::example(&vec![1; layers], steps, chapter_steps)
 }
@@ -34,7 +33,7 @@ pub(crate) fn by_chapter(plan: Plan) -> Plan {
     Plan { placement: Placement::AllLayers, ..plan }
 }
 
-/// The same run where peers own branches of chapters, so many of each, that are merged.
+/// The same run with merged branches.
 pub(crate) fn merged(plan: Plan, branches: u16) -> Plan {
     Plan { branches, merged: true, ..by_chapter(plan) }
 }
@@ -68,7 +67,6 @@ pub(crate) fn blob(name: &str) -> BlobRef {
     BlobRef { hash: Hash::of(name.as_bytes()), size: 1 }
 }
 
-/// The batch that `shard` makes in `step`.
 pub(crate) fn batch_blob(shard: u16, step: u64) -> BlobRef {
     blob(&format!("batch {shard} {step}"))
 }
@@ -85,7 +83,7 @@ pub(crate) fn other_checkpoint(shard: u16, step: u64, by: NodeId) -> Checkpoint 
     Checkpoint { blob, by, ..checkpoint(shard, step) }
 }
 
-/// What a shard says that it was trained from in the first chapter.
+/// The digest of a shard's parents in the first chapter.
 pub(crate) fn from_start(shard: u16) -> u64 {
     (0..=shard).fold(0, |before, _| trained_from(before, None))
 }
@@ -96,13 +94,12 @@ pub(crate) fn change(chapter: u64, shard: u16, branch: Option<u16>) -> Change {
     Change { shard: ShardId(shard), chapter, branch, blob, by: A, loss_micro: 0, basis: 0, from: 0 }
 }
 
-/// Another change of the same cell, which `by` says it made.
 pub(crate) fn other_change(chapter: u64, shard: u16, branch: Option<u16>, by: NodeId) -> Change {
     let blob = blob(&format!("other change {chapter} {shard} {branch:?} {by}"));
     Change { blob, by, ..change(chapter, shard, branch) }
 }
 
-/// The changes of so many branches of `chapter` in `shard`.
+/// The changes of all `branches` of `chapter` in `shard`.
 pub(crate) fn all_changes(chapter: u64, shard: u16, branches: u16) -> Vec<Change> {
     (0..branches).map(|branch| change(chapter, shard, Some(branch))).collect()
 }
@@ -132,7 +129,6 @@ pub(crate) fn branch_job(chapter: u64, shard: u16, done: u64) -> JobStatus {
     JobStatus { task: Task::chapter(chapter), load: chapter + 1, ..job(shard, done) }
 }
 
-/// A peer's knowledge and outbox.
 #[derive(Debug)]
 pub(crate) struct Scene {
     pub(crate) known: Known,
@@ -141,7 +137,7 @@ pub(crate) struct Scene {
 }
 
 impl Scene {
-    /// ME, a worker of known speed, as it is when it has listened long enough and heard nobody.
+    /// ME, a lone worker of known speed that has finished listening.
     pub(crate) fn new(plan: Plan) -> Self {
         Self::with(Role::Worker, plan, Config::default())
     }
@@ -154,17 +150,16 @@ impl Scene {
         scene
     }
 
-    /// It is that many milliseconds after the start.
+    /// Sets the time.
     pub(crate) fn at(&mut self, ms: u64) {
         self.known.set_now(Time(ms));
     }
 
-    /// Lets this many milliseconds go by.
     pub(crate) fn wait(&mut self, ms: u64) {
         self.known.set_now(self.known.now().after(ms));
     }
 
-    /// `from` is connected and says what it is.
+    /// `from` connects and sends a heartbeat.
     pub(crate) fn meet(&mut self, from: NodeId, said: Heartbeat) {
         self.known.connected(from);
         self.hear(from, said);
@@ -175,7 +170,7 @@ impl Scene {
         peers.iter().for_each(|&peer| self.meet(peer, heartbeat()));
     }
 
-    /// `from` says what it is.
+    /// `from` sends a heartbeat.
     pub(crate) fn hear(&mut self, from: NodeId, said: Heartbeat) {
         self.beats += 1;
         let mut said = Heartbeat { seq: self.beats, ..said };
@@ -185,7 +180,7 @@ impl Scene {
         }
     }
 
-    /// These leases are told of by their owners.
+    /// The owners announce these leases.
     pub(crate) fn lease(&mut self, leases: &[Lease]) {
         leases
             .iter()
@@ -239,7 +234,7 @@ impl Scene {
         self.known.publish_batches(view);
     }
 
-    /// All looks again at where each shard stands, as before the duties are asked.
+    /// Updates the derived knowledge, as before the duties run.
     pub(crate) fn look(&mut self) {
         self.known.look();
     }
@@ -249,12 +244,10 @@ impl Scene {
         self.out.drain()
     }
 
-    /// Only the outputs of it.
     pub(crate) fn outputs(&mut self) -> Vec<Output> {
         self.drain().0
     }
 
-    /// Only the facts of it.
     pub(crate) fn facts(&mut self) -> Vec<Fact> {
         self.drain().1
     }
@@ -265,7 +258,6 @@ impl Scene {
     }
 }
 
-/// The peers that these outputs blame.
 pub(crate) fn blamed(outputs: &[Output]) -> Vec<NodeId> {
     let blamed = |output: &Output| {
         if let Output::Notify(Notice::Blame { peer, .. }) = output { Some(*peer) } else { None }

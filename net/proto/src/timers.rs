@@ -1,14 +1,9 @@
-//! When a peer has to be woken, and when it says how it is.
-//!
-//! Rule: duties are looked at no less often than [`TICK_MS`]; a heartbeat that others wait for is not
-//! put off.
+//! The times of the next tick and the next heartbeat.
 
 use crate::Time;
 
-/// Duties are looked at no less often than this, ms.
 const TICK_MS: u64 = 100;
 
-/// The next moments, and the number of heartbeats so far.
 #[derive(Debug)]
 pub(crate) struct Timers {
     next_beat: Time,
@@ -22,12 +17,10 @@ impl Timers {
         Self { next_beat: now, next_tick: now, beats: 0, is_finished: false }
     }
 
-    /// When it must be woken, at the latest.
     pub(crate) fn next(&self) -> Time {
         self.next_beat.min(self.next_tick)
     }
 
-    /// The duties are looked at now.
     pub(crate) fn tick(&mut self, now: Time) {
         self.next_tick = now.after(TICK_MS);
         if self.is_finished {
@@ -36,7 +29,7 @@ impl Timers {
         }
     }
 
-    /// Something that others wait for happened: the next heartbeat is due now.
+    /// Makes a heartbeat due, because others wait for its news.
     pub(crate) fn beat_now(&mut self, now: Time) {
         self.next_beat = now;
     }
@@ -50,13 +43,11 @@ impl Timers {
         is_due
     }
 
-    /// The number of the heartbeat that is about to be sent.
     pub(crate) fn next_heartbeat(&mut self) -> u64 {
         self.beats += 1;
         self.beats
     }
 
-    /// All that could be done is done.
     pub(crate) fn finish(&mut self) {
         self.is_finished = true;
     }

@@ -1,7 +1,4 @@
-//! A peer among others who say whatever bytes make them say.
-//!
-//! Rule: the shell is honest and answers what it was asked; everything else is up to the bytes. The peer must go on,
-//! say nothing that others refuse, and not ask to be woken without end.
+//! Fuzzes one peer's decisions with arbitrary messages and an honest shell.
 
 use super::messages::Bytes;
 use super::shell::{done, reads_of, undone};
@@ -10,10 +7,10 @@ use crate::{
     Role, Score, State, Time,
 };
 
-/// Wake-ups at one moment, after which it counts as no end.
+/// Wake-ups at one moment that count as a busy loop.
 const MOST_WAKEUPS: usize = 100;
 
-/// Things that happen to a peer, at most, so that a long input is no slow one.
+/// Keeps long inputs fast.
 const MOST_INPUTS: usize = 2000;
 
 /// A small run of any kind.
@@ -83,10 +80,10 @@ fn input(bytes: &mut Bytes<'_>, asked: &mut Vec<Output>, now: &mut u64) -> Optio
     Some(Input::Wakeup)
 }
 
-/// Has everything happen to a peer that these bytes say.
+/// Feeds a peer the inputs that these bytes encode.
 ///
 /// # Panics
-/// If the peer does, says what others refuse, or wants to be woken without end.
+/// If the peer panics, sends a message that others would refuse, or busy-loops.
 pub fn decisions(bytes: &[u8]) {
     let mut bytes = Bytes(bytes);
     let (plan, mut now) = (plan(&mut bytes), 0);
@@ -113,7 +110,7 @@ mod tests {
     use super::decisions;
 
     #[test]
-    fn a_peer_goes_on_whatever_it_is_told() {
+    fn a_peer_survives_random_input() {
         let mut bytes = [0; 4000];
         for seed in 0..1000_u64 {
             blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof().fill(&mut bytes);
@@ -121,9 +118,9 @@ mod tests {
         }
     }
 
-    /// What a fuzzer found on its way: each line comes to other lines of the code.
+    /// Replays the fuzzer's corpus; each line reaches different code.
     #[test]
-    fn a_peer_goes_on_whatever_it_was_told_before() {
+    fn a_peer_survives_the_corpus() {
         let found = include_str!("../../../../tests/fuzz/decisions.txt");
         let byte =
             |digits: &[u8]| u8::from_str_radix(std::str::from_utf8(digits).unwrap(), 16).unwrap();

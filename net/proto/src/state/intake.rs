@@ -1,7 +1,4 @@
-//! Things that happen to a peer, and the duty that each is for.
-//!
-//! Rule: an input changes what is known, or the one duty that waits for it; nothing is decided here.
-//! A fact that a duty has found out comes the same way.
+//! Routes inputs and signals to the knowledge and to the duties that wait for them.
 
 use std::collections::BTreeSet;
 
@@ -13,20 +10,15 @@ use crate::{
     Output, Role, ShardId,
 };
 
-/// The reproach to a peer whose batch a trainer cannot read.
 const FALSE_BATCH: &str = "an activation batch of the wrong shape or with numbers out of range";
 
-/// The reproach to a peer that sent other bytes than it was asked for.
 const FALSE_BYTES: &str = "bytes that do not have the hash they were asked for by";
 
-/// The reproach to a peer whose chapter another one has computed with another result.
 const FALSE_WORK: &str = "a chapter that ends otherwise when it is computed again, and is shut out";
 
-/// The reproach to a peer that called a chapter false that is not.
 const FALSE_CLAIM: &str = "the claim that a true chapter is false, and is shut out";
 
 impl State {
-    /// Changes what is known, and tells the duty that waits for it.
     pub(super) fn take_in(&mut self, input: Input) {
         let Self { known, jobs, out, .. } = self;
         match input {
@@ -86,13 +78,12 @@ impl State {
         }
     }
 
-    /// Takes in what a duty has found out.
     pub(super) fn on_fact(&mut self, fact: Fact) {
         let Self { known, out, .. } = self;
         match fact {
             Fact::Leases(leases) => self.merge_leases(self.known.me(), &leases),
             Fact::Made(checkpoint) => {
-                // It is kept before anybody is told of it.
+                // Stored before it is announced.
                 known.made(checkpoint, out);
                 out.say(Message::Checkpoints(vec![checkpoint]));
             }
@@ -219,7 +210,7 @@ impl State {
         self.auditing.offered(from, &held, &self.known, &mut self.out);
     }
 
-    /// Takes in leases that `from` announced, or that this peer took or gave.
+    /// Merges leases from a peer, or from this peer's own claims and hand-overs.
     fn merge_leases(&mut self, from: NodeId, leases: &[Lease]) {
         for &lease in leases {
             if self.known.merge_lease(lease, from, &mut self.out) {
@@ -228,7 +219,7 @@ impl State {
         }
     }
 
-    /// `from` asks for batches of `shards`, which `reader` reads, from one step on up to another.
+    /// `from` requests the batches of `shards` for `reader`.
     fn on_request(
         &mut self,
         from: NodeId,
@@ -248,7 +239,6 @@ impl State {
         self.announcing.answer(from, &shards, &(step..until), out);
     }
 
-    /// `peer` is not here any more.
     pub(super) fn on_gone(&mut self, peer: NodeId, role: Role, goodbye: bool) {
         if !goodbye {
             self.placement.lost(peer, &self.known);
@@ -258,7 +248,7 @@ impl State {
         self.out.notify(Notice::PeerLeft { peer, role, goodbye });
     }
 
-    /// A chapter was false: this peer goes on from its true end, which it has if it `computed` it.
+    /// Rolls back to the true end of a false chapter, which is here if it was `computed` here.
     fn go_back(&mut self, correction: Correction, computed: bool) {
         let Self { known, out, .. } = self;
         let (chapter, against) = (correction.chapter, correction.against);
@@ -277,7 +267,7 @@ impl State {
         }
     }
 
-    /// `peer` did something false, as this peer has computed: it is as if it had gone for good.
+    /// Excludes `peer` for a lie that was proved here.
     fn convict(&mut self, peer: NodeId, reason: &'static str) {
         self.known.convict(peer, reason, &mut self.out);
         if let Some(role) = self.known.depart(peer) {
@@ -285,7 +275,6 @@ impl State {
         }
     }
 
-    /// A blob is here.
     fn on_fetched(&mut self, hash: Hash) {
         if let Some(sender) = self.fetching.sender_of(hash) {
             self.known.note_delivery(sender);
@@ -300,7 +289,6 @@ impl State {
         }
     }
 
-    /// `from` did not deliver a blob.
     fn on_fetch_failed(&mut self, hash: Hash, from: NodeId) {
         self.fetching.failed(hash, from, self.known.now());
         self.jobs.not_delivered(hash, from);
@@ -309,16 +297,13 @@ impl State {
         self.known.lose_change(hash, from, &mut self.out);
     }
 
-    /// `peer` cannot deliver any more.
     fn abandon_fetches(&mut self, peer: NodeId) {
         for hash in self.fetching.asked_of(peer) {
             self.on_fetch_failed(hash, peer);
         }
     }
 
-    /// A blob cannot be read any more, because a disk failed or somebody removed a file. From now on it
-    /// is as if this peer had never had it: it is fetched again where others have it and made again
-    /// where nobody has, and nobody is blamed.
+    /// Forgets a blob that the store lost, so that it is fetched or computed again.
     fn on_lost(&mut self, hash: Hash) {
         let Self { known, out, .. } = self;
         self.jobs.lost(hash, known, out);
@@ -329,7 +314,7 @@ impl State {
         self.auditing.lost(hash, out);
     }
 
-    /// Numbers went out of range: the run's do, unless it may be because of what others made.
+    /// Ends the run after an overflow, unless another peer's result may be the cause.
     fn on_diverged(&mut self, step: u64) {
         if !self.known.distrust_start(step, &mut self.out) && !self.auditing.is_probing(&self.known)
         {
@@ -337,8 +322,7 @@ impl State {
         }
     }
 
-    /// `peer` sent false bytes. If that is once too often, it is as if it had gone for good: its shards
-    /// are free, and nothing it says is heard.
+    /// Counts a false blob, and excludes a repeat offender.
     fn on_lie(&mut self, peer: NodeId, reason: &'static str) {
         if !self.known.lied(peer, reason, &mut self.out) {
             return;

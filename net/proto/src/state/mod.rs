@@ -1,9 +1,7 @@
-//! The state machine of one peer: what it knows, its duties and their order, and the one way in.
+//! The state machine of one peer: its knowledge, its duties and their order.
 //!
-//! Rule: [`State::handle`] is total. Every input first changes what is known; then `settle` lets each
-//! duty look at all that is known and do whatever is due, so that no duty hangs on a particular
-//! message having arrived. What a duty finds out is taken in before the next one looks. This folder
-//! alone knows all duties and their order; they do not know each other.
+//! Rule: duties act on knowledge, not on particular messages, and do not call each other. They all run
+//! after an input that brings news, and at every tick.
 
 mod intake;
 
@@ -38,7 +36,7 @@ pub struct State {
     completion: Completion,
     timers: Timers,
     out: Outbox,
-    /// Outputs for the shell since the input being handled came.
+    /// The outputs for the current input.
     outputs: Vec<Output>,
 }
 
@@ -46,7 +44,7 @@ impl State {
     /// A peer that has just started, at `now`.
     pub fn new(me: NodeId, role: Role, plan: Plan, mut config: Config, now: Time) -> Self {
         if plan.refreshed {
-            // A chapter is handed on at its end, and the next one is trained while it is read.
+            // The next chapter is trained while the previous one is being read.
             config.window = config.window.max(plan.chapter_steps.saturating_mul(2));
         }
         Self {
@@ -66,9 +64,9 @@ impl State {
         }
     }
 
-    /// Takes one thing that happened at `now`; returns what must be done, in order.
+    /// Handles an input at `now`, and returns the commands to carry out, in order.
     ///
-    /// Never fails: what makes no sense is ignored, and blamed on its sender.
+    /// Never fails: an invalid message is ignored, and its sender is blamed.
     pub fn handle(&mut self, input: Input, now: Time) -> Vec<Output> {
         self.known.set_now(now);
         let (revision, is_for_duty) = (self.known.revision(), self.is_for_duty(&input));
@@ -117,7 +115,7 @@ impl State {
         Snapshot::of(&self.known)
     }
 
-    /// Lets each duty do whatever is due.
+    /// Runs each duty once.
     fn settle(&mut self) {
         self.timers.tick(self.known.now());
         if self.timers.is_finished() {
@@ -165,7 +163,7 @@ impl State {
         self.finish();
     }
 
-    /// Stops when that is asked for and harms nobody; says how this peer is when that is due.
+    /// Stops if this peer may, or else sends a heartbeat that is due.
     fn finish(&mut self) {
         if may_stop(&self.known, self.completion.is_done()) {
             self.timers.finish();
@@ -177,7 +175,7 @@ impl State {
         }
     }
 
-    /// Lets everybody see what the duties do now.
+    /// Publishes the views that have changed.
     fn publish(&mut self) {
         if let Some(jobs) = self.jobs.view() {
             self.known.publish_jobs(jobs);
@@ -187,7 +185,7 @@ impl State {
         }
     }
 
-    /// Carries out what the duties want: outputs are passed on, facts are taken in.
+    /// Applies the queued effects.
     fn absorb(&mut self) {
         while let Some(effect) = self.out.next() {
             match effect {

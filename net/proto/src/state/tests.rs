@@ -1,4 +1,4 @@
-//! Tests of a whole peer: what goes in through `State::handle`, and what it wants done.
+//! Tests of a whole peer, through `State::handle`.
 
 mod alone;
 mod balancing;

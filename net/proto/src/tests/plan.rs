@@ -68,7 +68,7 @@ fn a_plan_without_feedback_reads_no_tables() {
 }
 
 #[test]
-fn only_what_is_read_is_refreshed() {
+fn only_shards_with_readers_are_refreshed() {
     let plan = Plan { refreshed: true, ..plan() };
     assert!(plan.is_refreshed(ShardId(0)) && !plan.is_refreshed(ShardId(3)));
     assert_eq!((plan.chapter_end(9), plan.chapter_end(10), plan.chapter_end(24)), (10, 20, 25));
@@ -96,7 +96,7 @@ fn a_checkpoint_is_of_a_shard_and_an_end_that_the_run_has() {
 }
 
 #[test]
-fn what_the_run_does_not_have_costs_something_and_reads_nothing() {
+fn an_unknown_shard_has_a_cost_and_no_inputs() {
     let mut plan = plan();
     assert_eq!((plan.layer(ShardId(9)), plan.shards_of(9)), (2, vec![]));
     plan.layers[1].step_cost = 0;

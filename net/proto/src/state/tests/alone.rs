@@ -1,4 +1,4 @@
-//! For tests: a peer alone with a store and a trainer, which do as they are told, but for one fault.
+//! A lone peer whose store and trainer work except for one fault.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,11 +13,10 @@ pub(super) enum Fault {
     Nothing,
     /// The read of this number, from 1, finds that its blob is lost.
     Lost(usize),
-    /// The trainer finds fault with what the first such step reads.
+    /// The trainer refuses an input of the first such job.
     Refused(fn(&Output) -> bool),
 }
 
-/// The peer, its store and its trainer.
 #[derive(Debug)]
 pub(super) struct Alone {
     plan: Plan,
@@ -32,7 +31,6 @@ pub(super) struct Alone {
     pub(super) reads: usize,
     /// The requests made of the trainer, in order.
     pub(super) asked: Vec<Output>,
-    /// Steps that it trained.
     pub(super) trained: usize,
 }
 
@@ -45,7 +43,7 @@ impl Alone {
         Self { plan, state, store, kept, shards, fault, lost, reads, asked, trained }
     }
 
-    /// Runs for long; panics where a rule does not hold.
+    /// Runs to the end; panics if a rule is broken.
     pub(super) fn run(plan: &Plan, fault: Fault) -> Self {
         let mut alone = Self::new(plan, fault);
         for turn in 0..400 {
@@ -77,7 +75,7 @@ impl Alone {
         })
     }
 
-    /// Whether all of these can be read; one that cannot is told of.
+    /// Reads these blobs, and reports one that is lost.
     fn read(&mut self, hashes: &[Hash]) -> Option<Input> {
         for hash in hashes {
             self.reads += 1;

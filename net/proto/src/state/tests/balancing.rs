@@ -1,4 +1,4 @@
-//! Claims and hand-overs, as another peer hears of them; a peer that hands on what cannot be read.
+//! Claims and hand-overs as another peer sees them, and a peer that sends undecodable batches.
 
 use std::collections::VecDeque;
 
@@ -16,8 +16,7 @@ fn peer(me: NodeId, shards: u16) -> State {
     state
 }
 
-/// The messages of `me`, which does `JOBS` jobs in each tenth of a second, to `other` and to all while that
-/// is here from 2 s on.
+/// The messages that `me` sends in 10 s of training. `other` joins after 2 s.
 fn said(me: &mut State, other: &mut State) -> Vec<Message> {
     const JOBS: usize = 4;
     let (mut jobs, mut said) = (VecDeque::new(), Vec::new());
@@ -38,7 +37,7 @@ fn said(me: &mut State, other: &mut State) -> Vec<Message> {
 }
 
 #[test]
-fn a_shard_is_given_away_with_what_is_held_of_it() {
+fn a_lease_is_given_away_with_the_list_of_held_blobs() {
     let (mut me, mut other) = (peer(ME, 1), peer(A, 1));
     let mut given: Vec<Heartbeat> = Vec::new();
     for message in said(&mut me, &mut other) {
@@ -59,8 +58,7 @@ fn a_shard_is_given_away_with_what_is_held_of_it() {
     }
 }
 
-/// The shards that `me` claims at 4 s, when it hears from the other one how fast that is; before that,
-/// it may hear of what the other one has claimed.
+/// The shards that `me` claims on learning the other's speed at 4 s. The leases `before` arrive first.
 fn claimed(speed: u64, before: impl IntoIterator<Item = Lease>) -> Vec<u16> {
     let (mut me, mut other) = (peer(ME, 4), peer(A, 4));
     let mut before: Vec<Lease> = before.into_iter().collect();
@@ -95,7 +93,7 @@ fn claims_that_come_before_their_owners_speed_change_nothing() {
     assert_eq!(claimed(3 * SPEED, [lease(3)]), [12, 13, 14, 15]);
 }
 
-/// ME reads what A makes, and everything that A announces is junk.
+/// ME reads A's shard, and A announces only junk.
 struct Fooled {
     me: State,
     inputs: VecDeque<Input>,
@@ -127,10 +125,9 @@ impl Fooled {
     }
 }
 
-/// A peer whose batches have their hash and cannot be read is asked no oftener than one that does not
-/// answer, and the third time shut out.
+/// Undecodable batches are requested no more often than missing ones. The third excludes the sender.
 #[test]
-fn a_peer_that_hands_on_what_cannot_be_read_is_shut_out_and_its_shards_are_claimed() {
+fn a_sender_of_undecodable_batches_is_excluded_and_loses_its_shards() {
     let plan = chain(2, 80, 4);
     let new = |id| State::new(id, Role::Worker, plan.clone(), Config::default(), Time(0));
     let (mut me, mut other) = (new(ME), new(A));

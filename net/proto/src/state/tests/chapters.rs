@@ -1,4 +1,4 @@
-//! Chapters that are handed on at their end, and tables that are read some chapters later.
+//! Refreshed chapters, delayed tables and merges.
 
 use std::collections::VecDeque;
 
@@ -87,7 +87,7 @@ fn asked_of_branches(fault: Fault) -> Vec<Output> {
 }
 
 #[test]
-fn a_change_is_told_to_all_when_its_branch_ends() {
+fn a_change_is_broadcast_when_its_branch_ends() {
     let plan = merged(chain(1, 8, 4), 2);
     let mut state = State::new(ME, Role::Worker, plan, Config::default(), Time(0));
     let mut said = Vec::new();

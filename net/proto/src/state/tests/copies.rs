@@ -54,7 +54,7 @@ fn a_fetch_that_fails_gives_way_to_the_next() {
 }
 
 #[test]
-fn a_peer_that_exports_fetches_the_model_and_one_that_only_looks_fetches_nothing() {
+fn an_observer_fetches_the_model_and_an_onlooker_nothing() {
     let model = [0, 1, 2].map(|shard| checkpoint(shard, 100));
     for (role, fetches) in [(Role::Worker, 3), (Role::Observer, 3), (Role::Onlooker, 0)] {
         let mut me = peer(role, &[1; 3], Config::default());
@@ -67,7 +67,7 @@ fn a_peer_that_exports_fetches_the_model_and_one_that_only_looks_fetches_nothing
 }
 
 #[test]
-fn a_finished_node_waits_for_a_peer_that_exports_and_not_for_one_that_only_looks() {
+fn a_finished_node_waits_for_observers_but_not_for_onlookers() {
     for (role, waits) in [(Role::Worker, true), (Role::Observer, true), (Role::Onlooker, false)] {
         let config = Config { exit_when_done: true, ..Config::default() };
         let mut me = peer(Role::Worker, &[1; 3], config);

@@ -1,5 +1,4 @@
-//! Lost blobs: whatever is lost when something reads it, a peer alone ends its run, gives the trainer
-//! only what it has, and blames nobody.
+//! After any lost blob, a lone peer finishes its run and blames nobody.
 
 use super::super::State;
 use super::alone::{Alone, Fault};
@@ -43,7 +42,7 @@ fn whatever_is_lost_the_run_ends() {
 }
 
 #[test]
-fn what_is_lost_is_fetched_from_whoever_has_it() {
+fn a_lost_blob_is_fetched_from_a_holder() {
     let mut state = peer(&Plan::example(&[1], 8, 2));
     let kept = checkpoint(0, 2);
     state.handle(Input::Restored(kept), Time(0));

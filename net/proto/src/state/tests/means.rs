@@ -1,4 +1,4 @@
-//! Checkpoints that a peer makes for itself of means that others have.
+//! Checkpoints rebuilt from other peers' means.
 
 use std::collections::VecDeque;
 
@@ -9,8 +9,8 @@ use crate::{
     Time,
 };
 
-/// A has the checkpoint after two chapters of the one shard, and both means; runs for some seconds.
-/// What this peer fetches or has merged, each with whether it is asked for when a blob has just come.
+/// A holds the checkpoint after two chapters, and both means. Returns this peer's fetches and merges,
+/// each with whether it directly followed a blob's arrival.
 fn asked(role: Role) -> Vec<(Output, bool)> {
     let plan = merged(chain(1, 40, 10), 2);
     let mut state = State::new(ME, role, plan, Config::default(), Time(0));
@@ -64,7 +64,7 @@ fn means_of_two_chapters_are_fetched_and_merged_at_once_when_the_last_has_come()
 }
 
 #[test]
-fn an_observer_fetches_what_a_worker_makes() {
+fn an_observer_fetches_checkpoints_instead_of_means() {
     let asked: Vec<Output> = asked(Role::Observer).into_iter().map(|(output, _)| output).collect();
     assert!(
         asked.iter().all(|it| matches!(it, Output::Fetch { blob, .. } if *blob == large().blob))

@@ -1,4 +1,4 @@
-//! Peers that come, speak and go: what is said to them, believed of them, and told of them.
+//! Tests of peers that join, send messages and leave.
 
 use super::super::State;
 use crate::testing::*;
@@ -27,7 +27,7 @@ fn sent(outputs: &[Output], peer: NodeId) -> Vec<&Message> {
     sent.filter(|(to, _)| *to == peer).map(|(_, message)| message).collect()
 }
 
-/// The heartbeats that all are told.
+/// The broadcast heartbeats.
 fn beats(outputs: &[Output]) -> Vec<&Heartbeat> {
     let beat = outputs.iter().map(|output| {
         if let Output::Broadcast(Message::Heartbeat(beat)) = output { Some(beat) } else { None }
@@ -40,7 +40,7 @@ fn left(peer: NodeId, goodbye: bool) -> Output {
 }
 
 #[test]
-fn a_peer_that_is_connected_hears_how_this_one_is_and_who_trained_what() {
+fn a_new_connection_gets_a_heartbeat_and_the_provenance() {
     let mut me = worker(chain(2, 1_200, 1));
     for step in 1..=600 {
         let by = if step % 2 == 0 { A } else { B };
@@ -58,7 +58,7 @@ fn a_peer_that_is_connected_hears_how_this_one_is_and_who_trained_what() {
 }
 
 #[test]
-fn a_newcomer_is_told_of_once_and_hears_at_once_how_this_peer_is() {
+fn a_newcomer_is_reported_once_and_answered_at_once() {
     let mut me = worker(chain(2, 40, 10));
     assert_eq!(beats(&me.handle(Input::Wakeup, Time(0))).len(), 1);
     let outputs = hear(&mut me, A, beat(1), 10);
@@ -86,7 +86,7 @@ fn duties_run_only_on_news_or_at_a_tick() {
 }
 
 #[test]
-fn a_goodbye_is_told_and_nothing_is_heard_after_it() {
+fn a_goodbye_is_reported_and_final() {
     let mut me = worker(chain(2, 40, 10));
     hear(&mut me, A, beat(1), 10);
     assert!(hear(&mut me, A, Message::Goodbye, 20).contains(&left(A, true)));
@@ -106,7 +106,7 @@ fn a_peer_that_falls_silent_has_left_without_a_goodbye() {
 }
 
 #[test]
-fn what_was_asked_of_a_peer_that_is_cut_off_is_asked_of_another() {
+fn a_fetch_moves_to_another_holder_after_a_disconnection() {
     let mut me = worker(chain(2, 40, 10));
     [A, B].iter().for_each(|&peer| _ = me.handle(Input::Connected(peer), Time(0)));
     let says = |seq| Heartbeat { seq, held: vec![checkpoint(0, 10)], ..heartbeat() };
@@ -135,7 +135,7 @@ fn a_list_longer_than_any_honest_one_is_blamed_and_not_looked_at() {
 }
 
 #[test]
-fn whoever_sends_false_bytes_a_third_time_is_shut_out() {
+fn the_third_false_blob_excludes_its_sender() {
     let mut me = worker(chain(2, 40, 10));
     hear(&mut me, A, beat(1), 1_400);
     for lies in 1..=3 {
@@ -153,7 +153,7 @@ fn whoever_sends_false_bytes_a_third_time_is_shut_out() {
 }
 
 #[test]
-fn what_others_say_comes_into_what_is_shown() {
+fn messages_show_in_the_snapshot() {
     let mut me = worker(chain(2, 40, 10));
     let span = Span { shard: ShardId(1), first: 0, last: 2, by: B };
     hear(&mut me, A, beat(1), 1_400);
