@@ -12,7 +12,7 @@ use crate::{
 
 /// An internal event: a duty's finding or request. New blobs in it are already held.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Fact {
+pub(crate) enum Signal {
     /// This peer took these leases, or gave them away.
     Leases(Vec<Lease>),
     /// The trainer made a checkpoint.
@@ -22,7 +22,7 @@ pub(crate) enum Fact {
     /// The trainer made a checkpoint and its mean.
     Merged(Checkpoint, Change),
     /// Drop this peer's copy of a change.
-    Settled(Change),
+    DropChange(Change),
     /// A change matches its hash but does not decode.
     FalseChange(Hash),
     /// The trainer made a batch for the shard's readers.
@@ -30,7 +30,7 @@ pub(crate) enum Fact {
     /// A job has ended its shard: those below need not wait for it.
     Ended(ShardId),
     /// A job restarted or closed, so its readers will be fed again.
-    TakenUp(ShardId),
+    Restarted(ShardId),
     /// Request the inputs of this step again after a pause.
     AskLater(ShardId, u64),
     /// Request a job's inputs again at once.
@@ -38,7 +38,7 @@ pub(crate) enum Fact {
     /// A checkpoint matches its hash but does not decode.
     Unreadable(ShardId, u64),
     /// Drop this peer's copy of a checkpoint.
-    Forgettable(ShardId, u64),
+    DropCheckpoint(ShardId, u64),
     /// The first table that any shard could need.
     FirstTable(u64),
     /// No holder delivers the batch or table of this shard and step.
@@ -48,7 +48,7 @@ pub(crate) enum Fact {
     /// A blob that was to be fetched is here already.
     Here(Hash),
     /// A blob made here is corrupt.
-    Spoiled(Hash),
+    Corrupt(Hash),
     /// A peer sent an undecodable batch.
     FalseBatch(NodeId),
     /// That peer has a second result of that chapter.
@@ -77,7 +77,7 @@ pub(crate) enum Fact {
 #[derive(Debug)]
 pub(crate) enum Effect {
     Output(Output),
-    Fact(Fact),
+    Signal(Signal),
     /// An early heartbeat, to these peers and then to all.
     Heartbeat(Vec<NodeId>),
 }
@@ -106,7 +106,7 @@ impl Outbox {
         self.push(Output::Notify(notice));
     }
 
-    pub(crate) fn say(&mut self, message: Message) {
+    pub(crate) fn broadcast(&mut self, message: Message) {
         self.push(Output::Broadcast(message));
     }
 
@@ -119,8 +119,8 @@ impl Outbox {
         }
     }
 
-    pub(crate) fn fact(&mut self, fact: Fact) {
-        self.effects.push_back(Effect::Fact(fact));
+    pub(crate) fn signal(&mut self, signal: Signal) {
+        self.effects.push_back(Effect::Signal(signal));
     }
 
     /// Sends an early heartbeat to these peers, and then to all.
@@ -156,23 +156,23 @@ impl Outbox {
     }
 
     /// Takes this peer's messages to itself.
-    pub(crate) fn said_to_self(&mut self) -> Vec<Message> {
+    pub(crate) fn take_loopback(&mut self) -> Vec<Message> {
         std::mem::take(&mut self.inbox)
     }
 }
 
 #[cfg(test)]
 impl Outbox {
-    pub(crate) fn drain(&mut self) -> (Vec<Output>, Vec<Fact>) {
-        let (mut outputs, mut facts) = (Vec::new(), Vec::new());
+    pub(crate) fn drain(&mut self) -> (Vec<Output>, Vec<Signal>) {
+        let (mut outputs, mut signals) = (Vec::new(), Vec::new());
         while let Some(effect) = self.next() {
             match effect {
                 Effect::Output(output) => outputs.push(output),
-                Effect::Fact(fact) => facts.push(fact),
+                Effect::Signal(signal) => signals.push(signal),
                 Effect::Heartbeat(_) => {}
             }
         }
-        (outputs, facts)
+        (outputs, signals)
     }
 }
 

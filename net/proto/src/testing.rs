@@ -2,11 +2,11 @@
 //!
 //! Rule: a scene uses only the entry points of a real run, so that it cannot reach impossible states.
 
-use crate::audit::trained_from;
+use crate::audit::parents_digest;
 use crate::fake::shell::done;
 use crate::known::Known;
 use crate::known::own::{BatchesView, JobStatus, JobsView, Phase};
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{
     BatchRun, BlobRef, Change, Checkpoint, Config, Hash, Heartbeat, Input, Lease, NodeId, Notice,
     Output, Placement, Plan, Role, Score, ShardId, Task, Term, Time,
@@ -85,7 +85,7 @@ pub(crate) fn other_checkpoint(shard: u16, step: u64, by: NodeId) -> Checkpoint 
 
 /// The digest of a shard's parents in the first chapter.
 pub(crate) fn from_start(shard: u16) -> u64 {
-    (0..=shard).fold(0, |before, _| trained_from(before, None))
+    (0..=shard).fold(0, |before, _| parents_digest(before, None))
 }
 
 /// The one honest change of a branch of `chapter` in `shard`, or the mean, as A made it.
@@ -121,7 +121,7 @@ pub(crate) fn heartbeat() -> Heartbeat {
 pub(crate) fn job(shard: u16, done: u64) -> JobStatus {
     let (task, shard) = (Task::Shard(ShardId(shard)), ShardId(shard));
     let (phase, load) = (Phase::Ready, u64::from(shard.0) + 1);
-    JobStatus { task, shard, phase, load, done, next: done, handed: done, handing: done }
+    JobStatus { task, shard, phase, load, done, next: done, emitted: done, next_refresh: done }
 }
 
 /// The job of an own chapter that is at `shard`, and at `done` in it.
@@ -235,12 +235,12 @@ impl Scene {
     }
 
     /// Updates the derived knowledge, as before the duties run.
-    pub(crate) fn look(&mut self) {
-        self.known.look();
+    pub(crate) fn update(&mut self) {
+        self.known.update();
     }
 
     /// The content of the outbox since the last time.
-    pub(crate) fn drain(&mut self) -> (Vec<Output>, Vec<Fact>) {
+    pub(crate) fn drain(&mut self) -> (Vec<Output>, Vec<Signal>) {
         self.out.drain()
     }
 
@@ -248,7 +248,7 @@ impl Scene {
         self.drain().0
     }
 
-    pub(crate) fn facts(&mut self) -> Vec<Fact> {
+    pub(crate) fn signals(&mut self) -> Vec<Signal> {
         self.drain().1
     }
 

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use super::receipts::{Announced, Receipt};
+use super::receipts::{Receipt, Receipts};
 use super::starts::Starts;
 use crate::known::Known;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{BlobRef, Checkpoint, Correction, NodeId, Notice, Output, Recomputed, Time};
 
 /// A suspect's chapter is recomputed after this long without news, finished or not, ms.
@@ -49,7 +49,7 @@ pub(super) struct Case {
     pub(super) starts: Starts,
     /// Whether the starts were given, and do not follow the accepted checkpoints.
     has_own_starts: bool,
-    announced: Announced,
+    announced: Receipts,
 }
 
 impl Case {
@@ -63,7 +63,7 @@ impl Case {
             claim: None,
             starts: Starts::default(),
             has_own_starts: false,
-            announced: Announced::default(),
+            announced: Receipts::default(),
         }
     }
 
@@ -174,7 +174,7 @@ impl Case {
     ) -> Verdict {
         match &self.claim {
             Some((peer, Claim::Made(end))) if made.ends.contains(&end.blob) => {
-                out.fact(Fact::Verdict(*peer, true));
+                out.signal(Signal::Verdict(*peer, true));
             }
             _ if self.upholds_correction(made, known, out) => self.correct(made, None, known, out),
             _ => return Verdict::Wrong,
@@ -191,7 +191,7 @@ impl Case {
         }
         let is_true = claim.ends_with(&self.checkpoints(made, known));
         if !is_true {
-            out.fact(Fact::FalseClaim(*peer));
+            out.signal(Signal::FalseClaim(*peer));
         }
         is_true
     }
@@ -202,19 +202,19 @@ impl Case {
             !found.wrong.is_empty() || !ends.iter().all(|it| known.corrections().agrees(it));
         // A verified peer that trained from a false start is only doubted.
         let failed =
-            found.wrong.iter().filter(|it| it.by == it.told_by && !known.is_verified(it.by));
-        failed.for_each(|it| out.fact(Fact::Verdict(it.by, false)));
+            found.wrong.iter().filter(|it| it.by == it.announcer && !known.is_verified(it.by));
+        failed.for_each(|it| out.signal(Signal::Verdict(it.by, false)));
         if is_wrong && !self.is_whole {
             (self.is_whole, self.is_refuted, self.since) = (true, true, known.now());
             return Verdict::Again;
         }
         let right = found.right.iter().filter(|peer| found.wrong.iter().all(|it| it.by != **peer));
-        right.for_each(|peer| out.fact(Fact::Verdict(*peer, true)));
+        right.for_each(|peer| out.signal(Signal::Verdict(*peer, true)));
         if self.upholds_correction(made, known, out) || is_wrong {
             self.correct(made, found.wrong.first(), known, out);
             return Verdict::Wrong;
         }
-        out.fact(Fact::Recomputed(ends));
+        out.signal(Signal::Recomputed(ends));
         Verdict::Right
     }
 
@@ -224,14 +224,14 @@ impl Case {
             return out.notify(Notice::Uncorrected { chapter });
         }
         // Only its own announcement counts against a peer.
-        let cause = cause.filter(|it| it.by == it.told_by);
+        let cause = cause.filter(|it| it.by == it.announcer);
         let against = cause.filter(|it| it.from == self.starts.digest(it.shard)).map(|it| it.by);
         if let (Some(cause), None) = (cause, against) {
-            out.fact(Fact::Doubtful(cause.by));
+            out.signal(Signal::Doubtful(cause.by));
         }
         // The starts stay held, so that others can recompute the chapter.
         let (starts, ends) = (self.starts.held(usize::MAX), self.checkpoints(made, known));
         starts.iter().chain(&ends).for_each(|it| out.hold(it.blob.hash));
-        out.fact(Fact::Corrected(Correction { chapter, starts, ends, against }));
+        out.signal(Signal::Corrected(Correction { chapter, starts, ends, against }));
     }
 }

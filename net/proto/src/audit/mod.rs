@@ -12,7 +12,7 @@ mod starts;
 use crate::Hash;
 
 /// Adds the start of the next shard (`None` in the first chapter) to the digest of a result's parents.
-pub(crate) fn trained_from(before: u64, next: Option<Hash>) -> u64 {
+pub(crate) fn parents_digest(before: u64, next: Option<Hash>) -> u64 {
     let next = next.map_or([0; 32], |hash| hash.0);
     Hash::of(&[&before.to_le_bytes()[..], &next].concat()).head()
 }

@@ -23,7 +23,7 @@ pub(super) struct Receipt {
     hash: Hash,
     pub(super) by: NodeId,
     /// The peer that announced it first.
-    pub(super) told_by: NodeId,
+    pub(super) announcer: NodeId,
     /// The digest of the checkpoints that it claims to be trained from.
     pub(super) from: u64,
     loss_micro: u64,
@@ -38,26 +38,26 @@ pub(super) struct Comparison {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Announced(BTreeMap<(Part, ShardId), Vec<Receipt>>);
+pub(super) struct Receipts(BTreeMap<(Part, ShardId), Vec<Receipt>>);
 
-impl Announced {
+impl Receipts {
     /// Records the accepted results of a chapter. Returns whether any is new.
     pub(super) fn gather(&mut self, chapter: u64, known: &Known) -> bool {
         let (plan, mut is_new) = (known.plan(), false);
         for shard in plan.model_shards() {
             if let Some(entry) = known.checkpoints().at(shard, plan.chapter_start(chapter + 1)) {
                 let Checkpoint { blob, by, from, loss_micro, .. } = entry.checkpoint;
-                let (hash, told_by) = (blob.hash, entry.told_by);
+                let (hash, announcer) = (blob.hash, entry.announcer);
                 is_new |=
-                    self.add(Part::End, Receipt { shard, hash, by, told_by, from, loss_micro });
+                    self.add(Part::End, Receipt { shard, hash, by, announcer, from, loss_micro });
             }
             for branch in 0..plan.branches_of(chapter) {
                 let Some(entry) = known.changes().at(chapter, shard, Some(branch)) else {
                     continue;
                 };
                 let Change { blob, by, from, loss_micro, .. } = entry.change;
-                let (hash, told_by) = (blob.hash, entry.told_by);
-                let receipt = Receipt { shard, hash, by, told_by, from, loss_micro };
+                let (hash, announcer) = (blob.hash, entry.announcer);
+                let receipt = Receipt { shard, hash, by, announcer, from, loss_micro };
                 is_new |= self.add(Part::Branch(branch), receipt);
             }
         }
@@ -83,7 +83,7 @@ impl Announced {
 
     /// Whether `peer` announced everything first. Anybody can put its name into `by`.
     pub(super) fn is_all_from(&self, peer: NodeId) -> bool {
-        self.0.values().flatten().all(|it| it.told_by == peer)
+        self.0.values().flatten().all(|it| it.announcer == peer)
     }
 
     /// The announced mean loss of a shard, in millionths.

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::trained_from;
+use super::parents_digest;
 use crate::known::Known;
 use crate::outbox::Outbox;
 use crate::{BlobRef, Checkpoint, Hash, MAX_MEMBERS, NodeId, ShardId};
@@ -96,7 +96,7 @@ impl Starts {
     /// The digest of the starts of `shard` and of the shards below it.
     pub(super) fn digest(&self, shard: ShardId) -> u64 {
         let start = |at: u16| self.0.get(&ShardId(at)).map(|it| it.checkpoint.blob.hash);
-        (0..=shard.0).fold(0, |before, at| trained_from(before, start(at)))
+        (0..=shard.0).fold(0, |before, at| parents_digest(before, start(at)))
     }
 
     pub(super) fn release(self, out: &mut Outbox) {

@@ -14,7 +14,7 @@ use crate::outbox::Outbox;
 use crate::{Batch, Hash, MAX_BATCHES_PER_MESSAGE, Message, NodeId, ShardId};
 
 #[derive(Debug, Default)]
-pub(crate) struct Announcing {
+pub(crate) struct Announcer {
     batches: Batches,
     /// Bounded by the shards of the layers and steps that the trainer has.
     unannounced: Vec<Batch>,
@@ -22,7 +22,7 @@ pub(crate) struct Announcing {
     changed: bool,
 }
 
-impl Announcing {
+impl Announcer {
     /// Drops unneeded batches and announces new ones.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         self.changed |= self.batches.forget(known, out);
@@ -104,26 +104,26 @@ mod tests {
     use crate::{Config, Heartbeat, Output, Plan, Role};
 
     /// ME owns the two lower shards, and `upper` their readers.
-    fn two_layers(upper: [NodeId; 2], window: u64) -> (Scene, Announcing) {
+    fn two_layers(upper: [NodeId; 2], window: u64) -> (Scene, Announcer) {
         let config = Config { window, ..Config::default() };
         let mut scene = Scene::with(Role::Worker, Plan::example(&[2, 2], 200, 50), config);
         scene.meet_all(&[A]);
         let owners = [ME, ME, upper[0], upper[1]].into_iter().zip(0..);
         owners.for_each(|(owner, shard)| scene.lease(&[shard_lease(shard, 1, owner, 0)]));
         scene.work([job(0, 0), job(1, 0)]);
-        scene.look();
+        scene.update();
         scene.drain();
-        (scene, Announcing::default())
+        (scene, Announcer::default())
     }
 
     fn batch(shard: u16, step: u64) -> Batch {
         Batch { shard: ShardId(shard), step, blob: batch_blob(shard, step) }
     }
 
-    fn make(announcing: &mut Announcing, scene: &mut Scene, cells: &[(u16, u64)]) {
+    fn make(announcer: &mut Announcer, scene: &mut Scene, cells: &[(u16, u64)]) {
         for &(shard, step) in cells {
             scene.out.hold(batch_blob(shard, step).hash);
-            announcing.made(batch(shard, step), &mut scene.out);
+            announcer.made(batch(shard, step), &mut scene.out);
         }
     }
 
@@ -152,90 +152,90 @@ mod tests {
 
     #[test]
     fn a_layers_step_is_announced_once() {
-        let (mut scene, mut announcing) = two_layers([A, A], 32);
+        let (mut scene, mut announcer) = two_layers([A, A], 32);
         in_trainer(&mut scene, &[1], 0);
-        make(&mut announcing, &mut scene, &[(0, 0)]);
-        announcing.settle(&scene.known, &mut scene.out);
+        make(&mut announcer, &mut scene, &[(0, 0)]);
+        announcer.settle(&scene.known, &mut scene.out);
         assert_eq!(announced(&mut scene), [], "its sibling is about to be made");
         in_trainer(&mut scene, &[], 0);
-        make(&mut announcing, &mut scene, &[(1, 0)]);
-        announcing.settle(&scene.known, &mut scene.out);
+        make(&mut announcer, &mut scene, &[(1, 0)]);
+        announcer.settle(&scene.known, &mut scene.out);
         assert_eq!(announced(&mut scene), [(A, vec![(0, 0), (1, 0)])]);
-        announcing.settle(&scene.known, &mut scene.out);
+        announcer.settle(&scene.known, &mut scene.out);
         assert_eq!(announced(&mut scene), []);
     }
 
     #[test]
     fn later_batches_are_announced_on_request() {
-        let (mut scene, mut announcing) = two_layers([A, A], 2);
-        make(&mut announcing, &mut scene, &[(0, 0), (1, 0), (0, 1), (1, 1)]);
-        announcing.settle(&scene.known, &mut scene.out);
+        let (mut scene, mut announcer) = two_layers([A, A], 2);
+        make(&mut announcer, &mut scene, &[(0, 0), (1, 0), (0, 1), (1, 1)]);
+        announcer.settle(&scene.known, &mut scene.out);
         let first = [(A, vec![(0, 0), (1, 0)])];
         assert_eq!(announced(&mut scene), first, "step 1 is half a window away");
         let shards = BTreeSet::from([ShardId(0), ShardId(1)]);
-        announcing.answer(A, &shards, &(1..3), &mut scene.out);
+        announcer.answer(A, &shards, &(1..3), &mut scene.out);
         assert_eq!(announced(&mut scene), [(A, vec![(0, 1), (1, 1)])]);
     }
 
     #[test]
     fn an_answer_comes_step_by_step_in_messages_that_keep_their_bound() {
-        let (mut scene, mut announcing) = two_layers([A, A], 32);
+        let (mut scene, mut announcer) = two_layers([A, A], 32);
         let all = (0..100).flat_map(|step| [(0, step), (1, step)]);
-        make(&mut announcing, &mut scene, &all.collect::<Vec<_>>());
+        make(&mut announcer, &mut scene, &all.collect::<Vec<_>>());
         let shards = BTreeSet::from([ShardId(0), ShardId(1)]);
-        announcing.answer(A, &shards, &(10..200), &mut scene.out);
+        announcer.answer(A, &shards, &(10..200), &mut scene.out);
         let answers = announced(&mut scene);
         assert_eq!(answers.iter().map(|(_, it)| it.len()).collect::<Vec<_>>(), [64, 64]);
         assert_eq!(answers[0].1[..3], [(0, 10), (1, 10), (0, 11)]);
         assert_eq!(answers[1].1.last(), Some(&(1, 73)), "the rest is asked for later");
         let backwards = Range { start: 150, end: 20 };
-        announcing.answer(A, &shards, &backwards, &mut scene.out);
-        announcing.answer(A, &BTreeSet::new(), &(0..200), &mut scene.out);
+        announcer.answer(A, &shards, &backwards, &mut scene.out);
+        announcer.answer(A, &BTreeSet::new(), &(0..200), &mut scene.out);
         assert_eq!(announced(&mut scene), []);
     }
 
     #[test]
     fn each_owner_of_a_reader_hears_of_a_batch_and_this_peer_does_by_itself() {
-        let (mut scene, mut announcing) = two_layers([A, ME], 32);
-        make(&mut announcing, &mut scene, &[(0, 0)]);
-        announcing.settle(&scene.known, &mut scene.out);
+        let (mut scene, mut announcer) = two_layers([A, ME], 32);
+        make(&mut announcer, &mut scene, &[(0, 0)]);
+        announcer.settle(&scene.known, &mut scene.out);
         assert_eq!(announced(&mut scene), [(A, vec![(0, 0)])]);
-        let said = scene.out.said_to_self();
+        let said = scene.out.take_loopback();
         assert_eq!(said.iter().map(cells).collect::<Vec<_>>(), [[(0, 0)]]);
     }
 
     #[test]
     fn a_lost_batch_is_not_announced() {
-        let (mut scene, mut announcing) = two_layers([A, A], 32);
+        let (mut scene, mut announcer) = two_layers([A, A], 32);
         in_trainer(&mut scene, &[1], 0);
-        make(&mut announcing, &mut scene, &[(0, 0)]);
-        announcing.settle(&scene.known, &mut scene.out);
-        announcing.lost(batch_blob(0, 0).hash, &mut scene.out);
+        make(&mut announcer, &mut scene, &[(0, 0)]);
+        announcer.settle(&scene.known, &mut scene.out);
+        announcer.lost(batch_blob(0, 0).hash, &mut scene.out);
         assert_eq!(scene.outputs(), [Output::Drop(batch_blob(0, 0).hash)]);
         in_trainer(&mut scene, &[], 0);
-        announcing.settle(&scene.known, &mut scene.out);
-        announcing.answer(A, &BTreeSet::from([ShardId(0)]), &(0..9), &mut scene.out);
+        announcer.settle(&scene.known, &mut scene.out);
+        announcer.answer(A, &BTreeSet::from([ShardId(0)]), &(0..9), &mut scene.out);
         assert_eq!(announced(&mut scene), []);
     }
 
     #[test]
     fn held_batches_are_published_when_they_change() {
-        let (mut scene, mut announcing) = two_layers([A, A], 32);
-        assert!(announcing.view().is_none());
-        make(&mut announcing, &mut scene, &[(0, 0), (0, 1), (0, 5)]);
-        let view = announcing.view().unwrap_or_default();
+        let (mut scene, mut announcer) = two_layers([A, A], 32);
+        assert!(announcer.view().is_none());
+        make(&mut announcer, &mut scene, &[(0, 0), (0, 1), (0, 5)]);
+        let view = announcer.view().unwrap_or_default();
         assert_eq!((view.runs[&ShardId(0)].clone(), view.bytes), (vec![0..2, 5..6], 3));
-        assert!(announcing.view().is_none());
-        announcing.lost(batch_blob(0, 0).hash, &mut scene.out);
-        let view = announcing.view().unwrap_or_default();
+        assert!(announcer.view().is_none());
+        announcer.lost(batch_blob(0, 0).hash, &mut scene.out);
+        let view = announcer.view().unwrap_or_default();
         assert_eq!((view.runs[&ShardId(0)].clone(), view.bytes), (vec![1..2, 5..6], 2));
         scene.hold([2, 3].map(|shard| checkpoint(shard, 50)));
         let progress = vec![(ShardId(2), 60), (ShardId(3), 60)];
         let held = [2, 3].map(|shard| checkpoint(shard, 50)).to_vec();
         scene.hear(A, Heartbeat { progress, held, ..heartbeat() });
-        scene.look();
-        announcing.settle(&scene.known, &mut scene.out);
-        let view = announcing.view().map(|view| (view.runs.len(), view.bytes));
+        scene.update();
+        announcer.settle(&scene.known, &mut scene.out);
+        let view = announcer.view().map(|view| (view.runs.len(), view.bytes));
         assert_eq!(view, Some((0, 0)), "nobody needs them any more");
     }
 }

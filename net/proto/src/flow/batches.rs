@@ -118,7 +118,7 @@ mod tests {
         scene.meet_all(&[A, B]);
         scene.lease(&[shard_lease(0, 1, ME, 0), shard_lease(1, 1, A, 0)]);
         scene.hear(A, Heartbeat { progress: vec![(ShardId(1), 15)], ..heartbeat() });
-        scene.look();
+        scene.update();
         let mut batches = Batches::default();
         for step in 0..made {
             scene.out.hold(batch_blob(0, step).hash);
@@ -149,10 +149,10 @@ mod tests {
         let (mut scene, mut batches) = read_by_a(20, Config::default());
         scene.learn(A, [checkpoint(1, 10)]);
         scene.learn(B, [checkpoint(1, 10)]);
-        scene.look();
+        scene.update();
         assert_eq!(left(&mut scene, &mut batches, 20), 0..20, "this peer has no copy of it");
         scene.hold([checkpoint(1, 10)]);
-        scene.look();
+        scene.update();
         assert_eq!(left(&mut scene, &mut batches, 20), 10..20);
     }
 
@@ -177,7 +177,7 @@ mod tests {
         scene.lease(&[(0, ME), (1, A), (2, B)].map(|(shard, id)| shard_lease(shard, 1, id, 0)));
         let b_is_at = |scene: &mut Scene, done| {
             scene.hear(B, Heartbeat { progress: vec![(ShardId(2), done)], ..heartbeat() });
-            scene.look();
+            scene.update();
         };
         let held = vec![checkpoint(1, 10)];
         let progress = vec![(ShardId(1), 15)];
@@ -209,7 +209,7 @@ mod tests {
         scene.hold([checkpoint(1, 100)]);
         scene.learn(A, [checkpoint(1, 100)]);
         scene.learn(B, [checkpoint(1, 100)]);
-        scene.look();
+        scene.update();
         assert_eq!(left(&mut scene, &mut batches, 40), 0..0);
         assert!(!batches.forget(&scene.known, &mut scene.out) && batches.runs().is_empty());
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::known::Known;
 use crate::known::own::JobStatus;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{MAX_BATCHES_PER_MESSAGE, Message, NodeId, ShardId, Time};
 
 /// Peers asked for one batch besides its owner.
@@ -65,14 +65,14 @@ impl FlowControl {
         let now = known.now();
         let missing = known.own().jobs.missing.get(&job.shard).map_or(&[][..], Vec::as_slice);
         let reads = !known.plan().inputs(job.shard).is_empty();
-        let goes_on = reads && missing.is_empty() && known.has_room(job.shard, job.next);
+        let can_continue = reads && missing.is_empty() && known.has_room(job.shard, job.next);
         let reader = self.readers.entry(job.shard);
         let reader = reader.or_insert(Reader { request: None, lacks: (now, job.next) });
-        if goes_on || reader.lacks.1 != job.next {
+        if can_continue || reader.lacks.1 != job.next {
             reader.lacks = (now, job.next);
         }
         if now.since(reader.lacks.0) >= LONG_PATIENCE * known.config().retry_ms {
-            missing.iter().for_each(|input| out.fact(Fact::Undelivered(*input, job.next)));
+            missing.iter().for_each(|input| out.signal(Signal::Undelivered(*input, job.next)));
         }
     }
 
@@ -150,7 +150,7 @@ mod tests {
         scene.meet_all(&[A, B, C]);
         let leases = [(0, A), (1, B), (2, ME)];
         scene.lease(&leases.map(|(shard, owner)| shard_lease(shard, 1, owner, 0)));
-        scene.look();
+        scene.update();
         scene.drain();
         (scene, FlowControl::default())
     }
@@ -233,7 +233,7 @@ mod tests {
         works(&mut scene, JobStatus { load: 9, ..job(2, 5) }, &[]);
         let all = [(A, vec![0], 5, 37), (B, vec![1], 5, 37), (C, vec![0], 5, 37)];
         assert_eq!(asked(&mut scene, &mut flow), all);
-        assert_eq!(scene.out.said_to_self().len(), 1, "this peer has made some itself");
+        assert_eq!(scene.out.take_loopback().len(), 1, "this peer has made some itself");
         let many = (10..20).map(|byte| NodeId([byte; 32]));
         many.for_each(|peer| {
             scene.meet(peer, Heartbeat { batches: vec![run_of(0, 0, 9)], ..heartbeat() });
@@ -270,7 +270,7 @@ mod tests {
         let patience = LONG_PATIENCE * 500;
         let undelivered = |scene: &mut Scene, flow: &mut FlowControl| {
             flow.settle(&scene.known, &mut scene.out);
-            scene.facts()
+            scene.signals()
         };
         works(&mut scene, job(2, 3), &[1]);
         assert_eq!(undelivered(&mut scene, &mut flow), []);
@@ -280,7 +280,7 @@ mod tests {
         scene.wait(patience - 1);
         assert_eq!(undelivered(&mut scene, &mut flow), []);
         scene.wait(1);
-        assert_eq!(undelivered(&mut scene, &mut flow), [Fact::Undelivered(ShardId(1), 4)]);
+        assert_eq!(undelivered(&mut scene, &mut flow), [Signal::Undelivered(ShardId(1), 4)]);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::flow_control::LONG_PATIENCE;
 use crate::known::Known;
 use crate::known::own::JobStatus;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{ShardId, Time};
 
 /// Retries after which a shard rolls back for a reader whose batches nobody holds.
@@ -28,7 +28,7 @@ impl Starvation {
         let Some(feedback) = known.plan().feedback_shard() else { return };
         if lacks_a_table(known) {
             // The table may be valid although it was refused here.
-            out.fact(Fact::Retry(feedback));
+            out.signal(Signal::Retry(feedback));
         }
         let edge = (feedback, ShardId(0));
         let done = match known.own().job(feedback) {
@@ -46,7 +46,7 @@ impl Starvation {
         if of != step {
             self.lacking.insert(edge, (now, step));
         } else if now.since(since) >= LONG_PATIENCE * known.config().retry_ms {
-            out.fact(Fact::Undelivered(feedback, step));
+            out.signal(Signal::Undelivered(feedback, step));
         }
     }
 
@@ -59,13 +59,13 @@ impl Starvation {
         out: &mut Outbox,
     ) {
         let edge = (shard, reader);
-        let handed = match known.own().job(shard) {
-            Some(job) => job.handed,
+        let emitted = match known.own().job(shard) {
+            Some(job) => job.emitted,
             None if known.owner(shard) == Some(known.me()) => known.plan().steps,
             None => 0,
         };
-        let is_covered = known.covered(shard, from) >= handed;
-        if from >= handed || (known.own().has_batch(shard, from) && is_covered) {
+        let is_covered = known.covered(shard, from) >= emitted;
+        if from >= emitted || (known.own().has_batch(shard, from) && is_covered) {
             self.lacking.remove(&edge);
             return;
         }
@@ -74,7 +74,7 @@ impl Starvation {
         if is_covered && lacked != from {
             self.lacking.insert(edge, (now, from));
         } else if now.since(since) >= LONG_PATIENCE * known.config().retry_ms {
-            out.fact(Fact::Undelivered(shard, from));
+            out.signal(Signal::Undelivered(shard, from));
         }
     }
 
@@ -128,9 +128,9 @@ mod tests {
     }
 
     /// A requests batches from step `from`.
-    fn asks(scene: &mut Scene, starvation: &mut Starvation, from: u64) -> Vec<Fact> {
+    fn asks(scene: &mut Scene, starvation: &mut Starvation, from: u64) -> Vec<Signal> {
         starvation.on_request(EDGE, from, &scene.known, &mut scene.out);
-        scene.facts()
+        scene.signals()
     }
 
     #[test]
@@ -191,7 +191,7 @@ mod tests {
         scene.wait(LONG_PATIENCE * RETRY_MS - 1);
         assert_eq!(asks(&mut scene, &mut starvation, 6), []);
         scene.wait(1);
-        assert_eq!(asks(&mut scene, &mut starvation, 6), [Fact::Undelivered(ShardId(0), 6)]);
+        assert_eq!(asks(&mut scene, &mut starvation, 6), [Signal::Undelivered(ShardId(0), 6)]);
     }
 
     /// ME owns the feedback shard and has done 20 steps of it; A owns the lowest, is at step 35 and
@@ -205,14 +205,14 @@ mod tests {
         let progress = vec![(ShardId(0), 35)];
         scene.hear(A, Heartbeat { progress, held, ..heartbeat() });
         scene.work([job(2, 20)]);
-        scene.look();
+        scene.update();
         scene.drain();
         (scene, Starvation::default())
     }
 
-    fn settles(scene: &mut Scene, starvation: &mut Starvation) -> Vec<Fact> {
+    fn settles(scene: &mut Scene, starvation: &mut Starvation) -> Vec<Signal> {
         starvation.settle(&scene.known, &mut scene.out);
-        scene.facts()
+        scene.signals()
     }
 
     #[test]
@@ -222,7 +222,7 @@ mod tests {
         scene.wait(PATIENCE * RETRY_MS);
         assert_eq!(starvation.view(&scene.known), BTreeSet::from([ShardId(2)]));
         scene.hold([checkpoint(2, 20)]);
-        scene.look();
+        scene.update();
         assert_eq!(settles(&mut scene, &mut starvation), []);
         assert!(starvation.view(&scene.known).is_empty(), "it is here again");
     }
@@ -232,14 +232,14 @@ mod tests {
         let (mut scene, mut starvation) = feeds_a(&[20, 30]);
         assert_eq!(settles(&mut scene, &mut starvation), []);
         scene.wait(LONG_PATIENCE * RETRY_MS);
-        assert_eq!(settles(&mut scene, &mut starvation), [Fact::Undelivered(ShardId(2), 20)]);
+        assert_eq!(settles(&mut scene, &mut starvation), [Signal::Undelivered(ShardId(2), 20)]);
         scene.hold([checkpoint(2, 20)]);
         scene.work([job(2, 30)]);
-        scene.look();
+        scene.update();
         assert_eq!(settles(&mut scene, &mut starvation), [], "the next one has its own time");
         scene.work([]);
         scene.wait(LONG_PATIENCE * RETRY_MS);
-        let undelivered = [Fact::Undelivered(ShardId(2), 30)];
+        let undelivered = [Signal::Undelivered(ShardId(2), 30)];
         assert_eq!(settles(&mut scene, &mut starvation), undelivered, "the shard has ended");
     }
 
@@ -248,14 +248,14 @@ mod tests {
         let (mut scene, mut starvation) = feeds_a(&[]);
         scene.lease(&[shard_lease(0, 2, ME, 0), shard_lease(2, 2, A, 0)]);
         scene.work([job(0, 30)]);
-        scene.look();
+        scene.update();
         assert_eq!(settles(&mut scene, &mut starvation), [], "it has only just begun to wait");
         let lacking = [(ShardId(0), scene.known.now())];
         scene.known.publish_lacking(lacking.into_iter().collect());
         scene.wait(PATIENCE * RETRY_MS - 1);
         assert_eq!(settles(&mut scene, &mut starvation), []);
         scene.wait(1);
-        assert_eq!(settles(&mut scene, &mut starvation), [Fact::Retry(ShardId(2))]);
+        assert_eq!(settles(&mut scene, &mut starvation), [Signal::Retry(ShardId(2))]);
         scene.work([JobStatus { phase: Phase::Loading(None), ..job(0, 30) }]);
         assert_eq!(settles(&mut scene, &mut starvation), [], "it does not train");
         scene.work([job(0, 30)]);

@@ -10,7 +10,7 @@ use super::job::{Job, Work};
 use super::trainer::InTrainer;
 use crate::known::Known;
 use crate::known::own::{JobStatus, Phase};
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{BlobRef, Change, Hash, Output, ShardId, Task};
 
 pub(super) fn chapter(task: Task) -> u64 {
@@ -70,7 +70,7 @@ pub(super) fn lacks_table(job: &Job, known: &Known) -> bool {
 
 /// The next step to train or refresh.
 pub(super) fn due(job: &Job, known: &Known) -> Option<u64> {
-    let JobStatus { shard, done, next, handing, .. } = job.status;
+    let JobStatus { shard, done, next, next_refresh, .. } = job.status;
     let (_, end) = steps(job, known);
     if !job.status.is_ready() || lacks_table(job, known) {
         return None;
@@ -78,8 +78,8 @@ pub(super) fn due(job: &Job, known: &Known) -> Option<u64> {
     if next < end {
         return Some(next);
     }
-    let hands_on = known.plan().is_refreshed(shard) && done == end && handing < end;
-    hands_on.then_some(handing)
+    let refreshes = known.plan().is_refreshed(shard) && done == end && next_refresh < end;
+    refreshes.then_some(next_refresh)
 }
 
 /// The inputs of `step`; `None` if one was lost.
@@ -110,7 +110,7 @@ pub(super) fn trained(
         return false;
     }
     if !known.plan().is_refreshed(job.status.shard) {
-        handed_on(job, step, known, out);
+        finish_step(job, step, known, out);
     }
     true
 }
@@ -119,8 +119,8 @@ fn changed(job: &Job, (blob, loss_micro): (BlobRef, u64), known: &Known, out: &m
     let (shard, task, by) = (job.status.shard, job.status.task, known.me());
     let (chapter, branch) = (chapter(task), Some(number(task)));
     let basis = known.corrections().basis(known.plan().chapter_start(chapter + 1));
-    let from = job.from();
-    out.fact(Fact::MadeChange(Change {
+    let from = job.parents();
+    out.signal(Signal::MadeChange(Change {
         shard,
         chapter,
         branch,
@@ -134,7 +134,7 @@ fn changed(job: &Job, (blob, loss_micro): (BlobRef, u64), known: &Known, out: &m
 
 pub(super) fn refreshed(job: &mut Job, step: u64, batch: BlobRef, known: &Known, out: &mut Outbox) {
     put(job, step, batch, out);
-    handed_on(job, step, known, out);
+    finish_step(job, step, known, out);
 }
 
 fn put(job: &mut Job, step: u64, batch: BlobRef, out: &mut Outbox) {
@@ -146,8 +146,8 @@ fn put(job: &mut Job, step: u64, batch: BlobRef, out: &mut Outbox) {
 }
 
 /// Nothing of `step` is left to do in its shard.
-fn handed_on(job: &mut Job, step: u64, known: &Known, out: &mut Outbox) {
-    job.status.handed = step + 1;
+fn finish_step(job: &mut Job, step: u64, known: &Known, out: &mut Outbox) {
+    job.status.emitted = step + 1;
     discard_read(job, step, known, out);
     if step + 1 == steps(job, known).1 {
         next_shard(job, known, out);
@@ -181,7 +181,7 @@ fn next_shard(job: &mut Job, known: &Known, out: &mut Outbox) {
 pub(super) fn refused(job: &Job, bad: Option<Hash>, known: &Known, out: &mut Outbox) {
     let table = job.table.filter(|(_, table)| bad == Some(*table));
     if let (Some(feedback), Some((step, _))) = (known.plan().feedback_shard(), table) {
-        out.fact(Fact::Unreadable(feedback, step));
+        out.signal(Signal::Unreadable(feedback, step));
     }
 }
 

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 use super::inputs::Inputs;
 use super::trainer::InTrainer;
-use crate::audit::trained_from;
+use crate::audit::parents_digest;
 use crate::known::Known;
 use crate::known::own::{JobStatus, Phase};
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{BlobRef, Checkpoint, Hash, Output, ShardId, Task};
 
 #[derive(Clone, Debug)]
@@ -19,7 +19,7 @@ pub(super) struct Job {
     pub(super) table: Option<(u64, Hash)>,
     pub(super) work: Work,
     /// The digest of the checkpoints from which it has trained its shards so far.
-    from: u64,
+    parents: u64,
 }
 
 /// The source of a job's batches.
@@ -33,15 +33,15 @@ pub(super) enum Work {
 
 impl Job {
     pub(super) fn new(task: Task, shard: ShardId, start: u64, work: Work) -> Self {
-        let (done, next, handed, handing) = (start, start, start, start);
+        let (done, next, emitted, next_refresh) = (start, start, start, start);
         let phase = Phase::NeedsCheckpoint;
-        let status = JobStatus { task, shard, phase, load: 0, done, next, handed, handing };
-        Self { status, table: None, work, from: 0 }
+        let status = JobStatus { task, shard, phase, load: 0, done, next, emitted, next_refresh };
+        Self { status, table: None, work, parents: 0 }
     }
 
     /// The digest that its results carry.
-    pub(super) fn from(&self) -> u64 {
-        if matches!(self.work, Work::Branch(_)) { self.from } else { 0 }
+    pub(super) fn parents(&self) -> u64 {
+        if matches!(self.work, Work::Branch(_)) { self.parents } else { 0 }
     }
 
     /// Whether the trainer has its shard, or is about to.
@@ -50,16 +50,16 @@ impl Job {
     }
 
     /// Abandons the trainer's state, so that the job restarts from a checkpoint.
-    pub(super) fn take_up_again(&mut self) {
+    pub(super) fn reload(&mut self) {
         self.status.next = self.status.done;
-        self.status.handing = self.status.handed;
+        self.status.next_refresh = self.status.emitted;
         self.status.phase = Phase::NeedsCheckpoint;
     }
 
-    /// Loads the checkpoint of step `at`, to train from `begin`. `handed` steps have emitted their batches.
+    /// Loads the checkpoint of step `at`, to train from `begin`. `emitted` steps have emitted their batches.
     pub(super) fn load(
         &mut self,
-        (at, begin, handed): (u64, u64, u64),
+        (at, begin, emitted): (u64, u64, u64),
         known: &Known,
         trainer: &mut InTrainer,
         out: &mut Outbox,
@@ -67,11 +67,11 @@ impl Job {
         let shard = self.status.shard;
         let entry = known.checkpoints().at(shard, at).filter(|_| at > 0);
         let checkpoint = entry.map(|entry| entry.checkpoint.blob.hash);
-        self.from = trained_from(self.from, checkpoint);
+        self.parents = parents_digest(self.parents, checkpoint);
         let load = trainer.load(checkpoint, out);
         let phase = Phase::Loading((at > 0).then_some(at));
-        let (done, next, handing) = (begin, begin, handed);
-        self.status = JobStatus { phase, load, done, next, handed, handing, ..self.status };
+        let (done, next, next_refresh) = (begin, begin, emitted);
+        self.status = JobStatus { phase, load, done, next, emitted, next_refresh, ..self.status };
         if let Work::Shard(inputs) = &mut self.work {
             inputs.discard(begin, out);
         }
@@ -82,7 +82,7 @@ impl Job {
         let Phase::Loading(step) = self.status.phase else { return };
         self.status.phase = if ok { Phase::Ready } else { Phase::NeedsCheckpoint };
         if let (false, Some(step)) = (ok, step) {
-            out.fact(Fact::Unreadable(self.status.shard, step));
+            out.signal(Signal::Unreadable(self.status.shard, step));
         }
     }
 
@@ -104,7 +104,7 @@ impl Job {
             let checkpoint = plan.ends_branch(step + 1);
             Output::Train { shard, load, step, inputs, feedback, emit, checkpoint }
         } else {
-            self.status.handing = step + 1;
+            self.status.next_refresh = step + 1;
             Output::Refresh { shard, load, step, inputs, feedback }
         });
     }
@@ -147,12 +147,12 @@ impl Job {
         let (shard, by) = (self.status.shard, known.me());
         let basis = known.corrections().basis(step + 1);
         let checkpoint =
-            Checkpoint { shard, step: step + 1, blob, by, loss_micro, basis, from: self.from() };
+            Checkpoint { shard, step: step + 1, blob, by, loss_micro, basis, from: self.parents() };
         if known.gives_way(&checkpoint) {
             out.release(blob.hash);
             return false;
         }
-        out.fact(Fact::Made(checkpoint));
+        out.signal(Signal::Made(checkpoint));
         true
     }
 }

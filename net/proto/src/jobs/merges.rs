@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::known::Known;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::turn::Turns;
 use crate::{BlobRef, Change, Checkpoint, Hash, Merge, NodeId, Output, Parts, Role, ShardId};
 
@@ -28,13 +28,13 @@ struct Open {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Merging {
+pub(super) struct Merger {
     open: BTreeMap<Cell, Open>,
     /// The cells that could be merged.
     turns: Turns<Cell>,
 }
 
-impl Merging {
+impl Merger {
     /// Starts every merge whose inputs are all here.
     pub(super) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         let cells = mergeable(known);
@@ -123,8 +123,8 @@ impl Merging {
             Merge::Refused(Some(bad)) => {
                 let start = known.checkpoints().at(shard, open.from);
                 let is_start = start.is_some_and(|entry| entry.checkpoint.blob.hash == bad);
-                let fact = Fact::Unreadable(shard, open.from);
-                out.fact(if is_start { fact } else { Fact::FalseChange(bad) });
+                let signal = Signal::Unreadable(shard, open.from);
+                out.signal(if is_start { signal } else { Signal::FalseChange(bad) });
             }
             Merge::Refused(None) => {}
         }
@@ -132,7 +132,7 @@ impl Merging {
     }
 
     /// Voids the open merges of `chapter` and later chapters.
-    pub(super) fn go_back(&mut self, chapter: u64) {
+    pub(super) fn roll_back(&mut self, chapter: u64) {
         for (_, open) in self.open.range_mut((chapter, ShardId(0))..) {
             open.is_void = true;
         }
@@ -209,25 +209,25 @@ fn made(
     out: &mut Outbox,
 ) {
     let (step, (by, loss_micro)) = (known.plan().chapter_start(chapter + 1), open.credit);
-    let stands = known.checkpoints().at(shard, step).map(|entry| entry.checkpoint);
-    if !open.means.is_empty() && stands.is_none() && known.audits_enabled() {
+    let accepted = known.checkpoints().at(shard, step).map(|entry| entry.checkpoint);
+    if !open.means.is_empty() && accepted.is_none() && known.audits_enabled() {
         // Nothing vouches for the means.
         return [blob, mean].iter().for_each(|it| out.release(it.hash));
     }
-    if !open.means.is_empty() && stands.is_some_and(|stands| stands.blob != blob) {
+    if !open.means.is_empty() && accepted.is_some_and(|accepted| accepted.blob != blob) {
         // Some mean is false, so the checkpoint is fetched instead.
-        open.means.iter().for_each(|mean| out.fact(Fact::FalseChange(*mean)));
+        open.means.iter().for_each(|mean| out.signal(Signal::FalseChange(*mean)));
         return [blob, mean].iter().for_each(|it| out.release(it.hash));
     }
     let basis = known.corrections().basis(step);
     let mean = Change { shard, chapter, branch: None, blob: mean, by, loss_micro, basis, from: 0 };
-    let stands = stands.filter(|stands| stands.blob == blob);
+    let accepted = accepted.filter(|accepted| accepted.blob == blob);
     let checkpoint =
-        stands.unwrap_or(Checkpoint { shard, step, blob, by, loss_micro, basis, from: 0 });
+        accepted.unwrap_or(Checkpoint { shard, step, blob, by, loss_micro, basis, from: 0 });
     if known.gives_way(&checkpoint) {
         return [blob, mean.blob].iter().for_each(|it| out.release(it.hash));
     }
-    out.fact(Fact::Merged(checkpoint, mean));
+    out.signal(Signal::Merged(checkpoint, mean));
 }
 
 #[cfg(test)]

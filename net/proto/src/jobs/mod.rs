@@ -16,10 +16,10 @@ use std::collections::BTreeMap;
 
 use crate::known::Known;
 use crate::known::own::{JobsView, Phase};
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{Batch, BlobRef, Hash, Lease, Merge, NodeId, ShardId, Task};
 use job::{Job, Work};
-use merges::Merging;
+use merges::Merger;
 use trainer::InTrainer;
 
 /// A step that the trainer has answered, and the load under which it was asked.
@@ -33,7 +33,7 @@ pub(crate) struct Answered {
 pub(crate) struct Jobs {
     jobs: BTreeMap<Task, Job>,
     trainer: InTrainer,
-    merging: Merging,
+    merger: Merger,
     /// The changes to fetch, and peers that have them.
     wanted: Vec<(BlobRef, NodeId)>,
     /// Whether the published view is stale.
@@ -46,7 +46,7 @@ impl Jobs {
         if known.plan().is_by_chapter() {
             self.follow(known, out);
             self.merge(known, out);
-            return self.walk(known, out);
+            return self.load_branches(known, out);
         }
         for shard in known.plan().shards() {
             let task = Task::Shard(shard);
@@ -81,7 +81,7 @@ impl Jobs {
     /// Opens a job for each branch that is this peer's, and closes the others.
     pub(crate) fn follow(&mut self, known: &Known, out: &mut Outbox) {
         let open = known.open_chapters();
-        let again = known.done_again();
+        let again = known.chapter_to_repeat();
         let tasks = again.into_iter().flat_map(|chapter| known.plan().tasks_of(chapter));
         let own = known.leases().of(known.me()).map(|lease| lease.task).chain(tasks);
         let stays = |task: &Task| {
@@ -102,14 +102,14 @@ impl Jobs {
     }
 
     fn merge(&mut self, known: &Known, out: &mut Outbox) {
-        self.merging.settle(known, out);
-        let wanted = self.merging.wanted(known);
+        self.merger.settle(known, out);
+        let wanted = self.merger.wanted(known);
         self.changed |= wanted != self.wanted;
         self.wanted = wanted;
     }
 
     pub(crate) fn follow_means(&mut self, known: &Known, out: &mut Outbox) {
-        self.merging.follow(known, out);
+        self.merger.follow(known, out);
     }
 
     pub(crate) fn merged(
@@ -119,11 +119,11 @@ impl Jobs {
         known: &Known,
         out: &mut Outbox,
     ) {
-        self.merging.merged(cell, outcome, known, out);
+        self.merger.merged(cell, outcome, known, out);
     }
 
     /// Loads each branch's current shard once its checkpoint is here.
-    fn walk(&mut self, known: &Known, out: &mut Outbox) {
+    fn load_branches(&mut self, known: &Known, out: &mut Outbox) {
         let tasks: Vec<Task> = self.jobs.keys().copied().collect();
         for task in tasks {
             let Some(job) = self.jobs.get_mut(&task) else { continue };
@@ -142,8 +142,8 @@ impl Jobs {
             if let Some((&other, job)) = loaded {
                 // The trainer holds one copy of a shard. The lower chapter goes first, but in a merged
                 // run a loaded branch is only evicted while it lacks its table.
-                let goes_on = known.plan().merged && !branch::lacks_table(job, known);
-                if other < task || goes_on {
+                let can_continue = known.plan().merged && !branch::lacks_table(job, known);
+                if other < task || can_continue {
                     continue;
                 }
                 self.restart(other, known, out);
@@ -311,7 +311,7 @@ impl Jobs {
     pub(crate) fn lost(&mut self, hash: Hash, known: &Known, out: &mut Outbox) {
         self.changed = true;
         let loads = self.trainer.lost(hash, out);
-        self.merging.lost(hash, out);
+        self.merger.lost(hash, out);
         for job in self.jobs.values_mut() {
             if loads.contains(&job.status.load) {
                 job.status.phase = Phase::NeedsCheckpoint;
@@ -326,10 +326,10 @@ impl Jobs {
     }
 
     /// Restarts the work on `chapter` and later chapters.
-    pub(crate) fn go_back(&mut self, chapter: u64, out: &mut Outbox) {
+    pub(crate) fn roll_back(&mut self, chapter: u64, out: &mut Outbox) {
         let later = self.jobs.keys().copied().filter(|task| branch::chapter(*task) >= chapter);
         later.collect::<Vec<Task>>().into_iter().for_each(|task| self.close(task, out));
-        self.merging.go_back(chapter);
+        self.merger.roll_back(chapter);
     }
 
     fn end(&mut self, task: Task, out: &mut Outbox) {
@@ -337,7 +337,7 @@ impl Jobs {
             let shard = job.status.shard;
             shard::close(job, out);
             self.changed = true;
-            out.fact(Fact::Ended(shard));
+            out.signal(Signal::Ended(shard));
         }
     }
 

@@ -8,7 +8,7 @@ use super::job::{Job, Work};
 use super::trainer::InTrainer;
 use crate::known::Known;
 use crate::known::own::{JobStatus, Phase};
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{Batch, BlobRef, Hash, Output, ShardId, Task};
 
 pub(super) fn new(shard: ShardId, known: &Known) -> Job {
@@ -34,15 +34,15 @@ pub(super) fn place(
     trainer: &mut InTrainer,
     out: &mut Outbox,
 ) -> bool {
-    let (plan, JobStatus { shard, done, handed, .. }) = (known.plan(), job.status);
+    let (plan, JobStatus { shard, done, emitted, .. }) = (known.plan(), job.status);
     let start = known.start(shard);
     let starving = known.own().starving.contains(&shard);
     let over = start == plan.steps && plan.feedback_shard() == Some(shard);
     let behind = start >= done.saturating_add(plan.chapter_steps)
         || (start > done && (over || known.is_unfed(shard, done)));
-    let ahead = starving && start < handed && !known.feeds_from(shard, handed);
+    let ahead = starving && start < emitted && !known.feeds_from(shard, emitted);
     if job.status.is_ready() && job.status.is_idle() && (behind || ahead) {
-        out.fact(Fact::TakenUp(shard));
+        out.signal(Signal::Restarted(shard));
         job.status.phase = Phase::NeedsCheckpoint;
     }
     if job.is_loaded() {
@@ -65,7 +65,8 @@ pub(super) fn due(job: &Job, known: &Known, trainer: &InTrainer) -> Option<(u64,
     if !job.status.is_ready() {
         return None;
     }
-    let step = if can_refresh(&job.status, known) { job.status.handing } else { job.status.next };
+    let step =
+        if can_refresh(&job.status, known) { job.status.next_refresh } else { job.status.next };
     if step == job.status.next && !can_train(job, inputs, known) {
         return None;
     }
@@ -74,12 +75,12 @@ pub(super) fn due(job: &Job, known: &Known, trainer: &InTrainer) -> Option<(u64,
 
 /// Whether the next step has its inputs, room for its outputs, and no reason to wait.
 fn can_train(job: &Job, inputs: &Inputs, known: &Known) -> bool {
-    let (plan, JobStatus { shard, next, handed, .. }) = (known.plan(), job.status);
+    let (plan, JobStatus { shard, next, emitted, .. }) = (known.plan(), job.status);
     if next >= plan.end(shard) || !job.has_table(next, known) {
         return false;
     }
     let (begins, refreshed) = (plan.is_boundary(next), plan.is_refreshed(shard));
-    if refreshed && begins && handed < next {
+    if refreshed && begins && emitted < next {
         return false;
     }
     let fed = inputs.here(next).is_some();
@@ -91,12 +92,12 @@ fn can_train(job: &Job, inputs: &Inputs, known: &Known) -> bool {
 
 /// Whether it has finished a chapter and can refresh its next step.
 fn can_refresh(status: &JobStatus, known: &Known) -> bool {
-    let JobStatus { shard, done, next, handing, .. } = *status;
+    let JobStatus { shard, done, next, next_refresh, .. } = *status;
     known.plan().is_refreshed(shard)
         && next == done
-        && handing < done
+        && next_refresh < done
         && known.plan().is_boundary(done)
-        && known.has_room_to_keep(shard, handing)
+        && known.has_room_to_keep(shard, next_refresh)
 }
 
 /// Returns whether the shard is finished.
@@ -111,7 +112,7 @@ pub(super) fn trained(
     job.status.done = step + 1;
     let shard = job.status.shard;
     if let Some(blob) = batch {
-        out.fact(Fact::MadeBatch(Batch { shard, step, blob }));
+        out.signal(Signal::MadeBatch(Batch { shard, step, blob }));
     }
     if let Some(made) = checkpoint {
         job.made(step, made, known, out);
@@ -119,8 +120,8 @@ pub(super) fn trained(
     if known.plan().is_refreshed(shard) {
         return false;
     }
-    job.status.handing = step + 1;
-    handed_on(job, step, known, out)
+    job.status.next_refresh = step + 1;
+    finish_step(job, step, known, out)
 }
 
 /// Returns whether the shard is finished.
@@ -131,13 +132,13 @@ pub(super) fn refreshed(
     known: &Known,
     out: &mut Outbox,
 ) -> bool {
-    out.fact(Fact::MadeBatch(Batch { shard: job.status.shard, step, blob }));
-    handed_on(job, step, known, out)
+    out.signal(Signal::MadeBatch(Batch { shard: job.status.shard, step, blob }));
+    finish_step(job, step, known, out)
 }
 
 /// Releases the inputs of a finished step. Returns whether it was the last.
-fn handed_on(job: &mut Job, step: u64, known: &Known, out: &mut Outbox) -> bool {
-    job.status.handed = step + 1;
+fn finish_step(job: &mut Job, step: u64, known: &Known, out: &mut Outbox) -> bool {
+    job.status.emitted = step + 1;
     if let Some(inputs) = inputs(job) {
         inputs.discard(step + 1, out);
     }
@@ -154,7 +155,7 @@ pub(super) fn refused(
     out: &mut Outbox,
 ) {
     if step < job.status.done {
-        return job.take_up_again();
+        return job.reload();
     }
     job.status.next = job.status.next.min(step);
     if let Some(bad) = bad.filter(|_| step == job.status.done) {
@@ -169,34 +170,34 @@ fn refuse_input(job: &mut Job, step: u64, bad: Hash, known: &Known, out: &mut Ou
         job.drop_table(out);
         let plan = known.plan();
         if let (Some(table), Some(feedback)) = (plan.table_of(shard, step), plan.feedback_shard()) {
-            out.fact(Fact::Unreadable(feedback, table));
+            out.signal(Signal::Unreadable(feedback, table));
         }
         return;
     }
-    out.fact(Fact::AskLater(shard, step));
+    out.signal(Signal::AskLater(shard, step));
     let Some(inputs) = inputs(job) else { return };
     let refusal = inputs.refuse(step, bad, out);
     if refusal.is_own {
-        out.fact(Fact::Spoiled(bad));
+        out.signal(Signal::Corrupt(bad));
     }
-    refusal.senders.into_iter().for_each(|sender| out.fact(Fact::FalseBatch(sender)));
+    refusal.senders.into_iter().for_each(|sender| out.signal(Signal::FalseBatch(sender)));
 }
 
 /// Restarts from a checkpoint if the lost blob was still needed for refreshing.
 pub(super) fn lost(job: &mut Job, hash: Hash, known: &Known, out: &mut Outbox) {
-    let JobStatus { shard, done, handed, .. } = job.status;
-    let hands_on = known.plan().is_refreshed(shard);
+    let JobStatus { shard, done, emitted, .. } = job.status;
+    let refreshes = known.plan().is_refreshed(shard);
     let steps = inputs(job).map(|inputs| inputs.lost(hash, out)).unwrap_or_default();
     if !steps.is_empty() {
-        out.fact(Fact::AskAgain(shard));
+        out.signal(Signal::AskAgain(shard));
     }
-    let mut again = hands_on && steps.into_iter().any(|step| step < done);
+    let mut again = refreshes && steps.into_iter().any(|step| step < done);
     if job.table.is_some_and(|(_, table)| table == hash) {
         job.drop_table(out);
-        again |= hands_on && handed < done;
+        again |= refreshes && emitted < done;
     }
     if again && job.status.is_ready() {
-        job.take_up_again();
+        job.reload();
     }
 }
 
@@ -206,6 +207,6 @@ pub(super) fn close(mut job: Job, out: &mut Outbox) {
         inputs.discard(u64::MAX, out);
     }
     job.drop_table(out);
-    out.fact(Fact::TakenUp(job.status.shard));
+    out.signal(Signal::Restarted(job.status.shard));
     out.push(Output::Unload { shard: job.status.shard });
 }

@@ -14,7 +14,7 @@ use crate::{Config, Input, Output, Plan, Role, ShardId};
 struct Bench {
     scene: Scene,
     jobs: Jobs,
-    facts: Vec<Fact>,
+    signals: Vec<Signal>,
 }
 
 impl Bench {
@@ -24,7 +24,7 @@ impl Bench {
 
     fn with(plan: Plan, config: Config) -> Self {
         let scene = Scene::with(Role::Worker, plan, config);
-        Self { scene, jobs: Jobs::default(), facts: Vec::new() }
+        Self { scene, jobs: Jobs::default(), signals: Vec::new() }
     }
 
     fn lease(&mut self, leases: &[Lease]) -> Vec<Output> {
@@ -38,14 +38,14 @@ impl Bench {
 
     /// Returns the outputs and collects the signals.
     fn wanted(&mut self) -> Vec<Output> {
-        let (mut outputs, facts) = self.scene.drain();
-        for fact in facts {
-            if let Fact::Made(checkpoint) = fact {
+        let (mut outputs, signals) = self.scene.drain();
+        for signal in signals {
+            if let Signal::Made(checkpoint) = signal {
                 self.scene.known.made(checkpoint, &mut self.scene.out);
-            } else if let Fact::MadeChange(change) = fact {
+            } else if let Signal::MadeChange(change) = signal {
                 self.scene.known.made_change(change, &mut self.scene.out);
             }
-            self.facts.push(fact);
+            self.signals.push(signal);
         }
         outputs.extend(self.scene.outputs());
         self.publish();
@@ -61,7 +61,7 @@ impl Bench {
 
     /// Runs the duty once.
     fn settle(&mut self) -> Vec<Output> {
-        self.scene.look();
+        self.scene.update();
         let Self { scene, jobs, .. } = self;
         if scene.known.plan().is_by_chapter() {
             jobs.follow(&scene.known, &mut scene.out);
@@ -113,8 +113,8 @@ impl Bench {
         all
     }
 
-    fn facts(&mut self) -> Vec<Fact> {
-        std::mem::take(&mut self.facts)
+    fn signals(&mut self) -> Vec<Signal> {
+        std::mem::take(&mut self.signals)
     }
 
     fn holds(&self, blob: BlobRef) -> bool {

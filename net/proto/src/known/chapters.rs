@@ -111,7 +111,7 @@ impl Known {
 
     /// A chapter that this peer trains without a lease, because it is overdue or its result was
     /// unreadable here. A lease would block other peers with the same need.
-    pub(crate) fn done_again(&self) -> Option<u64> {
+    pub(crate) fn chapter_to_repeat(&self) -> Option<u64> {
         let first = self.open_chapters().start;
         if self.is_overdue() {
             return Some(first);
@@ -165,7 +165,7 @@ impl Known {
     }
 
     /// The peer that continues from `step`, and so will fetch its checkpoints anyway.
-    pub(crate) fn taker_at(&self, step: u64) -> Option<NodeId> {
+    pub(crate) fn next_owner_at(&self, step: u64) -> Option<NodeId> {
         let chapter = self.plan.chapter_of(step);
         let by_chapter = self.plan.is_by_chapter() && self.plan.chapter_start(chapter) == step;
         let mut taken =

@@ -9,7 +9,7 @@ use super::members::Member;
 use crate::{NodeId, ShardId, Time};
 
 /// A needed peer is avoided after this long without a connection, ms. Discovery is faster.
-const APART_MS: u64 = 5_000;
+const UNREACHABLE_MS: u64 = 5_000;
 
 /// Peers announced as avoided, at most.
 const MAX_AVOIDED: usize = 32;
@@ -19,7 +19,7 @@ const MAX_AVOIDED: usize = 32;
 pub(crate) struct Connectivity {
     links: BTreeSet<NodeId>,
     /// Since when each needed peer has been unconnected.
-    apart: BTreeMap<NodeId, Time>,
+    unconnected: BTreeMap<NodeId, Time>,
     /// As of the last update.
     avoided: Vec<NodeId>,
     version: u64,
@@ -49,24 +49,25 @@ impl Connectivity {
 
     /// Tracks the needed peers that are not connected.
     fn note(&mut self, needed: &BTreeSet<NodeId>, is_here: impl Fn(NodeId) -> bool, now: Time) {
-        self.apart.retain(|id, _| is_here(*id) && !self.links.contains(id));
+        self.unconnected.retain(|id, _| is_here(*id) && !self.links.contains(id));
         for id in needed {
             if is_here(*id) && !self.links.contains(id) {
-                self.apart.entry(*id).or_insert(now);
+                self.unconnected.entry(*id).or_insert(now);
             }
         }
     }
 
-    /// The needed peers that have been unreachable for [`APART_MS`].
-    fn apart(&self, now: Time) -> impl Iterator<Item = NodeId> + '_ {
-        let apart = self.apart.iter().filter(move |(_, since)| now.since(**since) >= APART_MS);
-        apart.map(|(&id, _)| id)
+    /// The needed peers that have been unreachable for [`UNREACHABLE_MS`].
+    fn unconnected(&self, now: Time) -> impl Iterator<Item = NodeId> + '_ {
+        let unconnected =
+            self.unconnected.iter().filter(move |(_, since)| now.since(**since) >= UNREACHABLE_MS);
+        unconnected.map(|(&id, _)| id)
     }
 }
 
 impl Known {
     /// Updates the avoided peers from the needs of the local jobs.
-    pub(super) fn note_apart(&mut self) {
+    pub(super) fn update_avoided(&mut self) {
         let shards = self.own.jobs.jobs.keys().filter_map(|task| task.shard());
         let near = shards.flat_map(|shard| {
             [self.plan.inputs(shard), self.plan.readers(shard), self.table_mates(shard)].concat()
@@ -109,8 +110,8 @@ impl Known {
     }
 
     pub(crate) fn avoids(&self) -> Vec<NodeId> {
-        let apart = self.connectivity.apart(self.now);
-        apart.chain(self.trust.shut_out()).take(MAX_AVOIDED).collect()
+        let unconnected = self.connectivity.unconnected(self.now);
+        unconnected.chain(self.trust.excluded()).take(MAX_AVOIDED).collect()
     }
 
     /// Whether a worker says that it avoids anybody.
@@ -160,7 +161,7 @@ mod tests {
         scene.hear(A, heartbeat());
         scene.lease(&[shard_lease(0, 1, A, 0), shard_lease(1, 1, ME, 0)]);
         scene.work([job(1, 0)]);
-        scene.look();
+        scene.update();
         scene
     }
 
@@ -168,7 +169,7 @@ mod tests {
     fn pass(scene: &mut Scene, ms: u64, peers: &[NodeId]) {
         scene.wait(ms);
         peers.iter().for_each(|&peer| scene.hear(peer, heartbeat()));
-        scene.look();
+        scene.update();
     }
 
     fn avoiding(avoids: &[NodeId]) -> Heartbeat {
@@ -180,11 +181,11 @@ mod tests {
         let mut scene = cut();
         scene.learn(A, [checkpoint(0, 10), checkpoint(0, 20)]);
         scene.learn(B, [checkpoint(0, 10)]);
-        pass(&mut scene, APART_MS - 1, &[]);
+        pass(&mut scene, UNREACHABLE_MS - 1, &[]);
         assert!(scene.known.avoids().is_empty());
         let version = scene.known.version();
         scene.wait(1);
-        scene.look();
+        scene.update();
         assert!(scene.known.avoids() == [A] && !scene.known.standing(A).is_reachable());
         assert_ne!(scene.known.version(), version, "it can be given no work");
         let latest = scene.known.checkpoints().latest(S0).map(|entry| entry.checkpoint.step);
@@ -196,17 +197,17 @@ mod tests {
     #[test]
     fn a_peer_that_is_connected_again_or_gone_is_not_avoided() {
         let mut scene = cut();
-        pass(&mut scene, APART_MS, &[A]);
+        pass(&mut scene, UNREACHABLE_MS, &[A]);
         scene.known.connected(A);
-        scene.look();
+        scene.update();
         assert!(scene.known.avoids().is_empty());
         scene.known.disconnected(A);
-        pass(&mut scene, APART_MS, &[A]);
+        pass(&mut scene, UNREACHABLE_MS, &[A]);
         assert!(scene.known.avoids().is_empty(), "the time counts from the new cut");
-        pass(&mut scene, APART_MS, &[A]);
+        pass(&mut scene, UNREACHABLE_MS, &[A]);
         assert_eq!(scene.known.avoids(), [A]);
         scene.known.depart(A);
-        scene.look();
+        scene.update();
         assert!(scene.known.avoids().is_empty());
     }
 
@@ -215,7 +216,7 @@ mod tests {
         let mut scene = cut();
         scene.known.connected(A);
         scene.hear(B, heartbeat());
-        pass(&mut scene, 2 * APART_MS, &[A, B]);
+        pass(&mut scene, 2 * UNREACHABLE_MS, &[A, B]);
         assert!(scene.known.avoids().is_empty());
     }
 
@@ -226,8 +227,8 @@ mod tests {
             scene.hear(A, heartbeat());
             scene.lease(&[shard_lease(mine, 1, ME, 0), shard_lease(other, 1, A, 0)]);
             scene.work([job(mine, 0)]);
-            scene.look();
-            pass(&mut scene, APART_MS, &[A]);
+            scene.update();
+            pass(&mut scene, UNREACHABLE_MS, &[A]);
             assert_eq!(scene.known.avoids(), [A], "shard {mine} and {other}");
         }
     }
@@ -244,9 +245,9 @@ mod tests {
             if reached {
                 scene.known.connected(B);
             }
-            scene.look();
-            scene.wait(APART_MS);
-            scene.look();
+            scene.update();
+            scene.wait(UNREACHABLE_MS);
+            scene.update();
             assert_eq!(scene.known.avoids(), if reached { vec![] } else { vec![A, B] });
         }
     }
@@ -290,8 +291,8 @@ mod tests {
         let mut own = cut();
         own.hear(A, Heartbeat { batches: vec![run_of(0, 0, 8)], ..heartbeat() });
         assert_eq!(own.known.covered(S0, 0), 8);
-        own.wait(APART_MS);
-        own.look();
+        own.wait(UNREACHABLE_MS);
+        own.update();
         assert_eq!(own.known.covered(S0, 0), 0, "this peer reads it, and avoids A");
     }
 

@@ -76,8 +76,8 @@ impl Known {
             speed: self.own.speed,
             leases: self.leases.iter().take(MAX_LEASES).copied().collect(),
             progress: self.own_progress(),
-            held: self.held_to_tell(),
-            changes: self.changes_to_tell(),
+            held: self.listed_checkpoints(),
+            changes: self.listed_changes(),
             batches: runs.collect(),
             scores: self.scores.values().rev().take(MAX_SCORES).copied().collect(),
             evaluating: self.own.scoring.evaluating.unwrap_or(0),
@@ -99,7 +99,7 @@ impl Known {
     }
 
     /// The checkpoints for a heartbeat: each shard's newest, then tables, then the rest.
-    fn held_to_tell(&self) -> Vec<Checkpoint> {
+    fn listed_checkpoints(&self) -> Vec<Checkpoint> {
         let mut newest = BTreeMap::new();
         for Checkpoint { shard, step, .. } in self.checkpoints.held_by(self.me) {
             let known = newest.entry(shard).or_insert(step);
@@ -266,16 +266,16 @@ mod tests {
         assert_eq!(scene.known.wanted_holders(), 1, "nobody else is here");
         scene.meet_all(&[A, C]);
         scene.meet(B, Heartbeat { role: Role::Observer, ..heartbeat() });
-        assert_eq!(scene.known.takers().collect::<Vec<_>>(), [A, C, ME]);
+        assert_eq!(scene.known.replica_hosts().collect::<Vec<_>>(), [A, C, ME]);
         assert_eq!(scene.known.wanted_holders(), 3);
         scene.hold([checkpoint(0, 10), checkpoint(0, 20)]);
         assert!(scene.known.kept().full);
         scene.meet(A, full.clone());
-        assert_eq!(scene.known.takers().collect::<Vec<_>>(), [C]);
+        assert_eq!(scene.known.replica_hosts().collect::<Vec<_>>(), [C]);
         scene.meet(C, full);
         assert_eq!(scene.known.wanted_holders(), 1, "its maker keeps it");
         let onlooker = Scene::with(Role::Onlooker, chain(2, 40, 10), config);
-        assert_eq!(onlooker.known.takers().count(), 0);
+        assert_eq!(onlooker.known.replica_hosts().count(), 0);
     }
 
     #[test]

@@ -32,14 +32,14 @@ impl Leases {
         if is_over || lease.term.0 > term.0.saturating_add(MAX_TERM_STEP) {
             return false;
         }
-        let stands = known.is_none_or(|old| {
+        let wins = known.is_none_or(|old| {
             lease.term > old.term || (lease.term == old.term && lease.owner < old.owner)
         });
-        if stands {
+        if wins {
             self.map.insert(lease.task, lease);
             self.version += 1;
         }
-        stands
+        wins
     }
 
     /// Forgets the chapters before `first`, except the last: the federated rotation continues from it.

@@ -32,7 +32,7 @@ pub(crate) struct Member {
     gone_at: Time,
     heartbeat_seq: u64,
     /// When its last heartbeat was accepted.
-    beaten: Time,
+    last_heartbeat: Time,
     request_seq: u64,
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct Members {
 
 impl Members {
     /// Adds or renews a member. `None` if it has departed or the table is full.
-    pub(crate) fn heard(&mut self, id: NodeId, now: Time, config: &Config) -> Option<&mut Member> {
+    pub(crate) fn admit(&mut self, id: NodeId, now: Time, config: &Config) -> Option<&mut Member> {
         if self.departed.contains(&id) {
             return None;
         }
@@ -65,7 +65,7 @@ impl Members {
         }
         let member = self.map.entry(id).or_insert_with(|| Member {
             since: now,
-            beaten: now,
+            last_heartbeat: now,
             ..Member::default()
         });
         member.gone_at = now.after(config.silent_ms);
@@ -73,10 +73,10 @@ impl Members {
     }
 
     /// Gives a peer that others mention one timeout to be heard. Hearsay never renews a member.
-    pub(crate) fn told_of(&mut self, id: NodeId, now: Time, config: &Config) {
+    pub(crate) fn admit_by_hearsay(&mut self, id: NodeId, now: Time, config: &Config) {
         // Half of the table stays free for peers that speak for themselves.
         if !self.contains(id) && self.map.len() < MAX_MEMBERS / 2 {
-            self.heard(id, now, config);
+            self.admit(id, now, config);
         }
     }
 
@@ -88,8 +88,8 @@ impl Members {
         now: Time,
         config: &Config,
     ) -> Option<bool> {
-        let member = self.heard(id, now, config)?;
-        if beat.seq <= member.heartbeat_seq && now.since(member.beaten) < OVERTAKEN_MS {
+        let member = self.admit(id, now, config)?;
+        if beat.seq <= member.heartbeat_seq && now.since(member.last_heartbeat) < OVERTAKEN_MS {
             return None;
         }
         let is_new = !member.heard;
@@ -104,7 +104,7 @@ impl Members {
             || member.evaluating != beat.evaluating
             || member.kept.full != beat.kept.full;
         member.heartbeat_seq = beat.seq;
-        member.beaten = now;
+        member.last_heartbeat = now;
         member.heard = true;
         member.role = beat.role;
         member.leaving = beat.leaving;
@@ -203,7 +203,7 @@ mod tests {
             (Members::default(), [1, 2].map(|it| NodeId([it; 32])));
         members.depart(first);
         (0..2 * MAX_MEMBERS).for_each(|_| _ = members.depart(second));
-        assert!(members.heard(first, Time(0), &Config::default()).is_none());
+        assert!(members.admit(first, Time(0), &Config::default()).is_none());
     }
 
     #[test]
@@ -240,9 +240,9 @@ mod tests {
     fn hearsay_keeps_nobody_alive() {
         let config = Config::default();
         let mut members = Members::default();
-        members.told_of(A, Time(0), &config);
+        members.admit_by_hearsay(A, Time(0), &config);
         assert!(members.get(A).is_some_and(|it| !it.heard));
-        members.told_of(A, Time(2_000), &config);
+        members.admit_by_hearsay(A, Time(2_000), &config);
         assert_eq!(members.expire(Time(2_500)), [(A, Role::Worker)]);
     }
 }

@@ -209,14 +209,14 @@ impl Known {
     }
 
     /// Recomputes the derived knowledge, and forgets finished chapters.
-    pub(crate) fn look(&mut self) {
-        self.note_apart();
+    pub(crate) fn update(&mut self) {
+        self.update_avoided();
         self.starts = self.start_points();
         if self.plan.is_by_chapter() {
             self.leases.close(self.open_chapters().start);
             self.close_changes();
         }
-        self.watch_first();
+        self.detect_stalls();
     }
 
     pub(crate) fn set_first_table(&mut self, step: u64) {
@@ -300,7 +300,7 @@ impl Known {
             self.progress.insert(shard, lease.from.min(self.plan.steps));
         }
         if lease.owner != self.me {
-            self.members.told_of(lease.owner, self.now, &self.config);
+            self.members.admit_by_hearsay(lease.owner, self.now, &self.config);
         }
         if self.plan.feedback_shard().is_none_or(|it| lease.task != Task::Shard(it)) {
             out.notify(Notice::Owner(lease));
@@ -316,8 +316,8 @@ impl Known {
     }
 
     /// Adds or renews a member. Returns false if its messages must be ignored.
-    pub(crate) fn heard(&mut self, peer: NodeId) -> bool {
-        !self.trust.is_shut_out(peer) && self.members.heard(peer, self.now, &self.config).is_some()
+    pub(crate) fn admit(&mut self, peer: NodeId) -> bool {
+        !self.trust.is_excluded(peer) && self.members.admit(peer, self.now, &self.config).is_some()
     }
 
     pub(crate) fn is_new_request(&mut self, peer: NodeId, seq: u64) -> bool {
@@ -331,7 +331,7 @@ impl Known {
 
     pub(crate) fn connected(&mut self, peer: NodeId) {
         self.connectivity.link(peer);
-        self.trust.trust_again(peer);
+        self.trust.clear_suspicion(peer);
     }
 
     /// Removes `peer` permanently. Returns its role if it was a member.
@@ -346,7 +346,7 @@ impl Known {
     pub(crate) fn forget_peer(&mut self, peer: NodeId) {
         self.checkpoints.forget_peer(peer);
         self.changes.forget_peer(peer);
-        self.trust.trust_again(peer);
+        self.trust.clear_suspicion(peer);
     }
 
     pub(crate) fn blame(&mut self, peer: NodeId, reason: &'static str, out: &mut Outbox) {

@@ -30,9 +30,9 @@ pub(crate) struct JobStatus {
     /// The next step to hand to the trainer; more than `done` while steps are in flight.
     pub(crate) next: u64,
     /// Steps whose batches were emitted; behind `done` in a refreshed shard.
-    pub(crate) handed: u64,
-    /// The next step to refresh; ahead of `handed` while steps are in flight.
-    pub(crate) handing: u64,
+    pub(crate) emitted: u64,
+    /// The next step to refresh; ahead of `emitted` while steps are in flight.
+    pub(crate) next_refresh: u64,
 }
 
 impl JobStatus {
@@ -42,7 +42,7 @@ impl JobStatus {
 
     /// Whether no step is in flight.
     pub(crate) fn is_idle(&self) -> bool {
-        self.next == self.done && self.handing == self.handed
+        self.next == self.done && self.next_refresh == self.emitted
     }
 }
 

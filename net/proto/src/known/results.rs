@@ -5,7 +5,7 @@
 use super::Known;
 use super::checkpoints::Learned;
 use super::provenance::MAX_CELLS;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{Checkpoint, Correction, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_SHARDS, NodeId, Notice};
 use crate::{Output, Role, Score, ShardId};
 
@@ -24,9 +24,9 @@ impl Known {
         if !self.plan.has_checkpoint(checkpoint.shard, checkpoint.step) {
             return self.blame(holder, "a checkpoint of a cell that the run does not have", out);
         }
-        let rests_elsewhere = checkpoint.basis != self.corrections.basis(checkpoint.step);
+        let has_other_basis = checkpoint.basis != self.corrections.basis(checkpoint.step);
         if self.standing(holder).is_reachable()
-            && !rests_elsewhere
+            && !has_other_basis
             && self.accepts_checkpoint(&checkpoint, holder)
         {
             self.learn(checkpoint, holder, out);
@@ -39,7 +39,7 @@ impl Known {
     }
 
     fn learn(&mut self, checkpoint: Checkpoint, holder: NodeId, out: &mut Outbox) {
-        self.settle_conflict(&checkpoint, out);
+        self.remove_rival(&checkpoint, out);
         let learned = self.checkpoints.learn(checkpoint, holder);
         self.on_learned(learned, checkpoint, holder, out);
     }
@@ -68,7 +68,7 @@ impl Known {
     /// Accepts a new local checkpoint, whose blob is already held.
     pub(crate) fn made(&mut self, checkpoint: Checkpoint, out: &mut Outbox) {
         let Checkpoint { shard, step, blob, .. } = checkpoint;
-        self.settle_conflict(&checkpoint, out);
+        self.remove_rival(&checkpoint, out);
         // This peer may hold a replica of a different one.
         let held =
             self.checkpoints.at(shard, step).filter(|entry| entry.holders.contains(&self.me));
@@ -124,7 +124,7 @@ impl Known {
         let start = self.plan.chapter_start(chapter);
         let all = || self.plan.model_shards().flat_map(|shard| self.checkpoints.of(shard));
         let before = all().filter(|it| it.checkpoint.step <= start);
-        let from = before.filter(|it| it.told_by != self.me).map(|it| it.checkpoint.step).max();
+        let from = before.filter(|it| it.announcer != self.me).map(|it| it.checkpoint.step).max();
         let Some(from) = from.filter(|_| self.has_audits()) else { return false };
         let begins = self.plan.chapter_start(self.plan.chapter_ending(from));
         let has = |shard| begins == 0 || self.checkpoints.at(shard, begins).is_some();
@@ -142,7 +142,7 @@ impl Known {
     }
 
     /// Drops this peer's copy of a checkpoint.
-    pub(crate) fn lose_own_copy(&mut self, shard: ShardId, step: u64, out: &mut Outbox) {
+    pub(crate) fn drop_checkpoint(&mut self, shard: ShardId, step: u64, out: &mut Outbox) {
         let entry = self.checkpoints.at(shard, step);
         let held = entry.filter(|entry| entry.holders.contains(&self.me));
         let hash = held.map(|entry| entry.checkpoint.blob.hash);
@@ -156,26 +156,26 @@ impl Known {
         let cells: Vec<_> = held.map(|it| (it.shard, it.step)).collect();
         (0..self.corrections.lost(hash)).for_each(|_| out.release(hash));
         for &(shard, step) in &cells {
-            self.lose_own_copy(shard, step, out);
-            self.lacks_model(step);
+            self.drop_checkpoint(shard, step, out);
+            self.revoke_completion(step);
         }
         cells.into_iter().map(|(_, step)| step).collect()
     }
 
     /// Revokes completion if a final checkpoint is gone.
-    pub(crate) fn lacks_model(&mut self, step: u64) {
+    pub(crate) fn revoke_completion(&mut self, step: u64) {
         if step == self.plan.steps {
             self.own.complete = None;
         }
     }
 
     /// Removes the federated rival that `checkpoint` replaces.
-    fn settle_conflict(&mut self, checkpoint: &Checkpoint, out: &mut Outbox) {
+    fn remove_rival(&mut self, checkpoint: &Checkpoint, out: &mut Outbox) {
         if !self.plan.is_private() {
             return;
         }
         if let Some(fallen) = self.checkpoints.unseat(checkpoint) {
-            self.lacks_model(checkpoint.step);
+            self.revoke_completion(checkpoint.step);
             if fallen.holders.contains(&self.me) {
                 out.release(fallen.checkpoint.blob.hash);
             }
@@ -197,7 +197,7 @@ impl Known {
                     && self.checks_others()
                     && !self.corrections.agrees(&checkpoint)
                 {
-                    out.fact(Fact::Disputed(chapter, self.me));
+                    out.signal(Signal::Disputed(chapter, self.me));
                 }
                 self.corrections.saw(&checkpoint);
                 if !self.plan.merges(shard) {
@@ -217,7 +217,7 @@ impl Known {
             Learned::Conflict => {
                 if self.checks_others() {
                     // An audit will show which one is wrong.
-                    out.fact(Fact::Disputed(self.plan.chapter_ending(checkpoint.step), holder));
+                    out.signal(Signal::Disputed(self.plan.chapter_ending(checkpoint.step), holder));
                 } else {
                     self.blame(holder, "a checkpoint unlike another's", out);
                 }
@@ -262,7 +262,7 @@ impl Known {
     }
 
     /// Rolls back to the corrected end of a chapter. If it was `computed` here, its blobs are already held.
-    pub(crate) fn go_back(&mut self, correction: Correction, computed: bool, out: &mut Outbox) {
+    pub(crate) fn roll_back(&mut self, correction: Correction, computed: bool, out: &mut Outbox) {
         let (chapter, ends) = (correction.chapter, correction.ends.clone());
         let end = self.plan.chapter_start(chapter + 1);
         self.forget_from(chapter, out);

@@ -59,7 +59,7 @@ impl Known {
         let is_forked = member.is_some_and(|it| it.heard && it.basis != basis);
         let withholds = self.withholds(peer);
         // A branch is useless without its result, whereas a shard's batches may still flow.
-        let is_stalled = self.trust.is_idle(peer) || (withholds && self.plan.is_by_chapter());
+        let is_stalled = self.trust.is_stalled(peer) || (withholds && self.plan.is_by_chapter());
         Standing {
             part: member.map_or(Part::Looks, |it| part(it, basis)),
             is_reachable: !withholds && !self.connectivity.is_avoided(peer),
@@ -83,7 +83,7 @@ impl Known {
     }
 
     /// The peers with room for replicas, perhaps including this one.
-    pub(crate) fn takers(&self) -> impl Iterator<Item = NodeId> + '_ {
+    pub(crate) fn replica_hosts(&self) -> impl Iterator<Item = NodeId> + '_ {
         let others = self.keepers().filter(|(_, member)| !member.kept.full).map(|(id, _)| id);
         let takes = self.role == Role::Worker && !self.kept().full;
         others.filter(|id| self.standing(*id).is_reachable).chain(takes.then_some(self.me))
@@ -91,7 +91,7 @@ impl Known {
 
     /// How many peers should hold each checkpoint: its maker and the replicas, as far as there is room.
     pub(crate) fn wanted_holders(&self) -> usize {
-        self.takers().take(self.config.replicas.saturating_add(1)).count().max(1)
+        self.replica_hosts().take(self.config.replicas.saturating_add(1)).count().max(1)
     }
 
     /// Whether at least as many workers share the corrections of `from` as this peer's, `against` aside.

@@ -4,7 +4,7 @@
 //! checkpoint is lost or proves invalid.
 
 use crate::known::Known;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{Checkpoint, Notice, Role};
 
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ impl Completion {
         }
         let Some(model) = known.held_at(plan.steps) else { return };
         if complete.is_none() {
-            out.fact(Fact::Complete);
+            out.signal(Signal::Complete);
             out.heartbeat(Vec::new());
         }
         let is_scored = known.scores().contains_key(&plan.epochs());
@@ -35,7 +35,7 @@ impl Completion {
         let is_over = (is_scored || is_left) && !known.own().audits.is_open;
         // A peer that still trains may yet contradict a model that this one was only told of.
         let is_told = |it: &Checkpoint| {
-            known.checkpoints().at(it.shard, it.step).is_some_and(|it| it.told_by != known.me())
+            known.checkpoints().at(it.shard, it.step).is_some_and(|it| it.announcer != known.me())
         };
         let is_hasty = known.audits_enabled() && known.only_listens() && model.iter().any(is_told);
         if !is_hasty && (is_over || known.role() == Role::Observer) {
@@ -66,9 +66,9 @@ mod tests {
         let mut model = None;
         while let Some(effect) = scene.out.next() {
             match effect {
-                Effect::Fact(Fact::Complete) => scene.known.complete(),
+                Effect::Signal(Signal::Complete) => scene.known.complete(),
                 Effect::Output(Output::Notify(Notice::Complete(it))) => model = Some(it),
-                Effect::Output(_) | Effect::Fact(_) | Effect::Heartbeat(_) => {}
+                Effect::Output(_) | Effect::Signal(_) | Effect::Heartbeat(_) => {}
             }
         }
         model
@@ -107,7 +107,7 @@ mod tests {
         scene.hold([checkpoint(0, 20), checkpoint(1, 20)]);
         scene.drain();
         Completion::default().settle(&scene.known, &mut scene.out);
-        assert!(matches!(scene.out.next(), Some(Effect::Fact(Fact::Complete))));
+        assert!(matches!(scene.out.next(), Some(Effect::Signal(Signal::Complete))));
         assert!(matches!(scene.out.next(), Some(Effect::Heartbeat(first)) if first.is_empty()));
         assert!(scene.out.next().is_none());
     }

@@ -33,7 +33,7 @@ impl Assigned {
 }
 
 impl Assignment {
-    pub(crate) fn look(&mut self, known: &Known, margin_percent: u64) -> &Assigned {
+    pub(crate) fn current(&mut self, known: &Known, margin_percent: u64) -> &Assigned {
         let of = Some((known.version(), margin_percent));
         if self.of != of {
             let plan = known.plan();
@@ -289,7 +289,7 @@ mod tests {
         let mut scene = Scene::new(chain(4, 40, 10));
         let mut assignment = Assignment::default();
         let mut owners = |scene: &Scene, margin| {
-            let assigned = assignment.look(&scene.known, margin);
+            let assigned = assignment.current(&scene.known, margin);
             (0..4).map(|shard| assigned.owner(ShardId(shard))).collect::<Vec<_>>()
         };
         assert_eq!(owners(&scene, 10), [Some(ME); 4]);
@@ -303,7 +303,7 @@ mod tests {
         scene.meet(B, heartbeat());
         scene.known.leave();
         assert_eq!(owners(&scene, 40), [A, A, B, B].map(Some));
-        assert_eq!(assignment.look(&scene.known, 40).owner(ShardId(9)), None);
+        assert_eq!(assignment.current(&scene.known, 40).owner(ShardId(9)), None);
     }
 
     #[test]
@@ -311,7 +311,7 @@ mod tests {
         let mut scene = crate::testing::Scene::new(crate::testing::chain(2, 40, 10));
         scene.known.leave();
         let mut assignment = Assignment::default();
-        let assigned = assignment.look(&scene.known, 10);
+        let assigned = assignment.current(&scene.known, 10);
         assert!(assigned.owner(ShardId(0)).is_none() && !assigned.is_sidelined());
     }
 }

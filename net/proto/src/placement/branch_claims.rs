@@ -14,19 +14,19 @@ use super::assignment::time;
 use super::branch_pace;
 use super::candidates::{Candidate, Candidates};
 use crate::known::Known;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::turn::Turns;
 use crate::{Lease, Message, NodeId, Plan, Task};
 
 #[derive(Debug, Default)]
-pub(crate) struct ChapterOrder {
+pub(crate) struct BranchClaims {
     /// Each free branch with the peer that should claim it.
     turns: Turns<(Task, NodeId)>,
     /// Peers that missed their turn, each with its last branch at that time.
     passed: BTreeMap<NodeId, Option<Task>>,
 }
 
-impl ChapterOrder {
+impl BranchClaims {
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         let takeable = known.takeable();
         self.pass_over(known);
@@ -39,11 +39,11 @@ impl ChapterOrder {
         let mine = self.turns.waiting().filter(|(_, taker)| *taker == known.me());
         let mut mine: Vec<Lease> = mine.map(|(task, _)| lease(known, task)).collect();
         if mine.is_empty() && !known.plan().is_private() {
-            mine.extend(branch_pace::meanwhile(known, &takeable).map(|task| lease(known, task)));
+            mine.extend(branch_pace::extra_branch(known, &takeable).map(|task| lease(known, task)));
         }
         if !mine.is_empty() {
-            out.fact(Fact::Leases(mine.clone()));
-            out.say(Message::Leases(mine));
+            out.signal(Signal::Leases(mine.clone()));
+            out.broadcast(Message::Leases(mine));
         }
     }
 
@@ -51,13 +51,14 @@ impl ChapterOrder {
     fn pass_over(&mut self, known: &Known) {
         let last = |id: NodeId| known.leases().of(id).next_back().map(|lease| lease.task);
         self.passed.retain(|id, before| known.members().contains(*id) && last(*id) <= *before);
-        let is_late = |&(task, id): &(Task, NodeId)| {
+        let has_missed_turn = |&(task, id): &(Task, NodeId)| {
             // Another peer has already given up waiting, so half the time is enough.
             let is_others = known.leases().owner(task).is_some_and(|owner| owner != id);
             let patience = known.config().silent_ms / if is_others { 2 } else { 1 };
             id != known.me() && self.turns.turn((task, id), known.now(), patience) > 0
         };
-        self.passed.extend(self.turns.waiting().filter(is_late).map(|(_, id)| (id, last(id))));
+        self.passed
+            .extend(self.turns.waiting().filter(has_missed_turn).map(|(_, id)| (id, last(id))));
     }
 }
 

@@ -49,7 +49,7 @@ fn of_branches((branches, left): (u16, u64), costs: &[u64], candidates: &[Candid
 
 /// An extra branch for a blocked peer: from the lowest chapter, or a later one if it waits for a slower
 /// peer. Peers pick different entries to avoid collisions.
-pub(super) fn meanwhile(known: &Known, takeable: &[Task]) -> Option<Task> {
+pub(super) fn extra_branch(known: &Known, takeable: &[Task]) -> Option<Task> {
     let jobs = known.own().jobs().count() as u64;
     if jobs == 0 || !known.is_blocked() {
         return None;

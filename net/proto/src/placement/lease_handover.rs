@@ -8,7 +8,7 @@ use super::assignment::{Assigned, time};
 use super::shard_claims::vacant;
 use crate::known::Known;
 use crate::known::own::{JobStatus, Phase};
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::recent::Recent;
 use crate::{Lease, NodeId, ShardId, Task, Time};
 
@@ -63,7 +63,7 @@ impl HandOver {
             self.last = given.last().map(|lease| (known.now(), lease.from));
             owners.iter().for_each(|owner| self.note_given(*owner, known.now()));
         }
-        out.fact(Fact::Leases(given));
+        out.signal(Signal::Leases(given));
         // Without the list of held batches, the new owner would roll back to recompute them.
         out.heartbeat(owners.into_iter().collect());
         true
@@ -97,12 +97,12 @@ impl HandOver {
             return false;
         }
         let Some(member) = known.members().get(target) else { return false };
-        if now.since(member.since) < self.caution_ms(known) {
+        if now.since(member.since) < self.probation_ms(known) {
             return false;
         }
         let is_faster = member.speed > known.own().speed;
-        let is_idle = known.leases().of(target).next().is_none();
-        let is_idle = is_idle && !self.given_lately(target, known);
+        let has_no_shards = known.leases().of(target).next().is_none();
+        let has_no_shards = has_no_shards && !self.given_lately(target, known);
         // A shard that arrived at this step stays, or peers that disagree would bounce it.
         let came = known.leases().get(Task::Shard(shard)).map_or(0, |lease| lease.from);
         let is_same_end = |end| end == step && came < step;
@@ -110,7 +110,7 @@ impl HandOver {
         let settled =
             self.last.is_none_or(|(at, end)| is_same_end(end) || now.since(at) >= settle_ms);
         (known.own().jobs().count() > 1 || is_faster)
-            && (is_idle || settled)
+            && (has_no_shards || settled)
             && !overloads(known, (shard, target), member.speed)
     }
 
@@ -126,7 +126,7 @@ impl HandOver {
     }
 
     /// A peer timed out; only owners count.
-    pub(crate) fn lost(&mut self, peer: NodeId, known: &Known) {
+    pub(crate) fn timed_out(&mut self, peer: NodeId, known: &Known) {
         if known.leases().of(peer).next().is_some() {
             if self.losses.len() >= MAX_LOSSES {
                 self.losses.pop_front();
@@ -137,7 +137,7 @@ impl HandOver {
 
     /// How long a newcomer waits for shards, ms. It must first learn the readers' progress. The wait
     /// grows while owners keep timing out, which limits the cost of a flapping node.
-    fn caution_ms(&self, known: &Known) -> u64 {
+    fn probation_ms(&self, known: &Known) -> u64 {
         let recent = |at: &&Time| known.now().since(**at) < LOSS_MEMORY_MS;
         let (listen_ms, settle_ms) = (known.config().listen_ms, known.config().settle_ms);
         match self.losses.iter().filter(recent).count().checked_sub(2) {
@@ -159,7 +159,7 @@ fn may_give(known: &Known, assigned: &Assigned, job: &JobStatus) -> bool {
 
 /// Whether a job is at a chapter's end, with its checkpoint held and all batches emitted.
 fn is_between(known: &Known, job: &JobStatus) -> bool {
-    job.handed == job.done
+    job.emitted == job.done
         && known.plan().is_boundary(job.done)
         && (job.done == 0 || known.holds(job.shard, job.done))
 }

@@ -16,20 +16,20 @@ use crate::known::Known;
 use crate::outbox::Outbox;
 use crate::{MAX_TRAIN_IN_FLIGHT, NodeId, ShardId};
 use assignment::Assignment;
-use branch_claims::ChapterOrder;
+use branch_claims::BranchClaims;
 use lease_handover::HandOver;
-use shard_claims::Claiming;
+use shard_claims::ShardClaims;
 
 #[derive(Debug, Default)]
-pub(crate) struct Placement {
+pub(crate) struct Placer {
     assignment: Assignment,
-    claiming: Claiming,
+    claiming: ShardClaims,
     hand_over: HandOver,
-    chapters: ChapterOrder,
+    chapters: BranchClaims,
     moves: BTreeSet<(ShardId, u64)>,
 }
 
-impl Placement {
+impl Placer {
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         if known.plan().is_by_chapter() {
             return self.chapters.settle(known, out);
@@ -39,9 +39,9 @@ impl Placement {
             false => known.config().margin_percent,
         };
         let assigned = &mut self.assignment;
-        let claims = self.claiming.settle(known, || assigned.look(known, margin), out);
+        let claims = self.claiming.settle(known, || assigned.current(known, margin), out);
         let gives =
-            !claims && self.hand_over.settle(known, self.assignment.look(known, margin), out);
+            !claims && self.hand_over.settle(known, self.assignment.current(known, margin), out);
         // A hand-over changes the assignment, so no job waits for the old one.
         self.moves = if gives { BTreeSet::new() } else { self.moves_soon(known, margin) };
     }
@@ -49,7 +49,7 @@ impl Placement {
     /// Own shards and the next steps at which they would be given away.
     fn moves_soon(&mut self, known: &Known, margin: u64) -> BTreeSet<(ShardId, u64)> {
         let plan = known.plan();
-        let assigned = self.assignment.look(known, margin);
+        let assigned = self.assignment.current(known, margin);
         let mut moves = BTreeSet::new();
         for job in known.own().jobs() {
             let Some(target) = assigned.owner(job.shard) else { continue };
@@ -63,8 +63,8 @@ impl Placement {
         moves
     }
 
-    pub(crate) fn lost(&mut self, peer: NodeId, known: &Known) {
-        self.hand_over.lost(peer, known);
+    pub(crate) fn timed_out(&mut self, peer: NodeId, known: &Known) {
+        self.hand_over.timed_out(peer, known);
     }
 
     /// Own shards, and the steps at which each will be given away instead of trained.
@@ -76,17 +76,16 @@ impl Placement {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outbox::Fact;
+    use crate::outbox::Signal;
     use crate::testing::*;
     use crate::{Lease, Task};
 
-    fn settle(placement: &mut Placement, scene: &mut Scene) -> Vec<Lease> {
-        scene.look();
+    fn settle(placement: &mut Placer, scene: &mut Scene) -> Vec<Lease> {
+        scene.update();
         placement.settle(&scene.known, &mut scene.out);
-        let leases = scene
-            .facts()
-            .into_iter()
-            .filter_map(|fact| if let Fact::Leases(leases) = fact { Some(leases) } else { None });
+        let leases = scene.signals().into_iter().filter_map(|signal| {
+            if let Signal::Leases(leases) = signal { Some(leases) } else { None }
+        });
         leases.flatten().collect()
     }
 
@@ -103,7 +102,7 @@ mod tests {
 
     #[test]
     fn claims_come_before_handovers() {
-        let (mut scene, mut placement) = (scene(), Placement::default());
+        let (mut scene, mut placement) = (scene(), Placer::default());
         scene.known.depart(A);
         assert_eq!(settle(&mut placement, &mut scene), [shard_lease(3, 1, ME, 0)]);
         let mut other = self::scene();
@@ -114,7 +113,7 @@ mod tests {
 
     #[test]
     fn a_shard_that_shall_move_is_known_before_it_comes_to_the_chapters_end() {
-        let (mut scene, mut placement) = (scene(), Placement::default());
+        let (mut scene, mut placement) = (scene(), Placer::default());
         scene.lease(&[shard_lease(3, 1, A, 0)]);
         scene.work([job(0, 1), job(1, 1), job(2, 1)]);
         assert!(settle(&mut placement, &mut scene).is_empty());
@@ -129,16 +128,16 @@ mod tests {
 
     #[test]
     fn owners_that_fall_silent_make_newcomers_wait() {
-        let (mut scene, mut placement) = (scene(), Placement::default());
+        let (mut scene, mut placement) = (scene(), Placer::default());
         scene.lease(&[shard_lease(3, 1, A, 0)]);
-        (0..3).for_each(|_| placement.lost(A, &scene.known));
+        (0..3).for_each(|_| placement.timed_out(A, &scene.known));
         assert!(settle(&mut placement, &mut scene).is_empty());
     }
 
     #[test]
     fn where_peers_own_chapters_chapters_are_taken_and_no_shards() {
         let mut scene = Scene::new(by_chapter(chain(4, 80, 4)));
-        let taken = settle(&mut Placement::default(), &mut scene);
+        let taken = settle(&mut Placer::default(), &mut scene);
         assert_eq!(taken.iter().map(|lease| lease.task).collect::<Vec<_>>(), [Task::chapter(0)]);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::assignment::Assigned;
 use crate::known::Known;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::turn::{Turns, place};
 use crate::{Lease, Message, NodeId, ShardId, Task, Time};
 
@@ -36,13 +36,13 @@ fn is_lost(known: &Known, shard: ShardId, owner: NodeId) -> bool {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Claiming {
+pub(crate) struct ShardClaims {
     turns: Turns<ShardId>,
     /// When the first lease was known.
     begun: Option<Time>,
 }
 
-impl Claiming {
+impl ShardClaims {
     /// Claims the vacant shards that the assignment gives to this peer. Returns whether there are any.
     pub(crate) fn settle<'a>(
         &mut self,
@@ -75,8 +75,8 @@ impl Claiming {
         let mine: Vec<Lease> = vacant.into_iter().filter(is_mine).map(lease).collect();
         let claims = !mine.is_empty();
         if claims {
-            out.fact(Fact::Leases(mine.clone()));
-            out.say(Message::Leases(mine));
+            out.signal(Signal::Leases(mine.clone()));
+            out.broadcast(Message::Leases(mine));
         }
         claims
     }
@@ -108,18 +108,18 @@ mod tests {
     use crate::{Config, Heartbeat, Output, Plan, Role};
 
     /// The leases claimed now, as announced.
-    fn claims(claiming: &mut Claiming, scene: &mut Scene) -> Vec<Lease> {
-        scene.look();
+    fn claims(claiming: &mut ShardClaims, scene: &mut Scene) -> Vec<Lease> {
+        scene.update();
         let (mut assignment, Scene { known, out, .. }) = (Assignment::default(), scene);
-        let claims = claiming.settle(known, || assignment.look(known, 10), out);
-        let (outputs, facts) = out.drain();
+        let claims = claiming.settle(known, || assignment.current(known, 10), out);
+        let (outputs, signals) = out.drain();
         let told = outputs.into_iter().find_map(|output| {
             let Output::Broadcast(Message::Leases(leases)) = output else { return None };
             Some(leases)
         });
-        let took = facts
-            .into_iter()
-            .find_map(|fact| if let Fact::Leases(leases) = fact { Some(leases) } else { None });
+        let took = signals.into_iter().find_map(|signal| {
+            if let Signal::Leases(leases) = signal { Some(leases) } else { None }
+        });
         assert!(told == took && claims == told.is_some());
         told.unwrap_or_default()
     }
@@ -130,7 +130,7 @@ mod tests {
 
     /// The shards claimed at the first turn.
     fn claimed(scene: &mut Scene) -> Vec<u16> {
-        shards(&claims(&mut Claiming::default(), scene))
+        shards(&claims(&mut ShardClaims::default(), scene))
     }
 
     fn scene_of(role: Role, layers: usize) -> Scene {
@@ -155,7 +155,7 @@ mod tests {
         scene.hold([checkpoint(0, 10), checkpoint(0, 20)]);
         assert!(claimed(&mut scene).is_empty(), "its owner is here");
         scene.known.depart(A);
-        let claims = claims(&mut Claiming::default(), &mut scene);
+        let claims = claims(&mut ShardClaims::default(), &mut scene);
         assert_eq!(claims, [shard_lease(0, 8, ME, 20)]);
     }
 
@@ -193,7 +193,7 @@ mod tests {
         scene.at(2_000);
         scene.meet(A, Heartbeat { speed: 0, ..heartbeat() });
         scene.lease(&[shard_lease(1, 1, A, 0)]);
-        let mut claiming = Claiming::default();
+        let mut claiming = ShardClaims::default();
         assert!(claims(&mut claiming, &mut scene).is_empty(), "more may have been taken");
         scene.wait(scene.known.heartbeat_interval_ms());
         assert_eq!(shards(&claims(&mut claiming, &mut scene)), [0]);
@@ -205,10 +205,10 @@ mod tests {
         scene.meet(A, heartbeat());
         scene.lease(&[shard_lease(0, 1, ME, 0), shard_lease(1, 1, ME, 0)]);
         scene.work([job(0, 0), job(1, 0)]);
-        let (mut claiming, silent_ms) = (Claiming::default(), scene.known.config().silent_ms);
+        let (mut claiming, silent_ms) = (ShardClaims::default(), scene.known.config().silent_ms);
         let is_first = |shard: &u16| ShardId(*shard).rank_of(ME) < ShardId(*shard).rank_of(A);
         let (first, second): (Vec<u16>, Vec<u16>) = (2..4).partition(is_first);
-        let at = |scene: &mut Scene, claiming: &mut Claiming, ms| {
+        let at = |scene: &mut Scene, claiming: &mut ShardClaims, ms| {
             scene.wait(ms);
             scene.hear(A, heartbeat());
             shards(&claims(claiming, scene))
@@ -225,7 +225,7 @@ mod tests {
         let mut scene = scene_of(Role::Worker, 2);
         let says = || Heartbeat { avoids: vec![ME], ..heartbeat() };
         [A, B].iter().for_each(|&peer| scene.meet(peer, says()));
-        let mut claiming = Claiming::default();
+        let mut claiming = ShardClaims::default();
         for _ in 0..20 {
             assert!(claims(&mut claiming, &mut scene).is_empty());
             scene.wait(1_000);
@@ -237,7 +237,7 @@ mod tests {
     fn a_shard_is_vacant_while_it_needs_training_and_nobody_living_has_it() {
         let mut scene = scene_of(Role::Worker, 3);
         let is_vacant = |scene: &mut Scene| {
-            scene.look();
+            scene.update();
             vacant(&scene.known).into_iter().map(|shard| shard.0).collect::<Vec<_>>()
         };
         scene.meet(A, heartbeat());
@@ -258,7 +258,7 @@ mod tests {
     fn the_owner_of_the_feedback_shard_ends_without_a_last_checkpoint() {
         let mut scene = Scene::new(with_feedback(chain(3, 40, 10)));
         scene.lease(&[0, 1, 2].map(|shard| shard_lease(shard, 1, ME, 0)));
-        scene.look();
+        scene.update();
         let vacant: Vec<u16> = vacant(&scene.known).into_iter().map(|shard| shard.0).collect();
         assert_eq!(vacant, [0, 1]);
     }
@@ -268,7 +268,7 @@ mod tests {
         let mut scene = scene_of(Role::Worker, 3);
         scene.meet(A, Heartbeat { speed: 1_000 * SPEED, ..heartbeat() });
         scene.lease(&[0, 1, 2].map(|shard| shard_lease(shard, 1, A, 0)));
-        let mut claiming = Claiming::default();
+        let mut claiming = ShardClaims::default();
         for _ in 0..100 {
             assert!(claims(&mut claiming, &mut scene).is_empty());
             scene.wait(100);
@@ -293,10 +293,10 @@ mod tests {
         scene.hear(A, says(20));
         scene.lease(&[shard_lease(0, 1, A, 0), shard_lease(1, 1, ME, 0)]);
         scene.work([job(1, 5)]);
-        scene.look();
+        scene.update();
         scene.wait(6_000);
         scene.hear(A, says(20));
-        scene.look();
+        scene.update();
         assert!(!scene.known.standing(A).is_reachable());
         assert!(vacant(&scene.known).is_empty(), "it may come back into reach");
         scene.known.suspect_holders(ShardId(0), 5);

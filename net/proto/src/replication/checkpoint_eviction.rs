@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::known::Known;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{Role, ShardId};
 
 /// Unscored epochs whose checkpoints are kept. Several short ones can be in the pipeline at once.
@@ -15,13 +15,13 @@ pub(crate) fn settle(known: &Known, out: &mut Outbox) {
     let copies = known.wanted_holders();
     let floors = floors(known, &needed_steps(known, copies), copies);
     if let Some(feedback) = known.plan().feedback_shard() {
-        out.fact(Fact::FirstTable(floors[usize::from(feedback.0)]));
+        out.signal(Signal::FirstTable(floors[usize::from(feedback.0)]));
     }
-    for change in known.changes().held_by(known.me()).filter(|it| known.is_settled(it, copies)) {
-        out.fact(Fact::Settled(change));
+    for change in known.changes().held_by(known.me()).filter(|it| known.is_obsolete(it, copies)) {
+        out.signal(Signal::DropChange(change));
     }
     for (shard, step) in stale_checkpoints(known, &floors) {
-        out.fact(Fact::Forgettable(shard, step));
+        out.signal(Signal::DropCheckpoint(shard, step));
     }
 }
 

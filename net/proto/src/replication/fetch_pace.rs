@@ -86,7 +86,7 @@ impl Pacing {
     }
 
     /// Measures the chapter time.
-    pub(crate) fn look(&mut self, known: &Known) {
+    pub(crate) fn update(&mut self, known: &Known) {
         for shard in known.plan().shards() {
             if let Some(latest) = known.checkpoints().latest(shard) {
                 let step = latest.checkpoint.step;

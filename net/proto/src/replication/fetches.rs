@@ -8,7 +8,7 @@ use super::fetch_pace::Pacing;
 use super::replicas::{Shortages, bridges, copy_duties, rescues};
 use crate::known::Known;
 use crate::known::own::Phase;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{BlobRef, Hash, MAX_FETCH_BYTES, MAX_FETCHES, NodeId, Output, Role, ShardId, Time};
 
 /// A shard and the step of one of its checkpoints.
@@ -18,7 +18,7 @@ type Cell = (ShardId, u64);
 type Source = (BlobRef, NodeId);
 
 #[derive(Debug)]
-pub(crate) struct Fetching {
+pub(crate) struct Fetcher {
     /// The holder and size of each requested blob.
     in_flight: BTreeMap<Hash, (NodeId, u64)>,
     pacing: Pacing,
@@ -26,7 +26,7 @@ pub(crate) struct Fetching {
     routes: BTreeSet<Cell>,
 }
 
-impl Fetching {
+impl Fetcher {
     pub(crate) fn new(now: Time) -> Self {
         Self {
             in_flight: BTreeMap::new(),
@@ -38,8 +38,8 @@ impl Fetching {
 
     /// Requests the missing blobs, most urgent first.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
-        self.pacing.look(known);
-        self.shortages.look(known);
+        self.pacing.update(known);
+        self.shortages.update(known);
         let (needed, wanted) =
             (needed_checkpoints(known), wanted_checkpoints(known, &self.shortages));
         self.routes = routes(known, needed.iter().chain(&wanted));
@@ -49,19 +49,19 @@ impl Fetching {
         // Replicas must not delay a blocked job.
         let changes = known.own().jobs.changes.iter().copied();
         let waited_for = announced(known).into_iter().chain(changes).chain(rescues(known));
-        for source in waited_for.chain(elsewhere(known, needed)) {
+        for source in waited_for.chain(sources_of(known, needed)) {
             self.ask(source, None, out);
         }
-        for source in elsewhere(known, wanted) {
+        for source in sources_of(known, wanted) {
             self.ask(source, Some(MAX_FETCH_BYTES), out);
         }
         if self.pacing.may_ask(known) {
             for &source in &known.own().audits.sources {
                 self.ask(source, Some(MAX_FETCH_BYTES), out);
             }
-            let cells = unhurried(known, &self.shortages);
+            let cells = background(known, &self.shortages);
             self.routes.append(&mut routes(known, cells.iter()));
-            let mut due = elsewhere(known, cells);
+            let mut due = sources_of(known, cells);
             due.retain(|(blob, _)| !self.in_flight.contains_key(&blob.hash));
             self.pacing.due(due.len());
             if let Some(&source) = due.first()
@@ -87,7 +87,7 @@ impl Fetching {
             return false;
         }
         if out.holds(blob.hash) {
-            out.fact(Fact::Here(blob.hash));
+            out.signal(Signal::Here(blob.hash));
             return false;
         }
         self.in_flight.insert(blob.hash, (from, blob.size));
@@ -147,7 +147,7 @@ fn wanted_checkpoints(known: &Known, shortages: &Shortages) -> Vec<Cell> {
 }
 
 /// Background fetches: checkpoints to score, and replicas.
-fn unhurried(known: &Known, shortages: &Shortages) -> Vec<Cell> {
+fn background(known: &Known, shortages: &Shortages) -> Vec<Cell> {
     let scoring = known.own().scoring;
     let scored = scoring.evaluating.filter(|_| !scoring.under_way);
     let scored = scored.map(|epoch| known.plan().epoch_end(epoch)).into_iter();
@@ -156,7 +156,7 @@ fn unhurried(known: &Known, shortages: &Shortages) -> Vec<Cell> {
 }
 
 /// The blobs to fetch for these cells: each missing checkpoint, or the means that rebuild it.
-fn elsewhere(known: &Known, cells: impl IntoIterator<Item = Cell>) -> Vec<Source> {
+fn sources_of(known: &Known, cells: impl IntoIterator<Item = Cell>) -> Vec<Source> {
     let mut sources = Vec::new();
     for (shard, step) in cells {
         let Some(entry) = known.checkpoints().at(shard, step) else { continue };

@@ -20,7 +20,7 @@ const RESCUERS: u64 = 2;
 pub(crate) struct Shortages(Turns<(ShardId, u64)>);
 
 impl Shortages {
-    pub(crate) fn look(&mut self, known: &Known) {
+    pub(crate) fn update(&mut self, known: &Known) {
         let (wanted, anyone_cut) = (known.wanted_holders(), anyone_is_cut(known));
         let is_safe = |it: &&Entry| {
             it.holders.len() >= wanted && !(anyone_cut && known.is_cut_off(&it.holders))
@@ -61,18 +61,19 @@ pub(crate) fn copy_duties(known: &Known, shortages: &Shortages) -> Vec<(ShardId,
     if known.role() != Role::Worker {
         return Vec::new();
     }
-    let (wanted, takers) = (known.wanted_holders(), known.takers().collect::<Vec<NodeId>>());
+    let (wanted, replica_hosts) =
+        (known.wanted_holders(), known.replica_hosts().collect::<Vec<NodeId>>());
     // Leaving holders do not count.
     let stays = |id: &&NodeId| known.members().get(**id).is_none_or(|member| !member.leaving);
     let anyone_cut = anyone_is_cut(known);
     let mine = worth_copies(known).filter(|entry| {
         // The next chapter's owner fetches it anyway.
-        let taker = known.taker_at(entry.checkpoint.step);
+        let taker = known.next_owner_at(entry.checkpoint.step);
         let taker = taker.filter(|id| !entry.holders.contains(id));
         let holders = entry.holders.iter().filter(stays).count() + usize::from(taker.is_some());
         let missing = (wanted + shortages.missed(entry, known)).saturating_sub(holders);
         !(anyone_cut && known.is_cut_off(&entry.holders))
-            && is_among_first(known, entry, missing, &takers, taker)
+            && is_among_first(known, entry, missing, &replica_hosts, taker)
     });
     let mut mine: Vec<_> = mine.map(|it| (it.checkpoint.shard, it.checkpoint.step)).collect();
     let stable = |shard| known.checkpoints().stable(shard, wanted);
@@ -163,7 +164,7 @@ mod tests {
         for shard in 0..40 {
             known.learn_from(checkpoint(shard, 10), A, &mut out);
         }
-        known.look();
+        known.update();
         known
     }
 
@@ -200,7 +201,7 @@ mod tests {
             let mut scene = Scene::with(role, chain(1, 100, 10), Config::default());
             scene.meet_all(&[A]);
             scene.learn(A, [checkpoint(0, 10)]);
-            scene.look();
+            scene.update();
             assert_eq!(copy_duties(&scene.known).len(), takes, "{role:?}");
         }
     }
@@ -210,7 +211,7 @@ mod tests {
         let mut scene = Scene::new(chain(1, 100, 10));
         let held = vec![checkpoint(0, 100)];
         scene.meet(A, Heartbeat { leaving: true, held, ..heartbeat() });
-        scene.look();
+        scene.update();
         assert_eq!(copy_duties(&scene.known), [(ShardId(0), 100)]);
         scene.hold([checkpoint(0, 100)]);
         assert_eq!(copy_duties(&scene.known), []);
@@ -223,7 +224,7 @@ mod tests {
         scene.hold([checkpoint(1, 10)]);
         scene.learn(B, [checkpoint(1, 10)]);
         scene.learn(A, [(0, 10), (1, 10), (1, 20), (2, 20)].map(|it| checkpoint(it.0, it.1)));
-        scene.look();
+        scene.update();
         let order = [(0, 10), (2, 20), (1, 20)].map(|(shard, step)| (ShardId(shard), step));
         assert_eq!(copy_duties(&scene.known), order);
     }
@@ -239,7 +240,7 @@ mod tests {
         }
         scene.learn(A, (0..8).flat_map(|shard| [10, 20].map(|step| checkpoint(shard, step))));
         let copied = |scene: &mut Scene| -> Vec<_> {
-            scene.look();
+            scene.update();
             copy_duties(&scene.known).into_iter().map(|(_, step)| step).collect()
         };
         assert_eq!(copied(&mut scene), [20; 8], "it scores epoch 1");
@@ -256,7 +257,7 @@ mod tests {
         let mut scene = Scene::with(Role::Worker, plan.clone(), config);
         scene.meet_all(&[A, B]);
         scene.learn(A, (0..8).map(|shard| checkpoint(shard, 10)));
-        scene.look();
+        scene.update();
         assert!((1..8).contains(&copy_duties(&scene.known).len()), "B has some, too");
         scene.lease(&[chapter_lease(&plan, 1, 1, B)]);
         assert_eq!(copy_duties(&scene.known), [], "B goes on from all of them");
@@ -271,7 +272,7 @@ mod tests {
         scene.learn(A, [10, 20, 30].map(|step| checkpoint(2, step)));
         scene.learn(A, [10, 20].map(|step| checkpoint(0, step)));
         scene.known.set_first_table(20);
-        scene.look();
+        scene.update();
         let wanted = [(0, 20), (2, 20), (2, 30)].map(|(shard, step)| (ShardId(shard), step));
         let mut duties = copy_duties(&scene.known);
         duties.sort_unstable();
@@ -284,7 +285,7 @@ mod tests {
         scene.meet_all(&[A]);
         scene.learn(A, [checkpoint(0, 10), checkpoint(0, 20)]);
         scene.meet(B, Heartbeat { avoids: vec![A], ..heartbeat() });
-        scene.look();
+        scene.update();
         scene
     }
 
@@ -305,7 +306,7 @@ mod tests {
     fn only_peers_that_reach_the_holders_bridge_and_one_of_them_is_enough() {
         let mut scene = cut(by_chapter(Plan::example(&[20], 40, 10)));
         scene.learn(A, (1..20).map(|shard| checkpoint(shard, 20)));
-        scene.look();
+        scene.update();
         let bridged = |scene: &Scene| {
             let shards = bridges(&scene.known).into_iter().map(|(shard, _)| shard);
             shards.collect::<BTreeSet<_>>().len()

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 
 use crate::known::Known;
 use crate::known::own::ScoringView;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::turn::Turns;
 use crate::{Hash, Message, Output, Score};
-use order::turn_to_score;
+use order::own_place;
 
 /// Turns for which another peer's claim to be scoring is respected.
 const SCORING_PATIENCE: u64 = 10;
@@ -18,7 +18,7 @@ const SCORING_PATIENCE: u64 = 10;
 const MAX_WAITING: usize = 2;
 
 #[derive(Debug, Default)]
-pub(crate) struct Scoring {
+pub(crate) struct Scorer {
     /// The epoch this peer is to score, from the moment its turn comes.
     evaluating: Option<u64>,
     /// The checkpoints being scored, which are held.
@@ -32,7 +32,7 @@ pub(crate) struct Scoring {
     scorable: Turns<u64>,
 }
 
-impl Scoring {
+impl Scorer {
     /// Starts the next score that is this peer's turn.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         if !known.takes_work() {
@@ -86,7 +86,7 @@ impl Scoring {
     /// The first epoch that it is this peer's turn to score.
     fn due_epoch(&self, known: &Known) -> Option<u64> {
         let mut untried = self.unclaimed(known).filter(|epoch| !self.unscored.contains(epoch));
-        untried.find(|&epoch| turn_to_score(known, epoch) <= self.turn(epoch, known))
+        untried.find(|&epoch| own_place(known, epoch) <= self.turn(epoch, known))
     }
 
     fn turn(&self, epoch: u64, known: &Known) -> u64 {
@@ -123,12 +123,12 @@ impl Scoring {
             }
             return;
         }
-        out.fact(Fact::Scored(score));
-        out.say(Message::Score(score));
+        out.signal(Signal::Scored(score));
+        out.broadcast(Message::Score(score));
     }
 
     /// After a correction, the current score may be false and is repeated.
-    pub(crate) fn go_back(&mut self) {
+    pub(crate) fn roll_back(&mut self) {
         self.is_void = self.under_way.is_some();
         self.unscored.clear();
         self.scorable = Turns::default();
@@ -161,12 +161,12 @@ mod tests {
     }
 
     /// ME is the fastest and A is here; nobody has shards.
-    fn scene() -> (Scene, Scoring) {
+    fn scene() -> (Scene, Scorer) {
         let config = Config { score_ms: SCORE_MS, ..Config::default() };
         let mut scene = Scene::with(Role::Worker, plan(), config);
         scene.meet(A, slow());
         scene.drain();
-        (scene, Scoring::default())
+        (scene, Scorer::default())
     }
 
     fn slow() -> Heartbeat {
@@ -179,7 +179,7 @@ mod tests {
     }
 
     /// Runs the duty, and returns the epoch that it starts to score.
-    fn asked(scene: &mut Scene, scoring: &mut Scoring) -> Option<u64> {
+    fn asked(scene: &mut Scene, scoring: &mut Scorer) -> Option<u64> {
         scoring.settle(&scene.known, &mut scene.out);
         scene.known.publish_scoring(scoring.view(&scene.known));
         scene.outputs().into_iter().find_map(|output| {
@@ -201,11 +201,11 @@ mod tests {
         scene.hold([model(1)[1]]);
         assert_eq!(asked(&mut scene, &mut scoring), Some(1));
         assert!(scoring.view(&scene.known).under_way);
-        scene.known.lose_own_copy(model(1)[0].shard, 10, &mut scene.out);
+        scene.known.drop_checkpoint(model(1)[0].shard, 10, &mut scene.out);
         assert!(scene.out.holds(model(1)[0].blob.hash));
         scoring.scored(score(1), &scene.known, &mut scene.out);
-        let (outputs, facts) = scene.drain();
-        assert_eq!(facts, [Fact::Scored(score(1))]);
+        let (outputs, signals) = scene.drain();
+        assert_eq!(signals, [Signal::Scored(score(1))]);
         let told = Output::Broadcast(Message::Score(score(1)));
         assert_eq!(outputs, [Output::Drop(model(1)[0].blob.hash), told]);
         assert_eq!(scoring.view(&scene.known).evaluating, None);
@@ -215,7 +215,7 @@ mod tests {
     fn a_peer_that_does_not_work_or_leaves_scores_nothing() {
         let mut observer = Scene::with(Role::Observer, plan(), Config::default());
         observer.hold(model(1));
-        assert_eq!(asked(&mut observer, &mut Scoring::default()), None);
+        assert_eq!(asked(&mut observer, &mut Scorer::default()), None);
         let (mut scene, mut scoring) = scene();
         scene.hold(model(1));
         scene.known.leave();
@@ -282,7 +282,7 @@ mod tests {
         scene.hold([model(1), model(2)].concat());
         assert_eq!(asked(&mut scene, &mut scoring), Some(1));
         scoring.scored(not_done(1), &scene.known, &mut scene.out);
-        assert_eq!(scene.facts(), [], "there is no score");
+        assert_eq!(scene.signals(), [], "there is no score");
         assert_eq!(asked(&mut scene, &mut scoring), Some(2), "the others are");
         scoring.scored(score(2), &scene.known, &mut scene.out);
         scene.known.learn_score(score(2), &mut scene.out);
@@ -319,7 +319,7 @@ mod tests {
     #[test]
     fn a_score_is_hurried_once_when_many_epochs_wait() {
         let (mut scene, mut scoring) = scene();
-        let hurries = |scene: &mut Scene, scoring: &mut Scoring| {
+        let hurries = |scene: &mut Scene, scoring: &mut Scorer| {
             scoring.settle(&scene.known, &mut scene.out);
             scene.outputs().contains(&Output::HurryScore)
         };

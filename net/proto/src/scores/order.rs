@@ -21,7 +21,7 @@ struct Place {
 }
 
 /// This peer's place in the order for `epoch`.
-pub(crate) fn turn_to_score(known: &Known, epoch: u64) -> u64 {
+pub(crate) fn own_place(known: &Known, epoch: u64) -> u64 {
     let place = places(known, epoch);
     let mine = place(known.me(), known.own().speed, 0);
     let others = known.workers();
@@ -92,7 +92,7 @@ mod tests {
     /// How many come before this peer, and who comes first.
     fn order(scene: &Scene, epoch: u64) -> (u64, Option<NodeId>) {
         let end = scene.known.plan().epoch_end(epoch);
-        (turn_to_score(&scene.known, epoch), scorer_at(&scene.known, end))
+        (own_place(&scene.known, epoch), scorer_at(&scene.known, end))
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::State;
 use crate::jobs::Answered;
-use crate::outbox::Fact;
+use crate::outbox::Signal;
 use crate::{
     Checkpoint, Correction, Hash, Heartbeat, Input, Lease, MAX_LIST, Message, NodeId, Notice,
     Output, Role, ShardId,
@@ -54,10 +54,10 @@ impl State {
             Input::Lost { hash } => self.on_lost(hash),
             Input::Unusable { shard, step } => {
                 known.unreadable(shard, step, out);
-                known.lacks_model(step);
+                known.revoke_completion(step);
             }
             Input::Audited { chapter, made } => {
-                self.auditing.audited(chapter, made, known, out);
+                self.auditor.audited(chapter, made, known, out);
             }
             Input::Assembled => self.completion.assembled(),
             Input::Evaluated(score) => self.scoring.scored(score, known, out),
@@ -78,66 +78,66 @@ impl State {
         }
     }
 
-    pub(super) fn on_fact(&mut self, fact: Fact) {
+    pub(super) fn on_signal(&mut self, signal: Signal) {
         let Self { known, out, .. } = self;
-        match fact {
-            Fact::Leases(leases) => self.merge_leases(self.known.me(), &leases),
-            Fact::Made(checkpoint) => {
+        match signal {
+            Signal::Leases(leases) => self.merge_leases(self.known.me(), &leases),
+            Signal::Made(checkpoint) => {
                 // Stored before it is announced.
                 known.made(checkpoint, out);
-                out.say(Message::Checkpoints(vec![checkpoint]));
+                out.broadcast(Message::Checkpoints(vec![checkpoint]));
             }
-            Fact::MadeChange(change) => {
+            Signal::MadeChange(change) => {
                 known.made_change(change, out);
-                out.say(Message::Changes(vec![change]));
+                out.broadcast(Message::Changes(vec![change]));
             }
-            Fact::Merged(checkpoint, mean) => {
+            Signal::Merged(checkpoint, mean) => {
                 known.made_change(mean, out);
                 known.made(checkpoint, out);
-                out.say(Message::Merged { checkpoint, mean });
+                out.broadcast(Message::Merged { checkpoint, mean });
             }
-            Fact::Settled(change) => known.settle_change(&change, out),
-            Fact::FalseChange(hash) => known.refuse_change(hash, out),
-            Fact::MadeBatch(batch) => self.announcing.made(batch, out),
-            Fact::Ended(shard) => {
+            Signal::DropChange(change) => known.drop_change(&change, out),
+            Signal::FalseChange(hash) => known.refuse_change(hash, out),
+            Signal::MadeBatch(batch) => self.announcer.made(batch, out),
+            Signal::Ended(shard) => {
                 let steps = known.plan().steps;
                 known.note_progress(shard, steps);
                 self.flow_control.request(shard, steps, known, out);
             }
-            Fact::TakenUp(shard) => self.starvation.forget(shard),
-            Fact::AskLater(shard, step) => self.flow_control.ask_later(shard, step, known),
-            Fact::AskAgain(shard) => self.flow_control.ask_again(shard),
-            Fact::Unreadable(shard, step) => known.unreadable(shard, step, out),
-            Fact::Forgettable(shard, step) => known.lose_own_copy(shard, step, out),
-            Fact::FirstTable(step) => known.set_first_table(step),
-            Fact::Undelivered(shard, step) => known.suspect_holders(shard, step),
-            Fact::Retry(shard) => known.retry(shard),
-            Fact::Here(hash) => self.on_fetched(hash),
-            Fact::Spoiled(hash) => self.on_lost(hash),
-            Fact::FalseBatch(peer) => self.on_lie(peer, FALSE_BATCH),
-            Fact::Disputed(chapter, peer) => self.auditing.dispute(chapter, peer, known),
-            Fact::Unverified(peer, shard, chapter) => {
-                self.auditing.unverified(peer, (shard, chapter), known, out);
+            Signal::Restarted(shard) => self.starvation.forget(shard),
+            Signal::AskLater(shard, step) => self.flow_control.ask_later(shard, step, known),
+            Signal::AskAgain(shard) => self.flow_control.ask_again(shard),
+            Signal::Unreadable(shard, step) => known.unreadable(shard, step, out),
+            Signal::DropCheckpoint(shard, step) => known.drop_checkpoint(shard, step, out),
+            Signal::FirstTable(step) => known.set_first_table(step),
+            Signal::Undelivered(shard, step) => known.suspect_holders(shard, step),
+            Signal::Retry(shard) => known.retry(shard),
+            Signal::Here(hash) => self.on_fetched(hash),
+            Signal::Corrupt(hash) => self.on_lost(hash),
+            Signal::FalseBatch(peer) => self.on_lie(peer, FALSE_BATCH),
+            Signal::Disputed(chapter, peer) => self.auditor.dispute(chapter, peer, known),
+            Signal::Unverified(peer, shard, chapter) => {
+                self.auditor.unverified(peer, (shard, chapter), known, out);
             }
-            Fact::Verdict(peer, is_right) => known.note_verdict(peer, is_right),
-            Fact::Recomputed(ends) => known.recomputed(&ends),
-            Fact::Corrected(correction) => self.go_back(correction, true),
-            Fact::Believed(correction) => self.go_back(correction, false),
-            Fact::Doubtful(peer) => {
+            Signal::Verdict(peer, is_right) => known.note_verdict(peer, is_right),
+            Signal::Recomputed(ends) => known.recomputed(&ends),
+            Signal::Corrected(correction) => self.roll_back(correction, true),
+            Signal::Believed(correction) => self.roll_back(correction, false),
+            Signal::Doubtful(peer) => {
                 if known.doubts(peer) {
                     self.convict(peer, FALSE_WORK);
                 }
             }
-            Fact::FalseClaim(peer) => self.convict(peer, FALSE_CLAIM),
-            Fact::Scored(score) => known.learn_score(score, out),
-            Fact::Complete => known.complete(),
+            Signal::FalseClaim(peer) => self.convict(peer, FALSE_CLAIM),
+            Signal::Scored(score) => known.learn_score(score, out),
+            Signal::Complete => known.complete(),
         }
     }
 
     fn on_restored(&mut self, checkpoint: Checkpoint) {
         self.known.restore(checkpoint, &mut self.out);
         if self.known.held_at(checkpoint.step).is_some() {
-            self.auditing.restored(self.known.plan().chapter_ending(checkpoint.step) + 1);
+            self.auditor.restored(self.known.plan().chapter_ending(checkpoint.step) + 1);
         }
     }
 
@@ -159,7 +159,7 @@ impl State {
             return known.blame(from, "more bytes than anything in this run has", out);
         }
         let is_other = from != known.me() && message != Message::Goodbye;
-        if is_other && !known.heard(from) {
+        if is_other && !known.admit(from) {
             return;
         }
         match message {
@@ -192,7 +192,7 @@ impl State {
                 self.jobs.announced(from, &batches, known, out);
             }
             Message::Provenance(spans) => known.learn_provenance(spans),
-            Message::Corrected(claim) => self.auditing.claimed(from, claim, known, out),
+            Message::Corrected(claim) => self.auditor.claimed(from, claim, known, out),
         }
     }
 
@@ -207,7 +207,7 @@ impl State {
         self.merge_leases(from, &std::mem::take(&mut heartbeat.leases));
         let held = heartbeat.held.clone();
         self.known.learn_status(from, heartbeat, &mut self.out);
-        self.auditing.offered(from, &held, &self.known, &mut self.out);
+        self.auditor.offered(from, &held, &self.known, &mut self.out);
     }
 
     /// Merges leases from a peer, or from this peer's own claims and hand-overs.
@@ -236,12 +236,12 @@ impl State {
                 starvation.on_request((shard, reader), step, known, out);
             }
         }
-        self.announcing.answer(from, &shards, &(step..until), out);
+        self.announcer.answer(from, &shards, &(step..until), out);
     }
 
     pub(super) fn on_gone(&mut self, peer: NodeId, role: Role, goodbye: bool) {
         if !goodbye {
-            self.placement.lost(peer, &self.known);
+            self.placement.timed_out(peer, &self.known);
         }
         self.known.forget_peer(peer);
         self.abandon_fetches(peer);
@@ -249,19 +249,19 @@ impl State {
     }
 
     /// Rolls back to the true end of a false chapter, which is here if it was `computed` here.
-    fn go_back(&mut self, correction: Correction, computed: bool) {
+    fn roll_back(&mut self, correction: Correction, computed: bool) {
         let Self { known, out, .. } = self;
         let (chapter, against) = (correction.chapter, correction.against);
-        self.jobs.go_back(chapter, out);
-        self.scoring.go_back();
-        self.auditing.go_back(chapter, known, out);
-        known.go_back(correction.clone(), computed, out);
+        self.jobs.roll_back(chapter, out);
+        self.scoring.roll_back();
+        self.auditor.roll_back(chapter, known, out);
+        known.roll_back(correction.clone(), computed, out);
         out.notify(Notice::Corrected { chapter, against });
         self.timers.beat_now(known.now());
         if !computed {
             return;
         }
-        self.out.say(Message::Corrected(correction));
+        self.out.broadcast(Message::Corrected(correction));
         if let Some(peer) = against.filter(|peer| *peer != self.known.me()) {
             self.convict(peer, FALSE_WORK);
         }
@@ -276,29 +276,29 @@ impl State {
     }
 
     fn on_fetched(&mut self, hash: Hash) {
-        if let Some(sender) = self.fetching.sender_of(hash) {
+        if let Some(sender) = self.fetcher.sender_of(hash) {
             self.known.note_delivery(sender);
         }
-        self.fetching.fetched(hash, self.known.now());
+        self.fetcher.fetched(hash, self.known.now());
         self.jobs.fetched(hash, &mut self.out);
         self.known.fetched(hash, &mut self.out);
         self.known.fetched_change(hash, &mut self.out);
-        self.auditing.fetched(hash, self.known.now(), &mut self.out);
+        self.auditor.fetched(hash, self.known.now(), &mut self.out);
         if !self.out.holds(hash) {
             self.out.push(Output::Drop(hash));
         }
     }
 
     fn on_fetch_failed(&mut self, hash: Hash, from: NodeId) {
-        self.fetching.failed(hash, from, self.known.now());
+        self.fetcher.failed(hash, from, self.known.now());
         self.jobs.not_delivered(hash, from);
-        self.auditing.not_delivered(hash, from);
+        self.auditor.not_delivered(hash, from);
         self.known.not_delivered(hash, from);
         self.known.lose_change(hash, from, &mut self.out);
     }
 
     fn abandon_fetches(&mut self, peer: NodeId) {
-        for hash in self.fetching.asked_of(peer) {
+        for hash in self.fetcher.asked_of(peer) {
             self.on_fetch_failed(hash, peer);
         }
     }
@@ -307,16 +307,16 @@ impl State {
     fn on_lost(&mut self, hash: Hash) {
         let Self { known, out, .. } = self;
         self.jobs.lost(hash, known, out);
-        self.announcing.lost(hash, out);
+        self.announcer.lost(hash, out);
         known.lose_change(hash, known.me(), out);
         let steps = known.lost(hash, out);
         self.scoring.lost(hash, &steps, known, out);
-        self.auditing.lost(hash, out);
+        self.auditor.lost(hash, out);
     }
 
     /// Ends the run after an overflow, unless another peer's result may be the cause.
     fn on_diverged(&mut self, step: u64) {
-        if !self.known.distrust_start(step, &mut self.out) && !self.auditing.is_probing(&self.known)
+        if !self.known.distrust_start(step, &mut self.out) && !self.auditor.is_probing(&self.known)
         {
             self.out.push(Output::Diverged);
         }

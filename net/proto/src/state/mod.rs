@@ -5,8 +5,8 @@
 
 mod intake;
 
-use crate::audit::auditor::Auditing;
-use crate::flow::announcements::Announcing;
+use crate::audit::auditor::Auditor;
+use crate::flow::announcements::Announcer;
 use crate::flow::flow_control::FlowControl;
 use crate::flow::starvation::Starvation;
 use crate::jobs::Jobs;
@@ -14,10 +14,10 @@ use crate::known::Known;
 use crate::lifecycle::completion::Completion;
 use crate::lifecycle::shutdown::may_stop;
 use crate::outbox::{Effect, Outbox};
-use crate::placement::Placement;
+use crate::placement::Placer;
 use crate::replication::checkpoint_eviction;
-use crate::replication::fetches::Fetching;
-use crate::scores::Scoring;
+use crate::replication::fetches::Fetcher;
+use crate::scores::Scorer;
 use crate::timers::Timers;
 use crate::{Config, Input, Message, NodeId, Output, Plan, Role, Snapshot, Time};
 
@@ -25,14 +25,14 @@ use crate::{Config, Input, Message, NodeId, Output, Plan, Role, Snapshot, Time};
 #[derive(Debug)]
 pub struct State {
     known: Known,
-    placement: Placement,
+    placement: Placer,
     jobs: Jobs,
     starvation: Starvation,
     flow_control: FlowControl,
-    announcing: Announcing,
-    fetching: Fetching,
-    scoring: Scoring,
-    auditing: Auditing,
+    announcer: Announcer,
+    fetcher: Fetcher,
+    scoring: Scorer,
+    auditor: Auditor,
     completion: Completion,
     timers: Timers,
     out: Outbox,
@@ -49,14 +49,14 @@ impl State {
         }
         Self {
             known: Known::new(me, role, plan, config, now),
-            placement: Placement::default(),
+            placement: Placer::default(),
             jobs: Jobs::default(),
             starvation: Starvation::default(),
             flow_control: FlowControl::default(),
-            announcing: Announcing::default(),
-            fetching: Fetching::new(now),
-            scoring: Scoring::default(),
-            auditing: Auditing::default(),
+            announcer: Announcer::default(),
+            fetcher: Fetcher::new(now),
+            scoring: Scorer::default(),
+            auditor: Auditor::default(),
             completion: Completion::default(),
             timers: Timers::new(now),
             out: Outbox::new(me),
@@ -80,7 +80,7 @@ impl State {
         }
         loop {
             // Settling costs more than a message, so it is done once for all of them.
-            let said = self.out.said_to_self();
+            let said = self.out.take_loopback();
             if said.is_empty() {
                 return std::mem::take(&mut self.outputs);
             }
@@ -125,7 +125,7 @@ impl State {
             self.on_gone(peer, role, false);
         }
         self.absorb();
-        self.known.look();
+        self.known.update();
         if self.known.plan().is_by_chapter() {
             self.jobs.follow(&self.known, &mut self.out);
             self.absorb();
@@ -143,15 +143,15 @@ impl State {
         self.flow_control.settle(&self.known, &mut self.out);
         self.known.publish_lacking(self.flow_control.view());
         self.absorb();
-        self.auditing.settle(&self.known, &mut self.out);
-        self.known.publish_audits(self.auditing.view(&self.known));
+        self.auditor.settle(&self.known, &mut self.out);
+        self.known.publish_audits(self.auditor.view(&self.known));
         self.absorb();
-        self.fetching.settle(&self.known, &mut self.out);
-        self.known.publish_routes(self.fetching.routes());
+        self.fetcher.settle(&self.known, &mut self.out);
+        self.known.publish_routes(self.fetcher.routes());
         self.absorb();
         self.jobs.follow_means(&self.known, &mut self.out);
         self.absorb();
-        self.announcing.settle(&self.known, &mut self.out);
+        self.announcer.settle(&self.known, &mut self.out);
         self.absorb();
         self.jobs.hand_out(&self.known, &mut self.out);
         self.absorb();
@@ -180,7 +180,7 @@ impl State {
         if let Some(jobs) = self.jobs.view() {
             self.known.publish_jobs(jobs);
         }
-        if let Some(batches) = self.announcing.view() {
+        if let Some(batches) = self.announcer.view() {
             self.known.publish_batches(batches);
         }
     }
@@ -190,14 +190,14 @@ impl State {
         while let Some(effect) = self.out.next() {
             match effect {
                 Effect::Output(output) => self.outputs.push(output),
-                Effect::Fact(fact) => self.on_fact(fact),
+                Effect::Signal(signal) => self.on_signal(signal),
                 Effect::Heartbeat(first) => {
                     self.publish();
                     let heartbeat = self.heartbeat();
                     for to in first {
                         self.out.send(to, heartbeat.clone());
                     }
-                    self.out.say(heartbeat);
+                    self.out.broadcast(heartbeat);
                 }
             }
         }

@@ -73,8 +73,8 @@ fn only_shards_with_readers_are_refreshed() {
     assert!(plan.is_refreshed(ShardId(0)) && !plan.is_refreshed(ShardId(3)));
     assert_eq!((plan.chapter_end(9), plan.chapter_end(10), plan.chapter_end(24)), (10, 20, 25));
     let (shard, top) = (ShardId(0), ShardId(3));
-    let handed_on = (0..30).filter(|&step| plan.can_hand_on(shard, 20, step));
-    assert!(handed_on.eq(10..20) && plan.can_hand_on(shard, 25, 24));
+    let finish_step = (0..30).filter(|&step| plan.can_hand_on(shard, 20, step));
+    assert!(finish_step.eq(10..20) && plan.can_hand_on(shard, 25, 24));
     assert!(!plan.can_hand_on(shard, 15, 14) && !plan.can_hand_on(top, 20, 10));
 }
 
@@ -144,11 +144,11 @@ fn a_branch_ends_where_the_next_begins_and_the_last_with_its_chapter() {
 #[test]
 fn another_branch_merges_in_each_shard_and_each_chapter() {
     let plan = Plan { branches: 3, ..plan() };
-    let merging = |chapter| [0, 1, 2, 3].map(|it| plan.merging_branch(chapter, ShardId(it)));
-    assert_eq!([0, 1].map(merging), [[0, 1, 2, 0], [1, 2, 0, 1]]);
+    let merger = |chapter| [0, 1, 2, 3].map(|it| plan.merging_branch(chapter, ShardId(it)));
+    assert_eq!([0, 1].map(merger), [[0, 1, 2, 0], [1, 2, 0, 1]]);
     let short = Plan { branches: 9, ..plan };
-    let merging = [0, 1, 2, 3].map(|it| short.merging_branch(2, ShardId(it)));
-    assert_eq!(merging, [2, 3, 4, 0], "the last chapter has five steps");
+    let merger = [0, 1, 2, 3].map(|it| short.merging_branch(2, ShardId(it)));
+    assert_eq!(merger, [2, 3, 4, 0], "the last chapter has five steps");
 }
 
 #[test]

@@ -2,16 +2,16 @@
 //!
 //! A peer that causes a useless audit waits for its next one, twice as long each time.
 
-use super::Auditing;
+use super::Auditor;
 use crate::audit::case::{Case, Claim};
 use crate::known::Known;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{Checkpoint, Correction, Message, NodeId, Notice};
 
 /// Interval for repeating our corrections to a peer that lacks them, ms.
 const TELL_MS: u64 = 2_000;
 
-impl Auditing {
+impl Auditor {
     /// `from` has another result of a chapter: recomputing shows which is wrong.
     pub(crate) fn dispute(&mut self, chapter: u64, from: NodeId, known: &Known) {
         if !known.can_audit() || self.is_full() {
@@ -94,7 +94,7 @@ impl Auditing {
         if !known.can_audit() {
             // Workers adopt it if it is true; a few may never do so.
             if known.most_follow(from, claim.against) {
-                out.fact(Fact::Believed(claim));
+                out.signal(Signal::Believed(claim));
             }
             return;
         }

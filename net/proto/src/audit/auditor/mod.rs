@@ -31,7 +31,7 @@ const MAX_HELD_BYTES: u64 = 256 << 20;
 const LAST_CHECK_CHAPTERS: u64 = 2;
 
 #[derive(Debug, Default)]
-pub(crate) struct Auditing {
+pub(crate) struct Auditor {
     /// Chapters of the run as this peer knows it.
     cases: BTreeMap<u64, Case>,
     /// A chapter whose starts only its claimant vouches for.
@@ -51,7 +51,7 @@ pub(crate) struct Auditing {
     is_accused: bool,
 }
 
-impl Auditing {
+impl Auditor {
     /// Draws chapters, and starts an audit whose inputs are here.
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         // A pause holds cases back, but the user must not wait for them at the run's end.
@@ -237,7 +237,7 @@ impl Auditing {
     }
 
     /// Rolls back to the end of `chapter`, so that later chapters are drawn again.
-    pub(crate) fn go_back(&mut self, chapter: u64, known: &Known, out: &mut Outbox) {
+    pub(crate) fn roll_back(&mut self, chapter: u64, known: &Known, out: &mut Outbox) {
         self.next = self.next.min(chapter + 1);
         self.counts.last &= chapter + 1 == known.plan().chapters();
         self.disputed.retain(|disputed| *disputed < chapter);

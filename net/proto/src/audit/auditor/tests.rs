@@ -1,23 +1,23 @@
 //! Tests of the auditor.
 
 use super::*;
-use crate::outbox::Fact;
+use crate::outbox::Signal;
 use crate::testing::{A, B, ME, Scene, by_chapter, chain, checkpoint};
 use crate::testing::{from_start, other_checkpoint};
 use crate::{AUDIT_ALL, Checkpoint, Config, Correction, Role};
 
 /// ME checks everything; A has made the first chapter of two shards since it was drawn.
-fn scene(role: Role) -> (Scene, Auditing) {
+fn scene(role: Role) -> (Scene, Auditor) {
     let config = Config { audit_percent: AUDIT_ALL, ..Config::default() };
     let mut scene = Scene::with(role, by_chapter(chain(2, 40, 10)), config);
     scene.meet_all(&[A, B]);
     scene.known.note_verdict(A, true);
-    scene.look();
-    let mut auditing = Auditing::default();
-    auditing.settle(&scene.known, &mut scene.out);
+    scene.update();
+    let mut auditor = Auditor::default();
+    auditor.settle(&scene.known, &mut scene.out);
     scene.learn(A, ends_of(10).map(|it| Checkpoint { from: from_start(it.shard.0), ..it }));
-    scene.look();
-    (scene, auditing)
+    scene.update();
+    (scene, auditor)
 }
 
 fn ends_of(step: u64) -> [Checkpoint; 2] {
@@ -31,31 +31,31 @@ fn again(is_other: bool) -> Recomputed {
 }
 
 /// Answers the requested audit with `made`, and returns the findings.
-fn audit(scene: &mut Scene, auditing: &mut Auditing, made: Recomputed) -> Vec<Fact> {
-    auditing.settle(&scene.known, &mut scene.out);
+fn audit(scene: &mut Scene, auditor: &mut Auditor, made: Recomputed) -> Vec<Signal> {
+    auditor.settle(&scene.known, &mut scene.out);
     let asked = scene.outputs();
     assert!(asked.contains(&Output::Audit { chapter: 0, starts: Vec::new() }), "{asked:?}");
-    auditing.audited(0, Some(made), &scene.known, &mut scene.out);
-    let is_finding = |it: &Fact| !matches!(it, Fact::Verdict(..) | Fact::Recomputed(_));
-    scene.facts().into_iter().filter(is_finding).collect()
+    auditor.audited(0, Some(made), &scene.known, &mut scene.out);
+    let is_finding = |it: &Signal| !matches!(it, Signal::Verdict(..) | Signal::Recomputed(_));
+    scene.signals().into_iter().filter(is_finding).collect()
 }
 
 #[test]
 fn an_equal_result_is_confirmed() {
-    let (mut scene, mut auditing) = scene(Role::Worker);
-    assert_eq!(audit(&mut scene, &mut auditing, again(false)), []);
-    let view = auditing.view(&scene.known);
+    let (mut scene, mut auditor) = scene(Role::Worker);
+    assert_eq!(audit(&mut scene, &mut auditor, again(false)), []);
+    let view = auditor.view(&scene.known);
     assert_eq!(view.counts.checked, 1);
     assert!(scene.out.holds(checkpoint(0, 10).blob.hash), "the next audit starts from it");
-    auditing.go_back(0, &scene.known, &mut scene.out);
+    auditor.roll_back(0, &scene.known, &mut scene.out);
     assert!(!scene.out.holds(checkpoint(0, 10).blob.hash));
 }
 
 #[test]
 fn a_false_result_from_true_starts_names_its_maker() {
-    let (mut scene, mut auditing) = scene(Role::Worker);
-    let facts = audit(&mut scene, &mut auditing, again(true));
-    let [Fact::Corrected(found)] = &facts[..] else { panic!("{facts:?}") };
+    let (mut scene, mut auditor) = scene(Role::Worker);
+    let signals = audit(&mut scene, &mut auditor, again(true));
+    let [Signal::Corrected(found)] = &signals[..] else { panic!("{signals:?}") };
     assert_eq!((found.chapter, found.against), (0, Some(A)));
     assert_eq!((found.ends[0].by, found.ends[1].blob), (ME, other_checkpoint(1, 10, B).blob));
     assert!(scene.out.holds(found.ends[1].blob.hash), "it stands from now on");
@@ -63,12 +63,12 @@ fn a_false_result_from_true_starts_names_its_maker() {
 
 #[test]
 fn a_maker_with_other_starts_is_only_doubted() {
-    let (mut scene, mut auditing) = scene(Role::Worker);
+    let (mut scene, mut auditor) = scene(Role::Worker);
     scene.known.forget_peer(A);
     scene.learn(A, ends_of(10));
-    let facts = audit(&mut scene, &mut auditing, again(true));
-    assert_eq!(facts[0], Fact::Doubtful(A));
-    assert!(matches!(&facts[1], Fact::Corrected(found) if found.against.is_none()));
+    let signals = audit(&mut scene, &mut auditor, again(true));
+    assert_eq!(signals[0], Signal::Doubtful(A));
+    assert!(matches!(&signals[1], Signal::Corrected(found) if found.against.is_none()));
 }
 
 /// The claim that the first chapter has another end.
@@ -80,71 +80,72 @@ fn claim() -> Correction {
 #[test]
 fn a_claim_is_computed_and_a_false_one_falls_back_on_its_author() {
     for (made, is_right) in [(again(true), true), (again(false), false)] {
-        let (mut scene, mut auditing) = scene(Role::Worker);
-        auditing.claimed(B, claim(), &scene.known, &mut scene.out);
-        let facts = audit(&mut scene, &mut auditing, made);
-        let expected = if is_right { facts.len() == 1 } else { facts == [Fact::FalseClaim(B)] };
-        assert!(expected, "{facts:?}");
-        assert_eq!(matches!(facts[0], Fact::Corrected(_)), is_right);
+        let (mut scene, mut auditor) = scene(Role::Worker);
+        auditor.claimed(B, claim(), &scene.known, &mut scene.out);
+        let signals = audit(&mut scene, &mut auditor, made);
+        let expected =
+            if is_right { signals.len() == 1 } else { signals == [Signal::FalseClaim(B)] };
+        assert!(expected, "{signals:?}");
+        assert_eq!(matches!(signals[0], Signal::Corrected(_)), is_right);
     }
 }
 
 #[test]
 fn a_lost_start_is_fetched_again() {
-    let (mut scene, mut auditing) = scene(Role::Worker);
+    let (mut scene, mut auditor) = scene(Role::Worker);
     let (starts, ends) = (ends_of(10).into(), ends_of(20).into());
     let claim = Correction { chapter: 1, starts, ends, against: None };
-    auditing.claimed(B, claim, &scene.known, &mut scene.out);
+    auditor.claimed(B, claim, &scene.known, &mut scene.out);
     let start = checkpoint(0, 10).blob;
-    let is_wanted = |auditing: &Auditing, scene: &Scene| {
-        let sources = auditing.view(&scene.known).sources;
+    let is_wanted = |auditor: &Auditor, scene: &Scene| {
+        let sources = auditor.view(&scene.known).sources;
         (sources.iter().any(|(blob, _)| *blob == start), scene.out.holds(start.hash))
     };
-    auditing.fetched(start.hash, scene.known.now(), &mut scene.out);
-    assert_eq!(is_wanted(&auditing, &scene), (false, true));
-    auditing.lost(start.hash, &mut scene.out);
-    assert_eq!(is_wanted(&auditing, &scene), (true, false));
+    auditor.fetched(start.hash, scene.known.now(), &mut scene.out);
+    assert_eq!(is_wanted(&auditor, &scene), (false, true));
+    auditor.lost(start.hash, &mut scene.out);
+    assert_eq!(is_wanted(&auditor, &scene), (true, false));
 }
 
 #[test]
 fn an_observer_follows_the_workers_and_ignores_malformed_claims() {
-    let (mut scene, mut auditing) = scene(Role::Observer);
+    let (mut scene, mut auditor) = scene(Role::Observer);
     let other = Correction { chapter: 7, ..claim() };
-    auditing.claimed(B, other, &scene.known, &mut scene.out);
-    assert_eq!(scene.facts(), []);
-    auditing.claimed(B, claim(), &scene.known, &mut scene.out);
-    assert_eq!(scene.facts(), [], "A can compute it, and has not gone over to it");
+    auditor.claimed(B, other, &scene.known, &mut scene.out);
+    assert_eq!(scene.signals(), []);
+    auditor.claimed(B, claim(), &scene.known, &mut scene.out);
+    assert_eq!(scene.signals(), [], "A can compute it, and has not gone over to it");
     scene.known.depart(A);
-    auditing.claimed(B, claim(), &scene.known, &mut scene.out);
-    assert_eq!(scene.facts(), [Fact::Believed(claim())]);
+    auditor.claimed(B, claim(), &scene.known, &mut scene.out);
+    assert_eq!(scene.signals(), [Signal::Believed(claim())]);
 }
 
 #[test]
 fn a_paused_peer_counts_its_open_cases_as_unchecked_at_the_end() {
-    let (mut scene, mut auditing) = scene(Role::Worker);
-    assert!(auditing.view(&scene.known).is_open);
+    let (mut scene, mut auditor) = scene(Role::Worker);
+    assert!(auditor.view(&scene.known).is_open);
     scene.known.pause(true);
     scene.known.complete();
-    auditing.settle(&scene.known, &mut scene.out);
-    assert!(!auditing.view(&scene.known).is_open, "its user would wait for ever");
-    assert_eq!(auditing.view(&scene.known).counts.unchecked, 1);
+    auditor.settle(&scene.known, &mut scene.out);
+    assert!(!auditor.view(&scene.known).is_open, "its user would wait for ever");
+    assert_eq!(auditor.view(&scene.known).counts.unchecked, 1);
 }
 
 #[test]
 fn a_true_chapter_repeated_as_a_correction_undoes_nothing() {
-    let (mut scene, mut auditing) = scene(Role::Worker);
+    let (mut scene, mut auditor) = scene(Role::Worker);
     let replay = Correction { ends: ends_of(10).into(), ..claim() };
-    auditing.claimed(B, replay, &scene.known, &mut scene.out);
-    assert_eq!(audit(&mut scene, &mut auditing, again(false)), []);
+    auditor.claimed(B, replay, &scene.known, &mut scene.out);
+    assert_eq!(audit(&mut scene, &mut auditor, again(false)), []);
 }
 
 #[test]
 fn a_claim_with_a_false_size_releases_no_start() {
-    let (mut scene, mut auditing) = scene(Role::Worker);
-    audit(&mut scene, &mut auditing, again(false));
+    let (mut scene, mut auditor) = scene(Role::Worker);
+    audit(&mut scene, &mut auditor, again(false));
     let mut starts = ends_of(10).to_vec();
     starts[0].blob.size += 1;
     let claim = Correction { chapter: 1, starts, ends: ends_of(20).into(), against: None };
-    auditing.claimed(B, claim, &scene.known, &mut scene.out);
+    auditor.claimed(B, claim, &scene.known, &mut scene.out);
     assert!(scene.out.holds(checkpoint(0, 10).blob.hash));
 }

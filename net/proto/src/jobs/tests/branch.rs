@@ -123,7 +123,7 @@ fn a_peer_that_leaves_gives_its_chapters_up() {
 #[test]
 fn a_federated_branch_continues_from_the_winning_checkpoint() {
     let plan = Plan { refreshed: true, ..private(chain(2, 4, 4)) };
-    for (by, stands) in [(NodeId([0; 32]), true), (NodeId([9; 32]), false)] {
+    for (by, accepted) in [(NodeId([0; 32]), true), (NodeId([9; 32]), false)] {
         let mut bench = owner(plan.clone(), &[0]);
         bench.settle();
         bench.say(loaded(1, true));
@@ -132,12 +132,12 @@ fn a_federated_branch_continues_from_the_winning_checkpoint() {
         bench.scene.learn(A, [other]);
         let wanted = bench.run();
         assert_eq!(trains(&wanted)[..4], steps(&[0], 0, 4)[..]);
-        assert_eq!(wanted.contains(&Output::Keep(own)), !stands);
-        assert_eq!(bench.holds(own.blob), !stands);
-        assert_eq!(refreshes(&wanted).is_empty(), stands, "it waits for the other one");
+        assert_eq!(wanted.contains(&Output::Keep(own)), !accepted);
+        assert_eq!(bench.holds(own.blob), !accepted);
+        assert_eq!(refreshes(&wanted).is_empty(), accepted, "it waits for the other one");
         bench.say(Input::Fetched { hash: other.blob.hash });
         let later = bench.run();
-        assert_eq!(loads(&later).contains(&(0, 4)), stands);
+        assert_eq!(loads(&later).contains(&(0, 4)), accepted);
         assert_eq!(trains(&[wanted, later].concat())[4..], steps(&[1], 0, 4)[..]);
     }
 }
@@ -151,8 +151,8 @@ fn a_restarted_branch_only_refreshes_trained_shards() {
     assert_eq!(loads(&wanted), [(0, 4), (1, 0)]);
     assert_eq!(refreshes(&wanted), steps(&[0], 0, 4));
     assert_eq!(trains(&wanted), steps(&[1], 0, 4));
-    let handed_on = |step| vec![batch_blob(0, step).hash];
-    assert_eq!(reads(&wanted, 1), (0..4).map(handed_on).collect::<Vec<_>>());
+    let finish_step = |step| vec![batch_blob(0, step).hash];
+    assert_eq!(reads(&wanted, 1), (0..4).map(finish_step).collect::<Vec<_>>());
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn a_refused_step_begins_the_branch_again() {
     let wanted = bench.say(refused(1, 1, None));
     assert!(wanted.contains(&Output::Drop(batch_blob(0, 0).hash)), "{wanted:?}");
     assert_eq!(loads(&bench.settle()), [(0, 0)]);
-    assert!(!bench.facts().iter().any(|fact| matches!(fact, Fact::FalseBatch(_))));
+    assert!(!bench.signals().iter().any(|signal| matches!(signal, Signal::FalseBatch(_))));
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn the_lowest_shards_of_a_branch_read_the_chapters_table() {
     let table = Some(checkpoint(1, 4).blob.hash);
     let reads = |it: &Output| matches!(it, Output::Train { shard: ShardId(0), feedback, .. } if *feedback == table);
     assert_eq!(wanted.iter().filter(|it| reads(it)).count(), 4);
-    bench.scene.known.lose_own_copy(ShardId(1), 4, &mut bench.scene.out);
+    bench.scene.known.drop_checkpoint(ShardId(1), 4, &mut bench.scene.out);
     assert!(!bench.holds(checkpoint(1, 4).blob), "it is not read any more");
 }
 
@@ -235,12 +235,12 @@ fn a_table_that_a_branch_cannot_read_is_not_believed() {
     let mut bench = reads_a_table();
     bench.settle();
     bench.say(refused(1, 4, Some(checkpoint(1, 4).blob.hash)));
-    assert_eq!(bench.facts(), [Fact::Unreadable(ShardId(1), 4)]);
+    assert_eq!(bench.signals(), [Signal::Unreadable(ShardId(1), 4)]);
     let mut bench = reads_a_table();
     bench.settle();
     bench.say(Input::Lost { hash: checkpoint(1, 4).blob.hash });
     assert_eq!(loads(&bench.settle()), [(0, 4)], "one that is lost is waited for");
-    assert_eq!(bench.facts(), []);
+    assert_eq!(bench.signals(), []);
 }
 
 /// ME owns these branches of a run of two layers and two chapters, each cut into two.
@@ -280,8 +280,8 @@ fn the_second_branch_of_a_chapter_begins_in_the_middle_from_the_chapters_start()
     };
     assert_eq!(wanted.iter().filter_map(begin).collect::<Vec<_>>(), [(0, 4, 6), (1, 4, 6)]);
     assert_eq!(trains(&wanted), steps(&[0, 1], 6, 8));
-    let handed_on = |step| vec![batch_blob(0, step).hash];
-    assert_eq!(reads(&wanted, 1), [6, 7].map(handed_on));
+    let finish_step = |step| vec![batch_blob(0, step).hash];
+    assert_eq!(reads(&wanted, 1), [6, 7].map(finish_step));
 }
 
 #[test]
@@ -293,7 +293,7 @@ fn a_branch_ends_by_announcing_its_changes() {
         let due: Vec<Output> = wanted.iter().filter(due).cloned().collect();
         assert_eq!(trains(&due), [(0, end - 1), (1, end - 1)]);
         let changes = [0, 1].map(|shard| made(task, shard, end));
-        assert_eq!(bench.facts(), changes.map(Fact::MadeChange));
+        assert_eq!(bench.signals(), changes.map(Signal::MadeChange));
         assert!(changes.iter().all(|change| bench.holds(change.blob)));
         assert!(tasks(&bench).is_empty() && bench.settle().is_empty());
     }

@@ -18,7 +18,7 @@ fn a_shard_ends_with_the_last_step() {
     let wanted = bench.run();
     assert_eq!(trains(&wanted), [(0, 8), (0, 9)]);
     assert!(wanted.contains(&Output::Unload { shard: ShardId(0) }));
-    assert!(bench.facts().contains(&Fact::Ended(ShardId(0))));
+    assert!(bench.signals().contains(&Signal::Ended(ShardId(0))));
     assert!(bench.scene.known.own().jobs.jobs.is_empty() && bench.settle().is_empty());
 }
 
@@ -30,7 +30,7 @@ fn a_shard_that_others_have_finished_ends_without_a_step() {
     bench.lease(&[shard_lease(0, 1, ME, 0)]);
     let wanted = bench.run();
     assert!(loads(&wanted).is_empty() && trains(&wanted).is_empty());
-    assert!(bench.facts().contains(&Fact::Ended(ShardId(0))));
+    assert!(bench.signals().contains(&Signal::Ended(ShardId(0))));
 }
 
 #[test]
@@ -43,10 +43,10 @@ fn a_moved_shard_is_unloaded_and_its_late_results_are_dropped() {
     let steps = bench.settle();
     let wanted = bench.lease(&[shard_lease(0, 2, A, 0)]);
     assert_eq!(wanted, [Output::Unload { shard: ShardId(0) }]);
-    assert_eq!(bench.facts(), [Fact::TakenUp(ShardId(0))]);
+    assert_eq!(bench.signals(), [Signal::Restarted(ShardId(0))]);
     let late = answer(&steps[0]).map(|input| bench.say(input));
     assert_eq!(late, Some(vec![Output::Drop(batch_blob(0, 0).hash)]));
-    assert_eq!((bench.facts(), bench.settle()), (Vec::new(), Vec::new()));
+    assert_eq!((bench.signals(), bench.settle()), (Vec::new(), Vec::new()));
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn a_finished_shard_is_opened_again_when_its_readers_starve() {
     };
     a_is_at(&mut bench, 12);
     assert_eq!(loads(&bench.settle()), []);
-    assert!(bench.facts().contains(&Fact::Ended(ShardId(0))));
+    assert!(bench.signals().contains(&Signal::Ended(ShardId(0))));
     a_is_at(&mut bench, 5);
     assert_eq!(bench.settle(), [], "it may find them elsewhere");
     bench.scene.known.publish_starving([ShardId(0)].into_iter().collect());
@@ -90,11 +90,11 @@ fn a_shard_goes_back_for_readers_that_starve_unless_somebody_feeds_them() {
     bench.scene.meet_all(&[A]);
     bench.lease(&[shard_lease(0, 1, ME, 0), shard_lease(1, 1, A, 0)]);
     bench.run();
-    bench.facts();
+    bench.signals();
     bench.scene.known.publish_starving([ShardId(0)].into_iter().collect());
     bench.scene.keep(&[run_of(0, 0, 40)]);
     assert_eq!(bench.settle(), [], "they are here");
     bench.scene.keep(&[run_of(0, 20, 40)]);
     assert_eq!(loads(&bench.settle()), [(0, 0)]);
-    assert_eq!(bench.facts(), [Fact::TakenUp(ShardId(0))]);
+    assert_eq!(bench.signals(), [Signal::Restarted(ShardId(0))]);
 }

@@ -12,7 +12,7 @@ fn lowest(plan: Plan) -> Bench {
     bench.scene.learn(A, [checkpoint(1, 4)]);
     bench.lease(&owners.map(|(shard, owner)| shard_lease(shard, 1, owner, 4)));
     bench.run();
-    bench.facts();
+    bench.signals();
     bench
 }
 
@@ -46,7 +46,7 @@ fn a_table_is_held_until_another_takes_its_place_whatever_becomes_of_the_copy() 
     let mut bench = lowest(plan());
     bench.scene.hold([checkpoint(2, 2)]);
     bench.settle();
-    bench.scene.known.lose_own_copy(ShardId(2), 2, &mut bench.scene.out);
+    bench.scene.known.drop_checkpoint(ShardId(2), 2, &mut bench.scene.out);
     assert_eq!(bench.wanted(), []);
     bench.say(refused(1, 4, None));
     bench.say(refused(1, 5, None));
@@ -54,7 +54,7 @@ fn a_table_is_held_until_another_takes_its_place_whatever_becomes_of_the_copy() 
     bench.scene.hold([checkpoint(2, 4)]);
     assert!(bench.run().contains(&Output::Drop(checkpoint(2, 2).blob.hash)));
     bench.lease(&[shard_lease(0, 2, A, 4)]);
-    bench.scene.known.lose_own_copy(ShardId(2), 4, &mut bench.scene.out);
+    bench.scene.known.drop_checkpoint(ShardId(2), 4, &mut bench.scene.out);
     assert_eq!(bench.wanted(), [Output::Drop(checkpoint(2, 4).blob.hash)]);
 }
 
@@ -64,7 +64,7 @@ fn an_invalid_table_is_rejected_without_blame() {
     bench.scene.hold([checkpoint(2, 2)]);
     bench.settle();
     bench.say(refused(1, 4, Some(checkpoint(2, 2).blob.hash)));
-    assert_eq!(bench.facts(), [Fact::Unreadable(ShardId(2), 2)]);
+    assert_eq!(bench.signals(), [Signal::Unreadable(ShardId(2), 2)]);
     bench.scene.known.unreadable(ShardId(2), 2, &mut bench.scene.out);
     bench.say(refused(1, 5, None));
     assert_eq!(bench.settle(), []);

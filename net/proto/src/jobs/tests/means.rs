@@ -24,8 +24,8 @@ fn others_make_the_checkpoint_from_the_mean() {
     bench.routes(&[(0, 20)]);
     assert_eq!(bench.settle(), [follow(0, 20, Some(checkpoint(0, 10)), &[mean])]);
     assert_eq!(bench.settle(), [], "once");
-    let facts = bench.answer((0, 20), outcome(0, 20));
-    assert_eq!(facts, [Fact::Merged(checkpoint(0, 20), mean)]);
+    let signals = bench.answer((0, 20), outcome(0, 20));
+    assert_eq!(signals, [Signal::Merged(checkpoint(0, 20), mean)]);
     assert_eq!(bench.settle(), [], "it is here now");
     bench.give_up(&[(0, 10), (0, 20)]);
     assert_eq!(bench.holds([mean.blob, checkpoint(0, 20).blob]), [false; 2]);
@@ -38,9 +38,9 @@ fn a_rebuilt_checkpoint_credits_the_first_merger() {
     bench.fetch_means(&[mean]);
     bench.routes(&[(0, 10)]);
     assert_eq!(bench.settle(), [follow(0, 10, None, &[mean])]);
-    let facts = bench.answer((0, 10), outcome(0, 10));
+    let signals = bench.answer((0, 10), outcome(0, 10));
     let made = Checkpoint { by: B, loss_micro: 7, ..checkpoint(0, 10) };
-    assert_eq!(facts, [Fact::Merged(made, mean)]);
+    assert_eq!(signals, [Signal::Merged(made, mean)]);
 }
 
 #[test]
@@ -66,9 +66,9 @@ fn several_chapters_are_one_merge_of_their_means() {
     bench.give_up(&[(0, 10)]);
     let reads = [checkpoint(0, 10).blob, means[0].blob, means[1].blob];
     assert_eq!(bench.holds(reads), [true; 3], "until the answer");
-    let facts = bench.answer((0, 30), outcome(0, 30));
+    let signals = bench.answer((0, 30), outcome(0, 30));
     let made = Checkpoint { by: B, loss_micro: 2, ..checkpoint(0, 30) };
-    assert_eq!(facts, [Fact::Merged(made, means[1])]);
+    assert_eq!(signals, [Signal::Merged(made, means[1])]);
     assert_eq!(bench.holds(reads), [false, false, true], "the last one was made here, too");
     assert!(bench.scene.known.holds(S0, 30) && !bench.scene.known.holds(S0, 20));
     assert_eq!(bench.settle(), []);
@@ -82,10 +82,10 @@ fn a_mean_that_makes_another_checkpoint_than_the_known_one_is_dropped() {
     bench.fetch_means(&[mean]);
     bench.routes(&[(0, 10)]);
     assert_eq!(bench.settle(), [follow(0, 10, None, &[mean])]);
-    assert_eq!(bench.answer((0, 10), outcome(0, 10)), [Fact::FalseChange(mean.blob.hash)]);
+    assert_eq!(bench.answer((0, 10), outcome(0, 10)), [Signal::FalseChange(mean.blob.hash)]);
     assert_eq!(bench.holds([mean.blob, checkpoint(0, 10).blob]), [false; 2]);
-    let stands = bench.scene.known.checkpoints().at(S0, 10).map(|it| it.checkpoint);
-    assert_eq!(stands, Some(known));
+    let accepted = bench.scene.known.checkpoints().at(S0, 10).map(|it| it.checkpoint);
+    assert_eq!(accepted, Some(known));
     bench.scene.learn_changes(A, [mean]);
     assert!(bench.scene.known.changes().at(0, S0, None).is_none() && bench.settle().is_empty());
 }
@@ -98,11 +98,11 @@ fn all_means_that_lead_to_another_checkpoint_than_the_known_one_are_refused() {
     bench.scene.learn(B, [known]);
     bench.routes(&[(0, 20)]);
     assert_eq!(bench.settle(), [follow(0, 20, None, &means)]);
-    let facts = bench.answer((0, 20), outcome(0, 20));
-    assert_eq!(facts, means.map(|it| Fact::FalseChange(it.blob.hash)));
+    let signals = bench.answer((0, 20), outcome(0, 20));
+    assert_eq!(signals, means.map(|it| Signal::FalseChange(it.blob.hash)));
     assert_eq!(bench.holds([means[0].blob, means[1].blob, checkpoint(0, 20).blob]), [false; 3]);
-    let stands = bench.scene.known.checkpoints().at(S0, 20).map(|it| it.checkpoint);
-    assert_eq!(stands, Some(known));
+    let accepted = bench.scene.known.checkpoints().at(S0, 20).map(|it| it.checkpoint);
+    assert_eq!(accepted, Some(known));
     bench.scene.learn_changes(A, means);
     assert!(bench.scene.known.route(S0, 20, u64::MAX).is_none() && bench.settle().is_empty());
 }
@@ -114,8 +114,8 @@ fn only_the_invalid_mean_is_refused() {
     bench.fetch_means(&means);
     bench.routes(&[(0, 20)]);
     bench.settle();
-    let facts = bench.answer((0, 20), Merge::Refused(Some(means[0].blob.hash)));
-    assert_eq!(facts, [Fact::FalseChange(means[0].blob.hash)]);
+    let signals = bench.answer((0, 20), Merge::Refused(Some(means[0].blob.hash)));
+    assert_eq!(signals, [Signal::FalseChange(means[0].blob.hash)]);
     assert_eq!(bench.holds(means.map(|it| it.blob)), [false, true]);
     assert_eq!(bench.settle(), []);
 }
@@ -128,8 +128,8 @@ fn the_start_of_means_that_is_no_checkpoint_is_not_believed() {
     bench.routes(&[(0, 30)]);
     bench.settle();
     let start = checkpoint(0, 10).blob;
-    let facts = bench.answer((0, 30), Merge::Refused(Some(start.hash)));
-    assert_eq!(facts, [Fact::Unreadable(S0, 10)]);
+    let signals = bench.answer((0, 30), Merge::Refused(Some(start.hash)));
+    assert_eq!(signals, [Signal::Unreadable(S0, 10)]);
     assert_eq!(bench.holds([start, change(1, 0, None).blob]), [false, true]);
     assert_eq!(bench.settle(), []);
 }

@@ -15,7 +15,7 @@ const S0: ShardId = ShardId(0);
 /// The duty and its scene, which applies signals at once.
 struct Bench {
     scene: Scene,
-    merging: Merging,
+    merger: Merger,
 }
 
 impl Bench {
@@ -28,15 +28,15 @@ impl Bench {
         let mut scene = Scene::with(role, plan, Config::default());
         scene.meet_all(&[A, B]);
         scene.drain();
-        Self { scene, merging: Merging::default() }
+        Self { scene, merger: Merger::default() }
     }
 
     /// Runs the duty once.
     fn settle(&mut self) -> Vec<Output> {
-        self.scene.look();
+        self.scene.update();
         self.scene.outputs();
-        self.merging.settle(&self.scene.known, &mut self.scene.out);
-        self.merging.follow(&self.scene.known, &mut self.scene.out);
+        self.merger.settle(&self.scene.known, &mut self.scene.out);
+        self.merger.follow(&self.scene.known, &mut self.scene.out);
         self.scene.outputs()
     }
 
@@ -57,25 +57,25 @@ impl Bench {
     /// The blobs that are wanted, with the peers that have them.
     fn wanted(&mut self) -> Vec<(BlobRef, NodeId)> {
         self.settle();
-        self.merging.wanted(&self.scene.known)
+        self.merger.wanted(&self.scene.known)
     }
 
     /// Answers the merge of this cell, and returns the signals.
-    fn answer(&mut self, (shard, step): (u16, u64), outcome: Merge) -> Vec<Fact> {
-        let Self { scene: Scene { known, out, .. }, merging } = self;
-        merging.merged((ShardId(shard), step), outcome, known, out);
-        let (_, facts) = out.drain();
-        for fact in &facts {
-            if let Fact::Merged(checkpoint, mean) = *fact {
+    fn answer(&mut self, (shard, step): (u16, u64), outcome: Merge) -> Vec<Signal> {
+        let Self { scene: Scene { known, out, .. }, merger } = self;
+        merger.merged((ShardId(shard), step), outcome, known, out);
+        let (_, signals) = out.drain();
+        for signal in &signals {
+            if let Signal::Merged(checkpoint, mean) = *signal {
                 known.made_change(mean, out);
                 known.made(checkpoint, out);
-            } else if let Fact::FalseChange(hash) = *fact {
+            } else if let Signal::FalseChange(hash) = *signal {
                 known.refuse_change(hash, out);
-            } else if let Fact::Unreadable(shard, step) = *fact {
+            } else if let Signal::Unreadable(shard, step) = *signal {
                 known.unreadable(shard, step, out);
             }
         }
-        facts
+        signals
     }
 
     fn holds<const N: usize>(&self, blobs: [BlobRef; N]) -> [bool; N] {
@@ -86,9 +86,9 @@ impl Bench {
     fn give_up(&mut self, checkpoints: &[(u16, u64)]) {
         let Scene { known, out, .. } = &mut self.scene;
         let held: Vec<Change> = known.changes().held_by(ME).collect();
-        held.iter().for_each(|change| known.settle_change(change, out));
+        held.iter().for_each(|change| known.drop_change(change, out));
         for &(shard, step) in checkpoints {
-            known.lose_own_copy(ShardId(shard), step, out);
+            known.drop_checkpoint(ShardId(shard), step, out);
         }
     }
 }
@@ -208,8 +208,8 @@ fn the_checkpoint_and_the_mean_carry_the_mean_loss() {
     let (by, loss_micro) = (ME, 15);
     let mean = Change { by, loss_micro, ..change(0, 0, None) };
     let made = Checkpoint { by, loss_micro, ..checkpoint(0, 10) };
-    let facts = bench.answer((0, 10), outcome(0, 10));
-    assert_eq!(facts, [Fact::Merged(made, mean)]);
+    let signals = bench.answer((0, 10), outcome(0, 10));
+    assert_eq!(signals, [Signal::Merged(made, mean)]);
     assert!(bench.scene.known.holds(S0, 10) && bench.scene.known.has_change(0, S0, None));
     assert_eq!(bench.settle(), []);
 }
@@ -220,10 +220,10 @@ fn losses_that_somebody_claims_are_never_too_large_to_add() {
     let claims = |it| Change { loss_micro: u64::MAX, ..it };
     bench.scene.make_changes(all_changes(0, 0, 2).into_iter().map(claims));
     bench.settle();
-    let facts = bench.answer((0, 10), outcome(0, 10));
+    let signals = bench.answer((0, 10), outcome(0, 10));
     let loss_micro = u64::MAX / 2;
     let made = Checkpoint { by: ME, loss_micro, ..checkpoint(0, 10) };
-    assert!(matches!(facts[..], [Fact::Merged(it, _)] if it == made));
+    assert!(matches!(signals[..], [Signal::Merged(it, _)] if it == made));
 }
 
 #[test]
@@ -250,10 +250,10 @@ fn a_local_merge_overrides_a_claimed_checkpoint() {
     bench.settle();
     bench.scene.learn(B, [other_checkpoint(0, 10, B)]);
     bench.answer((0, 10), outcome(0, 10));
-    let stands = bench.scene.known.checkpoints().at(S0, 10).map(|it| it.checkpoint);
-    assert_eq!(stands, Some(Checkpoint { by: ME, ..checkpoint(0, 10) }));
-    let facts = bench.answer((0, 10), outcome(0, 10));
-    assert_eq!(facts, [], "it was not asked again");
+    let accepted = bench.scene.known.checkpoints().at(S0, 10).map(|it| it.checkpoint);
+    assert_eq!(accepted, Some(Checkpoint { by: ME, ..checkpoint(0, 10) }));
+    let signals = bench.answer((0, 10), outcome(0, 10));
+    assert_eq!(signals, [], "it was not asked again");
 }
 
 #[test]
@@ -264,8 +264,8 @@ fn a_federated_merge_loses_to_a_smaller_peers() {
     let other = other_checkpoint(0, 10, NodeId([0; 32]));
     bench.scene.learn(B, [other]);
     assert_eq!(bench.answer((0, 10), outcome(0, 10)), []);
-    let stands = bench.scene.known.checkpoints().at(S0, 10).map(|it| it.checkpoint);
-    assert_eq!(stands, Some(other));
+    let accepted = bench.scene.known.checkpoints().at(S0, 10).map(|it| it.checkpoint);
+    assert_eq!(accepted, Some(other));
 }
 
 #[test]
@@ -274,8 +274,8 @@ fn an_invalid_change_is_made_again() {
     bench.scene.make_changes(all_changes(0, 0, 2));
     bench.settle();
     let bad = change(0, 0, Some(1)).blob;
-    let facts = bench.answer((0, 10), Merge::Refused(Some(bad.hash)));
-    assert_eq!(facts, [Fact::FalseChange(bad.hash)]);
+    let signals = bench.answer((0, 10), Merge::Refused(Some(bad.hash)));
+    assert_eq!(signals, [Signal::FalseChange(bad.hash)]);
     assert_eq!(bench.holds([change(0, 0, Some(0)).blob, bad]), [true, false]);
     assert!(!bench.scene.known.is_all_changed(0, S0) && bench.settle().is_empty());
 }
@@ -287,8 +287,8 @@ fn a_start_that_is_no_checkpoint_is_not_believed() {
     bench.scene.make_changes(all_changes(1, 0, 2));
     bench.settle();
     let start = checkpoint(0, 10).blob;
-    let facts = bench.answer((0, 20), Merge::Refused(Some(start.hash)));
-    assert_eq!(facts, [Fact::Unreadable(S0, 10)]);
+    let signals = bench.answer((0, 20), Merge::Refused(Some(start.hash)));
+    assert_eq!(signals, [Signal::Unreadable(S0, 10)]);
     assert_eq!(bench.holds([start, change(1, 0, Some(0)).blob]), [false, true]);
     assert_eq!(bench.settle(), []);
 }
@@ -301,8 +301,8 @@ fn a_merge_that_lost_a_blob_is_done_when_that_is_here_again() {
     bench.scene.learn_changes(A, all_changes(1, 0, 2));
     bench.settle();
     let lost = change(1, 0, Some(1)).blob;
-    let Bench { scene: Scene { known, out, .. }, merging } = &mut bench;
-    merging.lost(lost.hash, out);
+    let Bench { scene: Scene { known, out, .. }, merger } = &mut bench;
+    merger.lost(lost.hash, out);
     known.lose_change(lost.hash, ME, out);
     assert_eq!(bench.holds([lost]), [false]);
     assert_eq!(bench.answer((0, 20), Merge::Refused(None)), []);
@@ -320,7 +320,7 @@ fn a_lost_blob_that_is_not_read_changes_nothing() {
     let mut bench = Bench::new(plan());
     bench.scene.make_changes(all_changes(0, 0, 2));
     bench.settle();
-    bench.merging.lost(blob("nothing").hash, &mut bench.scene.out);
+    bench.merger.lost(blob("nothing").hash, &mut bench.scene.out);
     bench.give_up(&[]);
     assert_eq!(bench.holds([0, 1].map(|branch| change(0, 0, Some(branch)).blob)), [true; 2]);
 }

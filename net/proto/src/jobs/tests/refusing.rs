@@ -15,7 +15,7 @@ fn reader(plan: Plan, here: u64) -> Bench {
         bench.say(Input::Fetched { hash: batch_blob(0, step).hash });
     }
     assert_eq!(trains(&bench.settle()), [(1, 0), (1, 1)]);
-    bench.facts();
+    bench.signals();
     bench
 }
 
@@ -34,7 +34,7 @@ fn a_refused_step_is_done_again_with_those_behind_it_once_all_are_answered() {
     assert_eq!(trains(&bench.settle()), [(1, 0)], "step 1 is with the trainer");
     bench.say(refused(1, 1, None));
     assert_eq!(trains(&bench.settle()), [(1, 1)]);
-    assert_eq!(bench.facts(), []);
+    assert_eq!(bench.signals(), []);
 }
 
 #[test]
@@ -43,9 +43,9 @@ fn an_invalid_batch_is_blamed_on_its_senders() {
     let bad = batch_blob(0, 0).hash;
     bench.say(refused(1, 0, Some(bad)));
     let (shard, step) = (ShardId(1), 0);
-    assert_eq!(bench.facts(), [Fact::AskLater(shard, step), Fact::FalseBatch(A)]);
+    assert_eq!(bench.signals(), [Signal::AskLater(shard, step), Signal::FalseBatch(A)]);
     bench.say(refused(1, 1, Some(batch_blob(0, 1).hash)));
-    assert_eq!(bench.facts(), [], "it was refused because of the one before it");
+    assert_eq!(bench.signals(), [], "it was refused because of the one before it");
     assert_eq!(trains(&bench.settle()), [], "step 0 is lacking");
     assert!(!bench.holds(batch_blob(0, 0)) && bench.holds(batch_blob(0, 1)));
 }
@@ -58,17 +58,17 @@ fn an_invalid_local_batch_is_made_again() {
     let own = batch_blob(0, 0);
     announce(&mut bench, ME, 1);
     assert_eq!(trains(&bench.settle()), [(1, 0)]);
-    bench.facts();
+    bench.signals();
     let load = bench.scene.known.own().job(ShardId(1)).map_or(0, |job| job.load);
     bench.say(refused(load, 0, Some(own.hash)));
-    assert_eq!(bench.facts(), [Fact::AskLater(ShardId(1), 0), Fact::Spoiled(own.hash)]);
+    assert_eq!(bench.signals(), [Signal::AskLater(ShardId(1), 0), Signal::Corrupt(own.hash)]);
 }
 
 #[test]
 fn a_refusal_of_another_load_changes_nothing() {
     let mut bench = reader(chain(2, 100, 10), 2);
     bench.say(refused(7, 0, Some(batch_blob(0, 0).hash)));
-    assert_eq!((bench.facts(), trains(&bench.settle())), (Vec::new(), Vec::new()));
+    assert_eq!((bench.signals(), trains(&bench.settle())), (Vec::new(), Vec::new()));
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn a_lost_batch_is_asked_for_again_and_the_steps_that_read_it_wait() {
     let lost = batch_blob(0, 1);
     let wanted = bench.say(Input::Lost { hash: lost.hash });
     assert_eq!(wanted, [Output::Drop(lost.hash)], "no reason to hold it is left");
-    assert_eq!(bench.facts(), [Fact::AskAgain(ShardId(1))]);
+    assert_eq!(bench.signals(), [Signal::AskAgain(ShardId(1))]);
     bench.say(refused(1, 1, None));
     assert_eq!(trains(&bench.settle()), []);
     bench.say(Input::Fetched { hash: lost.hash });
@@ -93,7 +93,7 @@ fn a_checkpoint_that_is_lost_while_it_is_loaded_is_looked_for_again() {
     bench.say(Input::Lost { hash: checkpoint(0, 10).blob.hash });
     assert_eq!(loads(&bench.settle()), [(0, 0)]);
     bench.say(loaded(1, false));
-    assert_eq!(bench.facts(), [], "nothing is wrong with the one that was lost");
+    assert_eq!(bench.signals(), [], "nothing is wrong with the one that was lost");
 }
 
 /// The same reader in a refreshed run of three layers, with chapters of two steps.
@@ -114,8 +114,8 @@ fn a_chapters_inputs_are_dropped_after_refreshing() {
     assert_eq!(refreshes(&wanted), [(1, 0), (1, 1)]);
     assert!((0..2).all(|step| wanted.contains(&Output::Drop(batch_blob(0, step).hash))));
     let made = |step| Batch { shard: ShardId(1), step, blob: batch_blob(1, step) };
-    let facts = bench.facts();
-    assert!((0..2).all(|step| facts.contains(&Fact::MadeBatch(made(step)))));
+    let signals = bench.signals();
+    assert!((0..2).all(|step| signals.contains(&Signal::MadeBatch(made(step)))));
 }
 
 #[test]
@@ -125,8 +125,8 @@ fn a_chapter_that_cannot_be_handed_on_is_trained_again() {
     bench.say(refused(1, 0, Some(batch_blob(0, 0).hash)));
     bench.say(refused(1, 1, None));
     assert_eq!(loads(&bench.settle()), [(1, 0)]);
-    let blames = |fact: &Fact| matches!(fact, Fact::FalseBatch(_));
-    assert!(!bench.facts().iter().any(blames), "it could be read before");
+    let blames = |signal: &Signal| matches!(signal, Signal::FalseBatch(_));
+    assert!(!bench.signals().iter().any(blames), "it could be read before");
 }
 
 #[test]

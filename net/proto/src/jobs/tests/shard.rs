@@ -38,7 +38,7 @@ fn a_new_shard_is_loaded_as_it_is_initialised_and_trained_with_two_steps_in_flig
     assert_eq!(bench.settle(), []);
     assert_eq!(answer(&steps[0]).map(|input| bench.say(input)), Some(Vec::new()));
     let made = Batch { shard: ShardId(0), step: 0, blob: batch_blob(0, 0) };
-    assert!(bench.facts().contains(&Fact::MadeBatch(made)) && bench.holds(made.blob));
+    assert!(bench.signals().contains(&Signal::MadeBatch(made)) && bench.holds(made.blob));
     assert_eq!(bench.settle(), [train(2)]);
 }
 
@@ -98,7 +98,7 @@ fn an_invalid_checkpoint_is_reported_and_sought_again() {
     bench.lease(&[shard_lease(0, 1, ME, 0)]);
     bench.settle();
     bench.say(loaded(1, false));
-    assert_eq!(bench.facts(), [Fact::Unreadable(ShardId(0), 30)]);
+    assert_eq!(bench.signals(), [Signal::Unreadable(ShardId(0), 30)]);
     bench.scene.known.unreadable(ShardId(0), 30, &mut bench.scene.out);
     assert_eq!(loads(&bench.settle()), [(0, 0)]);
     bench.say(loaded(1, true));
@@ -177,7 +177,7 @@ fn a_shard_adopts_a_checkpoint_that_is_a_chapter_ahead() {
     bench.scene.learn(A, [checkpoint(0, 20), checkpoint(0, 30)]);
     let wanted = bench.settle();
     assert!(loads(&wanted).is_empty() && trains(&wanted).is_empty(), "{wanted:?}");
-    assert!(bench.facts().contains(&Fact::TakenUp(ShardId(0))));
+    assert!(bench.signals().contains(&Signal::Restarted(ShardId(0))));
     bench.say(Input::Fetched { hash: checkpoint(0, 30).blob.hash });
     assert_eq!(loads(&bench.settle()), [(0, 30)]);
 }

@@ -11,7 +11,7 @@ use crate::outbox::Outbox;
 use crate::{Change, Hash, NodeId, Role, ShardId, Task};
 
 /// Changes per heartbeat, so that it fits into one broadcast.
-const MAX_TOLD: usize = 24;
+const MAX_LISTED: usize = 24;
 
 /// No honest peer is more chapters than this beyond the first open one.
 const MAX_AHEAD: u64 = 128;
@@ -26,7 +26,7 @@ pub(crate) struct ChangeEntry {
     pub(crate) change: Change,
     pub(crate) holders: BTreeSet<NodeId>,
     /// The peer that announced it first.
-    pub(crate) told_by: NodeId,
+    pub(crate) announcer: NodeId,
 }
 
 #[derive(Debug, Default)]
@@ -51,7 +51,7 @@ impl Changes {
         if self.refused.contains(&change.blob.hash) {
             return;
         }
-        let new = || ChangeEntry { change, holders: BTreeSet::new(), told_by: holder };
+        let new = || ChangeEntry { change, holders: BTreeSet::new(), announcer: holder };
         let entry = self.map.entry(cell(&change)).or_insert_with(new);
         self.updates += u64::from(entry.change.blob == change.blob && entry.holders.insert(holder));
     }
@@ -146,7 +146,7 @@ impl Known {
 
     /// Whether a change can be dropped because `copies` peers hold its checkpoint. Means are kept a few
     /// chapters longer, for peers that are catching up.
-    pub(crate) fn is_settled(&self, change: &Change, copies: usize) -> bool {
+    pub(crate) fn is_obsolete(&self, change: &Change, copies: usize) -> bool {
         let Change { shard, chapter, branch, .. } = *change;
         let at = |chapter| self.plan.chapter_start(chapter);
         let (end, kept) = (at(chapter + 1), at(chapter + 1 + self.means_kept()));
@@ -171,7 +171,7 @@ impl Known {
         let copies = self.wanted_holders();
         let size = |chapter| {
             let mean = &self.changes.at(chapter, shard, None)?.change;
-            (!self.is_settled(mean, copies)).then_some(mean.blob.size)
+            (!self.is_obsolete(mean, copies)).then_some(mean.blob.size)
         };
         let sizes = chapters.clone().map(size);
         // Peers can claim any size.
@@ -190,9 +190,9 @@ impl Known {
             return self.blame(holder, "a change of a cell that the run does not have", out);
         }
         let open = self.remembered();
-        let rests_elsewhere =
+        let has_other_basis =
             change.basis != self.corrections.basis(self.plan.chapter_start(chapter + 1));
-        if !open.contains(&chapter) || rests_elsewhere {
+        if !open.contains(&chapter) || has_other_basis {
             return;
         }
         if !self.standing(holder).is_reachable() || !self.accepts_change(&change, holder) {
@@ -243,7 +243,7 @@ impl Known {
             Some(entry) if entry.change.blob == change.blob => entry.holders,
             _ => BTreeSet::new(),
         };
-        self.changes.map.insert(cell(&change), ChangeEntry { change, holders, told_by: self.me });
+        self.changes.map.insert(cell(&change), ChangeEntry { change, holders, announcer: self.me });
         self.changes.refused.retain(|hash| *hash != change.blob.hash);
         self.changes.learn(change, self.me);
         self.record(&change);
@@ -284,13 +284,13 @@ impl Known {
     }
 
     /// Drops this peer's copy of a change.
-    pub(crate) fn settle_change(&mut self, change: &Change, out: &mut Outbox) {
+    pub(crate) fn drop_change(&mut self, change: &Change, out: &mut Outbox) {
         out.release_all(self.changes.remove_holder(self.me, |it| cell(it) == cell(change)));
     }
 
     /// Replaces the changes of `holder` with a heartbeat's list, which may be truncated.
     pub(super) fn replace_changes(&mut self, holder: NodeId, held: Vec<Change>, out: &mut Outbox) {
-        let are_all = held.len() < MAX_TOLD;
+        let are_all = held.len() < MAX_LISTED;
         let told: BTreeSet<(Cell, Hash)> = held.iter().map(|it| (cell(it), it.blob.hash)).collect();
         // Branches and means are listed separately, each from the earliest chapter on.
         let last = |is_mean: bool| {
@@ -306,10 +306,10 @@ impl Known {
     }
 
     /// The changes for a heartbeat. Branches come first, because a checkpoint can replace a mean.
-    pub(super) fn changes_to_tell(&self) -> Vec<Change> {
+    pub(super) fn listed_changes(&self) -> Vec<Change> {
         let (branches, means): (Vec<Change>, Vec<Change>) =
             self.changes.held_by(self.me).partition(|change| change.branch.is_some());
-        branches.into_iter().chain(means).take(MAX_TOLD).collect()
+        branches.into_iter().chain(means).take(MAX_LISTED).collect()
     }
 
     /// Forgets other peers' changes outside the remembered chapters.

@@ -1,6 +1,6 @@
 //! Tests of changes: which are learned, who holds them, and when a branch is done.
 
-use super::{MAX_AHEAD, MAX_REFUSED, MAX_TOLD};
+use super::{MAX_AHEAD, MAX_LISTED, MAX_REFUSED};
 use crate::testing::*;
 use crate::{BlobRef, Change, Config, Heartbeat, NodeId, Output, Plan, Role, ShardId, Task};
 
@@ -19,7 +19,7 @@ fn first() -> Change {
 }
 
 /// The accepted change of a cell, and its holders.
-fn stands(scene: &Scene, of: &Change) -> Option<(Change, Vec<NodeId>)> {
+fn accepted(scene: &Scene, of: &Change) -> Option<(Change, Vec<NodeId>)> {
     let entry = scene.known.changes().at(of.chapter, of.shard, of.branch)?;
     Some((entry.change, entry.holders.iter().copied().collect()))
 }
@@ -38,9 +38,9 @@ fn a_change_is_learned_with_all_its_holders() {
     let mut scene = scene();
     scene.learn_changes(A, [first(), change(0, 0, None)]);
     scene.learn_changes(B, [Change { by: B, loss_micro: 9, ..first() }]);
-    assert_eq!(stands(&scene, &first()), Some((first(), vec![A, B])));
-    assert_eq!(stands(&scene, &change(0, 0, None)), Some((change(0, 0, None), vec![A])));
-    assert_eq!(stands(&scene, &change(0, 1, Some(0))), None);
+    assert_eq!(accepted(&scene, &first()), Some((first(), vec![A, B])));
+    assert_eq!(accepted(&scene, &change(0, 0, None)), Some((change(0, 0, None), vec![A])));
+    assert_eq!(accepted(&scene, &change(0, 1, Some(0))), None);
     assert_eq!(scene.known.changes().held_by(A).collect::<Vec<_>>(), [change(0, 0, None), first()]);
     assert!(!scene.known.has_change(0, ShardId(0), Some(0)) && !holds(&scene, &first()));
 }
@@ -50,12 +50,16 @@ fn the_first_of_two_changes_wins_without_blame() {
     let mut scene = scene();
     scene.learn_changes(A, [first()]);
     scene.learn_changes(B, [other_change(0, 0, Some(0), B)]);
-    assert_eq!(stands(&scene, &first()), Some((first(), vec![A])));
+    assert_eq!(accepted(&scene, &first()), Some((first(), vec![A])));
     assert!(scene.blamed().is_empty());
     scene.known.lose_change(first().blob.hash, A, &mut scene.out);
     scene.learn_changes(B, [other_change(0, 0, Some(0), B)]);
     let other = other_change(0, 0, Some(0), B);
-    assert_eq!(stands(&scene, &other), Some((other, vec![B])), "the first is delivered by nobody");
+    assert_eq!(
+        accepted(&scene, &other),
+        Some((other, vec![B])),
+        "the first is delivered by nobody"
+    );
 }
 
 #[test]
@@ -70,11 +74,11 @@ fn a_change_of_a_cell_that_the_run_does_not_have_is_blamed_on_its_bearer() {
         let mut scene = scene();
         let change = change(chapter, shard, branch);
         scene.learn_changes(A, [change]);
-        assert_eq!((scene.blamed(), stands(&scene, &change)), (vec![A], None), "{change:?}");
+        assert_eq!((scene.blamed(), accepted(&scene, &change)), (vec![A], None), "{change:?}");
     }
     let mut unmerged = Scene::new(by_chapter(chain(2, 40, 10)));
     unmerged.learn_changes(A, [first()]);
-    assert_eq!((unmerged.blamed(), stands(&unmerged, &first())), (vec![A], None));
+    assert_eq!((unmerged.blamed(), accepted(&unmerged, &first())), (vec![A], None));
 }
 
 #[test]
@@ -89,7 +93,7 @@ fn a_short_chapter_has_as_many_branches_as_steps() {
 fn changes_are_remembered_from_some_chapters_before_the_open_ones_and_so_far_ahead() {
     let mut scene = Scene::new(merged(chain(1, 2_000, 10), 2));
     scene.learn(A, [checkpoint(0, 30)]);
-    scene.look();
+    scene.update();
     assert_eq!(scene.known.open_chapters().start, 3);
     assert_eq!(scene.known.means_kept(), 2, "one more than layers");
     let chapters = [0, 1, 2, 3, 2 + MAX_AHEAD, 3 + MAX_AHEAD, 199];
@@ -104,10 +108,10 @@ fn an_excluded_peer_is_no_holder() {
     let mut scene = scene();
     scene.learn_changes(A, [first()]);
     (0..3).for_each(|_| _ = scene.known.lied(A, "junk", &mut scene.out));
-    scene.look();
-    assert_eq!(stands(&scene, &first()), None);
+    scene.update();
+    assert_eq!(accepted(&scene, &first()), None);
     scene.learn_changes(A, [first()]);
-    assert_eq!(stands(&scene, &first()), None);
+    assert_eq!(accepted(&scene, &first()), None);
 }
 
 #[test]
@@ -117,13 +121,13 @@ fn a_change_that_nobody_holds_any_more_is_as_if_it_had_never_been_made() {
         scene.learn_changes(holder, [first(), change(0, 1, Some(1))]);
     }
     scene.known.lose_change(first().blob.hash, A, &mut scene.out);
-    assert_eq!(stands(&scene, &first()), Some((first(), vec![B])));
+    assert_eq!(accepted(&scene, &first()), Some((first(), vec![B])));
     scene.known.forget_peer(B);
-    assert_eq!(stands(&scene, &first()), None);
+    assert_eq!(accepted(&scene, &first()), None);
     let other = change(0, 1, Some(1));
-    assert_eq!(stands(&scene, &other), Some((other, vec![A])));
+    assert_eq!(accepted(&scene, &other), Some((other, vec![A])));
     scene.known.lose_change(other.blob.hash, C, &mut scene.out);
-    assert_eq!(stands(&scene, &other), Some((other, vec![A])), "it never held it");
+    assert_eq!(accepted(&scene, &other), Some((other, vec![A])), "it never held it");
 }
 
 #[test]
@@ -136,7 +140,7 @@ fn an_invalid_change_is_only_learned_again_if_made_here() {
     assert_eq!(scene.known.changes().held_by(A).chain(scene.known.changes().held_by(B)).count(), 0);
     scene.make_changes([first()]);
     scene.learn_changes(A, [first()]);
-    assert_eq!(stands(&scene, &first()), Some((first(), vec![ME, A])));
+    assert_eq!(accepted(&scene, &first()), Some((first(), vec![ME, A])));
 }
 
 #[test]
@@ -147,10 +151,10 @@ fn only_so_many_refused_changes_are_remembered() {
         scene.known.refuse_change(blob(&number.to_string()).hash, &mut scene.out);
     }
     scene.learn_changes(A, [first()]);
-    assert_eq!(stands(&scene, &first()), None);
+    assert_eq!(accepted(&scene, &first()), None);
     scene.known.refuse_change(blob("one more").hash, &mut scene.out);
     scene.learn_changes(A, [first()]);
-    assert!(stands(&scene, &first()).is_some(), "the oldest is forgotten");
+    assert!(accepted(&scene, &first()).is_some(), "the oldest is forgotten");
 }
 
 #[test]
@@ -159,12 +163,12 @@ fn an_own_change_takes_the_place_of_a_claimed_one() {
     let other = other_change(0, 0, Some(0), B);
     scene.learn_changes(B, [other]);
     scene.make_changes([first()]);
-    assert_eq!(stands(&scene, &first()), Some((first(), vec![ME])));
+    assert_eq!(accepted(&scene, &first()), Some((first(), vec![ME])));
     scene.learn_changes(A, [first()]);
     scene.make_changes([first()]);
-    assert_eq!(stands(&scene, &first()), Some((first(), vec![ME, A])), "A holds the same");
+    assert_eq!(accepted(&scene, &first()), Some((first(), vec![ME, A])), "A holds the same");
     scene.learn_changes(B, [other]);
-    assert_eq!(stands(&scene, &first()), Some((first(), vec![ME, A])));
+    assert_eq!(accepted(&scene, &first()), Some((first(), vec![ME, A])));
 }
 
 #[test]
@@ -185,10 +189,10 @@ fn a_change_is_held_once_however_often_it_is_made_or_fetched() {
     (0..2).for_each(|_| scene.make_changes([first()]));
     scene.known.fetched_change(first().blob.hash, &mut scene.out);
     assert!(holds(&scene, &first()) && scene.outputs().is_empty());
-    scene.known.settle_change(&first(), &mut scene.out);
+    scene.known.drop_change(&first(), &mut scene.out);
     assert_eq!(scene.outputs(), [Output::Drop(first().blob.hash)]);
-    assert_eq!(stands(&scene, &first()), None);
-    scene.known.settle_change(&first(), &mut scene.out);
+    assert_eq!(accepted(&scene, &first()), None);
+    scene.known.drop_change(&first(), &mut scene.out);
     assert!(scene.outputs().is_empty());
 }
 
@@ -201,11 +205,11 @@ fn a_fetched_blob_is_every_change_that_it_is_and_no_other() {
     assert_eq!(scene.known.changes().held_by(ME).count(), 0);
     scene.known.fetched_change(first().blob.hash, &mut scene.out);
     assert_eq!(scene.known.changes().held_by(ME).collect::<Vec<_>>(), [first(), same]);
-    scene.known.settle_change(&first(), &mut scene.out);
+    scene.known.drop_change(&first(), &mut scene.out);
     assert!(holds(&scene, &same), "it is held for the other one");
     scene.known.lose_change(first().blob.hash, ME, &mut scene.out);
     assert!(!holds(&scene, &same));
-    assert_eq!(stands(&scene, &same), Some((same, vec![A])));
+    assert_eq!(accepted(&scene, &same), Some((same, vec![A])));
 }
 
 #[test]
@@ -220,7 +224,7 @@ fn lost_and_refused_changes_are_released() {
             scene.known.refuse_change(first().blob.hash, &mut scene.out);
         }
         assert_eq!(scene.outputs(), [Output::Drop(first().blob.hash)]);
-        assert_eq!(stands(&scene, &first()).map_or(vec![], |it| it.1), others);
+        assert_eq!(accepted(&scene, &first()).map_or(vec![], |it| it.1), others);
     }
 }
 
@@ -230,40 +234,40 @@ fn a_heartbeat_takes_back_the_changes_that_its_sender_holds_no_more() {
     scene.meet(A, holding(&[first(), change(1, 0, Some(0))]));
     scene.meet(B, holding(&[first()]));
     scene.hear(A, holding(&[change(1, 0, Some(0))]));
-    assert_eq!(stands(&scene, &first()), Some((first(), vec![B])));
+    assert_eq!(accepted(&scene, &first()), Some((first(), vec![B])));
     let other = other_change(1, 0, Some(0), A);
     scene.hear(A, holding(&[other]));
-    assert_eq!(stands(&scene, &other), Some((other, vec![A])), "it has made another one");
+    assert_eq!(accepted(&scene, &other), Some((other, vec![A])), "it has made another one");
     scene.hear(A, heartbeat());
-    assert_eq!(stands(&scene, &other), None);
+    assert_eq!(accepted(&scene, &other), None);
 }
 
 #[test]
 fn a_heartbeat_without_room_for_more_takes_back_nothing_later() {
     let mut scene = Scene::new(merged(chain(1, 2_000, 10), 2));
     let all: Vec<Change> = (0..=99).flat_map(|chapter| all_changes(chapter, 0, 2)).collect();
-    scene.meet(A, holding(&all[MAX_TOLD..=MAX_TOLD]));
-    scene.hear(A, holding(&all[..MAX_TOLD]));
-    assert!(stands(&scene, &all[MAX_TOLD]).is_some(), "there was no room for it");
-    let without: Vec<Change> = all[..=MAX_TOLD].iter().skip(1).copied().collect();
+    scene.meet(A, holding(&all[MAX_LISTED..=MAX_LISTED]));
+    scene.hear(A, holding(&all[..MAX_LISTED]));
+    assert!(accepted(&scene, &all[MAX_LISTED]).is_some(), "there was no room for it");
+    let without: Vec<Change> = all[..=MAX_LISTED].iter().skip(1).copied().collect();
     scene.hear(A, holding(&without));
-    assert!(stands(&scene, &all[0]).is_none() && stands(&scene, &all[MAX_TOLD]).is_some());
+    assert!(accepted(&scene, &all[0]).is_none() && accepted(&scene, &all[MAX_LISTED]).is_some());
     scene.make_changes(all.iter().copied());
     let told = scene.known.heartbeat(1).changes;
-    assert_eq!(told, all[..MAX_TOLD], "the earliest are wanted first");
+    assert_eq!(told, all[..MAX_LISTED], "the earliest are wanted first");
 }
 
 #[test]
 fn a_heartbeat_tells_of_branches_before_means() {
     let mut scene = Scene::new(merged(chain(1, 2_000, 10), 2));
-    let many = MAX_TOLD as u64;
+    let many = MAX_LISTED as u64;
     let (untold, branch) = (change(many - 1, 0, None), change(many, 0, Some(0)));
     scene.make_changes((0..many).map(|chapter| change(chapter, 0, None)).chain([branch]));
     let told = scene.known.heartbeat(1).changes;
-    assert!(told.len() == MAX_TOLD && told[0] == branch && !told.contains(&untold));
+    assert!(told.len() == MAX_LISTED && told[0] == branch && !told.contains(&untold));
     scene.meet(A, holding(&[untold]));
     scene.hear(A, holding(&told));
-    assert!(stands(&scene, &untold).is_some_and(|(_, holders)| holders.contains(&A)));
+    assert!(accepted(&scene, &untold).is_some_and(|(_, holders)| holders.contains(&A)));
 }
 
 #[test]
@@ -279,7 +283,7 @@ fn a_branch_is_done_when_it_has_changed_every_shard_or_all_is_merged() {
     scene.learn(A, [checkpoint(1, 10)]);
     assert!(scene.known.is_done(task(0)) && !scene.known.is_done(task(1)));
     scene.learn(A, [checkpoint(0, 20), checkpoint(1, 20)]);
-    scene.look();
+    scene.update();
     assert!(scene.known.is_done(task(1)), "the shards are beyond it");
     assert!(!scene.known.is_done(Task::Branch { chapter: 2, branch: 0 }));
 }
@@ -322,10 +326,10 @@ fn changes_of_chapters_that_are_over_are_forgotten_unless_they_are_held_here() {
     let until =
         |step: u64| (1..=step / 10).flat_map(|it| [0, 1].map(|shard| checkpoint(shard, 10 * it)));
     scene.learn(A, until(30));
-    scene.look();
+    scene.update();
     assert_eq!(scene.known.changes().held_by(A).count(), 3, "they may serve those who come late");
     scene.learn(A, until(40));
-    scene.look();
+    scene.update();
     assert_eq!(scene.known.open_chapters().start, 4);
     let mine = scene.known.changes().held_by(ME);
     assert_eq!(mine.collect::<Vec<_>>(), [first()], "it is given up in its own time");

@@ -14,7 +14,7 @@ pub(crate) struct Entry {
     pub(crate) checkpoint: Checkpoint,
     pub(crate) holders: BTreeSet<NodeId>,
     /// The peer that announced it first.
-    pub(crate) told_by: NodeId,
+    pub(crate) announcer: NodeId,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,9 +51,9 @@ impl Checkpoints {
     /// so that the order of arrival does not matter.
     pub(crate) fn unseats(&self, checkpoint: &Checkpoint) -> bool {
         let order = |it: &Checkpoint| (it.by, it.blob.hash);
-        let Some(stands) = self.at(checkpoint.shard, checkpoint.step) else { return false };
-        let stands = &stands.checkpoint;
-        let falls = stands.blob != checkpoint.blob && order(checkpoint) < order(stands);
+        let Some(accepted) = self.at(checkpoint.shard, checkpoint.step) else { return false };
+        let accepted = &accepted.checkpoint;
+        let falls = accepted.blob != checkpoint.blob && order(checkpoint) < order(accepted);
         let is_built_on =
             self.latest(checkpoint.shard).is_some_and(|it| it.checkpoint.step > checkpoint.step);
         falls && !is_built_on && !self.is_unreadable(checkpoint)
@@ -79,8 +79,8 @@ impl Checkpoints {
                 Learned::Known
             }
             None => {
-                let (holders, told_by) = (BTreeSet::from([holder]), holder);
-                let entry = Entry { checkpoint, holders, told_by };
+                let (holders, announcer) = (BTreeSet::from([holder]), holder);
+                let entry = Entry { checkpoint, holders, announcer };
                 shard.insert(checkpoint.step, entry);
                 self.updates += 1;
                 Learned::New
@@ -147,7 +147,7 @@ impl Checkpoints {
         let mut held = Vec::new();
         for shard in self.shards.values_mut() {
             shard.retain(|_, entry| {
-                let is_false = is_false(&entry.checkpoint, entry.told_by);
+                let is_false = is_false(&entry.checkpoint, entry.announcer);
                 if is_false && entry.holders.contains(&me) {
                     held.push(entry.checkpoint.blob.hash);
                 }

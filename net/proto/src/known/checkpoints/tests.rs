@@ -43,8 +43,8 @@ fn the_smaller_trainer_wins_in_any_order() {
             known.unseat(&it);
             known.learn(it, it.by);
         }
-        let stands = known.at(ShardId(0), 10).map(|entry| entry.checkpoint);
-        assert_eq!(stands, Some(checkpoint(10, 1)));
+        let accepted = known.at(ShardId(0), 10).map(|entry| entry.checkpoint);
+        assert_eq!(accepted, Some(checkpoint(10, 1)));
     }
     let mut known = Checkpoints::default();
     known.learn(checkpoint(10, 1), A);

@@ -21,7 +21,7 @@ fn at(plan: Plan, steps: &[u64]) -> Scene {
     let shards: Vec<u16> = scene.known.plan().shards().map(|shard| shard.0).collect();
     let cells = steps.iter().flat_map(|&at| shards.iter().map(move |&shard| (shard, at)));
     scene.learn(A, cells.map(|(shard, step)| checkpoint(shard, step)));
-    scene.look();
+    scene.update();
     scene
 }
 
@@ -30,10 +30,10 @@ fn a_chapter_is_open_until_it_is_over_in_every_shard() {
     assert_eq!(at(plan(), &[]).known.open_chapters(), 0..4);
     let mut scene = at(plan(), &[10]);
     scene.learn(A, [checkpoint(0, 20), checkpoint(1, 20)]);
-    scene.look();
+    scene.update();
     assert_eq!(scene.known.open_chapters(), 1..4);
     scene.learn(A, [checkpoint(2, 20)]);
-    scene.look();
+    scene.update();
     assert_eq!(scene.known.open_chapters(), 2..4);
     assert_eq!(at(plan(), &[40]).known.open_chapters(), 4..4);
 }
@@ -86,12 +86,12 @@ fn a_chapter_for_which_all_wait_too_long_is_everybodys_and_its_owner_has_no_work
     let heard = |scene: &mut Scene, ms, held: &[Checkpoint]| {
         scene.wait(ms);
         scene.hear(A, Heartbeat { held: held.to_vec(), ..heartbeat() });
-        scene.look();
-        (scene.known.done_again(), scene.known.is_taken(Task::chapter(0)))
+        scene.update();
+        (scene.known.chapter_to_repeat(), scene.known.is_taken(Task::chapter(0)))
     };
     scene.meet(A, heartbeat());
     scene.lease(&[chapter_lease(&plan(), 0, 1, A)]);
-    scene.look();
+    scene.update();
     assert_eq!(heard(&mut scene, patience, before), (None, true));
     assert_eq!(heard(&mut scene, 1, before), (Some(0), false));
     assert_eq!(heard(&mut scene, 1, before), (Some(0), false), "that is nothing new");
@@ -127,7 +127,7 @@ fn a_chapter_can_be_taken_when_its_first_checkpoint_exists_and_nobody_has_it() {
     let mut scene = at(plan(), &[]);
     scene.meet(A, heartbeat());
     scene.learn(A, [checkpoint(0, 10), checkpoint(0, 20), checkpoint(0, 30)]);
-    scene.look();
+    scene.update();
     assert_eq!(scene.known.takeable(), chapters(&[0, 1, 2]), "no more than there are shards");
     scene.lease(&[chapter_lease(&plan(), 1, 1, A)]);
     assert_eq!(scene.known.takeable(), chapters(&[0, 2]));
@@ -138,7 +138,7 @@ fn a_chapter_can_be_taken_when_its_first_checkpoint_exists_and_nobody_has_it() {
 fn a_chapter_that_its_first_shard_is_beyond_can_be_begun() {
     let mut scene = at(by_chapter(Plan::example(&[2, 1], 40, 10)), &[]);
     scene.learn(A, [checkpoint(0, 20), checkpoint(1, 10), checkpoint(2, 20)]);
-    scene.look();
+    scene.update();
     assert_eq!((scene.known.start(ShardId(0)), scene.known.open_chapters().start), (20, 1));
     assert_eq!(scene.known.takeable(), chapters(&[1, 2]));
 }
@@ -148,7 +148,7 @@ fn a_chapter_waits_for_the_table_that_it_reads() {
     let plan = with_feedback(plan());
     let mut scene = at(plan, &[]);
     scene.learn(A, [checkpoint(0, 10), checkpoint(0, 20), checkpoint(0, 30)]);
-    scene.look();
+    scene.update();
     assert_eq!(scene.known.takeable(), chapters(&[0, 1]), "chapter 2 reads the table of step 10");
     scene.learn(A, [checkpoint(2, 10)]);
     assert_eq!(scene.known.takeable(), chapters(&[0, 1, 2]));
@@ -159,14 +159,14 @@ fn a_waiting_peer_repeats_an_unreadable_chapter() {
     let mut scene = at(plan(), &[]);
     scene.learn(A, [checkpoint(0, 10)]);
     scene.known.unreadable(ShardId(0), 10, &mut scene.out);
-    scene.look();
-    assert_eq!(scene.known.done_again(), None, "nothing here waits for it");
+    scene.update();
+    assert_eq!(scene.known.chapter_to_repeat(), None, "nothing here waits for it");
     scene.work([branch_job(0, 0, 0)]);
-    assert_eq!(scene.known.done_again(), None);
+    assert_eq!(scene.known.chapter_to_repeat(), None);
     scene.work([branch_job(1, 0, 10)]);
-    assert_eq!(scene.known.done_again(), Some(0));
+    assert_eq!(scene.known.chapter_to_repeat(), Some(0));
     scene.known.retry(ShardId(0));
-    assert_eq!(scene.known.done_again(), None);
+    assert_eq!(scene.known.chapter_to_repeat(), None);
 }
 
 #[test]
@@ -227,12 +227,12 @@ fn the_owner_of_a_chapter_takes_its_starts() {
     let mut scene = at(plan(), &[]);
     scene.meet(A, heartbeat());
     scene.lease(&[chapter_lease(&plan(), 1, 1, A)]);
-    assert_eq!([10, 15, 20].map(|step| scene.known.taker_at(step)), [Some(A), None, None]);
+    assert_eq!([10, 15, 20].map(|step| scene.known.next_owner_at(step)), [Some(A), None, None]);
     scene.known.depart(A);
-    assert_eq!(scene.known.taker_at(10), None);
+    assert_eq!(scene.known.next_owner_at(10), None);
     let mut shards = Scene::with(Role::Worker, chain(2, 40, 10), crate::Config::default());
     shards.lease(&[shard_lease(0, 1, A, 0)]);
-    assert_eq!(shards.known.taker_at(0), None);
+    assert_eq!(shards.known.next_owner_at(0), None);
 }
 
 /// Six chapters of three shards, each cut into two branches.
@@ -280,10 +280,10 @@ fn a_finished_branch_leaves_its_owner_free() {
 fn a_lease_on_an_unknown_branch_is_refused() {
     let mut scene = at(cut(), &[]);
     let plan = Plan { branches: 9, ..cut() };
-    for (task, stands) in [((0, 1), true), ((5, 1), true), ((0, 2), false), ((6, 0), false)] {
+    for (task, accepted) in [((0, 1), true), ((5, 1), true), ((0, 2), false), ((6, 0), false)] {
         scene.lease(&[branch_lease(&plan, task, 1, A)]);
         let owner = scene.known.leases().owner(branch(task.0, task.1));
-        assert_eq!(owner.is_some(), stands, "{task:?}");
+        assert_eq!(owner.is_some(), accepted, "{task:?}");
     }
 }
 
@@ -325,11 +325,11 @@ fn the_owner_of_the_first_branch_that_is_taken_takes_the_shards_up() {
     let mut scene = at(cut(), &[]);
     scene.meet_all(&[A, B]);
     scene.lease(&[branch_lease(&cut(), (1, 1), 1, A)]);
-    assert_eq!([5, 10, 15].map(|step| scene.known.taker_at(step)), [None, Some(A), None]);
+    assert_eq!([5, 10, 15].map(|step| scene.known.next_owner_at(step)), [None, Some(A), None]);
     scene.lease(&[branch_lease(&cut(), (1, 0), 1, B)]);
-    assert_eq!(scene.known.taker_at(10), Some(B));
+    assert_eq!(scene.known.next_owner_at(10), Some(B));
     scene.known.depart(B);
-    assert_eq!(scene.known.taker_at(10), Some(A));
+    assert_eq!(scene.known.next_owner_at(10), Some(A));
 }
 
 #[test]

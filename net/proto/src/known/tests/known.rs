@@ -26,10 +26,10 @@ fn a_lease_on_an_unknown_task_is_refused() {
         (&chapters, branch, false),
         (&chapters, shard, false),
     ];
-    for (plan, task, stands) in cases {
+    for (plan, task, wins) in cases {
         let mut scene = Scene::new(plan.clone());
-        assert_eq!(scene.known.merge_lease(lease(task), A, &mut scene.out), stands, "{task:?}");
-        assert_eq!(scene.known.leases().owner(task), stands.then_some(A));
+        assert_eq!(scene.known.merge_lease(lease(task), A, &mut scene.out), wins, "{task:?}");
+        assert_eq!(scene.known.leases().owner(task), wins.then_some(A));
     }
 }
 
@@ -82,7 +82,7 @@ fn chapters_that_are_over_are_forgotten_at_the_next_look() {
     let mut scene = Scene::new(plan.clone());
     (0..4).for_each(|chapter| scene.lease(&[chapter_lease(&plan, chapter, 1, A)]));
     scene.learn(A, [checkpoint(0, 30)]);
-    scene.look();
+    scene.update();
     let left: Vec<Task> = scene.known.leases().iter().map(|lease| lease.task).collect();
     assert_eq!(left, [Task::chapter(2), Task::chapter(3)], "the next may follow from the last");
 }
@@ -161,11 +161,11 @@ fn a_peer_returns_after_silence_but_not_after_a_goodbye() {
     assert_eq!(scene.known.depart(A), Some(Role::Worker));
     scene.known.forget_peer(A);
     assert!(scene.known.checkpoints().latest(S0).is_none());
-    assert!(!scene.known.heard(A));
+    assert!(!scene.known.admit(A));
     scene.known.disconnected(B);
     scene.wait(scene.known.config().disconnected_ms);
     assert_eq!(scene.known.expire(), [(B, Role::Worker)]);
-    assert!(scene.known.heard(B));
+    assert!(scene.known.admit(B));
 }
 
 #[test]
@@ -177,11 +177,11 @@ fn more_peers_than_can_be_remembered_are_not_heard() {
         NodeId(id)
     };
     for number in 0..MAX_MEMBERS as u16 {
-        assert!(scene.known.heard(peer(number)));
+        assert!(scene.known.admit(peer(number)));
     }
-    assert!(!scene.known.heard(A) && scene.known.heard(peer(7)));
+    assert!(!scene.known.admit(A) && scene.known.admit(peer(7)));
     (0..2 * MAX_MEMBERS as u16).for_each(|number| _ = scene.known.depart(peer(number)));
-    assert!(scene.known.heard(A) && scene.known.heard(peer(0)), "the oldest goodbye is forgotten");
+    assert!(scene.known.admit(A) && scene.known.admit(peer(0)), "the oldest goodbye is forgotten");
 }
 
 #[test]

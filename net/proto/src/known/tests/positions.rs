@@ -9,7 +9,7 @@ const S1: ShardId = ShardId(1);
 const S2: ShardId = ShardId(2);
 
 fn starts(scene: &mut Scene) -> Vec<u64> {
-    scene.look();
+    scene.update();
     scene.known.plan().shards().map(|shard| scene.known.start(shard)).collect()
 }
 
@@ -162,7 +162,7 @@ fn a_full_store_stops_a_shard_unless_its_slowest_reader_waits() {
 fn tables_are_wanted_by_their_readers_and_their_owner() {
     let mut scene = Scene::new(with_feedback(chain(3, 60, 10)));
     scene.learn(B, [10, 20, 30, 40].map(|step| checkpoint(2, step)));
-    scene.look();
+    scene.update();
     assert!(scene.known.wanted_tables().is_empty(), "this peer has no shard");
     scene.lease(&[shard_lease(0, 1, ME, 0)]);
     scene.work([job(0, 35)]);

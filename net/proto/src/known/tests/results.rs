@@ -15,7 +15,7 @@ fn steps_known(scene: &Scene, shard: u16) -> Vec<u64> {
 }
 
 /// The accepted checkpoint of a cell.
-fn stands(scene: &Scene, shard: u16, step: u64) -> Option<Checkpoint> {
+fn accepted(scene: &Scene, shard: u16, step: u64) -> Option<Checkpoint> {
     scene.known.checkpoints().at(ShardId(shard), step).map(|entry| entry.checkpoint)
 }
 
@@ -25,7 +25,7 @@ fn a_checkpoint_of_a_cell_that_the_run_does_not_have_is_blamed_on_its_bearer() {
         let mut scene = scene();
         scene.learn(A, [checkpoint(shard, step)]);
         assert_eq!(scene.blamed(), [A], "shard {shard} step {step}");
-        assert!(stands(&scene, shard, step).is_none());
+        assert!(accepted(&scene, shard, step).is_none());
     }
 }
 
@@ -45,7 +45,7 @@ fn a_conflicting_checkpoint_is_blamed_and_ignored() {
     scene.learn(A, [checkpoint(0, 10)]);
     scene.learn(B, [other_checkpoint(0, 10, ME)]);
     assert_eq!(scene.blamed(), [B]);
-    assert_eq!(stands(&scene, 0, 10), Some(checkpoint(0, 10)));
+    assert_eq!(accepted(&scene, 0, 10), Some(checkpoint(0, 10)));
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn the_smaller_federated_trainer_wins_without_blame() {
         for by in order {
             scene.learn(by, [other_checkpoint(0, 10, by)]);
         }
-        assert_eq!(stands(&scene, 0, 10), Some(other_checkpoint(0, 10, A)));
+        assert_eq!(accepted(&scene, 0, 10), Some(other_checkpoint(0, 10, A)));
         assert_eq!(scene.known.provenance().spans()[0].by, A, "the record follows");
         assert!(scene.blamed().is_empty());
     }
@@ -113,10 +113,10 @@ fn a_copy_that_comes_is_held_and_kept_in_each_cell_that_it_is() {
     assert_eq!(scene.outputs(), [Output::Keep(checkpoint(0, 10)), Output::Keep(same)]);
     scene.known.fetched(hash, &mut scene.out);
     assert!(scene.outputs().is_empty());
-    scene.known.lose_own_copy(S0, 10, &mut scene.out);
+    scene.known.drop_checkpoint(S0, 10, &mut scene.out);
     assert!(scene.out.holds(hash), "the other cell still needs it");
-    scene.known.lose_own_copy(ShardId(1), 20, &mut scene.out);
-    scene.known.lose_own_copy(ShardId(1), 20, &mut scene.out);
+    scene.known.drop_checkpoint(ShardId(1), 20, &mut scene.out);
+    scene.known.drop_checkpoint(ShardId(1), 20, &mut scene.out);
     assert_eq!(scene.outputs(), [Output::Drop(hash)]);
 }
 
@@ -144,13 +144,13 @@ fn bytes_that_are_no_checkpoint_are_dropped_and_not_believed_until_they_may_be_t
     scene.known.unreadable(S0, 10, &mut scene.out);
     assert_eq!(scene.outputs(), [Output::Drop(checkpoint(0, 10).blob.hash)]);
     scene.learn(A, [checkpoint(0, 10)]);
-    assert!(stands(&scene, 0, 10).is_none() && scene.blamed().is_empty());
+    assert!(accepted(&scene, 0, 10).is_none() && scene.blamed().is_empty());
     scene.known.retry(ShardId(1));
     scene.learn(A, [checkpoint(0, 10)]);
-    assert!(stands(&scene, 0, 10).is_none(), "another shard was meant");
+    assert!(accepted(&scene, 0, 10).is_none(), "another shard was meant");
     scene.known.retry(S0);
     scene.learn(A, [checkpoint(0, 10)]);
-    assert!(stands(&scene, 0, 10).is_some());
+    assert!(accepted(&scene, 0, 10).is_some());
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn a_lost_blob_is_not_here_any_more_and_others_still_have_it() {
     scene.outputs();
     assert_eq!(scene.known.lost(hash, &mut scene.out), [10]);
     assert_eq!(scene.outputs(), [Output::Drop(hash)]);
-    assert!(!scene.known.holds(S0, 10) && stands(&scene, 0, 10).is_some());
+    assert!(!scene.known.holds(S0, 10) && accepted(&scene, 0, 10).is_some());
     assert!(scene.known.lost(hash, &mut scene.out).is_empty(), "it was lost once");
 }
 
@@ -219,7 +219,7 @@ fn an_epochs_checkpoints_are_remembered_until_it_is_scored() {
 fn where_peers_own_chapters_the_begin_of_each_open_one_is_remembered() {
     let plan = Plan { epoch_steps: 1_000, ..by_chapter(chain(12, 1_000, 1)) };
     let mut scene = Scene::new(plan);
-    scene.look();
+    scene.update();
     scene.learn(A, (1..=100).map(|step| checkpoint(0, step)));
     let begins = scene.known.plan().shard_count() + 1;
     assert_eq!(steps_known(&scene, 0).len(), MAX_CHECKPOINTS_PER_SHARD + begins);

@@ -6,7 +6,7 @@
 
 use crate::known::Known;
 use crate::known::checkpoints::Entry;
-use crate::outbox::{Fact, Outbox};
+use crate::outbox::{Outbox, Signal};
 use crate::{AUDIT_ALL, Change, Checkpoint, Heartbeat, Lease, NodeId, ShardId, Task};
 
 /// The evidence for and against a peer's results.
@@ -155,7 +155,7 @@ impl Known {
         out: &mut Outbox,
     ) {
         if maker == holder {
-            self.trust.works(maker);
+            self.trust.note_work(maker);
         }
         if !self.audits_enabled() || holder == self.me {
             return;
@@ -167,7 +167,7 @@ impl Known {
         // It was met in mid-chapter. Its next first layer is cheaper to check.
         let can_wait = record.is_senior && self.plan.layer(shard) > 0;
         if !record.is_verified && !can_wait && self.can_recompute(shard, chapter) {
-            out.fact(Fact::Unverified(maker, shard, chapter));
+            out.signal(Signal::Unverified(maker, shard, chapter));
         }
     }
 
@@ -201,7 +201,7 @@ impl Known {
         let far = chapter.saturating_add(self.plan.shard_count() as u64 + 2);
         let step = self.plan.chapter_start(far);
         let all = self.plan.shards().flat_map(|shard| self.checkpoints.of(shard));
-        let tellers = all.filter(|it| it.checkpoint.step > step).map(|it| it.told_by);
+        let tellers = all.filter(|it| it.checkpoint.step > step).map(|it| it.announcer);
         let tellers: Vec<NodeId> = tellers.collect();
         if tellers.is_empty() || tellers.iter().any(|id| *id == self.me || self.is_verified(*id)) {
             return;
@@ -239,7 +239,7 @@ mod tests {
         scene.lease(&[0, 39].map(|chapter| chapter_lease(scene.known.plan(), chapter, 1, A)));
         scene.learn(A, [checkpoint(0, 10), checkpoint(0, 400)]);
         assert_eq!(latest(&scene), Some(10));
-        assert_eq!(scene.facts(), [Fact::Unverified(A, ShardId(0), 0)]);
+        assert_eq!(scene.signals(), [Signal::Unverified(A, ShardId(0), 0)]);
     }
 
     #[test]

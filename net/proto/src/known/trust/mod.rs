@@ -18,7 +18,7 @@ use delivery::Deliveries;
 const MAX_FALSE_BLOBS: u32 = 2;
 
 /// After this many stalls a peer is no longer forgiven.
-const MAX_IDLE: u32 = 2;
+const MAX_STALLS: u32 = 2;
 
 #[derive(Debug, Default)]
 pub(crate) struct Trust {
@@ -29,7 +29,7 @@ pub(crate) struct Trust {
     /// Peers that offered a shard's batches and did not deliver.
     suspects: Recent<(ShardId, NodeId)>,
     /// How often each peer has stalled, and whether it counts as stalled now.
-    idle: Recent<NodeId, (u32, bool)>,
+    stalls: Recent<NodeId, (u32, bool)>,
     /// Grows when a peer stalls or is forgiven.
     version: u64,
     records: Recent<NodeId, Record>,
@@ -37,7 +37,7 @@ pub(crate) struct Trust {
 }
 
 impl Trust {
-    pub(crate) fn shut_out(&self) -> impl Iterator<Item = NodeId> + '_ {
+    pub(crate) fn excluded(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.lies.iter().filter(|(_, count)| **count > MAX_FALSE_BLOBS).map(|(&id, _)| id)
     }
 
@@ -76,13 +76,13 @@ impl Trust {
         self.suspects.insert((shard, peer));
     }
 
-    pub(crate) fn is_shut_out(&self, peer: NodeId) -> bool {
+    pub(crate) fn is_excluded(&self, peer: NodeId) -> bool {
         self.lies.get(&peer).is_some_and(|count| *count > MAX_FALSE_BLOBS)
     }
 
     /// Whether `peer` holds work without doing it.
-    pub(crate) fn is_idle(&self, peer: NodeId) -> bool {
-        self.idle.get(&peer).is_some_and(|(_, now)| *now)
+    pub(crate) fn is_stalled(&self, peer: NodeId) -> bool {
+        self.stalls.get(&peer).is_some_and(|(_, now)| *now)
     }
 
     pub(crate) fn version(&self) -> u64 {
@@ -90,26 +90,26 @@ impl Trust {
     }
 
     /// `peer` has kept a task for far too long. That may be the network's fault, so it is not blamed.
-    pub(crate) fn idles(&mut self, peer: NodeId) {
-        if self.is_idle(peer) {
+    pub(crate) fn note_stall(&mut self, peer: NodeId) {
+        if self.is_stalled(peer) {
             return;
         }
-        let (times, now) = self.idle.entry(peer);
+        let (times, now) = self.stalls.entry(peer);
         (*times, *now) = (*times + 1, true);
         self.version += 1;
     }
 
     /// A new result of `peer` ends its stall.
-    pub(crate) fn works(&mut self, peer: NodeId) {
-        if self.is_idle(peer) {
-            let (times, now) = self.idle.entry(peer);
-            *now = *times >= MAX_IDLE;
+    pub(crate) fn note_work(&mut self, peer: NodeId) {
+        if self.is_stalled(peer) {
+            let (times, now) = self.stalls.entry(peer);
+            *now = *times >= MAX_STALLS;
             self.version += 1;
         }
     }
 
     /// Clears the suspicions against a peer that has reconnected or left.
-    pub(crate) fn trust_again(&mut self, peer: NodeId) {
+    pub(crate) fn clear_suspicion(&mut self, peer: NodeId) {
         self.suspects.retain(|(_, id)| *id != peer);
     }
 
@@ -131,7 +131,7 @@ mod tests {
         let (mut trust, mut out) = (Trust::default(), Outbox::new(B));
         let lies: Vec<bool> = (0..4).map(|_| trust.lied(A, "junk", &mut out)).collect();
         assert_eq!(lies, [false, false, true, true]);
-        assert_eq!(trust.shut_out().collect::<Vec<_>>(), [A]);
+        assert_eq!(trust.excluded().collect::<Vec<_>>(), [A]);
         assert_eq!(out.drain().0.len(), 2, "one for the junk, one for the end");
     }
 
@@ -146,19 +146,19 @@ mod tests {
         }
         assert_eq!([(); 3].map(|()| trust.lied(A, "junk", &mut out)), [false, false, true]);
         trust.suspect(ShardId(0), B);
-        assert!(trust.is_shut_out(A) && trust.is_suspect(ShardId(0), B));
+        assert!(trust.is_excluded(A) && trust.is_suspect(ShardId(0), B));
     }
 
     #[test]
     fn a_stall_is_forgiven_only_once() {
         let mut trust = Trust::default();
         let mut after = |works: bool| {
-            trust.idles(A);
-            assert!(trust.is_idle(A) && !trust.is_idle(B));
+            trust.note_stall(A);
+            assert!(trust.is_stalled(A) && !trust.is_stalled(B));
             if works {
-                trust.works(A);
+                trust.note_work(A);
             }
-            trust.is_idle(A)
+            trust.is_stalled(A)
         };
         assert_eq!([after(false), after(true), after(true)], [true, false, true]);
     }
@@ -171,7 +171,7 @@ mod tests {
         }
         trust.trust_batches(A, |shard| shard == ShardId(1));
         assert!(trust.is_suspect(ShardId(0), A) && !trust.is_suspect(ShardId(1), A));
-        trust.trust_again(A);
+        trust.clear_suspicion(A);
         assert!(!trust.is_suspect(ShardId(0), A) && trust.is_suspect(ShardId(0), B));
     }
 }

@@ -32,7 +32,7 @@ impl Awaited {
 
 impl Known {
     /// Tracks the awaited work, and marks overdue owners as stalled.
-    pub(in crate::known) fn watch_first(&mut self) {
+    pub(in crate::known) fn detect_stalls(&mut self) {
         let (at, tasks) = self.first_tasks();
         let has_begun = self.leases.iter().next().is_some();
         if at != self.first.at || !has_begun || !self.takes_work() || self.only_listens() {
@@ -46,7 +46,7 @@ impl Known {
                 self.first.owners.entry(owner).or_insert(begins);
             }
             if self.first.owners.get(&owner).is_some_and(|&since| self.is_too_long(since)) {
-                self.trust.idles(owner);
+                self.trust.note_stall(owner);
             }
         }
     }

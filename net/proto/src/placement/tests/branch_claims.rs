@@ -21,12 +21,12 @@ fn of_speed(speed: u64) -> Heartbeat {
 }
 
 /// The branches that this peer takes now.
-fn takes(order: &mut ChapterOrder, scene: &mut Scene) -> Vec<Lease> {
-    scene.look();
+fn takes(order: &mut BranchClaims, scene: &mut Scene) -> Vec<Lease> {
+    scene.update();
     scene.outputs();
     order.settle(&scene.known, &mut scene.out);
-    let (outputs, facts) = scene.drain();
-    let Some(Fact::Leases(leases)) = facts.into_iter().next() else {
+    let (outputs, signals) = scene.drain();
+    let Some(Signal::Leases(leases)) = signals.into_iter().next() else {
         assert!(outputs.is_empty());
         return Vec::new();
     };
@@ -35,7 +35,7 @@ fn takes(order: &mut ChapterOrder, scene: &mut Scene) -> Vec<Lease> {
 }
 
 fn taken(scene: &mut Scene) -> Vec<Task> {
-    takes(&mut ChapterOrder::default(), scene).iter().map(|lease| lease.task).collect()
+    takes(&mut BranchClaims::default(), scene).iter().map(|lease| lease.task).collect()
 }
 
 fn worth(speeds: &[u64], shards: usize) -> usize {
@@ -70,7 +70,7 @@ fn the_fastest_free_peer_takes_the_lowest_free_chapter() {
     scene.meet(A, of_speed(SPEED + 1));
     assert_eq!(taken(&mut scene), [Task::chapter(1)], "A is named for the first");
     scene.lease(&[chapter_lease(&plan(), 0, 1, A)]);
-    let taken = takes(&mut ChapterOrder::default(), &mut scene);
+    let taken = takes(&mut BranchClaims::default(), &mut scene);
     assert_eq!(taken, [chapter_lease(&plan(), 1, 1, ME)]);
 }
 
@@ -82,7 +82,7 @@ fn a_chapter_whose_owner_is_gone_is_taken_with_the_next_term() {
     scene.work([branch_job(1, 0, 12)]);
     assert!(taken(&mut scene).is_empty());
     scene.known.depart(A);
-    let taken = takes(&mut ChapterOrder::default(), &mut scene);
+    let taken = takes(&mut BranchClaims::default(), &mut scene);
     assert_eq!(taken, [chapter_lease(&plan(), 0, 6, ME)], "it is ahead, and waits for it");
 }
 
@@ -114,8 +114,8 @@ fn listening_observing_and_leaving_peers_take_no_chapter() {
 #[test]
 fn a_peer_that_misses_its_turn_is_skipped_until_it_takes_a_chapter() {
     let mut scene = scene(plan());
-    let (mut order, silent_ms) = (ChapterOrder::default(), scene.known.config().silent_ms);
-    let tasks = |order: &mut ChapterOrder, scene: &mut Scene, ms| {
+    let (mut order, silent_ms) = (BranchClaims::default(), scene.known.config().silent_ms);
+    let tasks = |order: &mut BranchClaims, scene: &mut Scene, ms| {
         scene.wait(ms);
         scene.hear(A, of_speed(SPEED + 1));
         takes(order, scene).iter().map(|lease| lease.task).collect::<Vec<_>>()
@@ -196,7 +196,7 @@ fn branches_go_to_the_fastest_free_peers() {
     let mut scene = Scene::new(cut());
     assert_eq!(taken(&mut scene), [branch(0, 0)]);
     scene.meet(A, of_speed(SPEED + 1));
-    let taken_now = takes(&mut ChapterOrder::default(), &mut scene);
+    let taken_now = takes(&mut BranchClaims::default(), &mut scene);
     assert_eq!(taken_now, [branch_lease(&cut(), (0, 1), 1, ME)]);
     scene.lease(&[branch_lease(&cut(), (0, 0), 1, A), branch_lease(&cut(), (0, 1), 1, ME)]);
     scene.work([JobStatus { task: branch(0, 1), ..branch_job(0, 0, 3) }]);

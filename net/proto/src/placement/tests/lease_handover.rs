@@ -38,14 +38,14 @@ impl Giver {
 
     /// The leases that are given now.
     fn gives(&mut self) -> Vec<Lease> {
-        self.scene.look();
+        self.scene.update();
         self.scene.outputs();
         let Scene { known, out, .. } = &mut self.scene;
         let mut assignment = Assignment::default();
         let margin = if self.hand_over.is_balancing(known) { 0 } else { 10 };
-        let gives = self.hand_over.settle(known, assignment.look(known, margin), out);
+        let gives = self.hand_over.settle(known, assignment.current(known, margin), out);
         let Some(effect) = out.next() else { return Vec::new() };
-        let Effect::Fact(Fact::Leases(leases)) = effect else { panic!("{effect:?}") };
+        let Effect::Signal(Signal::Leases(leases)) = effect else { panic!("{effect:?}") };
         let owners = BTreeSet::from_iter(leases.iter().map(|lease| lease.owner));
         let told = out.next();
         assert!(
@@ -84,7 +84,8 @@ fn shards_go_to_an_idle_newcomer_at_a_chapters_end_with_the_next_term() {
 
 #[test]
 fn a_shard_stays_until_all_that_its_new_owner_needs_is_in_hand() {
-    let at = |done, handed, next| JobStatus { done, handed, handing: handed, next, ..job(3, 0) };
+    let at =
+        |done, emitted, next| JobStatus { done, emitted, next_refresh: emitted, next, ..job(3, 0) };
     let phase = |phase| JobStatus { phase, ..job(3, 4) };
     let cases = [
         (job(3, 4), true),
@@ -118,8 +119,8 @@ fn newcomers_wait_longer_the_more_owners_fell_silent_lately() {
     for (losses, wait_ms) in [(1, 0), (2, settle_ms), (3, 2 * settle_ms), (99, 16 * settle_ms)] {
         let mut giver = Giver::new();
         giver.scene.lease(&[shard_lease(3, 2, B, 4)]);
-        (0..losses).for_each(|_| giver.hand_over.lost(B, &giver.scene.known));
-        (0..9).for_each(|_| giver.hand_over.lost(C, &giver.scene.known));
+        (0..losses).for_each(|_| giver.hand_over.timed_out(B, &giver.scene.known));
+        (0..9).for_each(|_| giver.hand_over.timed_out(C, &giver.scene.known));
         giver.scene.lease(&[shard_lease(3, 3, ME, 4)]);
         let listened = giver.scene.known.config().listen_ms;
         if wait_ms > 0 {
@@ -136,7 +137,7 @@ fn newcomers_wait_longer_the_more_owners_fell_silent_lately() {
 fn losses_of_long_ago_do_not_count() {
     let mut giver = Giver::new();
     giver.scene.lease(&[shard_lease(3, 2, B, 4)]);
-    (0..6).for_each(|_| giver.hand_over.lost(B, &giver.scene.known));
+    (0..6).for_each(|_| giver.hand_over.timed_out(B, &giver.scene.known));
     giver.scene.lease(&[shard_lease(3, 3, ME, 4)]);
     giver.scene.known.depart(A);
     giver.scene.wait(LOSS_MEMORY_MS - giver.scene.known.config().listen_ms);
@@ -264,7 +265,7 @@ fn a_leaving_peer_gives_everything_at_once() {
     assert_eq!(giver.given(), [0, 1, 2, 3].map(|shard| (shard, B, 4)));
     assert!(!giver.hand_over.is_balancing(&giver.scene.known), "that is no balance");
     giver.scene.work([job(0, 5), JobStatus { phase: Phase::NeedsCheckpoint, ..job(1, 0) }]);
-    giver.scene.look();
+    giver.scene.update();
     let start = giver.scene.known.start(ShardId(1));
     assert_eq!((start, giver.given()), (8, vec![(1, B, 8)]), "where it would have been taken up");
 }

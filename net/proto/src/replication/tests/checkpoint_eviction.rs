@@ -22,12 +22,12 @@ fn held_by_all(plan: Plan, done: &[u64], cells: &[(u16, u64)]) -> Scene {
 
 /// The checkpoints that can be forgotten now.
 fn forgettable(scene: &mut Scene) -> Vec<(u16, u64)> {
-    scene.look();
+    scene.update();
     settle(&scene.known, &mut scene.out);
-    let cell = |fact: Fact| {
-        if let Fact::Forgettable(shard, step) = fact { Some((shard.0, step)) } else { None }
+    let cell = |signal: Signal| {
+        if let Signal::DropCheckpoint(shard, step) = signal { Some((shard.0, step)) } else { None }
     };
-    scene.facts().into_iter().filter_map(cell).collect()
+    scene.signals().into_iter().filter_map(cell).collect()
 }
 
 #[test]
@@ -130,17 +130,17 @@ fn with_tables(lowest: u64, tables: u64) -> Scene {
     held_by_all(plan, &[lowest, lowest, done], &cells)
 }
 
-fn first_table(scene: &mut Scene) -> Option<Fact> {
-    scene.look();
+fn first_table(scene: &mut Scene) -> Option<Signal> {
+    scene.update();
     settle(&scene.known, &mut scene.out);
-    scene.facts().into_iter().find(|fact| matches!(fact, Fact::FirstTable(_)))
+    scene.signals().into_iter().find(|signal| matches!(signal, Signal::FirstTable(_)))
 }
 
 #[test]
 fn tables_are_kept_from_the_first_that_a_lowest_shard_could_read_again() {
     let mut scene = with_tables(50, 60);
     // Chapter 5 reads the table after 40 steps.
-    assert_eq!(first_table(&mut scene), Some(Fact::FirstTable(40)));
+    assert_eq!(first_table(&mut scene), Some(Signal::FirstTable(40)));
     let tables = forgettable(&mut scene).into_iter().filter(|(shard, _)| *shard == 2);
     assert_eq!(tables.collect::<Vec<_>>(), [(2, 10), (2, 20), (2, 30)]);
 }
@@ -150,9 +150,9 @@ fn tables_are_kept_for_a_rollback_to_an_unreplicated_table() {
     let mut scene = with_tables(50, 30);
     scene.learn(A, [checkpoint(2, 40)]);
     // It would be made again from step 30, where the lowest shard reads the table after 20.
-    assert_eq!(first_table(&mut scene), Some(Fact::FirstTable(20)));
+    assert_eq!(first_table(&mut scene), Some(Signal::FirstTable(20)));
     let mut scene = with_tables(50, 40);
-    assert_eq!(first_table(&mut scene), Some(Fact::FirstTable(30)));
+    assert_eq!(first_table(&mut scene), Some(Signal::FirstTable(30)));
 }
 
 #[test]
@@ -164,12 +164,16 @@ fn no_table_is_kept_when_none_will_be_read() {
 
 /// The changes that this peer need not hold any more.
 fn settled(scene: &mut Scene) -> Vec<(u64, Option<u16>)> {
-    scene.look();
+    scene.update();
     settle(&scene.known, &mut scene.out);
-    let of = |fact| {
-        if let Fact::Settled(change) = fact { Some((change.chapter, change.branch)) } else { None }
+    let of = |signal| {
+        if let Signal::DropChange(change) = signal {
+            Some((change.chapter, change.branch))
+        } else {
+            None
+        }
     };
-    scene.facts().into_iter().filter_map(of).collect()
+    scene.signals().into_iter().filter_map(of).collect()
 }
 
 /// This peer holds the changes of the first branches of these chapters and their means.

@@ -10,7 +10,7 @@ const TRAINING_PARTS: (u64, u64) = (8, 1);
 
 /// The epoch that is being scored.
 #[derive(Debug, Default)]
-pub(crate) struct Scoring {
+pub(crate) struct Scorer {
     /// The job, and the time that it still takes alone, microseconds.
     current: Option<(Output, u64)>,
     /// Whether other epochs wait for it.
@@ -19,7 +19,7 @@ pub(crate) struct Scoring {
     delay: u64,
 }
 
-impl Scoring {
+impl Scorer {
     /// Begins with an epoch, which takes `us` microseconds alone.
     pub(crate) fn begin(&mut self, epoch: Output, us: u64) {
         self.current = Some((epoch, us));
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn scoring_leaves_training_most_of_the_time_until_others_wait() {
-        let mut scoring = Scoring::default();
+        let mut scoring = Scorer::default();
         assert_eq!(scoring.slice(true), None);
         scoring.begin(Output::Evaluate { epoch: 1, checkpoints: Vec::new() }, 3 * SLICE_US);
         assert_eq!((scoring.slice(true), scoring.take_delay()), (Some(9 * SLICE_US), SLICE_US));

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use crate::fake::shell::undone;
 use crate::sim::forecast::costs::Costs;
-use crate::sim::machine::scorer::Scoring;
+use crate::sim::machine::scorer::Scorer;
 use crate::sim::machine::speedometer::Speedometer;
 use crate::sim::machine::store::Store;
 use crate::sim::mathematics::digest::{loss_micro, score};
@@ -41,7 +41,7 @@ pub(crate) struct Trainer {
     mathematics: Rc<dyn Mathematics>,
     shards: BTreeMap<ShardId, Shard>,
     jobs: VecDeque<Output>,
-    scoring: Scoring,
+    scoring: Scorer,
     /// Whether the training images are still to be made ready.
     is_fresh: bool,
     /// The time that the current job takes, microseconds.
@@ -79,7 +79,7 @@ impl Trainer {
             mathematics,
             shards: BTreeMap::new(),
             jobs: VecDeque::new(),
-            scoring: Scoring::default(),
+            scoring: Scorer::default(),
             // Owners of chapters make them ready before their chapter.
             is_fresh: !scenario.plan.is_by_chapter(),
             takes: 0,

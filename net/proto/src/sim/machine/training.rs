@@ -8,7 +8,7 @@ use std::rc::Rc;
 use crate::fake::shell::{reads_of, undone};
 use crate::sim::events::Event;
 use crate::sim::machine::node::Node;
-use crate::sim::mathematics::reference::chapter_again;
+use crate::sim::mathematics::reference::recompute_chapter;
 use crate::sim::stage::Stage;
 use crate::{Hash, Input, Output, Recomputed, ShardId};
 
@@ -76,7 +76,7 @@ impl Training {
 
 /// Queues a job, unless one of its inputs turns out to be lost.
 pub(crate) fn begin(stage: &mut Stage, node: usize, job: Output) {
-    if !reads_in_vain(stage, node, &job) && stage.nodes[node].trainer.push(job) {
+    if !loses_input(stage, node, &job) && stage.nodes[node].trainer.push(job) {
         begin_job(stage, node);
     }
 }
@@ -101,7 +101,7 @@ pub(crate) fn score(
         undone(&job, None).into_iter().for_each(|answer| stage.push_input(node, answer));
         return Ok(None);
     }
-    if reads_in_vain(stage, node, &job) {
+    if loses_input(stage, node, &job) {
         return Ok(None);
     }
     stage.nodes[node].trainer.score(job);
@@ -141,7 +141,7 @@ pub(crate) fn audit(
     };
     let work = plan.shards().map(|shard| plan.cost(shard)).sum::<u64>() * plan.chapter_steps;
     let speed = stage.scenario.machines[stage.nodes[node].machine].speed.max(1);
-    let made = chapter_again(plan, &*mathematics, chapter, starts);
+    let made = recompute_chapter(plan, &*mathematics, chapter, starts);
     let at = stage.now().after(1 + AUDIT_SHARE * work / speed);
     stage.events.push(at, Event::Audited { node, chapter, made });
     Ok(())
@@ -181,7 +181,7 @@ pub(crate) fn refuse_forged(
 }
 
 /// Draws whether an input of a job is lost, and if so fails the job.
-fn reads_in_vain(stage: &mut Stage, node: usize, job: &Output) -> bool {
+fn loses_input(stage: &mut Stage, node: usize, job: &Output) -> bool {
     let lost = reads_of(job).into_iter().find(|_| stage.draws_loss());
     let Some((hash, undone)) = lost.zip(undone(job, None)) else { return false };
     stage.lose(node, hash);

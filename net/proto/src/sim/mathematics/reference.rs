@@ -199,7 +199,7 @@ impl Reference {
 }
 
 /// Recomputes `chapter` from its starts. Returns the final states and the branches' changes.
-pub(crate) fn chapter_again(
+pub(crate) fn recompute_chapter(
     plan: &Plan,
     mathematics: &dyn Mathematics,
     chapter: u64,

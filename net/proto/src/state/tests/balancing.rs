@@ -147,8 +147,8 @@ fn a_sender_of_undecodable_batches_is_excluded_and_loses_its_shards() {
     }
     let Fooled { me, asked, refused, blamed, .. } = fooled;
     assert!(asked.windows(2).all(|at| at[1].since(at[0]) >= 500), "{asked:?}");
-    let shut_out = blamed.last().is_some_and(|(_, reason)| reason.contains("shut out"));
-    assert!(blamed.iter().all(|(peer, _)| *peer == A) && shut_out, "{blamed:?}");
+    let excluded = blamed.last().is_some_and(|(_, reason)| reason.contains("shut out"));
+    assert!(blamed.iter().all(|(peer, _)| *peer == A) && excluded, "{blamed:?}");
     assert_eq!(refused, 3, "it is not heard any more");
     assert_eq!(me.known.owner(ShardId(0)), Some(ME), "its shards are claimed");
 }
