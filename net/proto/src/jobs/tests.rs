@@ -3,7 +3,7 @@
 mod branch;
 mod ending;
 mod feedback;
-mod refusing;
+mod refusals;
 mod shard;
 
 use super::*;

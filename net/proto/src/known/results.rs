@@ -7,13 +7,7 @@ use super::checkpoints::Learned;
 use super::provenance::MAX_CELLS;
 use crate::outbox::{Outbox, Signal};
 use crate::{Checkpoint, Correction, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_SHARDS, NodeId, Notice};
-use crate::{Output, Role, Score, ShardId};
-
-/// Finished chapters whose starting checkpoints are kept, at most.
-const MAX_HISTORY: u64 = 8;
-
-/// The byte limit for those. One chapter's are always kept.
-const HISTORY_BYTES: u64 = 64 << 20;
+use crate::{Output, Score, ShardId};
 
 /// Needed tables of other peers to remember: one per layer, plus some in progress.
 const MAX_TABLES: usize = 2 * MAX_SHARDS;
@@ -286,49 +280,6 @@ impl Known {
         scores.retain(|epoch, _| plan.epoch_end(*epoch) < end);
         progress.values_mut().for_each(|done| *done = end.min(*done));
         self.own.complete = None;
-    }
-
-    /// Whether `claim` has the shards and steps of a chapter of this run.
-    pub(crate) fn is_correction(&self, claim: &Correction) -> bool {
-        let Correction { chapter, starts, ends, .. } = claim;
-        if !self.has_audits() || *chapter >= self.plan.chapters() {
-            return false;
-        }
-        let (start, end) =
-            (self.plan.chapter_start(*chapter), self.plan.chapter_start(chapter + 1));
-        let are_of = |list: &[Checkpoint], step| {
-            let cells = self.plan.model_shards().map(|shard| (shard, step));
-            cells.eq(list.iter().map(|it| (it.shard, it.step)))
-        };
-        let begins = if start == 0 { starts.is_empty() } else { are_of(starts, start) };
-        begins && are_of(ends, end)
-    }
-
-    /// Whether a chapter can be recomputed from its starts alone, without private data or tables.
-    fn has_audits(&self) -> bool {
-        let plan = &self.plan;
-        plan.is_by_chapter() && !plan.is_private() && plan.feedback_shard().is_none()
-    }
-
-    /// Steps for which a used checkpoint is kept, in case its successor proves false.
-    pub(crate) fn history_steps(&self) -> u64 {
-        let is_over = self.own.complete.is_some() && !self.own.audits.is_open;
-        if is_over || !self.checks_others() {
-            return 0;
-        }
-        let chapter = self.plan.most_bytes.saturating_mul(self.plan.shard_count() as u64);
-        let chapters = HISTORY_BYTES / chapter.max(1);
-        chapters.clamp(1, MAX_HISTORY).saturating_mul(self.plan.chapter_steps)
-    }
-
-    /// Whether audits are both enabled and possible.
-    pub(super) fn checks_others(&self) -> bool {
-        self.audits_enabled() && self.has_audits()
-    }
-
-    /// Whether this peer can recompute chapters. A machine that rounds differently is paused.
-    pub(crate) fn can_audit(&self) -> bool {
-        self.has_audits() && self.role == Role::Worker && !self.own.paused
     }
 
     /// Adds another peer's record of trainers.

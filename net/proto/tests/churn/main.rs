@@ -6,7 +6,7 @@
 mod byzantine;
 mod faults;
 mod federated;
-mod pausing;
+mod pauses;
 mod promises;
 mod support;
 mod waste;

@@ -7,7 +7,7 @@
 use crate::known::Known;
 use crate::known::checkpoints::Entry;
 use crate::outbox::{Outbox, Signal};
-use crate::{AUDIT_ALL, Change, Checkpoint, Heartbeat, Lease, NodeId, ShardId, Task};
+use crate::{Change, Checkpoint, Heartbeat, Lease, NodeId, ShardId, Task};
 
 /// The evidence for and against a peer's results.
 #[derive(Clone, Copy, Debug, Default)]
@@ -25,15 +25,6 @@ pub(super) struct Record {
 }
 
 impl Known {
-    /// Whether results need more than their sender's word.
-    pub(crate) fn audits_enabled(&self) -> bool {
-        self.config.audit_percent > 0
-    }
-
-    pub(crate) fn checks_all(&self) -> bool {
-        self.config.audit_percent == AUDIT_ALL
-    }
-
     /// Whether this peer has yet to see the run advance, and so takes its state from earlier peers.
     pub(crate) fn is_newcomer(&self) -> bool {
         self.is_newcomer

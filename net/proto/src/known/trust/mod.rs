@@ -4,6 +4,7 @@
 //! so at once.
 
 mod acceptance;
+mod audit_policy;
 pub(crate) mod corrections;
 mod delivery;
 pub(super) mod stalls;
