@@ -2,6 +2,7 @@
 //!
 //! All are ordered, so that every peer breaks ties in the same way.
 
+use std::cmp::Ordering;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -11,8 +12,27 @@ fn hex(bytes: &[u8; 32], digits: usize, f: &mut fmt::Formatter<'_>) -> fmt::Resu
 }
 
 /// One process of one machine: its Ed25519 public key, fresh at every start.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub [u8; 32]);
+
+impl Ord for NodeId {
+    /// The order of the bytes, without the call to `memcmp` that would dominate every table lookup.
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        let halves = |id: &Self| {
+            let number = |half: Option<&[u8; 16]>| half.map_or(0, |it| u128::from_be_bytes(*it));
+            (number(id.0.first_chunk()), number(id.0.last_chunk()))
+        };
+        halves(self).cmp(&halves(other))
+    }
+}
+
+impl PartialOrd for NodeId {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl fmt::Display for NodeId {
     /// The first eight hexadecimal digits: enough for the user to tell peers apart.
@@ -153,6 +173,12 @@ mod tests {
         for wrong in ["", &text[1..], &format!("{text}0"), &text.replacen(&text[..1], "g", 1)] {
             assert_eq!(Hash::from_hex(wrong), None, "{wrong}");
         }
+    }
+
+    #[test]
+    fn peers_are_ordered_like_their_bytes() {
+        let ids = (0..32).rev().map(|set| NodeId(std::array::from_fn(|at| u8::from(at == set))));
+        assert!(ids.is_sorted_by(|a, b| a < b));
     }
 
     #[test]

@@ -104,7 +104,7 @@ impl Plan {
     /// The shard whose checkpoints the lowest shards read, when the run has one.
     pub fn feedback_shard(&self) -> Option<ShardId> {
         let top = self.layers.len().checked_sub(1).filter(|top| self.feedback && *top > 0)?;
-        self.shards_of(top).first().copied()
+        self.shards_of(top).next()
     }
 
     /// Whether a shard's changes are merged. Tables of labels have no mean.
@@ -176,23 +176,23 @@ impl Plan {
         self.layers.get(self.layer(shard)).map_or(1, |layer| layer.step_cost.max(1))
     }
 
-    pub(crate) fn shards_of(&self, layer: usize) -> Vec<ShardId> {
+    pub(crate) fn shards_of(&self, layer: usize) -> impl ExactSizeIterator<Item = ShardId> + use<> {
         let first: u16 = self.layers.iter().take(layer).map(|plan| plan.shards).sum();
         let count = self.layers.get(layer).map_or(0, |plan| plan.shards);
-        (first..first + count).map(ShardId).collect()
+        (first..first + count).map(ShardId)
     }
 
     /// The shards whose activation batches `shard` reads: all of the layer below, none at the bottom.
     pub fn inputs(&self, shard: ShardId) -> Vec<ShardId> {
         match self.layer(shard) {
             0 => Vec::new(),
-            layer => self.shards_of(layer - 1),
+            layer => self.shards_of(layer - 1).collect(),
         }
     }
 
     /// The shards that read `shard`'s activation batches: all of the layer above, none at the top.
     pub fn readers(&self, shard: ShardId) -> Vec<ShardId> {
-        self.shards_of(self.layer(shard) + 1)
+        self.shards_of(self.layer(shard) + 1).collect()
     }
 
     /// Whether a checkpoint is due after `done` steps.

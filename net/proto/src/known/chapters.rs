@@ -12,8 +12,7 @@ use crate::{Lease, NodeId, ShardId, Task};
 impl Known {
     /// The chapters that are not over in every shard.
     pub(crate) fn open_chapters(&self) -> Range<u64> {
-        let lowest = self.plan.shards().filter(|shard| self.plan.inputs(*shard).is_empty());
-        let start = lowest.map(|shard| self.start(shard)).min().unwrap_or(0);
+        let start = self.plan.shards_of(0).map(|shard| self.start(shard)).min().unwrap_or(0);
         let end = self.plan.chapters();
         let first = if start >= self.plan.steps { end } else { self.plan.chapter_of(start) };
         first..end
@@ -160,7 +159,7 @@ impl Known {
         let next = last.and_then(|last| (last..self.plan.chapters()).find(is_free));
         let start = next.map(|chapter| self.plan.chapter_start(chapter));
         start.map_or_else(Vec::new, |start| {
-            self.plan.shards_of(0).into_iter().map(|shard| (shard, start)).collect()
+            self.plan.shards_of(0).map(|shard| (shard, start)).collect()
         })
     }
 

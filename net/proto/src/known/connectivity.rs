@@ -103,7 +103,7 @@ impl Known {
     /// The shards that exchange tables with `shard`.
     fn table_mates(&self, shard: ShardId) -> Vec<ShardId> {
         match self.plan.feedback_shard() {
-            Some(feedback) if feedback == shard => self.plan.shards_of(0),
+            Some(feedback) if feedback == shard => self.plan.shards_of(0).collect(),
             Some(feedback) if self.plan.layer(shard) == 0 => vec![feedback],
             _ => Vec::new(),
         }
@@ -136,8 +136,11 @@ impl Known {
         // Evaluated lazily: this is a hot path, and peers are rarely avoided.
         let reads = |id: NodeId| {
             let is_feedback = self.plan.feedback_shard() == Some(shard);
-            let readers =
-                if is_feedback { self.plan.shards_of(0) } else { self.plan.readers(shard) };
+            let readers = if is_feedback {
+                self.plan.shards_of(0).collect()
+            } else {
+                self.plan.readers(shard)
+            };
             readers.into_iter().any(|reader| self.owner(reader) == Some(id))
         };
         let told = self.members.iter().filter(|(id, it)| !it.avoids.is_empty() && reads(*id));

@@ -65,13 +65,9 @@ impl Known {
 
     /// The furthest step at which `shard` may start without leaving a reader short of batches.
     fn limit(&self, shard: ShardId, starts: &[u64]) -> u64 {
-        let readers = self.plan.readers(shard);
-        if readers.is_empty() {
-            return u64::MAX;
-        }
         let runs = self.runs(shard);
-        let limits = readers.into_iter();
-        let limits = limits.map(|reader| end_of_cover(&runs, self.need_from(reader, starts)));
+        let readers = self.plan.shards_of(self.plan.layer(shard) + 1);
+        let limits = readers.map(|reader| end_of_cover(&runs, self.need_from(reader, starts)));
         limits.min().unwrap_or(u64::MAX)
     }
 
@@ -119,8 +115,7 @@ impl Known {
     }
 
     fn tables_needed_from(&self, starts: &[u64]) -> impl Iterator<Item = u64> + '_ {
-        let lowest = self.plan.shards_of(0).into_iter();
-        let lowest = lowest.map(|shard| self.need_from(shard, starts));
+        let lowest = self.plan.shards_of(0).map(|shard| self.need_from(shard, starts));
         self.plan.tables_from(lowest.min().unwrap_or(0))
     }
 
@@ -163,8 +158,7 @@ impl Known {
         let from = if self.owner(feedback) == Some(self.me) {
             self.tables_needed().next()
         } else {
-            let lowest = self.plan.shards_of(0).into_iter();
-            let lowest = lowest.filter(|shard| self.own.job(*shard).is_some());
+            let lowest = self.plan.shards_of(0).filter(|shard| self.own.job(*shard).is_some());
             let lowest = lowest.map(|shard| self.need(shard)).min();
             lowest.and_then(|step| self.plan.tables_from(step).next())
         };

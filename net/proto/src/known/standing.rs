@@ -85,8 +85,9 @@ impl Known {
     /// The peers with room for replicas, perhaps including this one.
     pub(crate) fn replica_hosts(&self) -> impl Iterator<Item = NodeId> + '_ {
         let others = self.keepers().filter(|(_, member)| !member.kept.full).map(|(id, _)| id);
-        let takes = self.role == Role::Worker && !self.kept().full;
-        others.filter(|id| self.standing(*id).is_reachable).chain(takes.then_some(self.me))
+        let me =
+            std::iter::once(self.me).filter(|_| self.role == Role::Worker && !self.kept().full);
+        others.filter(|id| self.standing(*id).is_reachable).chain(me)
     }
 
     /// How many peers should hold each checkpoint: its maker and the replicas, as far as there is room.

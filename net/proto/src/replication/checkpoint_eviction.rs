@@ -2,6 +2,7 @@
 //!
 //! Rule: a checkpoint is kept while any shard could have to resume from it, whichever peer is lost.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use crate::known::Known;
@@ -63,7 +64,7 @@ fn floors(known: &Known, needed: &[u64], copies: usize) -> Vec<u64> {
         floor[usize::from(shard.0)] = if is_over { limit } else { stable() };
     }
     if let Some(feedback) = plan.feedback_shard() {
-        let lowest = plan.shards_of(0).into_iter().map(|shard| floor[usize::from(shard.0)]);
+        let lowest = plan.shards_of(0).map(|shard| floor[usize::from(shard.0)]);
         let first = lowest.min().and_then(|step| plan.tables_from(step).next());
         let own = floor[usize::from(feedback.0)];
         floor[usize::from(feedback.0)] = first.map_or(own, |first| first.min(own));
@@ -85,9 +86,11 @@ fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
     };
     let is_unscored =
         |step: &u64| plan.epochs_ending(*step).any(|epoch| !known.scores().contains_key(&epoch));
-    let steps: BTreeSet<u64> = known.checkpoints().held_by(me).map(|c| c.step).collect();
-    let unscored = steps.into_iter().filter(is_unscored).filter(can_be_scored);
-    let pinned: Vec<u64> = unscored.take(MAX_UNSCORED).collect();
+    let pinned = LazyCell::new(|| {
+        let steps: BTreeSet<u64> = known.checkpoints().held_by(me).map(|c| c.step).collect();
+        let unscored = steps.into_iter().filter(is_unscored).filter(can_be_scored);
+        unscored.take(MAX_UNSCORED).collect::<Vec<u64>>()
+    });
     // A worker rebuilds later checkpoints from its newest.
     let makes = plan.merged && known.role() == Role::Worker;
     let newest = |shard| {

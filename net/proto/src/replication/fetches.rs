@@ -182,10 +182,10 @@ fn routes<'a>(known: &Known, cells: impl Iterator<Item = &'a Cell>) -> BTreeSet<
         // Means are checked against the accepted checkpoint.
         let unknown = if known.audits_enabled() { 0 } else { u64::MAX };
         let most = entry.map_or(unknown, |entry| entry.checkpoint.blob.size);
-        let route = known.route(shard, step, most).filter(|_| !known.holds(shard, step));
+        let route = known.route(shard, step, most);
         route.is_some_and(|(_, mut chapters)| chapters.all(|it| known.has_change(it, shard, None)))
     };
-    cells.copied().filter(can).collect()
+    cells.copied().filter(|&(shard, step)| !known.holds(shard, step)).filter(can).collect()
 }
 
 #[cfg(test)]

@@ -58,7 +58,8 @@ pub(crate) fn rescues(known: &Known) -> Vec<(BlobRef, NodeId)> {
 
 /// The checkpoints that it is this peer's turn to replicate. Shards with the most work at risk come first.
 pub(crate) fn copy_duties(known: &Known, shortages: &Shortages) -> Vec<(ShardId, u64)> {
-    if known.role() != Role::Worker {
+    let mut lacking = worth_copies(known).filter(|it| !it.holders.contains(&known.me())).peekable();
+    if known.role() != Role::Worker || lacking.peek().is_none() {
         return Vec::new();
     }
     let (wanted, replica_hosts) =
@@ -66,7 +67,7 @@ pub(crate) fn copy_duties(known: &Known, shortages: &Shortages) -> Vec<(ShardId,
     // Leaving holders do not count.
     let stays = |id: &&NodeId| known.members().get(**id).is_none_or(|member| !member.leaving);
     let anyone_cut = anyone_is_cut(known);
-    let mine = worth_copies(known).filter(|entry| {
+    let mine = lacking.filter(|entry| {
         // The next chapter's owner fetches it anyway.
         let taker = known.next_owner_at(entry.checkpoint.step);
         let taker = taker.filter(|id| !entry.holders.contains(id));

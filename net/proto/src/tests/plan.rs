@@ -98,7 +98,7 @@ fn a_checkpoint_is_of_a_shard_and_an_end_that_the_run_has() {
 #[test]
 fn an_unknown_shard_has_a_cost_and_no_inputs() {
     let mut plan = plan();
-    assert_eq!((plan.layer(ShardId(9)), plan.shards_of(9)), (2, vec![]));
+    assert_eq!((plan.layer(ShardId(9)), plan.shards_of(9).collect::<Vec<_>>()), (2, vec![]));
     plan.layers[1].step_cost = 0;
     assert_eq!([0, 1, 9].map(|shard| plan.cost(ShardId(shard))), [10, 1, 10]);
     plan.layers.clear();

@@ -52,7 +52,7 @@ impl Auditor {
             let start = plan.chapter_start(plan.chapter_ending(end.step));
             let find =
                 |shard| valid.clone().find(|it| (it.shard, it.step) == (shard, start)).copied();
-            let starts = plan.shards_of(0).into_iter().filter(|_| start > 0).map(find);
+            let starts = plan.shards_of(0).filter(|_| start > 0).map(find);
             Some((*end, starts.collect::<Option<Vec<_>>>()?))
         };
         let mut own = valid.clone().filter(|it| it.by == from).filter(is_ahead);

@@ -151,6 +151,7 @@ impl Checkpoints {
                 if is_false && entry.holders.contains(&me) {
                     held.push(entry.checkpoint.blob.hash);
                 }
+                self.updates += u64::from(is_false);
                 !is_false
             });
         }

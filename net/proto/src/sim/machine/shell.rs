@@ -116,10 +116,13 @@ impl Shells {
         let stage = &mut self.stage;
         let (now, name) = (stage.now(), (stage.nodes[node].machine, stage.nodes[node].id));
         stage.trace.line(now, Some(name), format_args!("<- {input:?}"));
-        // Snapshots are expensive, so they are checked only at a new owner or a broadcast.
+        // Snapshots are expensive, so they are checked only at a new owner or a heartbeat.
         let mut looks = false;
         for output in stage.nodes[node].handle(input, now) {
-            looks |= matches!(output, Output::Notify(Notice::Owner(_)) | Output::Broadcast(_));
+            looks |= matches!(
+                output,
+                Output::Notify(Notice::Owner(_)) | Output::Broadcast(Message::Heartbeat(_))
+            );
             self.check(node, &output)?;
             self.carry_out(node, output)?;
         }
