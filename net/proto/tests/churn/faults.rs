@@ -3,7 +3,7 @@
 use ffp2p_proto::Role;
 use ffp2p_proto::sim::{Fault, Scenario, When, World};
 
-use crate::support::{all_return, any_fault, draws, each, late};
+use crate::support::{all_return, any_fault, chosen, draws, each, late};
 
 /// The simulated cost of scoring an epoch, in training steps.
 const SCORING_STEPS: u64 = 10;
@@ -216,7 +216,7 @@ fn anything_goes() {
 
 #[test]
 fn the_same_seed_is_the_same_run() {
-    for seed in 0..10 {
+    for seed in chosen(10) {
         let rng = &mut draws(seed);
         let mut scenario = Scenario::drawn(seed, 3);
         for _ in 0..3 {

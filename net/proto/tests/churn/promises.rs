@@ -110,6 +110,7 @@ fn a_joint_start_costs_no_more_messages_a_peer_among_many() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn sixteen_machines_on_a_narrow_link_beat_one() {
     let runs = each("sixteen_machines_on_a_narrow_link_beat_one", 1, |seed| {
         let mut scenario = run(seed, 16, (8, 60), 4);
@@ -126,6 +127,7 @@ fn sixteen_machines_on_a_narrow_link_beat_one() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn eighty_machines_with_64_links_each_finish() {
     const MACHINES: usize = 80;
     each("eighty_machines_with_64_links_each_finish", 1, |seed| {

@@ -29,21 +29,23 @@ fn number(name: &str) -> Option<u64> {
 /// Fails with the seeds for which a test does not hold, the first one's reason, and how to replay it.
 fn fail(name: &str, first: &str, seeds: &[u64]) -> ! {
     panic!(
-        "{first}\n{} failed: {seeds:?}\nreplay: SEED={} cargo test -p ffp2p-proto --test churn {name}",
+        "{first}\n{} failed: {seeds:?}\nreplay: SEED={} cargo test -p ffp2p-proto --test churn {name} -- --include-ignored",
         seeds.len(),
         seeds[0],
     )
 }
 
-/// Runs the seeds of a test, or the one that the environment names.
+/// The seeds to run, of a test that has `all`.
+pub(crate) fn chosen(all: u64) -> std::ops::Range<u64> {
+    let count = if number("FFP2P_LONG_TESTS") == Some(1) { all } else { all.div_ceil(SHORT_PART) };
+    number("SEED").map_or(0..number("SEEDS").unwrap_or(count), |seed| seed..seed + 1)
+}
+
+/// Runs a scenario for each chosen seed.
 pub(crate) fn each(name: &'static str, seeds: u64, scenario: impl Fn(u64) -> Scenario) -> Runs {
-    let seeds =
-        if number("FFP2P_LONG_TESTS") == Some(1) { seeds } else { seeds.div_ceil(SHORT_PART) };
-    let only = number("SEED");
-    let lines = only.map(|_| number("LINES").map_or(LINES, |lines| lines as usize));
-    let seeds = only.map_or(0..number("SEEDS").unwrap_or(seeds), |seed| seed..seed + 1);
+    let lines = number("SEED").map(|_| number("LINES").map_or(LINES, |lines| lines as usize));
     let (mut runs, mut bad) = (Vec::new(), Vec::new());
-    for seed in seeds {
+    for seed in chosen(seeds) {
         match World::new(scenario(seed), lines).run() {
             Ok(report) => runs.push((seed, report)),
             Err(failure) => bad.push(failure),

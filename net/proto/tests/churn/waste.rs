@@ -90,6 +90,7 @@ fn any_two_of_four_resume_from_the_last_chapters() {
 
 /// A fifth machine gets all its shards at one chapter's end, and makes up for that interruption.
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_newcomer_soon_makes_a_run_faster() {
     let layer = LayerPlan { shards: 8, step_cost: 3_000 };
     let plan =
