@@ -15,7 +15,9 @@ use libp2p::StreamProtocol;
 use libp2p::request_response;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use crate::wire::frames::{Answer, Codec, Request};
+use crate::wire::frames::{
+    Answer, Request, read_answer, read_request, write_answer, write_request,
+};
 use crate::wire::limits::MAX_CHUNK;
 
 /// Bytes of a blob that go at once.
@@ -237,38 +239,38 @@ impl request_response::Codec for PacedCodec {
     type Request = Request;
     type Response = Answer;
 
-    async fn read_request<T>(&mut self, name: &StreamProtocol, io: &mut T) -> io::Result<Request>
+    async fn read_request<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Request>
     where
         T: AsyncRead + Unpin + Send,
     {
-        Codec.read_request(name, io).await
+        read_request(io).await
     }
 
-    async fn read_response<T>(&mut self, name: &StreamProtocol, io: &mut T) -> io::Result<Answer>
+    async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Answer>
     where
         T: AsyncRead + Unpin + Send,
     {
         match self.0.inward() {
-            Some(lane) => Codec.read_response(name, &mut Paced::new(io, lane)).await,
-            None => Codec.read_response(name, io).await,
+            Some(lane) => read_answer(&mut Paced::new(io, lane)).await,
+            None => read_answer(io).await,
         }
     }
 
     async fn write_request<T>(
         &mut self,
-        name: &StreamProtocol,
+        _: &StreamProtocol,
         io: &mut T,
         request: Request,
     ) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
-        Codec.write_request(name, io, request).await
+        write_request(io, request).await
     }
 
     async fn write_response<T>(
         &mut self,
-        name: &StreamProtocol,
+        _: &StreamProtocol,
         io: &mut T,
         answer: Answer,
     ) -> io::Result<()>
@@ -276,11 +278,11 @@ impl request_response::Codec for PacedCodec {
         T: AsyncWrite + Unpin + Send,
     {
         let Some(lane) = self.0.outward() else {
-            return Codec.write_response(name, io, answer).await;
+            return write_answer(io, answer).await;
         };
         match lane.begin(answer.payload()) {
-            Some(_begun) => Codec.write_response(name, &mut Paced::new(io, lane), answer).await,
-            None => Codec.write_response(name, io, Answer::Busy).await,
+            Some(_begun) => write_answer(&mut Paced::new(io, lane), answer).await,
+            None => write_answer(io, Answer::Busy).await,
         }
     }
 }

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use ffp2p_proto::Hash;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::StreamProtocol;
-use libp2p::request_response;
 
 use crate::wire::limits::{MAX_ABOUT, MAX_CHUNK, MAX_MESSAGE, MAX_PARTS, MAX_SPEC};
 
@@ -93,10 +92,6 @@ impl Answer {
         }
     }
 }
-
-/// Reads and writes the frames.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Codec;
 
 fn invalid(what: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what.into())
@@ -205,109 +200,87 @@ async fn write_bytes<T: AsyncWrite + Unpin>(
     io.write_all(bytes).await
 }
 
-impl request_response::Codec for Codec {
-    type Protocol = StreamProtocol;
-    type Request = Request;
-    type Response = Answer;
+pub(crate) async fn read_request<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<Request> {
+    let [tag] = read_array(io).await?;
+    let run = Hash(read_array(io).await?);
+    let kind = match tag {
+        0 => RequestKind::Message(read_bytes(io, MAX_MESSAGE).await?),
+        1 => RequestKind::Blobs(read_wanted(io).await?),
+        2 => RequestKind::Spec,
+        3 => RequestKind::Peers,
+        4 => RequestKind::Flush,
+        other => return Err(invalid(format!("unknown request {other}"))),
+    };
+    Ok(Request { run, kind })
+}
 
-    async fn read_request<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Request>
-    where
-        T: AsyncRead + Unpin + Send,
-    {
-        let [tag] = read_array(io).await?;
-        let run = Hash(read_array(io).await?);
-        let kind = match tag {
-            0 => RequestKind::Message(read_bytes(io, MAX_MESSAGE).await?),
-            1 => RequestKind::Blobs(read_wanted(io).await?),
-            2 => RequestKind::Spec,
-            3 => RequestKind::Peers,
-            4 => RequestKind::Flush,
-            other => return Err(invalid(format!("unknown request {other}"))),
-        };
-        Ok(Request { run, kind })
-    }
+pub(crate) async fn read_answer<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<Answer> {
+    let [tag] = read_array(io).await?;
+    Ok(match tag {
+        0 => Answer::Ack,
+        1 => Answer::Parts(read_parts(io).await?),
+        2 => Answer::Spec {
+            spec: read_bytes(io, MAX_SPEC).await?,
+            about: read_bytes(io, MAX_ABOUT).await?,
+        },
+        3 => Answer::Peers(read_bytes(io, MAX_MESSAGE).await?),
+        4 => Answer::NotFound,
+        5 => Answer::Busy,
+        6 => Answer::OtherRun,
+        other => return Err(invalid(format!("unknown answer {other}"))),
+    })
+}
 
-    async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Answer>
-    where
-        T: AsyncRead + Unpin + Send,
-    {
-        let [tag] = read_array(io).await?;
-        Ok(match tag {
-            0 => Answer::Ack,
-            1 => Answer::Parts(read_parts(io).await?),
-            2 => Answer::Spec {
-                spec: read_bytes(io, MAX_SPEC).await?,
-                about: read_bytes(io, MAX_ABOUT).await?,
-            },
-            3 => Answer::Peers(read_bytes(io, MAX_MESSAGE).await?),
-            4 => Answer::NotFound,
-            5 => Answer::Busy,
-            6 => Answer::OtherRun,
-            other => return Err(invalid(format!("unknown answer {other}"))),
-        })
-    }
-
-    async fn write_request<T>(
-        &mut self,
-        _: &StreamProtocol,
-        io: &mut T,
-        Request { run, kind }: Request,
-    ) -> io::Result<()>
-    where
-        T: AsyncWrite + Unpin + Send,
-    {
-        let tag = match &kind {
-            RequestKind::Message(_) => 0,
-            RequestKind::Blobs(_) => 1,
-            RequestKind::Spec => 2,
-            RequestKind::Peers => 3,
-            RequestKind::Flush => 4,
-        };
-        io.write_all(&[tag]).await?;
-        io.write_all(&run.0).await?;
-        match kind {
-            RequestKind::Message(bytes) => write_bytes(io, &bytes, MAX_MESSAGE).await,
-            RequestKind::Blobs(parts) => {
-                io.write_all(&[count_of(&parts)?]).await?;
-                for Part { hash, offset, len } in parts {
-                    io.write_all(&hash.0).await?;
-                    io.write_all(&offset.to_be_bytes()).await?;
-                    io.write_all(&len.to_be_bytes()).await?;
-                }
-                Ok(())
+pub(crate) async fn write_request<T: AsyncWrite + Unpin>(
+    io: &mut T,
+    Request { run, kind }: Request,
+) -> io::Result<()> {
+    let tag = match &kind {
+        RequestKind::Message(_) => 0,
+        RequestKind::Blobs(_) => 1,
+        RequestKind::Spec => 2,
+        RequestKind::Peers => 3,
+        RequestKind::Flush => 4,
+    };
+    io.write_all(&[tag]).await?;
+    io.write_all(&run.0).await?;
+    match kind {
+        RequestKind::Message(bytes) => write_bytes(io, &bytes, MAX_MESSAGE).await,
+        RequestKind::Blobs(parts) => {
+            io.write_all(&[count_of(&parts)?]).await?;
+            for Part { hash, offset, len } in parts {
+                io.write_all(&hash.0).await?;
+                io.write_all(&offset.to_be_bytes()).await?;
+                io.write_all(&len.to_be_bytes()).await?;
             }
-            RequestKind::Spec | RequestKind::Peers | RequestKind::Flush => Ok(()),
+            Ok(())
         }
+        RequestKind::Spec | RequestKind::Peers | RequestKind::Flush => Ok(()),
     }
+}
 
-    async fn write_response<T>(
-        &mut self,
-        _: &StreamProtocol,
-        io: &mut T,
-        answer: Answer,
-    ) -> io::Result<()>
-    where
-        T: AsyncWrite + Unpin + Send,
-    {
-        let tag = match &answer {
-            Answer::Ack => 0,
-            Answer::Parts(_) => 1,
-            Answer::Spec { .. } => 2,
-            Answer::Peers(_) => 3,
-            Answer::NotFound => 4,
-            Answer::Busy => 5,
-            Answer::OtherRun => 6,
-        };
-        io.write_all(&[tag]).await?;
-        match answer {
-            Answer::Parts(parts) => write_parts(io, &parts).await,
-            Answer::Spec { spec, about } => {
-                write_bytes(io, &spec, MAX_SPEC).await?;
-                write_bytes(io, &about, MAX_ABOUT).await
-            }
-            Answer::Peers(bytes) => write_bytes(io, &bytes, MAX_MESSAGE).await,
-            Answer::Ack | Answer::NotFound | Answer::Busy | Answer::OtherRun => Ok(()),
+pub(crate) async fn write_answer<T: AsyncWrite + Unpin>(
+    io: &mut T,
+    answer: Answer,
+) -> io::Result<()> {
+    let tag = match &answer {
+        Answer::Ack => 0,
+        Answer::Parts(_) => 1,
+        Answer::Spec { .. } => 2,
+        Answer::Peers(_) => 3,
+        Answer::NotFound => 4,
+        Answer::Busy => 5,
+        Answer::OtherRun => 6,
+    };
+    io.write_all(&[tag]).await?;
+    match answer {
+        Answer::Parts(parts) => write_parts(io, &parts).await,
+        Answer::Spec { spec, about } => {
+            write_bytes(io, &spec, MAX_SPEC).await?;
+            write_bytes(io, &about, MAX_ABOUT).await
         }
+        Answer::Peers(bytes) => write_bytes(io, &bytes, MAX_MESSAGE).await,
+        Answer::Ack | Answer::NotFound | Answer::Busy | Answer::OtherRun => Ok(()),
     }
 }
 

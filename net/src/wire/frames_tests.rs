@@ -3,8 +3,6 @@
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use libp2p::request_response::Codec as _;
-
 use super::*;
 use crate::wire::pinned;
 
@@ -27,13 +25,13 @@ impl AsyncRead for Trap<'_> {
 
 async fn request_bytes(request: Request) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    Codec.write_request(&PROTOCOL, &mut bytes, request).await?;
+    write_request(&mut bytes, request).await?;
     Ok(bytes)
 }
 
 async fn answer_bytes(answer: Answer) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    Codec.write_response(&PROTOCOL, &mut bytes, answer).await?;
+    write_answer(&mut bytes, answer).await?;
     Ok(bytes)
 }
 
@@ -85,7 +83,7 @@ async fn requests_read_back_as_they_were() {
     let full = Request { run: Hash([1; 32]), kind: full };
     for request in requests().into_iter().map(|(_, it)| it).chain([full]) {
         let bytes = request_bytes(request.clone()).await.unwrap();
-        let read = Codec.read_request(&PROTOCOL, &mut bytes.as_slice()).await.unwrap();
+        let read = read_request(&mut bytes.as_slice()).await.unwrap();
         assert_eq!(read, request);
     }
 }
@@ -97,7 +95,7 @@ async fn answers_read_back_as_they_were() {
     let more = [full, Answer::Parts(Vec::new())];
     for answer in answers().into_iter().map(|(_, it)| it).chain(more) {
         let bytes = answer_bytes(answer.clone()).await.unwrap();
-        let read = Codec.read_response(&PROTOCOL, &mut bytes.as_slice()).await.unwrap();
+        let read = read_answer(&mut bytes.as_slice()).await.unwrap();
         assert_eq!(read, answer);
     }
 }
@@ -106,7 +104,7 @@ async fn answers_read_back_as_they_were() {
 async fn an_oversize_message_is_refused_by_its_length() {
     let mut frame = vec![0; 33];
     frame.extend_from_slice(&u32::try_from(MAX_MESSAGE + 1).unwrap().to_be_bytes());
-    let error = Codec.read_request(&PROTOCOL, &mut Trap(&frame)).await.unwrap_err();
+    let error = read_request(&mut Trap(&frame)).await.unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::InvalidData);
 }
 
@@ -118,7 +116,7 @@ async fn oversize_answers_are_refused_by_their_length() {
     {
         let mut frame = start.to_vec();
         frame.extend_from_slice(&u32::try_from(max + 1).unwrap().to_be_bytes());
-        let error = Codec.read_response(&PROTOCOL, &mut Trap(&frame)).await.unwrap_err();
+        let error = read_answer(&mut Trap(&frame)).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
     }
 }
@@ -126,17 +124,17 @@ async fn oversize_answers_are_refused_by_their_length() {
 #[tokio::test]
 async fn too_many_parts_or_bytes_at_once_are_refused() {
     let count = u8::try_from(MAX_PARTS + 1).unwrap();
-    let error = Codec.read_response(&PROTOCOL, &mut Trap(&[1, count])).await.unwrap_err();
+    let error = read_answer(&mut Trap(&[1, count])).await.unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::InvalidData);
     let mut frame = [&[1][..], &[0; 32], &[count]].concat();
-    let error = Codec.read_request(&PROTOCOL, &mut Trap(&frame)).await.unwrap_err();
+    let error = read_request(&mut Trap(&frame)).await.unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::InvalidData);
     frame[33] = 2;
     for len in [MAX_CHUNK as u32, 1] {
         frame.extend_from_slice(&[0; 40]);
         frame.extend_from_slice(&len.to_be_bytes());
     }
-    let error = Codec.read_request(&PROTOCOL, &mut Trap(&frame)).await.unwrap_err();
+    let error = read_request(&mut Trap(&frame)).await.unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::InvalidData);
     let whole = Bytes::from(vec![0; MAX_CHUNK]);
     let parts = vec![Some(whole), Some(Bytes::from_static(b"x"))];
@@ -147,10 +145,10 @@ async fn too_many_parts_or_bytes_at_once_are_refused() {
 async fn a_cut_or_unknown_frame_is_an_error() {
     let whole = answer_bytes(Answer::Parts(vec![Some(Bytes::from_static(b"abc"))])).await.unwrap();
     for len in 0..whole.len() {
-        assert!(Codec.read_response(&PROTOCOL, &mut &whole[..len]).await.is_err());
+        assert!(read_answer(&mut &whole[..len]).await.is_err());
     }
-    assert!(Codec.read_response(&PROTOCOL, &mut [200_u8].as_slice()).await.is_err());
-    assert!(Codec.read_request(&PROTOCOL, &mut [200_u8; 40].as_slice()).await.is_err());
+    assert!(read_answer(&mut [200_u8].as_slice()).await.is_err());
+    assert!(read_request(&mut [200_u8; 40].as_slice()).await.is_err());
 }
 
 #[tokio::test]

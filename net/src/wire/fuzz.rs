@@ -3,10 +3,9 @@
 //! Rule: what reads as a value reads as the same value once it was written again.
 
 use futures::{executor::block_on, io::Cursor};
-use libp2p::request_response::Codec as _;
 
 use crate::wire::{
-    frames::{Codec, PROTOCOL},
+    frames::{read_answer, read_request, write_answer, write_request},
     greeting::Greeting,
     limits::MAX_MESSAGE,
     messages::{
@@ -43,18 +42,18 @@ pub fn messages(bytes: &[u8]) {
 /// # Panics
 /// If a reader does, or reads another value from what it has written.
 pub fn frames(bytes: &[u8]) {
-    let (mut codec, mut written) = (Codec, Vec::new());
-    if let Ok(request) = block_on(codec.read_request(&PROTOCOL, &mut Cursor::new(bytes))) {
+    let mut written = Vec::new();
+    if let Ok(request) = block_on(read_request(&mut Cursor::new(bytes))) {
         let sent = request.clone();
-        assert!(block_on(codec.write_request(&PROTOCOL, &mut written, sent)).is_ok());
-        let again = block_on(codec.read_request(&PROTOCOL, &mut Cursor::new(&written)));
+        assert!(block_on(write_request(&mut written, sent)).is_ok());
+        let again = block_on(read_request(&mut Cursor::new(&written)));
         assert_eq!(again.ok(), Some(request));
     }
     written.clear();
-    if let Ok(answer) = block_on(codec.read_response(&PROTOCOL, &mut Cursor::new(bytes))) {
+    if let Ok(answer) = block_on(read_answer(&mut Cursor::new(bytes))) {
         let sent = answer.clone();
-        assert!(block_on(codec.write_response(&PROTOCOL, &mut written, sent)).is_ok());
-        let again = block_on(codec.read_response(&PROTOCOL, &mut Cursor::new(&written)));
+        assert!(block_on(write_answer(&mut written, sent)).is_ok());
+        let again = block_on(read_answer(&mut Cursor::new(&written)));
         assert_eq!(again.ok(), Some(answer));
     }
 }
