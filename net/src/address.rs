@@ -104,6 +104,11 @@ pub(crate) fn socket(address: &Multiaddr) -> Option<SocketAddr> {
     }
 }
 
+/// Host and port alone, without `/p2p/ID`.
+pub(crate) fn without_id(address: Multiaddr) -> Option<Multiaddr> {
+    socket(&address).map(tcp)
+}
+
 /// An address as users see it.
 pub(crate) fn shown(address: &Multiaddr) -> String {
     socket(address).map_or_else(|| address.to_string(), |at| at.to_string())

@@ -28,7 +28,9 @@ use crate::discovery::Discovery;
 use crate::discovery::multicast::with_echo;
 use crate::discovery::rendezvous::Entry;
 use crate::discovery::report::Report;
+use crate::discovery::search::Search;
 use crate::door::dropped::Dropped;
+use crate::door::siblings::Siblings;
 use crate::error::FetchError;
 use crate::event::Event;
 use crate::exchange::broadcasts::Broadcasts;
@@ -58,6 +60,8 @@ pub(crate) struct Duties {
     pub(crate) connections: Connections,
     pub(crate) dialing: Dialing,
     pub(crate) discovery: Discovery,
+    pub(crate) search: Search,
+    pub(crate) siblings: Siblings,
     pub(crate) dropped: Dropped,
     pub(crate) paths: Paths,
     pub(crate) broadcasts: Broadcasts,
@@ -221,10 +225,10 @@ impl Duties {
                 self.announce(&id, Instant::now());
                 self.outbound.ask_for_peers(&mut self.io, &id);
             }
-            Introduction::OtherRun(run) => self.discovery.other_run(run),
+            Introduction::OtherRun(run) => self.search.other_run(run),
             Introduction::Refused(why) => {
                 if let Some(ip) = self.connections.peers().get(&id).and_then(Peer::ip) {
-                    self.discovery.refused(&[ip], ip.to_string(), &why);
+                    self.search.refused(&[ip], ip.to_string(), &why);
                 }
                 self.close(id);
             }
@@ -235,7 +239,7 @@ impl Duties {
     /// Announces a member to the owner as soon as it can be talked to.
     fn announce(&mut self, id: &PeerId, now: Instant) {
         if self.connections.announce(&mut self.io, id, now) {
-            self.discovery.found();
+            self.search.found();
         }
     }
 
@@ -257,7 +261,7 @@ impl Duties {
             tracing::info!(peer = %peer.node(), "disconnected");
             self.io.emit(Event::Disconnected(peer.node()));
             if !self.connections.peers().any_announced() {
-                self.discovery.lost_all(now);
+                self.search.lost_all(now);
             }
         }
     }
@@ -274,7 +278,10 @@ impl Duties {
 
     fn on_heard(&mut self, found: Vec<(PeerId, Multiaddr)>) {
         let now = Instant::now();
-        self.discovery.on_heard(&mut self.dialing, found, now);
+        for (peer, address) in found {
+            self.search.heard(peer);
+            self.dialing.add_found(peer, Via::Mdns, Some(address).filter(is_dialable), now);
+        }
         self.dial_due(now);
     }
 
@@ -282,7 +289,10 @@ impl Duties {
     pub(crate) fn on_neighbours(&mut self, entries: Vec<Entry>) {
         let now = Instant::now();
         let swarm = &self.connections.peers().own().swarm;
-        self.discovery.on_neighbours(&mut self.dialing, swarm, entries, now);
+        self.search.neighbours(entries.len());
+        for entry in entries.into_iter().filter(|entry| entry.swarm == *swarm) {
+            self.dialing.add_found(entry.peer, Via::Rendezvous, entry.nearest(), now);
+        }
         self.dial_due(now);
     }
 
@@ -304,8 +314,8 @@ impl Duties {
         let addresses = listening::addresses(&self.io.swarm);
         let peers = self.connections.peers();
         let everywhere = self.listening.is_everywhere();
-        let report = self.discovery.report(peers.own(), addresses, everywhere, &self.dialing);
-        let met = |id: PeerId| peers.get(&id)?.met(self.discovery.has_heard(&id));
+        let report = self.search.report(peers.own(), addresses, everywhere, &self.dialing);
+        let met = |id: PeerId| peers.get(&id)?.met(self.search.has_heard(&id));
         Report { met: peers.ids().into_iter().filter_map(met).collect(), ..report }
     }
 
@@ -339,7 +349,7 @@ impl Duties {
         for id in self.connections.peers().ids() {
             self.announce(&id, now);
         }
-        for id in self.connections.without_subscription(now) {
+        for id in self.connections.peers().without_subscription(now) {
             tracing::warn!(peer = %id, "its gossip subscription was lost; connecting again");
             self.close(id);
         }
@@ -354,7 +364,7 @@ impl Duties {
         if round(ticks, REMEMBER).is_some() {
             self.remember();
         }
-        if self.discovery.speak_up(now) {
+        if self.search.speak_up(now) {
             let report = self.report();
             self.io.work.spawn_blocking(move || {
                 Done::Events(vec![Event::Alone(Box::new(with_echo(report)))])
@@ -367,16 +377,6 @@ impl Duties {
         if let Some(save) = self.discovery.remember(self.connections.peers()) {
             self.io.work.spawn_blocking(move || Done::Saved(save()));
         }
-    }
-
-    /// Has every member confirm that the messages sent before have left.
-    pub(crate) fn flush(&mut self) {
-        self.outbound.flush(&mut self.io, self.connections.peers());
-    }
-
-    /// Whether messages are still on their way.
-    pub(crate) fn has_messages_on_the_way(&self) -> bool {
-        self.outbound.has_messages_on_the_way()
     }
 }
 

@@ -73,9 +73,9 @@ async fn work(duties: &mut Duties, commands: &mut Commands) {
 /// that was begun.
 async fn finish(mut duties: Duties) {
     duties.remember();
-    duties.flush();
+    duties.outbound.flush(&mut duties.io, duties.connections.peers());
     let deadline = Instant::now() + FLUSH;
-    while duties.has_messages_on_the_way()
+    while duties.outbound.has_messages_on_the_way()
         && let Ok(event) =
             tokio::time::timeout_at(deadline, duties.io.swarm.select_next_some()).await
     {

@@ -14,6 +14,7 @@ use crate::connection::connections::Connections;
 use crate::connection::dialing::Dialing;
 use crate::connection::listening::Listening;
 use crate::discovery::Discovery;
+use crate::discovery::search::Search;
 use crate::dispatch::Duties;
 use crate::door::dropped::Dropped;
 use crate::door::siblings::Siblings;
@@ -74,9 +75,10 @@ pub async fn spawn(
         .map_err(|error| StartError::Setup(error.to_string()))?;
     let limit = Limit::new(config.limit_mbit);
     let (mut swarm, mdns_error) = behaviour::swarm(key, &greeting, door, config.mdns, &limit)?;
-    let discovery = Discovery::start(&config, peer, &greeting, mdns_error).await?;
+    let discovery = Discovery::start(&config, peer, &greeting).await?;
     let mut dialing = Dialing::new(peer);
     let now = Instant::now();
+    let mdns = config.mdns.then(|| mdns_error.map_or(Ok(()), Err));
     dialing.begin_at(now + config.patience);
     given.into_iter().for_each(|(text, target)| dialing.add_given(text, target, now));
     discovery.remembered().for_each(|address| dialing.add_remembered(address.clone(), now));
@@ -89,7 +91,9 @@ pub async fn spawn(
         listening,
         dialing,
         broadcasts: Broadcasts::new(own, behaviour::topic(&greeting)),
-        connections: Connections::new(greeting, siblings),
+        connections: Connections::new(greeting),
+        search: Search::new(mdns, config.rendezvous, run.is_some(), now),
+        siblings,
         inbound: Inbound::new(config.run, blobs),
         outbound: Outbound::new(run, limit.part()),
         discovery,

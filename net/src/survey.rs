@@ -62,16 +62,16 @@ pub async fn survey(
     let config = Config { run: None, ..config };
     let (handle, mut events) = spawn(config, Arc::new(NoBlobs)).await?;
     let mut seen = Seen { found: Vec::new(), failed: None, late: None };
-    seen.collect(&handle, &mut events, (deadline, further)).await;
+    seen.collect(&handle, &mut events, deadline, further).await;
     let mut report = handle.report().await;
     if seen.found.is_empty() && report.as_ref().is_some_and(Report::expects_answers) {
         let mut deadline = Instant::now() + ANSWERING;
-        if let Some(late) = seen.late.take()
-            && seen.ask(&handle, late, deadline).await
+        if let Some((peer, run)) = seen.late.take()
+            && seen.ask(&handle, peer, run, deadline).await
         {
             deadline = deadline.min(Instant::now() + further);
         }
-        seen.collect(&handle, &mut events, (deadline, further)).await;
+        seen.collect(&handle, &mut events, deadline, further).await;
         report = handle.report().await;
     }
     handle.shutdown().await;
@@ -108,7 +108,8 @@ impl Seen {
         &mut self,
         handle: &Handle,
         events: &mut mpsc::Receiver<Event>,
-        (mut deadline, further): (Instant, Duration),
+        mut deadline: Instant,
+        further: Duration,
     ) {
         while self.found.len() < MAX_FOUND
             && let Ok(Some(event)) = tokio::time::timeout_at(deadline, events.recv()).await
@@ -122,14 +123,14 @@ impl Seen {
                 continue;
             };
             let is_first = self.found.is_empty();
-            if self.ask(handle, (peer, run), deadline).await && is_first {
+            if self.ask(handle, peer, run, deadline).await && is_first {
                 deadline = deadline.min(Instant::now() + further);
             }
         }
     }
 
     /// Asks a peer for its run; whether it answered.
-    async fn ask(&mut self, handle: &Handle, (peer, run): (NodeId, Hash), until: Instant) -> bool {
+    async fn ask(&mut self, handle: &Handle, peer: NodeId, run: Hash, until: Instant) -> bool {
         match tokio::time::timeout_at(until, handle.fetch_spec(peer, run)).await {
             Ok(Ok(Described { spec, about })) => {
                 self.add(Found { run, spec, peer, about });

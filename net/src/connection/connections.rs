@@ -14,7 +14,6 @@ use crate::connection::dialing::Dialing;
 use crate::connection::peers::{Peer, Peers};
 use crate::connection::unreached::Via;
 use crate::door::refusal::Refusal;
-use crate::door::siblings::Siblings;
 use crate::event::Event;
 use crate::io::Io;
 use crate::wire::greeting::{Greeting, PROTOCOL_VERSION, version_in};
@@ -37,13 +36,12 @@ pub(crate) enum Introduction {
 #[derive(Debug)]
 pub(crate) struct Connections {
     peers: Peers,
-    siblings: Siblings,
 }
 
 impl Connections {
     /// No connections yet of a node that introduces itself by `own`.
-    pub(crate) fn new(own: Greeting, siblings: Siblings) -> Self {
-        Self { peers: Peers::new(own), siblings }
+    pub(crate) fn new(own: Greeting) -> Self {
+        Self { peers: Peers::new(own) }
     }
 
     pub(crate) fn peers(&self) -> &Peers {
@@ -104,11 +102,6 @@ impl Connections {
             self.learn(dialing, id, [at.get_remote_address().clone()], now);
         }
         true
-    }
-
-    /// Whether a peer whose connection was just taken in has this machine's identity.
-    pub(crate) fn is_sibling(&self, id: &PeerId) -> bool {
-        self.siblings.take(id)
     }
 
     /// Takes in the introduction of a peer.
@@ -179,11 +172,6 @@ impl Connections {
         true
     }
 
-    /// Members that are to be connected again, because their gossip subscription was lost.
-    pub(crate) fn without_subscription(&self, now: Instant) -> Vec<PeerId> {
-        self.peers.without_subscription(now)
-    }
-
     /// Removes a peer whose last connection is gone.
     pub(crate) fn remove(&mut self, id: &PeerId) -> Option<Peer> {
         self.peers.remove(id)
@@ -250,8 +238,7 @@ mod tests {
         let run = Some(Hash([1; 32]));
         let other = Hash([2; 32]);
         let mut dialing = Dialing::new(PeerId::random());
-        let mut connections =
-            Connections::new(Greeting::new("own", "lab", run), Siblings::default());
+        let mut connections = Connections::new(Greeting::new("own", "lab", run));
         for (agent, expected) in [
             (Greeting::new("a", "lab", run).to_string(), Introduction::Member),
             (Greeting::new("b", "lab", Some(other)).to_string(), Introduction::OtherRun(other)),
@@ -282,8 +269,7 @@ mod tests {
     #[test]
     fn a_peer_without_an_ed25519_key_is_not_kept() {
         let mut dialing = Dialing::new(PeerId::random());
-        let mut connections =
-            Connections::new(Greeting::new("own", "lab", None), Siblings::default());
+        let mut connections = Connections::new(Greeting::new("own", "lab", None));
         let (id, connection) = (PeerId::random(), ConnectionId::new_unchecked(1));
         assert!(!connections.on_established(&mut dialing, id, connection, &dialed()));
         assert!(!connections.peers().contains(&id));

@@ -13,7 +13,7 @@ use std::time::Duration;
 use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
-use crate::address::{self, shown};
+use crate::address::{self, shown, without_id};
 use crate::connection::pauses::pause;
 use crate::connection::unreached::{Unreached, Via};
 use crate::wire::limits::MAX_ADDRESSES;
@@ -98,7 +98,7 @@ impl FoundPeers {
         if found.via == Via::Peer {
             found.via = via;
         }
-        for address in addresses.into_iter().filter_map(plain) {
+        for address in addresses.into_iter().filter_map(without_id) {
             if found.addresses.len() < MAX_ADDRESSES && !found.addresses.contains(&address) {
                 found.addresses.push(address);
             }
@@ -164,7 +164,7 @@ impl FoundPeers {
     /// Notes why a peer was not reached.
     pub(crate) fn failed(&mut self, peer: &PeerId, errors: Vec<(Multiaddr, String)>) {
         if let Some(found) = self.found.get_mut(peer) {
-            let known = |(at, error)| plain(at).map(|at| (at, error));
+            let known = |(at, error)| without_id(at).map(|at| (at, error));
             found.errors = errors.into_iter().filter_map(known).take(MAX_ADDRESSES).collect();
         }
     }
@@ -178,7 +178,9 @@ impl FoundPeers {
 
     /// Notes that another peer is at this address.
     pub(crate) fn not_there(&mut self, peer: &PeerId, address: Multiaddr) {
-        let (Some(found), address) = (self.found.get_mut(peer), plain(address)) else { return };
+        let (Some(found), address) = (self.found.get_mut(peer), without_id(address)) else {
+            return;
+        };
         found.addresses.retain(|at| Some(at) != address.as_ref());
         found.errors.retain(|(at, _)| Some(at) != address.as_ref());
         if found.addresses.is_empty() {
@@ -228,11 +230,6 @@ impl FoundPeers {
         all.sort_by_key(|peer| peer.via != Via::Mdns);
         all
     }
-}
-
-/// Host and port alone, without the peer's id.
-fn plain(address: Multiaddr) -> Option<Multiaddr> {
-    address::socket(&address).map(address::tcp)
 }
 
 #[cfg(test)]

@@ -226,21 +226,7 @@ mod tests {
     use crate::door::kept_out::KeptOut;
 
     fn report() -> Report {
-        Report {
-            swarm: "default".to_owned(),
-            run: None,
-            listening: vec!["10.0.0.7:4477".parse().unwrap()],
-            everywhere: true,
-            mdns: MdnsReport::Heard(0),
-            peers: Vec::new(),
-            unreached: Vec::new(),
-            rendezvous: None,
-            remembered: 0,
-            other_runs: Vec::new(),
-            met: Vec::new(),
-            refused: Vec::new(),
-            copies: Vec::new(),
-        }
+        Report { peers: Vec::new(), ..crate::discovery::report::tests::report() }
     }
 
     fn codes(report: &Report, multicast: Echo) -> Vec<&'static str> {

@@ -7,7 +7,6 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use libp2p::Multiaddr;
-use libp2p::multiaddr::Protocol;
 
 use crate::atomic_file;
 use crate::connection::fixed::MAX_REMEMBERED;
@@ -39,7 +38,10 @@ impl Remembered {
         let mut bytes = Vec::new();
         file.take(MAX_FILE_BYTES).read_to_end(&mut bytes)?;
         let text = String::from_utf8_lossy(&bytes);
-        let known = text.lines().filter_map(|line| line.parse().ok()).filter_map(plain);
+        let known = text
+            .lines()
+            .filter_map(|line| line.parse().ok())
+            .filter_map(crate::address::without_id);
         let addresses = known.take(MAX_REMEMBERED).collect();
         Ok(Self { path, addresses })
     }
@@ -79,20 +81,14 @@ fn to_text(addresses: &[Multiaddr]) -> String {
 /// `now` before the `known` ones, without repeats and within the bound.
 fn merge(now: Vec<Multiaddr>, known: &[Multiaddr]) -> Vec<Multiaddr> {
     let mut all: Vec<Multiaddr> = Vec::new();
-    for address in now.into_iter().chain(known.iter().cloned()).filter_map(plain) {
+    for address in
+        now.into_iter().chain(known.iter().cloned()).filter_map(crate::address::without_id)
+    {
         if all.len() < MAX_REMEMBERED && !all.contains(&address) {
             all.push(address);
         }
     }
     all
-}
-
-/// Host and port of an address, without the id of the peer that was there.
-fn plain(address: Multiaddr) -> Option<Multiaddr> {
-    let mut parts = address.iter();
-    let (host, port) = (parts.next()?, parts.next()?);
-    let known = matches!(host, Protocol::Ip4(_) | Protocol::Ip6(_));
-    (known && matches!(port, Protocol::Tcp(_))).then(|| Multiaddr::empty().with(host).with(port))
 }
 
 #[cfg(test)]

@@ -100,11 +100,9 @@ impl Report {
     }
 
     fn tried(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("\n  listening:   ")?;
-        if self.listening.is_empty() {
-            f.write_str("nowhere")?;
-        }
-        list(f, &self.listening)?;
+        let listening: Vec<_> = self.listening.iter().map(ToString::to_string).collect();
+        let listening = if listening.is_empty() { "nowhere" } else { &listening.join(", ") };
+        write!(f, "\n  listening:   {listening}")?;
         match &self.mdns {
             MdnsReport::Off => f.write_str("\n  mDNS:        not used")?,
             MdnsReport::Heard(1) => f.write_str("\n  mDNS:        1 peer heard")?,
@@ -131,9 +129,8 @@ impl Report {
             write!(f, "\n  remembered:  {} addresses of earlier peers dialed", self.remembered)?;
         }
         if !self.other_runs.is_empty() {
-            f.write_str("\n  other runs:  ")?;
             let short: Vec<String> = self.other_runs.iter().map(Hash::short).collect();
-            list(f, &short)?;
+            write!(f, "\n  other runs:  {}", short.join(", "))?;
         }
         for (at, why) in self.refused.iter().take(MAX_SHOWN) {
             write!(f, "\n  refused:     {at}: {why}")?;
@@ -206,21 +203,12 @@ impl fmt::Display for Report {
     }
 }
 
-fn list<T: fmt::Display>(f: &mut fmt::Formatter<'_>, items: &[T]) -> fmt::Result {
-    items.iter().enumerate().try_for_each(|(index, item)| {
-        if index > 0 {
-            f.write_str(", ")?;
-        }
-        item.fmt(f)
-    })
-}
-
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use crate::connection::unreached::Via;
 
-    fn report() -> Report {
+    pub(crate) fn report() -> Report {
         Report {
             swarm: "default".to_owned(),
             run: Some(Hash([0xab; 32])),

@@ -19,7 +19,7 @@ use crate::door::refusal::Refusal;
 use crate::wire::greeting::Greeting;
 
 /// Time after which a node that found nobody says so.
-pub const ALONE_AFTER: Duration = Duration::from_secs(10);
+const ALONE_AFTER: Duration = Duration::from_secs(10);
 
 /// Peers heard by mDNS that are counted.
 const MAX_HEARD: usize = 256;
@@ -150,6 +150,7 @@ impl Search {
             Some(Err(why)) => MdnsReport::Failed(why.clone()),
             Some(Ok(())) => MdnsReport::Heard(self.heard.len()),
         };
+        let refused: BTreeMap<_, _> = self.refused.values().cloned().collect();
         Report {
             swarm: own.swarm.clone(),
             run: own.run,
@@ -162,13 +163,7 @@ impl Search {
             remembered: dialing.remembered(),
             other_runs: self.other_runs.iter().copied().collect(),
             met: Vec::new(),
-            refused: self
-                .refused
-                .values()
-                .cloned()
-                .collect::<BTreeMap<_, _>>()
-                .into_iter()
-                .collect(),
+            refused: refused.into_iter().collect(),
             copies: self.copies.iter().copied().collect(),
         }
     }

@@ -36,13 +36,13 @@ impl Duties {
                 self.on_kept_out(&[&ips[..], &[at.ip()]].concat(), at.to_string(), why);
             }
             // The user gave the address, and was told.
-            None => drop(self.discovery.refused(&[at.ip()], at.to_string(), &Refusal::Door(why))),
+            None => drop(self.search.refused(&[at.ip()], at.to_string(), &Refusal::Door(why))),
         }
     }
 
     /// Notes that a node and this one do not let each other in.
     fn on_kept_out(&mut self, ips: &[IpAddr], at: String, why: KeptOut) {
-        if self.discovery.refused(ips, at.clone(), &Refusal::Door(why)) {
+        if self.search.refused(ips, at.clone(), &Refusal::Door(why)) {
             tracing::info!(at, "kept out: {why}");
             self.io.emit(Event::KeptOut { at, why });
         }
@@ -54,27 +54,19 @@ impl Duties {
             && let Some(why) = kept_out(error)
             && let Some(ip) = address::socket(from).map(|at| at.ip())
         {
-            match why {
-                KeptOut::NotAllowed(_)
-                | KeptOut::NotAllowedThere(_)
-                | KeptOut::Locked
-                | KeptOut::OtherSecret
-                | KeptOut::OtherVersion => {
-                    self.on_kept_out(&[ip], ip.to_string(), why);
-                }
-                // It dropped the connection, which alone proves nothing.
-                KeptOut::HungUp => {
-                    self.dropped.add(ip, why, Instant::now());
-                }
+            if why == KeptOut::HungUp {
+                self.dropped.add(ip, Instant::now());
+            } else {
+                self.on_kept_out(&[ip], ip.to_string(), why);
             }
         }
     }
 
     /// Reports the nodes that dropped a connection and have not made another.
     pub(crate) fn report_dropped(&mut self, now: Instant) {
-        for (ip, why) in self.dropped.take_due(now) {
+        for ip in self.dropped.take_due(now) {
             if !self.connections.peers().any_at(&ip) {
-                self.on_kept_out(&[ip], ip.to_string(), why);
+                self.on_kept_out(&[ip], ip.to_string(), KeptOut::HungUp);
             }
         }
     }
@@ -86,9 +78,9 @@ impl Duties {
             ip.is_loopback() || own.any(|own| own.ip() == ip)
         };
         let remote = address::socket(at.get_remote_address()).map(|at| at.ip());
-        if self.connections.is_sibling(id)
+        if self.siblings.take(id)
             && let Some(at) = remote.filter(|ip| !here(*ip))
-            && self.discovery.copied(at)
+            && self.search.copied(at)
         {
             self.io.emit(Event::CopiedIdentity { at });
         }

@@ -74,9 +74,7 @@ impl Machine {
     pub(crate) fn certify(&self, node: &PeerId) -> [u8; CERTIFICATE] {
         let signature = self.0.sign(&statement(node));
         let mut certificate = [0; CERTIFICATE];
-        let parts =
-            DOMAIN.iter().chain(&self.id().0).chain(&signature).copied().collect::<Vec<_>>();
-        certificate.copy_from_slice(&parts);
+        certificate.copy_from_slice(&[&DOMAIN[..], &self.id().0, &signature].concat());
         certificate
     }
 }

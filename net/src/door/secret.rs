@@ -8,7 +8,7 @@ use std::fmt;
 use argon2::{Algorithm, Argon2, Params, Version};
 
 /// Characters of a secret, at least.
-pub const MIN_SECRET: usize = 8;
+const MIN_SECRET: usize = 8;
 
 /// Bytes of a secret, at most.
 const MAX_SECRET: usize = 1024;

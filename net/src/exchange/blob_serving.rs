@@ -51,7 +51,8 @@ pub(crate) fn serve(
     blobs: &Arc<dyn BlobSource>,
     io: &mut Io,
     parts: Vec<Part>,
-    (to, channel): (NodeId, ResponseChannel<Answer>),
+    to: NodeId,
+    channel: ResponseChannel<Answer>,
 ) {
     if io.work.len() >= MAX_WORK {
         return io.respond(to, channel, Answer::Busy);

@@ -62,7 +62,7 @@ impl Inbound {
         let to = peer.node();
         match self.reply(io, peers, peer, request) {
             Reply::Now(answer) => io.respond(to, channel, answer),
-            Reply::Blobs(parts) => blob_serving::serve(&self.blobs, io, parts, (to, channel)),
+            Reply::Blobs(parts) => blob_serving::serve(&self.blobs, io, parts, to, channel),
         }
     }
 

@@ -3,10 +3,10 @@
 //! Rule: a bound that follows from another one is derived from it here.
 
 /// Bytes of one encoded message that goes to one peer.
-pub const MAX_MESSAGE: usize = 64 * 1024;
+pub(crate) const MAX_MESSAGE: usize = 64 * 1024;
 
 /// Bytes of one encoded message that goes to all: gossip repeats it along every link.
-pub const MAX_BROADCAST: usize = 15 * 1024;
+pub(crate) const MAX_BROADCAST: usize = 15 * 1024;
 
 /// Bytes that gossip adds to a broadcast: source, key, signature, number and topic.
 const GOSSIP_ENVELOPE: usize = 1024;
