@@ -4,58 +4,51 @@
 //! computes it gets the same bytes.
 
 use bytes::Bytes;
-use ffp2p_proto::{BlobRef, Checkpoint, Hash, Recomputed};
+use ffp2p_proto::{Checkpoint, Recomputed};
 
-use super::trainer::Scorer;
+use super::trainer::{Scorer, hashed};
 use crate::{ff::Workers as _, schedule::Schedule, sequential::Sequential, spec::Checked};
 
-/// The result of a chapter, and the bytes of the checkpoints at its end.
-pub(super) type Made = (Recomputed, Vec<Bytes>);
+/// The result of a chapter, and the bytes of its final checkpoints.
+pub(super) type Outcome = (Recomputed, Vec<Bytes>);
 
-/// Trains `chapter` from the checkpoints at its start as long as `go_on` says so. `None` where it was
-/// stopped, or something at its start is not of this run.
-pub(super) fn train_again(
-    checked: &Checked,
-    chapter: u64,
-    starts: &[(Checkpoint, Bytes)],
-    scorer: &Scorer<'_>,
-    go_on: impl Fn() -> bool,
-) -> Option<Made> {
-    let schedule = Schedule::new(checked, 1).ok()?;
-    let mut run = Sequential::new(checked.spec.clone(), schedule);
-    if run.resume(starts) != checked.spec.plan().chapter_start(chapter) {
-        return None;
-    }
-    // Between two steps, training may take the machine.
-    scorer.turn();
-    let mut next = |_: &[u64]| {
-        scorer.turn();
-        go_on()
-    };
-    // What cannot be trained is no result that anything could be compared with.
-    let changes = run.chapter_with_changes(chapter, scorer, &mut next).ok()??;
-    let (ends, bytes) = run.checkpoints().into_iter().map(|(it, bytes)| (it.blob, bytes)).unzip();
-    Some((Recomputed { ends, changes }, bytes))
+/// How much of a chapter an audit recomputes.
+#[derive(Clone, Copy)]
+pub(super) enum Scope {
+    AllLayers,
+    FirstLayer,
 }
 
-/// The same for the first layer alone, from its checkpoints.
-pub(super) fn probe(
+/// Trains `chapter` from its starting checkpoints. `None` if `proceed` stopped it, training failed,
+/// or a checkpoint does not belong to this run.
+pub(super) fn recompute(
     checked: &Checked,
     chapter: u64,
+    scope: Scope,
     starts: &[(Checkpoint, Bytes)],
     scorer: &Scorer<'_>,
-    go_on: impl Fn() -> bool,
-) -> Option<Made> {
-    let run = Sequential::new(checked.spec.clone(), Schedule::new(checked, 1).ok()?);
+    proceed: impl Fn() -> bool,
+) -> Option<Outcome> {
+    let mut run = Sequential::new(checked.spec.clone(), Schedule::new(checked, 1).ok()?);
+    // Yields to training between steps.
     let next = || {
         scorer.turn();
-        go_on()
+        proceed()
     };
-    let (ends, changes) = run.first_layer(chapter, starts, scorer, &next)?;
-    let named = |bytes: Vec<u8>| {
-        (BlobRef { hash: Hash::of(&bytes), size: bytes.len() as u64 }, Bytes::from(bytes))
+    let ((ends, bytes), changes) = match scope {
+        Scope::FirstLayer => {
+            let (ends, changes) = run.first_layer(chapter, starts, scorer, &next)?;
+            (ends.into_iter().map(hashed).unzip(), changes)
+        }
+        Scope::AllLayers => {
+            if run.resume(starts) != checked.spec.plan().chapter_start(chapter) {
+                return None;
+            }
+            scorer.turn();
+            let changes = run.chapter_with_changes(chapter, scorer, &mut |_| next()).ok()??;
+            (run.checkpoints().into_iter().map(|(it, bytes)| (it.blob, bytes)).unzip(), changes)
+        }
     };
-    let (ends, bytes) = ends.into_iter().map(named).unzip();
     Some((Recomputed { ends, changes }, bytes))
 }
 
@@ -87,7 +80,9 @@ mod tests {
             for chapter in 0..2 {
                 let changes =
                     run.chapter_with_changes(chapter, &Inline, &mut |_| true).unwrap().unwrap();
-                let (made, _) = probe(&checked, chapter, &starts, &gate.scorer(), || true).unwrap();
+                let (scope, scorer) = (Scope::FirstLayer, gate.scorer());
+                let (made, _) =
+                    recompute(&checked, chapter, scope, &starts, &scorer, || true).unwrap();
                 starts = run.checkpoints()[..first].to_vec();
                 assert!(made.ends.iter().eq(starts.iter().map(|(it, _)| &it.blob)));
                 assert!(made.changes.iter().eq(changes.chunks(first).step_by(2).flatten()));
@@ -107,8 +102,8 @@ mod tests {
         for chapter in 0..3 {
             run.chapter(chapter, &Inline).unwrap();
             let ends = run.checkpoints();
-            let again = |starts: &[_], go_on: bool| {
-                train_again(&checked, chapter, starts, &gate.scorer(), || go_on)
+            let again = |starts: &[_], proceed: bool| {
+                recompute(&checked, chapter, Scope::AllLayers, starts, &gate.scorer(), || proceed)
             };
             let (made, _) = again(&starts, true).unwrap();
             assert!(made.ends.iter().eq(ends.iter().map(|(it, _)| &it.blob)));

@@ -17,7 +17,7 @@ use ffp2p_proto::{Checkpoint, Hash, Score, ShardId, Span};
 use tokio::task::{JoinError, JoinSet};
 
 use super::{
-    again::{Made, probe, train_again},
+    again::{Outcome, Scope, recompute},
     blobs::BlobStore,
     trainer::ComputeGate,
 };
@@ -39,7 +39,7 @@ pub(super) enum Finding {
     /// The store cannot read a blob that it held.
     Lost(Hash),
     /// A chapter was trained again, if it could be.
-    Audited(u64, Option<Made>),
+    Audited(u64, Option<Outcome>),
     /// The checkpoint of a shard after this many steps is not of this run.
     Unusable(ShardId, u64),
     Model(Result<Assembled, ModelError>),
@@ -150,7 +150,7 @@ impl Completion {
     }
 
     /// Trains a chapter again from these checkpoints: whole, or its first layer.
-    pub(super) fn audit(&mut self, chapter: u64, starts: Vec<Hash>, is_whole: bool) {
+    pub(super) fn audit(&mut self, chapter: u64, starts: Vec<Hash>, scope: Scope) {
         let (checked, shards) = (self.checked.clone(), starts.len());
         let (gate, cancelled) = (Arc::clone(&self.gate), Arc::clone(&self.cancelled));
         let (step, mut get) = (checked.spec.plan().chapter_start(chapter), self.reader(starts));
@@ -159,13 +159,11 @@ impl Completion {
             let starts: Option<Vec<_>> =
                 shards.map(|shard| Some(made(shard, step, get(shard)?))).collect();
             let scorer = gate.scorer();
-            let go_on = || !cancelled.load(Ordering::Relaxed);
-            let again = |starts: Vec<_>| {
-                let train = if is_whole { train_again } else { probe };
-                train(&checked, chapter, &starts, &scorer, go_on)
-            };
-            let made = starts.and_then(|starts| gate.pool().aside(|| again(starts)));
-            vec![Finding::Audited(chapter, made)]
+            let proceed = || !cancelled.load(Ordering::Relaxed);
+            let train =
+                |starts: Vec<_>| recompute(&checked, chapter, scope, &starts, &scorer, proceed);
+            let outcome = starts.and_then(|starts| gate.pool().aside(|| train(starts)));
+            vec![Finding::Audited(chapter, outcome)]
         });
     }
 

@@ -10,7 +10,6 @@ use crate::{
     events::Event,
     export::Model,
     ff::Negatives,
-    sequential::Sequential,
     spec::{Placement, Spec},
     store::{Disk, Durability},
     train::{TrainOptions, train},
@@ -25,16 +24,6 @@ const BETWEEN: u64 = 60;
 /// Blobs that are lost.
 const LOSSES: usize = 6;
 
-/// The model of a training alone.
-fn expected(checked: &Checked) -> Hash {
-    let schedule = Schedule::new(checked, 1).unwrap();
-    let mut alone = Sequential::new(checked.spec.clone(), schedule);
-    for chapter in 0..checked.spec.plan().chapters() {
-        alone.chapter(chapter, &crate::ff::Inline).unwrap();
-    }
-    Hash(*alone.network().model_hash().as_bytes())
-}
-
 /// A node that meets nobody.
 async fn node(checked: Checked) -> Node {
     node_with(checked, Settings { threads: 1, ..Settings::default() }).await
@@ -48,6 +37,12 @@ async fn node_with(checked: Checked, settings: Settings) -> Node {
     };
     let sink = Box::new(|_: &Event| ());
     Node::start(checked, network, settings, sink).await.unwrap()
+}
+
+async fn close(mut node: Node) {
+    node.shell.net.clone().shutdown().await;
+    node.answers.close();
+    node.shell.close().await.unwrap();
 }
 
 /// The model of one node alone, of whose store some blobs get lost, and how many that were.
@@ -74,9 +69,7 @@ async fn model_of_a_lossy_node(checked: Checked) -> (Option<Hash>, usize) {
     assert!(node.shell.completion.complete(ends.clone(), Vec::new()));
     let model = node.shell.completion.model();
     assert!(!node.shell.completion.complete(ends[1..].to_vec(), Vec::new()));
-    node.shell.net.clone().shutdown().await;
-    node.answers.close();
-    node.shell.close().await.unwrap();
+    close(node).await;
     (model, losing.join().unwrap())
 }
 
@@ -87,7 +80,8 @@ async fn a_store_that_loses_blobs_changes_nothing() {
         let settings = settings.chapter_steps(10).negatives(Negatives::Adaptive);
         let data = Data::open("digits:400+40").unwrap();
         let checked = settings.placement(placement).check(data).unwrap();
-        let expected = expected(&checked);
+        let options = TrainOptions { threads: 1, ..TrainOptions::default() };
+        let expected = train(&checked, options, &mut |_: &Event| ()).unwrap().hash();
         let (model, lost) = model_of_a_lossy_node(checked).await;
         assert_eq!(model, Some(expected), "{placement:?}");
         assert!(lost > 0, "{placement:?}: nothing was lost");
@@ -106,9 +100,7 @@ async fn a_machine_that_rounds_otherwise_takes_no_work() {
         let mut node = node(Checked { spec, data: data.clone(), start: None }).await;
         node.obey(Control::Resume).unwrap();
         assert_eq!(node.state.snapshot().peers[0].role, role);
-        node.shell.net.clone().shutdown().await;
-        node.answers.close();
-        node.shell.close().await.unwrap();
+        close(node).await;
     }
 }
 
@@ -124,9 +116,7 @@ async fn scoring_that_the_end_of_the_node_cuts_short_finds_nothing() {
     completion.cancel();
     completion.score(1, vec![Hash([0; 32])]);
     assert!(completion.next().await.unwrap().unwrap().is_empty());
-    node.shell.net.clone().shutdown().await;
-    node.answers.close();
-    node.shell.close().await.unwrap();
+    close(node).await;
 }
 
 #[tokio::test]

@@ -11,6 +11,7 @@ use super::blobs::BlobStore;
 ///
 /// # Errors
 /// The event itself, if it does not concern the decisions.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the caller handles all other events")]
 pub(crate) fn input_of(event: Event, store: &BlobStore) -> Result<Input, Box<Event>> {
     Ok(match event {
         Event::Connected(peer) => Input::Connected(peer),
@@ -23,13 +24,6 @@ pub(crate) fn input_of(event: Event, store: &BlobStore) -> Result<Input, Box<Eve
         Event::FetchFailed { hash, from, reason } => {
             Input::FetchFailed { hash, from, lied: reason == FetchError::WrongBytes }
         }
-        Event::Greeted { .. }
-        | Event::Listening(_)
-        | Event::OtherRun { .. }
-        | Event::NotReached { .. }
-        | Event::Refused { .. }
-        | Event::KeptOut { .. }
-        | Event::CopiedIdentity { .. }
-        | Event::Alone(_) => return Err(Box::new(event)),
+        _ => return Err(Box::new(event)),
     })
 }

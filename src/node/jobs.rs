@@ -12,39 +12,33 @@ use super::{blobs::BlobStore, trainer::Command};
 ///
 /// # Errors
 /// The inputs for the decisions, if a blob is lost.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the shell handles all other outputs")]
 pub(super) fn command(job: Output, store: &BlobStore) -> Result<Option<Command>, Vec<Input>> {
-    let (command, undone) =
-        if let Output::Load { shard, load, step, begin, checkpoint } = job {
+    let lost = |failure: Input| move |hash| vec![Input::Lost { hash }, failure];
+    Ok(Some(match job {
+        Output::Load { shard, load, step, begin, checkpoint } => {
             let read = checkpoint.map(|hash| blob(hash, store)).transpose();
-            let command =
-                read.map(|checkpoint| Command::Load { shard, load, step, begin, checkpoint });
-            (command, Input::Loaded { shard, load, ok: false })
-        } else if let Output::Train { shard, load, step, inputs, feedback, emit, checkpoint } = job
-        {
-            let command = reads(inputs, feedback, store).map(|(inputs, feedback)| Command::Train {
-                shard,
-                load,
-                step,
-                inputs,
-                feedback,
-                emit,
-                checkpoint,
-            });
-            (command, Input::Refused { shard, load, step, bad: None })
-        } else if let Output::Refresh { shard, load, step, inputs, feedback } = job {
-            let command = reads(inputs, feedback, store)
-                .map(|(inputs, feedback)| Command::Refresh { shard, load, step, inputs, feedback });
-            (command, Input::Refused { shard, load, step, bad: None })
-        } else if let Output::Merge { shard, step, from, start, parts } = job {
+            let checkpoint = read.map_err(lost(Input::Loaded { shard, load, ok: false }))?;
+            Command::Load { shard, load, step, begin, checkpoint }
+        }
+        Output::Train { shard, load, step, inputs, feedback, emit, checkpoint } => {
+            let refused = lost(Input::Refused { shard, load, step, bad: None });
+            let (inputs, feedback) = reads(inputs, feedback, store).map_err(refused)?;
+            Command::Train { shard, load, step, inputs, feedback, emit, checkpoint }
+        }
+        Output::Refresh { shard, load, step, inputs, feedback } => {
+            let refused = lost(Input::Refused { shard, load, step, bad: None });
+            let (inputs, feedback) = reads(inputs, feedback, store).map_err(refused)?;
+            Command::Refresh { shard, load, step, inputs, feedback }
+        }
+        Output::Merge { shard, step, from, start, parts } => {
+            let refused = lost(Input::Merged { shard, step, outcome: Merge::Refused(None) });
+            let (changes, start) = reads(parts.hashes().to_vec(), start, store).map_err(refused)?;
             let are_means = matches!(parts, Parts::Means(_));
-            let command = reads(parts.hashes().to_vec(), start, store).map(|(changes, start)| {
-                Command::Merge { shard, step, from, start, changes, are_means }
-            });
-            (command, Input::Merged { shard, step, outcome: Merge::Refused(None) })
-        } else {
-            return Ok(None);
-        };
-    command.map(Some).map_err(|hash| vec![Input::Lost { hash }, undone])
+            Command::Merge { shard, step, from, start, changes, are_means }
+        }
+        _ => return Ok(None),
+    }))
 }
 
 /// The bytes that a step or a merge reads: activation batches and perhaps a table of wrong labels, changes

@@ -4,7 +4,7 @@
 //! stranger's: it is checked, named by its hash, and compared. A node moves to it only if its own flags
 //! describe that run as well.
 
-use std::{collections::BTreeSet, fmt};
+use std::collections::BTreeSet;
 
 use ffp2p_net::{AboutData, Described, FetchError, Handle};
 use ffp2p_proto::{Hash, NodeId};
@@ -42,12 +42,6 @@ pub(crate) struct Move {
 
 /// Tells whether a node's flags describe a run, too.
 pub(crate) struct Fits(pub(crate) Box<dyn Fn(&Spec) -> bool + Send + Sync>);
-
-impl fmt::Debug for Fits {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Fits")
-    }
-}
 
 /// The other runs that peers train.
 #[derive(Debug)]

@@ -80,9 +80,10 @@ impl Persistence {
 
 #[cfg(test)]
 mod tests {
-    use ffp2p_proto::{BlobRef, Hash, NodeId, ShardId};
+    use ffp2p_proto::ShardId;
 
     use super::*;
+    use crate::store::disk_tests::checkpoint;
 
     fn persistence(durability: Durability) -> Persistence {
         let folder = Some("store".to_owned());
@@ -104,18 +105,9 @@ mod tests {
     #[test]
     fn the_furthest_checkpoint_counts() {
         let mut persistence = persistence(Durability::Required);
-        let blob = BlobRef { hash: Hash([0; 32]), size: 1 };
         for (shard, step) in [(1, 8), (1, 4), (7, 9)] {
-            let (shard, by) = (ShardId(shard), NodeId([0; 32]));
-            persistence.note_kept(&Checkpoint {
-                shard,
-                step,
-                blob,
-                by,
-                loss_micro: 0,
-                basis: 0,
-                from: 0,
-            });
+            let shard = ShardId(shard);
+            persistence.note_kept(&Checkpoint { shard, ..checkpoint(step, &"bytes".into()) });
         }
         assert_eq!(persistence.kept(), [0, 8]);
     }

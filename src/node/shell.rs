@@ -11,6 +11,7 @@ use ffp2p_proto::{Checkpoint, Hash, Input, Merge, Message, Notice, Output, Place
 use tokio::task::JoinError;
 
 use super::{
+    again::Scope::{AllLayers, FirstLayer},
     blobs::{BlobStore, News},
     completion::{Completion, Finding},
     error::NodeError,
@@ -22,7 +23,7 @@ use super::{
     trainer::{Command, Done, Trainer},
     types::Ending,
 };
-use crate::{diverged::Diverged, export::how_to_export, spec::Spec, store::StoreError};
+use crate::{diverged::Diverged, export::how_to_export, spec::Spec};
 
 /// All parts of a node but its decisions.
 pub(super) struct Shell {
@@ -65,10 +66,10 @@ impl Shell {
             | Output::Train { .. }
             | Output::Refresh { .. }
             | Output::Merge { .. } => match jobs::command(output, &self.store) {
-                Ok(command) => command.map_or(Ok(()), |command| self.command(command))?,
+                Ok(command) => command.map_or(Ok(()), |command| self.trainer.command(command))?,
                 Err(inputs) => return Ok(inputs),
             },
-            Output::Unload { shard } => self.command(Command::Unload { shard })?,
+            Output::Unload { shard } => self.trainer.command(Command::Unload { shard })?,
             Output::Fetch { blob, from } => self.net.fetch(blob, from),
             Output::Drop(hash) => self.store.remove(hash),
             Output::Keep(checkpoint) => {
@@ -76,8 +77,8 @@ impl Shell {
                 self.store.keep(checkpoint);
             }
             Output::Evaluate { epoch, checkpoints } => self.completion.score(epoch, checkpoints),
-            Output::Audit { chapter, starts } => self.completion.audit(chapter, starts, true),
-            Output::Probe { chapter, starts } => self.completion.audit(chapter, starts, false),
+            Output::Audit { chapter, starts } => self.completion.audit(chapter, starts, AllLayers),
+            Output::Probe { chapter, starts } => self.completion.audit(chapter, starts, FirstLayer),
             Output::HurryScore => self.completion.hurry(),
             Output::Notify(Notice::Complete(checkpoints)) => {
                 let snapshot = state.snapshot();
@@ -104,10 +105,6 @@ impl Shell {
             Output::Finished => {}
         }
         Ok(Vec::new())
-    }
-
-    fn command(&self, command: Command) -> Result<(), NodeError> {
-        self.trainer.command(command)
     }
 
     /// Stores activations, for other peers as well unless they would learn something of private data.
@@ -176,7 +173,7 @@ impl Shell {
     pub(super) fn on_news(&mut self, news: News) -> Option<Input> {
         match news {
             News::Unkept(error) => {
-                self.on_unkept(error);
+                self.reporter.note(self.persistence.on_failure(error));
                 self.leave_without_store()
             }
             News::Lost(hash) => self.on_lost(hash),
@@ -189,11 +186,6 @@ impl Shell {
         let last = plan.chapter_start(plan.chapters() - 1);
         let is_ending = self.persistence.kept().iter().any(|step| *step >= last);
         (!is_ending || self.completion.model().is_some()).then_some(Input::Leave)
-    }
-
-    fn on_unkept(&mut self, error: StoreError) {
-        let message = self.persistence.on_failure(error);
-        self.reporter.note(message);
     }
 
     /// A blob that was fetched again meanwhile is not lost any more.

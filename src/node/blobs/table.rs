@@ -58,8 +58,7 @@ pub(super) struct Blobs {
 }
 
 impl Blobs {
-    pub(super) fn insert(&mut self, hash: Hash, bytes: Bytes, is_open: bool) {
-        let mut is_open = is_open;
+    pub(super) fn insert(&mut self, hash: Hash, bytes: Bytes, mut is_open: bool) {
         if let Some(blob) = self.all.get_mut(&hash) {
             blob.is_open |= is_open;
             if matches!(blob.kept, Kept::Memory(..)) {

@@ -11,26 +11,13 @@ use crate::events::{Event, EventSink};
 const MAX_TOLD: [u32; 3] = [2_000, 20_000, 2_000];
 
 /// The place of its kind there; `None` where nobody else can cause it.
+#[expect(clippy::wildcard_enum_match_arm, reason = "all other events are unlimited")]
 fn kind(event: &Event) -> Option<usize> {
     match event {
         Event::Peer { .. } => Some(0),
         Event::Owner { .. } | Event::ChapterOwner { .. } => Some(1),
         Event::Note { .. } => Some(2),
-        Event::Ready { .. }
-        | Event::Restored { .. }
-        | Event::Takeover { .. }
-        | Event::Training { .. }
-        | Event::Taken { .. }
-        | Event::Chapter { .. }
-        | Event::Progress { .. }
-        | Event::Traffic { .. }
-        | Event::Audits { .. }
-        | Event::Confusion { .. }
-        | Event::Eval { .. }
-        | Event::Fetching { .. }
-        | Event::Saved { .. }
-        | Event::Done { .. }
-        | Event::Stopped(_) => None,
+        _ => None,
     }
 }
 

@@ -248,8 +248,7 @@ impl Reporter {
 
     /// How much was received and sent so far.
     pub(super) fn traffic(&mut self, traffic: Traffic, links: Vec<(NodeId, Link)>) {
-        let own = (self.me, self.names.of(self.me));
-        self.sink.on_event(&traffic::event(own, traffic, links));
+        self.sink.on_event(&traffic::event(self.me, self.names.of(self.me), traffic, links));
     }
 
     /// The takeovers of shards that are due.

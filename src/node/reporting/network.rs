@@ -12,7 +12,7 @@ pub(super) struct NetworkNotes {
 }
 
 impl NetworkNotes {
-    /// The note for an event, if it needs one.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other events need no note")]
     pub(super) fn of(&mut self, event: Event, is_complete: bool) -> Option<String> {
         Some(match event {
             Event::NotReached { address, why } => {
@@ -31,16 +31,7 @@ impl NetworkNotes {
                 "this machine trains alone for now; {}",
                 if is_offline(&report) { OFFLINE } else { INVITATION }
             ),
-            Event::Alone(_)
-            | Event::CopiedIdentity { .. }
-            | Event::Listening(_)
-            | Event::Greeted { .. }
-            | Event::OtherRun { .. }
-            | Event::Connected(_)
-            | Event::Disconnected(_)
-            | Event::Received { .. }
-            | Event::Fetched { .. }
-            | Event::FetchFailed { .. } => return None,
+            _ => return None,
         })
     }
 }

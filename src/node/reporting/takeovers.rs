@@ -114,13 +114,9 @@ mod tests {
     const A: NodeId = NodeId([1; 32]);
     const B: NodeId = NodeId([2; 32]);
 
-    fn lease(shard: u16, term: u64, owner: NodeId) -> (ShardId, Lease) {
+    fn took(all: &mut Takeovers, shard: u16, term: u64, owner: NodeId) {
         let shard = ShardId(shard);
-        (shard, Lease { task: Task::Shard(shard), term: Term(term), owner, from: 0 })
-    }
-
-    fn took(all: &mut Takeovers, (shard, lease): (ShardId, Lease)) {
-        all.took(shard, lease);
+        all.took(shard, Lease { task: Task::Shard(shard), term: Term(term), owner, from: 0 });
     }
 
     fn takeover(shards: &[(u16, u64)], by: NodeId, from: Option<(NodeId, Reason)>) -> Takeover {
@@ -131,40 +127,40 @@ mod tests {
     #[test]
     fn shards_of_one_reason_are_reported_together() {
         let mut all = Takeovers::default();
-        (0..3).for_each(|shard| took(&mut all, lease(shard, 1, A)));
-        took(&mut all, lease(3, 1, B));
+        (0..3).for_each(|shard| took(&mut all, shard, 1, A));
+        took(&mut all, 3, 1, B);
         let first = [takeover(&[(0, 1), (1, 1), (2, 1)], A, None), takeover(&[(3, 1)], B, None)];
         assert_eq!(all.due(|_| None), first);
         all.went(A, false);
-        (0..2).for_each(|shard| took(&mut all, lease(shard, 2, B)));
+        (0..2).for_each(|shard| took(&mut all, shard, 2, B));
         let gone = Some((A, Some("silent")));
         assert_eq!(all.due(|_| None), [takeover(&[(0, 2), (1, 2)], B, gone)]);
         // The same owner again is nothing new.
-        took(&mut all, lease(0, 3, B));
+        took(&mut all, 0, 3, B);
         assert_eq!(all.due(|_| None), []);
         all.came(A);
-        took(&mut all, lease(0, 4, A));
+        took(&mut all, 0, 4, A);
         assert_eq!(
             all.due(|peer| (peer == B).then_some("leaving")),
             [takeover(&[(0, 4)], A, Some((B, Some("leaving"))))]
         );
         all.went(B, true);
-        took(&mut all, lease(1, 4, A));
+        took(&mut all, 1, 4, A);
         assert_eq!(all.due(|_| None), [takeover(&[(1, 4)], A, Some((B, Some("left"))))]);
     }
 
     #[test]
     fn a_reason_that_comes_late_is_waited_for_and_not_for_ever() {
         let mut all = Takeovers::default();
-        (0..2).for_each(|shard| took(&mut all, lease(shard, 1, A)));
+        (0..2).for_each(|shard| took(&mut all, shard, 1, A));
         all.due(|_| None);
-        (0..2).for_each(|shard| took(&mut all, lease(shard, 2, B)));
+        (0..2).for_each(|shard| took(&mut all, shard, 2, B));
         assert_eq!(all.due(|_| None), []);
         all.went(A, false);
         let gone = Some((A, Some("silent")));
         assert_eq!(all.due(|_| None), [takeover(&[(0, 2), (1, 2)], B, gone)]);
         all.came(A);
-        took(&mut all, lease(0, 3, A));
+        took(&mut all, 0, 3, A);
         assert_eq!(all.due(|_| None), []);
         assert_eq!(all.due(|_| None), [takeover(&[(0, 3)], A, Some((B, None)))]);
         assert_eq!(all.due(|_| None), []);
@@ -173,11 +169,11 @@ mod tests {
     #[test]
     fn a_shard_that_goes_on_at_once_is_reported_by_its_ends() {
         let mut all = Takeovers::default();
-        took(&mut all, lease(0, 1, A));
+        took(&mut all, 0, 1, A);
         all.due(|_| None);
         all.went(A, true);
-        took(&mut all, lease(0, 2, B));
-        took(&mut all, lease(0, 3, NodeId([3; 32])));
+        took(&mut all, 0, 2, B);
+        took(&mut all, 0, 3, NodeId([3; 32]));
         let gone = Some((A, Some("left")));
         assert_eq!(all.due(|_| None), [takeover(&[(0, 3)], NodeId([3; 32]), gone)]);
     }

@@ -14,7 +14,8 @@ const MAX_LINKS: usize = 16;
 
 /// The payload of the node `me` so far, and that of its busiest links.
 pub(super) fn event(
-    (me, name): (NodeId, String),
+    me: NodeId,
+    name: String,
     traffic: Traffic,
     mut links: Vec<(NodeId, Link)>,
 ) -> Event {
@@ -45,8 +46,8 @@ mod tests {
             let round_trip = Duration::from_micros(1500);
             (NodeId([at; 32]), Link { bytes_in: at.into(), bytes_out: 1, round_trip })
         };
-        let me = (NodeId([99; 32]), "attic".to_owned());
-        let event = event(me, Traffic::default(), (0..40).map(link).collect());
+        let links = (0..40).map(link).collect();
+        let event = event(NodeId([99; 32]), "attic".to_owned(), Traffic::default(), links);
         let Event::Traffic { links, .. } = event else { panic!("{event:?}") };
         assert_eq!(links.len(), MAX_LINKS);
         assert_eq!((links[0].bytes_in, links[0].round_trip_ms), (39, 1.5));

@@ -67,7 +67,8 @@ impl Loaded {
         &mut self,
         spec: &NetworkSpec,
         place: Shard,
-        (by_branch, chapter): (bool, Range<u64>),
+        by_branch: bool,
+        chapter: Range<u64>,
     ) -> (Made, u64) {
         let mean = self.loss / f64::from(self.steps.max(1));
         (self.loss, self.steps) = (0.0, 0);
@@ -86,12 +87,12 @@ impl Loaded {
             (State::Shard(state), None) => checkpoint::encode(state, spec, place),
             (State::Feedback(table), _) => checkpoint::encode_table(table, spec),
         };
-        (made(bytes), (mean.max(0.0) * 1e6) as u64)
+        (hashed(bytes), (mean.max(0.0) * 1e6) as u64)
     }
 }
 
 /// A blob of these bytes.
-pub(super) fn made(bytes: impl Into<Bytes>) -> Made {
+pub(crate) fn hashed(bytes: impl Into<Bytes>) -> Made {
     let bytes = bytes.into();
     (BlobRef { hash: Hash::of(&bytes), size: bytes.len() as u64 }, bytes)
 }

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use ffp2p_proto::Plan;
 
-use super::{commands::Made, loaded::made};
+use super::{commands::Made, loaded::hashed};
 use crate::{
     checkpoint::{self, decode_change, encode_change},
     ff::{Fault, Mean, NetworkSpec, Shard, ShardState},
@@ -36,7 +36,8 @@ pub(super) struct Parts<'a> {
 pub(super) fn merge<'a>(
     schedule: &Schedule,
     plan: &Plan,
-    (shard, step): (Shard, u64),
+    shard: Shard,
+    step: u64,
     parts: Parts<'a>,
 ) -> Result<(Made, Made), Unmerged<'a>> {
     let spec = schedule.network();
@@ -48,11 +49,11 @@ pub(super) fn merge<'a>(
     let (state, mean) = if parts.are_means {
         follow(spec, plan, shard, begin, parts)?
     } else {
-        mean_of(spec, plan, (shard, step), &begin, parts)?
+        mean_of(spec, plan, shard, step, &begin, parts)?
     };
     match state.fault() {
         Some(fault) => Err(Unmerged::Fault(fault)),
-        None => Ok((made(checkpoint::encode(&state, spec, shard)), made(mean))),
+        None => Ok((hashed(checkpoint::encode(&state, spec, shard)), hashed(mean))),
     }
 }
 
@@ -60,7 +61,8 @@ pub(super) fn merge<'a>(
 fn mean_of<'a>(
     spec: &NetworkSpec,
     plan: &Plan,
-    (shard, step): (Shard, u64),
+    shard: Shard,
+    step: u64,
     begin: &ShardState,
     parts: Parts<'a>,
 ) -> Result<(ShardState, Bytes), Unmerged<'a>> {

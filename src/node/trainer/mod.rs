@@ -27,6 +27,7 @@ use super::error::NodeError;
 use crate::schedule::Schedule;
 pub(super) use commands::{Command, Done};
 pub(super) use compute_gate::{ComputeGate, Scorer};
+pub(super) use loaded::hashed;
 use worker::Worker;
 
 /// Commands that can wait; more than the decisions ever have outstanding.

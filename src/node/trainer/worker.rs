@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use super::{
     commands::{Command, Done, Made},
     compute_gate::ComputeGate,
-    loaded::{Loaded, State, made},
+    loaded::{Loaded, State, hashed},
     merging::{self, Parts, Unmerged},
     reads::{Reader, Reads, UnreadableError},
     speed::Speed,
@@ -213,7 +213,7 @@ impl<'a> Worker<'a> {
             Ok(Stepped { outputs, checkpoint }) => {
                 let spec = self.schedule.network();
                 let batch = outputs.and_then(|it| {
-                    let batch = emit.then(|| made(encode(&it, spec, place)));
+                    let batch = emit.then(|| hashed(encode(&it, spec, place)));
                     self.buffers.give(it.states);
                     batch
                 });
@@ -258,7 +258,7 @@ impl<'a> Worker<'a> {
         let chapter = self.plan.chapter_of(step);
         let steps = self.plan.chapter_start(chapter)..self.plan.chapter_start(chapter + 1);
         let by_branch = self.plan.is_by_chapter();
-        let checkpoint = checkpoint.then(|| loaded.finish(spec, place, (by_branch, steps)));
+        let checkpoint = checkpoint.then(|| loaded.finish(spec, place, by_branch, steps));
         Ok(Stepped { outputs, checkpoint })
     }
 
@@ -284,7 +284,7 @@ impl<'a> Worker<'a> {
     /// Makes the checkpoint of a chapter's end.
     fn merge(&self, shard: ShardId, step: u64, parts: Parts<'_>) -> Done {
         let place = self.places[usize::from(shard.0)];
-        let outcome = match merging::merge(&self.schedule, &self.plan, (place, step), parts) {
+        let outcome = match merging::merge(&self.schedule, &self.plan, place, step, parts) {
             Ok(made) => Ok(made),
             Err(Unmerged::Bad(bad)) => Err(Some(Hash::of(bad))),
             Err(Unmerged::Fault(fault)) => {
@@ -324,7 +324,7 @@ impl<'a> Worker<'a> {
             Ok(Some(outputs)) => match outputs.fault() {
                 Some(fault) => self.diverged(place, step, fault, refused(None)),
                 None => {
-                    let batch = made(encode(&outputs, self.schedule.network(), place));
+                    let batch = hashed(encode(&outputs, self.schedule.network(), place));
                     self.buffers.give(outputs.states);
                     Done::Refreshed { shard, load, step, batch }
                 }
