@@ -48,6 +48,7 @@ impl Default for Settings {
 
 /// What a running node can be told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Control {
     /// To stop: the first time to leave cleanly, the second time to go at once.
     Stop,
