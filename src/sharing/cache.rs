@@ -192,7 +192,7 @@ pub(super) struct Partial {
     /// Locked.
     file: File,
     manifest: Manifest,
-    missing: Vec<usize>,
+    missing: Vec<(Hash, usize)>,
 }
 
 impl Partial {
@@ -215,7 +215,7 @@ impl Partial {
                 file.read_exact(&mut piece).map_err(failed(&path))?;
             }
             if !is_there || blake3::hash(&piece) != blake3::Hash::from(hash) {
-                missing.push(number);
+                missing.push((Hash(hash), number));
             }
         }
         Ok(Self { id: id.to_owned(), folder, file, manifest, missing })
@@ -223,8 +223,7 @@ impl Partial {
 
     /// The hash and the number of each piece that was missing at the beginning.
     pub(super) fn missing(&self) -> Vec<(Hash, usize)> {
-        let hashes: Vec<Hash> = self.manifest.hashes().map(Hash).collect();
-        self.missing.iter().map(|&number| (hashes[number], number)).collect()
+        self.missing.clone()
     }
 
     /// Bytes of all pieces.
@@ -271,8 +270,6 @@ impl Partial {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
 
     /// A set of several pieces, and a cache for it.

@@ -76,7 +76,7 @@ pub(crate) async fn fetch(
         manifest_len: 0,
         last: Instant::now(),
     };
-    let fetched = visit.fetch((id, hash), cache, sink).await;
+    let fetched = visit.fetch(id, hash, cache, sink).await;
     visit.asked.shutdown().await;
     net.shutdown().await;
     fetched
@@ -101,7 +101,8 @@ struct Visit {
 impl Visit {
     async fn fetch(
         &mut self,
-        (id, hash): (&str, Hash),
+        id: &str,
+        hash: Hash,
         cache: &Cache,
         sink: &mut dyn EventSink,
     ) -> Result<Data, SharingError> {
@@ -196,6 +197,7 @@ impl Visit {
         };
         let nobody = || SharingError::Nobody { id: id.to_owned(), kept: kept.to_owned() };
         let event = event.map_err(|_| nobody())?.ok_or(SharingError::Stopped)?;
+        #[expect(clippy::wildcard_enum_match_arm, reason = "other events do not affect a transfer")]
         match event {
             NetEvent::Connected(peer) if self.count < MOST_ASKED => {
                 self.count += 1;
@@ -214,17 +216,7 @@ impl Visit {
                 tracing::debug!(%hash, %from, "a piece of a data set did not come: {reason}");
                 self.pieces.failed(hash, from);
             }
-            NetEvent::Connected(_)
-            | NetEvent::Fetched { .. }
-            | NetEvent::Listening(_)
-            | NetEvent::Greeted { .. }
-            | NetEvent::Received { .. }
-            | NetEvent::OtherRun { .. }
-            | NetEvent::NotReached { .. }
-            | NetEvent::Refused { .. }
-            | NetEvent::KeptOut { .. }
-            | NetEvent::CopiedIdentity { .. }
-            | NetEvent::Alone(_) => {}
+            _ => {}
         }
         Ok(None)
     }

@@ -16,8 +16,7 @@ mod writer;
 
 pub use disk::Disk;
 pub use error::{Durability, StoreError};
-pub(crate) use files::is_earlier_format;
-pub(crate) use files::read_blob;
+pub(crate) use files::{is_earlier_format, read_blob};
 pub(crate) use guard::Guard;
 pub(crate) use origin::{Origin, Untrained, other_version};
 pub(crate) use saves::Saves;

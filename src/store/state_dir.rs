@@ -194,8 +194,7 @@ impl StateDir {
     pub fn claim(&self, spec: &Spec, user: StoreUser) -> Result<Disk, StoreError> {
         let run = self.folder(spec);
         for folder in [&self.0, &run] {
-            claim_private_folder(folder)
-                .map_err(|source| StoreError::Io { path: folder.clone(), source })?;
+            claim_private_folder(folder).map_err(io(folder))?;
         }
         let name = match user {
             StoreUser::Node => NODE,
@@ -244,19 +243,24 @@ impl StateDir {
         if run.in_use {
             return Err(StoreError::InUse(run.folder.clone()));
         }
-        fs::remove_dir_all(&run.folder)
-            .map_err(|source| StoreError::Io { path: run.folder.clone(), source })
+        fs::remove_dir_all(&run.folder).map_err(io(&run.folder))
     }
 }
 
 /// The steps that a free store has, summed over the shards.
 fn progress(store: &Path) -> u64 {
     let runs = Disk::facts(store).unwrap_or_default().into_iter();
-    let mut furthest = BTreeMap::new();
-    for Checkpoint { shard, step, .. } in runs.filter_map(|run| run.checkpoints).flatten() {
-        furthest.entry(shard).and_modify(|most| *most = step.max(*most)).or_insert(step);
+    let checkpoints = runs.filter_map(|run| run.checkpoints).flatten();
+    latest_steps(checkpoints).into_values().fold(0, u64::saturating_add)
+}
+
+/// The step of each shard's latest checkpoint.
+fn latest_steps(checkpoints: impl IntoIterator<Item = Checkpoint>) -> BTreeMap<usize, u64> {
+    let mut latest = BTreeMap::new();
+    for Checkpoint { shard, step, .. } in checkpoints {
+        latest.entry(shard.0.into()).and_modify(|most| *most = step.max(*most)).or_insert(step);
     }
-    furthest.into_values().fold(0, u64::saturating_add)
+    latest
 }
 
 /// The run in a folder; `None` if there is none.
@@ -280,15 +284,9 @@ fn read(folder: &Path) -> Option<KeptRun> {
         }
     }
     let (spec, checkpoints) = found?;
-    let mut furthest: BTreeMap<u16, u64> =
-        (0..spec.network.shards().len() as u16).map(|shard| (shard, 0)).collect();
-    for checkpoint in checkpoints {
-        if let Some(step) = furthest.get_mut(&checkpoint.shard.0) {
-            *step = checkpoint.step.max(*step);
-        }
-    }
+    let (latest, shards) = (latest_steps(checkpoints), 0..spec.network.shards().len());
+    let steps = shards.map(|shard| latest.get(&shard).copied().unwrap_or(0)).collect();
     let (bytes, changed) = size(folder);
-    let steps = furthest.into_values().collect();
     Some(KeptRun { spec, folder: folder.to_owned(), stores, steps, in_use, bytes, changed })
 }
 
