@@ -6,16 +6,11 @@ mod common;
 
 use std::time::Duration;
 
-use common::{Node, PATIENCE, config, run, score};
+use common::{Node, PATIENCE, score, unlisted};
 use ffp2p_net::{Allowed, Config, Event, KeptOut, Machine, MachineId, Secret, Survey, survey};
 use futures::StreamExt as _;
 use libp2p::swarm::{SwarmEvent, dummy};
 use libp2p::{Multiaddr, Swarm, SwarmBuilder, noise, yamux};
-
-/// A node that is found only by who is given its address.
-fn hidden() -> Config {
-    Config { rendezvous: None, ..config("".as_ref(), Some(run(b"r"))) }
-}
 
 fn secret(text: &str) -> Option<Secret> {
     Some(Secret::derive(text).unwrap())
@@ -53,7 +48,7 @@ async fn are_kept_apart(
 
 #[tokio::test]
 async fn nodes_with_one_secret_meet() {
-    let with = || Config { secret: secret("correct horse"), ..hidden() };
+    let with = || Config { secret: secret("correct horse"), ..unlisted() };
     let mut a = Node::start(with()).await;
     let mut b = Node::start(Config { peers: vec![a.address().await], ..with() }).await;
     b.connected(a.id()).await;
@@ -64,10 +59,10 @@ async fn nodes_with_one_secret_meet() {
 
 #[tokio::test]
 async fn without_the_secret_nobody_gets_past_the_handshake() {
-    let with = |text| Config { secret: secret(text), ..hidden() };
+    let with = |text| Config { secret: secret(text), ..unlisted() };
     let (locked, other) = (KeptOut::Locked, KeptOut::OtherSecret);
-    are_kept_apart(with("correct horse"), hidden(), KeptOut::HungUp, locked).await;
-    are_kept_apart(hidden(), with("correct horse"), None, other).await;
+    are_kept_apart(with("correct horse"), unlisted(), KeptOut::HungUp, locked).await;
+    are_kept_apart(unlisted(), with("correct horse"), None, other).await;
     are_kept_apart(with("correct horse"), with("wrong horse"), KeptOut::HungUp, other).await;
 }
 
@@ -75,11 +70,10 @@ async fn without_the_secret_nobody_gets_past_the_handshake() {
 async fn only_machines_of_the_list_come_in() {
     let [attic, kitchen] = [Machine::new(), Machine::new()];
     let (ours, theirs) = (attic.id(), kitchen.id());
-    let listens = || Config { machine: attic.clone(), allowed: list(&[ours]), ..hidden() };
-    let dials = || Config { machine: kitchen.clone(), ..hidden() };
+    let listens = || Config { machine: attic.clone(), allowed: list(&[ours]), ..unlisted() };
+    let dials = || Config { machine: kitchen.clone(), ..unlisted() };
     let (refuses, refused) = (KeptOut::NotAllowed(theirs), KeptOut::NotAllowedThere(theirs));
     are_kept_apart(listens(), dials(), refuses, refused).await;
-    let (refuses, refused) = (KeptOut::NotAllowed(theirs), KeptOut::NotAllowedThere(theirs));
     are_kept_apart(dials(), listens(), refused, refuses).await;
     let open = Config { allowed: list(&[ours, theirs]), ..listens() };
     let mut node = Node::start(open).await;
@@ -90,9 +84,9 @@ async fn only_machines_of_the_list_come_in() {
 
 #[tokio::test]
 async fn a_locked_run_is_found_as_locked() {
-    let mut node = Node::start(Config { secret: secret("correct horse"), ..hidden() }).await;
+    let mut node = Node::start(Config { secret: secret("correct horse"), ..unlisted() }).await;
     let there = node.address().await;
-    let around = || Config { peers: vec![there.clone()], run: None, ..hidden() };
+    let around = || Config { peers: vec![there.clone()], run: None, ..unlisted() };
     let look = |config| survey(config, PATIENCE, Duration::from_millis(1));
     let found = look(around()).await.unwrap();
     assert_eq!(found, Survey { runs: vec![], locked: vec![there.clone()] });
@@ -119,13 +113,18 @@ fn multiaddr(there: &str) -> Multiaddr {
 /// Whoever knocks again and again is told of once, and keeps no friend out.
 #[tokio::test]
 async fn a_thousand_knocks_change_nothing() {
-    let with = || Config { secret: secret("correct horse"), ..hidden() };
+    let with = || Config { secret: secret("correct horse"), ..unlisted() };
     let mut node = Node::start(with()).await;
     let there = node.address().await;
     let mut stranger = stranger();
     for _ in 0..1_000 {
         stranger.dial(multiaddr(&there)).unwrap();
-        while !matches!(stranger.next().await, Some(SwarmEvent::OutgoingConnectionError { .. })) {}
+        let refused = async {
+            while !matches!(stranger.next().await, Some(SwarmEvent::OutgoingConnectionError { .. }))
+            {
+            }
+        };
+        tokio::time::timeout(PATIENCE, refused).await.expect("the dial was not refused");
     }
     let (at, why) = ("127.0.0.1".to_owned(), KeptOut::HungUp);
     node.is(Event::KeptOut { at, why }).await;
@@ -140,7 +139,7 @@ async fn a_thousand_knocks_change_nothing() {
 /// As nodes did before machines had names: Noise, and then at once the first protocol.
 #[tokio::test]
 async fn a_node_with_another_handshake_is_told_apart() {
-    let mut node = Node::start(hidden()).await;
+    let mut node = Node::start(unlisted()).await;
     let there = node.address().await;
     let mut old = stranger();
     old.dial(multiaddr(&there)).unwrap();

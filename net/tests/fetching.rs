@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex};
 
 use bytes::Bytes;
-use common::{Blobs, content, name, pair};
+use common::{Blobs, PATIENCE, content, name, pair};
 use ffp2p_net::{BlobSource, Event, FetchError, MAX_BLOB};
 use ffp2p_proto::{BlobRef, Hash};
 use tempfile::tempdir;
@@ -81,7 +81,7 @@ impl BlobSource for Slow {
         let mut state = state.lock().unwrap();
         state.0 = true;
         changed.notify_all();
-        drop(changed.wait_while(state, |(_, go)| !*go).unwrap());
+        drop(changed.wait_timeout_while(state, PATIENCE, |(_, go)| !*go).unwrap());
         None
     }
 }
@@ -89,7 +89,9 @@ impl BlobSource for Slow {
 impl Slow {
     fn wait_until_asked(&self) {
         let (state, changed) = &*self.0;
-        drop(changed.wait_while(state.lock().unwrap(), |(asked, _)| !*asked).unwrap());
+        let wait =
+            changed.wait_timeout_while(state.lock().unwrap(), PATIENCE, |(asked, _)| !*asked);
+        assert!(!wait.unwrap().1.timed_out(), "the blob was not requested");
     }
 
     fn let_go(&self) {

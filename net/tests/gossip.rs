@@ -2,7 +2,7 @@
 
 mod common;
 
-use common::{Node, config, run, score};
+use common::{Node, config, run, score, unlisted};
 use ffp2p_net::{Config, Event, Listen};
 use tempfile::tempdir;
 
@@ -11,11 +11,10 @@ const MAX_ROUNDS: u64 = 100;
 
 #[tokio::test]
 async fn a_peer_that_is_not_connected_is_heard_through_others() {
-    let alone = || Config { rendezvous: None, ..config("".as_ref(), Some(run(b"r"))) };
-    let mut hub = Node::start(alone()).await;
+    let mut hub = Node::start(unlisted()).await;
     let peers = vec![hub.address().await];
     // Nobody can dial these two.
-    let hidden = || Config { listen: Listen::At(Vec::new()), peers: peers.clone(), ..alone() };
+    let hidden = || Config { listen: Listen::At(Vec::new()), peers: peers.clone(), ..unlisted() };
     let (mut a, mut b) = (Node::start(hidden()).await, Node::start(hidden()).await);
     for node in [&mut a, &mut b] {
         node.connected(hub.id()).await;

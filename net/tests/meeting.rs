@@ -5,7 +5,7 @@ mod common;
 use std::fs;
 use std::time::Duration;
 
-use common::{Blobs, Node, PATIENCE, config, pair, run, score};
+use common::{Blobs, Node, PATIENCE, config, pair, run, score, unlisted};
 use ffp2p_net::{
     AboutData, Config, Described, Event, Listen, Progress, Refusal, RunInfo, StartError,
     SurveyError, spawn, survey,
@@ -77,38 +77,24 @@ async fn another_run_is_named_and_kept_apart() {
 
 #[tokio::test]
 async fn another_swarm_is_refused() {
-    let mut a =
-        Node::start(Config { rendezvous: None, ..config("".as_ref(), Some(run(b"r"))) }).await;
-    let there = a.address().await;
-    let other = Config {
-        swarm: "elsewhere".to_owned(),
-        peers: vec![there],
-        rendezvous: None,
-        ..config("".as_ref(), Some(run(b"r")))
-    };
+    let mut a = Node::start(unlisted()).await;
+    let peers = vec![a.address().await];
+    let other = Config { swarm: "elsewhere".to_owned(), peers, ..unlisted() };
     let mut b = Node::start(other).await;
     let reason = Refusal::OtherSwarm("default".to_owned());
     b.is(Event::Refused { peer: a.id(), reason }).await;
-    assert!(
-        b.handle
-            .report()
-            .await
-            .unwrap()
-            .refused
-            .iter()
-            .any(|(_, why)| matches!(why, Refusal::OtherSwarm(_)))
-    );
+    let refused = b.handle.report().await.unwrap().refused;
+    assert!(refused.iter().any(|(_, why)| matches!(why, Refusal::OtherSwarm(_))));
 }
 
 #[tokio::test]
 async fn given_addresses_of_every_form_are_dialed() {
-    let alone = || Config { rendezvous: None, ..config("".as_ref(), Some(run(b"r"))) };
-    let mut a = Node::start(alone()).await;
+    let mut a = Node::start(unlisted()).await;
     let there = a.address().await;
     let port = there.rsplit(':').next().unwrap().to_owned();
     let full = format!("/ip4/127.0.0.1/tcp/{port}");
     for peer in [there, full, format!("localhost:{port}")] {
-        let mut b = Node::start(Config { peers: vec![peer], ..alone() }).await;
+        let mut b = Node::start(Config { peers: vec![peer], ..unlisted() }).await;
         b.connected(a.id()).await;
         a.connected(b.id()).await;
         b.handle.shutdown().await;
@@ -117,11 +103,10 @@ async fn given_addresses_of_every_form_are_dialed() {
 
 #[tokio::test]
 async fn peers_of_a_peer_are_found_through_it() {
-    let alone = || Config { rendezvous: None, ..config("".as_ref(), Some(run(b"r"))) };
-    let mut hub = Node::start(alone()).await;
+    let mut hub = Node::start(unlisted()).await;
     let peers = vec![hub.address().await];
-    let mut a = Node::start(Config { peers: peers.clone(), ..alone() }).await;
-    let mut b = Node::start(Config { peers, ..alone() }).await;
+    let mut a = Node::start(Config { peers: peers.clone(), ..unlisted() }).await;
+    let mut b = Node::start(Config { peers, ..unlisted() }).await;
     a.connected(b.id()).await;
     b.connected(a.id()).await;
 }
@@ -129,14 +114,13 @@ async fn peers_of_a_peer_are_found_through_it() {
 #[tokio::test]
 async fn remembered_addresses_are_dialed_at_the_next_start() {
     let place = tempdir().unwrap();
-    let alone = || Config { rendezvous: None, ..config("".as_ref(), Some(run(b"r"))) };
-    let mut a = Node::start(alone()).await;
+    let mut a = Node::start(unlisted()).await;
     let remembered = Some(place.path().join("peers"));
-    let first = Config { peers: vec![a.address().await], ..alone() };
+    let first = Config { peers: vec![a.address().await], ..unlisted() };
     let mut b = Node::start(Config { remembered: remembered.clone(), ..first }).await;
     b.connected(a.id()).await;
     b.handle.shutdown().await;
-    let mut c = Node::start(Config { remembered, ..alone() }).await;
+    let mut c = Node::start(Config { remembered, ..unlisted() }).await;
     c.connected(a.id()).await;
 }
 
@@ -155,10 +139,9 @@ async fn a_port_in_use_is_reported_with_its_address() {
 
 #[tokio::test]
 async fn a_port_of_another_node_is_taken() {
-    let alone = || Config { rendezvous: None, ..config("".as_ref(), Some(run(b"r"))) };
-    let mut first = Node::start(alone()).await;
+    let mut first = Node::start(unlisted()).await;
     let listen = Listen::At(vec![first.address().await.parse().unwrap()]);
-    let again = Config { listen, ..alone() };
+    let again = Config { listen, ..unlisted() };
     let error = spawn(again.clone(), std::sync::Arc::new(Blobs::default())).await.unwrap_err();
     assert!(matches!(error, StartError::Listen { .. }), "{error}");
     first.handle.shutdown().await;
@@ -246,12 +229,7 @@ async fn a_survey_of_nothing_says_what_it_tried() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lonely_node_says_so_once() {
-    let mut a = Node::start(Config {
-        rendezvous: None,
-        peers: vec!["127.0.0.1:1".to_owned()],
-        ..config("".as_ref(), Some(run(b"r")))
-    })
-    .await;
+    let mut a = Node::start(Config { peers: vec!["127.0.0.1:1".to_owned()], ..unlisted() }).await;
     let missed = |event: &Event| {
         matches!(event, Event::NotReached { address, .. } if address == "127.0.0.1:1").then_some(())
     };

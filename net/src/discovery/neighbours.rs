@@ -172,9 +172,14 @@ mod tests {
         let start = |peer| Neighbours::start(place.path(), peer, greeting.clone());
         let (ours, mut theirs) = (start(one).await.unwrap(), start(other).await.unwrap());
         ours.listening(vec!["/ip4/127.0.0.1/tcp/7".parse().unwrap()]);
-        while theirs.seen().await.unwrap().iter().all(|entry| entry.peer != one) {}
+        let until = Instant::now() + Duration::from_secs(60);
+        while theirs.seen().await.unwrap().iter().all(|entry| entry.peer != one) {
+            assert!(Instant::now() < until, "the file did not appear");
+        }
         ours.stop().await;
-        while !theirs.seen().await.unwrap().is_empty() {}
+        while !theirs.seen().await.unwrap().is_empty() {
+            assert!(Instant::now() < until, "the file was not removed");
+        }
         theirs.stop().await;
         assert_eq!(std::fs::read_dir(place.path()).unwrap().count(), 0);
     }

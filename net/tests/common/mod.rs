@@ -50,6 +50,11 @@ pub fn config(folder: &Path, run: Option<RunInfo>) -> Config {
     }
 }
 
+/// A node without discovery: it is reachable only by its address.
+pub fn unlisted() -> Config {
+    Config { rendezvous: None, ..config("".as_ref(), Some(run(b"r"))) }
+}
+
 pub fn content(len: usize) -> Bytes {
     (0..len).map(|i| u8::try_from(i % 251).unwrap()).collect()
 }
