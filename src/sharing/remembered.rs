@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::cache::{Begun, Cache};
 use crate::{
     atomic_file,
-    data::{Conventions, Data, DataError, Hints, Reading, Source, Watch},
+    data::{Conventions, Data, DataError, Hints, Reading, Source, Watch, kind_of},
     spec::Spec,
     store::StateDir,
 };
@@ -73,9 +73,15 @@ pub(crate) fn read_for(
 ) -> Result<Data, DataError> {
     let (reading, hints) = (reading.or(spec.form.reading(source)), spec.hints());
     let found = read(source, &reading, &hints, watch);
+    // Only a second read can tell a legacy split from other files of the same kind.
+    let is_settled = |data: &Data| {
+        kind_of(data.id()) != kind_of(&spec.data)
+            || data.has_id(&spec.data)
+            || data.shape().train == 0
+    };
     let may_be_legacy = spec.form.conventions.may_be_legacy()
         && matches!(source, Source::Folder { .. } | Source::Csv { .. })
-        && !found.as_ref().is_ok_and(|data| data.has_id(&spec.data) || data.shape().train == 0);
+        && !found.as_ref().is_ok_and(is_settled);
     let legacy =
         may_be_legacy.then(|| read(source, &reading, &Hints { is_legacy: true, ..hints }, watch));
     legacy.and_then(Result::ok).filter(|data| data.has_id(&spec.data)).map_or(found, Ok)
