@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::address::is_dialable;
 use crate::connection::connections::{Connections, Introduction};
-use crate::connection::dialing::Dialing;
+use crate::connection::dialing::Dialer;
 use crate::connection::listening::{self, Listening};
 use crate::connection::peers::Peer;
 use crate::connection::unreached::Via;
@@ -58,7 +58,7 @@ pub(crate) struct Duties {
     pub(crate) io: Io,
     pub(crate) listening: Listening,
     pub(crate) connections: Connections,
-    pub(crate) dialing: Dialing,
+    pub(crate) dialer: Dialer,
     pub(crate) discovery: Discovery,
     pub(crate) search: Search,
     pub(crate) siblings: Siblings,
@@ -153,7 +153,7 @@ impl Duties {
             | BehaviourEvent::Mdns6(mdns::Event::Discovered(found)) => self.on_heard(found),
             BehaviourEvent::Mdns4(mdns::Event::Expired(gone))
             | BehaviourEvent::Mdns6(mdns::Event::Expired(gone)) => {
-                gone.into_iter().for_each(|(peer, at)| self.dialing.expired(&peer, at));
+                gone.into_iter().for_each(|(peer, at)| self.dialer.expired(&peer, at));
             }
             BehaviourEvent::Ping(ping) => {
                 if self.connections.is_dead(&ping) {
@@ -214,13 +214,13 @@ impl Duties {
         if self.paths.opened(id, connection, at) {
             self.connections.may_move(&id);
         }
-        if !self.connections.on_established(&mut self.dialing, id, connection, at) {
+        if !self.connections.on_established(&mut self.dialer, id, connection, at) {
             self.close(id);
         }
     }
 
     fn on_identified(&mut self, id: PeerId, info: &identify::Info) {
-        match self.connections.on_identified(&mut self.io, &mut self.dialing, id, info) {
+        match self.connections.on_identified(&mut self.io, &mut self.dialer, id, info) {
             Introduction::Member => {
                 self.announce(&id, Instant::now());
                 self.outbound.ask_for_peers(&mut self.io, &id);
@@ -255,7 +255,7 @@ impl Duties {
         let Some(peer) = self.connections.remove(id) else { return };
         self.dropped.forget(|ip| peer.is_at(ip));
         self.io.counters.gone(peer.node());
-        self.dialing.gone(id, peer.is_visitor(), now);
+        self.dialer.gone(id, peer.is_visitor(), now);
         self.outbound.on_gone(&mut self.io, id, peer.node());
         if peer.is_announced() {
             tracing::info!(peer = %peer.node(), "disconnected");
@@ -269,7 +269,7 @@ impl Duties {
     /// The addresses at which the node can be reached are known, or have changed.
     pub(crate) fn on_listening(&mut self) {
         let here: Vec<_> = self.io.swarm.listeners().cloned().collect();
-        self.dialing.listening(here.clone());
+        self.dialer.listening(here.clone());
         self.discovery.listening(here);
         let addresses = listening::addresses(&self.io.swarm);
         tracing::info!(?addresses, "listening");
@@ -280,7 +280,7 @@ impl Duties {
         let now = Instant::now();
         for (peer, address) in found {
             self.search.heard(peer);
-            self.dialing.add_found(peer, Via::Mdns, Some(address).filter(is_dialable), now);
+            self.dialer.add_discovered(peer, Via::Mdns, Some(address).filter(is_dialable), now);
         }
         self.dial_due(now);
     }
@@ -291,7 +291,7 @@ impl Duties {
         let swarm = &self.connections.peers().own().swarm;
         self.search.neighbours(entries.len());
         for entry in entries.into_iter().filter(|entry| entry.swarm == *swarm) {
-            self.dialing.add_found(entry.peer, Via::Rendezvous, entry.nearest(), now);
+            self.dialer.add_discovered(entry.peer, Via::Rendezvous, entry.nearest(), now);
         }
         self.dial_due(now);
     }
@@ -301,20 +301,20 @@ impl Duties {
         for PeerAddresses { node, addresses } in listed {
             if let Some(id) = peer_id(node) {
                 let addresses = addresses.into_iter().filter(is_dialable);
-                self.dialing.add_found(id, Via::Peer, addresses, now);
+                self.dialer.add_discovered(id, Via::Peer, addresses, now);
             }
         }
     }
 
     fn dial_due(&mut self, now: Instant) {
-        self.dialing.dial_due(&mut self.io, self.connections.peers(), now);
+        self.dialer.dial_due(&mut self.io, self.connections.peers(), now);
     }
 
     fn report(&self) -> Report {
         let addresses = listening::addresses(&self.io.swarm);
         let peers = self.connections.peers();
         let everywhere = self.listening.is_everywhere();
-        let report = self.search.report(peers.own(), addresses, everywhere, &self.dialing);
+        let report = self.search.report(peers.own(), addresses, everywhere, &self.dialer);
         let met = |id: PeerId| peers.get(&id)?.met(self.search.has_heard(&id));
         Report { met: peers.ids().into_iter().filter_map(met).collect(), ..report }
     }
@@ -333,7 +333,7 @@ impl Duties {
             Ok(Done::Events(events)) => events.into_iter().for_each(|event| self.io.emit(event)),
             Ok(Done::Resolved(index, addresses)) => {
                 let peers = self.connections.peers();
-                self.dialing.on_resolved(&mut self.io, peers, index, addresses);
+                self.dialer.on_resolved(&mut self.io, peers, index, addresses);
             }
             Ok(Done::Saved(Ok(()))) => {}
             Ok(Done::Saved(Err(error))) => {

@@ -44,7 +44,7 @@ mod wire;
 pub use address::parse_listen;
 pub use config::{Config, Listen, RunInfo};
 pub use connection::ports::DEFAULT_PORT;
-pub use connection::unreached::{Unreached, Via};
+pub use connection::unreached::{UnreachablePeer, Via};
 pub use diagnosis::examination::{Diagnosis, examine};
 pub use diagnosis::facts::{Interface, Neighbour};
 pub use diagnosis::findings::Finding;

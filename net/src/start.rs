@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::config::Config;
 use crate::connection::connections::Connections;
-use crate::connection::dialing::Dialing;
+use crate::connection::dialing::Dialer;
 use crate::connection::listening::Listening;
 use crate::discovery::Discovery;
 use crate::discovery::search::Search;
@@ -76,12 +76,12 @@ pub async fn spawn(
     let limit = Limit::new(config.limit_mbit);
     let (mut swarm, mdns_error) = behaviour::swarm(key, &greeting, door, config.mdns, &limit)?;
     let discovery = Discovery::start(&config, peer, &greeting).await?;
-    let mut dialing = Dialing::new(peer);
+    let mut dialer = Dialer::new(peer);
     let now = Instant::now();
     let mdns = config.mdns.then(|| mdns_error.map_or(Ok(()), Err));
-    dialing.begin_at(now + config.patience);
-    given.into_iter().for_each(|(text, target)| dialing.add_given(text, target, now));
-    discovery.remembered().for_each(|address| dialing.add_remembered(address.clone(), now));
+    dialer.begin_at(now + config.patience);
+    given.into_iter().for_each(|(text, target)| dialer.add_given(text, target, now));
+    discovery.remembered().for_each(|address| dialer.add_remembered(address.clone(), now));
     let (listening, early) = Listening::open(&config.listen, &mut swarm).await?;
     let (sender, events) = mpsc::channel(EVENT_QUEUE);
     let counters = Arc::new(Counters::default());
@@ -89,7 +89,7 @@ pub async fn spawn(
     let duties = Duties {
         io,
         listening,
-        dialing,
+        dialer,
         broadcasts: Broadcasts::new(own, behaviour::topic(&greeting)),
         connections: Connections::new(greeting),
         search: Search::new(mdns, config.rendezvous, run.is_some(), now),

@@ -1,7 +1,7 @@
-//! Peers that come and introduce themselves.
+//! Accepts new connections and checks each peer's greeting.
 //!
-//! Rule: a connection means nothing until its peer has introduced itself; one of another swarm is
-//! refused, one of another run is named once and kept apart.
+//! Rule: a peer is no member before its greeting arrives. Peers of another swarm are refused; peers
+//! of another run are reported once and stay isolated.
 
 use ffp2p_proto::Hash;
 use libp2p::core::ConnectedPoint;
@@ -10,7 +10,7 @@ use libp2p::{Multiaddr, PeerId, identify, ping};
 use tokio::time::Instant;
 
 use crate::address::is_dialable;
-use crate::connection::dialing::Dialing;
+use crate::connection::dialing::Dialer;
 use crate::connection::peers::{Peer, Peers};
 use crate::connection::unreached::Via;
 use crate::door::refusal::Refusal;
@@ -22,24 +22,22 @@ use crate::wire::node_id::node_id;
 /// Outcome of an introduction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Introduction {
-    /// The peer is of our run.
+    /// The peer belongs to our run.
     Member,
     /// The peer trains another run.
     OtherRun(Hash),
-    /// Nothing is to be done: the peer trains no run, or was introduced before.
+    /// The peer has no run, or has already sent its greeting.
     Other,
-    /// The peer is not one of us; its connections are to be closed.
+    /// The caller must close the peer's connections.
     Refused(Refusal),
 }
 
-/// The peers that are connected.
 #[derive(Debug)]
 pub(crate) struct Connections {
     peers: Peers,
 }
 
 impl Connections {
-    /// No connections yet of a node that introduces itself by `own`.
     pub(crate) fn new(own: Greeting) -> Self {
         Self { peers: Peers::new(own) }
     }
@@ -48,18 +46,16 @@ impl Connections {
         &self.peers
     }
 
-    /// Notes that something came from a peer.
     pub(crate) fn heard(&mut self, id: &PeerId, now: Instant) {
         self.peers.heard(id, now);
     }
 
-    /// Notes that a peer subscribes to the run's gossip.
     pub(crate) fn subscribed(&mut self, id: &PeerId) {
         self.peers.subscribed(id);
     }
 
-    /// Notes a ping. True when the connection is dead: the system would wait for it with longer and
-    /// longer pauses, also when the cable is back.
+    /// Records a ping result. Returns true if the connection is dead: TCP would keep backing off,
+    /// even after the link is restored.
     pub(crate) fn is_dead(&mut self, ping: &ping::Event) -> bool {
         let now = Instant::now();
         match &ping.result {
@@ -73,21 +69,21 @@ impl Connections {
         false
     }
 
-    /// Notes that a further connection of a peer may be a move to another link.
+    /// Allows a second connection from a peer that may be migrating to another link.
     pub(crate) fn may_move(&mut self, id: &PeerId) {
         self.peers.unsettle(id, Instant::now());
     }
 
-    /// Notes a connection. False when all connections with the peer are to be closed.
+    /// Records a connection. Returns false if all connections to the peer must be closed.
     pub(crate) fn on_established(
         &mut self,
-        dialing: &mut Dialing,
+        dialer: &mut Dialer,
         id: PeerId,
         connection: ConnectionId,
         at: &ConnectedPoint,
     ) -> bool {
         let now = Instant::now();
-        dialing.on_established(id, connection, now);
+        dialer.on_established(id, connection, now);
         let Some(node) = node_id(&id) else {
             tracing::debug!(peer = %id, "its key is not Ed25519");
             return false;
@@ -97,38 +93,36 @@ impl Connections {
             return false;
         }
         let peer = Peer::new(node, at.get_remote_address(), now);
-        self.peers.insert(id, peer.that_came(at.is_listener()));
+        self.peers.insert(id, peer.with_inbound(at.is_listener()));
         if at.is_dialer() {
-            self.learn(dialing, id, [at.get_remote_address().clone()], now);
+            self.learn(dialer, id, [at.get_remote_address().clone()], now);
         }
         true
     }
 
-    /// Takes in the introduction of a peer.
     pub(crate) fn on_identified(
         &mut self,
         io: &mut Io,
-        dialing: &mut Dialing,
+        dialer: &mut Dialer,
         id: PeerId,
         info: &identify::Info,
     ) -> Introduction {
         let Some(peer) = self.peers.get(&id) else { return Introduction::Other };
         let mut outcome = Introduction::Other;
         if peer.greeting().is_none() {
-            match judge(info, self.peers.own()) {
+            match validate(info, self.peers.own()) {
                 Ok(greeting) => outcome = self.on_greeting(io, id, greeting),
                 Err(reason) => {
-                    self.refuse(io, dialing, id, reason.clone());
+                    self.refuse(io, dialer, id, reason.clone());
                     return Introduction::Refused(reason);
                 }
             }
         }
         let addresses = self.peers.usable(&id, &info.listen_addrs);
-        self.learn(dialing, id, addresses, Instant::now());
+        self.learn(dialer, id, addresses, Instant::now());
         outcome
     }
 
-    /// Notes the greeting of a peer of our swarm.
     fn on_greeting(&mut self, io: &mut Io, id: PeerId, greeting: Greeting) -> Introduction {
         let Some(peer) = self.peers.get(&id) else { return Introduction::Other };
         let (peer, run) = (peer.node(), greeting.run);
@@ -143,28 +137,28 @@ impl Connections {
         Introduction::OtherRun(run)
     }
 
-    fn refuse(&mut self, io: &mut Io, dialing: &mut Dialing, id: PeerId, reason: Refusal) {
+    fn refuse(&mut self, io: &mut Io, dialer: &mut Dialer, id: PeerId, reason: Refusal) {
         let Some(peer) = self.peers.get(&id).map(Peer::node) else { return };
-        if dialing.bar(id, &reason.to_string(), Instant::now()) {
+        if dialer.block(id, &reason.to_string(), Instant::now()) {
             tracing::info!(%peer, "refused: {reason}");
             io.emit(Event::Refused { peer, reason });
         }
     }
 
-    /// Notes where a peer can be dialed, for us and for those who ask.
+    /// Records a peer's addresses, for redialing and peer exchange.
     fn learn(
         &mut self,
-        dialing: &mut Dialing,
+        dialer: &mut Dialer,
         id: PeerId,
         addresses: impl IntoIterator<Item = Multiaddr>,
         now: Instant,
     ) {
         let addresses: Vec<_> = addresses.into_iter().filter(is_dialable).collect();
         self.peers.learn(&id, addresses.iter().cloned());
-        dialing.add_found(id, Via::Peer, addresses, now);
+        dialer.add_discovered(id, Via::Peer, addresses, now);
     }
 
-    /// Announces a member to the owner as soon as it can be talked to. True when that was now.
+    /// Emits [`Event::Connected`] once a member is ready. Returns whether it was emitted.
     pub(crate) fn announce(&mut self, io: &mut Io, id: &PeerId, now: Instant) -> bool {
         let Some(peer) = self.peers.announce(id, now) else { return false };
         tracing::info!(%peer, "connected");
@@ -172,14 +166,13 @@ impl Connections {
         true
     }
 
-    /// Removes a peer whose last connection is gone.
     pub(crate) fn remove(&mut self, id: &PeerId) -> Option<Peer> {
         self.peers.remove(id)
     }
 }
 
 /// The greeting of a peer of our swarm, or the reason to refuse the peer.
-fn judge(info: &identify::Info, own: &Greeting) -> Result<Greeting, Refusal> {
+fn validate(info: &identify::Info, own: &Greeting) -> Result<Greeting, Refusal> {
     let speaks = info.protocol_version == PROTOCOL_VERSION;
     match speaks.then(|| Greeting::parse(&info.agent_version)).flatten() {
         Some(greeting) if greeting.swarm == own.swarm => Ok(greeting),
@@ -212,16 +205,16 @@ mod tests {
     }
 
     #[test]
-    fn only_a_greeting_of_our_swarm_is_taken() {
+    fn only_a_greeting_from_our_swarm_is_accepted() {
         let own = Greeting::new("attic", "lab", Some(Hash([1; 32])));
         let theirs = Greeting::new("kitchen", "lab", None);
-        let judge = |protocol: &str, agent: &str| judge(&info(protocol, agent), &own);
-        assert_eq!(judge(PROTOCOL_VERSION, &theirs.to_string()), Ok(theirs.clone()));
+        let validate = |protocol: &str, agent: &str| validate(&info(protocol, agent), &own);
+        assert_eq!(validate(PROTOCOL_VERSION, &theirs.to_string()), Ok(theirs.clone()));
         let other = Greeting::new("attic", "home", None).to_string();
-        assert_eq!(judge(PROTOCOL_VERSION, &other), Err(Refusal::OtherSwarm("home".to_owned())));
+        assert_eq!(validate(PROTOCOL_VERSION, &other), Err(Refusal::OtherSwarm("home".to_owned())));
         let version = Refusal::OtherVersion(theirs.version.clone());
-        assert_eq!(judge("/ffp2p/1", &theirs.to_string()), Err(version));
-        assert_eq!(judge("ipfs/0.1.0", "kubo/0.20"), Err(Refusal::OtherProgram));
+        assert_eq!(validate("/ffp2p/1", &theirs.to_string()), Err(version));
+        assert_eq!(validate("ipfs/0.1.0", "kubo/0.20"), Err(Refusal::OtherProgram));
     }
 
     fn dialed() -> ConnectedPoint {
@@ -237,7 +230,7 @@ mod tests {
         let (mut io, mut events) = Io::for_tests();
         let run = Some(Hash([1; 32]));
         let other = Hash([2; 32]);
-        let mut dialing = Dialing::new(PeerId::random());
+        let mut dialer = Dialer::new(PeerId::random());
         let mut connections = Connections::new(Greeting::new("own", "lab", run));
         for (agent, expected) in [
             (Greeting::new("a", "lab", run).to_string(), Introduction::Member),
@@ -250,15 +243,15 @@ mod tests {
         ] {
             let id = Keypair::generate_ed25519().public().to_peer_id();
             let connection = ConnectionId::new_unchecked(1);
-            assert!(connections.on_established(&mut dialing, id, connection, &dialed()));
+            assert!(connections.on_established(&mut dialer, id, connection, &dialed()));
             let info = info(PROTOCOL_VERSION, &agent);
-            let outcome = connections.on_identified(&mut io, &mut dialing, id, &info);
+            let outcome = connections.on_identified(&mut io, &mut dialer, id, &info);
             assert_eq!(outcome, expected);
             let is_refused = matches!(expected, Introduction::Refused(_));
             let event = events.try_recv().unwrap();
             assert_eq!(matches!(event, Event::Refused { .. }), is_refused, "{event:?}");
             if !is_refused {
-                let again = connections.on_identified(&mut io, &mut dialing, id, &info);
+                let again = connections.on_identified(&mut io, &mut dialer, id, &info);
                 assert_eq!(again, Introduction::Other, "it was introduced before");
             }
             while events.try_recv().is_ok() {}
@@ -268,10 +261,10 @@ mod tests {
 
     #[test]
     fn a_peer_without_an_ed25519_key_is_not_kept() {
-        let mut dialing = Dialing::new(PeerId::random());
+        let mut dialer = Dialer::new(PeerId::random());
         let mut connections = Connections::new(Greeting::new("own", "lab", None));
         let (id, connection) = (PeerId::random(), ConnectionId::new_unchecked(1));
-        assert!(!connections.on_established(&mut dialing, id, connection, &dialed()));
+        assert!(!connections.on_established(&mut dialer, id, connection, &dialed()));
         assert!(!connections.peers().contains(&id));
     }
 }

@@ -1,7 +1,4 @@
-//! Dials what is due, and notes what came of it.
-//!
-//! Rule: an attempt ends in a connection or in one error, and an error is kept until it no longer
-//! holds, for the report of a lonely node.
+//! Dials discovered peers and static addresses. The latest errors are kept for the search report.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -14,81 +11,78 @@ use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
 use crate::address::{self, Target};
-use crate::connection::fixed::FixedAddresses;
-use crate::connection::found::FoundPeers;
+use crate::connection::fixed::StaticAddresses;
+use crate::connection::found::DiscoveredPeers;
 use crate::connection::peers::Peers;
-use crate::connection::unreached::{Unreached, Via};
+use crate::connection::unreached::{UnreachablePeer, Via};
 use crate::door::kept_out::{KeptOut, kept_out};
 use crate::error::unreached;
 use crate::event::Event;
 use crate::io::{Done, Io};
 
-/// Everything that could be dialed.
 #[derive(Debug)]
-pub(crate) struct Dialing {
-    found: FoundPeers,
-    fixed: FixedAddresses,
+pub(crate) struct Dialer {
+    discovered: DiscoveredPeers,
+    statics: StaticAddresses,
 }
 
-impl Dialing {
+impl Dialer {
     pub(crate) fn new(own: PeerId) -> Self {
-        Self { found: FoundPeers::new(own), fixed: FixedAddresses::new(own) }
+        Self { discovered: DiscoveredPeers::new(own), statics: StaticAddresses::new(own) }
     }
 
-    /// Dials no found peer before `begin`.
+    /// Postpones dialing discovered peers until `begin`.
     pub(crate) fn begin_at(&mut self, begin: Instant) {
-        self.found.begin_at(begin);
+        self.discovered.begin_at(begin);
     }
 
     /// Adds an address that the user gave.
     pub(crate) fn add_given(&mut self, text: String, target: Target, now: Instant) {
-        self.fixed.add(text, target, false, now);
+        self.statics.add(text, target, false, now);
     }
 
-    /// Adds an address that was remembered.
+    /// Adds an address from the address book.
     pub(crate) fn add_remembered(&mut self, address: Multiaddr, now: Instant) {
-        self.fixed.add(address.to_string(), Target::Address(address), true, now);
+        self.statics.add(address.to_string(), Target::Address(address), true, now);
     }
 
-    /// Adds a peer that was found, or addresses of it.
-    pub(crate) fn add_found(
+    pub(crate) fn add_discovered(
         &mut self,
         peer: PeerId,
         via: Via,
         addresses: impl IntoIterator<Item = Multiaddr>,
         now: Instant,
     ) {
-        self.found.add(peer, via, addresses, now);
+        self.discovered.add(peer, via, addresses, now);
     }
 
-    /// Notes that multicast DNS no longer hears a peer at this address.
+    /// Handles the expiry of an mDNS record.
     pub(crate) fn expired(&mut self, peer: &PeerId, address: Multiaddr) {
-        self.found.expired(peer, address);
+        self.discovered.expired(peer, address);
     }
 
-    /// Notes the addresses this node listens on.
-    pub(crate) fn listening(&mut self, here: Vec<Multiaddr>) {
-        self.found.listening(here);
+    pub(crate) fn listening(&mut self, own_addresses: Vec<Multiaddr>) {
+        self.discovered.listening(own_addresses);
     }
 
-    /// Notes that a peer was refused. True for the first time.
-    pub(crate) fn bar(&mut self, peer: PeerId, why: &str, now: Instant) -> bool {
-        self.fixed.bar(peer, why, now);
-        self.found.bar(peer)
+    /// Blocks a refused peer. Returns false if it was already blocked.
+    pub(crate) fn block(&mut self, peer: PeerId, why: &str, now: Instant) -> bool {
+        self.statics.block(peer, why, now);
+        self.discovered.block(peer)
     }
 
-    /// Notes that the last connection with a peer is gone; a visitor is not looked for.
+    /// Schedules a redial after a disconnect, except for visitors.
     pub(crate) fn gone(&mut self, peer: &PeerId, is_visitor: bool, now: Instant) {
         if is_visitor {
-            self.found.forget(peer);
+            self.discovered.forget(peer);
         } else {
-            self.found.lost(peer, now);
+            self.discovered.lost(peer, now);
         }
     }
 
-    /// Begins every attempt that is due.
+    /// Starts every dial that is due.
     pub(crate) fn dial_due(&mut self, io: &mut Io, peers: &Peers, now: Instant) {
-        for (peer, addresses) in self.found.due(now, |peer| peers.contains(peer)) {
+        for (peer, addresses) in self.discovered.due(now, |peer| peers.contains(peer)) {
             let options = DialOpts::peer_id(peer)
                 .condition(PeerCondition::DisconnectedAndNotDialing)
                 .addresses(addresses)
@@ -97,9 +91,9 @@ impl Dialing {
                 tracing::debug!(%peer, "not dialed: {error}");
             }
         }
-        for (index, target) in self.fixed.due(now, |peer| peers.contains(peer)) {
+        for (index, target) in self.statics.due(now, |peer| peers.contains(peer)) {
             match target {
-                Target::Address(address) => self.dial_fixed(io, peers, index, address),
+                Target::Address(address) => self.dial_static(io, peers, index, address),
                 Target::Name(name) => {
                     let resolve =
                         async move { Done::Resolved(index, address::resolve(&name).await) };
@@ -109,7 +103,6 @@ impl Dialing {
         }
     }
 
-    /// Dials a fixed address whose host name was looked up.
     pub(crate) fn on_resolved(
         &mut self,
         io: &mut Io,
@@ -119,20 +112,20 @@ impl Dialing {
     ) {
         match addresses {
             Ok(addresses) => {
-                if let Some(address) = self.fixed.choose(index, &addresses) {
-                    self.dial_fixed(io, peers, index, address);
+                if let Some(address) = self.statics.choose(index, &addresses) {
+                    self.dial_static(io, peers, index, address);
                 }
             }
-            Err(error) => self.missed(io, index, error),
+            Err(error) => self.mark_failed(io, index, error),
         }
     }
 
-    fn dial_fixed(&mut self, io: &mut Io, peers: &Peers, index: usize, address: Multiaddr) {
+    fn dial_static(&mut self, io: &mut Io, peers: &Peers, index: usize, address: Multiaddr) {
         let known = address
             .iter()
             .find_map(|part| if let Protocol::P2p(id) = part { Some(id) } else { None });
         if let Some(id) = known.filter(|id| peers.contains(id)) {
-            return self.fixed.reached(index, id, Instant::now());
+            return self.statics.reached(index, id, Instant::now());
         }
         let options = match known {
             Some(id) => DialOpts::peer_id(id)
@@ -142,21 +135,21 @@ impl Dialing {
             None => DialOpts::unknown_peer_id().address(address).build(),
         };
         let connection = options.connection_id();
-        self.fixed.begun(connection, index);
+        self.statics.begun(connection, index);
         if let Err(error) = io.swarm.dial(options) {
             self.on_failed(io, peers, connection, known, &error);
         }
     }
 
-    /// Notes a connection, whoever made it.
+    /// Records an inbound or outbound connection.
     pub(crate) fn on_established(&mut self, peer: PeerId, connection: ConnectionId, now: Instant) {
-        if let Some(index) = self.fixed.ended(connection) {
-            self.fixed.reached(index, peer, now);
+        if let Some(index) = self.statics.ended(connection) {
+            self.statics.reached(index, peer, now);
         }
-        self.found.connected(&peer);
+        self.discovered.connected(&peer);
     }
 
-    /// Notes that an attempt failed. Returns the peer, if it was found and does not answer.
+    /// Records a failed dial. Returns the peer if it was a discovered one and is not connected.
     pub(crate) fn on_failed(
         &mut self,
         io: &mut Io,
@@ -165,12 +158,12 @@ impl Dialing {
         peer: Option<PeerId>,
         error: &DialError,
     ) -> Option<PeerId> {
-        if let Some(index) = self.fixed.ended(connection) {
-            // No address but this node's own is left to dial.
+        if let Some(index) = self.statics.ended(connection) {
+            // The address is this node's own.
             if matches!(error, DialError::LocalPeerId { .. } | DialError::NoAddresses) {
-                self.fixed.is_self(index);
+                self.statics.mark_self(index);
             } else {
-                self.missed(io, index, cause(error));
+                self.mark_failed(io, index, cause(error));
             }
             return None;
         }
@@ -178,47 +171,42 @@ impl Dialing {
         tracing::debug!(%peer, "not reached: {}", cause(error));
         if let DialError::Transport(tried) = error {
             let why = tried.iter().map(|(at, error)| (at.clone(), unreached(error)));
-            self.found.failed(&peer, why.collect());
+            self.discovered.failed(&peer, why.collect());
         } else if let DialError::WrongPeerId { address, .. } = error {
-            self.found.not_there(&peer, address.clone());
+            self.discovered.remove_address(&peer, address.clone());
         }
         Some(peer)
     }
 
-    fn missed(&mut self, io: &mut Io, index: usize, why: String) {
-        if let Some(address) = self.fixed.missed(index, why.clone(), Instant::now()) {
+    fn mark_failed(&mut self, io: &mut Io, index: usize, why: String) {
+        if let Some(address) = self.statics.mark_failed(index, why.clone(), Instant::now()) {
             io.emit(Event::NotReached { address, why });
         }
     }
 
-    /// The addresses that the user gave, each with its last error.
     pub(crate) fn given(&self) -> Vec<(String, Option<String>)> {
-        self.fixed.given()
+        self.statics.given()
     }
 
-    /// Number of remembered addresses.
     pub(crate) fn remembered(&self) -> usize {
-        self.fixed.remembered()
+        self.statics.remembered()
     }
 
-    /// The found peers that could not be reached.
-    pub(crate) fn unreached(&self) -> Vec<Unreached> {
-        self.found.unreached()
+    pub(crate) fn unreached(&self) -> Vec<UnreachablePeer> {
+        self.discovered.unreached()
     }
 
-    /// The addresses of a found peer.
     pub(crate) fn ips_of(&self, peer: &PeerId) -> Vec<IpAddr> {
-        self.found.ips_of(peer)
+        self.discovered.ips_of(peer)
     }
 
-    /// Notes that a found peer and this node do not let each other in: both keep to that as long as they
-    /// run.
+    /// Blocks a peer after a rejected handshake: the outcome cannot change while both nodes run.
     pub(crate) fn give_up(&mut self, peer: PeerId) {
-        self.found.bar(peer);
+        self.discovered.block(peer);
     }
 }
 
-/// Where and why a failed attempt ended at the door, if it did.
+/// The address and reason, if the dial was rejected during the handshake.
 pub(crate) fn kept_out_at(error: &DialError) -> Option<(SocketAddr, KeptOut)> {
     let DialError::Transport(tried) = error else { return None };
     let reason = |error: &TransportError<io::Error>| match error {
@@ -228,7 +216,7 @@ pub(crate) fn kept_out_at(error: &DialError) -> Option<(SocketAddr, KeptOut)> {
     tried.iter().find_map(|(at, error)| Some((address::socket(at)?, reason(error)?)))
 }
 
-/// The root of a failed attempt, in few words.
+/// The root cause of a failed dial, for the user.
 fn cause(error: &DialError) -> String {
     if let DialError::WrongPeerId { obtained, .. } = error {
         return format!("another node is there now ({obtained}); leave /p2p/ID out");
@@ -251,40 +239,40 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_found_peer_that_does_not_answer_is_returned_and_one_elsewhere_forgotten() {
+    async fn an_unreachable_peer_is_reported_and_a_stale_address_dropped() {
         let (mut io, _events) = Io::for_tests();
         let (peer, now) = (PeerId::random(), Instant::now());
         let peers = Peers::new(Greeting::new("own", "lab", None));
-        let mut dialing = Dialing::new(PeerId::random());
-        dialing.add_found(peer, Via::Mdns, [address()], now);
+        let mut dialer = Dialer::new(PeerId::random());
+        dialer.add_discovered(peer, Via::Mdns, [address()], now);
         let connection = ConnectionId::new_unchecked(7);
-        let mut fail = |dialing: &mut Dialing, error| {
-            dialing.on_failed(&mut io, &peers, connection, Some(peer), &error)
+        let mut fail = |dialer: &mut Dialer, error| {
+            dialer.on_failed(&mut io, &peers, connection, Some(peer), &error)
         };
-        assert_eq!(fail(&mut dialing, DialError::Aborted), Some(peer));
+        assert_eq!(fail(&mut dialer, DialError::Aborted), Some(peer));
         let elsewhere = DialError::WrongPeerId { obtained: PeerId::random(), address: address() };
-        assert_eq!(fail(&mut dialing, elsewhere), Some(peer));
-        dialing.add_found(peer, Via::Peer, [address()], now);
-        assert!(dialing.unreached().is_empty());
+        assert_eq!(fail(&mut dialer, elsewhere), Some(peer));
+        dialer.add_discovered(peer, Via::Peer, [address()], now);
+        assert!(dialer.unreached().is_empty());
     }
 
     #[tokio::test]
     async fn a_name_that_cannot_be_looked_up_is_reported_once() {
         let (mut io, mut events) = Io::for_tests();
         let peers = Peers::new(Greeting::new("own", "lab", None));
-        let mut dialing = Dialing::new(PeerId::random());
-        dialing.add_given("lab:1".to_owned(), Target::Name("lab:1".to_owned()), Instant::now());
+        let mut dialer = Dialer::new(PeerId::random());
+        dialer.add_given("lab:1".to_owned(), Target::Name("lab:1".to_owned()), Instant::now());
         for _ in 0..2 {
-            dialing.on_resolved(&mut io, &peers, 0, Err("no such name".to_owned()));
+            dialer.on_resolved(&mut io, &peers, 0, Err("no such name".to_owned()));
         }
         let (address, why) = ("lab:1".to_owned(), "no such name".to_owned());
         assert_eq!(events.try_recv(), Ok(Event::NotReached { address, why }));
         assert!(events.try_recv().is_err());
-        assert_eq!(dialing.given()[0].1.as_deref(), Some("no such name"));
+        assert_eq!(dialer.given()[0].1.as_deref(), Some("no such name"));
     }
 
     #[test]
-    fn another_node_at_a_full_address_is_named_with_advice() {
+    fn a_peer_id_mismatch_comes_with_advice() {
         let error = DialError::WrongPeerId { obtained: PeerId::random(), address: address() };
         assert!(cause(&error).contains("leave /p2p/ID out"));
     }

@@ -1,9 +1,7 @@
-//! Addresses to dial no matter which peer is there: those that the user gave, and those remembered.
+//! The dial schedule for static addresses, from `--peer` and the address book. Performs no I/O.
 //!
-//! Rule: an address that the user gave is dialed at once and for ever, with growing pauses, and each
-//! new error at it is reported once; a remembered one is tried a few times.
-//!
-//! Nothing here touches a socket: [`FixedAddresses`] says what to dial, and takes in the outcome.
+//! A `--peer` address is retried for ever with backoff, and each new error is reported once. An
+//! address book entry gets a few attempts.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -13,253 +11,246 @@ use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
 use crate::address::Target;
-use crate::connection::pauses::pause;
+use crate::connection::pauses::backoff;
 
-/// Addresses that the user may give.
+/// Maximum number of `--peer` addresses.
 pub(crate) const MAX_GIVEN: usize = 64;
 
-/// Addresses that are remembered from earlier.
+/// Maximum size of the address book.
 pub(crate) const MAX_REMEMBERED: usize = 64;
 
-/// Addresses kept.
-const MAX_FIXED: usize = MAX_GIVEN + MAX_REMEMBERED;
+const MAX_STATIC: usize = MAX_GIVEN + MAX_REMEMBERED;
 
-/// Attempts at an address that is only remembered.
 const REMEMBERED_ATTEMPTS: u32 = 3;
 
-/// First pause between attempts.
-const FIXED_PAUSE: Duration = Duration::from_secs(2);
+const FIRST_BACKOFF: Duration = Duration::from_secs(2);
 
-/// Pause before the next attempt at an address whose peer was refused: another may be there later.
-const BARRED_PAUSE: Duration = Duration::from_secs(60);
+/// An address is retried after a refusal, because another node may take it over.
+const BLOCKED_BACKOFF: Duration = Duration::from_secs(60);
 
-/// State of an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Progress {
+enum DialState {
     Idle,
     Dialing,
     Reached(PeerId),
-    /// It leads to this node, or was remembered and nobody is there.
-    Over,
+    /// This node's own address, or an address book entry that never answered.
+    Abandoned,
 }
 
 #[derive(Debug)]
-struct Fixed {
+struct Entry {
     text: String,
     target: Target,
     remembered: bool,
     error: Option<String>,
-    progress: Progress,
+    state: DialState,
     due: Instant,
     attempts: u32,
 }
 
-/// All such addresses; each has an index.
 #[derive(Debug)]
-pub(crate) struct FixedAddresses {
+pub(crate) struct StaticAddresses {
     own: PeerId,
-    all: Vec<Fixed>,
-    /// The indices of the addresses at which attempts are under way.
-    under_way: HashMap<ConnectionId, usize>,
+    all: Vec<Entry>,
+    /// Pending dials, each with the index of its address.
+    in_flight: HashMap<ConnectionId, usize>,
 }
 
-impl FixedAddresses {
+impl StaticAddresses {
     pub(crate) fn new(own: PeerId) -> Self {
-        Self { own, all: Vec::new(), under_way: HashMap::new() }
+        Self { own, all: Vec::new(), in_flight: HashMap::new() }
     }
 
     /// Adds an address, shown to the user as `text`.
     pub(crate) fn add(&mut self, text: String, target: Target, remembered: bool, now: Instant) {
-        if self.all.len() < MAX_FIXED {
-            let (error, progress, due, attempts) = (None, Progress::Idle, now, 0);
-            self.all.push(Fixed { text, target, remembered, error, progress, due, attempts });
+        if self.all.len() < MAX_STATIC {
+            let (error, state, due, attempts) = (None, DialState::Idle, now, 0);
+            self.all.push(Entry { text, target, remembered, error, state, due, attempts });
         }
     }
 
-    /// The addresses to dial now; the attempts count as made.
+    /// Returns the addresses to dial now, and counts the attempts.
     pub(crate) fn due(
         &mut self,
         now: Instant,
         connected: impl Fn(&PeerId) -> bool,
     ) -> Vec<(usize, Target)> {
         let mut due = Vec::new();
-        for (index, fixed) in self.all.iter_mut().enumerate() {
-            if let Progress::Reached(peer) = fixed.progress
+        for (index, entry) in self.all.iter_mut().enumerate() {
+            if let DialState::Reached(peer) = entry.state
                 && !connected(&peer)
             {
-                fixed.progress = Progress::Idle;
+                entry.state = DialState::Idle;
             }
-            if fixed.progress == Progress::Idle && now >= fixed.due {
-                fixed.progress = Progress::Dialing;
-                fixed.attempts = fixed.attempts.saturating_add(1);
-                due.push((index, fixed.target.clone()));
+            if entry.state == DialState::Idle && now >= entry.due {
+                entry.state = DialState::Dialing;
+                entry.attempts = entry.attempts.saturating_add(1);
+                due.push((index, entry.target.clone()));
             }
         }
         due
     }
 
-    /// The one of several `addresses` of a host name that this attempt is for: each attempt takes
-    /// the next one.
+    /// Picks one of a host name's addresses, round robin.
     pub(crate) fn choose(&self, index: usize, addresses: &[Multiaddr]) -> Option<Multiaddr> {
         let attempts = self.all.get(index)?.attempts as usize;
         let turn = attempts.saturating_sub(1).checked_rem(addresses.len())?;
         addresses.get(turn).cloned()
     }
 
-    /// Notes that an attempt has begun.
     pub(crate) fn begun(&mut self, connection: ConnectionId, index: usize) {
-        self.under_way.insert(connection, index);
+        self.in_flight.insert(connection, index);
     }
 
-    /// The index of the address that this attempt, which has ended, was made at, if it was one.
+    /// Ends a pending dial. Returns the index of its address, if that is a static one.
     pub(crate) fn ended(&mut self, connection: ConnectionId) -> Option<usize> {
-        self.under_way.remove(&connection)
+        self.in_flight.remove(&connection)
     }
 
-    /// Notes that an address led to `peer`.
     pub(crate) fn reached(&mut self, index: usize, peer: PeerId, now: Instant) {
-        if let Some(fixed) = self.all.get_mut(index) {
-            fixed.progress = Progress::Reached(peer);
-            fixed.attempts = 0;
-            fixed.error = None;
-            fixed.due = now + FIXED_PAUSE;
+        if let Some(entry) = self.all.get_mut(index) {
+            entry.state = DialState::Reached(peer);
+            entry.attempts = 0;
+            entry.error = None;
+            entry.due = now + FIRST_BACKOFF;
         }
     }
 
-    /// Notes that an address led nowhere. Returns the address when that is to be reported, which is once
-    /// per cause.
-    pub(crate) fn missed(&mut self, index: usize, error: String, now: Instant) -> Option<String> {
-        let fixed = self.all.get_mut(index)?;
-        let over = fixed.remembered && fixed.attempts >= REMEMBERED_ATTEMPTS;
-        fixed.progress = if over { Progress::Over } else { Progress::Idle };
-        fixed.due = now + pause(FIXED_PAUSE, fixed.attempts, self.own, index);
-        let is_new = fixed.error.as_ref() != Some(&error);
-        fixed.error = Some(error);
-        (is_new && !fixed.remembered).then(|| fixed.text.clone())
+    /// Records a failed dial. Returns the address if the error is new and should be reported.
+    pub(crate) fn mark_failed(
+        &mut self,
+        index: usize,
+        error: String,
+        now: Instant,
+    ) -> Option<String> {
+        let entry = self.all.get_mut(index)?;
+        let over = entry.remembered && entry.attempts >= REMEMBERED_ATTEMPTS;
+        entry.state = if over { DialState::Abandoned } else { DialState::Idle };
+        entry.due = now + backoff(FIRST_BACKOFF, entry.attempts, self.own, index);
+        let is_new = entry.error.as_ref() != Some(&error);
+        entry.error = Some(error);
+        (is_new && !entry.remembered).then(|| entry.text.clone())
     }
 
-    /// Notes that an address leads to this node.
-    pub(crate) fn is_self(&mut self, index: usize) {
-        if let Some(fixed) = self.all.get_mut(index) {
-            fixed.progress = Progress::Over;
-            fixed.error = Some("this is the node itself".to_owned());
+    pub(crate) fn mark_self(&mut self, index: usize) {
+        if let Some(entry) = self.all.get_mut(index) {
+            entry.state = DialState::Abandoned;
+            entry.error = Some("this is the node itself".to_owned());
         }
     }
 
-    /// Notes that the peer at an address was refused.
-    pub(crate) fn bar(&mut self, peer: PeerId, why: &str, now: Instant) {
-        for fixed in self.all.iter_mut().filter(|it| it.progress == Progress::Reached(peer)) {
-            fixed.error = Some(why.to_owned());
-            fixed.progress = if fixed.remembered { Progress::Over } else { Progress::Idle };
-            fixed.due = now + BARRED_PAUSE;
+    pub(crate) fn block(&mut self, peer: PeerId, why: &str, now: Instant) {
+        for entry in self.all.iter_mut().filter(|it| it.state == DialState::Reached(peer)) {
+            entry.error = Some(why.to_owned());
+            entry.state = if entry.remembered { DialState::Abandoned } else { DialState::Idle };
+            entry.due = now + BLOCKED_BACKOFF;
         }
     }
 
     /// The addresses that the user gave, each with its last error.
     pub(crate) fn given(&self) -> Vec<(String, Option<String>)> {
-        let given = self.all.iter().filter(|fixed| !fixed.remembered);
-        given.map(|fixed| (fixed.text.clone(), fixed.error.clone())).collect()
+        let given = self.all.iter().filter(|entry| !entry.remembered);
+        given.map(|entry| (entry.text.clone(), entry.error.clone())).collect()
     }
 
-    /// Number of remembered addresses.
     pub(crate) fn remembered(&self) -> usize {
-        self.all.iter().filter(|fixed| fixed.remembered).count()
+        self.all.iter().filter(|entry| entry.remembered).count()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::connection::pauses::MAX_PAUSE;
+    use crate::connection::pauses::MAX_BACKOFF;
 
     fn address() -> Multiaddr {
         "/ip4/127.0.0.1/tcp/4001".parse().unwrap()
     }
 
-    fn one(remembered: bool, now: Instant) -> FixedAddresses {
-        let mut fixed = FixedAddresses::new(PeerId::random());
-        fixed.add("there:1".to_owned(), Target::Address(address()), remembered, now);
-        fixed
+    fn one(remembered: bool, now: Instant) -> StaticAddresses {
+        let mut table = StaticAddresses::new(PeerId::random());
+        table.add("there:1".to_owned(), Target::Address(address()), remembered, now);
+        table
     }
 
-    fn is_due(fixed: &mut FixedAddresses, now: Instant) -> bool {
-        !fixed.due(now, |_| false).is_empty()
+    fn is_due(table: &mut StaticAddresses, now: Instant) -> bool {
+        !table.due(now, |_| false).is_empty()
     }
 
     #[test]
     fn a_given_address_is_dialed_for_ever_and_its_error_is_reported_once() {
         let mut now = Instant::now();
-        let mut fixed = one(false, now);
+        let mut table = one(false, now);
         let mut reports = Vec::new();
         for _ in 0..100 {
-            assert_eq!(fixed.due(now, |_| false), [(0, Target::Address(address()))]);
-            assert!(!is_due(&mut fixed, now));
-            reports.extend(fixed.missed(0, "refused".to_owned(), now));
-            now += 2 * MAX_PAUSE;
+            assert_eq!(table.due(now, |_| false), [(0, Target::Address(address()))]);
+            assert!(!is_due(&mut table, now));
+            reports.extend(table.mark_failed(0, "refused".to_owned(), now));
+            now += 2 * MAX_BACKOFF;
         }
         assert_eq!(reports, ["there:1"]);
-        assert_eq!(fixed.given(), [("there:1".to_owned(), Some("refused".to_owned()))]);
+        assert_eq!(table.given(), [("there:1".to_owned(), Some("refused".to_owned()))]);
     }
 
     #[test]
     fn a_remembered_address_is_tried_a_few_times() {
         let mut now = Instant::now();
-        let mut fixed = one(true, now);
+        let mut table = one(true, now);
         for _ in 0..REMEMBERED_ATTEMPTS {
-            assert!(is_due(&mut fixed, now));
-            assert_eq!(fixed.missed(0, "refused".to_owned(), now), None);
-            now += 2 * MAX_PAUSE;
+            assert!(is_due(&mut table, now));
+            assert_eq!(table.mark_failed(0, "refused".to_owned(), now), None);
+            now += 2 * MAX_BACKOFF;
         }
-        assert!(!is_due(&mut fixed, now));
-        assert!(fixed.given().is_empty() && fixed.remembered() == 1);
+        assert!(!is_due(&mut table, now));
+        assert!(table.given().is_empty() && table.remembered() == 1);
     }
 
     #[test]
     fn a_reached_address_is_dialed_again_after_its_peer_is_lost() {
         let now = Instant::now();
-        let mut fixed = one(false, now);
-        assert!(is_due(&mut fixed, now));
-        fixed.reached(0, PeerId::random(), now);
-        let later = now + FIXED_PAUSE;
-        assert!(fixed.due(later, |_| true).is_empty());
-        assert!(is_due(&mut fixed, later));
+        let mut table = one(false, now);
+        assert!(is_due(&mut table, now));
+        table.reached(0, PeerId::random(), now);
+        let later = now + FIRST_BACKOFF;
+        assert!(table.due(later, |_| true).is_empty());
+        assert!(is_due(&mut table, later));
     }
 
     #[test]
-    fn an_address_that_leads_to_ourselves_is_not_dialed_again() {
+    fn our_own_address_is_not_redialed() {
         let now = Instant::now();
-        let mut fixed = one(false, now);
-        assert!(is_due(&mut fixed, now));
-        fixed.is_self(0);
-        assert!(!is_due(&mut fixed, now + 2 * MAX_PAUSE));
+        let mut table = one(false, now);
+        assert!(is_due(&mut table, now));
+        table.mark_self(0);
+        assert!(!is_due(&mut table, now + 2 * MAX_BACKOFF));
     }
 
     #[test]
     fn the_address_of_a_refused_peer_is_tried_again_later() {
         let (now, peer) = (Instant::now(), PeerId::random());
-        let mut fixed = one(false, now);
-        assert!(is_due(&mut fixed, now));
-        fixed.reached(0, peer, now);
-        fixed.bar(peer, "other swarm", now);
-        assert!(!is_due(&mut fixed, now + FIXED_PAUSE));
-        assert!(is_due(&mut fixed, now + BARRED_PAUSE));
-        assert_eq!(fixed.given()[0].1.as_deref(), Some("other swarm"));
+        let mut table = one(false, now);
+        assert!(is_due(&mut table, now));
+        table.reached(0, peer, now);
+        table.block(peer, "other swarm", now);
+        assert!(!is_due(&mut table, now + FIRST_BACKOFF));
+        assert!(is_due(&mut table, now + BLOCKED_BACKOFF));
+        assert_eq!(table.given()[0].1.as_deref(), Some("other swarm"));
     }
 
     #[test]
     fn each_attempt_at_a_name_takes_its_next_address() {
         let mut now = Instant::now();
-        let mut fixed = one(false, now);
+        let mut table = one(false, now);
         let addresses =
             ["/ip4/10.0.0.1/tcp/1", "/ip4/10.0.0.2/tcp/1"].map(|it| it.parse().unwrap());
         let mut chosen = Vec::new();
         for _ in 0..3 {
-            assert!(is_due(&mut fixed, now));
-            chosen.extend(fixed.choose(0, &addresses));
-            fixed.missed(0, "refused".to_owned(), now);
-            now += 2 * MAX_PAUSE;
+            assert!(is_due(&mut table, now));
+            chosen.extend(table.choose(0, &addresses));
+            table.mark_failed(0, "refused".to_owned(), now);
+            now += 2 * MAX_BACKOFF;
         }
         assert_eq!(chosen, [&addresses[0], &addresses[1], &addresses[0]].map(Clone::clone));
-        assert_eq!(fixed.choose(0, &[]), None);
+        assert_eq!(table.choose(0, &[]), None);
     }
 }

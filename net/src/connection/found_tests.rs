@@ -1,9 +1,9 @@
-//! One side dials first, and nobody is dialed in vain for ever.
+//! Tests of tie-breaking, retries and limits when dialing discovered peers.
 
 use libp2p::identity::Keypair;
 
 use super::*;
-use crate::connection::pauses::MAX_PAUSE;
+use crate::connection::pauses::MAX_BACKOFF;
 
 /// Two ids, the smaller one first.
 fn ids() -> (PeerId, PeerId) {
@@ -20,10 +20,10 @@ fn address() -> Multiaddr {
 fn the_smaller_id_dials_at_once_and_the_larger_one_waits() {
     let (small, large) = ids();
     let now = Instant::now();
-    let mut first = FoundPeers::new(small);
+    let mut first = DiscoveredPeers::new(small);
     first.add(large, Via::Mdns, [address()], now);
     assert_eq!(first.due(now, |_| false), [(large, vec![address()])]);
-    let mut second = FoundPeers::new(large);
+    let mut second = DiscoveredPeers::new(large);
     second.add(small, Via::Mdns, [address()], now);
     assert!(second.due(now, |_| false).is_empty());
     assert!(second.due(now + TIE_BREAK, |_| true).is_empty());
@@ -31,116 +31,119 @@ fn the_smaller_id_dials_at_once_and_the_larger_one_waits() {
 }
 
 #[test]
-fn a_found_peer_is_given_up_and_may_be_found_again() {
+fn a_peer_is_abandoned_until_it_is_rediscovered() {
     let (small, large) = ids();
     let mut now = Instant::now();
-    let mut found = FoundPeers::new(small);
-    found.add(large, Via::Mdns, [address()], now);
+    let mut discovered = DiscoveredPeers::new(small);
+    discovered.add(large, Via::Mdns, [address()], now);
     let mut attempts = 0;
     for _ in 0..2 * MAX_ATTEMPTS {
-        attempts += found.due(now, |_| false).len();
-        now += 2 * MAX_PAUSE;
+        attempts += discovered.due(now, |_| false).len();
+        now += 2 * MAX_BACKOFF;
     }
     assert_eq!(attempts, MAX_ATTEMPTS as usize);
-    found.add(large, Via::Mdns, [address()], now);
-    assert_eq!(found.due(now, |_| false).len(), 1);
+    discovered.add(large, Via::Mdns, [address()], now);
+    assert_eq!(discovered.due(now, |_| false).len(), 1);
 }
 
 #[test]
-fn a_barred_peer_is_not_dialed() {
+fn a_blocked_peer_is_not_dialed() {
     let (small, large) = ids();
     let now = Instant::now();
-    let mut found = FoundPeers::new(small);
-    found.add(large, Via::Mdns, [address()], now);
-    assert!(found.bar(large) && !found.bar(large));
-    found.add(large, Via::Mdns, [address()], now);
-    assert!(found.due(now, |_| false).is_empty());
+    let mut discovered = DiscoveredPeers::new(small);
+    discovered.add(large, Via::Mdns, [address()], now);
+    assert!(discovered.block(large) && !discovered.block(large));
+    discovered.add(large, Via::Mdns, [address()], now);
+    assert!(discovered.due(now, |_| false).is_empty());
 }
 
 #[test]
 fn an_address_that_is_ours_too_is_not_dialed() {
     let (small, large) = ids();
     let now = Instant::now();
-    let mut found = FoundPeers::new(small);
+    let mut discovered = DiscoveredPeers::new(small);
     let other: Multiaddr = "/ip4/10.0.0.2/tcp/4477".parse().unwrap();
-    found.add(large, Via::Peer, [address(), other.clone()], now);
-    found.listening(vec![address()]);
-    assert_eq!(found.due(now, |_| false), [(large, vec![other.clone()])]);
-    found.listening(vec![address(), other]);
-    assert!(found.due(now + 2 * MAX_PAUSE, |_| false).is_empty());
+    discovered.add(large, Via::Peer, [address(), other.clone()], now);
+    discovered.listening(vec![address()]);
+    assert_eq!(discovered.due(now, |_| false), [(large, vec![other.clone()])]);
+    discovered.listening(vec![address(), other]);
+    assert!(discovered.due(now + 2 * MAX_BACKOFF, |_| false).is_empty());
 }
 
 #[test]
-fn ourselves_are_not_dialed() {
+fn our_own_id_is_not_dialed() {
     let (own, _) = ids();
     let now = Instant::now();
-    let mut found = FoundPeers::new(own);
-    found.add(own, Via::Mdns, [address()], now);
-    assert!(found.due(now, |_| false).is_empty());
+    let mut discovered = DiscoveredPeers::new(own);
+    discovered.add(own, Via::Mdns, [address()], now);
+    assert!(discovered.due(now, |_| false).is_empty());
 }
 
 #[test]
-fn errors_are_kept_until_the_peer_is_here_or_gone() {
+fn errors_are_kept_until_the_peer_connects_or_expires() {
     let (small, large) = ids();
     let now = Instant::now();
-    let mut found = FoundPeers::new(small);
+    let mut discovered = DiscoveredPeers::new(small);
     let full = address().with_p2p(large).unwrap();
-    found.add(large, Via::Mdns, [full.clone(), address()], now);
-    assert_eq!(found.due(now, |_| false), [(large, vec![address()])]);
-    let fail = |found: &mut FoundPeers| found.failed(&large, vec![(full.clone(), "x".to_owned())]);
-    fail(&mut found);
-    let missing = Unreached { via: Via::Mdns, tried: vec![("127.0.0.1:4001".into(), "x".into())] };
-    assert_eq!(found.unreached(), [missing]);
-    found.connected(&large);
-    assert!(found.unreached().is_empty());
-    found.expired(&large, full.clone());
-    fail(&mut found);
-    assert_eq!(found.unreached()[0].via, Via::Met);
-    found.not_there(&large, full.clone());
-    assert!(found.unreached().is_empty());
-    found.add(large, Via::Mdns, [address()], now);
-    fail(&mut found);
-    found.expired(&large, full.clone());
-    assert!(found.unreached().is_empty());
+    discovered.add(large, Via::Mdns, [full.clone(), address()], now);
+    assert_eq!(discovered.due(now, |_| false), [(large, vec![address()])]);
+    let fail = |discovered: &mut DiscoveredPeers| {
+        discovered.failed(&large, vec![(full.clone(), "x".to_owned())])
+    };
+    fail(&mut discovered);
+    let missing =
+        UnreachablePeer { via: Via::Mdns, tried: vec![("127.0.0.1:4001".into(), "x".into())] };
+    assert_eq!(discovered.unreached(), [missing]);
+    discovered.connected(&large);
+    assert!(discovered.unreached().is_empty());
+    discovered.expired(&large, full.clone());
+    fail(&mut discovered);
+    assert_eq!(discovered.unreached()[0].via, Via::Met);
+    discovered.remove_address(&large, full.clone());
+    assert!(discovered.unreached().is_empty());
+    discovered.add(large, Via::Mdns, [address()], now);
+    fail(&mut discovered);
+    discovered.expired(&large, full.clone());
+    assert!(discovered.unreached().is_empty());
 }
 
 #[test]
 fn the_table_and_the_addresses_of_a_peer_are_bounded() {
     let now = Instant::now();
-    let mut found = FoundPeers::new(PeerId::random());
+    let mut discovered = DiscoveredPeers::new(PeerId::random());
     let many = |port: usize| format!("/ip4/10.0.0.1/tcp/{port}").parse().unwrap();
-    for _ in 0..=MAX_FOUND {
-        found.add(PeerId::random(), Via::Mdns, (1..=MAX_ADDRESSES + 1).map(many), now);
+    for _ in 0..=MAX_DISCOVERED {
+        discovered.add(PeerId::random(), Via::Mdns, (1..=MAX_ADDRESSES + 1).map(many), now);
     }
-    let due = found.due(now + TIE_BREAK, |_| false);
-    assert_eq!(due.len(), MAX_FOUND);
+    let due = discovered.due(now + TIE_BREAK, |_| false);
+    assert_eq!(due.len(), MAX_DISCOVERED);
     assert!(due.iter().all(|(_, addresses)| addresses.len() == MAX_ADDRESSES));
 }
 
 #[test]
-fn a_peer_cannot_have_many_others_dialed() {
+fn dials_from_peer_exchange_are_rate_limited() {
     let (small, large) = ids();
     let now = Instant::now();
-    let mut found = FoundPeers::new(small);
+    let mut discovered = DiscoveredPeers::new(small);
     let many = |port: usize| format!("/ip4/10.0.0.1/tcp/{port}").parse().unwrap();
-    for _ in 0..MAX_FOUND {
+    for _ in 0..MAX_DISCOVERED {
         let peer = PeerId::random();
-        found.add(peer, Via::Peer, (1..=MAX_ADDRESSES).map(many), now);
-        found.connected(&peer);
+        discovered.add(peer, Via::Peer, (1..=MAX_ADDRESSES).map(many), now);
+        discovered.connected(&peer);
     }
     let mut dialed = BTreeSet::new();
     for second in 0..40 {
         let mut count = 0;
         for tenth in 0..10 {
             let now = now + Duration::from_millis(2_000 + second * 1_000 + tenth * 100);
-            let due = found.due(now, |_| false);
+            let due = discovered.due(now, |_| false);
             count += due.iter().map(|(_, addresses)| addresses.len()).sum::<usize>();
             dialed.extend(due.into_iter().map(|(peer, _)| peer));
         }
-        assert!(count <= MAX_HEARSAY, "{count} in a second");
+        assert!(count <= MAX_INDIRECT_DIALS, "{count} in a second");
     }
-    assert_eq!(dialed.len(), 40 * MAX_HEARSAY / MAX_ADDRESSES, "each has its turn");
-    // Whoever is heard itself has a place all the same, and is dialed at once.
-    found.add(large, Via::Mdns, [address()], now);
-    assert!(found.due(now + TIE_BREAK, |_| false).iter().any(|(peer, _)| *peer == large));
+    assert_eq!(dialed.len(), 40 * MAX_INDIRECT_DIALS / MAX_ADDRESSES, "each has its turn");
+    // A directly discovered peer still gets a slot, and is dialed at once.
+    discovered.add(large, Via::Mdns, [address()], now);
+    assert!(discovered.due(now + TIE_BREAK, |_| false).iter().any(|(peer, _)| *peer == large));
 }

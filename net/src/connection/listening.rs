@@ -1,7 +1,4 @@
-//! The sockets of this node, and the addresses at which it can be reached.
-//!
-//! Rule: the owner hears of all addresses at once, when those of all interfaces are known, and
-//! again when they change; with none of them a node does not start.
+//! Opens the listening sockets, and waits for the addresses of all interfaces to report them together.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -20,30 +17,28 @@ use crate::io::behaviour::{Behaviour, BehaviourEvent};
 use crate::paths::interfaces::Interfaces;
 
 /// The longest wait for the first address.
-const LISTEN: Duration = Duration::from_secs(3);
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Addresses come together; when none came for this long, all are known.
+/// Addresses arrive in a burst, which counts as complete after a gap this long.
 const QUIET: Duration = Duration::from_millis(50);
 
 /// The longest wait for further addresses.
 const SETTLE: Duration = Duration::from_millis(500);
 
-/// Other events that may come meanwhile; with more of them, no further address is waited for.
+/// Maximum unrelated events to buffer; the wait ends early at this limit.
 const MAX_EARLY: usize = 256;
 
-/// Events that came before the node was up.
+/// Events received during startup.
 pub(crate) type EarlyEvents = Vec<SwarmEvent<BehaviourEvent>>;
 
-/// The listening sockets of a node.
 #[derive(Debug)]
 pub(crate) struct Listening {
     sockets: Vec<(ListenerId, SocketAddr)>,
-    /// The ports that belong to this node as long as it runs.
+    /// Reserves the ports while the node runs.
     _claims: Vec<Claim>,
 }
 
 impl Listening {
-    /// Opens the sockets, and waits until the addresses are known.
     pub(crate) async fn open(
         listen: &Listen,
         swarm: &mut Swarm<Behaviour>,
@@ -70,7 +65,7 @@ impl Listening {
         Ok((listening, early))
     }
 
-    /// Waits until there is an address, and no more of them come. Returns the other events.
+    /// Waits for the burst of addresses to end. Returns the unrelated events received meanwhile.
     async fn settle(&self, swarm: &mut Swarm<Behaviour>) -> Result<EarlyEvents, StartError> {
         let started = Instant::now();
         let mut early = Vec::new();
@@ -79,7 +74,7 @@ impl Listening {
             let until = if known {
                 (Instant::now() + QUIET).min(started + SETTLE)
             } else {
-                started + LISTEN
+                started + LISTEN_TIMEOUT
             };
             match tokio::time::timeout_at(until, swarm.select_next_some()).await {
                 Ok(SwarmEvent::NewListenAddr { .. }) => {}

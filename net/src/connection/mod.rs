@@ -1,10 +1,7 @@
-//! Connections: where this node listens, whom it dials, and who is connected.
+//! Listening, dialing, and the table of connected peers.
 //!
-//! Rule: a connection means nothing until its peer has introduced itself; how a peer was found does
-//! not matter here.
-//!
-//! `dialing` makes the attempts that are due by `found` (peers) and `fixed` (addresses);
-//! `connections` takes in who comes, into the table `peers`.
+//! `dialer` follows the schedules in `discovered_peers` and `static_addresses`. `connections`
+//! checks greetings and maintains `peers`.
 
 pub(crate) mod connections;
 pub(crate) mod dialing;

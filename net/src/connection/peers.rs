@@ -1,8 +1,7 @@
-//! The table of connected peers, and what is known of each.
+//! The table of connected peers, bounded by the connection limit.
 //!
-//! Rule: a peer counts as a member once it said that it is of our swarm and run, and either
-//! subscribes to the run's gossip or had a moment to do so. The number of entries is bounded by
-//! the bound on connections.
+//! A member is a peer whose greeting names our swarm and run. It is announced to the application
+//! once it subscribes to the run's gossip, or after a grace period.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,53 +16,47 @@ use crate::discovery::report::Met;
 use crate::wire::greeting::Greeting;
 use crate::wire::limits::MAX_ADDRESSES;
 
-/// A member that does not subscribe to gossip is announced after this long all the same: it can be
-/// talked to directly.
+/// After this long a member is announced even without gossip: direct messages still work.
 const GOSSIP_GRACE: Duration = Duration::from_secs(1);
 
 /// A member that does not subscribe to gossip for this long is disconnected: the subscription was
 /// lost, and only a new connection repeats it.
 const SUBSCRIPTION_LOST: Duration = Duration::from_secs(10);
 
-/// A connection on which nothing came for this long is considered dead once a ping fails, too.
-const SILENT: Duration = Duration::from_secs(4);
+/// A connection is dead if it has been silent this long and a ping fails.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Two peers that dial each other at the same moment have done so within this time. A connection
-/// that comes later replaces a dead one, and over a second one gossip would not repeat the peer's
-/// subscriptions; so both are closed, and a clean one is made.
+/// Simultaneous dials complete within this time. A later connection replaces a dead one, but
+/// gossipsub would not resend subscriptions over it, so both are closed and the peer is redialed.
 const SETTLED: Duration = Duration::from_secs(3);
 
-/// A member that was heard within this time hears us, too. It is longer than the time between two
-/// heartbeats, and shorter than the silence after which a peer is considered dead, so that others
-/// begin to pass broadcasts on before.
+/// A member heard within this time is assumed to hear us. Longer than the heartbeat interval and
+/// shorter than the failure timeout, so that relaying starts before a peer is declared dead.
 const AUDIENCE: Duration = Duration::from_millis(1_200);
 
-/// A connected peer.
 #[derive(Debug)]
 pub(crate) struct Peer {
     node: NodeId,
-    /// Time of its connection.
+    /// When it connected.
     since: Instant,
-    /// Time at which something last came from it.
+    /// When it last sent anything.
     heard: Instant,
-    /// Its introduction; `None` until it came.
     greeting: Option<Greeting>,
     /// Whether it subscribes to the run's gossip.
     subscribed: bool,
-    /// Whether the owner knows of it.
+    /// Whether the application has been told about it.
     announced: bool,
     /// Addresses at which it can be dialed.
     addresses: Vec<Multiaddr>,
     /// Whether it is on this host.
     local: bool,
-    /// The other end of its connection.
+    /// The remote address of the connection.
     ip: Option<IpAddr>,
-    /// Whether it made the connection.
+    /// Whether the connection is inbound.
     came: bool,
 }
 
 impl Peer {
-    /// A peer at the other end of a connection with `remote`, which this node made.
     pub(crate) fn new(node: NodeId, remote: &Multiaddr, now: Instant) -> Self {
         Self {
             node,
@@ -87,43 +80,38 @@ impl Peer {
         self.greeting.as_ref()
     }
 
-    /// Whether it is on this host.
     pub(crate) fn is_local(&self) -> bool {
         self.local
     }
 
-    /// The other end of its connection.
     pub(crate) fn ip(&self) -> Option<IpAddr> {
         self.ip
     }
 
-    /// Whether this is the other end of its connection, or an address at which it can be dialed.
+    /// Whether `ip` is its remote address or one of its listen addresses.
     pub(crate) fn is_at(&self, ip: &IpAddr) -> bool {
         let mut listens = self.addresses.iter().filter_map(address::socket);
         self.ip.as_ref() == Some(ip) || listens.any(|at| at.ip() == *ip)
     }
 
-    /// Addresses at which it can be dialed.
     pub(crate) fn addresses(&self) -> &[Multiaddr] {
         &self.addresses
     }
 
-    /// Whether the owner knows of it.
     pub(crate) fn is_announced(&self) -> bool {
         self.announced
     }
 
-    /// Whether it only looks around or exports, and leaves again.
+    /// Whether it is a short-lived visitor, such as an export.
     pub(crate) fn is_visitor(&self) -> bool {
         self.greeting.as_ref().is_some_and(|greeting| greeting.visits)
     }
 
-    /// The same peer, which made the connection if `came`.
-    pub(crate) fn that_came(self, came: bool) -> Self {
+    pub(crate) fn with_inbound(self, came: bool) -> Self {
         Self { came, ..self }
     }
 
-    /// The peer as the report has it, once it has introduced itself.
+    /// Its entry in the search report; `None` before its greeting.
     pub(crate) fn met(&self, heard: bool) -> Option<Met> {
         let greeting = self.greeting.as_ref()?;
         let listens = self.addresses.iter().filter_map(address::socket).collect();
@@ -136,7 +124,6 @@ impl Peer {
         })
     }
 
-    /// Adds addresses at which it can be dialed, within the bound.
     fn learn(&mut self, addresses: impl IntoIterator<Item = Multiaddr>) {
         for address in addresses {
             if self.addresses.len() < MAX_ADDRESSES && !self.addresses.contains(&address) {
@@ -146,7 +133,7 @@ impl Peer {
     }
 }
 
-/// All connected peers, and our own place among them.
+/// All connected peers, and our own greeting.
 #[derive(Debug)]
 pub(crate) struct Peers {
     own: Greeting,
@@ -158,7 +145,6 @@ impl Peers {
         Self { own, all: BTreeMap::new() }
     }
 
-    /// Our own greeting.
     pub(crate) fn own(&self) -> &Greeting {
         &self.own
     }
@@ -184,29 +170,26 @@ impl Peers {
         self.all.remove(peer)
     }
 
-    /// Notes the introduction of `peer`.
     pub(crate) fn introduce(&mut self, peer: &PeerId, greeting: Greeting) {
         if let Some(peer) = self.all.get_mut(peer) {
             peer.greeting = Some(greeting);
         }
     }
 
-    /// Notes that `peer` subscribes to the run's gossip.
     pub(crate) fn subscribed(&mut self, peer: &PeerId) {
         if let Some(peer) = self.all.get_mut(peer) {
             peer.subscribed = true;
         }
     }
 
-    /// Notes addresses at which `peer` can be dialed.
     pub(crate) fn learn(&mut self, peer: &PeerId, addresses: impl IntoIterator<Item = Multiaddr>) {
         if let Some(peer) = self.all.get_mut(peer) {
             peer.learn(addresses);
         }
     }
 
-    /// The addresses that `peer` says it listens on, without those that lead nowhere from here. It may
-    /// name more than are kept: the address it is connected from comes first.
+    /// Filters a peer's listen addresses to those usable from this host. Its current address comes
+    /// first, because the list may be truncated.
     pub(crate) fn usable(&self, peer: &PeerId, addresses: &[Multiaddr]) -> Vec<Multiaddr> {
         let Some(peer) = self.all.get(peer) else { return Vec::new() };
         let usable = addresses.iter().filter(|at| peer.local || !is_loopback(at));
@@ -215,20 +198,17 @@ impl Peers {
         usable
     }
 
-    /// Notes that something came from `peer`.
     pub(crate) fn heard(&mut self, peer: &PeerId, now: Instant) {
         if let Some(peer) = self.all.get_mut(peer) {
             peer.heard = now;
         }
     }
 
-    /// Whether nothing has come from `peer` for long.
     pub(crate) fn is_silent(&self, peer: &PeerId, now: Instant) -> bool {
-        self.all.get(peer).is_some_and(|peer| now >= peer.heard + SILENT)
+        self.all.get(peer).is_some_and(|peer| now >= peer.heard + SILENCE_TIMEOUT)
     }
 
-    /// Whether `peer` has been connected for so long that a new connection means that the old one is
-    /// dead.
+    /// Whether the connection is so old that a new one implies it is dead.
     pub(crate) fn is_settled(&self, peer: &PeerId, now: Instant) -> bool {
         self.all.get(peer).is_some_and(|peer| now >= peer.since + SETTLED)
     }
@@ -242,7 +222,6 @@ impl Peers {
         }
     }
 
-    /// Whether `peer` said that it is of our run.
     pub(crate) fn same_run(&self, peer: &PeerId) -> bool {
         self.own.run.is_some()
             && self
@@ -252,7 +231,6 @@ impl Peers {
                 .is_some_and(|greeting| greeting.is_with(&self.own))
     }
 
-    /// Whether any peer is at this address.
     pub(crate) fn any_at(&self, ip: &IpAddr) -> bool {
         self.all.values().any(|peer| peer.is_at(ip))
     }
@@ -262,25 +240,23 @@ impl Peers {
         self.all.iter().filter(|(id, _)| self.same_run(id))
     }
 
-    /// Peers of our swarm, of whatever run.
+    /// Peers of our swarm, in any run.
     pub(crate) fn greeted(&self) -> impl Iterator<Item = &Peer> {
         self.all.values().filter(|peer| peer.greeting.is_some())
     }
 
-    /// A digest of our audience: ourselves and the members that hear us directly. Of two nodes with the
-    /// same digest, each is heard by all peers of the other, so neither passes on the other's
-    /// broadcasts.
+    /// A digest of our audience: this node and the members that hear it directly. Nodes with equal
+    /// digests need not relay each other's broadcasts.
     pub(crate) fn audience_digest(&self, own: NodeId, now: Instant) -> u64 {
         let direct = self.members().filter(|(_, it)| it.subscribed && now < it.heard + AUDIENCE);
         direct.fold(key_head(own), |digest, (_, it)| digest ^ key_head(it.node))
     }
 
-    /// Whether the owner knows of anyone.
     pub(crate) fn any_announced(&self) -> bool {
         self.all.values().any(|peer| peer.announced)
     }
 
-    /// The member `id`, if it is to be announced to the owner now; it counts as announced then.
+    /// Marks a member as announced and returns it, if its announcement is due.
     pub(crate) fn announce(&mut self, id: &PeerId, now: Instant) -> Option<NodeId> {
         let member = self.same_run(id);
         let peer = self.all.get_mut(id)?;
@@ -297,7 +273,7 @@ impl Peers {
     }
 }
 
-/// The first eight bytes of a node's key: its part in a digest.
+/// The first eight bytes of a node's key.
 fn key_head(node: NodeId) -> u64 {
     node.0.first_chunk().map_or(0, |head| u64::from_be_bytes(*head))
 }

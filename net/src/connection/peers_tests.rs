@@ -1,4 +1,4 @@
-//! Members are announced once, and an audience is the same seen from each of its nodes.
+//! Tests of member announcements and audience digests.
 
 use ffp2p_proto::{Config, Hash, MAX_MEMBERS};
 
@@ -54,7 +54,7 @@ fn nodes_that_all_hear_each_other_have_one_audience() {
 }
 
 #[test]
-fn the_audience_is_heard_within_a_heartbeat_and_lost_before_it_counts_as_dead() {
+fn the_audience_timeout_lies_between_heartbeat_and_failure_timeout() {
     let decisions = Config::default();
     let audience = u64::try_from(AUDIENCE.as_millis()).unwrap();
     assert!(
@@ -63,13 +63,13 @@ fn the_audience_is_heard_within_a_heartbeat_and_lost_before_it_counts_as_dead() 
 }
 
 #[test]
-fn a_peer_is_silent_only_when_nothing_came_for_long() {
+fn any_traffic_resets_the_silence_timeout() {
     let now = Instant::now();
     let (mut peers, id) = with_one(now);
-    assert!(!peers.is_silent(&PeerId::random(), now + 2 * SILENT));
-    assert!(!peers.is_silent(&id, now) && peers.is_silent(&id, now + SILENT));
-    peers.heard(&id, now + SILENT);
-    assert!(!peers.is_silent(&id, now + SILENT));
+    assert!(!peers.is_silent(&PeerId::random(), now + 2 * SILENCE_TIMEOUT));
+    assert!(!peers.is_silent(&id, now) && peers.is_silent(&id, now + SILENCE_TIMEOUT));
+    peers.heard(&id, now + SILENCE_TIMEOUT);
+    assert!(!peers.is_silent(&id, now + SILENCE_TIMEOUT));
 }
 
 #[test]

@@ -1,21 +1,21 @@
-//! Ports that a node claims for itself.
+//! Exclusive port reservations.
 //!
-//! Rule: a port belongs to one node. libp2p opens listening sockets so that several programs of a
-//! user may share one, and then the system gives each connection to any of them. So a node first
-//! binds the UDP port of the same number, which only one program can do, and keeps it.
+//! libp2p listens with `SO_REUSEPORT`, so two nodes could share a port and get each other's
+//! connections. A node therefore first binds the UDP port of the same number, and holds it as a
+//! lock.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use socket2::{Domain, Socket, Type};
 
-/// The default port: one that no other service has registered.
+/// The default port, which no other service has registered.
 pub const DEFAULT_PORT: u16 = 4477;
 
-/// Free ports that are tried: another program may take each of them meanwhile.
+/// Attempts to get a free port, which another program may take first.
 const ATTEMPTS: usize = 16;
 
-/// An address to listen on, which no other node can claim as long as this lives.
+/// A listen address, reserved until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Claim {
     /// The address, with the port that was claimed.
@@ -28,16 +28,15 @@ pub(crate) fn claim(at: SocketAddr) -> io::Result<Claim> {
     retry(at.port(), || one(at))
 }
 
-/// Claims a port on every interface, or any free one if it is taken, the same for IPv4 and IPv6. A
-/// host may have one of the two only.
+/// Claims `port`, or else a free port, on every interface of each available IP version.
 pub(crate) fn claim_everywhere(port: u16) -> io::Result<Vec<Claim>> {
-    match both(port) {
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse => retry(0, || both(0)),
+    match claim_dual_stack(port) {
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => retry(0, || claim_dual_stack(0)),
         claimed => claimed,
     }
 }
 
-/// Tries again while a port that the system considered free is not.
+/// Retries when an automatically chosen port turns out to be in use.
 fn retry<T>(port: u16, mut claim: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     let mut claimed = claim();
     for _ in 1..ATTEMPTS {
@@ -51,7 +50,7 @@ fn retry<T>(port: u16, mut claim: impl FnMut() -> io::Result<T>) -> io::Result<T
     claimed
 }
 
-fn both(mut port: u16) -> io::Result<Vec<Claim>> {
+fn claim_dual_stack(mut port: u16) -> io::Result<Vec<Claim>> {
     let mut claims = Vec::new();
     let mut failed = None;
     for ip in [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)] {
@@ -97,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_belongs_to_one() {
+    fn a_claim_is_exclusive() {
         let first = claim("127.0.0.1:0".parse().unwrap()).unwrap();
         assert_ne!(first.at.port(), 0);
         let second = claim(first.at).unwrap_err();
@@ -108,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_another_program_has_is_taken() {
+    fn a_port_of_another_program_cannot_be_claimed() {
         let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let error = claim(other.local_addr().unwrap()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::AddrInUse);

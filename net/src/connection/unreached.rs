@@ -1,11 +1,9 @@
-//! Peers that were found and could not be reached, and what that says.
-//!
-//! Rule: only a peer that is heard by multicast DNS is known to be there; about any other one
-//! nothing is concluded.
+//! Discovered peers that cannot be reached. Only mDNS proves that a peer is up, so only such peers
+//! are diagnosed.
 
 use std::fmt;
 
-/// Sources from which a peer is known.
+/// How a peer was discovered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Via {
@@ -13,37 +11,37 @@ pub enum Via {
     Mdns,
     /// The rendezvous folder.
     Rendezvous,
-    /// Another peer, which listed it.
+    /// Peer exchange.
     Peer,
     /// An earlier connection.
     Met,
 }
 
-/// A peer that was found and could not be reached.
+/// A discovered peer that could not be reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unreached {
-    /// The source from which it is known.
+pub struct UnreachablePeer {
+    /// How it was discovered.
     pub via: Via,
-    /// Its addresses, each with what went wrong there.
+    /// Its addresses, each with its error.
     pub tried: Vec<(String, String)>,
 }
 
-impl Unreached {
-    /// An address of a peer that is there, if this host has no route to any of them.
+impl UnreachablePeer {
+    /// An address of a live peer, if this host has no route to any of them.
     pub(crate) fn without_route(&self) -> Option<&str> {
         let no_route = |(_, why): &(String, String)| why.contains("unreachable");
         let (at, _) = self.tried.first().filter(|_| self.via == Via::Mdns)?;
         self.tried.iter().all(no_route).then_some(at)
     }
 
-    /// The port to open at a peer that is there, and seems to have a firewall.
+    /// The port to open on a live peer that seems to be firewalled.
     pub(crate) fn behind_firewall(&self) -> Option<&str> {
         let (at, _) = self.tried.first().filter(|_| self.via == Via::Mdns)?;
         at.rsplit_once(':').map(|(_, port)| port)
     }
 }
 
-impl fmt::Display for Unreached {
+impl fmt::Display for UnreachablePeer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, why) in &self.tried {
             write!(f, "{at}: {why}; ")?;
@@ -62,14 +60,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_peer_that_is_heard_leads_to_a_conclusion() {
+    fn only_mdns_peers_are_diagnosed() {
         let tried = |why: &str| vec![("10.0.0.8:4478".to_owned(), why.to_owned())];
-        let heard = Unreached { via: Via::Mdns, tried: tried("timed out") };
+        let heard = UnreachablePeer { via: Via::Mdns, tried: tried("timed out") };
         assert_eq!((heard.without_route(), heard.behind_firewall()), (None, Some("4478")));
-        let away = Unreached { tried: tried("network is unreachable"), ..heard.clone() };
+        let away = UnreachablePeer { tried: tried("network is unreachable"), ..heard.clone() };
         assert_eq!(away.without_route(), Some("10.0.0.8:4478"));
         for via in [Via::Rendezvous, Via::Peer, Via::Met] {
-            let other = Unreached { via, ..away.clone() };
+            let other = UnreachablePeer { via, ..away.clone() };
             assert_eq!((other.without_route(), other.behind_firewall()), (None, None));
         }
     }

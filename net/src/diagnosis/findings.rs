@@ -6,7 +6,7 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 use super::facts::{Interface, Neighbour, port_of};
-use crate::connection::unreached::{Unreached, Via};
+use crate::connection::unreached::{UnreachablePeer, Via};
 use crate::discovery::multicast::Echo;
 use crate::discovery::report::{MdnsReport, Report};
 use crate::door::refusal::Refusal;
@@ -183,7 +183,7 @@ fn own_multicast(multicast: &[Option<Echo>; 2], report: &Report) -> Option<Findi
 }
 
 /// A node that was found and did not answer.
-fn unreached(peer: &Unreached) -> Option<Finding> {
+fn unreached(peer: &UnreachablePeer) -> Option<Finding> {
     let (at, why) = peer.tried.first()?;
     match peer.via {
         Via::Mdns | Via::Peer => Some(not_reached(at, why, peer.via == Via::Mdns)),

@@ -1,7 +1,7 @@
 //! Finding peers: multicast DNS, the rendezvous folder, remembered addresses, and the report of a
 //! node that found nobody.
 //!
-//! Rule: only finding. Addresses that were found are given to [`Dialing`], which decides when to try
+//! Rule: only finding. Addresses that were found are given to [`Dialer`], which decides when to try
 //! them.
 
 pub(crate) mod announcer;

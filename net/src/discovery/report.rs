@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use ffp2p_proto::Hash;
 
-use crate::connection::unreached::Unreached;
+use crate::connection::unreached::UnreachablePeer;
 use crate::door::kept_out::KeptOut;
 use crate::door::refusal::Refusal;
 
@@ -60,7 +60,7 @@ pub struct Report {
     /// The given addresses, each with the last thing that went wrong.
     pub peers: Vec<(String, Option<String>)>,
     /// Peers that were found and could not be reached.
-    pub unreached: Vec<Unreached>,
+    pub unreached: Vec<UnreachablePeer>,
     /// The rendezvous folder and the other nodes' files in it.
     pub rendezvous: Option<(PathBuf, usize)>,
     /// Addresses of earlier peers that were dialed.
@@ -163,12 +163,13 @@ impl Report {
         } else if reachable.is_none() && self.everywhere {
             f.write_str("no network interface but loopback is up: connect the machine; nodes of ")?;
             f.write_str("this host find each other without")
-        } else if let Some(at) = self.unreached.iter().find_map(Unreached::without_route) {
+        } else if let Some(at) = self.unreached.iter().find_map(UnreachablePeer::without_route) {
             write!(
                 f,
                 "a node is there, but no route leads to {at}: put both machines in one network"
             )
-        } else if let Some(port) = self.unreached.iter().find_map(Unreached::behind_firewall) {
+        } else if let Some(port) = self.unreached.iter().find_map(UnreachablePeer::behind_firewall)
+        {
             f.write_str("a node is there, but a firewall may keep connections out: ")?;
             write!(f, "on that machine let TCP {port} in")?;
             match reachable.filter(|_| self.run.is_some()) {
@@ -263,7 +264,7 @@ pub(crate) mod tests {
     #[test]
     fn a_peer_that_is_heard_and_not_reached_seems_to_have_a_firewall() {
         let tried = vec![("10.0.0.8:4478".to_owned(), "timed out".to_owned())];
-        let peer = Unreached { via: Via::Mdns, tried };
+        let peer = UnreachablePeer { via: Via::Mdns, tried };
         let text = Report { unreached: vec![peer.clone(); 10], ..report() }.to_string();
         for part in [
             "10.0.0.8:4478: timed out; heard by mDNS",
@@ -273,10 +274,10 @@ pub(crate) mod tests {
             assert!(text.contains(part), "{part} is missing in:\n{text}");
         }
         let tried = vec![("10.9.9.9:4477".to_owned(), "network is unreachable".to_owned())];
-        let away = Unreached { tried, ..peer.clone() };
+        let away = UnreachablePeer { tried, ..peer.clone() };
         let text = Report { unreached: vec![away], ..report() }.to_string();
         assert!(text.contains("no route leads to 10.9.9.9:4477"), "{text}");
-        let met = Unreached { via: Via::Met, ..peer };
+        let met = UnreachablePeer { via: Via::Met, ..peer };
         let text = Report { unreached: vec![met], ..report() }.to_string();
         assert!(text.contains("timed out; was connected") && !text.contains("on that machine"));
     }

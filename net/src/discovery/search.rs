@@ -12,7 +12,7 @@ use ffp2p_proto::Hash;
 use libp2p::PeerId;
 use tokio::time::Instant;
 
-use crate::connection::dialing::Dialing;
+use crate::connection::dialing::Dialer;
 use crate::discovery::report::{MdnsReport, Report};
 use crate::door::kept_out::KeptOut;
 use crate::door::refusal::Refusal;
@@ -143,7 +143,7 @@ impl Search {
         own: &Greeting,
         listening: Vec<SocketAddr>,
         everywhere: bool,
-        dialing: &Dialing,
+        dialer: &Dialer,
     ) -> Report {
         let mdns = match &self.mdns {
             None => MdnsReport::Off,
@@ -157,10 +157,10 @@ impl Search {
             listening,
             everywhere,
             mdns,
-            peers: dialing.given(),
-            unreached: dialing.unreached(),
+            peers: dialer.given(),
+            unreached: dialer.unreached(),
             rendezvous: self.rendezvous.clone(),
-            remembered: dialing.remembered(),
+            remembered: dialer.remembered(),
             other_runs: self.other_runs.iter().copied().collect(),
             met: Vec::new(),
             refused: refused.into_iter().collect(),

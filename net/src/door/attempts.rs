@@ -26,13 +26,13 @@ impl Duties {
         error: &DialError,
     ) {
         let peers = self.connections.peers();
-        let failed = self.dialing.on_failed(&mut self.io, peers, connection, peer, error);
+        let failed = self.dialer.on_failed(&mut self.io, peers, connection, peer, error);
         failed.into_iter().for_each(|peer| self.discovery.unreachable(peer));
         let Some((at, why)) = kept_out_at(error) else { return };
         match failed {
             Some(peer) => {
-                let ips = self.dialing.ips_of(&peer);
-                self.dialing.give_up(peer);
+                let ips = self.dialer.ips_of(&peer);
+                self.dialer.give_up(peer);
                 self.on_kept_out(&[&ips[..], &[at.ip()]].concat(), at.to_string(), why);
             }
             // The user gave the address, and was told.
