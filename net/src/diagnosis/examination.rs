@@ -1,8 +1,6 @@
-//! A look at the network as nodes see it: interfaces, multicast, and every node around, in both
-//! directions.
+//! Tests interfaces, multicast, and connectivity to nearby nodes in both directions.
 //!
-//! Rule: others are left to connect first. Only so it shows whether they can; what this machine can reach is
-//! tried afterwards.
+//! Other nodes get to dial first: that is the only way to test inbound connectivity.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -22,39 +20,39 @@ use crate::exchange::blob_serving::NoBlobs;
 use crate::io::transport::DIAL_TIMEOUT;
 use crate::start::spawn;
 
-/// Time in which other nodes hear of this one and connect: they query every two seconds.
-const COME: Duration = Duration::from_secs(5);
+/// Time for other nodes to discover and dial this one; they query every two seconds.
+const INBOUND_PHASE: Duration = Duration::from_secs(5);
 
-/// Time in which this one connects with the rest.
-const GO: Duration = Duration::from_secs(4);
+/// Time for this node to dial the rest.
+const OUTBOUND_PHASE: Duration = Duration::from_secs(4);
 
-/// Connected nodes whose ports are tried.
+/// Maximum nodes whose ports are tested.
 const MAX_TRIED: usize = 32;
 
-/// Everything that was seen, and what follows.
+/// The observations, and the problems derived from them.
 #[derive(Clone, Debug)]
 pub struct Diagnosis {
-    /// The addresses of this machine, those of loopback aside.
+    /// This machine's addresses, except loopback.
     pub interfaces: Vec<Interface>,
     /// Whether this machine hears its own multicast over IPv4 and over IPv6; `None` without addresses.
     pub multicast: [Option<Echo>; 2],
-    /// What a node sees when it looks for others.
+    /// The search report.
     pub report: Report,
-    /// The nodes that were met.
+    /// The nodes that connected.
     pub neighbours: Vec<Neighbour>,
-    /// The causes that keep nodes apart, the surest first.
+    /// The problems, the most certain first.
     pub findings: Vec<Finding>,
 }
 
-/// Looks around for some seconds, and says what keeps nodes apart. `config.run` is not used.
+/// Examines the network for a few seconds. `config.run` is ignored.
 ///
 /// # Errors
 /// When no node can be started here at all.
 pub async fn examine(config: Config) -> Result<Diagnosis, StartError> {
     let interfaces = interfaces();
-    let config = Config { run: None, visits: true, patience: COME, ..config };
+    let config = Config { run: None, visits: true, patience: INBOUND_PHASE, ..config };
     let (handle, mut events) = spawn(config, Arc::new(NoBlobs)).await?;
-    let until = Instant::now() + COME + GO;
+    let until = Instant::now() + INBOUND_PHASE + OUTBOUND_PHASE;
     while let Ok(Some(_)) = timeout_at(until, events.recv()).await {}
     let report = handle.report().await;
     handle.shutdown().await;
@@ -68,7 +66,6 @@ pub async fn examine(config: Config) -> Result<Diagnosis, StartError> {
     Ok(Diagnosis { interfaces, multicast, report, neighbours, findings })
 }
 
-/// The addresses of this machine, those of loopback aside.
 fn interfaces() -> Vec<Interface> {
     let all = if_addrs::get_if_addrs().unwrap_or_default();
     let own = all.into_iter().filter(|it| !it.is_loopback() && it.is_oper_up());
@@ -82,7 +79,7 @@ fn interfaces() -> Vec<Interface> {
     own.map(interface).collect()
 }
 
-/// Connects with the ports of nodes that were met, to see what this machine can reach.
+/// Tests outbound connectivity to each connected node.
 async fn try_ports(met: &[Met]) -> Vec<Neighbour> {
     let mut tries = JoinSet::new();
     for (number, met) in met.iter().enumerate().take(MAX_TRIED) {

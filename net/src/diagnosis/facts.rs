@@ -1,6 +1,4 @@
-//! What was seen of this machine and of the nodes around it.
-//!
-//! Rule: facts alone, each as it was seen.
+//! Observations about this machine and nearby nodes.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -14,20 +12,20 @@ pub struct Interface {
     pub name: String,
     /// The address.
     pub ip: IpAddr,
-    /// Bits of the address that its network has in common.
+    /// The subnet's prefix length.
     pub prefix: u8,
 }
 
-/// A node that was met.
+/// A node that connected during the examination.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Neighbour {
-    /// What it says of itself, and how it was met.
+    /// Its greeting, and how it connected.
     pub met: Met,
-    /// The outcome of a connection from here to its port; `None` where its address is not known.
+    /// The result of dialing its port; `None` if its address is unknown.
     pub port: Option<Result<(), String>>,
 }
 
-/// Where a node listens that was met. A link-local address does not say on which link.
+/// A node's listen address. Link-local addresses are skipped, because their interface is unknown.
 pub(super) fn port_of(met: &Met) -> Option<SocketAddr> {
     met.listens.iter().copied().find(|at| !is_link_local(at.ip()))
 }

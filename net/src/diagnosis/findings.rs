@@ -1,6 +1,4 @@
-//! From what was seen to what keeps nodes apart, and what to do about it.
-//!
-//! Rule: only what the facts show. Where two causes look alike from here, the text says so.
+//! Derives connectivity problems, with advice, from the observations.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -11,40 +9,40 @@ use crate::discovery::multicast::Echo;
 use crate::discovery::report::{MdnsReport, Report};
 use crate::door::refusal::Refusal;
 
-/// A cause that keeps nodes apart.
+/// A connectivity problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Finding {
-    /// No interface but loopback has an address.
+    /// Only loopback has an address.
     NoNetwork,
-    /// The system does not let multicast out.
+    /// The system blocks outgoing multicast.
     MulticastNotSent(String),
     /// This machine does not hear its own multicast.
     MulticastNotHeard,
-    /// A node is reached at this address and was not heard by multicast.
+    /// The node at this address is reachable, but its multicast does not arrive.
     MulticastLost(String),
-    /// Nodes were heard, and none of them could connect with this port.
+    /// Nodes were discovered, but none could connect to this port.
     FirewallHere(u16),
-    /// The port of this node cannot be reached from here, though it could connect.
+    /// That node can connect to us, but its own port is unreachable.
     FirewallThere(String),
-    /// Neither side can connect with the other.
+    /// Neither side can connect to the other.
     FirewallsOnBoth(String),
     /// Nothing listens at this address any more.
     NobodyThere(String),
-    /// This node is in a network to which no route leads.
+    /// There is no route to that node's network.
     OtherSubnet(String),
     /// Another error at this address.
     NotReached(String, String),
-    /// The node there refuses this one, or is refused.
+    /// One of the two nodes refuses the other.
     Refused(String, Refusal),
-    /// A machine there has this one's identity.
+    /// The machine at this address has our identity.
     CopiedIdentity(IpAddr),
-    /// No other node was heard or met.
+    /// No other node was found.
     Nobody,
 }
 
 impl Finding {
-    /// Its name for programs.
+    /// A stable, machine-readable name.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {
@@ -64,7 +62,7 @@ impl Finding {
         }
     }
 
-    /// Whether a firewall is to be changed on this machine, or on the other one.
+    /// Whether the fix is a firewall change on either machine.
     #[must_use]
     pub fn is_firewall(&self) -> bool {
         matches!(
@@ -133,7 +131,6 @@ impl fmt::Display for Finding {
     }
 }
 
-/// What follows from the facts.
 pub(super) fn findings(
     interfaces: &[Interface],
     multicast: &[Option<Echo>; 2],
@@ -169,7 +166,7 @@ pub(super) fn findings(
     found
 }
 
-/// What is wrong with multicast on this machine. IPv6 may be missing where IPv4 works.
+/// A local multicast problem. One working IP version is enough.
 fn own_multicast(multicast: &[Option<Echo>; 2], report: &Report) -> Option<Finding> {
     if report.mdns == MdnsReport::Off || multicast.contains(&Some(Echo::Heard)) {
         return None;
@@ -182,17 +179,16 @@ fn own_multicast(multicast: &[Option<Echo>; 2], report: &Report) -> Option<Findi
     silent.then_some(Finding::MulticastNotHeard).or(failed)
 }
 
-/// A node that was found and did not answer.
 fn unreached(peer: &UnreachablePeer) -> Option<Finding> {
     let (at, why) = peer.tried.first()?;
     match peer.via {
         Via::Mdns | Via::Peer => Some(not_reached(at, why, peer.via == Via::Mdns)),
-        // One of this host, or one that was here, has ended.
+        // A local or formerly connected node has simply exited.
         Via::Rendezvous | Via::Met => None,
     }
 }
 
-/// Why an address does not answer; a node that is `heard` is there.
+/// Classifies a dial error. A node `heard` by mDNS is known to be up.
 fn not_reached(at: &str, why: &str, heard: bool) -> Finding {
     let at = at.to_owned();
     if why.contains("unreachable") {
@@ -205,7 +201,7 @@ fn not_reached(at: &str, why: &str, heard: bool) -> Finding {
     }
 }
 
-/// A connection that works in one direction, or without the multicast that this machine `hears`.
+/// Detects one-way connectivity, or lost multicast if this machine `hears` its own.
 fn one_way(neighbour: &Neighbour, hears: bool) -> Option<Finding> {
     let at = port_of(&neighbour.met)?;
     if at.ip().is_loopback() {
