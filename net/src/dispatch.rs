@@ -28,7 +28,7 @@ use crate::discovery::Discovery;
 use crate::discovery::multicast::with_echo;
 use crate::discovery::rendezvous::Entry;
 use crate::discovery::report::Report;
-use crate::discovery::search::Search;
+use crate::discovery::search::SearchLog;
 use crate::door::dropped::Dropped;
 use crate::door::siblings::Siblings;
 use crate::error::FetchError;
@@ -51,7 +51,7 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 const ASK_FOR_PEERS: Duration = Duration::from_secs(3);
 
 /// Interval of saving new addresses.
-const REMEMBER: Duration = Duration::from_secs(10);
+const SAVE_ADDRESSES: Duration = Duration::from_secs(10);
 
 /// The duties, each of which owns its state, and the ends through which they act.
 pub(crate) struct Duties {
@@ -60,7 +60,7 @@ pub(crate) struct Duties {
     pub(crate) connections: Connections,
     pub(crate) dialer: Dialer,
     pub(crate) discovery: Discovery,
-    pub(crate) search: Search,
+    pub(crate) search: SearchLog,
     pub(crate) siblings: Siblings,
     pub(crate) dropped: Dropped,
     pub(crate) paths: Paths,
@@ -361,10 +361,10 @@ impl Duties {
             let peers = self.connections.peers();
             self.outbound.ask_someone_for_peers(&mut self.io, peers, round);
         }
-        if round(ticks, REMEMBER).is_some() {
-            self.remember();
+        if round(ticks, SAVE_ADDRESSES).is_some() {
+            self.save_addresses();
         }
-        if self.search.speak_up(now) {
+        if self.search.should_report_alone(now) {
             let report = self.report();
             self.io.work.spawn_blocking(move || {
                 Done::Events(vec![Event::Alone(Box::new(with_echo(report)))])
@@ -373,8 +373,8 @@ impl Duties {
     }
 
     /// Saves the addresses of peers, if they changed.
-    pub(crate) fn remember(&mut self) {
-        if let Some(save) = self.discovery.remember(self.connections.peers()) {
+    pub(crate) fn save_addresses(&mut self) {
+        if let Some(save) = self.discovery.save_addresses(self.connections.peers()) {
             self.io.work.spawn_blocking(move || Done::Saved(save()));
         }
     }

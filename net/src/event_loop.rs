@@ -72,7 +72,7 @@ async fn work(duties: &mut Duties, commands: &mut Commands) {
 /// Lets messages leave, closes every connection, removes this node's traces, and waits for the work
 /// that was begun.
 async fn finish(mut duties: Duties) {
-    duties.remember();
+    duties.save_addresses();
     duties.outbound.flush(&mut duties.io, duties.connections.peers());
     let deadline = Instant::now() + FLUSH;
     while duties.outbound.has_messages_on_the_way()

@@ -14,7 +14,7 @@ use crate::connection::connections::Connections;
 use crate::connection::dialing::Dialer;
 use crate::connection::listening::Listening;
 use crate::discovery::Discovery;
-use crate::discovery::search::Search;
+use crate::discovery::search::SearchLog;
 use crate::dispatch::Duties;
 use crate::door::dropped::Dropped;
 use crate::door::siblings::Siblings;
@@ -92,7 +92,7 @@ pub async fn spawn(
         dialer,
         broadcasts: Broadcasts::new(own, behaviour::topic(&greeting)),
         connections: Connections::new(greeting),
-        search: Search::new(mdns, config.rendezvous, run.is_some(), now),
+        search: SearchLog::new(mdns, config.rendezvous, run.is_some(), now),
         siblings,
         inbound: Inbound::new(config.run, blobs),
         outbound: Outbound::new(run, limit.part()),

@@ -1,8 +1,7 @@
-//! Announces over IPv6, on every interface, where this node can be reached.
+//! Sends unsolicited mDNS responses over IPv6 on every interface.
 //!
-//! Rule: an announcement is an answer of libp2p's multicast DNS, which also takes answers that it did
-//! not query for. Over IPv4 libp2p queries and answers on every interface; over IPv6 on one only, the
-//! one that the system prefers, which may be a bridge for containers that leads nowhere.
+//! Over IPv6, libp2p's mDNS uses only the default interface, which may be a container bridge. It
+//! does accept responses that it never asked for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -19,34 +18,31 @@ use crate::discovery::multicast::{GROUP_6, PORT};
 /// First pause between announcements; it doubles up to [`MAX_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 
-/// The longest pause.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 
-/// Time for which an announcement holds, seconds: the next ones may be lost.
+/// Record lifetime in seconds, long enough to survive a few lost announcements.
 const TTL: u32 = 4 * MAX_PAUSE.as_secs() as u32;
 
-/// Interfaces on which a node is announced.
 const MAX_INTERFACES: usize = 16;
 
-/// Addresses that are announced on one interface.
+/// Maximum addresses announced per interface.
 const MAX_ANNOUNCED: usize = 4;
 
-/// The name under which libp2p looks for peers.
+/// libp2p's mDNS service name.
 const SERVICE: [&str; 3] = ["_p2p", "_udp", "local"];
 
-/// Announces this node again and again.
 #[derive(Debug)]
 pub(crate) struct Announcer {
     peer: PeerId,
     socket: Socket,
-    /// Interfaces on which we hear others. The system passes what comes there to the sockets of libp2p.
+    /// Interfaces on which the group is joined, so that libp2p's sockets receive their packets.
     joined: BTreeSet<u32>,
     due: Instant,
     pause: Duration,
 }
 
 impl Announcer {
-    /// `None` where there is no IPv6.
+    /// `None` if IPv6 is unavailable.
     pub(crate) fn open(peer: PeerId, now: Instant) -> Option<Self> {
         let socket = Socket::new(Domain::IPV6, Type::DGRAM, None).ok()?;
         socket.set_nonblocking(true).ok()?;
@@ -54,7 +50,7 @@ impl Announcer {
         Some(Self { peer, socket, joined: BTreeSet::new(), due: now, pause: FIRST_PAUSE })
     }
 
-    /// Announces the addresses we listen on, when it is time.
+    /// Announces our listen addresses, if that is due.
     pub(crate) fn announce<'a>(&mut self, here: impl Iterator<Item = &'a Multiaddr>, now: Instant) {
         if now < self.due {
             return;
@@ -86,7 +82,7 @@ impl Announcer {
     }
 }
 
-/// The interfaces with IPv6 addresses, by the system's number.
+/// IPv6 addresses by interface index.
 fn interfaces() -> io::Result<BTreeMap<u32, Vec<Ipv6Addr>>> {
     let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for interface in if_addrs::get_if_addrs()? {
@@ -99,7 +95,7 @@ fn interfaces() -> io::Result<BTreeMap<u32, Vec<Ipv6Addr>>> {
     Ok(all)
 }
 
-/// An answer to a query for peers: a pointer to a name of ours, and a text for each address.
+/// An mDNS response: one PTR record, and a TXT record per address.
 fn packet(peer: PeerId, announced: &[&SocketAddr]) -> Vec<u8> {
     let id = peer.to_base58();
     let own = name(&[&id]);
@@ -124,7 +120,7 @@ fn record(packet: &mut Vec<u8>, name: &[u8], kind: [u8; 4], data: &[u8]) {
     packet.extend_from_slice(data);
 }
 
-/// A name as DNS writes it: each part, which is short, after its length.
+/// Encodes a DNS name as length-prefixed labels.
 fn name(parts: &[&str]) -> Vec<u8> {
     let mut name = Vec::new();
     for part in parts {
@@ -156,7 +152,7 @@ mod tests {
         let text = format!("dnsaddr={}/p2p/{}", address::tcp(at), peer.to_base58());
         assert!(text.len() <= 255 && peer.to_base58().len() < 64);
         let packet = packet(peer, &[&at; MAX_ANNOUNCED]);
-        // IPv6 carries this in one piece everywhere.
+        // Fits the minimum IPv6 MTU.
         assert!(packet.len() <= 1232, "{}", packet.len());
     }
 }

@@ -1,8 +1,6 @@
-//! Finding peers: multicast DNS, the rendezvous folder, remembered addresses, and the report of a
-//! node that found nobody.
+//! Peer discovery: mDNS, the rendezvous folder and the address book, plus a report of the search.
 //!
-//! Rule: only finding. Addresses that were found are given to [`Dialer`], which decides when to try
-//! them.
+//! Discovered addresses go to the dialer, which decides when to try them.
 
 pub(crate) mod announcer;
 pub(crate) mod multicast;
@@ -21,21 +19,17 @@ use tokio::time::Instant;
 use crate::config::Config;
 use crate::connection::peers::Peers;
 use crate::discovery::announcer::Announcer;
-use crate::discovery::neighbours::Neighbours;
-use crate::discovery::remembered::Remembered;
+use crate::discovery::neighbours::RendezvousTask;
+use crate::discovery::remembered::AddressBook;
 use crate::discovery::rendezvous::Entry;
 use crate::error::StartError;
 use crate::wire::greeting::Greeting;
 
-/// Every way by which peers are found.
 #[derive(Debug)]
 pub(crate) struct Discovery {
-    /// `None` without multicast DNS.
     announcer: Option<Announcer>,
-    /// `None` without a rendezvous folder.
-    neighbours: Option<Neighbours>,
-    /// `None` without a file of remembered addresses.
-    remembered: Option<Remembered>,
+    neighbours: Option<RendezvousTask>,
+    remembered: Option<AddressBook>,
 }
 
 impl Discovery {
@@ -46,11 +40,11 @@ impl Discovery {
         greeting: &Greeting,
     ) -> Result<Self, StartError> {
         let remembered = match &config.remembered {
-            Some(path) => Some(recall(path.clone()).await?),
+            Some(path) => Some(load_address_book(path.clone()).await?),
             None => None,
         };
         let neighbours = match &config.rendezvous {
-            Some(folder) => Some(Neighbours::start(folder, peer, greeting.clone()).await?),
+            Some(folder) => Some(RendezvousTask::start(folder, peer, greeting.clone()).await?),
             None => None,
         };
         Ok(Self {
@@ -60,26 +54,25 @@ impl Discovery {
         })
     }
 
-    /// The addresses at which peers were seen earlier.
+    /// The address book's entries.
     pub(crate) fn remembered(&self) -> impl Iterator<Item = &Multiaddr> {
-        self.remembered.iter().flat_map(Remembered::addresses)
+        self.remembered.iter().flat_map(AddressBook::addresses)
     }
 
-    /// Makes the addresses this node listens on known on this host.
+    /// Publishes our listen addresses in the rendezvous folder.
     pub(crate) fn listening(&self, here: Vec<Multiaddr>) {
         if let Some(neighbours) = &self.neighbours {
             neighbours.listening(here);
         }
     }
 
-    /// Announces the addresses this node listens on, when it is time.
     pub(crate) fn announce<'a>(&mut self, here: impl Iterator<Item = &'a Multiaddr>, now: Instant) {
         if let Some(announcer) = &mut self.announcer {
             announcer.announce(here, now);
         }
     }
 
-    /// The next look at the rendezvous folder; `None` if there is none, now or any more.
+    /// Waits for the next scan of the rendezvous folder; `None` if there will be none.
     pub(crate) async fn neighbours(&mut self) -> Option<Vec<Entry>> {
         match &mut self.neighbours {
             Some(neighbours) => neighbours.seen().await,
@@ -87,15 +80,14 @@ impl Discovery {
         }
     }
 
-    /// Notes that a peer does not answer.
     pub(crate) fn unreachable(&self, peer: PeerId) {
         if let Some(neighbours) = &self.neighbours {
             neighbours.unreachable(peer);
         }
     }
 
-    /// Remembers where peers are. Returns the work of saving that, if it changed.
-    pub(crate) fn remember(
+    /// Updates the address book. Returns a blocking job that saves it, if it changed.
+    pub(crate) fn save_addresses(
         &mut self,
         peers: &Peers,
     ) -> Option<impl FnOnce() -> io::Result<()> + Send + use<>> {
@@ -103,7 +95,7 @@ impl Discovery {
         self.remembered.as_mut()?.update(here.collect())
     }
 
-    /// Removes the traces of this node on its host.
+    /// Removes this node's rendezvous file.
     pub(crate) async fn stop(&mut self) {
         if let Some(neighbours) = self.neighbours.take() {
             neighbours.stop().await;
@@ -111,10 +103,9 @@ impl Discovery {
     }
 }
 
-/// The addresses remembered from earlier.
-async fn recall(path: PathBuf) -> Result<Remembered, StartError> {
+async fn load_address_book(path: PathBuf) -> Result<AddressBook, StartError> {
     let file = path.clone();
-    let loaded = tokio::task::spawn_blocking(move || Remembered::load(file)).await;
+    let loaded = tokio::task::spawn_blocking(move || AddressBook::load(file)).await;
     let loaded = loaded.unwrap_or_else(|error| Err(io::Error::other(error)));
     loaded.map_err(|source| StartError::Storage { path, source })
 }

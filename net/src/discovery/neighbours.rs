@@ -1,7 +1,6 @@
-//! The task that keeps our file in the rendezvous folder and reads the others'.
+//! The task that polls the rendezvous folder, off the event loop because file systems may be slow.
 //!
-//! Rule: file systems may be slow, so nothing of this happens in the event loop; the task ends,
-//! and our file is removed, when the loop drops its end or stops it.
+//! The task ends and removes our file when its handle is stopped or dropped.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -17,41 +16,38 @@ use crate::discovery::rendezvous::{Entry, Folder, STALE};
 use crate::error::StartError;
 use crate::wire::greeting::Greeting;
 
-/// Pause between looks while all nodes start.
-const EAGER_PAUSE: Duration = Duration::from_millis(200);
+/// Scan interval while nodes may be starting together.
+const STARTUP_PAUSE: Duration = Duration::from_millis(200);
 
-/// Time after the start in which looks are that frequent.
-const EAGER: Duration = Duration::from_secs(10);
+/// Duration of that phase.
+const STARTUP: Duration = Duration::from_secs(10);
 
-/// Pause between looks later: a newcomer finds us, we need not find it.
+/// Later scans can be rare, because a new node finds us.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// Our file is written again at least this often, so that it does not look abandoned.
+/// Our file is rewritten this often, so that it does not look stale.
 const RENEW: Duration = Duration::from_secs(STALE.as_secs() / 24);
 
-/// Peers that did not answer and are remembered as such.
 const MAX_UNREACHABLE: usize = 256;
 
-/// The longest wait for the task's end.
-const END: Duration = Duration::from_secs(1);
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The loop's knowledge that the task needs.
+/// State that the event loop shares with the task.
 #[derive(Clone, Debug, Default)]
 struct View {
     addresses: Vec<Multiaddr>,
     unreachable: BTreeSet<PeerId>,
 }
 
-/// The loop's end of the task.
+/// The event loop's handle to the task.
 #[derive(Debug)]
-pub(crate) struct Neighbours {
+pub(crate) struct RendezvousTask {
     view: watch::Sender<View>,
     seen: mpsc::Receiver<Vec<Entry>>,
     task: JoinHandle<()>,
 }
 
-impl Neighbours {
-    /// Opens the folder and starts the task.
+impl RendezvousTask {
     pub(crate) async fn start(
         folder: &Path,
         peer: PeerId,
@@ -64,21 +60,20 @@ impl Neighbours {
         let folder = Arc::new(opened.map_err(storage)?);
         let (view, known) = watch::channel(View::default());
         let (found, seen) = mpsc::channel(1);
-        let keeper = Keeper { folder, peer, greeting, known, found, written: None };
+        let keeper = Poller { folder, peer, greeting, known, found, written: None };
         Ok(Self { view, seen, task: tokio::spawn(keeper.run()) })
     }
 
-    /// The other nodes of this host, at each look.
+    /// Waits for the next scan: the other nodes on this host.
     pub(crate) async fn seen(&mut self) -> Option<Vec<Entry>> {
         self.seen.recv().await
     }
 
-    /// Notes the addresses this node listens on.
     pub(crate) fn listening(&self, addresses: Vec<Multiaddr>) {
         self.view.send_modify(|view| view.addresses = addresses);
     }
 
-    /// Notes that a peer did not answer; its file may be removed if its process has ended.
+    /// Marks a peer as unreachable, so that its file is removed if its process has exited.
     pub(crate) fn unreachable(&self, peer: PeerId) {
         self.view.send_if_modified(|view| {
             if view.unreachable.len() >= MAX_UNREACHABLE {
@@ -92,7 +87,7 @@ impl Neighbours {
     /// Ends the task, and waits until our file is removed.
     pub(crate) async fn stop(self) {
         drop((self.view, self.seen));
-        match tokio::time::timeout(END, self.task).await {
+        match tokio::time::timeout(STOP_TIMEOUT, self.task).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::error!("the rendezvous task failed: {error}"),
             Err(_) => {
@@ -102,9 +97,8 @@ impl Neighbours {
     }
 }
 
-/// The task's state.
 #[derive(Debug)]
-struct Keeper {
+struct Poller {
     folder: Arc<Folder>,
     peer: PeerId,
     greeting: Greeting,
@@ -114,12 +108,12 @@ struct Keeper {
     written: Option<(Instant, Vec<Multiaddr>)>,
 }
 
-impl Keeper {
+impl Poller {
     async fn run(mut self) {
         let started = Instant::now();
         let mut warned = false;
         loop {
-            match self.look().await {
+            match self.scan().await {
                 Ok(entries) => {
                     if self.found.send(entries).await.is_err() {
                         return;
@@ -131,7 +125,7 @@ impl Keeper {
                 }
                 Err(_) => {}
             }
-            let pause = if started.elapsed() < EAGER { EAGER_PAUSE } else { PAUSE };
+            let pause = if started.elapsed() < STARTUP { STARTUP_PAUSE } else { PAUSE };
             tokio::select! {
                 changed = self.known.changed() => if changed.is_err() { return },
                 () = tokio::time::sleep(pause) => {}
@@ -140,7 +134,7 @@ impl Keeper {
     }
 
     /// Writes our file if it is due, and reads the others'.
-    async fn look(&mut self) -> std::io::Result<Vec<Entry>> {
+    async fn scan(&mut self) -> std::io::Result<Vec<Entry>> {
         let View { addresses, unreachable } = self.known.borrow_and_update().clone();
         let fresh = self
             .written
@@ -154,7 +148,7 @@ impl Keeper {
         let folder = Arc::clone(&self.folder);
         let work = move || {
             own.map_or(Ok(()), |own| folder.write(&own))?;
-            folder.look(&unreachable)
+            folder.scan(&unreachable)
         };
         tokio::task::spawn_blocking(work).await.unwrap_or_else(|e| Err(std::io::Error::other(e)))
     }
@@ -165,11 +159,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn our_file_is_there_while_we_listen_and_gone_after_the_end() {
+    async fn our_file_exists_until_the_task_stops() {
         let place = tempfile::tempdir().unwrap();
         let (one, other) = (PeerId::random(), PeerId::random());
         let greeting = Greeting::new("node", "lab", None);
-        let start = |peer| Neighbours::start(place.path(), peer, greeting.clone());
+        let start = |peer| RendezvousTask::start(place.path(), peer, greeting.clone());
         let (ours, mut theirs) = (start(one).await.unwrap(), start(other).await.unwrap());
         ours.listening(vec!["/ip4/127.0.0.1/tcp/7".parse().unwrap()]);
         let until = Instant::now() + Duration::from_secs(60);
@@ -185,10 +179,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_place_that_is_no_folder_is_an_error() {
+    async fn a_file_in_place_of_the_folder_is_an_error() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let greeting = Greeting::new("node", "lab", None);
-        let started = Neighbours::start(file.path(), PeerId::random(), greeting).await;
+        let started = RendezvousTask::start(file.path(), PeerId::random(), greeting).await;
         assert!(matches!(started, Err(StartError::Storage { .. })));
     }
 }

@@ -1,7 +1,6 @@
-//! Addresses of peers that were seen earlier, for the next start.
+//! The address book: addresses of earlier peers, saved for the next start.
 //!
-//! Rule: a peer has a new id at every start, so only addresses are kept; they help where ports
-//! are fixed. The file is a hint: lines that cannot be read are ignored.
+//! Peer ids change at every start, so only addresses are stored. Unparsable lines are ignored.
 
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -15,18 +14,16 @@ use crate::private_folder::create_private_folder;
 /// Bytes of one line, at most: an IPv6 address and a port take 56.
 const MAX_LINE_BYTES: u64 = 256;
 
-/// Bytes of the file that are read.
 const MAX_FILE_BYTES: u64 = MAX_REMEMBERED as u64 * MAX_LINE_BYTES;
 
-/// The file, and the addresses in it.
 #[derive(Debug)]
-pub(crate) struct Remembered {
+pub(crate) struct AddressBook {
     path: PathBuf,
     addresses: Vec<Multiaddr>,
 }
 
-impl Remembered {
-    /// Reads the file; there are no addresses when there is no file.
+impl AddressBook {
+    /// A missing file is an empty address book.
     pub(crate) fn load(path: PathBuf) -> io::Result<Self> {
         let file = match std::fs::File::open(&path) {
             Ok(file) => file,
@@ -46,13 +43,12 @@ impl Remembered {
         Ok(Self { path, addresses })
     }
 
-    /// The addresses, the ones seen last first.
+    /// The addresses, most recently seen first.
     pub(crate) fn addresses(&self) -> &[Multiaddr] {
         &self.addresses
     }
 
-    /// Adds the addresses at which peers are now. Returns the work of saving them, if there are new
-    /// ones.
+    /// Adds the current peers' addresses. Returns a blocking job that saves them, if anything changed.
     pub(crate) fn update(
         &mut self,
         now: Vec<Multiaddr>,
@@ -78,7 +74,7 @@ fn to_text(addresses: &[Multiaddr]) -> String {
     addresses.iter().map(|address| format!("{address}\n")).collect()
 }
 
-/// `now` before the `known` ones, without repeats and within the bound.
+/// `now` followed by `known`, deduplicated and truncated.
 fn merge(now: Vec<Multiaddr>, known: &[Multiaddr]) -> Vec<Multiaddr> {
     let mut all: Vec<Multiaddr> = Vec::new();
     for address in
@@ -100,14 +96,14 @@ mod tests {
     }
 
     #[test]
-    fn addresses_read_back_as_they_were_and_are_saved_when_they_change() {
+    fn addresses_round_trip_and_are_saved_on_change() {
         let place = tempfile::tempdir().unwrap();
         let path = place.path().join("deep/peers");
-        let mut remembered = Remembered::load(path.clone()).unwrap();
+        let mut remembered = AddressBook::load(path.clone()).unwrap();
         assert!(remembered.addresses().is_empty());
         remembered.update(vec![address(1), address(2)]).unwrap()().unwrap();
         assert!(remembered.update(vec![address(1)]).is_none());
-        let mut again = Remembered::load(path.clone()).unwrap();
+        let mut again = AddressBook::load(path.clone()).unwrap();
         assert_eq!(again.addresses(), [address(1), address(2)]);
         again.update(vec![address(3)]).unwrap()().unwrap();
         let text = std::fs::read_to_string(path).unwrap();
@@ -122,7 +118,7 @@ mod tests {
         let place = tempfile::tempdir().unwrap();
         let path = place.path().join("peers");
         std::fs::write(&path, b"\xff\xfe\nnonsense\n/ip4/10.0.0.1/tcp/5\n/unix/x\n").unwrap();
-        assert_eq!(Remembered::load(path).unwrap().addresses(), [address(5)]);
+        assert_eq!(AddressBook::load(path).unwrap().addresses(), [address(5)]);
     }
 
     #[test]

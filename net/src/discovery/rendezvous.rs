@@ -1,10 +1,8 @@
-//! A folder in which the nodes of one host find each other, whom multicast often does not reach.
+//! The rendezvous folder, for nodes on one host, where multicast often fails. Each node writes its
+//! listen addresses to a file named by its peer id.
 //!
-//! Each node keeps one small file, named by its peer id, with the addresses it listens on; and reads
-//! the others' at intervals.
-//!
-//! Rule: a file here may be anything. Whatever is not a small regular file of the right form is
-//! ignored, and only files that name a dead process of this host, or are a day old, are removed.
+//! Rule: the files are untrusted. Anything but a small, well-formed regular file is ignored, and
+//! only stale files or those of dead processes are removed.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -24,10 +22,9 @@ use crate::wire::limits::MAX_ADDRESSES;
 /// First line of every file.
 const HEADER: &str = "ffp2p-rendezvous 1";
 
-/// Folder entries that one look reads.
+/// Maximum folder entries read per scan.
 const MAX_FILES: usize = 256;
 
-/// Bytes of one file.
 const MAX_FILE_BYTES: u64 = 4096;
 
 /// A file that was not renewed for this long is abandoned.
@@ -44,7 +41,7 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// Our own entry, the addresses of this host first.
+    /// Our own entry, loopback addresses first.
     pub(crate) fn own(peer: PeerId, greeting: &Greeting, addresses: &[Multiaddr]) -> Self {
         let (mut near, far): (Vec<_>, Vec<_>) = addresses.iter().cloned().partition(is_loopback);
         near.extend(far);
@@ -86,14 +83,14 @@ impl Entry {
         if near.is_empty() { self.addresses.clone() } else { near }
     }
 
-    /// Whether its process is known to have ended. Only some systems know.
+    /// Whether its process is known to have exited. Needs `/proc`.
     fn is_dead(&self) -> bool {
         let processes = Path::new("/proc");
         processes.join("self").exists() && !processes.join(self.pid.to_string()).exists()
     }
 }
 
-/// Our place in the folder; our file is removed when this is dropped.
+/// The opened folder. Dropping it removes our file.
 #[derive(Debug)]
 pub(crate) struct Folder {
     folder: PathBuf,
@@ -109,21 +106,20 @@ impl Drop for Folder {
 }
 
 impl Folder {
-    /// Makes the folder if it is not there, for this user only.
+    /// Creates the folder if needed, private to this user.
     pub(crate) fn open(folder: &Path, peer: PeerId) -> io::Result<Self> {
         create_private_folder(folder)?;
         let own = folder.join(peer.to_base58());
         Ok(Self { folder: folder.to_owned(), own, peer })
     }
 
-    /// Writes our file.
     pub(crate) fn write(&self, entry: &Entry) -> io::Result<()> {
         atomic_file::replace_private(&self.own, entry.to_text().as_bytes())
     }
 
     /// The other nodes' entries. Removes files that are surely abandoned: those older than [`STALE`],
     /// and those of peers in `unreachable` whose process has ended.
-    pub(crate) fn look(&self, unreachable: &BTreeSet<PeerId>) -> io::Result<Vec<Entry>> {
+    pub(crate) fn scan(&self, unreachable: &BTreeSet<PeerId>) -> io::Result<Vec<Entry>> {
         let mut entries = Vec::new();
         for file in std::fs::read_dir(&self.folder)?.take(MAX_FILES) {
             let Ok(file) = file else { continue };

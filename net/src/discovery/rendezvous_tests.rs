@@ -27,10 +27,10 @@ fn two_nodes_see_each_other_until_one_goes() {
     let (_place, a, b) = two_nodes();
     a.write(&entry(a.peer)).unwrap();
     b.write(&entry(b.peer)).unwrap();
-    assert_eq!(a.look(&BTreeSet::new()).unwrap(), [entry(b.peer)]);
-    assert_eq!(b.look(&BTreeSet::new()).unwrap(), [entry(a.peer)]);
+    assert_eq!(a.scan(&BTreeSet::new()).unwrap(), [entry(b.peer)]);
+    assert_eq!(b.scan(&BTreeSet::new()).unwrap(), [entry(a.peer)]);
     drop(b);
-    assert!(a.look(&BTreeSet::new()).unwrap().is_empty());
+    assert!(a.scan(&BTreeSet::new()).unwrap().is_empty());
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn a_node_of_the_same_host_is_dialed_by_loopback() {
 
 #[cfg(unix)]
 #[test]
-fn the_folder_is_for_its_user_alone() {
+fn the_folder_is_private() {
     use std::os::unix::fs::PermissionsExt as _;
     let (_place, a, _b) = two_nodes();
     assert_eq!(fs::metadata(&a.folder).unwrap().permissions().mode() & 0o777, 0o700);
@@ -76,7 +76,7 @@ fn garbage_is_ignored_and_left_alone() {
         fs::write(a.folder.join(name), bytes).unwrap();
     }
     fs::create_dir(a.folder.join(id().to_base58())).unwrap();
-    assert!(a.look(&BTreeSet::new()).unwrap().is_empty());
+    assert!(a.scan(&BTreeSet::new()).unwrap().is_empty());
     assert_eq!(fs::read_dir(&a.folder).unwrap().count(), garbage.len() + 1);
 }
 
@@ -93,8 +93,8 @@ fn a_dead_node_that_does_not_answer_is_removed() {
     let (_place, a, b) = two_nodes();
     let pid = u32::MAX;
     b.write(&Entry { pid, ..entry(b.peer) }).unwrap();
-    assert_eq!(a.look(&BTreeSet::new()).unwrap().len(), 1);
-    assert!(a.look(&BTreeSet::from([b.peer])).unwrap().is_empty());
+    assert_eq!(a.scan(&BTreeSet::new()).unwrap().len(), 1);
+    assert!(a.scan(&BTreeSet::from([b.peer])).unwrap().is_empty());
     assert!(!b.own.exists());
 }
 
@@ -102,15 +102,15 @@ fn a_dead_node_that_does_not_answer_is_removed() {
 fn a_living_node_that_does_not_answer_is_kept() {
     let (_place, a, b) = two_nodes();
     b.write(&entry(b.peer)).unwrap();
-    assert_eq!(a.look(&BTreeSet::from([b.peer])).unwrap().len(), 1);
+    assert_eq!(a.scan(&BTreeSet::from([b.peer])).unwrap().len(), 1);
 }
 
 #[test]
-fn a_file_of_yesterday_is_removed() {
+fn a_stale_file_is_removed() {
     let (_place, a, b) = two_nodes();
     b.write(&entry(b.peer)).unwrap();
     let file = fs::File::options().write(true).open(&b.own).unwrap();
     file.set_modified(SystemTime::now() - STALE - Duration::from_secs(60)).unwrap();
-    assert!(a.look(&BTreeSet::new()).unwrap().is_empty());
+    assert!(a.scan(&BTreeSet::new()).unwrap().is_empty());
     assert!(!b.own.exists());
 }

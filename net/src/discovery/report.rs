@@ -1,6 +1,4 @@
-//! The report of a lonely node: never silent, and always with a next step.
-//!
-//! Rule: the text names every way that was tried and its outcome, then what the user can do.
+//! The report of a node without peers: each discovery mechanism, its outcome, and what to do next.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -12,32 +10,32 @@ use crate::connection::unreached::UnreachablePeer;
 use crate::door::kept_out::KeptOut;
 use crate::door::refusal::Refusal;
 
-/// Peers not reached that are shown one by one.
+/// Maximum entries listed per section.
 const MAX_SHOWN: usize = 8;
 
 /// Outcome of multicast DNS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MdnsReport {
-    /// It was not requested.
+    /// Disabled.
     Off,
-    /// It runs, and this many peers were heard.
+    /// Running; this many peers were discovered.
     Heard(usize),
-    /// It runs, and this machine does not even hear itself.
+    /// Running, but this machine does not receive its own multicast.
     Deaf,
-    /// It does not work here.
+    /// Unavailable, for this reason.
     Failed(String),
 }
 
-/// A peer that is connected.
+/// A connected peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Met {
     /// Its name.
     pub name: String,
-    /// Where it listens, by its own account.
+    /// The listen addresses that it advertises.
     pub listens: Vec<SocketAddr>,
     /// The run that it trains.
     pub run: Option<Hash>,
-    /// Whether it made the connection.
+    /// Whether the connection is inbound.
     pub came: bool,
     /// Whether it was heard by multicast DNS.
     pub heard: bool,
@@ -57,37 +55,37 @@ pub struct Report {
     pub everywhere: bool,
     /// The outcome of multicast DNS.
     pub mdns: MdnsReport,
-    /// The given addresses, each with the last thing that went wrong.
+    /// The `--peer` addresses, each with its last error.
     pub peers: Vec<(String, Option<String>)>,
-    /// Peers that were found and could not be reached.
+    /// Discovered peers that are unreachable.
     pub unreached: Vec<UnreachablePeer>,
-    /// The rendezvous folder and the other nodes' files in it.
+    /// The rendezvous folder, and the number of other nodes in it.
     pub rendezvous: Option<(PathBuf, usize)>,
-    /// Addresses of earlier peers that were dialed.
+    /// Number of address book entries dialed.
     pub remembered: usize,
     /// Runs that peers of this swarm train.
     pub other_runs: Vec<Hash>,
-    /// Peers of this swarm that are connected, of whatever run.
+    /// Connected peers of this swarm, in any run.
     pub met: Vec<Met>,
-    /// Where nodes are that were refused, or refused this one, and why.
+    /// Refusals in either direction, by address.
     pub refused: Vec<(String, Refusal)>,
-    /// Where nodes are that have this machine's identity, and are not on it.
+    /// Addresses of other machines with this machine's identity.
     pub copies: Vec<IpAddr>,
 }
 
 impl Report {
-    /// Where nodes are that have a secret which this one does not have.
+    /// Addresses of nodes whose secret differs from ours.
     pub(crate) fn locked(&self) -> Vec<String> {
         let locked =
             |why: &Refusal| matches!(why, Refusal::Door(KeptOut::Locked | KeptOut::OtherSecret));
         let all = self.refused.iter().filter(|(_, why)| locked(why)).map(|(at, _)| at);
-        // One that was dialed, and so has a port, has probably dialed this node as well.
+        // Prefer dialed addresses, which have a port; inbound ones are probably the same nodes.
         let (dialed, others): (Vec<_>, Vec<_>) =
             all.cloned().partition(|at| at.parse::<SocketAddr>().is_ok());
         if dialed.is_empty() { others } else { dialed }
     }
 
-    /// Whether a peer was heard of that may train something and has not said so yet.
+    /// Whether a discovered peer may still describe a run.
     pub(crate) fn expects_answers(&self) -> bool {
         let heard = if let MdnsReport::Heard(heard) = self.mdns { heard } else { 0 };
         let idle = self.met.iter().filter(|met| met.run.is_none()).count();
@@ -228,7 +226,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn answers_are_expected_of_who_was_heard_and_may_train() {
+    fn answers_are_expected_from_peers_that_may_have_a_run() {
         let met = |run| Met {
             name: "attic".to_owned(),
             listens: Vec::new(),
@@ -239,7 +237,7 @@ pub(crate) mod tests {
         let one = Report { mdns: MdnsReport::Heard(1), ..report() };
         assert!(one.expects_answers() && !report().expects_answers());
         assert!(Report { met: vec![met(Some(Hash([1; 32])))], ..one.clone() }.expects_answers());
-        // One that looks around, too, and one that lets nobody in.
+        // Another surveying node, then a locked node.
         assert!(!Report { met: vec![met(None)], ..one.clone() }.expects_answers());
         let locked = vec![("10.0.0.8:4477".to_owned(), Refusal::Door(KeptOut::Locked))];
         assert!(!Report { refused: locked, ..one }.expects_answers());

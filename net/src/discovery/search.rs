@@ -1,7 +1,6 @@
-//! The course of the search for peers: what was seen, and when to speak up.
+//! Records the search for peers, for the report.
 //!
-//! Rule: a node that is alone says so once, after [`ALONE_AFTER`], with everything that was tried;
-//! and again only after it lost every peer it had found.
+//! A node reports being alone once, after [`ALONE_AFTER`], and again only after losing all its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -18,42 +17,37 @@ use crate::door::kept_out::KeptOut;
 use crate::door::refusal::Refusal;
 use crate::wire::greeting::Greeting;
 
-/// Time after which a node that found nobody says so.
 const ALONE_AFTER: Duration = Duration::from_secs(10);
 
-/// Peers heard by mDNS that are counted.
 const MAX_HEARD: usize = 256;
 
-/// Other runs that are named.
 const MAX_OTHER_RUNS: usize = 16;
 
-/// Addresses of nodes that were refused.
 const MAX_REFUSED: usize = 64;
 
-/// Everything seen so far.
 #[derive(Debug)]
-pub(crate) struct Search {
-    /// `None` when there is no run to look for, a peer is here, or the node has spoken up.
+pub(crate) struct SearchLog {
+    /// `None` without a run, while a peer is connected, or after the report.
     alone_since: Option<Instant>,
     /// Whether mDNS runs, or why not.
     mdns: Option<Result<(), String>>,
     heard: BTreeSet<PeerId>,
     rendezvous: Option<(PathBuf, usize)>,
     other_runs: BTreeSet<Hash>,
-    /// By address, each as it is shown, with the latest cause.
+    /// The display address and latest reason, by IP.
     refused: BTreeMap<IpAddr, (String, Refusal)>,
     copies: BTreeSet<IpAddr>,
 }
 
-impl Search {
+impl SearchLog {
     pub(crate) fn new(
         mdns: Option<Result<(), String>>,
         rendezvous: Option<PathBuf>,
-        looks: bool,
+        has_run: bool,
         now: Instant,
     ) -> Self {
         Self {
-            alone_since: looks.then_some(now),
+            alone_since: has_run.then_some(now),
             mdns,
             heard: BTreeSet::new(),
             rendezvous: rendezvous.map(|folder| (folder, 0)),
@@ -63,43 +57,38 @@ impl Search {
         }
     }
 
-    /// Notes that a peer was heard by mDNS.
     pub(crate) fn heard(&mut self, peer: PeerId) {
         if self.heard.len() < MAX_HEARD {
             self.heard.insert(peer);
         }
     }
 
-    /// Whether a peer was heard by mDNS.
     pub(crate) fn has_heard(&self, peer: &PeerId) -> bool {
         self.heard.contains(peer)
     }
 
-    /// Notes the number of other nodes in the rendezvous folder.
     pub(crate) fn neighbours(&mut self, count: usize) {
         if let Some((_, files)) = &mut self.rendezvous {
             *files = count;
         }
     }
 
-    /// Notes a run that a peer trains and this node does not.
     pub(crate) fn other_run(&mut self, run: Hash) {
         if self.other_runs.len() < MAX_OTHER_RUNS {
             self.other_runs.insert(run);
         }
     }
 
-    /// Notes that a node with these addresses was refused, or refused this one; `at` is the one that is
-    /// shown. True where that is new.
+    /// Records a refusal in either direction; `at` is the address to display. Returns whether it is new.
     pub(crate) fn refused(&mut self, ips: &[IpAddr], at: String, why: &Refusal) -> bool {
-        // A known reason says more.
+        // Keep the more specific reason.
         if *why == Refusal::Door(KeptOut::HungUp)
             && ips.iter().any(|ip| self.refused.contains_key(ip))
         {
             return false;
         }
         let known = ips.iter().find_map(|ip| self.refused.get(ip)).filter(|(_, old)| old == why);
-        // An address that was dialed has a port, and says more than the one that somebody came from.
+        // Prefer a dialed address, which includes the port.
         let at = match known {
             Some((old, _)) if old.len() > at.len() => old.clone(),
             _ => at,
@@ -113,23 +102,23 @@ impl Search {
         is_new
     }
 
-    /// Notes that a node elsewhere has this machine's identity. True where that is new.
+    /// Records another machine with our identity. Returns whether it is new.
     pub(crate) fn copied(&mut self, at: IpAddr) -> bool {
         self.copies.len() < MAX_REFUSED && self.copies.insert(at)
     }
 
-    /// Notes that a peer of our run is here.
+    /// Records that a peer of our run has connected.
     pub(crate) fn found(&mut self) {
         self.alone_since = None;
     }
 
-    /// Notes that every peer of our run is gone.
+    /// Records that the last peer of our run has disconnected.
     pub(crate) fn lost_all(&mut self, now: Instant) {
         self.alone_since = Some(now);
     }
 
-    /// Whether to say now that nobody is here; true once.
-    pub(crate) fn speak_up(&mut self, now: Instant) -> bool {
+    /// Returns true once when the report is due.
+    pub(crate) fn should_report_alone(&mut self, now: Instant) -> bool {
         let due = self.alone_since.is_some_and(|since| now >= since + ALONE_AFTER);
         if due {
             self.alone_since = None;
@@ -137,7 +126,6 @@ impl Search {
         due
     }
 
-    /// Everything tried so far to find peers.
     pub(crate) fn report(
         &self,
         own: &Greeting,
@@ -174,24 +162,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_said_once_and_again_after_a_loss() {
+    fn being_alone_is_reported_once_and_again_after_a_loss() {
         let now = Instant::now();
         let later = now + ALONE_AFTER;
-        let mut search = Search::new(None, None, true, now);
-        assert!(!search.speak_up(now));
-        assert!(search.speak_up(later));
-        assert!(!search.speak_up(later));
+        let mut search = SearchLog::new(None, None, true, now);
+        assert!(!search.should_report_alone(now));
+        assert!(search.should_report_alone(later));
+        assert!(!search.should_report_alone(later));
         search.lost_all(later);
         search.found();
-        assert!(!search.speak_up(later + ALONE_AFTER));
+        assert!(!search.should_report_alone(later + ALONE_AFTER));
         search.lost_all(later);
-        assert!(search.speak_up(later + ALONE_AFTER));
+        assert!(search.should_report_alone(later + ALONE_AFTER));
     }
 
     #[test]
     fn a_node_that_looks_for_no_run_is_never_alone() {
         let now = Instant::now();
-        let mut search = Search::new(None, None, false, now);
-        assert!(!search.speak_up(now + ALONE_AFTER));
+        let mut search = SearchLog::new(None, None, false, now);
+        assert!(!search.should_report_alone(now + ALONE_AFTER));
     }
 }
