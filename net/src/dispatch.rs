@@ -29,8 +29,8 @@ use crate::discovery::multicast::with_echo;
 use crate::discovery::rendezvous::Entry;
 use crate::discovery::report::Report;
 use crate::discovery::search::SearchLog;
-use crate::door::dropped::Dropped;
-use crate::door::siblings::Siblings;
+use crate::door::dropped::AbortedHandshakes;
+use crate::door::siblings::SameIdentity;
 use crate::error::FetchError;
 use crate::event::Event;
 use crate::exchange::broadcasts::Broadcasts;
@@ -61,8 +61,8 @@ pub(crate) struct Duties {
     pub(crate) dialer: Dialer,
     pub(crate) discovery: Discovery,
     pub(crate) search: SearchLog,
-    pub(crate) siblings: Siblings,
-    pub(crate) dropped: Dropped,
+    pub(crate) same_identity: SameIdentity,
+    pub(crate) aborted: AbortedHandshakes,
     pub(crate) paths: Paths,
     pub(crate) broadcasts: Broadcasts,
     pub(crate) inbound: Inbound,
@@ -210,7 +210,7 @@ impl Duties {
     }
 
     fn on_established(&mut self, id: PeerId, connection: ConnectionId, at: &ConnectedPoint) {
-        self.look_for_copy(&id, at);
+        self.detect_copied_identity(&id, at);
         if self.paths.opened(id, connection, at) {
             self.connections.may_move(&id);
         }
@@ -253,7 +253,7 @@ impl Duties {
     fn on_gone(&mut self, id: &PeerId) {
         let now = Instant::now();
         let Some(peer) = self.connections.remove(id) else { return };
-        self.dropped.forget(|ip| peer.is_at(ip));
+        self.aborted.forget(|ip| peer.is_at(ip));
         self.io.counters.gone(peer.node());
         self.dialer.gone(id, peer.is_visitor(), now);
         self.outbound.on_gone(&mut self.io, id, peer.node());
@@ -353,7 +353,7 @@ impl Duties {
             tracing::warn!(peer = %id, "its gossip subscription was lost; connecting again");
             self.close(id);
         }
-        self.report_dropped(now);
+        self.report_aborted(now);
         self.paths.on_tick(&mut self.io, self.connections.peers(), now);
         self.dial_due(now);
         self.discovery.announce(self.io.swarm.listeners(), now);

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, Message, NodeId};
 
 use crate::discovery::report::Report;
-use crate::door::kept_out::KeptOut;
+use crate::door::kept_out::Rejection;
 use crate::door::refusal::Refusal;
 use crate::error::FetchError;
 
@@ -83,7 +83,7 @@ pub enum Event {
         /// Where it is: with its port, if it was dialed.
         at: String,
         /// The cause.
-        why: KeptOut,
+        why: Rejection,
     },
     /// A node elsewhere says that it runs on this machine: the identity was copied. Said once for each
     /// address.

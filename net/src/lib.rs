@@ -51,7 +51,7 @@ pub use diagnosis::findings::Finding;
 pub use discovery::multicast::Echo;
 pub use discovery::report::{MdnsReport, Met, Report};
 pub use door::allowed::{Allowed, AllowedError};
-pub use door::kept_out::KeptOut;
+pub use door::kept_out::Rejection;
 pub use door::machine::{Machine, MachineId, MachineIdError};
 pub use door::refusal::Refusal;
 pub use door::secret::{Secret, SecretError};

@@ -16,9 +16,9 @@ use crate::connection::listening::Listening;
 use crate::discovery::Discovery;
 use crate::discovery::search::SearchLog;
 use crate::dispatch::Duties;
-use crate::door::dropped::Dropped;
-use crate::door::siblings::Siblings;
-use crate::door::upgrade::Door;
+use crate::door::dropped::AbortedHandshakes;
+use crate::door::siblings::SameIdentity;
+use crate::door::upgrade::Handshake;
 use crate::error::StartError;
 use crate::event::Event;
 use crate::event_loop;
@@ -69,12 +69,12 @@ pub async fn spawn(
     let run = config.run.as_ref().map(|run| run.id);
     let visits = config.visits;
     let greeting = Greeting { visits, ..Greeting::new(&config.name, &config.swarm, run) };
-    let siblings = Siblings::default();
+    let same_identity = SameIdentity::default();
     let (secret, allowed) = (config.secret.as_ref(), config.allowed.clone());
-    let door = Door::new(&key, &config.machine, secret, allowed, siblings.clone())
+    let handshake = Handshake::new(&key, &config.machine, secret, allowed, same_identity.clone())
         .map_err(|error| StartError::Setup(error.to_string()))?;
     let limit = Limit::new(config.limit_mbit);
-    let (mut swarm, mdns_error) = behaviour::swarm(key, &greeting, door, config.mdns, &limit)?;
+    let (mut swarm, mdns_error) = behaviour::swarm(key, &greeting, handshake, config.mdns, &limit)?;
     let discovery = Discovery::start(&config, peer, &greeting).await?;
     let mut dialer = Dialer::new(peer);
     let now = Instant::now();
@@ -93,11 +93,11 @@ pub async fn spawn(
         broadcasts: Broadcasts::new(own, behaviour::topic(&greeting)),
         connections: Connections::new(greeting),
         search: SearchLog::new(mdns, config.rendezvous, run.is_some(), now),
-        siblings,
+        same_identity,
         inbound: Inbound::new(config.run, blobs),
         outbound: Outbound::new(run, limit.part()),
         discovery,
-        dropped: Dropped::default(),
+        aborted: AbortedHandshakes::default(),
         paths: Paths::default(),
     };
     let start = |commands| tokio::spawn(event_loop::run(duties, commands, early));

@@ -7,7 +7,7 @@ mod common;
 use std::time::Duration;
 
 use common::{Node, PATIENCE, score, unlisted};
-use ffp2p_net::{Allowed, Config, Event, KeptOut, Machine, MachineId, Secret, Survey, survey};
+use ffp2p_net::{Allowed, Config, Event, Machine, MachineId, Rejection, Secret, Survey, survey};
 use futures::StreamExt as _;
 use libp2p::swarm::{SwarmEvent, dummy};
 use libp2p::{Multiaddr, Swarm, SwarmBuilder, noise, yamux};
@@ -22,11 +22,11 @@ fn list(machines: &[MachineId]) -> Option<Allowed> {
 }
 
 /// `other` dials `node`: neither lets the other in, each says what it knows, and nothing of the run was said.
-async fn are_kept_apart(
+async fn assert_rejected(
     node: Config,
     other: Config,
-    listens: impl Into<Option<KeptOut>>,
-    dials: KeptOut,
+    listens: impl Into<Option<Rejection>>,
+    dials: Rejection,
 ) {
     let mut node = Node::start(node).await;
     let there = node.address().await;
@@ -60,10 +60,10 @@ async fn nodes_with_one_secret_meet() {
 #[tokio::test]
 async fn without_the_secret_nobody_gets_past_the_handshake() {
     let with = |text| Config { secret: secret(text), ..unlisted() };
-    let (locked, other) = (KeptOut::Locked, KeptOut::OtherSecret);
-    are_kept_apart(with("correct horse"), unlisted(), KeptOut::HungUp, locked).await;
-    are_kept_apart(unlisted(), with("correct horse"), None, other).await;
-    are_kept_apart(with("correct horse"), with("wrong horse"), KeptOut::HungUp, other).await;
+    let (locked, other) = (Rejection::Locked, Rejection::OtherSecret);
+    assert_rejected(with("correct horse"), unlisted(), Rejection::HungUp, locked).await;
+    assert_rejected(unlisted(), with("correct horse"), None, other).await;
+    assert_rejected(with("correct horse"), with("wrong horse"), Rejection::HungUp, other).await;
 }
 
 #[tokio::test]
@@ -72,9 +72,9 @@ async fn only_machines_of_the_list_come_in() {
     let (ours, theirs) = (attic.id(), kitchen.id());
     let listens = || Config { machine: attic.clone(), allowed: list(&[ours]), ..unlisted() };
     let dials = || Config { machine: kitchen.clone(), ..unlisted() };
-    let (refuses, refused) = (KeptOut::NotAllowed(theirs), KeptOut::NotAllowedThere(theirs));
-    are_kept_apart(listens(), dials(), refuses, refused).await;
-    are_kept_apart(dials(), listens(), refused, refuses).await;
+    let (refuses, refused) = (Rejection::NotAllowed(theirs), Rejection::NotAllowedThere(theirs));
+    assert_rejected(listens(), dials(), refuses, refused).await;
+    assert_rejected(dials(), listens(), refused, refuses).await;
     let open = Config { allowed: list(&[ours, theirs]), ..listens() };
     let mut node = Node::start(open).await;
     let mut other = Node::start(Config { peers: vec![node.address().await], ..dials() }).await;
@@ -126,7 +126,7 @@ async fn a_thousand_knocks_change_nothing() {
         };
         tokio::time::timeout(PATIENCE, refused).await.expect("the dial was not refused");
     }
-    let (at, why) = ("127.0.0.1".to_owned(), KeptOut::HungUp);
+    let (at, why) = ("127.0.0.1".to_owned(), Rejection::HungUp);
     node.is(Event::KeptOut { at, why }).await;
     let mut friend = Node::start(Config { peers: vec![there], ..with() }).await;
     friend.connected(node.id()).await;
@@ -145,6 +145,6 @@ async fn a_node_with_another_handshake_is_told_apart() {
     old.dial(multiaddr(&there)).unwrap();
     let old = tokio::spawn(async move { while old.next().await.is_some() {} });
     let at = "127.0.0.1".to_owned();
-    node.is(Event::KeptOut { at, why: KeptOut::OtherVersion }).await;
+    node.is(Event::KeptOut { at, why: Rejection::OtherVersion }).await;
     old.abort();
 }

@@ -15,7 +15,7 @@ use crate::connection::fixed::StaticAddresses;
 use crate::connection::found::DiscoveredPeers;
 use crate::connection::peers::Peers;
 use crate::connection::unreached::{UnreachablePeer, Via};
-use crate::door::kept_out::{KeptOut, kept_out};
+use crate::door::kept_out::{Rejection, rejection_in};
 use crate::error::unreached;
 use crate::event::Event;
 use crate::io::{Done, Io};
@@ -207,10 +207,10 @@ impl Dialer {
 }
 
 /// The address and reason, if the dial was rejected during the handshake.
-pub(crate) fn kept_out_at(error: &DialError) -> Option<(SocketAddr, KeptOut)> {
+pub(crate) fn rejection_at(error: &DialError) -> Option<(SocketAddr, Rejection)> {
     let DialError::Transport(tried) = error else { return None };
     let reason = |error: &TransportError<io::Error>| match error {
-        TransportError::Other(error) => kept_out(error),
+        TransportError::Other(error) => rejection_in(error),
         TransportError::MultiaddrNotSupported(_) => None,
     };
     tried.iter().find_map(|(at, error)| Some((address::socket(at)?, reason(error)?)))

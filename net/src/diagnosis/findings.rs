@@ -219,7 +219,7 @@ fn one_way(neighbour: &Neighbour, hears: bool) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::door::kept_out::KeptOut;
+    use crate::door::kept_out::Rejection;
 
     fn report() -> Report {
         Report { peers: Vec::new(), ..crate::discovery::report::tests::report() }
@@ -242,7 +242,7 @@ mod tests {
         assert_eq!(codes(&report(), Echo::Silent), ["multicast-not-heard"]);
         let version = with(Refusal::OtherVersion("0.0.9".to_owned()));
         assert_eq!(codes(&version, Echo::Heard), ["other-version"]);
-        let old = with(Refusal::Door(KeptOut::OtherVersion));
+        let old = with(Refusal::Handshake(Rejection::OtherVersion));
         assert_eq!(codes(&old, Echo::Heard), ["other-version"]);
         assert_eq!(given("connection refused"), ["nobody-there"]);
         assert_eq!(given("network is unreachable"), ["other-subnet"]);

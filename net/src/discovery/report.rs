@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use ffp2p_proto::Hash;
 
 use crate::connection::unreached::UnreachablePeer;
-use crate::door::kept_out::KeptOut;
+use crate::door::kept_out::Rejection;
 use crate::door::refusal::Refusal;
 
 /// Maximum entries listed per section.
@@ -76,8 +76,9 @@ pub struct Report {
 impl Report {
     /// Addresses of nodes whose secret differs from ours.
     pub(crate) fn locked(&self) -> Vec<String> {
-        let locked =
-            |why: &Refusal| matches!(why, Refusal::Door(KeptOut::Locked | KeptOut::OtherSecret));
+        let locked = |why: &Refusal| {
+            matches!(why, Refusal::Handshake(Rejection::Locked | Rejection::OtherSecret))
+        };
         let all = self.refused.iter().filter(|(_, why)| locked(why)).map(|(at, _)| at);
         // Prefer dialed addresses, which have a port; inbound ones are probably the same nodes.
         let (dialed, others): (Vec<_>, Vec<_>) =
@@ -146,17 +147,19 @@ impl Report {
             f.write_str("to be in one run with others, start with the same settings as theirs")
         } else if let Some((_, why)) = self.refused.first() {
             f.write_str(match why {
-                Refusal::Door(KeptOut::HungUp) => "run `ffp2p doctor` on that machine",
+                Refusal::Handshake(Rejection::HungUp) => "run `ffp2p doctor` on that machine",
                 Refusal::OtherSwarm(_) => "give every node the same swarm name",
-                Refusal::Door(KeptOut::Locked | KeptOut::OtherSecret) => {
+                Refusal::Handshake(Rejection::Locked | Rejection::OtherSecret) => {
                     "give every node the same secret"
                 }
-                Refusal::Door(KeptOut::NotAllowed(_) | KeptOut::NotAllowedThere(_)) => {
+                Refusal::Handshake(Rejection::NotAllowed(_) | Rejection::NotAllowedThere(_)) => {
                     "add each machine to the other's list of --allow"
                 }
                 Refusal::OtherVersion(_)
                 | Refusal::OtherProgram
-                | Refusal::Door(KeptOut::OtherVersion) => "run the same build on every machine",
+                | Refusal::Handshake(Rejection::OtherVersion) => {
+                    "run the same build on every machine"
+                }
             })
         } else if reachable.is_none() && self.everywhere {
             f.write_str("no network interface but loopback is up: connect the machine; nodes of ")?;
@@ -239,7 +242,7 @@ pub(crate) mod tests {
         assert!(Report { met: vec![met(Some(Hash([1; 32])))], ..one.clone() }.expects_answers());
         // Another surveying node, then a locked node.
         assert!(!Report { met: vec![met(None)], ..one.clone() }.expects_answers());
-        let locked = vec![("10.0.0.8:4477".to_owned(), Refusal::Door(KeptOut::Locked))];
+        let locked = vec![("10.0.0.8:4477".to_owned(), Refusal::Handshake(Rejection::Locked))];
         assert!(!Report { refused: locked, ..one }.expects_answers());
     }
 
@@ -290,7 +293,7 @@ pub(crate) mod tests {
         let why = Refusal::OtherSwarm("home".to_owned());
         let refused = Report { refused: vec![("10.0.0.9".to_owned(), why)], ..report() };
         assert!(refused.to_string().contains("same swarm name"));
-        let why = Refusal::Door(KeptOut::Locked);
+        let why = Refusal::Handshake(Rejection::Locked);
         let locked = Report { refused: vec![("10.0.0.9:4477".to_owned(), why)], ..report() };
         assert!(locked.to_string().contains("next:        give every node the same secret"));
         assert_eq!((locked.locked(), refused.locked()), (vec!["10.0.0.9:4477".to_owned()], vec![]));

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::connection::dialing::Dialer;
 use crate::discovery::report::{MdnsReport, Report};
-use crate::door::kept_out::KeptOut;
+use crate::door::kept_out::Rejection;
 use crate::door::refusal::Refusal;
 use crate::wire::greeting::Greeting;
 
@@ -82,7 +82,7 @@ impl SearchLog {
     /// Records a refusal in either direction; `at` is the address to display. Returns whether it is new.
     pub(crate) fn refused(&mut self, ips: &[IpAddr], at: String, why: &Refusal) -> bool {
         // Keep the more specific reason.
-        if *why == Refusal::Door(KeptOut::HungUp)
+        if *why == Refusal::Handshake(Rejection::HungUp)
             && ips.iter().any(|ip| self.refused.contains_key(ip))
         {
             return false;

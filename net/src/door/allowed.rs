@@ -1,24 +1,20 @@
-//! The list of machines that may come in.
-//!
-//! Rule: a line that names no machine is refused, not passed over: a list with a typing error would let
-//! fewer in than its writer believes.
+//! The allow list. A malformed line is an error, because skipping a typo would lock a machine out.
 
 use std::collections::BTreeSet;
 
 use super::machine::MachineId;
 
-/// Machines of a list, at most.
 const MAX_ALLOWED: usize = 10_000;
 
-/// The machines that may come in.
+/// The machines that may connect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Allowed(BTreeSet<MachineId>);
 
-/// The reason why a text is no list of machines.
+/// An invalid allow list.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AllowedError {
-    /// A line names no machine.
+    /// A line is not a machine id.
     #[error("line {line}: {error}")]
     Line {
         /// The line, from 1.
@@ -26,13 +22,13 @@ pub enum AllowedError {
         /// The problem.
         error: super::machine::MachineIdError,
     },
-    /// There are more machines than a list may have.
+    /// The list is too long.
     #[error("it names more than {MAX_ALLOWED} machines")]
     TooMany,
 }
 
 impl Allowed {
-    /// Reads a list: a machine a line, and after a `#` whatever helps its reader.
+    /// Parses one machine id per line; `#` starts a comment.
     ///
     /// # Errors
     /// The first line that names no machine.
@@ -51,7 +47,6 @@ impl Allowed {
         Ok(Self(all))
     }
 
-    /// Whether this machine may come in.
     pub(crate) fn has(&self, machine: &MachineId) -> bool {
         self.0.contains(machine)
     }
@@ -63,7 +58,7 @@ mod tests {
     use crate::door::machine::Machine;
 
     #[test]
-    fn a_list_names_a_machine_a_line() {
+    fn a_list_has_one_machine_per_line() {
         let [attic, kitchen] = [(); 2].map(|()| Machine::new().id());
         let text = format!("# ours\n\n {attic}  # attic\r\n");
         let list = Allowed::parse(&text).unwrap();

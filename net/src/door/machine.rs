@@ -1,7 +1,7 @@
-//! The identity of a machine, which outlives its nodes.
+//! A machine's persistent identity.
 //!
-//! Rule: a node has a new key at every start, so that no peer has to guess whether an old connection
-//! speaks for a new process. What stays is the machine's key: it signs the node's.
+//! A node has a fresh key at every start, so an old connection is never mistaken for a new process.
+//! The machine's key signs the node's key.
 
 use std::fmt;
 use std::fs;
@@ -21,13 +21,13 @@ const ID: usize = 32;
 /// Bytes of a signature.
 const SIGNATURE: usize = 64;
 
-/// Opens a certificate: what is signed here means nothing elsewhere.
+/// Domain separator, and the first bytes of a certificate.
 pub(crate) const DOMAIN: &[u8; 8] = b"ffp2p-m1";
 
 /// Bytes of a certificate.
 pub(crate) const CERTIFICATE: usize = DOMAIN.len() + ID + SIGNATURE;
 
-/// The name of a machine: its public key, written as 64 hexadecimal digits.
+/// A machine's public key, written as 64 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MachineId([u8; ID]);
 
@@ -36,16 +36,16 @@ pub struct MachineId([u8; ID]);
 pub struct Machine(ed25519::Keypair);
 
 impl Machine {
-    /// A machine that nobody has met.
+    /// Generates a new identity.
     #[must_use]
     pub fn new() -> Self {
         Self(ed25519::Keypair::generate())
     }
 
-    /// The machine whose key is in this file, which is made where it is missing, for its user alone.
+    /// Loads the identity from a file. A missing file is created, readable only by the user.
     ///
     /// # Errors
-    /// If the file cannot be read or made, is no key, or can be read by others.
+    /// If the file cannot be read or created, holds no key, or is readable by others.
     pub fn open(path: &Path) -> io::Result<Self> {
         match read(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -53,7 +53,7 @@ impl Machine {
         }
         let folder = folder_of(path);
         create_private_folder(folder)?;
-        // Its permissions are those of a secret: the user's alone.
+        // Temporary files are created with owner-only permissions.
         let mut file = tempfile::NamedTempFile::new_in(folder)?;
         file.write_all(Self::new().0.to_bytes().as_slice())?;
         file.as_file().sync_all()?;
@@ -64,13 +64,13 @@ impl Machine {
         }
     }
 
-    /// Its name.
+    /// Its public id.
     #[must_use]
     pub fn id(&self) -> MachineId {
         MachineId(self.0.public().to_bytes())
     }
 
-    /// The statement that a node runs on this machine.
+    /// Signs a certificate that `node` runs on this machine.
     pub(crate) fn certify(&self, node: &PeerId) -> [u8; CERTIFICATE] {
         let signature = self.0.sign(&statement(node));
         let mut certificate = [0; CERTIFICATE];
@@ -103,7 +103,7 @@ impl fmt::Debug for MachineId {
     }
 }
 
-/// The text is not the name of a machine.
+/// The text is not a machine id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a machine is named by 64 digits, 0 to 9 and a to f; `ffp2p doctor` prints them")]
 pub struct MachineIdError;
@@ -117,14 +117,17 @@ impl FromStr for MachineId {
     }
 }
 
-/// The machine that vouches for a node; `None` where nobody does.
-pub(crate) fn vouched(certificate: &[u8; CERTIFICATE], node: &PeerId) -> Option<MachineId> {
+/// The machine that signed the certificate for `node`; `None` if it is invalid.
+pub(crate) fn verify_certificate(
+    certificate: &[u8; CERTIFICATE],
+    node: &PeerId,
+) -> Option<MachineId> {
     let (id, signature) = certificate.strip_prefix(DOMAIN)?.split_first_chunk::<ID>()?;
     let key = ed25519::PublicKey::try_from_bytes(id).ok()?;
     PublicKey::from(key).verify(&statement(node), signature).then_some(MachineId(*id))
 }
 
-/// What a machine signs.
+/// The signed message.
 fn statement(node: &PeerId) -> Vec<u8> {
     [DOMAIN, node.to_bytes().as_slice()].concat()
 }
@@ -141,7 +144,7 @@ fn read(path: &Path) -> io::Result<Machine> {
             "others can read this machine's identity; if nobody has, `chmod 600` it, else remove it",
         );
     }
-    // A key has 64 bytes; more are not read.
+    // A key has 64 bytes; one more reveals an oversized file.
     let mut bytes = Vec::new();
     io::Read::read_to_end(&mut io::Read::take(fs::File::open(path)?, 65), &mut bytes)?;
     match ed25519::Keypair::try_from_bytes(&mut bytes) {
@@ -157,21 +160,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_machine_itself_vouches_for_a_node() {
+    fn a_certificate_is_valid_only_unchanged_and_for_its_node() {
         let machine = Machine::new();
         let [node, other] = [(); 2].map(|()| Keypair::generate_ed25519().public().to_peer_id());
         let certificate = machine.certify(&node);
-        assert_eq!(vouched(&certificate, &node), Some(machine.id()));
-        assert_eq!(vouched(&certificate, &other), None);
+        assert_eq!(verify_certificate(&certificate, &node), Some(machine.id()));
+        assert_eq!(verify_certificate(&certificate, &other), None);
         for at in 0..CERTIFICATE {
             let mut changed = certificate;
             changed[at] ^= 1;
-            assert_eq!(vouched(&changed, &node), None, "byte {at}");
+            assert_eq!(verify_certificate(&changed, &node), None, "byte {at}");
         }
     }
 
     #[test]
-    fn a_machine_keeps_its_name() {
+    fn an_identity_persists() {
         let place = tempfile::tempdir().unwrap();
         let path = place.path().join("ffp2p/identity");
         let first = Machine::open(&path).unwrap();

@@ -1,10 +1,8 @@
-//! Why a peer that introduced itself is refused, or never got that far.
-//!
-//! Rule: each reason names what both sides have to do so that they meet.
+//! The reasons for refusing a peer, during the handshake or after its greeting.
 
 use std::fmt;
 
-use crate::door::kept_out::KeptOut;
+use crate::door::kept_out::Rejection;
 use crate::wire::greeting::PROTOCOL_VERSION;
 
 /// Reasons to refuse a peer.
@@ -13,25 +11,27 @@ use crate::wire::greeting::PROTOCOL_VERSION;
 pub enum Refusal {
     /// It belongs to the swarm of this name.
     OtherSwarm(String),
-    /// It is of this version, and does not speak this version of the protocol.
+    /// It runs this version of ffp2p, with an incompatible protocol.
     OtherVersion(String),
     /// It does not run this program.
     OtherProgram,
-    /// One of the two does not let the other in.
-    Door(KeptOut),
+    /// Either side rejected the handshake.
+    Handshake(Rejection),
 }
 
 impl Refusal {
-    /// Its name for programs.
+    /// A stable, machine-readable name.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {
             Self::OtherSwarm(_) => "other-swarm",
-            Self::OtherVersion(_) | Self::Door(KeptOut::OtherVersion) => "other-version",
-            Self::Door(KeptOut::HungUp) => "hung-up",
+            Self::OtherVersion(_) | Self::Handshake(Rejection::OtherVersion) => "other-version",
+            Self::Handshake(Rejection::HungUp) => "hung-up",
             Self::OtherProgram => "other-program",
-            Self::Door(KeptOut::Locked | KeptOut::OtherSecret) => "other-secret",
-            Self::Door(KeptOut::NotAllowed(_) | KeptOut::NotAllowedThere(_)) => "not-allowed",
+            Self::Handshake(Rejection::Locked | Rejection::OtherSecret) => "other-secret",
+            Self::Handshake(Rejection::NotAllowed(_) | Rejection::NotAllowedThere(_)) => {
+                "not-allowed"
+            }
         }
     }
 }
@@ -50,7 +50,7 @@ impl fmt::Display for Refusal {
             Self::OtherProgram => {
                 write!(f, "it is another program, which does not speak {PROTOCOL_VERSION}")
             }
-            Self::Door(why) => why.fmt(f),
+            Self::Handshake(why) => why.fmt(f),
         }
     }
 }

@@ -1,38 +1,36 @@
-//! The secret of a swarm: from words that people remember to a key.
+//! Derives the swarm's key from a passphrase.
 //!
-//! Rule: a stranger who records a handshake can try one word after the other without asking anybody, so
-//! each try costs memory and time (Argon2id, RFC 9106).
+//! A recorded handshake allows offline guessing, so the derivation is memory-hard (Argon2id, RFC 9106).
 
 use std::fmt;
 
 use argon2::{Algorithm, Argon2, Params, Version};
 
-/// Characters of a secret, at least.
+/// Minimum length in characters.
 const MIN_SECRET: usize = 8;
 
-/// Bytes of a secret, at most.
+/// Maximum length in bytes.
 const MAX_SECRET: usize = 1024;
 
-/// Memory of one derivation, in KiB; with [`PASSES`] the least that OWASP's list of 2023 advises.
+/// Memory cost in KiB; with [`PASSES`], OWASP's 2023 minimum.
 const MEMORY: u32 = 19 * 1024;
 
-/// Passes over that memory.
 const PASSES: u32 = 2;
 
-/// The same everywhere: all nodes have to come to the same key without having met.
+/// Fixed, because all nodes must derive the same key without communicating.
 const SALT: &[u8] = b"ffp2p secret 1";
 
-/// The key that a secret gives. It is never shown.
+/// The key derived from a secret. It is never printed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret([u8; 32]);
 
-/// The reason why a text cannot be a secret.
+/// The secret is too short or too long.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a secret has {MIN_SECRET} to {MAX_SECRET} characters: choose another one")]
 pub struct SecretError;
 
 impl Secret {
-    /// The key of a secret; takes some 20 ms on purpose.
+    /// Derives the key, which deliberately takes about 20 ms.
     ///
     /// # Errors
     /// If it is too short or too long.
@@ -48,7 +46,7 @@ impl Secret {
         Ok(Self(key))
     }
 
-    /// The prologue of a handshake between nodes that have this secret.
+    /// The Noise prologue.
     pub(crate) fn prologue(&self) -> Vec<u8> {
         self.0.to_vec()
     }
@@ -64,7 +62,7 @@ impl fmt::Debug for Secret {
 mod tests {
     use super::*;
 
-    /// Two versions of the program with other parameters could not meet.
+    /// Versions with different parameters could not connect.
     #[test]
     fn the_key_of_a_secret_is_pinned() {
         let key = Secret::derive("correct horse").unwrap();
@@ -75,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_short_to_be_secret_is_refused() {
+    fn a_secret_of_the_wrong_length_is_rejected() {
         for wrong in ["", "cats", "sevench", &"x".repeat(MAX_SECRET + 1)] {
             assert_eq!(Secret::derive(wrong), Err(SecretError));
         }

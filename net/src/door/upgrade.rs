@@ -1,7 +1,7 @@
-//! The handshake: Noise, bound to the secret, then which machine each node runs on.
+//! The handshake: Noise, then an exchange of machine certificates.
 //!
-//! Rule: this is all that comes before the first protocol. The secret's key is Noise's prologue, so that
-//! nobody without it can complete the handshake; only an answer that cannot be decrypted proves another key.
+//! The secret's key is the Noise prologue, so the handshake fails without it. Only a decryption
+//! error proves that the keys differ.
 
 use std::io;
 use std::sync::Arc;
@@ -14,55 +14,51 @@ use libp2p::identity::Keypair;
 use libp2p::{PeerId, noise};
 
 use super::allowed::Allowed;
-use super::kept_out::KeptOut;
-use super::machine::{CERTIFICATE, DOMAIN, Machine, MachineId, vouched};
+use super::kept_out::Rejection;
+use super::machine::{CERTIFICATE, DOMAIN, Machine, MachineId, verify_certificate};
 use super::secret::Secret;
-use super::siblings::Siblings;
+use super::siblings::SameIdentity;
 
-/// The answer to a machine that may come in.
-const WELCOME: u8 = 1;
+/// The verdicts on the peer's certificate.
+const ACCEPT: u8 = 1;
 
-/// The answer to one that may not.
-const KEEP_OUT: u8 = 0;
+const REJECT: u8 = 0;
 
-/// How it looks when the other side closes the connection.
-const LEFT: [io::ErrorKind; 3] =
+/// The error kinds of a connection that the peer closed.
+const CLOSED_BY_PEER: [io::ErrorKind; 3] =
     [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset, io::ErrorKind::BrokenPipe];
 
 /// The text of the Noise error for a wrong key, whose type libp2p does not export.
 const WRONG_KEY: &str = "decrypt error";
 
-/// The upgrade of a connection by which both sides let each other in.
+/// The connection upgrade that authenticates and admits both sides.
 #[derive(Clone)]
-pub(crate) struct Door {
+pub(crate) struct Handshake {
     noise: noise::Config,
     has_secret: bool,
     own: MachineId,
     certificate: [u8; CERTIFICATE],
     allowed: Option<Arc<Allowed>>,
-    siblings: Siblings,
+    same_identity: SameIdentity,
 }
 
-/// Failures of the handshake.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum DoorError {
+pub(crate) enum HandshakeError {
     #[error(transparent)]
     Noise(#[from] noise::Error),
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// One of the two does not let the other in.
     #[error("kept out")]
-    KeptOut(#[from] KeptOut),
+    Rejection(#[from] Rejection),
 }
 
-impl Door {
-    /// The door of a node with this key on `machine`.
+impl Handshake {
     pub(crate) fn new(
         key: &Keypair,
         machine: &Machine,
         secret: Option<&Secret>,
         allowed: Option<Allowed>,
-        siblings: Siblings,
+        same_identity: SameIdentity,
     ) -> Result<Self, noise::Error> {
         let noise = noise::Config::new(key)?;
         Ok(Self {
@@ -71,27 +67,27 @@ impl Door {
             own: machine.id(),
             certificate: machine.certify(&key.public().to_peer_id()),
             allowed: allowed.map(Arc::new),
-            siblings,
+            same_identity,
         })
     }
 
-    /// The reason why Noise ended early, as this side sees it. Who dials cannot read the answer of a node
-    /// with another secret; who listens only sees the other one leave, as a busy one does, too.
-    fn early_end(&self, error: noise::Error, listens: bool) -> DoorError {
+    /// Interprets a Noise failure. If secrets differ, the dialer gets a decryption error. The
+    /// listener only sees the connection close, as it would with a busy peer.
+    fn classify(&self, error: noise::Error, listens: bool) -> HandshakeError {
         let kind = if let noise::Error::Io(error) = &error { Some(error.kind()) } else { None };
-        let has_left = kind.is_some_and(|kind| LEFT.contains(&kind));
+        let has_left = kind.is_some_and(|kind| CLOSED_BY_PEER.contains(&kind));
         let has_other_key =
             !listens && matches!(&error, noise::Error::Io(it) if it.to_string() == WRONG_KEY);
         match (has_other_key, self.has_secret) {
-            (true, true) => KeptOut::OtherSecret.into(),
-            (true, false) => KeptOut::Locked.into(),
-            (false, true) if listens && has_left => KeptOut::HungUp.into(),
+            (true, true) => Rejection::OtherSecret.into(),
+            (true, false) => Rejection::Locked.into(),
+            (false, true) if listens && has_left => Rejection::HungUp.into(),
             (false, _) => error.into(),
         }
     }
 
-    /// Each side says which machine it is, and then whether it lets the other one in.
-    async fn introduce<S>(&self, peer: PeerId, mut stream: S) -> Result<(PeerId, S), DoorError>
+    /// Exchanges certificates, then verdicts.
+    async fn introduce<S>(&self, peer: PeerId, mut stream: S) -> Result<(PeerId, S), HandshakeError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -100,31 +96,32 @@ impl Door {
         let mut theirs = [0; CERTIFICATE];
         let (domain, rest) = theirs.split_at_mut(DOMAIN.len());
         stream.read_exact(domain).await?;
-        // A node without this step begins with its first protocol.
+        // Older versions start protocol negotiation here.
         if domain != DOMAIN {
-            return Err(KeptOut::OtherVersion.into());
+            return Err(Rejection::OtherVersion.into());
         }
         stream.read_exact(rest).await?;
-        let machine = vouched(&theirs, &peer).ok_or(io::Error::from(io::ErrorKind::InvalidData))?;
-        let welcome = self.allowed.as_ref().is_none_or(|allowed| allowed.has(&machine));
-        stream.write_all(&[if welcome { WELCOME } else { KEEP_OUT }]).await?;
+        let machine = verify_certificate(&theirs, &peer)
+            .ok_or(io::Error::from(io::ErrorKind::InvalidData))?;
+        let is_allowed = self.allowed.as_ref().is_none_or(|allowed| allowed.has(&machine));
+        stream.write_all(&[if is_allowed { ACCEPT } else { REJECT }]).await?;
         stream.flush().await?;
-        let mut answer = [KEEP_OUT];
+        let mut answer = [REJECT];
         stream.read_exact(&mut answer).await?;
-        match (welcome, answer) {
-            (false, _) => Err(KeptOut::NotAllowed(machine).into()),
-            (true, [WELCOME]) => {
+        match (is_allowed, answer) {
+            (false, _) => Err(Rejection::NotAllowed(machine).into()),
+            (true, [ACCEPT]) => {
                 if machine == self.own {
-                    self.siblings.note(peer);
+                    self.same_identity.note(peer);
                 }
                 Ok((peer, stream))
             }
-            (true, _) => Err(KeptOut::NotAllowedThere(self.own).into()),
+            (true, _) => Err(Rejection::NotAllowedThere(self.own).into()),
         }
     }
 }
 
-impl UpgradeInfo for Door {
+impl UpgradeInfo for Handshake {
     type Info = <noise::Config as UpgradeInfo>::Info;
     type InfoIter = <noise::Config as UpgradeInfo>::InfoIter;
 
@@ -133,36 +130,36 @@ impl UpgradeInfo for Door {
     }
 }
 
-impl<S> InboundConnectionUpgrade<S> for Door
+impl<S> InboundConnectionUpgrade<S> for Handshake
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     type Output = (PeerId, noise::Output<S>);
-    type Error = DoorError;
+    type Error = HandshakeError;
     type Future = BoxFuture<'static, Result<Self::Output, Self::Error>>;
 
     fn upgrade_inbound(self, socket: S, info: Self::Info) -> Self::Future {
         async move {
             let encrypted = self.noise.clone().upgrade_inbound(socket, info).await;
-            let (peer, stream) = encrypted.map_err(|error| self.early_end(error, true))?;
+            let (peer, stream) = encrypted.map_err(|error| self.classify(error, true))?;
             self.introduce(peer, stream).await
         }
         .boxed()
     }
 }
 
-impl<S> OutboundConnectionUpgrade<S> for Door
+impl<S> OutboundConnectionUpgrade<S> for Handshake
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     type Output = (PeerId, noise::Output<S>);
-    type Error = DoorError;
+    type Error = HandshakeError;
     type Future = BoxFuture<'static, Result<Self::Output, Self::Error>>;
 
     fn upgrade_outbound(self, socket: S, info: Self::Info) -> Self::Future {
         async move {
             let encrypted = self.noise.clone().upgrade_outbound(socket, info).await;
-            let (peer, stream) = encrypted.map_err(|error| self.early_end(error, false))?;
+            let (peer, stream) = encrypted.map_err(|error| self.classify(error, false))?;
             self.introduce(peer, stream).await
         }
         .boxed()
@@ -176,14 +173,18 @@ mod tests {
     #[tokio::test]
     async fn a_busy_node_that_hangs_up_is_neither_locked_nor_another_version() {
         let key = Keypair::generate_ed25519();
-        let door = Door::new(&key, &Machine::new(), None, None, Siblings::default()).unwrap();
-        for kind in LEFT.into_iter().chain([io::ErrorKind::InvalidData]) {
+        let handshake =
+            Handshake::new(&key, &Machine::new(), None, None, SameIdentity::default()).unwrap();
+        for kind in CLOSED_BY_PEER.into_iter().chain([io::ErrorKind::InvalidData]) {
             for listens in [false, true] {
-                let error = door.early_end(io::Error::from(kind).into(), listens);
-                assert!(matches!(error, DoorError::Noise(_)), "{error:?}");
+                let error = handshake.classify(io::Error::from(kind).into(), listens);
+                assert!(matches!(error, HandshakeError::Noise(_)), "{error:?}");
             }
         }
         let silent = futures::io::Cursor::new(Vec::new());
-        assert!(matches!(door.introduce(PeerId::random(), silent).await, Err(DoorError::Io(_))));
+        assert!(matches!(
+            handshake.introduce(PeerId::random(), silent).await,
+            Err(HandshakeError::Io(_))
+        ));
     }
 }

@@ -20,7 +20,7 @@ use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{Swarm, SwarmBuilder, identify, mdns, ping, yamux};
 
-use crate::door::upgrade::Door;
+use crate::door::upgrade::Handshake;
 use crate::error::StartError;
 use crate::io::limit::{Counted, Limit, PacedCodec};
 use crate::io::transport::{DIAL_TIMEOUT, Tcp};
@@ -95,7 +95,7 @@ pub(crate) fn topic(greeting: &Greeting) -> Option<IdentTopic> {
 pub(crate) fn swarm(
     key: Keypair,
     greeting: &Greeting,
-    door: Door,
+    handshake: Handshake,
     with_mdns: bool,
     limit: &Limit,
 ) -> Result<(Swarm<Behaviour>, Option<String>), StartError> {
@@ -125,7 +125,7 @@ pub(crate) fn swarm(
         .with_other_transport(|_| {
             let limit = limit.clone();
             let limited = Tcp::new().map(move |stream, _| Counted::new(stream, limit));
-            let upgrade = limited.upgrade(Version::V1Lazy).authenticate(door);
+            let upgrade = limited.upgrade(Version::V1Lazy).authenticate(handshake);
             upgrade.multiplex(yamux::Config::default())
         })
         .map_err(|error| setup(&error))?

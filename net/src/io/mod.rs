@@ -84,12 +84,13 @@ impl Io {
     /// The ends of a node that listens nowhere, and its events.
     #[cfg(test)]
     pub(crate) fn for_tests() -> (Self, tokio::sync::mpsc::Receiver<Event>) {
-        use crate::door::{machine::Machine, siblings::Siblings, upgrade::Door};
+        use crate::door::{machine::Machine, siblings::SameIdentity, upgrade::Handshake};
         let key = libp2p::identity::Keypair::generate_ed25519();
         let greeting = crate::wire::greeting::Greeting::new("node", "lab", None);
-        let door = Door::new(&key, &Machine::new(), None, None, Siblings::default()).unwrap();
+        let handshake =
+            Handshake::new(&key, &Machine::new(), None, None, SameIdentity::default()).unwrap();
         let limit = limit::Limit::default();
-        let (swarm, _) = behaviour::swarm(key, &greeting, door, false, &limit).unwrap();
+        let (swarm, _) = behaviour::swarm(key, &greeting, handshake, false, &limit).unwrap();
         let (sender, events) = tokio::sync::mpsc::channel(outbox::EVENT_QUEUE);
         (Self::new(swarm, Outbox::new(sender), Arc::default()), events)
     }
