@@ -359,7 +359,7 @@ impl Duties {
         self.discovery.announce(self.io.swarm.listeners(), now);
         if let Some(round) = round(ticks, ASK_FOR_PEERS) {
             let peers = self.connections.peers();
-            self.outbound.ask_someone_for_peers(&mut self.io, peers, round);
+            self.outbound.ask_next_for_peers(&mut self.io, peers, round);
         }
         if round(ticks, SAVE_ADDRESSES).is_some() {
             self.save_addresses();

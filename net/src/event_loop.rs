@@ -75,7 +75,7 @@ async fn finish(mut duties: Duties) {
     duties.save_addresses();
     duties.outbound.flush(&mut duties.io, duties.connections.peers());
     let deadline = Instant::now() + FLUSH;
-    while duties.outbound.has_messages_on_the_way()
+    while duties.outbound.has_messages_in_flight()
         && let Ok(event) =
             tokio::time::timeout_at(deadline, duties.io.swarm.select_next_some()).await
     {

@@ -1,9 +1,7 @@
-//! Blobs on their way here, part by part.
+//! Tracks blob downloads, part by part. Performs no I/O.
 //!
-//! Rule: memory grows with the bytes that came, never with the size that was claimed; a part
-//! must have exactly the length that was requested; and each fetch ends exactly once.
-//!
-//! Nothing here touches a socket: [`Fetches`] says what to request, and takes in what came.
+//! Rule: memory grows with the bytes received, never with a claimed size. A part must have exactly
+//! the requested length, and each fetch ends exactly once.
 
 use std::collections::BTreeMap;
 
@@ -14,41 +12,44 @@ use crate::error::FetchError;
 use crate::wire::frames::Part;
 use crate::wire::limits::{MAX_CHUNK, MAX_PARTS};
 
-/// Bytes of the largest blob.
+/// Maximum size of a blob, in bytes.
 pub const MAX_BLOB: u64 = 1 << 30;
 
-/// Fetches under way at once, over all peers.
+/// Maximum concurrent fetches, over all peers.
 const MAX_RUNNING: usize = 1024;
 
-/// Parts of one blob that are requested at once.
+/// Maximum parts in flight per blob.
 const PARTS_PER_FETCH: usize = 4;
 
-/// Parts that are requested from one peer at once.
+/// Maximum parts in flight per peer.
 const PARTS_PER_PEER: usize = 16;
 
-/// One part to request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct WantedPart {
     fetch: u64,
-    /// The peer that has it.
     pub(crate) from: NodeId,
     pub(crate) part: Part,
 }
 
-/// Outcome of a fetch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum End {
-    /// Every byte came; they are not verified yet.
-    Whole { blob: BlobRef, from: NodeId, bytes: Bytes },
-    /// It failed.
-    Failed { hash: Hash, from: NodeId, reason: FetchError },
+pub(crate) enum Outcome {
+    /// All bytes have arrived, but are not verified yet.
+    Complete {
+        blob: BlobRef,
+        from: NodeId,
+        bytes: Bytes,
+    },
+    Failed {
+        hash: Hash,
+        from: NodeId,
+        reason: FetchError,
+    },
 }
 
-impl End {
-    /// Bytes that came.
+impl Outcome {
     pub(crate) fn size(&self) -> usize {
         match self {
-            Self::Whole { bytes, .. } => bytes.len(),
+            Self::Complete { bytes, .. } => bytes.len(),
             Self::Failed { .. } => 0,
         }
     }
@@ -58,22 +59,21 @@ impl End {
 struct Fetch {
     blob: BlobRef,
     from: NodeId,
-    /// Bytes of one part, at most.
+    /// Maximum part size.
     part: u32,
     /// First byte that was never requested.
     next: u64,
-    /// First bytes of the parts to request once more.
-    again: Vec<u64>,
+    /// Offsets of the parts to retry.
+    retries: Vec<u64>,
     retried: bool,
     /// Parts requested and not yet answered.
     in_flight: usize,
-    /// Parts that came, by their first byte.
-    got: BTreeMap<u64, Bytes>,
-    /// Bytes of them.
+    /// Parts by offset.
+    received: BTreeMap<u64, Bytes>,
+    /// Bytes received.
     size: u64,
 }
 
-/// All blobs on their way.
 #[derive(Debug)]
 pub(crate) struct Fetches {
     /// Bytes of one part, and of all parts in one request, at most.
@@ -85,34 +85,43 @@ pub(crate) struct Fetches {
 }
 
 impl Fetches {
-    /// No fetches yet, of blobs that come in parts of at most `part` bytes.
+    /// `part` is the maximum part size, in bytes.
     pub(crate) fn new(part: u64) -> Self {
         let part = part.clamp(1, MAX_CHUNK as u64) as u32;
         Self { part, last: 0, running: BTreeMap::new(), requested: BTreeMap::new() }
     }
 
-    /// Takes on a fetch. Returns its end where nothing needs to be requested.
-    pub(crate) fn start(&mut self, blob: BlobRef, from: NodeId) -> Option<End> {
-        let fail = |reason| Some(End::Failed { hash: blob.hash, from, reason });
+    /// Starts a fetch. Returns its outcome at once if no request is needed.
+    pub(crate) fn start(&mut self, blob: BlobRef, from: NodeId) -> Option<Outcome> {
+        let fail = |reason| Some(Outcome::Failed { hash: blob.hash, from, reason });
         if blob.size > MAX_BLOB {
             return fail(FetchError::TooLarge(blob.size));
         }
         if blob.size == 0 {
-            return Some(End::Whole { blob, from, bytes: Bytes::new() });
+            return Some(Outcome::Complete { blob, from, bytes: Bytes::new() });
         }
         if self.running.len() >= MAX_RUNNING {
             return fail(FetchError::Busy);
         }
         self.last += 1;
-        let (again, got) = (Vec::new(), BTreeMap::new());
+        let (retries, received) = (Vec::new(), BTreeMap::new());
         let part = self.part;
-        let fetch =
-            Fetch { blob, from, part, next: 0, again, retried: false, in_flight: 0, got, size: 0 };
+        let fetch = Fetch {
+            blob,
+            from,
+            part,
+            next: 0,
+            retries,
+            retried: false,
+            in_flight: 0,
+            received,
+            size: 0,
+        };
         self.running.insert(self.last, fetch);
         None
     }
 
-    /// The requests to make of `from` now, each for as many parts as fit; they count as made.
+    /// Packs the next parts from `from` into requests, and marks them as in flight.
     pub(crate) fn next_requests(&mut self, from: NodeId) -> Vec<Vec<WantedPart>> {
         let (mut requests, mut room) = (Vec::<Vec<WantedPart>>::new(), 0);
         for wanted in self.next_parts(from) {
@@ -148,8 +157,8 @@ impl Fetches {
         parts
     }
 
-    /// Notes that a part came. Returns the end of its fetch, if this is it.
-    pub(crate) fn arrived(&mut self, wanted: &WantedPart, bytes: Bytes) -> Option<End> {
+    /// Records a part. Returns the outcome if this ends the fetch.
+    pub(crate) fn arrived(&mut self, wanted: &WantedPart, bytes: Bytes) -> Option<Outcome> {
         self.answered(wanted.from);
         let fetch = self.running.get_mut(&wanted.fetch)?;
         fetch.in_flight -= 1;
@@ -158,25 +167,25 @@ impl Fetches {
         }
         let whole = fetch.take(wanted.part.offset, bytes)?;
         let fetch = self.running.remove(&wanted.fetch)?;
-        Some(End::Whole { blob: fetch.blob, from: fetch.from, bytes: whole })
+        Some(Outcome::Complete { blob: fetch.blob, from: fetch.from, bytes: whole })
     }
 
-    /// Notes that a part did not come. Returns the end of its fetch, if this is it.
-    pub(crate) fn failed(&mut self, wanted: &WantedPart, reason: FetchError) -> Option<End> {
+    /// Records a failed part. Returns the outcome if this ends the fetch.
+    pub(crate) fn failed(&mut self, wanted: &WantedPart, reason: FetchError) -> Option<Outcome> {
         self.answered(wanted.from);
         let fetch = self.running.get_mut(&wanted.fetch)?;
         fetch.in_flight -= 1;
-        let again = matches!(reason, FetchError::Transfer(_) | FetchError::Busy);
-        if !again || fetch.retried {
+        let retries = matches!(reason, FetchError::Transfer(_) | FetchError::Busy);
+        if !retries || fetch.retried {
             return self.end(wanted.fetch, reason);
         }
         fetch.retried = true;
-        fetch.again.push(wanted.part.offset);
+        fetch.retries.push(wanted.part.offset);
         None
     }
 
     /// Ends every fetch from a peer that is gone.
-    pub(crate) fn peer_gone(&mut self, from: NodeId) -> Vec<End> {
+    pub(crate) fn peer_gone(&mut self, from: NodeId) -> Vec<Outcome> {
         self.requested.remove(&from);
         let ids: Vec<u64> = self
             .running
@@ -186,9 +195,9 @@ impl Fetches {
         ids.into_iter().filter_map(|id| self.end(id, FetchError::Disconnected)).collect()
     }
 
-    fn end(&mut self, id: u64, reason: FetchError) -> Option<End> {
+    fn end(&mut self, id: u64, reason: FetchError) -> Option<Outcome> {
         let fetch = self.running.remove(&id)?;
-        Some(End::Failed { hash: fetch.blob.hash, from: fetch.from, reason })
+        Some(Outcome::Failed { hash: fetch.blob.hash, from: fetch.from, reason })
     }
 
     fn answered(&mut self, from: NodeId) {
@@ -212,7 +221,7 @@ impl Fetch {
         if self.in_flight >= PARTS_PER_FETCH {
             return None;
         }
-        let offset = match self.again.pop() {
+        let offset = match self.retries.pop() {
             Some(offset) => offset,
             None if self.next < self.blob.size => {
                 let offset = self.next;
@@ -225,19 +234,19 @@ impl Fetch {
         Some((offset, self.len_at(offset)))
     }
 
-    /// Puts a part in its place. Returns the blob when no other part is missing.
+    /// Stores a part. Returns the blob once it is complete.
     fn take(&mut self, offset: u64, bytes: Bytes) -> Option<Bytes> {
         if bytes.len() as u64 == self.blob.size {
             return Some(bytes);
         }
         self.size += bytes.len() as u64;
-        self.got.insert(offset, bytes);
+        self.received.insert(offset, bytes);
         if self.size != self.blob.size {
             return None;
         }
-        // All of it at once: memory that grew would be copied, and left behind, several times.
+        // Allocate once: a growing buffer would be copied several times.
         let mut whole = Vec::with_capacity(usize::try_from(self.size).unwrap_or(0));
-        while let Some((_, part)) = self.got.pop_first() {
+        while let Some((_, part)) = self.received.pop_first() {
             whole.extend_from_slice(&part);
         }
         Some(whole.into())

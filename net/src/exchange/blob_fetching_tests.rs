@@ -35,7 +35,10 @@ fn parts_in_reverse_order_make_the_blob() {
         end = fetches.arrived(&wanted, cut(&bytes, &wanted));
         parts.extend(request(&mut fetches, PEER));
     }
-    assert_eq!(end, Some(End::Whole { blob: blob(&bytes), from: PEER, bytes: bytes.into() }));
+    assert_eq!(
+        end,
+        Some(Outcome::Complete { blob: blob(&bytes), from: PEER, bytes: bytes.into() })
+    );
     assert!(fetches.running.is_empty() && fetches.requested.is_empty());
 }
 
@@ -51,8 +54,8 @@ fn a_gap_is_refilled_first() {
     // One is still on its way.
     assert_eq!(request(&mut fetches, PEER).len(), PARTS_PER_FETCH - 1);
     assert_eq!(fetches.failed(&parts[0], FetchError::Busy), None);
-    let again = request(&mut fetches, PEER);
-    assert_eq!(again.iter().map(|wanted| wanted.part.offset).collect::<Vec<_>>(), [0]);
+    let retries = request(&mut fetches, PEER);
+    assert_eq!(retries.iter().map(|wanted| wanted.part.offset).collect::<Vec<_>>(), [0]);
 }
 
 #[test]
@@ -66,7 +69,7 @@ fn one_retry_then_the_fetch_fails() {
     let second = request(&mut fetches, PEER);
     assert_eq!(second, first);
     let end = fetches.failed(&second[0], reason.clone());
-    assert_eq!(end, Some(End::Failed { hash: Hash::of(&bytes), from: PEER, reason }));
+    assert_eq!(end, Some(Outcome::Failed { hash: Hash::of(&bytes), from: PEER, reason }));
     assert!(request(&mut fetches, PEER).is_empty());
 }
 
@@ -77,7 +80,7 @@ fn a_missing_blob_is_not_requested_twice() {
     let wanted = request(&mut fetches, PEER).remove(0);
     let reason = FetchError::NotFound;
     let end = fetches.failed(&wanted, reason.clone());
-    assert_eq!(end, Some(End::Failed { hash: Hash::of(b"gone"), from: PEER, reason }));
+    assert_eq!(end, Some(Outcome::Failed { hash: Hash::of(b"gone"), from: PEER, reason }));
 }
 
 #[test]
@@ -86,7 +89,7 @@ fn a_part_of_another_length_fails_the_fetch() {
     fetches.start(blob(b"four"), PEER);
     let wanted = request(&mut fetches, PEER).remove(0);
     let end = fetches.arrived(&wanted, Bytes::from_static(b"fo"));
-    assert!(matches!(end, Some(End::Failed { reason: FetchError::WrongBytes, .. })));
+    assert!(matches!(end, Some(Outcome::Failed { reason: FetchError::WrongBytes, .. })));
 }
 
 #[test]
@@ -113,19 +116,19 @@ fn a_bounded_number_of_parts_is_requested_from_a_peer() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_at_once() {
+fn trivial_and_impossible_fetches_end_at_once() {
     let mut fetches = Fetches::new(MAX_CHUNK as u64);
     let huge = BlobRef { hash: Hash([0; 32]), size: MAX_BLOB + 1 };
     let end = fetches.start(huge, PEER);
-    assert!(matches!(end, Some(End::Failed { reason: FetchError::TooLarge(_), .. })));
+    assert!(matches!(end, Some(Outcome::Failed { reason: FetchError::TooLarge(_), .. })));
     let empty = blob(b"");
-    assert!(matches!(fetches.start(empty, PEER), Some(End::Whole { .. })));
+    assert!(matches!(fetches.start(empty, PEER), Some(Outcome::Complete { .. })));
     let small = blob(b"x");
     for _ in 0..MAX_RUNNING {
         assert_eq!(fetches.start(small, PEER), None);
     }
     let end = fetches.start(small, PEER);
-    assert!(matches!(end, Some(End::Failed { reason: FetchError::Busy, .. })));
+    assert!(matches!(end, Some(Outcome::Failed { reason: FetchError::Busy, .. })));
 }
 
 #[test]

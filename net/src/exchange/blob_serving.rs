@@ -1,7 +1,4 @@
-//! Blobs that peers ask for.
-//!
-//! Rule: a source may read from disk, so it is asked outside the event loop; when too much is under
-//! way there, a request is answered with "busy".
+//! Serves blobs to peers, off the event loop because a source may read from disk.
 
 use std::sync::Arc;
 
@@ -12,14 +9,14 @@ use libp2p::request_response::ResponseChannel;
 use crate::io::{Done, Io};
 use crate::wire::frames::{Answer, Part};
 
-/// Pieces of work outside the event loop, beyond which requests for blobs are answered with "busy".
+/// With this many background tasks, blob requests are answered with "busy".
 const MAX_WORK: usize = 256;
 
-/// A place where the blobs are that peers ask for.
+/// Provides the blobs that peers request.
 ///
 /// Both methods are called on a thread that may block.
 pub trait BlobSource: Send + Sync + 'static {
-    /// The bytes named by `hash`, when they are here.
+    /// The blob with this hash, if available.
     fn get(&self, hash: &Hash) -> Option<Bytes>;
 
     /// `len` of these bytes from `offset` on, at most [`MAX_CHUNK`](crate::MAX_CHUNK); `None` when the
@@ -29,7 +26,7 @@ pub trait BlobSource: Send + Sync + 'static {
     }
 }
 
-/// A source without blobs, of a node that only looks or fetches.
+/// An empty source, for a node that only observes or fetches.
 #[derive(Clone, Copy, Debug)]
 pub struct NoBlobs;
 
@@ -46,7 +43,6 @@ pub fn cut(blob: &Bytes, offset: u64, len: u32) -> Option<Bytes> {
     Some(blob.slice(start..end))
 }
 
-/// Answers a request for parts of blobs.
 pub(crate) fn serve(
     blobs: &Arc<dyn BlobSource>,
     io: &mut Io,

@@ -1,7 +1,4 @@
-//! Messages to all peers of the run, over gossip.
-//!
-//! Rule: the sender of a broadcast is known from its key; a broadcast that does not decode within
-//! its bounds goes no further, and one is passed on only where somebody may not have heard it.
+//! Broadcasts over gossipsub. A message is relayed only if it is valid and some peer may have missed it.
 
 use ffp2p_proto::{Message, NodeId};
 use libp2p::PeerId;
@@ -14,7 +11,6 @@ use crate::io::Io;
 use crate::wire::messages;
 use crate::wire::node_id::node_id;
 
-/// Sends broadcasts, and takes in those of others.
 #[derive(Debug)]
 pub(crate) struct Broadcasts {
     own: NodeId,
@@ -37,13 +33,12 @@ impl Broadcasts {
         let len = bytes.len();
         match io.swarm.behaviour_mut().gossip.publish(topic, bytes) {
             Ok(_) => io.counters.add_out(len),
-            // Nobody is there to miss it.
             Err(PublishError::NoPeersSubscribedToTopic) => {}
             Err(error) => tracing::warn!("a broadcast is dropped: {error}"),
         }
     }
 
-    /// Takes in a broadcast, and has it passed on or not.
+    /// Delivers a broadcast, and tells gossipsub whether to relay it.
     pub(crate) fn on_message(
         &self,
         io: &mut Io,
@@ -52,12 +47,12 @@ impl Broadcasts {
         id: &MessageId,
         message: &gossipsub::Message,
     ) {
-        let acceptance = self.take_in(io, peers, message);
+        let acceptance = self.receive(io, peers, message);
         let gossip = &mut io.swarm.behaviour_mut().gossip;
         gossip.report_message_validation_result(id, neighbour, acceptance);
     }
 
-    fn take_in(
+    fn receive(
         &self,
         io: &mut Io,
         peers: &Peers,

@@ -1,7 +1,6 @@
-//! Requests of peers, and our answers.
+//! Answers requests from peers.
 //!
-//! Rule: a peer is known from its key; a message that does not decode within its bounds goes no
-//! further; and a peer of another run gets the spec of ours and nothing else.
+//! Rule: a peer of another run gets our spec and nothing else. Invalid messages are dropped.
 
 use std::sync::Arc;
 
@@ -22,15 +21,13 @@ use crate::wire::frames::{Answer, Part, Request, RequestKind};
 use crate::wire::limits::MAX_PEERS_LISTED;
 use crate::wire::messages::{self, PeerAddresses};
 
-/// The reply to a request.
 #[derive(Debug, PartialEq, Eq)]
 enum Reply {
     Now(Answer),
-    /// These parts of blobs are to be looked up.
+    /// These parts must be read first.
     Blobs(Vec<Part>),
 }
 
-/// Answers the requests of peers.
 pub(crate) struct Inbound {
     /// Our run, for peers that ask for it.
     run: Option<RunInfo>,
@@ -44,7 +41,6 @@ impl Inbound {
         Self { run, started: Instant::now(), progress: Progress::default(), blobs }
     }
 
-    /// Notes how far the run is.
     pub(crate) fn describe(&mut self, progress: Progress) {
         self.progress = progress;
     }
@@ -66,7 +62,6 @@ impl Inbound {
         }
     }
 
-    /// The reply to a request of a peer.
     fn reply(
         &self,
         io: &mut Io,
@@ -103,7 +98,6 @@ impl Inbound {
     }
 }
 
-/// Takes in a message.
 fn on_message(io: &mut Io, from: NodeId, bytes: &Bytes) -> Answer {
     match messages::decode(bytes) {
         Ok(message) => {
@@ -115,12 +109,12 @@ fn on_message(io: &mut Io, from: NodeId, bytes: &Bytes) -> Answer {
     Answer::Ack
 }
 
-/// The members of our run, for one of them.
-fn members(peers: &Peers, asker: &Peer) -> Answer {
-    let local = asker.is_local();
+/// The peer exchange answer: the other members of our run.
+fn members(peers: &Peers, requester: &Peer) -> Answer {
+    let local = requester.is_local();
     let others = peers.members().map(|(_, peer)| peer);
     let listed: Vec<_> = others
-        .filter(|peer| peer.node() != asker.node() && !peer.is_visitor())
+        .filter(|peer| peer.node() != requester.node() && !peer.is_visitor())
         .map(|peer| {
             let known = peer.addresses().iter().filter(|at| local || !is_loopback(at));
             PeerAddresses { node: peer.node(), addresses: known.cloned().collect() }
@@ -216,7 +210,7 @@ mod tests {
     #[test]
     fn members_are_listed_without_the_asker_visitors_and_addresses_of_this_host() {
         let mut peers = peers();
-        let asker = add(&mut peers, 1, "/ip4/10.0.0.1/tcp/1", OURS, false);
+        let requester = add(&mut peers, 1, "/ip4/10.0.0.1/tcp/1", OURS, false);
         add(&mut peers, 2, "/ip4/127.0.0.1/tcp/2", OURS, false);
         let neighbour = add(&mut peers, 3, "/ip4/127.0.0.1/tcp/3", OURS, true);
         add(&mut peers, 4, "/ip4/10.0.0.4/tcp/4", THEIRS, false);
@@ -230,7 +224,7 @@ mod tests {
         };
         let local = "/ip4/127.0.0.1/tcp/2".parse().unwrap();
         let second = |addresses| PeerAddresses { node: NodeId([2; 32]), addresses };
-        assert_eq!(listed(&asker), [second(vec![])]);
+        assert_eq!(listed(&requester), [second(vec![])]);
         let first = vec!["/ip4/10.0.0.1/tcp/1".parse().unwrap()];
         let first = PeerAddresses { node: NodeId([1; 32]), addresses: first };
         assert_eq!(listed(&neighbour), [first, second(vec![local])]);

@@ -1,7 +1,4 @@
-//! Our requests to peers, and their answers.
-//!
-//! Rule: requests to a peer are bounded in number and size, and each ends in one answer or one
-//! failure.
+//! Our requests to peers. They are bounded in number and size, and each ends in one answer or failure.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,7 +10,7 @@ use tokio::sync::oneshot;
 use crate::connection::peers::Peers;
 use crate::error::FetchError;
 use crate::event::Event;
-use crate::exchange::blob_fetching::{End, Fetches, WantedPart};
+use crate::exchange::blob_fetching::{Fetches, Outcome, WantedPart};
 use crate::io::{Done, Io};
 use crate::wire::about::Described;
 use crate::wire::frames::{Answer, Request, RequestKind};
@@ -24,16 +21,15 @@ use crate::wire::node_id::peer_id;
 /// Messages to one peer that it has not acknowledged yet; further ones are dropped.
 const MAX_UNANSWERED: usize = 64;
 
-/// Bytes of blobs that are verified in the event loop: it takes less time than to hand them over.
+/// Blobs up to this size are hashed on the event loop, which is cheaper than a hand-off.
 const VERIFY_INLINE: usize = 64 * 1024;
 
-/// The run that a node without one names in its requests.
+/// The run id sent by a node without a run.
 const NO_RUN: Hash = Hash([0; 32]);
 
-/// Receiver of a spec.
 pub(crate) type SpecReply = oneshot::Sender<Result<Described, FetchError>>;
 
-/// A request on its way, until it is answered.
+/// A request in flight.
 #[derive(Debug)]
 enum Pending {
     Message(PeerId),
@@ -43,7 +39,6 @@ enum Pending {
     Flush,
 }
 
-/// Sends requests, and takes in their answers.
 #[derive(Debug)]
 pub(crate) struct Outbound {
     run: Hash,
@@ -54,7 +49,7 @@ pub(crate) struct Outbound {
 }
 
 impl Outbound {
-    /// No requests yet of a node that trains `run`, and requests at most `part` bytes of a blob at once.
+    /// `part` is the maximum number of blob bytes per request.
     pub(crate) fn new(run: Option<Hash>, part: u64) -> Self {
         Self {
             run: run.unwrap_or(NO_RUN),
@@ -69,7 +64,6 @@ impl Outbound {
         self.pending.insert(id, pending);
     }
 
-    /// Sends a message to one peer.
     pub(crate) fn send(&mut self, io: &mut Io, peers: &Peers, to: NodeId, message: &Message) {
         let Some(id) = peer_id(to) else { return };
         if !peers.contains(&id) {
@@ -88,15 +82,14 @@ impl Outbound {
         }
     }
 
-    /// Has every member confirm that the messages sent before have left.
+    /// Asks every member to acknowledge, which shows that earlier messages have been sent.
     pub(crate) fn flush(&mut self, io: &mut Io, peers: &Peers) {
         for (id, _) in peers.members() {
             self.request(io, id, RequestKind::Flush, Pending::Flush);
         }
     }
 
-    /// Whether messages are still on their way.
-    pub(crate) fn has_messages_on_the_way(&self) -> bool {
+    pub(crate) fn has_messages_in_flight(&self) -> bool {
         self.pending.values().any(|it| matches!(it, Pending::Message(_) | Pending::Flush))
     }
 
@@ -105,8 +98,8 @@ impl Outbound {
         self.request(io, id, RequestKind::Peers, Pending::Peers);
     }
 
-    /// Asks one member for the peers that it knows, another one in each round.
-    pub(crate) fn ask_someone_for_peers(&mut self, io: &mut Io, peers: &Peers, round: u32) {
+    /// Runs peer exchange with one member, round robin.
+    pub(crate) fn ask_next_for_peers(&mut self, io: &mut Io, peers: &Peers, round: u32) {
         let members: Vec<&PeerId> = peers.members().map(|(id, _)| id).collect();
         let round = usize::try_from(round).unwrap_or(0);
         if let Some(id) = round.checked_rem(members.len()).and_then(|turn| members.get(turn)) {
@@ -133,14 +126,14 @@ impl Outbound {
         }
     }
 
-    /// Takes on a fetch; its parts are requested with the next [`Outbound::request_parts`].
+    /// Queues a fetch for the next [`Outbound::request_parts`].
     pub(crate) fn fetch(&mut self, io: &mut Io, peers: &Peers, blob: BlobRef, from: NodeId) {
         if peer_id(from).filter(|id| peers.same_run(id)).is_none() {
             let (hash, reason) = (blob.hash, FetchError::Disconnected);
             return io.emit(Event::FetchFailed { hash, from, reason });
         }
         if let Some(end) = self.fetches.start(blob, from) {
-            settle(io, vec![end]);
+            report_outcomes(io, vec![end]);
         }
     }
 
@@ -153,7 +146,7 @@ impl Outbound {
         }
     }
 
-    /// Takes in an answer. Returns the peers it lists.
+    /// Handles an answer. Returns any peers that it lists.
     pub(crate) fn on_answer(
         &mut self,
         io: &mut Io,
@@ -175,7 +168,6 @@ impl Outbound {
         Vec::new()
     }
 
-    /// Notes that a request was not answered.
     pub(crate) fn on_failure(
         &mut self,
         io: &mut Io,
@@ -200,7 +192,7 @@ impl Outbound {
     /// Ends every fetch from a peer whose last connection is gone.
     pub(crate) fn on_gone(&mut self, io: &mut Io, id: &PeerId, node: NodeId) {
         self.unanswered.remove(id);
-        settle(io, self.fetches.peer_gone(node));
+        report_outcomes(io, self.fetches.peer_gone(node));
     }
 
     fn acknowledged(&mut self, id: &PeerId) {
@@ -214,7 +206,7 @@ impl Outbound {
 
     fn on_parts(&mut self, io: &mut Io, peers: &Peers, wanted: &[WantedPart], answer: Answer) {
         let Answer::Parts(parts) = answer else {
-            return self.on_no_parts(io, peers, wanted, &why(&answer));
+            return self.on_no_parts(io, peers, wanted, &error_of(&answer));
         };
         if parts.len() != wanted.len() {
             return self.on_no_parts(io, peers, wanted, &FetchError::WrongBytes);
@@ -244,20 +236,26 @@ impl Outbound {
         self.after_parts(io, peers, wanted, ends);
     }
 
-    fn after_parts(&mut self, io: &mut Io, peers: &Peers, wanted: &[WantedPart], ends: Vec<End>) {
-        settle(io, ends);
+    fn after_parts(
+        &mut self,
+        io: &mut Io,
+        peers: &Peers,
+        wanted: &[WantedPart],
+        ends: Vec<Outcome>,
+    ) {
+        report_outcomes(io, ends);
         if let Some(first) = wanted.first() {
             self.request_parts(io, peers, first.from);
         }
     }
 }
 
-/// Tells the owner how fetches ended; large blobs are verified outside the event loop.
-fn settle(io: &mut Io, ends: Vec<End>) {
+/// Emits the outcomes of fetches. Large blobs are verified off the event loop.
+fn report_outcomes(io: &mut Io, ends: Vec<Outcome>) {
     let (failed, whole): (Vec<_>, Vec<_>) =
-        ends.into_iter().partition(|end| matches!(end, End::Failed { .. }));
+        ends.into_iter().partition(|end| matches!(end, Outcome::Failed { .. }));
     failed.into_iter().for_each(|end| io.emit(verified(end)));
-    let size: usize = whole.iter().map(End::size).sum();
+    let size: usize = whole.iter().map(Outcome::size).sum();
     if size <= VERIFY_INLINE {
         whole.into_iter().for_each(|end| io.emit(verified(end)));
     } else {
@@ -266,20 +264,19 @@ fn settle(io: &mut Io, ends: Vec<End>) {
     }
 }
 
-/// The event for the end of a fetch, once the bytes of a whole blob are compared with its hash.
-fn verified(end: End) -> Event {
+/// Turns an outcome into an event, verifying the hash of a complete blob.
+fn verified(end: Outcome) -> Event {
     match end {
-        End::Failed { hash, from, reason } => Event::FetchFailed { hash, from, reason },
-        End::Whole { blob, bytes, .. } if Hash::of(&bytes) == blob.hash => {
+        Outcome::Failed { hash, from, reason } => Event::FetchFailed { hash, from, reason },
+        Outcome::Complete { blob, bytes, .. } if Hash::of(&bytes) == blob.hash => {
             Event::Fetched { blob, bytes }
         }
-        End::Whole { blob, from, .. } => {
+        Outcome::Complete { blob, from, .. } => {
             Event::FetchFailed { hash: blob.hash, from, reason: FetchError::WrongBytes }
         }
     }
 }
 
-/// The peers that an answer lists.
 fn listed(answer: &Answer) -> Vec<PeerAddresses> {
     let Answer::Peers(bytes) = answer else { return Vec::new() };
     messages::decode_peers(bytes)
@@ -287,16 +284,15 @@ fn listed(answer: &Answer) -> Vec<PeerAddresses> {
         .unwrap_or_default()
 }
 
-/// A run as a peer describes it.
 fn described(answer: Answer) -> Result<Described, FetchError> {
-    let Answer::Spec { spec, about } = answer else { return Err(why(&answer)) };
+    let Answer::Spec { spec, about } = answer else { return Err(error_of(&answer)) };
     let about = messages::decode_about(&about)
         .inspect_err(|error| tracing::debug!("the description of a run is refused: {error}"));
     Ok(Described { spec, about: about.ok() })
 }
 
-/// The failure that an answer without the wanted bytes stands for.
-fn why(answer: &Answer) -> FetchError {
+/// The error for an answer that lacks the requested bytes.
+fn error_of(answer: &Answer) -> FetchError {
     match answer {
         Answer::NotFound => FetchError::NotFound,
         Answer::Busy => FetchError::Busy,

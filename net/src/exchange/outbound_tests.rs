@@ -14,7 +14,7 @@ use crate::wire::node_id::node_id;
 const RUN: Option<Hash> = Some(Hash([7; 32]));
 
 /// An outbound duty with one connected member.
-struct Bench {
+struct Fixture {
     outbound: Outbound,
     io: Io,
     events: mpsc::Receiver<Event>,
@@ -23,7 +23,7 @@ struct Bench {
     node: NodeId,
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         let (io, events) = Io::for_tests();
         let mut peers = Peers::new(Greeting::new("own", "lab", RUN));
@@ -60,13 +60,13 @@ fn parts(parts: &[&'static [u8]]) -> Answer {
 }
 
 #[tokio::test]
-async fn messages_that_a_peer_does_not_take_are_bounded() {
-    let mut it = Bench::new();
+async fn unacknowledged_messages_are_bounded() {
+    let mut it = Fixture::new();
     for _ in 0..2 * MAX_UNANSWERED {
         it.outbound.send(&mut it.io, &it.peers, it.node, &Message::Goodbye);
     }
     assert_eq!(it.outbound.pending.len(), MAX_UNANSWERED);
-    assert!(it.outbound.has_messages_on_the_way());
+    assert!(it.outbound.has_messages_in_flight());
     let id = *it.outbound.pending.keys().next().unwrap();
     it.outbound.on_answer(&mut it.io, &it.peers, id, Answer::Ack);
     it.outbound.send(&mut it.io, &it.peers, it.node, &Message::Goodbye);
@@ -77,15 +77,15 @@ async fn messages_that_a_peer_does_not_take_are_bounded() {
 
 #[tokio::test]
 async fn a_message_to_a_peer_that_is_not_connected_is_dropped() {
-    let mut it = Bench::new();
+    let mut it = Fixture::new();
     it.peers.remove(&it.id);
     it.outbound.send(&mut it.io, &it.peers, it.node, &Message::Goodbye);
-    assert!(it.outbound.pending.is_empty() && !it.outbound.has_messages_on_the_way());
+    assert!(it.outbound.pending.is_empty() && !it.outbound.has_messages_in_flight());
 }
 
 #[tokio::test]
 async fn a_fetched_blob_is_verified() {
-    let mut it = Bench::new();
+    let mut it = Fixture::new();
     let blob = it.fetch(b"bytes");
     it.answer(parts(&[b"bytes"]));
     let bytes = Bytes::from_static(b"bytes");
@@ -106,7 +106,7 @@ async fn each_answer_without_the_bytes_has_its_failure() {
         (parts(&[b"by", b"tes"]), FetchError::WrongBytes),
         (parts(&[b"short"]), FetchError::WrongBytes),
     ] {
-        let mut it = Bench::new();
+        let mut it = Fixture::new();
         let blob = it.fetch(b"longer bytes");
         it.answer(answer);
         it.failed(blob.hash, reason);
@@ -116,7 +116,7 @@ async fn each_answer_without_the_bytes_has_its_failure() {
 
 #[tokio::test]
 async fn a_busy_peer_is_asked_once_more() {
-    let mut it = Bench::new();
+    let mut it = Fixture::new();
     let blob = it.fetch(b"bytes");
     it.answer(Answer::Busy);
     assert!(it.events.try_recv().is_err());
@@ -126,7 +126,7 @@ async fn a_busy_peer_is_asked_once_more() {
 
 #[tokio::test]
 async fn a_fetch_from_a_peer_that_is_not_of_the_run_fails_at_once() {
-    let mut it = Bench::new();
+    let mut it = Fixture::new();
     it.peers.introduce(&it.id, Greeting::new("peer", "lab", None));
     let blob = it.fetch(b"bytes");
     it.failed(blob.hash, FetchError::Disconnected);
@@ -135,7 +135,7 @@ async fn a_fetch_from_a_peer_that_is_not_of_the_run_fails_at_once() {
 
 #[tokio::test]
 async fn fetches_from_a_peer_that_is_gone_fail_once() {
-    let mut it = Bench::new();
+    let mut it = Fixture::new();
     let blob = it.fetch(b"bytes");
     it.outbound.on_gone(&mut it.io, &it.id, it.node);
     it.failed(blob.hash, FetchError::Disconnected);
@@ -145,9 +145,9 @@ async fn fetches_from_a_peer_that_is_gone_fail_once() {
 
 #[tokio::test]
 async fn listed_peers_are_returned_and_garbage_lists_nobody() {
-    let mut it = Bench::new();
+    let mut it = Fixture::new();
     let listed = [PeerAddresses { node: NodeId([3; 32]), addresses: Vec::new() }];
-    it.outbound.ask_someone_for_peers(&mut it.io, &it.peers, 5);
+    it.outbound.ask_next_for_peers(&mut it.io, &it.peers, 5);
     let bytes = messages::encode_peers(&listed).unwrap();
     assert_eq!(it.answer(Answer::Peers(bytes.into())), listed);
     it.outbound.ask_for_peers(&mut it.io, &it.id);
@@ -156,7 +156,7 @@ async fn listed_peers_are_returned_and_garbage_lists_nobody() {
 
 #[tokio::test]
 async fn a_spec_comes_with_its_description_if_that_can_be_read() {
-    let mut it = Bench::new();
+    let mut it = Fixture::new();
     let (reply, mut answer) = oneshot::channel();
     it.outbound.fetch_spec(&mut it.io, &it.peers, it.node, Hash([1; 32]), reply);
     let spec = Bytes::from_static(b"spec");
