@@ -1,8 +1,7 @@
-//! The libp2p protocols a node speaks, with every setting that differs from the default.
+//! The libp2p protocols and their settings.
 //!
-//! Rule: every table a peer can fill has a bound here. Liveness is not decided here: pings only
-//! find connections that are dead but not closed, and a silent peer is the business of whoever
-//! reads its messages.
+//! Rule: every table that a peer can fill has a limit. Pings only detect half-open connections;
+//! `ffp2p-proto` decides whether a peer is alive.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -22,54 +21,49 @@ use libp2p::{Swarm, SwarmBuilder, identify, mdns, ping, yamux};
 
 use crate::door::upgrade::Handshake;
 use crate::error::StartError;
-use crate::io::limit::{Counted, Limit, PacedCodec};
+use crate::io::limit::{Limit, Metered, PacedCodec};
 use crate::io::transport::{DIAL_TIMEOUT, Tcp};
 use crate::wire::frames::PROTOCOL;
 use crate::wire::greeting::{Greeting, PROTOCOL_VERSION};
 use crate::wire::limits::{MAX_GOSSIP_FRAME, MAX_GOSSIP_NAMES};
 
-/// Gossip that only subscribes, and lets others subscribe, to the run's own topic.
+/// Gossipsub, restricted to the run's topic.
 pub(crate) type Gossip = gossipsub::Behaviour<IdentityTransform, WhitelistSubscriptionFilter>;
 
-/// Between two pings of a connection.
 const PING_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A ping that is not answered within this time has failed.
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Connections that are being set up by peers at once.
+/// Maximum concurrent inbound handshakes.
 const MAX_PENDING_IN: u32 = 32;
 
-/// Connections that are being set up by this node at once.
+/// Maximum concurrent outbound handshakes.
 const MAX_PENDING_OUT: u32 = 64;
 
-/// Connections at once: two with each node of a full run, and as many for visitors, other runs, and a newcomer
-/// that has to learn that the run is full.
+/// Two connections per node of a full run, and as many again for visitors, other runs, and
+/// newcomers that must learn that the run is full.
 const MAX_CONNECTIONS: u32 = 256;
 
 /// Connections with one peer. With 1, two peers that dial each other at once would close both.
 const MAX_CONNECTIONS_PER_PEER: u32 = 2;
 
-/// An idle connection is kept this long: a peer of another run has little to say.
+/// Long, because connections to peers of other runs are mostly idle.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// A request that is not answered within this time has failed.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Requests of one connection at once.
+/// Maximum concurrent requests per connection.
 const MAX_STREAMS: usize = 256;
 
-/// Between two rounds of gossip's own housekeeping.
 const GOSSIP_HEARTBEAT: Duration = Duration::from_millis(700);
 
-/// A broadcast that comes again within this time is recognised.
+/// How long duplicate broadcasts are recognised.
 const GOSSIP_MEMORY: Duration = Duration::from_secs(60);
 
-/// Interval of the multicast queries over IPv4, and how long an answer holds.
+/// mDNS query interval and record lifetime over IPv4.
 const QUERIES_4: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
 
-/// The same over IPv6, where a host queries and answers once for each of its several addresses, and
-/// nodes announce themselves without being queried.
+/// Longer over IPv6, where each of a host's addresses sends queries and nodes announce themselves.
 const QUERIES_6: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(60));
 
 /// All protocols of a node.
@@ -91,7 +85,7 @@ pub(crate) fn topic(greeting: &Greeting) -> Option<IdentTopic> {
     greeting.run.map(|run| IdentTopic::new(format!("ffp2p/1/{run}")))
 }
 
-/// A swarm that listens nowhere yet, and why mDNS does not work in it if `with_mdns`.
+/// Builds the swarm, not yet listening. Also returns the error if mDNS could not start.
 pub(crate) fn swarm(
     key: Keypair,
     greeting: &Greeting,
@@ -124,7 +118,7 @@ pub(crate) fn swarm(
         .with_tokio()
         .with_other_transport(|_| {
             let limit = limit.clone();
-            let limited = Tcp::new().map(move |stream, _| Counted::new(stream, limit));
+            let limited = Tcp::new().map(move |stream, _| Metered::new(stream, limit));
             let upgrade = limited.upgrade(Version::V1Lazy).authenticate(handshake);
             upgrade.multiplex(yamux::Config::default())
         })
@@ -165,7 +159,7 @@ fn gossip(key: &Keypair, greeting: &Greeting) -> Result<Gossip, String> {
         .heartbeat_interval(GOSSIP_HEARTBEAT)
         .max_transmit_size(MAX_GOSSIP_FRAME)
         .max_control_messages_sent(MAX_GOSSIP_NAMES)
-        // "Do not send me this" costs as much as the second copy that it saves.
+        // An IDONTWANT message costs as much as the duplicate that it prevents.
         .idontwant_message_size_threshold(MAX_GOSSIP_FRAME)
         .validation_mode(ValidationMode::Strict)
         .validate_messages()

@@ -1,6 +1,4 @@
-//! Payload bytes so far, counted where they come and go.
-//!
-//! Rule: any thread may read them at any time; nothing is decided by them.
+//! Thread-safe traffic counters, for reporting only.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,27 +7,27 @@ use std::time::Duration;
 
 use ffp2p_proto::NodeId;
 
-/// Bytes sent and received since the start: payload only, without the transport's own.
+/// Payload bytes since the start, without transport overhead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// Bytes received.
     pub bytes_in: u64,
     /// Bytes sent.
     pub bytes_out: u64,
-    /// Bytes of others' broadcasts, among those received.
+    /// The part of `bytes_in` that was broadcasts.
     pub gossip_in: u64,
-    /// Number of others' broadcasts that were passed on, because not all may have heard them.
+    /// Number of broadcasts relayed.
     pub passed_on: u64,
 }
 
-/// What one connected peer and this node have sent each other, without broadcasts, and how far away it is.
+/// Direct traffic with one connected peer, and its latency.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Link {
     /// Bytes received from it.
     pub bytes_in: u64,
     /// Bytes sent to it.
     pub bytes_out: u64,
-    /// Time to it and back, as a running mean.
+    /// Smoothed round-trip time.
     pub round_trip: Duration,
 }
 
@@ -53,13 +51,11 @@ impl Counters {
         self.bytes_out.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Bytes came from a peer alone.
     pub(crate) fn add_from(&self, peer: NodeId, bytes: usize) {
         self.add_in(bytes);
         self.change(peer, |link| link.bytes_in += bytes as u64);
     }
 
-    /// Bytes went to a peer alone.
     pub(crate) fn add_to(&self, peer: NodeId, bytes: usize) {
         self.add_out(bytes);
         self.change(peer, |link| link.bytes_out += bytes as u64);
@@ -73,14 +69,13 @@ impl Counters {
         self.locked().get_mut(&peer).map(change);
     }
 
-    /// A connected peer has answered a ping.
+    /// Records a ping's round-trip time.
     pub(crate) fn answered(&self, peer: NodeId, after: Duration) {
         let mut links = self.locked();
         let link = links.entry(peer).or_insert(Link { round_trip: after, ..Link::default() });
         link.round_trip = (link.round_trip * 7 + after) / 8;
     }
 
-    /// A peer is gone.
     pub(crate) fn gone(&self, peer: NodeId) {
         self.locked().remove(&peer);
     }
@@ -89,13 +84,11 @@ impl Counters {
         self.locked().iter().map(|(peer, link)| (*peer, *link)).collect()
     }
 
-    /// A broadcast was received.
     pub(crate) fn add_gossip_in(&self, bytes: usize) {
         self.add_in(bytes);
         self.gossip_in.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// A broadcast was passed on.
     pub(crate) fn add_passed_on(&self) {
         self.passed_on.fetch_add(1, Ordering::Relaxed);
     }
@@ -115,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broadcast_is_part_of_what_came_in() {
+    fn a_broadcast_counts_as_received() {
         let counters = Counters::default();
         counters.add_in(3);
         counters.add_gossip_in(5);
@@ -126,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_lasts_as_long_as_its_peer_is_here() {
+    fn a_link_is_tracked_while_its_peer_is_connected() {
         let (counters, peer) = (Counters::default(), NodeId([7; 32]));
         counters.add_from(peer, 3);
         assert_eq!(counters.links(), [], "a peer that is not known to be here");

@@ -1,8 +1,7 @@
-//! The limit of what goes over the network, in each direction.
+//! The bandwidth limit, per direction.
 //!
-//! Rule: every byte counts, where it enters or leaves the machine, but only the content of blobs waits
-//! for the limit, each blob in a stream of its own. So no message ever stands behind a blob, and what
-//! messages take is taken off what blobs may.
+//! Rule: every byte counts against the limit, but only blobs are delayed, each on its own stream.
+//! So messages never queue behind a blob.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -20,39 +19,38 @@ use crate::wire::frames::{
 };
 use crate::wire::limits::MAX_CHUNK;
 
-/// Bytes of a blob that go at once.
+/// Bytes transferred per turn.
 const PIECE: usize = 16 * 1024;
 
-/// The first bytes of an answer that do not wait, enough for one without content.
+/// The first bytes of an answer are never delayed; this covers answers without a payload.
 const HEAD: usize = 64;
 
-/// Time that all answers with blobs under way may take together. Beyond it peers are told to ask later,
-/// because their requests would fail for being late.
-const PATIENCE: Duration = Duration::from_secs(40);
+/// Beyond this backlog peers are told to retry later, because their requests would time out.
+const MAX_BACKLOG: Duration = Duration::from_secs(40);
 
-/// Unused time that still counts: who sleeps wakes up late, by a millisecond at least.
+/// Burst allowance, which compensates for timers that fire late.
 const CREDIT: Duration = Duration::from_millis(20);
 
-/// One direction.
+/// A token bucket for one direction. It can go into debt.
 #[derive(Debug)]
-struct Lane {
+struct Bucket {
     bytes_per_second: u64,
-    /// The moment at which all bytes so far have had their time.
+    /// When the debt is paid off.
     free_at: Mutex<Instant>,
     /// Bytes of the answers that are being written.
-    due: Mutex<u64>,
+    backlog: Mutex<u64>,
 }
 
-impl Lane {
+impl Bucket {
     fn new(bytes_per_second: u64) -> Self {
-        Self { bytes_per_second, free_at: Mutex::new(Instant::now()), due: Mutex::new(0) }
+        Self { bytes_per_second, free_at: Mutex::new(Instant::now()), backlog: Mutex::new(0) }
     }
 
     fn time_of(&self, bytes: u64) -> Duration {
         Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64)
     }
 
-    /// Notes that these bytes went.
+    /// Charges transferred bytes.
     fn count(&self, bytes: usize) {
         let mut free_at = self.free_at.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
@@ -64,83 +62,82 @@ impl Lane {
         *self.free_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes on an answer of `bytes`, unless it would come too late.
-    fn begin(&self, bytes: usize) -> Option<Begun<'_>> {
-        let mut due = self.due.lock().unwrap_or_else(PoisonError::into_inner);
-        let with_it = *due + bytes as u64;
-        if *due > 0 && self.time_of(with_it) > PATIENCE {
+    /// Adds an answer to the backlog, unless it would time out.
+    fn reserve(&self, bytes: usize) -> Option<Reservation<'_>> {
+        let mut backlog = self.backlog.lock().unwrap_or_else(PoisonError::into_inner);
+        let with_it = *backlog + bytes as u64;
+        if *backlog > 0 && self.time_of(with_it) > MAX_BACKLOG {
             return None;
         }
-        *due = with_it;
-        Some(Begun { lane: self, bytes: bytes as u64 })
+        *backlog = with_it;
+        Some(Reservation { bucket: self, bytes: bytes as u64 })
     }
 }
 
-/// An answer that is being written.
-struct Begun<'a> {
-    lane: &'a Lane,
+/// An answer's share of the backlog, released on drop.
+struct Reservation<'a> {
+    bucket: &'a Bucket,
     bytes: u64,
 }
 
-impl Drop for Begun<'_> {
+impl Drop for Reservation<'_> {
     fn drop(&mut self) {
-        *self.lane.due.lock().unwrap_or_else(PoisonError::into_inner) -= self.bytes;
+        *self.bucket.backlog.lock().unwrap_or_else(PoisonError::into_inner) -= self.bytes;
     }
 }
 
-/// The limit of a node; the default is none.
+/// A node's bandwidth limit; unlimited by default.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Limit(Option<Arc<(Lane, Lane)>>);
+pub(crate) struct Limit(Option<Arc<(Bucket, Bucket)>>);
 
 impl Limit {
-    /// At most so many Mbit/s in, and as many out.
+    /// `mbit` is in Mbit/s, per direction.
     pub(crate) fn new(mbit: Option<u32>) -> Self {
-        let lane = |mbit: u32| Lane::new(u64::from(mbit.max(1)) * 125_000);
-        Self(mbit.map(|mbit| Arc::new((lane(mbit), lane(mbit)))))
+        let bucket = |mbit: u32| Bucket::new(u64::from(mbit.max(1)) * 125_000);
+        Self(mbit.map(|mbit| Arc::new((bucket(mbit), bucket(mbit)))))
     }
 
-    fn inward(&self) -> Option<&Lane> {
-        self.0.as_deref().map(|(inward, _)| inward)
+    fn inbound(&self) -> Option<&Bucket> {
+        self.0.as_deref().map(|(inbound, _)| inbound)
     }
 
-    fn outward(&self) -> Option<&Lane> {
-        self.0.as_deref().map(|(_, outward)| outward)
+    fn outbound(&self) -> Option<&Bucket> {
+        self.0.as_deref().map(|(_, outbound)| outbound)
     }
 
-    /// Bytes of a blob to request at once: a quarter of a second's, so that many requests together are
-    /// answered in time.
+    /// Blob bytes per request: a quarter second's worth, so that concurrent requests do not time out.
     pub(crate) fn part(&self) -> u64 {
-        let quarter = self.inward().map_or(u64::MAX, |lane| lane.bytes_per_second / 4);
+        let quarter = self.inbound().map_or(u64::MAX, |bucket| bucket.bytes_per_second / 4);
         quarter.min(MAX_CHUNK as u64)
     }
 }
 
-/// A connection whose bytes count.
+/// A connection whose traffic is charged to the limit.
 #[derive(Debug)]
-pub(crate) struct Counted<S> {
+pub(crate) struct Metered<S> {
     stream: S,
     limit: Limit,
 }
 
-impl<S> Counted<S> {
+impl<S> Metered<S> {
     pub(crate) fn new(stream: S, limit: Limit) -> Self {
         Self { stream, limit }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
         let read = ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
-        self.limit.inward().into_iter().for_each(|lane| lane.count(read));
+        self.limit.inbound().into_iter().for_each(|bucket| bucket.count(read));
         Poll::Ready(Ok(read))
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -155,7 +152,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = ready!(Pin::new(&mut self.stream).poll_write_vectored(context, slices))?;
-        self.limit.outward().into_iter().for_each(|lane| lane.count(written));
+        self.limit.outbound().into_iter().for_each(|bucket| bucket.count(written));
         Poll::Ready(Ok(written))
     }
 
@@ -171,20 +168,20 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
 /// The stream of an answer, which waits for its turn before each piece.
 struct Paced<'a, T> {
     stream: &'a mut T,
-    lane: &'a Lane,
+    bucket: &'a Bucket,
     passed: usize,
     sleep: Option<Pin<Box<Sleep>>>,
 }
 
 impl<'a, T> Paced<'a, T> {
-    fn new(stream: &'a mut T, lane: &'a Lane) -> Self {
-        Self { stream, lane, passed: 0, sleep: None }
+    fn new(stream: &'a mut T, bucket: &'a Bucket) -> Self {
+        Self { stream, bucket, passed: 0, sleep: None }
     }
 
-    /// Waits for the turn of the next piece; returns how long it may be.
+    /// Waits for the next turn. Returns the number of bytes allowed.
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<usize> {
         while self.passed >= HEAD {
-            let free_at = self.lane.free_at();
+            let free_at = self.bucket.free_at();
             if free_at <= Instant::now() {
                 return Poll::Ready(PIECE);
             }
@@ -230,7 +227,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Paced<'_, T> {
     }
 }
 
-/// The codec of requests, with answers that wait for the limit.
+/// The request-response codec, with rate-limited answers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PacedCodec(pub(crate) Limit);
 
@@ -250,8 +247,8 @@ impl request_response::Codec for PacedCodec {
     where
         T: AsyncRead + Unpin + Send,
     {
-        match self.0.inward() {
-            Some(lane) => read_answer(&mut Paced::new(io, lane)).await,
+        match self.0.inbound() {
+            Some(bucket) => read_answer(&mut Paced::new(io, bucket)).await,
             None => read_answer(io).await,
         }
     }
@@ -277,11 +274,11 @@ impl request_response::Codec for PacedCodec {
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let Some(lane) = self.0.outward() else {
+        let Some(bucket) = self.0.outbound() else {
             return write_answer(io, answer).await;
         };
-        match lane.begin(answer.payload()) {
-            Some(_begun) => write_answer(&mut Paced::new(io, lane), answer).await,
+        match bucket.reserve(answer.payload()) {
+            Some(_reservation) => write_answer(&mut Paced::new(io, bucket), answer).await,
             None => write_answer(io, Answer::Busy).await,
         }
     }

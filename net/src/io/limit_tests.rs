@@ -1,4 +1,4 @@
-//! Blobs that go from one end of a connection to the other, in virtual time.
+//! Tests of the bandwidth limit, in virtual time.
 
 use bytes::Bytes;
 use futures::io::AsyncWriteExt as _;
@@ -9,10 +9,10 @@ use crate::wire::frames::PROTOCOL;
 
 const MBIT: u32 = 8;
 
-/// Bytes that go in a second at that limit.
+/// Bytes per second at that limit.
 const SECOND: usize = 1_000_000;
 
-/// A pipe in memory, so that no time passes but what the limit takes.
+/// An in-memory pipe, so that only the limit causes delay.
 #[derive(Clone, Debug, Default)]
 struct Pipe(Arc<Mutex<std::collections::VecDeque<u8>>>);
 
@@ -47,19 +47,19 @@ fn blob(len: usize) -> Answer {
 /// Writes an answer into the pipe; returns the seconds that it took.
 async fn write(limit: &Limit, pipe: &Pipe, answer: Answer) -> f64 {
     let begun = Instant::now();
-    let mut stream = Counted::new(pipe.clone(), limit.clone());
+    let mut stream = Metered::new(pipe.clone(), limit.clone());
     PacedCodec(limit.clone()).write_response(&PROTOCOL, &mut stream, answer).await.unwrap();
     begun.elapsed().as_secs_f64()
 }
 
 async fn read(limit: &Limit, pipe: &Pipe) -> (f64, Answer) {
     let begun = Instant::now();
-    let mut stream = Counted::new(pipe.clone(), limit.clone());
+    let mut stream = Metered::new(pipe.clone(), limit.clone());
     let answer = PacedCodec(limit.clone()).read_response(&PROTOCOL, &mut stream).await.unwrap();
     (begun.elapsed().as_secs_f64(), answer)
 }
 
-/// The time that so many bytes take, but for the last piece, which is not waited for.
+/// Asserts the transfer time, with a tolerance because the last piece is not delayed.
 #[track_caller]
 fn takes(seconds: f64, bytes: usize) {
     let (least, most) = ((bytes - 2 * PIECE) as f64, (bytes + 2 * PIECE) as f64);
@@ -80,7 +80,7 @@ async fn blobs_take_as_long_as_the_limit_says_in_each_direction() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn blobs_under_way_together_share_the_limit() {
+async fn concurrent_blobs_share_the_limit() {
     let (limit, pipes) = (Limit::new(Some(MBIT)), [Pipe::default(), Pipe::default()]);
     let [one, other] = &pipes;
     let (first, second) =
@@ -88,11 +88,10 @@ async fn blobs_under_way_together_share_the_limit() {
     takes(first.max(second), 2 * SECOND);
 }
 
-/// What messages take is taken off the blobs; they do not wait themselves.
 #[tokio::test(start_paused = true)]
-async fn messages_never_wait_and_count() {
+async fn messages_are_charged_but_never_delayed() {
     let (limit, pipe) = (Limit::new(Some(MBIT)), Pipe::default());
-    let mut stream = Counted::new(Pipe::default(), limit.clone());
+    let mut stream = Metered::new(Pipe::default(), limit.clone());
     let begun = Instant::now();
     stream.write_all(&vec![0; SECOND]).await.unwrap();
     assert_eq!(write(&limit, &pipe, Answer::Ack).await, 0.0);
@@ -101,14 +100,14 @@ async fn messages_never_wait_and_count() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_would_be_answered_too_late_is_told_at_once() {
+async fn a_request_that_would_time_out_is_answered_with_busy() {
     let limit = Limit::new(Some(1));
     let pipes: Vec<Pipe> = (0..6).map(|_| Pipe::default()).collect();
     let all = pipes.iter().map(|pipe| write(&limit, pipe, blob(MAX_CHUNK)));
     let took = futures::future::join_all(all).await;
     let late: Vec<_> = took.iter().filter(|seconds| **seconds == 0.0).collect();
     assert_eq!(late.len(), 2, "{took:?}");
-    assert!(took.iter().all(|seconds| *seconds < PATIENCE.as_secs_f64()), "{took:?}");
+    assert!(took.iter().all(|seconds| *seconds < MAX_BACKLOG.as_secs_f64()), "{took:?}");
     assert_eq!(read(&Limit::default(), &pipes[5]).await.1, Answer::Busy);
     assert!(write(&limit, &pipes[0], blob(MAX_CHUNK)).await > 0.0, "there is room again");
 }

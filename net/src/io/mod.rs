@@ -1,8 +1,4 @@
-//! The ends of the node: the swarm with its protocols, the queue of events to the owner, and work
-//! outside the event loop.
-//!
-//! Rule: nothing is decided here. A duty gets [`Io`] as an argument for one call and keeps no part
-//! of it.
+//! The node's I/O: the libp2p swarm, the event queue and background work. Duties borrow [`Io`] per call.
 
 pub(crate) mod behaviour;
 pub(crate) mod counters;
@@ -23,34 +19,32 @@ use crate::io::counters::Counters;
 use crate::io::outbox::Outbox;
 use crate::wire::frames::{Answer, Request};
 
-/// Results of work that was done outside the event loop.
+/// The result of background work.
 pub(crate) enum Done {
-    /// The answer to a peer's request that had to be looked up.
+    /// The answer to a blob request.
     Answer(NodeId, ResponseChannel<Answer>, Answer),
-    /// Events that took time to make.
+    /// Events that were expensive to build.
     Events(Vec<Event>),
-    /// The addresses behind the host name of a fixed address, by its index.
+    /// A static address's index, and the result of resolving it.
     Resolved(usize, Result<Vec<Multiaddr>, String>),
-    /// The remembered addresses were saved, or why not.
+    /// The result of saving the address book.
     Saved(std::io::Result<()>),
 }
 
-/// Everything through which the node acts.
 pub(crate) struct Io {
     pub(crate) swarm: Swarm<Behaviour>,
     pub(crate) outbox: Outbox,
-    /// Files, names and hashes, which take time.
+    /// File access, name resolution and hashing.
     pub(crate) work: JoinSet<Done>,
     pub(crate) counters: Arc<Counters>,
 }
 
 impl Io {
-    /// An end with nothing on its way yet.
     pub(crate) fn new(swarm: Swarm<Behaviour>, outbox: Outbox, counters: Arc<Counters>) -> Self {
         Self { swarm, outbox, work: JoinSet::new(), counters }
     }
 
-    /// Hands an event to the owner.
+    /// Queues an event for the application.
     pub(crate) fn emit(&mut self, event: Event) {
         self.outbox.push(event);
     }
@@ -75,13 +69,12 @@ impl Io {
         let _ = self.swarm.disconnect_peer_id(peer);
     }
 
-    /// Closes every connection.
     pub(crate) fn disconnect_all(&mut self) {
         let connected: Vec<PeerId> = self.swarm.connected_peers().copied().collect();
         connected.into_iter().for_each(|peer| self.disconnect(peer));
     }
 
-    /// The ends of a node that listens nowhere, and its events.
+    /// An `Io` that does not listen, and its events.
     #[cfg(test)]
     pub(crate) fn for_tests() -> (Self, tokio::sync::mpsc::Receiver<Event>) {
         use crate::door::{machine::Machine, siblings::SameIdentity, upgrade::Handshake};

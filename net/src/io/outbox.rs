@@ -1,9 +1,7 @@
-//! Events on their way to the owner.
+//! Buffers events for the application.
 //!
-//! Rule: the event loop never waits for its owner. Events that may be lost (messages) are dropped
-//! and counted when the owner is far behind; the others are kept here. When even they are too many,
-//! [`Outbox::has_room`] says so, and the loop stops reading from the network until the owner has
-//! caught up.
+//! Rule: the event loop never blocks on the application. If that falls behind, messages are dropped
+//! first. When the buffer is full, the loop stops reading from the network.
 
 use std::collections::VecDeque;
 
@@ -11,14 +9,13 @@ use tokio::sync::mpsc;
 
 use crate::event::Event;
 
-/// Events in the channel to the owner.
 pub(crate) const EVENT_QUEUE: usize = 1024;
 
-/// Events kept beyond those in the channel, after which messages are dropped.
-const KEEP_MESSAGES: usize = 1024;
+/// Backlog at which messages are dropped.
+const DROP_THRESHOLD: usize = 1024;
 
-/// Events kept beyond those in the channel, after which the network is not read.
-const KEEP_ALL: usize = 4096;
+/// Backlog at which the network is no longer read.
+const MAX_BACKLOG: usize = 4096;
 
 #[derive(Debug)]
 pub(crate) struct Outbox {
@@ -38,7 +35,7 @@ impl Outbox {
                 Ok(()) | Err(mpsc::error::TrySendError::Closed(_)) => {}
                 Err(mpsc::error::TrySendError::Full(event)) => self.waiting.push_back(event),
             }
-        } else if self.waiting.len() >= KEEP_MESSAGES && matches!(event, Event::Received { .. }) {
+        } else if self.waiting.len() >= DROP_THRESHOLD && matches!(event, Event::Received { .. }) {
             self.dropped += 1;
             if self.dropped.is_power_of_two() {
                 tracing::warn!(dropped = self.dropped, "messages are dropped: nobody reads them");
@@ -49,14 +46,14 @@ impl Outbox {
     }
 
     pub(crate) fn has_room(&self) -> bool {
-        self.waiting.len() < KEEP_ALL
+        self.waiting.len() < MAX_BACKLOG
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 
-    /// Waits until the owner takes one of the kept events. May be dropped at any point.
+    /// Delivers one buffered event. Cancel-safe.
     pub(crate) async fn deliver(&mut self) {
         match self.sender.reserve().await {
             Ok(permit) => {
@@ -80,10 +77,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_owner_loses_messages_but_nothing_else() {
+    async fn a_slow_reader_loses_only_messages() {
         let (sender, mut events) = mpsc::channel(1);
         let mut outbox = Outbox::new(sender);
-        for _ in 0..=KEEP_MESSAGES {
+        for _ in 0..=DROP_THRESHOLD {
             outbox.push(received());
         }
         outbox.push(received());
@@ -94,12 +91,12 @@ mod tests {
             outbox.deliver().await;
             seen.push(events.recv().await.unwrap());
         }
-        assert_eq!(seen.len(), KEEP_MESSAGES + 2);
+        assert_eq!(seen.len(), DROP_THRESHOLD + 2);
         assert_eq!(seen.last(), Some(&Event::Connected(NodeId([1; 32]))));
     }
 
     #[tokio::test]
-    async fn an_owner_that_went_away_is_not_waited_for() {
+    async fn a_closed_receiver_does_not_block() {
         let (sender, events) = mpsc::channel(1);
         let mut outbox = Outbox::new(sender);
         outbox.push(received());

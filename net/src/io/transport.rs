@@ -1,11 +1,10 @@
-//! TCP as this program dials it.
+//! The TCP transport.
 //!
-//! Rule: a connection is made from a port of its own, never from the one we listen on. Otherwise
-//! two peers that dial each other at the same moment, while a firewall drops what comes to one of
-//! them, share one connection that both consider theirs: neither answers the other's handshake.
+//! Rule: never dial from the listening port. With a firewall on one side, simultaneous dials would
+//! merge into one connection on which both peers act as the handshake's initiator.
 //!
-//! A link-local address of IPv6 means something on its link only, and neither multicast DNS nor
-//! libp2p says which one that is: it is dialed on every interface that has such an address.
+//! Neither mDNS nor libp2p gives the scope of a link-local IPv6 address, so it is dialed on every
+//! interface that has one.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -23,15 +22,13 @@ use tokio::net::TcpStream;
 
 use crate::address::{self, is_link_local};
 
-/// A connection that is not set up within this time never is: on a LAN it takes milliseconds, and
-/// where nothing answers the system would try for minutes, with longer and longer pauses.
+/// Connecting takes milliseconds on a LAN; without a timeout the system would retry for minutes.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// Interfaces on which one link-local address is dialed.
 const MAX_LINKS: usize = 8;
 
-/// The TCP transport of libp2p, with the rule above for every dial: protocols of libp2p may dial,
-/// too.
+/// Wraps libp2p's transport, so that the rule also covers dials by its own protocols.
 pub(crate) struct Tcp(tcp::tokio::Transport);
 
 impl Tcp {
@@ -91,7 +88,7 @@ pub(crate) async fn connect(to: SocketAddr) -> io::Result<tcp::tokio::TcpStream>
     Ok(tcp::tokio::TcpStream(stream))
 }
 
-/// Connects with a link-local address over the first interface that leads there.
+/// Dials a link-local address on all interfaces; the first success wins.
 async fn dial_on_links(at: SocketAddrV6) -> io::Result<tcp::tokio::TcpStream> {
     let links = links()?;
     if links.is_empty() {
