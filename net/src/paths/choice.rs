@@ -1,7 +1,6 @@
-//! Which address of one peer to measure next, and whether to move there.
+//! Chooses which of a peer's addresses to probe, and whether to migrate there. Performs no I/O.
 //!
-//! Rule: pure. A link that appeared during the run wins unless it is slower, since somebody plugged it in for a
-//! reason. Any other link has to be clearly faster.
+//! A link plugged in during the run wins unless it is slower. Any other link must be clearly faster.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -11,7 +10,7 @@ use tokio::time::Instant;
 
 use super::probe::Outcome;
 
-/// Moves of the connection with one peer, at most.
+/// Maximum migrations per peer.
 const MAX_MOVES: u32 = 8;
 
 /// First and longest pause before an unreachable address is tried again.
@@ -30,7 +29,7 @@ struct Path {
     best: Duration,
 }
 
-/// The paths to one peer; as many as it has addresses, which are bounded.
+/// The paths to one peer, bounded by its number of addresses.
 #[derive(Debug, Default)]
 pub(super) struct Choice {
     paths: BTreeMap<SocketAddr, Path>,
@@ -39,7 +38,7 @@ pub(super) struct Choice {
 }
 
 impl Choice {
-    /// Takes in the peer's addresses in our LANs, and the one in use. Changes are measured from `due` on.
+    /// Sets the peer's LAN addresses and the current one. Changes are probed after `due`.
     pub(super) fn update(&mut self, addresses: &[SocketAddr], current: IpAddr, due: Instant) {
         let (before, due) = (self.current.replace(current), Some(due));
         self.paths.retain(|at, _| addresses.contains(at));
@@ -72,8 +71,8 @@ impl Choice {
         Some((SocketAddr::new(current, other.port()), *other))
     }
 
-    /// Takes in a comparison. True if the connection is to move.
-    pub(super) fn judge(
+    /// Records a probe's result. Returns whether to migrate.
+    pub(super) fn should_move(
         &mut self,
         (from, to): (SocketAddr, SocketAddr),
         outcome: Outcome,
@@ -83,7 +82,7 @@ impl Choice {
         let Some(path) = self.paths.get_mut(&to).filter(|_| is_in_use) else { return false };
         path.due = None;
         if outcome == Outcome::Unreachable {
-            // The cable at the other end may come later.
+            // The peer's cable may be plugged in later.
             (path.is_new, path.failures) = (true, path.failures.saturating_add(1));
             path.due = Some(now + RETRY.0.saturating_mul(path.failures).min(RETRY.1));
         }
@@ -124,7 +123,7 @@ mod tests {
             choice.update(&all[..known], all[0].ip(), now);
             choice.update(&all, all[0].ip(), now);
             let pair = choice.due(now).unwrap();
-            assert_eq!(choice.judge(pair, times(20, other), now), moves, "{known} {other}");
+            assert_eq!(choice.should_move(pair, times(20, other), now), moves, "{known} {other}");
             assert_eq!(choice.due(now + RETRY.1), None);
         }
     }
@@ -133,10 +132,10 @@ mod tests {
     fn a_dead_link_is_tried_again_and_load_does_not_undo_a_move() {
         let (all, now, mut choice) = (addresses(), Instant::now(), Choice::default());
         choice.update(&all, all[0].ip(), now);
-        assert!(!choice.judge(all.into(), Outcome::Unreachable, now));
+        assert!(!choice.should_move(all.into(), Outcome::Unreachable, now));
         assert_eq!((choice.due(now), choice.due(now + RETRY.0)), (None, Some(all.into())));
-        assert!(choice.judge(all.into(), times(20, 5), now));
+        assert!(choice.should_move(all.into(), times(20, 5), now));
         choice.update(&all, all[1].ip(), now);
-        assert!(!choice.judge(choice.due(now).unwrap(), times(90, 20), now));
+        assert!(!choice.should_move(choice.due(now).unwrap(), times(90, 20), now));
     }
 }

@@ -1,6 +1,4 @@
-//! The network interfaces of this machine, and which of them face the LAN.
-//!
-//! Rule: the default route only breaks ties, because a VPN takes it over.
+//! Classifies the network interfaces. The default route only breaks ties, because a VPN may own it.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
@@ -43,7 +41,7 @@ const BRIDGES: &[&str] = &[
     "vmnet",
 ];
 
-/// Where an interface leads, the most useful first.
+/// The kinds of interface, most useful first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     Lan,
@@ -78,7 +76,7 @@ impl Entry {
 pub(crate) struct Interfaces {
     all: Vec<Entry>,
     /// The source address of the default route.
-    outward: Option<IpAddr>,
+    default_source: Option<IpAddr>,
 }
 
 impl Interfaces {
@@ -94,7 +92,10 @@ impl Interfaces {
             is_up: it.is_oper_up(),
         };
         let all = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
-        Self { all: all.filter(|it| !it.is_loopback()).map(entry).collect(), outward: outward() }
+        Self {
+            all: all.filter(|it| !it.is_loopback()).map(entry).collect(),
+            default_source: default_source(),
+        }
     }
 
     fn kind(&self, entry: &Entry) -> Kind {
@@ -106,7 +107,7 @@ impl Interfaces {
             || entry.name.contains("vpn")
         {
             Kind::Tunnel
-        } else if self.outward == Some(entry.ip) {
+        } else if self.default_source == Some(entry.ip) {
             Kind::Lan
         } else if is_named(BRIDGES) {
             Kind::Bridge
@@ -125,13 +126,11 @@ impl Interfaces {
         self.all.iter().find(|it| it.ip == ip)
     }
 
-    /// Whether two addresses of this machine belong to one interface.
-    pub(super) fn are_one(&self, one: IpAddr, other: IpAddr) -> bool {
+    pub(super) fn share_interface(&self, one: IpAddr, other: IpAddr) -> bool {
         self.entry(one).map(|it| &it.name) == self.entry(other).map(|it| &it.name)
     }
 
-    /// Whether more than one interface faces a LAN.
-    pub(super) fn are_several(&self) -> bool {
+    pub(super) fn has_several_lans(&self) -> bool {
         self.lan().zip(self.lan().skip(1)).any(|(one, next)| one.name != next.name)
     }
 
@@ -149,7 +148,14 @@ impl Interfaces {
             let ip = at.ip();
             let kind = self.entry(ip).map_or(Kind::Down, |it| self.kind(it));
             let is_self_assigned = matches!(ip, IpAddr::V4(ip) if ip.is_link_local());
-            (is_link_local(ip), kind, Some(ip) != self.outward, ip.is_ipv6(), is_self_assigned, *at)
+            (
+                is_link_local(ip),
+                kind,
+                Some(ip) != self.default_source,
+                ip.is_ipv6(),
+                is_self_assigned,
+                *at,
+            )
         });
         all.dedup();
         all
@@ -169,7 +175,7 @@ pub fn lan_address(at: SocketAddr) -> SocketAddr {
 }
 
 /// Nothing is sent: the system only chooses the route to an address that is reserved for documentation.
-fn outward() -> Option<IpAddr> {
+fn default_source() -> Option<IpAddr> {
     let socket = UdpSocket::bind("0.0.0.0:0").ok()?;
     socket.connect("192.0.2.1:9").ok()?;
     socket.local_addr().ok().map(|at| at.ip())
@@ -188,7 +194,7 @@ mod tests {
             is_point_to_point: name == "office",
             is_up: name != "unplugged",
         };
-        Interfaces { all: all.iter().map(entry).collect(), outward: all[0].1.parse().ok() }
+        Interfaces { all: all.iter().map(entry).collect(), default_source: all[0].1.parse().ok() }
     }
 
     fn sorted(all: &[(&str, &str, u8)]) -> Vec<String> {
@@ -224,6 +230,6 @@ mod tests {
         let found = ["10.0.0.3", "10.0.0.2", "10.0.1.3", "10.8.0.3"]
             .map(|ip| machine.is_neighbour(ip.parse().unwrap()));
         assert_eq!(found, [true, false, false, false]);
-        assert!(!machine.are_several());
+        assert!(!machine.has_several_lans());
     }
 }

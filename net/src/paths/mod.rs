@@ -26,8 +26,7 @@ use choice::Choice;
 use interfaces::Interfaces;
 use probe::{Outcome, compare};
 
-/// Interval of the looks at the interfaces.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Delay of a measurement for the peer with the smaller id and for the other one: both must not move at once.
 const DELAY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(9));
@@ -86,19 +85,19 @@ impl Route {
 pub(crate) struct Paths {
     routes: BTreeMap<PeerId, Route>,
     interfaces: Interfaces,
-    looked: Option<Instant>,
+    polled: Option<Instant>,
     /// One at a time, or they would measure each other.
     probe: JoinSet<(PeerId, (SocketAddr, SocketAddr), Outcome)>,
 }
 
 impl Paths {
-    /// Notes a connection. True if there are several links to the peer, so that it may be moving.
+    /// Records a connection. Returns true if there are several links to the peer, which may be migrating.
     pub(crate) fn opened(&mut self, peer: PeerId, id: ConnectionId, at: &ConnectedPoint) -> bool {
         let ip = address::socket(at.get_remote_address()).map(|at| at.ip());
         let Some(ip) = ip.filter(|ip| !ip.is_loopback()) else { return false };
         let route = self.routes.entry(peer).or_default();
         route.open.push((id, ip));
-        self.interfaces.are_several() || route.choice.has_second_adapter()
+        self.interfaces.has_several_lans() || route.choice.has_second_adapter()
     }
 
     pub(crate) fn closed(&mut self, id: ConnectionId) {
@@ -108,12 +107,12 @@ impl Paths {
         });
     }
 
-    /// Measures and moves whatever is due.
+    /// Runs the probes and migrations that are due.
     pub(crate) fn on_tick(&mut self, io: &mut Io, peers: &Peers, now: Instant) {
-        if self.routes.is_empty() || self.looked.is_some_and(|at| now < at + LOOK) {
+        if self.routes.is_empty() || self.polled.is_some_and(|at| now < at + POLL_INTERVAL) {
             return;
         }
-        (self.looked, self.interfaces) = (Some(now), Interfaces::read());
+        (self.polled, self.interfaces) = (Some(now), Interfaces::read());
         let probed = self.probe.try_join_next().and_then(Result::ok);
         for (&id, peer) in peers.members() {
             let Some(route) = self.routes.get_mut(&id) else { continue };
@@ -123,7 +122,7 @@ impl Paths {
             let delay = if *io.swarm.local_peer_id() < id { DELAY.0 } else { DELAY.1 };
             route.choice.update(&near, current, now + delay);
             if let Some((_, pair, outcome)) = probed.filter(|(probed, ..)| *probed == id) {
-                let moves = route.choice.judge(pair, outcome, now);
+                let moves = route.choice.should_move(pair, outcome, now);
                 tracing::info!(peer = %peer.node(), ?pair, ?outcome, moves, "links compared");
                 route.moving = moves.then_some(Move::Decided(pair.1));
             }
@@ -134,7 +133,7 @@ impl Paths {
             let is_idle = self.probe.is_empty() && route.moving.is_none();
             if stays
                 && is_idle
-                && (has_second || self.interfaces.are_several())
+                && (has_second || self.interfaces.has_several_lans())
                 && let Some((from, to)) = route.choice.due(now)
             {
                 let interfaces = self.interfaces.clone();

@@ -1,7 +1,7 @@
-//! Measures two paths to a peer against each other.
+//! Compares the speed of two paths to a peer.
 //!
-//! Rule: a probe needs no protocol of its own. It proposes long, unknown protocol names in the negotiation that
-//! opens every libp2p connection (multistream-select) and times the refusals. It proves nothing about who answers.
+//! A probe needs no protocol of its own: it proposes long, unknown protocol names in libp2p's
+//! multistream-select negotiation and times the refusals. It does not authenticate the peer.
 
 use std::io;
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ const PROPOSAL: usize = 125 << 7;
 const BURSTS: [u32; 4] = [1, 2, 4, 8];
 
 /// No burst begins after this time, so that a slow link stays free for heartbeats.
-const ENOUGH: Duration = Duration::from_millis(100);
+const TIME_BUDGET: Duration = Duration::from_millis(100);
 
 /// Measurements of each path. The best counts, because load only ever adds time.
 const ROUNDS: usize = 6;
@@ -35,7 +35,6 @@ const ROUNDS: usize = 6;
 /// Pause between rounds, so that one transfer of the run does not spoil them all.
 const PAUSE: Duration = Duration::from_millis(150);
 
-/// The result of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Unreachable,
@@ -56,7 +55,7 @@ pub(super) async fn compare(
     is_second_adapter: bool,
 ) -> io::Result<Outcome> {
     let source = async |to| timeout(DIAL_TIMEOUT, connect(to)).await??.0.local_addr();
-    if interfaces.are_one(source(other).await?.ip(), source(current).await?.ip())
+    if interfaces.share_interface(source(other).await?.ip(), source(current).await?.ip())
         && !is_second_adapter
     {
         return Ok(Outcome::SameLink);
@@ -82,7 +81,7 @@ async fn measure(to: SocketAddr) -> io::Result<Duration> {
         exchange(&mut stream, &proposal.repeat(burst as usize), &REFUSAL.repeat(burst as usize))
             .await?;
         sent += burst;
-        if began.elapsed() > ENOUGH {
+        if began.elapsed() > TIME_BUDGET {
             break;
         }
     }
