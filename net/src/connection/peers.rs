@@ -228,7 +228,7 @@ impl Peers {
                 .all
                 .get(peer)
                 .and_then(|peer| peer.greeting.as_ref())
-                .is_some_and(|greeting| greeting.is_with(&self.own))
+                .is_some_and(|greeting| greeting.shares_run_with(&self.own))
     }
 
     pub(crate) fn any_at(&self, ip: &IpAddr) -> bool {

@@ -69,7 +69,8 @@ impl Inbound {
         peer: &Peer,
         Request { run, kind }: Request,
     ) -> Reply {
-        let is_stranger = peer.greeting().is_some_and(|greeting| !greeting.is_with(peers.own()));
+        let is_stranger =
+            peer.greeting().is_some_and(|greeting| !greeting.shares_run_with(peers.own()));
         let is_ours = peers.own().run == Some(run);
         Reply::Now(match kind {
             RequestKind::Spec if is_ours => self.spec(peers),

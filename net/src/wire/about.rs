@@ -1,20 +1,19 @@
-//! A peer's description of its run and of itself, for users to read.
+//! A peer's unverifiable description of itself and its run.
 //!
-//! Rule: nothing is decided by it, and nothing in it can be proved. It is a stranger's text: short,
-//! and nothing in it moves a terminal's cursor.
+//! Rule: the text is untrusted. It must be short and free of control characters.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::wire::greeting::is_node_name;
 
-/// Characters of one text in a description.
+/// Maximum length of a text field.
 const MAX_TEXT: usize = 64;
 
 /// A run's spec, with the description by the peer that gave it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Described {
-    /// The canonical spec, as the peer says; not verified.
+    /// The canonical spec; not verified.
     pub spec: Bytes,
     /// The description; `None` when it could not be read.
     pub about: Option<About>,
@@ -25,28 +24,28 @@ pub struct Described {
 pub struct About {
     /// The name of the node.
     pub node: String,
-    /// The name of the run, if somebody gave it one.
+    /// The run's display name, if any.
     pub run: Option<String>,
     /// Time since it joined the run, seconds.
     pub age_seconds: u64,
-    /// How far the run is.
+    /// The run's progress.
     pub progress: Progress,
-    /// The data set it has; `None` for a peer that has none.
+    /// The peer's data set, if it has one.
     pub data: Option<AboutData>,
 }
 
-/// How far a run is, as a peer sees it.
+/// A run's progress, as a peer sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     /// Steps done, in thousandths of all.
     pub permille: u16,
-    /// Peers that take work and are here, itself included.
+    /// Live workers, including the peer itself.
     pub workers: u16,
     /// Steps of the slowest shard in a thousand seconds.
     pub millisteps: u64,
 }
 
-/// A data set in words and numbers.
+/// A summary of a data set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AboutData {
     /// Its kind, as the user types it: `mnist`, `folder`.
@@ -57,13 +56,13 @@ pub struct AboutData {
     pub classes: u32,
     /// Numbers of training and test samples; `None` where each peer has data of its own.
     pub samples: Option<(u32, u32)>,
-    /// Bytes of the set's manifest, where the peer gives the set to others; 0 where it does not.
+    /// Size of the manifest in bytes; 0 if the peer does not serve the set.
     pub manifest: u32,
 }
 
 impl About {
-    /// Whether every text in it may be shown.
-    pub(crate) fn is_sound(&self) -> bool {
+    /// Whether every text field is safe to print.
+    pub(crate) fn is_printable(&self) -> bool {
         let texts = self.data.iter().flat_map(|data| [&data.kind, &data.form]);
         let names = [Some(&self.node), self.run.as_ref()];
         names.into_iter().flatten().all(|name| is_node_name(name))
@@ -81,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_may_be_shown_is_short_and_plain() {
+    fn only_short_plain_text_is_printable() {
         let about = |node: &str, kind: &str, form: &str| About {
             node: node.to_owned(),
             run: None,
@@ -95,10 +94,10 @@ mod tests {
                 manifest: 0,
             }),
         };
-        assert!(about("attic", "mnist", "28 x 28 grey").is_sound());
-        assert!(About { data: None, ..about("attic", "", "") }.is_sound());
+        assert!(about("attic", "mnist", "28 x 28 grey").is_printable());
+        assert!(About { data: None, ..about("attic", "", "") }.is_printable());
         let named = |run: &str| About { run: Some(run.to_owned()), ..about("attic", "a", "b") };
-        assert!(named("cats").is_sound() && !named("my cats").is_sound());
+        assert!(named("cats").is_printable() && !named("my cats").is_printable());
         for (node, kind, form) in [
             ("", "mnist", "28 x 28 grey"),
             ("an attic", "mnist", "28 x 28 grey"),
@@ -107,7 +106,7 @@ mod tests {
             ("attic", "mnist", "28 x 28\ngrey"),
             ("attic", "mnist", &"x".repeat(MAX_TEXT + 1)),
         ] {
-            assert!(!about(node, kind, form).is_sound(), "{node} {kind} {form}");
+            assert!(!about(node, kind, form).is_printable(), "{node} {kind} {form}");
         }
     }
 }

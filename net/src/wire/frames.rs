@@ -1,10 +1,7 @@
-//! Requests to one peer, and their answers, as frames on a stream.
+//! The framing of requests and answers. Every request carries its run id.
 //!
-//! Rule: a length is compared with its bound before anything is allocated for it, and memory grows
-//! with the bytes that arrive. A frame that is cut, or of an unknown kind, ends the stream.
-//!
-//! Every request names the run it belongs to, so a peer of another run is refused without
-//! knowing more of it.
+//! Rule: lengths are checked before allocating, and buffers grow only as bytes arrive. A truncated
+//! or unknown frame ends the stream.
 
 use std::io;
 
@@ -21,10 +18,9 @@ pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/8/ask");
 /// Written in place of the length of a part that the peer does not have.
 const MISSING: u32 = u32::MAX;
 
-/// Bytes by which a frame's memory grows at a time, as they come.
+/// A frame's buffer grows in steps of this size.
 const GROWTH: usize = 128 * 1024;
 
-/// A request to one peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Request {
     /// The run it is about; all zero from a peer that has none.
@@ -35,33 +31,26 @@ pub(crate) struct Request {
 /// `len` bytes of a blob from `offset` on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Part {
-    /// The blob.
     pub(crate) hash: Hash,
-    /// First byte.
     pub(crate) offset: u64,
-    /// Bytes.
     pub(crate) len: u32,
 }
 
-/// The kinds of requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RequestKind {
-    /// Take this message.
     Message(Bytes),
-    /// Give these parts of blobs, at most [`MAX_PARTS`] and [`MAX_CHUNK`] bytes of them.
+    /// At most [`MAX_PARTS`] parts, of [`MAX_CHUNK`] bytes in total.
     Blobs(Vec<Part>),
-    /// Give the run's spec, and describe the run.
+    /// The run's spec and description.
     Spec,
-    /// List the peers you know.
+    /// Peer exchange.
     Peers,
-    /// Nothing; the answer shows that everything sent before has left.
+    /// A barrier: its answer shows that everything before it has been sent.
     Flush,
 }
 
-/// The answer to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// Taken.
     Ack,
     /// The parts, in the order of the request; `None` for those the peer does not have.
     Parts(Vec<Option<Bytes>>),
@@ -76,9 +65,9 @@ pub(crate) enum Answer {
     Peers(Bytes),
     /// The peer does not have the spec.
     NotFound,
-    /// The peer has too much to do; try again.
+    /// The peer is overloaded; retry later.
     Busy,
-    /// The peer is not of that run.
+    /// The peer is in another run.
     OtherRun,
 }
 

@@ -1,4 +1,4 @@
-//! Frames read back as they were, and hostile ones cost nothing.
+//! Tests of framing: round trips, pinned bytes and hostile input.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 use super::*;
 use crate::wire::pinned;
 
-/// Gives a few bytes, then would wait for ever; fails the test when it is read any further.
+/// Yields a few bytes, and fails the test on any further read.
 struct Trap<'a>(&'a [u8]);
 
 impl AsyncRead for Trap<'_> {
@@ -77,7 +77,7 @@ async fn the_bytes_of_every_frame_are_pinned() {
 }
 
 #[tokio::test]
-async fn requests_read_back_as_they_were() {
+async fn requests_round_trip() {
     let part = |len| Part { hash: Hash([9; 32]), offset: 0, len };
     let full = RequestKind::Blobs(vec![part(77), part(MAX_CHUNK as u32 - 77)]);
     let full = Request { run: Hash([1; 32]), kind: full };
@@ -89,7 +89,7 @@ async fn requests_read_back_as_they_were() {
 }
 
 #[tokio::test]
-async fn answers_read_back_as_they_were() {
+async fn answers_round_trip() {
     let part = |len| Some(Bytes::from(vec![5; len]));
     let full = Answer::Parts(vec![part(MAX_CHUNK - 7), None, part(7), part(0)]);
     let more = [full, Answer::Parts(Vec::new())];
@@ -142,7 +142,7 @@ async fn too_many_parts_or_bytes_at_once_are_refused() {
 }
 
 #[tokio::test]
-async fn a_cut_or_unknown_frame_is_an_error() {
+async fn a_truncated_or_unknown_frame_is_an_error() {
     let whole = answer_bytes(Answer::Parts(vec![Some(Bytes::from_static(b"abc"))])).await.unwrap();
     for len in 0..whole.len() {
         assert!(read_answer(&mut &whole[..len]).await.is_err());
@@ -152,7 +152,7 @@ async fn a_cut_or_unknown_frame_is_an_error() {
 }
 
 #[tokio::test]
-async fn we_do_not_write_what_others_would_refuse() {
+async fn oversize_frames_are_not_written() {
     let large = Bytes::from(vec![0; MAX_CHUNK + 1]);
     assert!(answer_bytes(Answer::Parts(vec![Some(large.clone())])).await.is_err());
     let request = Request { run: Hash([0; 32]), kind: RequestKind::Message(large) };

@@ -1,6 +1,4 @@
-//! Whatever bytes a peer sends, given to everything that reads them.
-//!
-//! Rule: what reads as a value reads as the same value once it was written again.
+//! Fuzz targets for the wire decoders. Every decoded value must survive a round trip.
 
 use futures::{executor::block_on, io::Cursor};
 
@@ -16,7 +14,7 @@ use crate::wire::{
 /// Messages, lists of peers, descriptions and greetings.
 ///
 /// # Panics
-/// If a reader does, or reads another value from what it has written.
+/// If a decoder panics, or a round trip changes the value.
 pub fn messages(bytes: &[u8]) {
     if let Ok(message) = decode(bytes) {
         let written = encode(&message, MAX_MESSAGE).map(|bytes| decode(&bytes));
@@ -30,17 +28,17 @@ pub fn messages(bytes: &[u8]) {
         let written = encode_about(&about).map(|bytes| decode_about(&bytes));
         assert_eq!(written, Ok(Ok(about)));
     }
-    // What it decides is looked at by the one who reads it.
+    // Only checks for panics.
     let _ = decode_broadcast(bytes);
     if let Some(greeting) = std::str::from_utf8(bytes).ok().and_then(Greeting::parse) {
         assert_eq!(Greeting::parse(&greeting.to_string()), Some(greeting));
     }
 }
 
-/// Requests and answers, as they come on a stream.
+/// Request and answer frames.
 ///
 /// # Panics
-/// If a reader does, or reads another value from what it has written.
+/// If a decoder panics, or a round trip changes the value.
 pub fn frames(bytes: &[u8]) {
     let mut written = Vec::new();
     if let Ok(request) = block_on(read_request(&mut Cursor::new(bytes))) {
@@ -60,7 +58,7 @@ pub fn frames(bytes: &[u8]) {
 
 #[cfg(test)]
 #[path = "../../../tests/fuzz/replay.rs"]
-mod kept;
+mod corpus;
 
 #[cfg(test)]
 mod tests {
@@ -70,11 +68,11 @@ mod tests {
 
     fn replay(name: &str, reader: fn(&[u8])) {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/corpus").join(name);
-        kept::replay(&folder, reader);
+        corpus::replay(&folder, reader);
     }
 
     #[test]
-    fn no_bytes_of_a_peer_do_harm() {
+    fn the_fuzz_corpus_passes() {
         replay("messages", messages);
         replay("frames", frames);
     }

@@ -1,41 +1,34 @@
-//! The greeting of a peer, in `identify`: its version and name, the swarm it belongs to, and the run
-//! it trains.
+//! A peer's greeting, sent as the `identify` agent string: version, name, swarm and run.
 //!
-//! Rule: the text comes from a stranger. It is read word by word, a name is taken only when it
-//! is one that a node of ours could have, and everything else is "not one of us".
+//! Rule: the text is untrusted. A single invalid field rejects the greeting.
 
 use std::fmt;
 
 use ffp2p_proto::Hash;
 
-/// The version of the protocol, which every connection names first; it grows whenever anything on
-/// the wire changes.
+/// Must be incremented whenever the wire format changes.
 pub(crate) const PROTOCOL_VERSION: &str = "/ffp2p/8";
 
-/// Characters of a swarm's name.
 pub(crate) const MAX_SWARM_NAME: usize = 64;
 
-/// Characters of a node's name.
+/// Maximum length of a node's name, in characters.
 pub const MAX_NODE_NAME: usize = 32;
 
-/// Characters of a version.
 const MAX_VERSION: usize = 32;
 
 /// Invisible letters (the Hangul fillers).
 const INVISIBLE: [char; 4] = ['\u{115f}', '\u{1160}', '\u{3164}', '\u{ffa0}'];
 
-/// The introduction of a peer, by its own account.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Greeting {
-    /// The version of its program.
     pub(crate) version: String,
-    /// The name of the node; several may have the same.
+    /// Not necessarily unique.
     pub(crate) name: String,
-    /// The namespace: peers of different ones do not talk.
+    /// Peers of different swarms refuse each other.
     pub(crate) swarm: String,
-    /// The run; `None` for a peer that only looks around.
+    /// `None` during a survey.
     pub(crate) run: Option<Hash>,
-    /// Whether it only looks or exports, and leaves again: nobody lists or misses it.
+    /// Marks a short-lived visitor, which peers neither advertise nor redial.
     pub(crate) visits: bool,
 }
 
@@ -54,7 +47,6 @@ impl fmt::Display for Greeting {
 }
 
 impl Greeting {
-    /// The greeting of a node of this version.
     pub(crate) fn new(name: &str, swarm: &str, run: Option<Hash>) -> Self {
         Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -65,7 +57,7 @@ impl Greeting {
         }
     }
 
-    /// Reads what [`fmt::Display`] writes, of any version of the program.
+    /// Parses the [`fmt::Display`] form, from any version of the program.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let version = version_in(text)?;
         let mut words = text.split(' ').skip(1);
@@ -77,13 +69,12 @@ impl Greeting {
         Some(Self { version, name, swarm, run, visits })
     }
 
-    /// Whether both are of one swarm and one run.
-    pub(crate) fn is_with(&self, other: &Self) -> bool {
+    pub(crate) fn shares_run_with(&self, other: &Self) -> bool {
         (&self.swarm, self.run) == (&other.swarm, other.run)
     }
 }
 
-/// The version of the program in a greeting, whatever else the greeting says.
+/// Extracts the version, even from an otherwise invalid greeting.
 pub(crate) fn version_in(text: &str) -> Option<&str> {
     let version = text.split(' ').next()?.strip_prefix("ffp2p/")?;
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '+');
@@ -105,20 +96,20 @@ pub(crate) fn is_swarm_name(name: &str) -> bool {
 /// Whether `name` may name a node: 1 to [`MAX_NODE_NAME`] letters and digits of any script, dots,
 /// dashes and underscores; nothing invisible, and nothing that moves a terminal's cursor.
 pub fn is_node_name(name: &str) -> bool {
-    (1..=MAX_NODE_NAME).contains(&name.chars().count()) && name.chars().all(is_in_names)
+    (1..=MAX_NODE_NAME).contains(&name.chars().count()) && name.chars().all(is_name_char)
 }
 
-fn is_in_names(c: char) -> bool {
+fn is_name_char(c: char) -> bool {
     (c.is_alphanumeric() && !INVISIBLE.contains(&c)) || matches!(c, '.' | '-' | '_')
 }
 
-/// The name nearest to `text` that a node may have.
+/// Sanitises `text` into a valid node name.
 ///
 /// ```
 /// assert_eq!(ffp2p_net::to_node_name(" my pc"), "my-pc");
 /// ```
 pub fn to_node_name(text: &str) -> String {
-    let kept = |c: char| if is_in_names(c) { c } else { '-' };
+    let kept = |c: char| if is_name_char(c) { c } else { '-' };
     let name: String = text.trim().chars().take(MAX_NODE_NAME).map(kept).collect();
     if name.is_empty() { "node".to_owned() } else { name }
 }
@@ -128,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_greeting_reads_back_as_it_was() {
+    fn a_greeting_round_trips() {
         for run in [None, Some(Hash::of(b"run"))] {
             let greeting = Greeting::new("k\u{fc}che-2", "lab-2", run);
             assert_eq!(Greeting::parse(&greeting.to_string()), Some(greeting));
@@ -150,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_not_one_of_us() {
+    fn malformed_greetings_are_rejected() {
         let long = format!("ffp2p/1 name=n swarm={} run=none", "x".repeat(MAX_SWARM_NAME + 1));
         let long_name = format!("ffp2p/1 name={} swarm=a run=none", "x".repeat(MAX_NODE_NAME + 1));
         let long_version = format!("ffp2p/{} name=n swarm=a run=none", "1".repeat(MAX_VERSION + 1));
@@ -176,19 +167,19 @@ mod tests {
     }
 
     #[test]
-    fn the_version_is_read_where_nothing_else_is() {
+    fn the_version_is_read_from_an_invalid_greeting() {
         assert_eq!(version_in("ffp2p/0.9.1-rc+2 something=new"), Some("0.9.1-rc+2"));
         assert_eq!(version_in("ffp2p/\u{1b}[2J"), None);
         assert_eq!(version_in("kubo/0.20"), None);
     }
 
     #[test]
-    fn runs_and_swarms_make_peers_and_names_do_not() {
+    fn membership_depends_on_swarm_and_run_only() {
         let run = Some(Hash::of(b"run"));
         let own = Greeting::new("attic", "lab", run);
-        assert!(own.is_with(&Greeting::new("kitchen", "lab", run)));
-        assert!(!own.is_with(&Greeting::new("attic", "lab", None)));
-        assert!(!own.is_with(&Greeting::new("attic", "home", run)));
+        assert!(own.shares_run_with(&Greeting::new("kitchen", "lab", run)));
+        assert!(!own.shares_run_with(&Greeting::new("attic", "lab", None)));
+        assert!(!own.shares_run_with(&Greeting::new("attic", "home", run)));
     }
 
     #[test]

@@ -1,11 +1,9 @@
-//! Bounds on everything that comes from a peer.
-//!
-//! Rule: a bound that follows from another one is derived from it here.
+//! Size limits for everything received from peers.
 
-/// Bytes of one encoded message that goes to one peer.
+/// Bytes of an encoded direct message.
 pub(crate) const MAX_MESSAGE: usize = 64 * 1024;
 
-/// Bytes of one encoded message that goes to all: gossip repeats it along every link.
+/// Bytes of an encoded broadcast; smaller, because gossip repeats it on every link.
 pub(crate) const MAX_BROADCAST: usize = 15 * 1024;
 
 /// Bytes that gossip adds to a broadcast: source, key, signature, number and topic.
@@ -14,12 +12,11 @@ const GOSSIP_ENVELOPE: usize = 1024;
 /// Bytes of one gossip frame: the largest broadcast and its envelope.
 pub(crate) const MAX_GOSSIP_FRAME: usize = MAX_BROADCAST + GOSSIP_ENVELOPE;
 
-/// Bytes of a gossip message's name, at most: its source in base 58, a number, and the framing.
+/// Bytes of a gossip message id: its source in base 58, a sequence number and framing.
 const GOSSIP_NAME: usize = 80;
 
-/// Messages that one gossip frame names to peers that may lack them. The default is 5,000: with more
-/// than about 200 messages in the two seconds that it covers, the frame exceeds its bound, and the
-/// receiver hears nothing of the sender's gossip again.
+/// Message ids per IHAVE frame. With the default of 5,000, about 200 messages in two seconds
+/// overflow the frame, and the receiver never gets the sender's gossip again.
 pub(crate) const MAX_GOSSIP_NAMES: usize = 128;
 
 const _: () = assert!(MAX_GOSSIP_NAMES * GOSSIP_NAME + GOSSIP_ENVELOPE <= MAX_GOSSIP_FRAME);
@@ -36,10 +33,10 @@ pub const MAX_SPEC: usize = 64 * 1024;
 /// Bytes of an encoded [`About`](crate::wire::about::About).
 pub(crate) const MAX_ABOUT: usize = 1024;
 
-/// Peers in one answer to a request for peers.
+/// Peers per peer exchange answer.
 pub(crate) const MAX_PEERS_LISTED: usize = 32;
 
-/// Addresses of one peer in such an answer, and addresses of it that are kept.
+/// Addresses listed or stored per peer.
 pub(crate) const MAX_ADDRESSES: usize = 8;
 
 /// Bytes of one address, more than any TCP address needs.

@@ -1,8 +1,7 @@
-//! Messages as bytes, and back.
+//! Message encoding.
 //!
-//! Rule: this is the only file here that knows the encoding. Decoding starts from a slice whose
-//! length was checked, refuses bytes that are left over, and refuses lists beyond their bound, so a
-//! decoded message may be used as it is.
+//! Rule: decoding rejects oversized input, trailing bytes and overlong lists, so callers need no
+//! further size checks.
 
 use ffp2p_proto::{Message, NodeId};
 use libp2p::Multiaddr;
@@ -14,29 +13,19 @@ use crate::wire::limits::{
     MAX_ABOUT, MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_BROADCAST, MAX_MESSAGE, MAX_PEERS_LISTED,
 };
 
-/// Failures to decode or to encode a message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum WireError {
-    /// The bytes do not read as the expected type.
     #[error("not a message of this version: {0}")]
     Malformed(String),
-    /// Some bytes are left over.
     #[error("{0} bytes follow the message")]
     Trailing(usize),
     /// A list is longer than any honest peer would make it.
     #[error("a list in the message is too long")]
     Unbounded,
-    /// A text in it may not be shown.
     #[error("a text in it is too long, or contains invisible characters")]
-    Unsound,
-    /// The encoding is larger than its bound.
+    Unprintable,
     #[error("the message has {size} bytes, at most {max} may be sent")]
-    TooLarge {
-        /// Its size, bytes.
-        size: usize,
-        /// The bound, bytes.
-        max: usize,
-    },
+    TooLarge { size: usize, max: usize },
 }
 
 const FORMAT: bincode::config::Configuration<
@@ -66,17 +55,14 @@ fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
     }
 }
 
-/// The bytes of `message`, at most `max` of them.
 pub(crate) fn encode(message: &Message, max: usize) -> Result<Vec<u8>, WireError> {
     to_bytes(message, max)
 }
 
-/// The message in `bytes`.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Message, WireError> {
     from_bytes(bytes).and_then(bounded)
 }
 
-/// A decoded message, if its lists are within their bounds.
 fn bounded(message: Message) -> Result<Message, WireError> {
     if message.is_bounded() { Ok(message) } else { Err(WireError::Unbounded) }
 }
@@ -89,7 +75,6 @@ pub(crate) fn encode_broadcast(audience: u64, message: &Message) -> Result<Vec<u
     to_bytes(&(audience, message), MAX_BROADCAST)
 }
 
-/// The audience digest and the message in such bytes.
 pub(crate) fn decode_broadcast(bytes: &[u8]) -> Result<(u64, Message), WireError> {
     let (audience, message) = from_bytes(bytes)?;
     Ok((audience, bounded(message)?))
@@ -102,11 +87,9 @@ pub(crate) struct PeerAddresses {
     pub(crate) addresses: Vec<Multiaddr>,
 }
 
-/// [`PeerAddresses`] as they are encoded: an address is its raw bytes, so that one that cannot be
-/// read costs only itself.
+/// The wire form of [`PeerAddresses`]. Addresses are raw bytes, so that an invalid one can be skipped.
 type RawPeers = Vec<(NodeId, Vec<Vec<u8>>)>;
 
-/// The bytes of the answer to a request for peers.
 pub(crate) fn encode_peers(peers: &[PeerAddresses]) -> Result<Vec<u8>, WireError> {
     let raw = |peer: &PeerAddresses| {
         let addresses = peer.addresses.iter().take(MAX_ADDRESSES).map(Multiaddr::to_vec);
@@ -116,7 +99,6 @@ pub(crate) fn encode_peers(peers: &[PeerAddresses]) -> Result<Vec<u8>, WireError
     to_bytes(&raw, MAX_MESSAGE)
 }
 
-/// The peers in such an answer; addresses that cannot be read are left out.
 pub(crate) fn decode_peers(bytes: &[u8]) -> Result<Vec<PeerAddresses>, WireError> {
     let raw: RawPeers = from_bytes(bytes)?;
     if raw.len() > MAX_PEERS_LISTED || raw.iter().any(|(_, list)| list.len() > MAX_ADDRESSES) {
@@ -131,15 +113,14 @@ pub(crate) fn decode_peers(bytes: &[u8]) -> Result<Vec<PeerAddresses>, WireError
     Ok(raw.into_iter().map(peer).collect())
 }
 
-/// The bytes of a description.
 pub(crate) fn encode_about(about: &About) -> Result<Vec<u8>, WireError> {
     to_bytes(about, MAX_ABOUT)
 }
 
-/// The description in such bytes, if every text in it may be shown.
+/// Rejects text that is unsafe to print.
 pub(crate) fn decode_about(bytes: &[u8]) -> Result<About, WireError> {
     let about: About = from_bytes(bytes)?;
-    if about.is_sound() { Ok(about) } else { Err(WireError::Unsound) }
+    if about.is_printable() { Ok(about) } else { Err(WireError::Unprintable) }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The bytes of messages: pinned, bounded, and read back as they were.
+//! Tests of message encoding: round trips, pinned bytes and limits.
 
 use ffp2p_proto::{
     Batch, BatchRun, BlobRef, Change, Checkpoint, Correction, Hash, Heartbeat, Kept, Lease,
@@ -128,7 +128,7 @@ fn about() -> About {
 }
 
 #[test]
-fn every_message_reads_back_as_it_was() {
+fn every_message_round_trips() {
     for message in every_kind() {
         let bytes = encode(&message, MAX_BROADCAST).unwrap();
         assert_eq!(decode(&bytes), Ok(message));
@@ -157,7 +157,7 @@ fn the_bytes_of_descriptions_and_lists_of_peers_are_pinned() {
 }
 
 #[test]
-fn a_cut_message_is_refused() {
+fn a_truncated_message_is_refused() {
     let bytes = encode(&heartbeat(), MAX_BROADCAST).unwrap();
     for len in 0..bytes.len() {
         assert!(decode(&bytes[..len]).is_err(), "{len} of {} bytes were read", bytes.len());
@@ -165,7 +165,7 @@ fn a_cut_message_is_refused() {
 }
 
 #[test]
-fn bytes_left_over_are_refused() {
+fn trailing_bytes_are_refused() {
     let mut bytes = encode(&Message::Goodbye, MAX_BROADCAST).unwrap();
     bytes.push(0);
     assert_eq!(decode(&bytes), Err(WireError::Trailing(1)));
@@ -214,7 +214,7 @@ fn a_message_beyond_the_cap_is_not_sent() {
 }
 
 #[test]
-fn a_description_reads_back_and_unsound_texts_are_refused() {
+fn a_description_round_trips_unless_unprintable() {
     let about = about();
     let bytes = encode_about(&about).unwrap();
     assert_eq!(decode_about(&bytes), Ok(about.clone()));
@@ -224,7 +224,7 @@ fn a_description_reads_back_and_unsound_texts_are_refused() {
     }
     let bell = About { node: "at\u{7}tic".to_owned(), ..about.clone() };
     let bytes = to_bytes(&bell, MAX_MESSAGE).unwrap();
-    assert_eq!(decode_about(&bytes), Err(WireError::Unsound));
+    assert_eq!(decode_about(&bytes), Err(WireError::Unprintable));
     let long = About { node: "x".repeat(MAX_ABOUT), ..about };
     assert!(matches!(encode_about(&long), Err(WireError::TooLarge { max: MAX_ABOUT, .. })));
 }

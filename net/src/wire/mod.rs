@@ -1,7 +1,6 @@
-//! Everything that is said to a peer or by it, as bytes and back.
+//! The wire formats, one per file.
 //!
-//! Rule: bytes come from strangers. Each format has one file, which compares a length with its
-//! bound before it allocates, and gives out only values that may be used as they are.
+//! Rule: all input is untrusted. Decoders check lengths before allocating and return only validated values.
 
 pub(crate) mod about;
 pub(crate) mod frames;

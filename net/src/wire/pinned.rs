@@ -1,7 +1,6 @@
-//! Fixtures of bytes that other nodes read.
+//! Golden files for the wire formats.
 //!
-//! Rule: the files in `tests/fixtures` change on purpose only, and then the version of the protocol
-//! that they belong to changes, too.
+//! Rule: changing a file in `tests/fixtures` requires a new protocol version.
 
 use std::fmt::Write as _;
 use std::path::Path;
