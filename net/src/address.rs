@@ -1,7 +1,7 @@
-//! Addresses as users write and read them, and which of them can be dialed.
+//! Parses, formats and filters network addresses.
 //!
-//! Rule: an address is read once, at the start, so that a typing error is reported at once; a host
-//! name is looked up at every attempt, because its addresses may change. Users are shown `IP:PORT`.
+//! Addresses are parsed at startup, so typos are reported at once. Host names are resolved on every
+//! attempt, because their addresses may change.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -10,18 +10,17 @@ use libp2p::multiaddr::Protocol;
 
 use crate::wire::limits::MAX_ADDRESS_BYTES;
 
-/// Addresses of one host name that are tried.
+/// Maximum addresses tried per host name.
 const MAX_RESOLVED: usize = 8;
 
-/// Bytes of a host name, the longest that DNS allows.
+/// The limit of DNS, in bytes.
 const MAX_HOST_NAME: usize = 253;
 
-/// Somewhere to dial.
+/// A dial target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
-    /// An address.
     Address(Multiaddr),
-    /// A host name and port, to be looked up first.
+    /// A host name and port, still to be resolved.
     Name(String),
 }
 
@@ -77,7 +76,7 @@ pub fn parse_listen(text: &str) -> Option<SocketAddr> {
     }
 }
 
-/// The addresses behind a name, IPv4 first.
+/// Resolves a host name, IPv4 addresses first.
 pub(crate) async fn resolve(name: &str) -> Result<Vec<Multiaddr>, String> {
     let found = tokio::net::lookup_host(name)
         .await
@@ -94,7 +93,6 @@ pub(crate) fn tcp(address: SocketAddr) -> Multiaddr {
     Multiaddr::from(address.ip()).with(Protocol::Tcp(address.port()))
 }
 
-/// IP and port of an address that has them.
 pub(crate) fn socket(address: &Multiaddr) -> Option<SocketAddr> {
     let mut parts = address.iter();
     match (parts.next()?, parts.next()?) {
@@ -109,18 +107,17 @@ pub(crate) fn without_id(address: Multiaddr) -> Option<Multiaddr> {
     socket(&address).map(tcp)
 }
 
-/// An address as users see it.
+/// Formats an address as `IP:PORT`.
 pub(crate) fn shown(address: &Multiaddr) -> String {
     socket(address).map_or_else(|| address.to_string(), |at| at.to_string())
 }
 
-/// Whether an address from a peer can be dialed from here at all.
+/// Whether an address received from a peer is a valid unicast TCP address.
 pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
     let mut parts = address.iter();
     let host = match parts.next() {
         Some(Protocol::Ip4(ip)) => !ip.is_unspecified() && !ip.is_multicast(),
-        // Multicast DNS over IPv6 also hears answers over IPv4, and lists their senders' addresses
-        // as mapped ones.
+        // mDNS over IPv6 also receives IPv4 responses, and reports their senders as mapped addresses.
         Some(Protocol::Ip6(ip)) => {
             !ip.is_unspecified() && !ip.is_multicast() && ip.to_ipv4_mapped().is_none()
         }
@@ -131,13 +128,11 @@ pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
     host && port && rest && address.len() <= MAX_ADDRESS_BYTES
 }
 
-/// Whether an address leads back to the host it is dialed from.
 pub(crate) fn is_loopback(address: &Multiaddr) -> bool {
     socket(address).is_some_and(|at| at.ip().is_loopback())
 }
 
-/// Whether an address means something on its own link only. Those of IPv4 (169.254.0.0/16) need no
-/// special care.
+/// IPv6 only: link-local IPv4 addresses (169.254.0.0/16) need no special handling.
 pub(crate) fn is_link_local(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
 }
@@ -147,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_users_write_is_understood() {
+    fn every_address_form_is_parsed() {
         let address = |text: &str| Some(Target::Address(text.parse().unwrap()));
         let name = |text: &str| Some(Target::Name(text.to_owned()));
         let id = "12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5";
@@ -164,14 +159,14 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_dialed_is_refused() {
+    fn malformed_addresses_are_rejected() {
         for text in ["", "lab", "lab:", ":1", "lab:0", "lab:70000", "a b:1", "/ip4/1.2.3.4/udp/1"] {
             assert_eq!(parse(text), None, "{text:?}");
         }
     }
 
     #[test]
-    fn what_is_shown_is_what_users_write() {
+    fn formatting_round_trips() {
         for text in ["10.0.0.1:4477", "[fd00::1]:4477"] {
             let Some(Target::Address(address)) = parse(text) else { panic!("{text}") };
             assert_eq!(shown(&address), text);
@@ -181,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_leads_somewhere_is_dialable() {
+    fn only_unicast_tcp_addresses_are_dialable() {
         let id = "12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5";
         let dialable = |text: &str| is_dialable(&text.parse().unwrap());
         assert!(dialable("/ip4/10.0.0.1/tcp/4477"));
@@ -202,7 +197,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_name_leads_to_addresses() {
+    async fn a_host_name_resolves() {
         let found = resolve("localhost:4001").await.unwrap();
         assert!(found.iter().all(is_loopback));
     }

@@ -1,7 +1,4 @@
-//! Settings of a node's network, and the run it trains.
-//!
-//! Rule: nothing here is guessed. What is left empty is not tried, and the report of a lonely
-//! node says so.
+//! A node's network settings. A discovery mechanism that is not configured is not used.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -21,36 +18,36 @@ use crate::wire::about::AboutData;
 use crate::wire::greeting::{is_node_name, is_swarm_name};
 use crate::wire::limits::MAX_SPEC;
 
-/// Settings by which a node is found, and by which it keeps peers.
+/// Settings for listening, discovery and access control.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The node's name ([`is_node_name`]).
     pub name: String,
-    /// The namespace: only peers that name the same one are kept.
+    /// The namespace: only peers in the same swarm stay connected.
     pub swarm: String,
-    /// The run; `None` for a peer that looks around and does not know one yet.
+    /// The run; `None` for a node that is still looking for one.
     pub run: Option<RunInfo>,
-    /// Whether this peer only looks or exports, and leaves again: others neither list nor miss it.
+    /// Marks a short-lived visitor, such as an export. Peers neither advertise nor redial it.
     pub visits: bool,
     /// The addresses to listen on.
     pub listen: Listen,
     /// Peers to dial: `HOST:PORT`, `IP:PORT`, or a multiaddr with or without `/p2p/ID`.
     pub peers: Vec<String>,
-    /// Whether to announce and look by multicast DNS.
+    /// Whether to use multicast DNS.
     pub mdns: bool,
     /// A folder in which the nodes of one host find each other.
     pub rendezvous: Option<PathBuf>,
-    /// Time at the start in which peers that were found are left to dial first, to see whether they can.
+    /// Delay before discovered peers are dialed, to test whether they can connect to this node.
     pub patience: Duration,
-    /// A file with the addresses of peers seen earlier.
+    /// The address book: a file with the addresses of earlier peers.
     pub remembered: Option<PathBuf>,
-    /// The secret that every node of the swarm has; without one anybody may come.
+    /// The swarm's shared secret. Without one, anybody may connect.
     pub secret: Option<Secret>,
     /// The machine that the node runs on.
     pub machine: Machine,
-    /// The machines that may come; any where there is no list.
+    /// The allow list; `None` admits every machine.
     pub allowed: Option<Allowed>,
-    /// Mbit/s that the node receives at most, and as many that it sends.
+    /// Bandwidth limit in each direction, in Mbit/s.
     pub limit_mbit: Option<u32>,
 }
 
@@ -79,28 +76,27 @@ impl Default for Config {
 /// Addresses to listen on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Listen {
-    /// Every interface, over IPv4 and IPv6 as far as the host has them, on this port, or any free
-    /// one if it is taken.
+    /// Every IPv4 and IPv6 interface, on this port or, if it is taken, on a free one.
     Everywhere(u16),
-    /// These addresses, each of which must open; port 0 is any free one.
+    /// Exactly these addresses; all must bind. Port 0 picks a free port.
     At(Vec<SocketAddr>),
 }
 
 /// The run a node trains.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunInfo {
-    /// Its name.
+    /// The run id.
     pub id: Hash,
     /// Its canonical spec, at most [`MAX_SPEC`] bytes, given to every peer that asks.
     pub spec: Bytes,
-    /// The name that somebody gave it ([`is_node_name`]).
+    /// Its display name ([`is_node_name`]).
     pub name: Option<String>,
     /// This node's data set, described to every peer that asks.
     pub data: Option<AboutData>,
 }
 
 impl Config {
-    /// Refuses settings with which no node could start, before anything is made for it.
+    /// Validates the settings, without side effects.
     ///
     /// # Errors
     /// The first setting that cannot be used; the error says what to do.
@@ -108,7 +104,7 @@ impl Config {
         self.targets().map(drop)
     }
 
-    /// The peers to dial, each with its text, of a config that can be used.
+    /// Validates the settings and parses the peer addresses, each paired with its original text.
     pub(crate) fn targets(&self) -> Result<Vec<(String, Target)>, StartError> {
         if !is_swarm_name(&self.swarm) {
             return Err(StartError::SwarmName(self.swarm.clone()));
@@ -126,7 +122,6 @@ impl Config {
     }
 }
 
-/// Reads the address of a peer.
 fn target(text: &str) -> Result<(String, Target), StartError> {
     let can_be = |target: &Target| match target {
         Target::Address(address) => is_dialable(address),
@@ -143,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn as_many_peers_as_the_error_says_can_be_given() {
+    fn the_number_of_given_peers_is_limited() {
         let with =
             |count| Config { peers: vec!["lab:4477".to_owned(); count], ..Config::default() };
         with(MAX_GIVEN).check().unwrap();

@@ -1,12 +1,7 @@
-//! The duties of a node, and the dispatch of everything that comes from the network.
+//! Routes commands and network events to the node's duties.
 //!
-//! Rule: a duty keeps its state to itself, and gets what it needs for one call as arguments. Only this
-//! file knows them all: where an event concerns several of them, they are called here, one after the
-//! other.
-//!
-//! The way of a request of a peer: `on_swarm`, `on_behaviour`, `on_requests`, [`Inbound`], which
-//! answers it. The way of a request of ours: `on_command`, [`Outbound`]; its answer comes by
-//! `on_requests`, too, and goes back to [`Outbound`].
+//! Each duty owns its state and gets anything else as arguments. Peers' requests go to [`Inbound`];
+//! our requests and their answers go to [`Outbound`].
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -38,22 +33,21 @@ use crate::exchange::inbound::Inbound;
 use crate::exchange::outbound::Outbound;
 use crate::handle::Command;
 use crate::io::behaviour::BehaviourEvent;
-use crate::io::{Done, Io};
+use crate::io::{Io, WorkResult};
 use crate::paths::Paths;
 use crate::wire::frames::{Answer, Request};
 use crate::wire::messages::PeerAddresses;
 use crate::wire::node_id::peer_id;
 
-/// Interval of everything that only time brings. Each tick wakes the whole swarm.
+/// Timer resolution. Each tick wakes the whole swarm.
 pub(crate) const TICK: Duration = Duration::from_millis(250);
 
-/// Interval of the requests to one member for the peers it knows.
+/// Interval of peer exchange.
 const ASK_FOR_PEERS: Duration = Duration::from_secs(3);
 
-/// Interval of saving new addresses.
+/// Interval of saving the address book.
 const SAVE_ADDRESSES: Duration = Duration::from_secs(10);
 
-/// The duties, each of which owns its state, and the ends through which they act.
 pub(crate) struct Duties {
     pub(crate) io: Io,
     pub(crate) listening: Listening,
@@ -70,7 +64,7 @@ pub(crate) struct Duties {
 }
 
 impl Duties {
-    /// Carries out commands; the parts of all blobs to be fetched from one peer are requested at once.
+    /// Executes commands, batching the blob requests to each peer.
     pub(crate) fn on_commands(&mut self, batch: &mut Vec<Command>) {
         let mut sources = BTreeSet::new();
         for command in batch.drain(..) {
@@ -102,13 +96,12 @@ impl Duties {
                 self.io.work.spawn_blocking(move || {
                     // The caller may have stopped waiting.
                     drop(reply.send(with_echo(report)));
-                    Done::Events(Vec::new())
+                    WorkResult::Events(Vec::new())
                 });
             }
         }
     }
 
-    /// Takes in whatever comes from the network.
     #[expect(clippy::wildcard_enum_match_arm, reason = "libp2p may add events at any time")]
     pub(crate) fn on_swarm(&mut self, event: SwarmEvent<BehaviourEvent>) {
         match event {
@@ -167,7 +160,6 @@ impl Duties {
         }
     }
 
-    /// Requests of peers go to [`Inbound`], the answers to ours to [`Outbound`].
     fn on_requests(&mut self, event: request_response::Event<Request, Answer>) {
         use request_response::{Event, Message};
         if let Event::Message { peer, .. } = &event {
@@ -236,15 +228,13 @@ impl Duties {
         }
     }
 
-    /// Announces a member to the owner as soon as it can be talked to.
     fn announce(&mut self, id: &PeerId, now: Instant) {
         if self.connections.announce(&mut self.io, id, now) {
             self.search.found();
         }
     }
 
-    /// Closes every connection with a peer, and considers it gone at once: a dead link may need
-    /// long to admit it.
+    /// Disconnects a peer and treats it as gone at once: closing a dead link can take long.
     fn close(&mut self, id: PeerId) {
         self.io.disconnect(id);
         self.on_gone(&id);
@@ -266,7 +256,7 @@ impl Duties {
         }
     }
 
-    /// The addresses at which the node can be reached are known, or have changed.
+    /// Publishes new or changed listen addresses.
     pub(crate) fn on_listening(&mut self) {
         let here: Vec<_> = self.io.swarm.listeners().cloned().collect();
         self.dialer.listening(here.clone());
@@ -285,7 +275,7 @@ impl Duties {
         self.dial_due(now);
     }
 
-    /// Takes in a look at the rendezvous folder.
+    /// Handles a scan of the rendezvous folder.
     pub(crate) fn on_neighbours(&mut self, entries: Vec<Entry>) {
         let now = Instant::now();
         let swarm = &self.connections.peers().own().swarm;
@@ -326,17 +316,19 @@ impl Duties {
         }
     }
 
-    /// Takes in the result of work outside the event loop.
-    pub(crate) fn on_done(&mut self, done: Result<Done, JoinError>) {
+    /// Handles the result of background work.
+    pub(crate) fn on_done(&mut self, done: Result<WorkResult, JoinError>) {
         match done {
-            Ok(Done::Answer(to, channel, answer)) => self.io.respond(to, channel, answer),
-            Ok(Done::Events(events)) => events.into_iter().for_each(|event| self.io.emit(event)),
-            Ok(Done::Resolved(index, addresses)) => {
+            Ok(WorkResult::Answer(to, channel, answer)) => self.io.respond(to, channel, answer),
+            Ok(WorkResult::Events(events)) => {
+                events.into_iter().for_each(|event| self.io.emit(event))
+            }
+            Ok(WorkResult::Resolved(index, addresses)) => {
                 let peers = self.connections.peers();
                 self.dialer.on_resolved(&mut self.io, peers, index, addresses);
             }
-            Ok(Done::Saved(Ok(()))) => {}
-            Ok(Done::Saved(Err(error))) => {
+            Ok(WorkResult::Saved(Ok(()))) => {}
+            Ok(WorkResult::Saved(Err(error))) => {
                 tracing::warn!("the addresses of peers cannot be saved: {error}");
             }
             // A blob source panicked: the peer that asked sees a failed request.
@@ -344,7 +336,7 @@ impl Duties {
         }
     }
 
-    /// Does what is due by time alone.
+    /// Runs the periodic work.
     pub(crate) fn on_tick(&mut self, ticks: u32, now: Instant) {
         for id in self.connections.peers().ids() {
             self.announce(&id, now);
@@ -367,20 +359,19 @@ impl Duties {
         if self.search.should_report_alone(now) {
             let report = self.report();
             self.io.work.spawn_blocking(move || {
-                Done::Events(vec![Event::Alone(Box::new(with_echo(report)))])
+                WorkResult::Events(vec![Event::Alone(Box::new(with_echo(report)))])
             });
         }
     }
 
-    /// Saves the addresses of peers, if they changed.
     pub(crate) fn save_addresses(&mut self) {
         if let Some(save) = self.discovery.save_addresses(self.connections.peers()) {
-            self.io.work.spawn_blocking(move || Done::Saved(save()));
+            self.io.work.spawn_blocking(move || WorkResult::Saved(save()));
         }
     }
 }
 
-/// The number of the round that begins at this tick, if one of this interval does.
+/// The round number, if this tick starts a new `interval`.
 fn round(ticks: u32, interval: Duration) -> Option<u32> {
     let each = u32::try_from(interval.as_millis() / TICK.as_millis()).unwrap_or(u32::MAX);
     ticks.is_multiple_of(each).then_some(ticks / each)

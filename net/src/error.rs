@@ -1,6 +1,4 @@
-//! Everything that can go wrong, one type per operation.
-//!
-//! Rule: every text names the thing that failed and what the user can do about it.
+//! Error types, one per operation.
 
 use std::io;
 use std::net::SocketAddr;
@@ -25,15 +23,15 @@ pub enum StartError {
     /// The spec is too long.
     #[error("the run's spec has {0} bytes, at most {max} can be shared: shorten it", max = MAX_SPEC)]
     SpecTooLarge(usize),
-    /// An address to dial cannot be read.
+    /// A peer address cannot be parsed.
     #[error(
         "cannot read the peer address \"{0}\": write HOST:PORT or IP:PORT, and [IP]:PORT for IPv6"
     )]
     PeerAddress(String),
-    /// More addresses to dial are given than are kept.
+    /// There are too many peer addresses.
     #[error("{0} peer addresses are given, at most {max}: name a few, the others are found through them", max = MAX_GIVEN)]
     TooManyPeers(usize),
-    /// An address cannot be listened on.
+    /// A listen address cannot be bound.
     #[error("cannot listen on {address}: {why}")]
     Listen {
         /// The address.
@@ -41,7 +39,7 @@ pub enum StartError {
         /// The cause, and advice.
         why: String,
     },
-    /// Nothing can be listened on: every interface is down.
+    /// Every interface is down.
     #[error(
         "no network interface is up, not even loopback: connect the machine, or switch one on \
          (`ip link set lo up` is enough for nodes of this host)"
@@ -50,7 +48,7 @@ pub enum StartError {
     /// The transport or the protocols could not be set up.
     #[error("cannot set up the network: {0}")]
     Setup(String),
-    /// The rendezvous folder or the file of remembered peers cannot be used.
+    /// The rendezvous folder or the address book cannot be used.
     #[error("cannot use {path}: {source}; choose another place or remove it")]
     Storage {
         /// The file or folder.
@@ -60,7 +58,7 @@ pub enum StartError {
     },
 }
 
-/// Advice for when a listening socket does not open.
+/// Advice for bind errors.
 const ADVICE: [(io::ErrorKind, &str); 4] = [
     (
         io::ErrorKind::AddrInUse,
@@ -82,13 +80,13 @@ impl StartError {
         Self::Listen { address, why: format!("{}: {advice}", plain(error)) }
     }
 
-    /// No family of addresses can be listened on, not even with any free port.
+    /// No port can be bound for either IP version.
     pub(crate) fn no_listener(error: io::Error) -> Self {
         Self::Setup(format!("no port can be opened: {}", plain(&error)))
     }
 }
 
-/// An error of the system in few words.
+/// Formats a system error in lower case, without its code.
 pub(crate) fn plain(error: &dyn std::error::Error) -> String {
     let text = error.to_string();
     let text = text.split(" (os error").next().unwrap_or_default();
@@ -100,7 +98,7 @@ pub(crate) fn plain(error: &dyn std::error::Error) -> String {
     first.chain(letters).collect()
 }
 
-/// The reason why a peer was not reached: the innermost error, in few words.
+/// Formats the root cause of a failed dial.
 pub(crate) fn unreached(mut error: &(dyn std::error::Error + 'static)) -> String {
     while let Some(source) = error.source() {
         error = source;
@@ -135,13 +133,13 @@ pub enum FetchError {
     /// The peer trains another run.
     #[error("the peer is of another run")]
     OtherRun,
-    /// The blob claims to be larger than any may be.
+    /// The announced size exceeds the limit.
     #[error("{0} bytes are claimed, more than any blob may have")]
     TooLarge(u64),
-    /// The bytes have another hash.
+    /// The bytes do not match the hash.
     #[error("the peer sent bytes with another hash; do not ask it again")]
     WrongBytes,
-    /// Too many fetches are under way here, or the peer has too much to do.
+    /// This node or the peer is overloaded.
     #[error("too many fetches at once; ask again later")]
     Busy,
     /// The transfer failed, twice.

@@ -1,7 +1,7 @@
-//! Events of the network for its owner.
+//! Network events for the application.
 //!
-//! Rule: the sender of a message is known from its key, never from what the message claims; and every
-//! fetch that was asked for ends in exactly one [`Event::Fetched`] or [`Event::FetchFailed`].
+//! Rule: a sender is identified by its key, never by a message's content. Every fetch ends in
+//! exactly one [`Event::Fetched`] or [`Event::FetchFailed`].
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -13,42 +13,41 @@ use crate::door::kept_out::Rejection;
 use crate::door::refusal::Refusal;
 use crate::error::FetchError;
 
-/// One thing that happened.
+/// A network event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "most events are messages")]
 pub enum Event {
-    /// Other machines can reach the node at these addresses, the likeliest first; loopback only if
-    /// there is nothing else. Said when the node is up, and again when it changes.
+    /// The listen addresses, most likely reachable first; loopback only if there is no other.
+    /// Emitted at startup and on every change.
     Listening(Vec<SocketAddr>),
-    /// A peer of the same swarm introduced itself; before the first [`Event::Connected`] and
-    /// [`Event::OtherRun`] of a connection.
+    /// A peer of this swarm sent its greeting. Precedes [`Event::Connected`] and [`Event::OtherRun`].
     Greeted {
         /// The peer.
         peer: NodeId,
-        /// Its name; several may have the same.
+        /// Its name, which need not be unique.
         name: String,
     },
-    /// A peer of the same run can be talked to.
+    /// A peer of this run has connected.
     Connected(NodeId),
-    /// It cannot any more.
+    /// A peer of this run has disconnected.
     Disconnected(NodeId),
     /// A peer of the same run sent a message.
     Received {
         /// The peer, authenticated.
         from: NodeId,
-        /// The message; every list in it keeps its bound.
+        /// The message, with its list lengths checked.
         message: Message,
     },
-    /// A blob is here; its hash and size are verified.
+    /// A blob has arrived; its hash and size are verified.
     Fetched {
-        /// Its name.
+        /// Its hash and size.
         blob: BlobRef,
         /// Its bytes.
         bytes: Bytes,
     },
-    /// A blob did not come.
+    /// A fetch has failed.
     FetchFailed {
-        /// Its name.
+        /// The blob's hash.
         hash: Hash,
         /// The peer that was asked.
         from: NodeId,
@@ -64,7 +63,7 @@ pub enum Event {
         /// The version of its program.
         version: String,
     },
-    /// A given address leads nowhere, and is still tried; said once for each cause.
+    /// A configured peer address is unreachable and will be retried. Emitted once per cause.
     NotReached {
         /// The address as it was given.
         address: String,
@@ -78,19 +77,18 @@ pub enum Event {
         /// The cause.
         reason: Refusal,
     },
-    /// A node and this one do not let each other in; said once for each address and cause.
+    /// Either side rejected a handshake. Emitted once per address and cause.
     KeptOut {
-        /// Where it is: with its port, if it was dialed.
+        /// The remote address, with its port if it was dialed.
         at: String,
         /// The cause.
         why: Rejection,
     },
-    /// A node elsewhere says that it runs on this machine: the identity was copied. Said once for each
-    /// address.
+    /// Another machine has this machine's identity. Emitted once per address.
     CopiedIdentity {
-        /// Where it is.
+        /// The remote address.
         at: IpAddr,
     },
-    /// No peer of the same run was found so far; said once each time the node is alone.
+    /// No peer of this run has been found. Emitted once each time the node is alone.
     Alone(Box<Report>),
 }

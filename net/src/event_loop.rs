@@ -1,7 +1,7 @@
-//! The one task that owns the swarm.
+//! The task that owns the swarm.
 //!
-//! Rule: one `select!`, one named method per arm, and no arm waits for anything: what takes time
-//! (files, names, hashes, the owner's blobs) is work outside the loop, and its end is one more event.
+//! Rule: no `select!` arm blocks. File access, name resolution, hashing and blob reads run as
+//! background work, whose result is another event.
 
 use std::time::Duration;
 
@@ -12,17 +12,17 @@ use crate::connection::listening::EarlyEvents;
 use crate::dispatch::{Duties, TICK};
 use crate::handle::Commands;
 
-/// Commands that are taken at once.
+/// Maximum commands per batch.
 const MAX_COMMANDS: usize = 64;
 
-/// The longest wait for messages to leave, at the end.
+/// Shutdown timeout for flushing messages.
 const FLUSH: Duration = Duration::from_millis(700);
 
-/// The longest wait for the connections to close, and then for work outside the loop, at the end.
+/// Shutdown timeout for closing connections, and again for background work.
 const CLOSE: Duration = Duration::from_millis(300);
 
-/// Takes in the events that came while the node opened its sockets. The future it returns runs until
-/// it is told to stop, or nobody is left who could tell it.
+/// Handles the startup events and returns the loop, which runs until it is stopped or all handles
+/// are dropped.
 pub(crate) fn run(
     mut duties: Duties,
     mut commands: Commands,
@@ -36,7 +36,6 @@ pub(crate) fn run(
     }
 }
 
-/// The loop.
 async fn work(duties: &mut Duties, commands: &mut Commands) {
     let mut batch = Vec::new();
     let mut tick = tokio::time::interval(TICK);
@@ -62,15 +61,14 @@ async fn work(duties: &mut Duties, commands: &mut Commands) {
             }
         }
     }
-    // Commands that were given before the end was asked for are still in the queue.
+    // Drain the commands queued before the stop request.
     while let Ok(command) = commands.queue.try_recv() {
         batch.push(command);
     }
     duties.on_commands(&mut batch);
 }
 
-/// Lets messages leave, closes every connection, removes this node's traces, and waits for the work
-/// that was begun.
+/// Flushes messages, closes connections, removes the rendezvous file and joins background work.
 async fn finish(mut duties: Duties) {
     duties.save_addresses();
     duties.outbound.flush(&mut duties.io, duties.connections.peers());

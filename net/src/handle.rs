@@ -1,7 +1,7 @@
-//! The owner's end of the network.
+//! The application's handle to the event loop.
 //!
-//! Rule: nothing here waits for the network, except where the documentation says so. What cannot be
-//! queued is counted and logged, and a fetch that cannot be queued is still reported.
+//! Only async methods wait. Commands that overflow the queue are dropped and logged, and a dropped
+//! fetch is still reported as failed.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,13 +17,11 @@ use crate::exchange::outbound::SpecReply;
 use crate::io::counters::{Counters, Link, Traffic};
 use crate::wire::about::{Described, Progress};
 
-/// Commands that wait for the event loop.
 const COMMAND_QUEUE: usize = 4096;
 
 /// Fetches that found the queue full and wait to be reported as failed.
 const MAX_LOST_FETCHES: usize = 4096;
 
-/// Requests of the owner to the event loop.
 #[derive(Debug)]
 pub(crate) enum Command {
     Broadcast(Message),
@@ -72,15 +70,15 @@ impl Shared {
 #[derive(Debug)]
 pub(crate) struct Commands {
     pub(crate) queue: mpsc::Receiver<Command>,
-    /// Apart from the commands, so that a node whose events nobody reads still ends.
+    /// A separate channel, so that the node stops even under back-pressure.
     pub(crate) stop: mpsc::Receiver<()>,
     pub(crate) shared: Arc<Shared>,
 }
 
-/// The task that runs the event loop; `None` once its end was noted.
+/// The event loop's task; `None` once it has been joined.
 type Task = Arc<tokio::sync::Mutex<Option<JoinHandle<()>>>>;
 
-/// Talks to the event loop; clone it freely. The loop ends when the last one is dropped.
+/// A cloneable handle to the event loop, which ends when the last handle is dropped.
 #[derive(Clone, Debug)]
 pub struct Handle {
     id: NodeId,
@@ -91,7 +89,7 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// Starts the task that `task` makes for the other end of the new handle.
+    /// Creates a handle, and passes its receiving end to `task`.
     pub(crate) fn start(
         id: NodeId,
         counters: Arc<Counters>,
@@ -104,7 +102,7 @@ impl Handle {
         Self { id, commands, stop, shared, task: Arc::new(Some(task).into()) }
     }
 
-    /// This node's name.
+    /// This node's id.
     pub fn id(&self) -> NodeId {
         self.id
     }
@@ -131,7 +129,7 @@ impl Handle {
         self.queue(Command::Disconnect(peer));
     }
 
-    /// Tells peers that ask from now on how far the run is.
+    /// Sets the progress that is reported to peers.
     pub fn describe(&self, progress: Progress) {
         self.queue(Command::Describe(progress));
     }
@@ -141,7 +139,7 @@ impl Handle {
         self.shared.counters.traffic()
     }
 
-    /// The connected peers, and what was exchanged with each.
+    /// Traffic statistics for each connected peer.
     pub fn links(&self) -> Vec<(NodeId, Link)> {
         self.shared.counters.links()
     }
@@ -166,9 +164,8 @@ impl Handle {
         answer.await.ok()
     }
 
-    /// Waits until every message has left, every connection is closed, this node's file in the
-    /// rendezvous folder is removed, and the network's task has ended. Each of these has a time limit;
-    /// together they take seconds at most. A task that ended by a panic is logged as an error.
+    /// Flushes messages, closes connections, removes the rendezvous file and joins the event loop.
+    /// Every step has a timeout, so this takes seconds at most. A panic in the loop is logged.
     pub async fn shutdown(self) {
         // An error means that the loop has ended already.
         let _ = self.stop.send(()).await;
@@ -224,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn shutdown_waits_for_the_end_of_the_task_also_of_a_second_handle() {
+    async fn shutdown_waits_for_the_task_on_every_handle() {
         let ended = Arc::new(AtomicU64::new(0));
         let task = Arc::clone(&ended);
         let handle = handle(|mut commands| {

@@ -1,25 +1,17 @@
-//! The network shell of `ffp2p`: bytes and peers over libp2p.
+//! The network layer of `ffp2p`, built on libp2p.
 //!
-//! [`spawn`] starts a node and gives back a [`Handle`], with which messages are sent and blobs
-//! fetched, and a queue of [`Event`]s. One task owns the swarm; nothing in the handle waits for the
-//! network except where it says so.
+//! [`spawn`] starts a node. It returns a [`Handle`] for sending messages and fetching blobs, and a
+//! queue of [`Event`]s. This package authenticates, bounds and verifies what it receives.
+//! `ffp2p-proto` decides on placement, trust and liveness.
 //!
-//! Rule: only transport. Who trains what, whom to believe and when a silent peer is gone is
-//! decided in `ffp2p-proto`; here everything is authenticated, bounded and verified, and then
-//! passed to the owner.
-//!
-//! The map:
-//!
-//! - `config`, `handle`, `event`, `error` and `survey` are what callers see.
-//! - `discovery` finds peers, and reports what was tried.
-//! - `diagnosis` finds out why nodes do not meet.
-//! - `door` is the handshake: the secret, and which machines may come.
-//! - `connection` listens, dials, and knows who is connected.
+//! - `config`, `handle`, `event`, `error` and `survey` are the public interface.
+//! - `discovery` finds peers, and `diagnosis` explains why nodes cannot connect.
+//! - `access` is the handshake: secret, machine identity and allow list.
+//! - `connection` listens, dials and tracks connected peers.
 //! - `paths` keeps each connection on the fastest link.
-//! - `exchange` sends and answers requests, and fetches blobs.
-//! - `wire` makes bytes of it all and reads them.
-//! - `io` is libp2p and the queue to the owner.
-//! - `dispatch` gives each event to the duty that it concerns; `event_loop` is the task.
+//! - `exchange` handles requests, broadcasts and blobs; `wire` encodes them.
+//! - `io` wraps libp2p and the event queue.
+//! - `event_loop` owns the swarm, and `dispatch` routes its events.
 
 mod address;
 pub mod atomic_file;

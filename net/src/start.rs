@@ -1,7 +1,4 @@
-//! From a [`Config`] to a node that can be reached.
-//!
-//! Rule: every mistake of the user is reported here, before anything runs: a node that started
-//! listens on every address of its settings.
+//! Starts a node from a [`Config`]. All configuration errors surface here, before the event loop runs.
 
 use std::sync::Arc;
 
@@ -37,8 +34,7 @@ use crate::wire::node_id;
 
 /// Starts a node: a fresh identity, listening, looking for peers.
 ///
-/// The events must be read; while nobody reads them, messages are dropped first, and at last the
-/// network is not read either.
+/// The caller must read the events. Otherwise messages are dropped, and eventually the network stalls.
 ///
 /// ```
 /// use ffp2p_net::{Config, Event, Listen, NoBlobs, spawn};

@@ -1,7 +1,6 @@
-//! A look around: which runs are being trained here?
+//! Lists the runs on the network without joining any.
 //!
-//! Rule: a survey takes part in nothing. It connects as a peer without a run, asks one peer of each
-//! run for the spec, and leaves. The caller checks whether a spec has the hash that is its run id.
+//! The specs are unverified: the caller checks each against its run id.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,36 +19,35 @@ use crate::handle::Handle;
 use crate::start::spawn;
 use crate::wire::about::{About, Described};
 
-/// Runs in one result.
 const MAX_FOUND: usize = 64;
 
-/// Time for a peer that was heard of to say what it trains, after the time for looking is over: it may be busy.
-const ANSWERING: Duration = Duration::from_secs(6);
+/// Extra time for a discovered but busy peer to describe its run.
+const ANSWER_GRACE: Duration = Duration::from_secs(6);
 
 /// A run that is being trained.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// Its name, as the peer says.
+    /// The run id that the peer claims.
     pub run: Hash,
-    /// Its spec, as the peer says; not verified.
+    /// The spec; not verified.
     pub spec: Bytes,
     /// A peer that trains it.
     pub peer: NodeId,
-    /// The description by that peer.
+    /// That peer's description of the run.
     pub about: Option<About>,
 }
 
-/// What was found by looking around.
+/// The result of a survey.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survey {
     /// The runs, each as one peer describes it.
     pub runs: Vec<Found>,
-    /// Where nodes are that have another secret, or one at all: nothing else is known of them.
+    /// Addresses of nodes whose secret differs from ours.
     pub locked: Vec<String>,
 }
 
-/// Looks around for at most `wait`, and once the first run was found no longer than `further` for others. Where
-/// peers were heard of by then and no run, they get six more seconds. `config.run` is not used.
+/// Searches for at most `wait`, and for at most `further` after the first result. If peers were
+/// discovered but no run, it waits six more seconds. `config.run` is ignored.
 ///
 /// # Errors
 /// When the node does not start, or nothing is found: the error says what was tried.
@@ -61,11 +59,11 @@ pub async fn survey(
     let deadline = Instant::now() + wait;
     let config = Config { run: None, ..config };
     let (handle, mut events) = spawn(config, Arc::new(NoBlobs)).await?;
-    let mut seen = Seen { found: Vec::new(), failed: None, late: None };
+    let mut seen = Collector { found: Vec::new(), failed: None, late: None };
     seen.collect(&handle, &mut events, deadline, further).await;
     let mut report = handle.report().await;
     if seen.found.is_empty() && report.as_ref().is_some_and(Report::expects_answers) {
-        let mut deadline = Instant::now() + ANSWERING;
+        let mut deadline = Instant::now() + ANSWER_GRACE;
         if let Some((peer, run)) = seen.late.take()
             && seen.ask(&handle, peer, run, deadline).await
         {
@@ -86,15 +84,15 @@ pub async fn survey(
     }
 }
 
-struct Seen {
+struct Collector {
     found: Vec<Found>,
     failed: Option<(NodeId, FetchError)>,
-    /// A peer that was asked for its run and had not answered when the time was over.
+    /// A peer whose answer missed the deadline.
     late: Option<(NodeId, Hash)>,
 }
 
-impl Seen {
-    /// Takes in the description of a run. A peer that has the run's data knows more than one without.
+impl Collector {
+    /// Adds a run, preferring the description from a peer that has the data.
     fn add(&mut self, new: Found) {
         let has_data = |found: &Found| found.about.as_ref().is_some_and(|it| it.data.is_some());
         match self.found.iter_mut().find(|old| old.run == new.run && old.spec == new.spec) {
@@ -129,7 +127,7 @@ impl Seen {
         }
     }
 
-    /// Asks a peer for its run; whether it answered.
+    /// Asks a peer for its run. Returns whether it answered.
     async fn ask(&mut self, handle: &Handle, peer: NodeId, run: Hash, until: Instant) -> bool {
         match tokio::time::timeout_at(until, handle.fetch_spec(peer, run)).await {
             Ok(Ok(Described { spec, about })) => {

@@ -18,7 +18,7 @@ use crate::connection::unreached::{UnreachablePeer, Via};
 use crate::door::kept_out::{Rejection, rejection_in};
 use crate::error::unreached;
 use crate::event::Event;
-use crate::io::{Done, Io};
+use crate::io::{Io, WorkResult};
 
 #[derive(Debug)]
 pub(crate) struct Dialer {
@@ -96,7 +96,7 @@ impl Dialer {
                 Target::Address(address) => self.dial_static(io, peers, index, address),
                 Target::Name(name) => {
                     let resolve =
-                        async move { Done::Resolved(index, address::resolve(&name).await) };
+                        async move { WorkResult::Resolved(index, address::resolve(&name).await) };
                     io.work.spawn(resolve);
                 }
             }

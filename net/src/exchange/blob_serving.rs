@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ffp2p_proto::{Hash, NodeId};
 use libp2p::request_response::ResponseChannel;
 
-use crate::io::{Done, Io};
+use crate::io::{Io, WorkResult};
 use crate::wire::frames::{Answer, Part};
 
 /// With this many background tasks, blob requests are answered with "busy".
@@ -56,7 +56,7 @@ pub(crate) fn serve(
     let blobs = Arc::clone(blobs);
     io.work.spawn_blocking(move || {
         let give = |it: &Part| blobs.part(&it.hash, it.offset, it.len);
-        Done::Answer(to, channel, Answer::Parts(parts.iter().map(give).collect()))
+        WorkResult::Answer(to, channel, Answer::Parts(parts.iter().map(give).collect()))
     });
 }
 

@@ -11,7 +11,7 @@ use crate::connection::peers::Peers;
 use crate::error::FetchError;
 use crate::event::Event;
 use crate::exchange::blob_fetching::{Fetches, Outcome, WantedPart};
-use crate::io::{Done, Io};
+use crate::io::{Io, WorkResult};
 use crate::wire::about::Described;
 use crate::wire::frames::{Answer, Request, RequestKind};
 use crate::wire::limits::MAX_MESSAGE;
@@ -259,7 +259,7 @@ fn report_outcomes(io: &mut Io, ends: Vec<Outcome>) {
     if size <= VERIFY_INLINE {
         whole.into_iter().for_each(|end| io.emit(verified(end)));
     } else {
-        let verify = move || Done::Events(whole.into_iter().map(verified).collect());
+        let verify = move || WorkResult::Events(whole.into_iter().map(verified).collect());
         io.work.spawn_blocking(verify);
     }
 }

@@ -20,7 +20,7 @@ use crate::io::outbox::Outbox;
 use crate::wire::frames::{Answer, Request};
 
 /// The result of background work.
-pub(crate) enum Done {
+pub(crate) enum WorkResult {
     /// The answer to a blob request.
     Answer(NodeId, ResponseChannel<Answer>, Answer),
     /// Events that were expensive to build.
@@ -35,7 +35,7 @@ pub(crate) struct Io {
     pub(crate) swarm: Swarm<Behaviour>,
     pub(crate) outbox: Outbox,
     /// File access, name resolution and hashing.
-    pub(crate) work: JoinSet<Done>,
+    pub(crate) work: JoinSet<WorkResult>,
     pub(crate) counters: Arc<Counters>,
 }
 
