@@ -1,4 +1,4 @@
-//! Who gets past the handshake, and what those are told who do not.
+//! Access control: which nodes pass the handshake, and what both sides report.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -6,7 +6,7 @@ mod common;
 
 use std::time::Duration;
 
-use common::{Node, PATIENCE, score, unlisted};
+use common::{Node, TIMEOUT, score, unlisted};
 use ffp2p_net::{Allowed, Config, Event, Machine, MachineId, Rejection, Secret, Survey, survey};
 use futures::StreamExt as _;
 use libp2p::swarm::{SwarmEvent, dummy};
@@ -21,7 +21,7 @@ fn list(machines: &[MachineId]) -> Option<Allowed> {
     Some(Allowed::parse(&lines.join("\n")).unwrap())
 }
 
-/// `other` dials `node`: neither lets the other in, each says what it knows, and nothing of the run was said.
+/// Asserts that a dial from `other` to `node` is rejected, is reported, and leaks nothing about the run.
 async fn assert_rejected(
     node: Config,
     other: Config,
@@ -34,9 +34,9 @@ async fn assert_rejected(
     let at = "127.0.0.1".to_owned();
     let listens = listens.into();
     if let Some(why) = listens {
-        node.is(Event::KeptOut { at, why }).await;
+        node.wait_for(Event::KeptOut { at, why }).await;
     }
-    other.is(Event::NotReached { address: there, why: dials.to_string() }).await;
+    other.wait_for(Event::NotReached { address: there, why: dials.to_string() }).await;
     for (side, refused) in [(&mut node, listens.iter().count()), (&mut other, 1)] {
         let traffic = side.handle.traffic();
         assert_eq!((traffic.bytes_in, traffic.bytes_out), (0, 0));
@@ -54,7 +54,7 @@ async fn nodes_with_one_secret_meet() {
     b.connected(a.id()).await;
     a.connected(b.id()).await;
     b.handle.send(a.id(), score(1));
-    a.is(Event::Received { from: b.id(), message: score(1) }).await;
+    a.wait_for(Event::Received { from: b.id(), message: score(1) }).await;
 }
 
 #[tokio::test]
@@ -67,7 +67,7 @@ async fn without_the_secret_nobody_gets_past_the_handshake() {
 }
 
 #[tokio::test]
-async fn only_machines_of_the_list_come_in() {
+async fn only_listed_machines_are_admitted() {
     let [attic, kitchen] = [Machine::new(), Machine::new()];
     let (ours, theirs) = (attic.id(), kitchen.id());
     let listens = || Config { machine: attic.clone(), allowed: list(&[ours]), ..unlisted() };
@@ -87,7 +87,7 @@ async fn a_locked_run_is_found_as_locked() {
     let mut node = Node::start(Config { secret: secret("correct horse"), ..unlisted() }).await;
     let there = node.address().await;
     let around = || Config { peers: vec![there.clone()], run: None, ..unlisted() };
-    let look = |config| survey(config, PATIENCE, Duration::from_millis(1));
+    let look = |config| survey(config, TIMEOUT, Duration::from_millis(1));
     let found = look(around()).await.unwrap();
     assert_eq!(found, Survey { runs: vec![], locked: vec![there.clone()] });
     let found = look(Config { secret: secret("correct horse"), ..around() }).await.unwrap();
@@ -110,9 +110,9 @@ fn multiaddr(there: &str) -> Multiaddr {
     format!("/ip4/{ip}/tcp/{port}").parse().unwrap()
 }
 
-/// Whoever knocks again and again is told of once, and keeps no friend out.
+/// Repeated failures are reported once, and do not lock out legitimate peers.
 #[tokio::test]
-async fn a_thousand_knocks_change_nothing() {
+async fn a_thousand_failed_handshakes_change_nothing() {
     let with = || Config { secret: secret("correct horse"), ..unlisted() };
     let mut node = Node::start(with()).await;
     let there = node.address().await;
@@ -124,19 +124,19 @@ async fn a_thousand_knocks_change_nothing() {
             {
             }
         };
-        tokio::time::timeout(PATIENCE, refused).await.expect("the dial was not refused");
+        tokio::time::timeout(TIMEOUT, refused).await.expect("the dial was not refused");
     }
     let (at, why) = ("127.0.0.1".to_owned(), Rejection::HungUp);
-    node.is(Event::KeptOut { at, why }).await;
+    node.wait_for(Event::KeptOut { at, why }).await;
     let mut friend = Node::start(Config { peers: vec![there], ..with() }).await;
     friend.connected(node.id()).await;
     node.connected(friend.id()).await;
-    // That one event was all.
+    // There was no further event.
     let told = node.so_far().iter().filter(|event| matches!(event, Event::KeptOut { .. })).count();
     assert_eq!((told, node.handle.report().await.unwrap().refused.len()), (0, 1));
 }
 
-/// As nodes did before machines had names: Noise, and then at once the first protocol.
+/// Older versions start protocol negotiation right after Noise.
 #[tokio::test]
 async fn a_node_with_another_handshake_is_told_apart() {
     let mut node = Node::start(unlisted()).await;
@@ -145,6 +145,6 @@ async fn a_node_with_another_handshake_is_told_apart() {
     old.dial(multiaddr(&there)).unwrap();
     let old = tokio::spawn(async move { while old.next().await.is_some() {} });
     let at = "127.0.0.1".to_owned();
-    node.is(Event::KeptOut { at, why: Rejection::OtherVersion }).await;
+    node.wait_for(Event::KeptOut { at, why: Rejection::OtherVersion }).await;
     old.abort();
 }

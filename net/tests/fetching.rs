@@ -1,4 +1,4 @@
-//! Blobs arrive whole and true, or the fetch fails; it never just hangs.
+//! A fetch delivers a verified blob or fails; it never hangs.
 
 #![allow(clippy::unwrap_used, reason = "a helper that cannot go on fails its test")]
 
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex};
 
 use bytes::Bytes;
-use common::{Blobs, PATIENCE, content, name, pair};
+use common::{Blobs, TIMEOUT, content, name, pair};
 use ffp2p_net::{BlobSource, Event, FetchError, MAX_BLOB};
 use ffp2p_proto::{BlobRef, Hash};
 use tempfile::tempdir;
@@ -27,14 +27,14 @@ async fn blobs_of_every_size_arrive() {
         a.handle.fetch(name(bytes), b.id());
     }
     for (_, bytes) in all {
-        a.is(Event::Fetched { blob: name(&bytes), bytes }).await;
+        a.wait_for(Event::Fetched { blob: name(&bytes), bytes }).await;
     }
     assert!(a.handle.traffic().bytes_in > 5_000_000);
     assert!(b.handle.traffic().bytes_out > 5_000_000);
 }
 
 #[tokio::test]
-async fn wrong_bytes_are_not_taken() {
+async fn wrong_bytes_are_rejected() {
     let place = tempdir().unwrap();
     let (small, large) = (content(1000), content(3_000_000));
     let lies = [
@@ -45,7 +45,7 @@ async fn wrong_bytes_are_not_taken() {
     for bytes in [small, large] {
         a.handle.fetch(name(&bytes), b.id());
         let (hash, reason) = (Hash::of(&bytes), FetchError::WrongBytes);
-        a.is(Event::FetchFailed { hash, from: b.id(), reason }).await;
+        a.wait_for(Event::FetchFailed { hash, from: b.id(), reason }).await;
     }
 }
 
@@ -63,15 +63,15 @@ async fn a_blob_that_a_peer_does_not_have_fails() {
         (huge, FetchError::TooLarge(MAX_BLOB + 1)),
     ] {
         a.handle.fetch(blob, b.id());
-        a.is(Event::FetchFailed { hash: blob.hash, from: b.id(), reason }).await;
+        a.wait_for(Event::FetchFailed { hash: blob.hash, from: b.id(), reason }).await;
     }
     let nobody = ffp2p_proto::NodeId([0; 32]);
     a.handle.fetch(missing, nobody);
     let reason = FetchError::Disconnected;
-    a.is(Event::FetchFailed { hash: missing.hash, from: nobody, reason }).await;
+    a.wait_for(Event::FetchFailed { hash: missing.hash, from: nobody, reason }).await;
 }
 
-/// A source that reports a request, and answers when it is let go.
+/// A source that blocks each request until it is released.
 #[derive(Clone, Default)]
 struct Slow(Arc<(Mutex<(bool, bool)>, Condvar)>);
 
@@ -81,7 +81,7 @@ impl BlobSource for Slow {
         let mut state = state.lock().unwrap();
         state.0 = true;
         changed.notify_all();
-        drop(changed.wait_timeout_while(state, PATIENCE, |(_, go)| !*go).unwrap());
+        drop(changed.wait_timeout_while(state, TIMEOUT, |(_, go)| !*go).unwrap());
         None
     }
 }
@@ -89,12 +89,11 @@ impl BlobSource for Slow {
 impl Slow {
     fn wait_until_asked(&self) {
         let (state, changed) = &*self.0;
-        let wait =
-            changed.wait_timeout_while(state.lock().unwrap(), PATIENCE, |(asked, _)| !*asked);
+        let wait = changed.wait_timeout_while(state.lock().unwrap(), TIMEOUT, |(asked, _)| !*asked);
         assert!(!wait.unwrap().1.timed_out(), "the blob was not requested");
     }
 
-    fn let_go(&self) {
+    fn release(&self) {
         let (state, changed) = &*self.0;
         state.lock().unwrap().1 = true;
         changed.notify_all();
@@ -116,7 +115,7 @@ async fn a_peer_that_leaves_during_a_fetch_fails_it_at_once() {
     b.handle.shutdown().await;
     for blob in blobs {
         let reason = FetchError::Disconnected;
-        a.is(Event::FetchFailed { hash: blob.hash, from, reason }).await;
+        a.wait_for(Event::FetchFailed { hash: blob.hash, from, reason }).await;
     }
-    slow.let_go();
+    slow.release();
 }

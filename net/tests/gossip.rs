@@ -1,4 +1,4 @@
-//! Broadcasts reach every peer, and are passed on only where a peer may not have heard them.
+//! Broadcasts reach every peer, and are relayed only when needed.
 
 mod common;
 
@@ -21,14 +21,14 @@ async fn a_peer_that_is_not_connected_is_heard_through_others() {
         hub.connected(node.id()).await;
     }
     a.handle.broadcast(score(1));
-    b.is(Event::Received { from: a.id(), message: score(1) }).await;
+    b.wait_for(Event::Received { from: a.id(), message: score(1) }).await;
     assert!(hub.handle.traffic().passed_on > 0);
     let heard = b.handle.traffic();
     assert!(heard.gossip_in > 0 && heard.gossip_in <= heard.bytes_in, "{heard:?}");
 }
 
 #[tokio::test]
-async fn nothing_is_passed_on_among_nodes_that_all_hear_each_other() {
+async fn nothing_is_relayed_in_a_full_mesh() {
     let place = tempdir().unwrap();
     let mut nodes = Vec::new();
     for _ in 0..3 {
@@ -47,7 +47,7 @@ async fn nothing_is_passed_on_among_nodes_that_all_hear_each_other() {
         for node in &mut nodes {
             let own = node.id();
             for &from in ids.iter().filter(|&&id| id != own) {
-                node.is(Event::Received { from, message: score(round) }).await;
+                node.wait_for(Event::Received { from, message: score(round) }).await;
             }
         }
         let now = nodes.iter().map(|node| node.handle.traffic().passed_on).sum();

@@ -1,11 +1,11 @@
-//! Nodes find each other, keep to their own, and say why when they cannot.
+//! Discovery, isolation between runs and swarms, and startup errors.
 
 mod common;
 
 use std::fs;
 use std::time::Duration;
 
-use common::{Blobs, Node, PATIENCE, config, pair, run, score, unlisted};
+use common::{Blobs, Node, TIMEOUT, config, pair, run, score, unlisted};
 use ffp2p_net::{
     AboutData, Config, Described, Event, Listen, Progress, Refusal, RunInfo, StartError,
     SurveyError, spawn, survey,
@@ -21,13 +21,13 @@ async fn two_nodes_of_one_host_talk_both_ways() {
     let place = tempdir().unwrap();
     let (mut a, mut b) = pair(place.path(), Blobs::default()).await;
     a.handle.broadcast(score(1));
-    b.is(Event::Received { from: a.id(), message: score(1) }).await;
+    b.wait_for(Event::Received { from: a.id(), message: score(1) }).await;
     b.handle.broadcast(score(2));
-    a.is(Event::Received { from: b.id(), message: score(2) }).await;
+    a.wait_for(Event::Received { from: b.id(), message: score(2) }).await;
     a.handle.send(b.id(), score(3));
-    b.is(Event::Received { from: a.id(), message: score(3) }).await;
+    b.wait_for(Event::Received { from: a.id(), message: score(3) }).await;
     b.handle.send(a.id(), score(4));
-    a.is(Event::Received { from: b.id(), message: score(4) }).await;
+    a.wait_for(Event::Received { from: b.id(), message: score(4) }).await;
     assert!(a.handle.traffic().bytes_in > 0 && a.handle.traffic().bytes_out > 0);
 }
 
@@ -38,8 +38,8 @@ async fn a_goodbye_arrives_before_the_node_goes() {
     let gone = b.id();
     b.handle.broadcast(Message::Goodbye);
     b.handle.shutdown().await;
-    a.is(Event::Received { from: gone, message: Message::Goodbye }).await;
-    a.is(Event::Disconnected(gone)).await;
+    a.wait_for(Event::Received { from: gone, message: Message::Goodbye }).await;
+    a.wait_for(Event::Disconnected(gone)).await;
     a.handle.shutdown().await;
     assert_eq!(fs::read_dir(place.path()).unwrap().count(), 0);
 }
@@ -49,23 +49,23 @@ async fn a_disconnected_peer_comes_back() {
     let place = tempdir().unwrap();
     let (mut a, mut b) = pair(place.path(), Blobs::default()).await;
     a.handle.disconnect(b.id());
-    a.is(Event::Disconnected(b.id())).await;
-    b.is(Event::Disconnected(a.id())).await;
+    a.wait_for(Event::Disconnected(b.id())).await;
+    b.wait_for(Event::Disconnected(a.id())).await;
     a.connected(b.id()).await;
     b.connected(a.id()).await;
     a.handle.broadcast(score(5));
-    b.is(Event::Received { from: a.id(), message: score(5) }).await;
+    b.wait_for(Event::Received { from: a.id(), message: score(5) }).await;
 }
 
 #[tokio::test]
-async fn another_run_is_named_and_kept_apart() {
+async fn another_run_is_reported_and_isolated() {
     let place = tempdir().unwrap();
     let (ours, theirs) = (run(b"ours"), run(b"theirs"));
     let mut a = Node::start(config(place.path(), Some(ours.clone()))).await;
     let mut b = Node::start(config(place.path(), Some(theirs.clone()))).await;
     let version = || env!("CARGO_PKG_VERSION").to_owned();
-    a.is(Event::OtherRun { peer: b.id(), run: theirs.id, version: version() }).await;
-    b.is(Event::OtherRun { peer: a.id(), run: ours.id, version: version() }).await;
+    a.wait_for(Event::OtherRun { peer: b.id(), run: theirs.id, version: version() }).await;
+    b.wait_for(Event::OtherRun { peer: a.id(), run: ours.id, version: version() }).await;
     a.handle.broadcast(score(1));
     a.handle.send(b.id(), score(2));
     // An answered request on the same connection: messages sent before it have arrived.
@@ -82,7 +82,7 @@ async fn another_swarm_is_refused() {
     let other = Config { swarm: "elsewhere".to_owned(), peers, ..unlisted() };
     let mut b = Node::start(other).await;
     let reason = Refusal::OtherSwarm("default".to_owned());
-    b.is(Event::Refused { peer: a.id(), reason }).await;
+    b.wait_for(Event::Refused { peer: a.id(), reason }).await;
     let refused = b.handle.report().await.unwrap().refused;
     assert!(refused.iter().any(|(_, why)| matches!(why, Refusal::OtherSwarm(_))));
 }
@@ -149,7 +149,7 @@ async fn a_port_of_another_node_is_taken() {
 }
 
 #[tokio::test]
-async fn what_cannot_work_is_refused_at_the_start() {
+async fn invalid_settings_are_rejected_at_startup() {
     let wrong = [
         Config { swarm: "a b".to_owned(), ..Config::default() },
         Config { name: "a b".to_owned(), ..Config::default() },
@@ -174,7 +174,7 @@ async fn garbage_in_the_folder_does_not_keep_nodes_apart() {
     for node in [a, b] {
         counted.extend(node.handle.report().await.unwrap().rendezvous.map(|(_, files)| files));
     }
-    // The one that dialed has seen the other, and nothing else.
+    // The dialer has seen the other node's file and no other.
     assert_eq!(counted.into_iter().max(), Some(1));
 }
 
@@ -183,7 +183,7 @@ async fn a_survey_finds_the_run_and_its_spec() {
     let place = tempdir().unwrap();
     let mut a = Node::start(config(place.path(), Some(run(b"the spec")))).await;
     a.address().await;
-    let found = survey(config(place.path(), None), PATIENCE, FURTHER).await.unwrap().runs;
+    let found = survey(config(place.path(), None), TIMEOUT, FURTHER).await.unwrap().runs;
     assert_eq!(found.len(), 1);
     assert_eq!((found[0].run, &found[0].spec[..]), (run(b"the spec").id, &b"the spec"[..]));
     assert_eq!(found[0].peer, a.id());
@@ -208,19 +208,19 @@ async fn a_peer_introduces_itself_and_describes_its_run() {
     b.handle.describe(progress);
     for run in [Some(run(b"ours")), Some(theirs.clone())] {
         let mut a = Node::start(called("kitchen", run)).await;
-        a.is(Event::Greeted { peer: b.id(), name: "attic".to_owned() }).await;
+        a.wait_for(Event::Greeted { peer: b.id(), name: "attic".to_owned() }).await;
         let Described { spec, about } = a.handle.fetch_spec(b.id(), theirs.id).await.unwrap();
         let about = about.unwrap();
         assert_eq!((spec, about.data), (theirs.spec.clone(), Some(data.clone())));
         assert_eq!((about.run, about.progress), (name.clone(), progress));
-        assert!(about.node == "attic" && about.age_seconds < PATIENCE.as_secs());
+        assert!(about.node == "attic" && about.age_seconds < TIMEOUT.as_secs());
         assert!(a.handle.traffic().bytes_in < 1024, "{:?}", a.handle.traffic());
         a.handle.shutdown().await;
     }
 }
 
 #[tokio::test]
-async fn a_survey_of_nothing_says_what_it_tried() {
+async fn an_empty_survey_reports_its_search() {
     let place = tempdir().unwrap();
     let result = survey(config(place.path(), None), Duration::from_millis(50), FURTHER).await;
     let Err(SurveyError::Nobody(report)) = result else { panic!("{result:?}") };
@@ -228,7 +228,7 @@ async fn a_survey_of_nothing_says_what_it_tried() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lonely_node_says_so_once() {
+async fn a_node_without_peers_reports_it() {
     let mut a = Node::start(Config { peers: vec!["127.0.0.1:1".to_owned()], ..unlisted() }).await;
     let missed = |event: &Event| {
         matches!(event, Event::NotReached { address, .. } if address == "127.0.0.1:1").then_some(())
@@ -250,6 +250,6 @@ async fn a_node_whose_events_nobody_reads_still_ends() {
         a.handle.fetch(blob, nobody);
         tokio::task::yield_now().await;
     }
-    tokio::time::timeout(PATIENCE, a.handle.shutdown()).await.unwrap();
+    tokio::time::timeout(TIMEOUT, a.handle.shutdown()).await.unwrap();
     drop((a.events, b));
 }

@@ -1,6 +1,4 @@
-//! Nodes on the loopback interface that find each other through a temporary folder.
-//!
-//! Rule: a test waits for events, never for time; [`PATIENCE`] only bounds a failure.
+//! Test nodes on loopback. Tests wait for events and never sleep; [`TIMEOUT`] only bounds a failure.
 
 // Each test file uses its own part of this.
 #![allow(dead_code, reason = "shared by several test programs")]
@@ -17,10 +15,9 @@ use ffp2p_net::{BlobSource, Config, Event, Handle, Listen, RunInfo, spawn};
 use ffp2p_proto::{BlobRef, Hash, Message, NodeId, Score};
 use tokio::sync::mpsc;
 
-/// A test that waits longer than this has failed.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Blobs by the name under which they are given, which need not be theirs.
+/// Blobs by key. A test may deliberately use a wrong hash.
 #[derive(Default)]
 pub struct Blobs(pub BTreeMap<Hash, Bytes>);
 
@@ -81,8 +78,7 @@ impl Node {
         self.handle.id()
     }
 
-    /// The first `Some` of `wanted`, over the events seen before and then the next ones; that event is
-    /// taken out.
+    /// Consumes the first past or future event for which `wanted` returns `Some`.
     pub async fn until<T>(&mut self, mut wanted: impl FnMut(&Event) -> Option<T>) -> T {
         for index in 0..self.seen.len() {
             if let Some(found) = wanted(&self.seen[index]) {
@@ -90,7 +86,7 @@ impl Node {
                 return found;
             }
         }
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         loop {
             let event = tokio::time::timeout_at(deadline, self.events.recv()).await;
             let Ok(event) = event else { panic!("the event did not come; seen: {:?}", self.seen) };
@@ -102,11 +98,11 @@ impl Node {
         }
     }
 
-    pub async fn is(&mut self, wanted: Event) {
+    pub async fn wait_for(&mut self, wanted: Event) {
         self.until(|event| (*event == wanted).then_some(())).await;
     }
 
-    /// Everything that came so far.
+    /// All unconsumed events.
     pub fn so_far(&mut self) -> &[Event] {
         while let Ok(event) = self.events.try_recv() {
             self.seen.push(event);
@@ -115,7 +111,7 @@ impl Node {
     }
 
     pub async fn connected(&mut self, peer: NodeId) {
-        self.is(Event::Connected(peer)).await;
+        self.wait_for(Event::Connected(peer)).await;
     }
 
     pub async fn address(&mut self) -> String {
