@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use super::{
-    blobs::{BlobStore, News},
+    blobs::{BlobStore, StoreEvent},
     completion::Completion,
     crowd::Crowd,
     error::NodeError,
@@ -42,7 +42,7 @@ use crate::{
 const ANSWERS: usize = 64;
 
 /// News of the store that can wait.
-const NEWS: usize = 8;
+const STORE_QUEUE: usize = 8;
 
 /// A node is new for this long: it has met its network by then, and has little to lose.
 const NEW: Duration = Duration::from_secs(30);
@@ -93,7 +93,7 @@ pub struct Node {
     latecomers: Latecomers,
     events: mpsc::Receiver<ffp2p_net::Event>,
     answers: mpsc::Receiver<Done>,
-    news: mpsc::Receiver<News>,
+    store_events: mpsc::Receiver<StoreEvent>,
     started: Instant,
     finished: bool,
     /// `None` for a node that never moves to another run.
@@ -128,7 +128,7 @@ impl Node {
         let remembered = disk.as_ref().map(|disk| disk.store().join("peers"));
         let network = ffp2p_net::Config { run: Some(run), remembered, ..network };
         let name = network.name.clone();
-        let (tell, news) = mpsc::channel(NEWS);
+        let (tell, store_events) = mpsc::channel(STORE_QUEUE);
         let (store, restored) = BlobStore::open(disk, tell)?;
         let store = Arc::new(store);
         let schedule = Schedule::new(&checked, threads)?;
@@ -163,7 +163,7 @@ impl Node {
             crowd,
             events,
             answers,
-            news,
+            store_events,
             started,
             finished,
             fits: None,
@@ -222,9 +222,9 @@ impl Node {
         // The trainer must not wait until its answers are taken.
         self.answers.close();
         let closed = self.shell.close().await;
-        while let Ok(news) = self.news.try_recv() {
+        while let Ok(event) = self.store_events.try_recv() {
             // What is lost is lost, but a failure to keep something counts.
-            self.shell.on_news(news);
+            self.shell.on_store_event(event);
         }
         closed.and(worked)
     }
@@ -253,8 +253,8 @@ impl Node {
                     let input = self.shell.on_network(event);
                     self.handle(input)?;
                 }
-                Some(news) = self.news.recv() => {
-                    let input = self.shell.on_news(news);
+                Some(event) = self.store_events.recv() => {
+                    let input = self.shell.on_store_event(event);
                     self.handle(input)?;
                 }
                 Some(found) = self.shell.completion.next() => {

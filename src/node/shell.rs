@@ -12,7 +12,7 @@ use tokio::task::JoinError;
 
 use super::{
     again::Scope::{AllLayers, FirstLayer},
-    blobs::{BlobStore, News},
+    blobs::{BlobStore, StoreEvent},
     completion::{Completion, Finding},
     error::NodeError,
     inputs::input_of,
@@ -170,13 +170,13 @@ impl Shell {
     }
 
     /// The input that news of the store are, if they concern the decisions.
-    pub(super) fn on_news(&mut self, news: News) -> Option<Input> {
-        match news {
-            News::Unkept(error) => {
+    pub(super) fn on_store_event(&mut self, store_events: StoreEvent) -> Option<Input> {
+        match store_events {
+            StoreEvent::WriteFailed(error) => {
                 self.reporter.note(self.persistence.on_failure(error));
                 self.leave_without_store()
             }
-            News::Lost(hash) => self.on_lost(hash),
+            StoreEvent::Lost(hash) => self.on_lost(hash),
         }
     }
 

@@ -1,8 +1,7 @@
-//! The temporary file for blobs that memory has no room for.
+//! The spill file, for blobs over the memory budget. Readers must verify the hash.
 //!
-//! Rule: it has no name, so it is gone with the process, however that ends. A place is used again as
-//! soon as it is free, so the file is never longer than what lay in it at one time, cut by sizes.
-//! The reader has to check the hash.
+//! It is unlinked, so it disappears however the process ends. All blobs share it, because one file
+//! per blob could exhaust the file descriptors.
 
 use std::{
     collections::BTreeMap,
@@ -17,73 +16,59 @@ use bytes::Bytes;
 /// Bytes written at once.
 const PIECE: usize = 1 << 20;
 
-/// A blob's place in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
-    /// Offset from the beginning of the file, bytes.
+pub(super) struct Extent {
     at: u64,
-    /// Bytes.
     size: u64,
 }
 
-/// The free places. Blobs of a run have few different sizes, so a place is used for one of the same
-/// size, and none is cut up.
+/// Free extents by size. A run has few distinct blob sizes, so extents are never split.
 #[derive(Debug, Default)]
-pub(super) struct Places {
+pub(super) struct FreeList {
     free: BTreeMap<u64, Vec<u64>>,
     end: u64,
 }
 
-impl Place {
-    /// Its size in bytes.
+impl Extent {
     pub(super) fn size(self) -> u64 {
         self.size
     }
 
-    /// A part of it; `None` when it is shorter.
+    /// A subrange; `None` if it is out of bounds.
     pub(super) fn part(self, offset: u64, size: u64) -> Option<Self> {
         let fits = offset.checked_add(size).is_some_and(|end| end <= self.size);
         fits.then(|| Self { at: self.at + offset, size })
     }
 }
 
-impl Places {
-    /// A place of `size` bytes.
-    pub(super) fn take(&mut self, size: u64) -> Place {
+impl FreeList {
+    pub(super) fn allocate(&mut self, size: u64) -> Extent {
         if let Some(at) = self.free.get_mut(&size).and_then(Vec::pop) {
-            return Place { at, size };
+            return Extent { at, size };
         }
         let at = self.end;
         self.end += size;
-        Place { at, size }
+        Extent { at, size }
     }
 
-    /// Frees a place.
-    pub(super) fn give_back(&mut self, place: Place) {
-        self.free.entry(place.size).or_default().push(place.at);
+    pub(super) fn release(&mut self, extent: Extent) {
+        self.free.entry(extent.size).or_default().push(extent.at);
     }
 }
 
-/// The file.
 #[derive(Debug)]
 pub(super) struct Spill(Mutex<File>);
 
 impl Spill {
     /// A file in `folder`, or in the system's folder for temporary files.
-    ///
-    /// # Errors
-    /// If there can be none.
     pub(super) fn create(folder: Option<&Path>) -> Result<Self> {
         let file = folder.map_or_else(tempfile::tempfile, tempfile::tempfile_in)?;
         Ok(Self(Mutex::new(file)))
     }
 
-    /// Writes a blob to a place of its size, a piece at a time: a reader does not wait for all of it.
-    ///
-    /// # Errors
-    /// If the disk is full or broken.
-    pub(super) fn write(&self, place: Place, bytes: &[u8]) -> Result<()> {
-        let mut at = place.at;
+    /// Writes in pieces, so that readers do not wait for the whole blob.
+    pub(super) fn write(&self, extent: Extent, bytes: &[u8]) -> Result<()> {
+        let mut at = extent.at;
         for piece in bytes.chunks(PIECE) {
             let mut file = self.file();
             file.seek(SeekFrom::Start(at))?;
@@ -93,21 +78,17 @@ impl Spill {
         Ok(())
     }
 
-    /// Reads the bytes of a place, unchecked.
-    ///
-    /// # Errors
-    /// If the disk is broken.
-    pub(super) fn read(&self, place: Place) -> Result<Bytes> {
-        let mut bytes = vec![0; place.size as usize];
+    pub(super) fn read(&self, extent: Extent) -> Result<Bytes> {
+        let mut bytes = vec![0; extent.size as usize];
         let mut file = self.file();
-        file.seek(SeekFrom::Start(place.at))?;
+        file.seek(SeekFrom::Start(extent.at))?;
         file.read_exact(&mut bytes)?;
         Ok(bytes.into())
     }
 
-    /// Fails as a disk does: nothing that was written is there any more.
+    /// Simulates a disk failure.
     #[cfg(test)]
-    pub(super) fn spoil(&self) {
+    pub(super) fn corrupt(&self) {
         self.file().set_len(0).unwrap();
     }
 
@@ -124,27 +105,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_used_again_and_never_shared() {
-        let (mut places, spill) = (Places::default(), Spill::create(None).unwrap());
+    fn extents_are_reused_and_never_overlap() {
+        let (mut free_list, spill) = (FreeList::default(), Spill::create(None).unwrap());
         let blob = |number: u8| vec![number; if number.is_multiple_of(3) { 1_000 } else { 10 }];
-        let mut held: Vec<(Place, Hash)> = Vec::new();
+        let mut held: Vec<(Extent, Hash)> = Vec::new();
         for number in 0..200 {
             let bytes = blob(number);
-            let place = places.take(bytes.len() as u64);
-            spill.write(place, &bytes).unwrap();
-            held.push((place, Hash::of(&bytes)));
+            let extent = free_list.allocate(bytes.len() as u64);
+            spill.write(extent, &bytes).unwrap();
+            held.push((extent, Hash::of(&bytes)));
             if held.len() > 6 {
-                let (place, hash) = held.remove(usize::from(number) % 5);
-                assert_eq!(Hash::of(&spill.read(place).unwrap()), hash);
-                places.give_back(place);
+                let (extent, hash) = held.remove(usize::from(number) % 5);
+                assert_eq!(Hash::of(&spill.read(extent).unwrap()), hash);
+                free_list.release(extent);
             }
         }
-        for (place, hash) in held {
-            assert_eq!(Hash::of(&spill.read(place).unwrap()), hash);
-            let part = spill.read(place.part(2, 8).unwrap()).unwrap();
-            assert_eq!(part, spill.read(place).unwrap().slice(2..10));
-            assert_eq!(place.part(3, place.size - 2), None);
+        for (extent, hash) in held {
+            assert_eq!(Hash::of(&spill.read(extent).unwrap()), hash);
+            let part = spill.read(extent.part(2, 8).unwrap()).unwrap();
+            assert_eq!(part, spill.read(extent).unwrap().slice(2..10));
+            assert_eq!(extent.part(3, extent.size - 2), None);
         }
-        assert!(places.end < 10_000, "{places:?}");
+        assert!(free_list.end < 10_000, "{free_list:?}");
     }
 }
