@@ -1,6 +1,4 @@
-//! Reports of how much of the others' work was checked.
-//!
-//! Rule: a node vouches only for its own checks. Those of its peers are their word.
+//! Reports audit coverage. A node vouches only for its own audits; peers' counts are unverified.
 
 use ffp2p_proto::Snapshot;
 
@@ -25,10 +23,10 @@ impl Reporter {
         }
     }
 
-    /// The run is complete: says whether its end was checked here, unless this node was always alone.
+    /// Reports whether the last chapter was verified, unless this node was always alone.
     pub(in crate::node) fn final_check(&mut self, snapshot: &Snapshot) {
         self.audits(snapshot);
-        if !std::mem::take(&mut self.had_company) {
+        if !std::mem::take(&mut self.had_peers) {
             return;
         }
         self.note(if snapshot.peers.first().is_some_and(|own| own.audits.last) {

@@ -1,16 +1,14 @@
-//! A bound on what is told of others.
-//!
-//! Rule: what one peer can repeat without end is told so often and no more, and everything else always.
+//! Rate-limits the events that a peer can trigger, so that it cannot fill the disk with logs.
 
 use std::time::{Duration, Instant};
 
 use crate::events::{Event, EventSink};
 
-/// Comings and goings, new owners, and notes that are told in a minute, at most: one peer could cause any
-/// number, and fill a disk. Owners change as often as chapters end, which may take a few milliseconds.
-const MAX_TOLD: [u32; 3] = [2_000, 20_000, 2_000];
+/// Limits for membership changes, owner changes and notes. Owners change with every chapter, which
+/// may take only milliseconds.
+const MAX_PER_MINUTE: [u32; 3] = [2_000, 20_000, 2_000];
 
-/// The place of its kind there; `None` where nobody else can cause it.
+/// The event's index in [`MAX_PER_MINUTE`]; `None` if it is unlimited.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all other events are unlimited")]
 fn kind(event: &Event) -> Option<usize> {
     match event {
@@ -21,18 +19,17 @@ fn kind(event: &Event) -> Option<usize> {
     }
 }
 
-/// The same sink within that bound.
-pub(super) fn bounded(mut sink: Box<dyn EventSink>) -> Box<dyn EventSink> {
-    let (mut since, mut told) = (Instant::now(), [0_u32; 3]);
+pub(super) fn rate_limited(mut sink: Box<dyn EventSink>) -> Box<dyn EventSink> {
+    let (mut since, mut emitted) = (Instant::now(), [0_u32; 3]);
     Box::new(move |event: &Event| {
         let Some(kind) = kind(event) else { return sink.on_event(event) };
         if since.elapsed() >= Duration::from_secs(60) {
-            (since, told) = (Instant::now(), [0; 3]);
+            (since, emitted) = (Instant::now(), [0; 3]);
         }
-        told[kind] = told[kind].saturating_add(1);
-        if told[kind] <= MAX_TOLD[kind] {
+        emitted[kind] = emitted[kind].saturating_add(1);
+        if emitted[kind] <= MAX_PER_MINUTE[kind] {
             sink.on_event(event);
-        } else if told[kind] == MAX_TOLD[kind] + 1 {
+        } else if emitted[kind] == MAX_PER_MINUTE[kind] + 1 {
             let what = ["comings and goings", "new owners", "notes"][kind];
             let message = format!("too many {what}: the others of this minute are left out");
             sink.on_event(&Event::Note { message });
@@ -47,15 +44,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_comes_and_goes_without_end_hides_nothing_else() {
-        let (say, told) = sync_channel(2 * MAX_TOLD[0] as usize);
-        let mut sink = bounded(Box::new(move |event: &Event| drop(say.send(event.clone()))));
+    fn a_flood_of_one_kind_hides_no_other_events() {
+        let (sender, emitted) = sync_channel(2 * MAX_PER_MINUTE[0] as usize);
+        let mut sink =
+            rate_limited(Box::new(move |event: &Event| drop(sender.send(event.clone()))));
         let peer = Event::Peer { peer: "ab".into(), name: "ab".into(), state: "left".into() };
-        (0..2 * MAX_TOLD[0]).for_each(|_| sink.on_event(&peer));
+        (0..2 * MAX_PER_MINUTE[0]).for_each(|_| sink.on_event(&peer));
         let note = Event::Note { message: "chapter 3 was false".into() };
         sink.on_event(&note);
-        let told: Vec<Event> = told.try_iter().collect();
-        assert_eq!(told.len(), MAX_TOLD[0] as usize + 2);
-        assert_eq!(told.last(), Some(&note));
+        let emitted: Vec<Event> = emitted.try_iter().collect();
+        assert_eq!(emitted.len(), MAX_PER_MINUTE[0] as usize + 2);
+        assert_eq!(emitted.last(), Some(&note));
     }
 }

@@ -1,6 +1,4 @@
-//! The events of a node, for its sink.
-//!
-//! Rule: nothing is decided here, and nothing is kept that is not reported.
+//! Turns a node's activity into events for its sink.
 
 mod audits;
 mod bounded;
@@ -30,7 +28,6 @@ pub(crate) use names::Names;
 use network::NetworkNotes;
 use takeovers::{Reason, Takeover, Takeovers};
 
-/// Reports the events of a node.
 pub(super) struct Reporter {
     sink: Box<dyn EventSink>,
     spec: Spec,
@@ -42,9 +39,8 @@ pub(super) struct Reporter {
     rate: StepRate,
     /// Whether the node was reported to be ready.
     is_ready: bool,
-    /// What is said right after that.
+    /// Shown right after the ready event.
     warning: Option<&'static str>,
-    /// Whether the node did a step at all.
     has_trained: bool,
     /// The load under which each shard's last step was done here.
     loads: BTreeMap<ShardId, u64>,
@@ -54,16 +50,14 @@ pub(super) struct Reporter {
     chapters: Vec<u64>,
     /// The counts of each node as last reported.
     audits: BTreeMap<NodeId, Audits>,
-    /// Whether another worker was ever here.
-    had_company: bool,
-    /// Nodes that pause.
+    /// Whether another worker has ever joined.
+    had_peers: bool,
     paused: BTreeSet<NodeId>,
-    /// Whether the run is complete: no more progress.
+    /// Progress is no longer reported once this is set.
     is_complete: bool,
 }
 
 impl Reporter {
-    /// Reports for the node `me`, which goes by `name`; says `warning` once it is ready.
     pub(super) fn new(
         sink: Box<dyn EventSink>,
         spec: Spec,
@@ -75,7 +69,7 @@ impl Reporter {
         names.came(me);
         let none = vec![0; spec.plan().shard_count()];
         Self {
-            sink: bounded::bounded(sink),
+            sink: bounded::rate_limited(sink),
             spec,
             me,
             names,
@@ -90,29 +84,27 @@ impl Reporter {
             own_steps: none.clone(),
             chapters: none,
             audits: BTreeMap::new(),
-            had_company: false,
+            had_peers: false,
             paused: BTreeSet::new(),
             is_complete: false,
         }
     }
 
-    /// A message for the user.
     pub(super) fn note(&mut self, message: impl Into<String>) {
         self.sink.on_event(&Event::Note { message: message.into() });
     }
 
-    /// A message for the user about a peer, whose name it begins with.
+    /// Emits a note that starts with the peer's name.
     pub(super) fn note_about(&mut self, peer: NodeId, text: &str) {
         let name = self.names.of(peer);
         self.note(format!("{name} {text}"));
     }
 
-    /// The store had checkpoints.
     pub(super) fn restored(&mut self, kept: &[u64], checkpoints: usize) {
         self.sink.on_event(&Event::Restored { shards: kept.to_vec(), checkpoints });
     }
 
-    /// The addresses at which other machines can reach the node: it is up, or they have changed.
+    /// Reports the node as ready the first time, and an address change after that.
     fn on_listening(&mut self, addresses: &[SocketAddr]) {
         let listen: Vec<String> = addresses.iter().map(ToString::to_string).collect();
         if std::mem::replace(&mut self.is_ready, true) {
@@ -126,7 +118,7 @@ impl Reporter {
         }
     }
 
-    /// An event of the network that does not concern the decisions.
+    /// Reports a network event that does not concern the state machine.
     pub(super) fn on_network(&mut self, event: ffp2p_net::Event) {
         if let ffp2p_net::Event::Listening(addresses) = &event {
             self.on_listening(addresses);
@@ -139,7 +131,7 @@ impl Reporter {
         }
     }
 
-    /// A notice of the decisions, that of the complete run aside.
+    /// Reports a notice from the state machine. The shell handles completion.
     pub(super) fn on_notice(&mut self, notice: Notice) {
         let event = match notice {
             // An observer that comes or goes makes no difference to the run.
@@ -147,16 +139,16 @@ impl Reporter {
             | Notice::PeerLeft { role: Role::Observer | Role::Onlooker, .. }
             | Notice::Complete(_) => return,
             Notice::PeerJoined { peer, .. } => {
-                self.had_company = true;
-                self.takeovers.came(peer);
+                self.had_peers = true;
+                self.takeovers.joined(peer);
                 if !self.names.came(peer) {
                     return;
                 }
                 self.peer_event(peer, "joined")
             }
             Notice::PeerLeft { peer, goodbye, .. } => {
-                self.takeovers.went(peer, goodbye);
-                if !self.names.went(peer) {
+                self.takeovers.left(peer, goodbye);
+                if !self.names.left(peer) {
                     return;
                 }
                 self.peer_event(peer, if goodbye { "left" } else { "silent" })
@@ -188,7 +180,7 @@ impl Reporter {
         self.sink.on_event(&event);
     }
 
-    /// A chapter was false, and what came after it is done again.
+    /// Reports a chapter that failed its audit.
     fn corrected(&mut self, chapter: u64, against: Option<NodeId>) {
         self.is_complete = false;
         let whose = against.map_or("its origin is unknown".to_owned(), |peer| {
@@ -199,17 +191,16 @@ impl Reporter {
         ));
     }
 
-    /// A new owner of a shard, or of a chapter.
     fn owner_event(&mut self, lease: Lease) -> Event {
         let (peer, term) = (lease.owner.to_string(), lease.term.0);
         let (name, own) = (self.names.of(lease.owner), self.names.is_own(lease.owner));
         match lease.task {
             Task::Shard(shard) => {
-                self.takeovers.took(shard, lease);
+                self.takeovers.assign(shard, lease);
                 Event::Owner { shard: shard.0, peer, name, own, term }
             }
             Task::Branch { chapter, branch } => {
-                let from = self.takeovers.took_branch(lease.task, lease.owner);
+                let from = self.takeovers.assign_branch(lease.task, lease.owner);
                 let from = from.map(|(peer, reason)| self.former(peer, reason));
                 let branch = (self.spec.network.branches > 1).then_some(branch);
                 Event::ChapterOwner { chapter, branch, peer, name, own, term, from }
@@ -226,12 +217,10 @@ impl Reporter {
         }
     }
 
-    /// A peer came or went.
     fn peer_event(&self, peer: NodeId, state: &str) -> Event {
         Event::Peer { peer: peer.to_string(), name: self.names.of(peer), state: state.to_owned() }
     }
 
-    /// The former owner of something.
     fn former(&self, peer: NodeId, reason: Reason) -> Former {
         Former {
             peer: peer.to_string(),
@@ -241,17 +230,14 @@ impl Reporter {
         }
     }
 
-    /// What was taken for what in an epoch that this node scored.
     pub(super) fn confusion(&mut self, epoch: u64, counts: Vec<Vec<u32>>) {
         self.sink.on_event(&Event::Confusion { epoch, counts });
     }
 
-    /// How much was received and sent so far.
     pub(super) fn traffic(&mut self, traffic: Traffic, links: Vec<(NodeId, Link)>) {
         self.sink.on_event(&traffic::event(self.me, self.names.of(self.me), traffic, links));
     }
 
-    /// The takeovers of shards that are due.
     pub(super) fn takeovers(&mut self, snapshot: &Snapshot) {
         let why = |id| {
             let peer = snapshot.peers.iter().find(|peer| peer.id == id)?;
@@ -277,7 +263,7 @@ impl Reporter {
         }
     }
 
-    /// Tells which nodes pause since the last time, this one included, and which go on.
+    /// Reports the nodes that have paused or resumed since the last call, including this one.
     pub(super) fn pauses(&mut self, snapshot: &Snapshot) {
         let pausing = snapshot.peers.iter().filter(|peer| peer.role == Role::Paused);
         let now: BTreeSet<NodeId> = pausing.map(|peer| peer.id).collect();
@@ -290,7 +276,7 @@ impl Reporter {
         events.iter().for_each(|event| self.sink.on_event(event));
     }
 
-    /// Tells the progress of the run, and returns it for peers that ask.
+    /// Reports the run's progress, and returns it for peers.
     pub(super) fn progress(&mut self, snapshot: &Snapshot) -> ffp2p_net::Progress {
         for peer in self.names.overdue() {
             self.sink.on_event(&self.peer_event(peer, "joined"));
@@ -324,7 +310,7 @@ impl Reporter {
         ffp2p_net::Progress { permille, workers, millisteps }
     }
 
-    /// A step was done here; the first one ever is reported, and the first of each load of a shard.
+    /// Counts a local step. Reports the node's first step, and the first after each shard load.
     pub(super) fn step(&mut self, shard: ShardId, load: u64, step: u64) {
         if let Some(count) = self.own_steps.get_mut(usize::from(shard.0)) {
             *count += 1;
@@ -339,14 +325,13 @@ impl Reporter {
         }
     }
 
-    /// A chapter of a shard was trained here.
+    /// Counts a locally trained chapter.
     pub(super) fn chapter(&mut self, shard: ShardId) {
         if let Some(count) = self.chapters.get_mut(usize::from(shard.0)) {
             *count += 1;
         }
     }
 
-    /// The model was written to a file.
     pub(super) fn saved(&mut self, file: &Path, model: Hash) {
         let (file, model) = (file.display().to_string(), model.to_string());
         self.sink.on_event(&Event::Saved { file, model });

@@ -1,28 +1,23 @@
-//! The display names of nodes.
-//!
-//! Rule: a name is what its node says; several may have the same, so it decides nothing. Where it
-//! does not tell nodes apart, the first digits of a node's key stand behind it.
+//! Display names of nodes. Names are self-chosen, so duplicates get a key prefix appended.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use ffp2p_proto::NodeId;
 
-/// Names that are remembered.
 const MAX_NAMES: usize = 1024;
 
-/// Looks at the newcomers ([`Names::overdue`]) until one is reported without its name.
-const MAX_LOOKS: u32 = 4;
+/// Calls to [`Names::overdue`] before a newcomer is reported without its name.
+const MAX_POLLS: u32 = 4;
 
-/// The names of this node and of others.
 #[derive(Debug)]
 pub(crate) struct Names {
     me: NodeId,
     known: BTreeMap<NodeId, String>,
-    /// The other nodes, in the order in which they came.
+    /// Insertion order, for eviction.
     order: VecDeque<NodeId>,
-    /// Nodes that take work and are here.
-    here: BTreeSet<NodeId>,
-    /// Nodes that came before their names did, and how often those were looked for.
+    /// The live workers.
+    present: BTreeSet<NodeId>,
+    /// Nodes that joined before their names arrived, with their poll counts.
     nameless: BTreeMap<NodeId, u32>,
 }
 
@@ -32,12 +27,12 @@ impl Names {
             me,
             known: BTreeMap::from([(me, name)]),
             order: VecDeque::new(),
-            here: BTreeSet::new(),
+            present: BTreeSet::new(),
             nameless: BTreeMap::new(),
         }
     }
 
-    /// A peer said its name. Returns whether it waits to be reported.
+    /// Records a peer's name. Returns whether its join is still to be reported.
     pub(crate) fn learn(&mut self, peer: NodeId, name: String) -> bool {
         if peer == self.me {
             return false;
@@ -53,10 +48,9 @@ impl Names {
         self.nameless.remove(&peer).is_some()
     }
 
-    /// A node that takes work has come. Returns whether it can be reported now: its messages may be
-    /// here, passed on by others, before its name is.
+    /// Records that a worker joined. Returns whether its name is known: relayed messages may arrive first.
     pub(crate) fn came(&mut self, peer: NodeId) -> bool {
-        self.here.insert(peer);
+        self.present.insert(peer);
         let named = self.known.contains_key(&peer);
         if !named {
             self.nameless.insert(peer, 0);
@@ -64,30 +58,29 @@ impl Names {
         named
     }
 
-    /// It is gone. Returns whether it was reported: some are known from others only.
-    pub(crate) fn went(&mut self, peer: NodeId) -> bool {
-        self.here.remove(&peer) && self.nameless.remove(&peer).is_none()
+    /// Records that a worker left. Returns whether its join was reported.
+    pub(crate) fn left(&mut self, peer: NodeId) -> bool {
+        self.present.remove(&peer) && self.nameless.remove(&peer).is_none()
     }
 
-    /// Looks at the newcomers without a name. Returns those that are to be reported without one.
+    /// Returns the newcomers whose names did not arrive in time.
     pub(crate) fn overdue(&mut self) -> Vec<NodeId> {
-        self.nameless.values_mut().for_each(|looks| *looks += 1);
-        let due = self.nameless.iter().filter(|(_, looks)| **looks >= MAX_LOOKS);
+        self.nameless.values_mut().for_each(|polls| *polls += 1);
+        let due = self.nameless.iter().filter(|(_, polls)| **polls >= MAX_POLLS);
         let due: Vec<NodeId> = due.map(|(&peer, _)| peer).collect();
         due.iter().for_each(|peer| _ = self.nameless.remove(peer));
         due
     }
 
-    /// Whether it is this node.
     pub(crate) fn is_own(&self, node: NodeId) -> bool {
         node == self.me
     }
 
-    /// A node's display name: its name, with the first digits of its key where another one that is
-    /// here has the same; the digits alone where its name is not known.
+    /// A node's name, plus its key prefix if the name is ambiguous. The prefix alone if the name is
+    /// unknown.
     pub(crate) fn of(&self, node: NodeId) -> String {
         let Some(name) = self.known.get(&node) else { return node.to_string() };
-        let mut others = self.here.iter().filter(|other| **other != node);
+        let mut others = self.present.iter().filter(|other| **other != node);
         if others.any(|other| self.known.get(other) == Some(name)) {
             return format!("{name} ({node})");
         }
@@ -106,12 +99,12 @@ mod tests {
     }
 
     #[test]
-    fn a_key_stands_only_where_a_name_does_not_tell() {
+    fn a_key_is_shown_only_for_an_ambiguous_name() {
         let mut names = Names::new(id(1), "attic".to_owned());
         assert_eq!([names.of(id(1)), names.of(id(2))], ["attic", "00020000"]);
         names.learn(id(2), "attic".to_owned());
         names.learn(id(3), "kitchen".to_owned());
-        // The second only looks.
+        // The second node is an observer.
         names.came(id(1));
         assert_eq!(names.of(id(1)), "attic");
         assert_eq!((names.is_own(id(1)), names.is_own(id(2))), (true, false));
@@ -119,8 +112,8 @@ mod tests {
         names.came(id(3));
         let all = [1, 2, 3].map(|number| names.of(id(number)));
         assert_eq!(all, ["attic (00010000)", "attic (00020000)", "kitchen"]);
-        // Of one that is gone it is still to be seen that it is not the other.
-        assert!(names.went(id(2)) && !names.went(id(2)));
+        // A departed node stays distinguishable.
+        assert!(names.left(id(2)) && !names.left(id(2)));
         assert_eq!([names.of(id(1)), names.of(id(2))], ["attic", "attic (00020000)"]);
     }
 
@@ -133,17 +126,17 @@ mod tests {
         }
         assert!(names.overdue().is_empty());
         assert!(names.learn(id(2), "kitchen".to_owned()));
-        assert!(!names.learn(id(2), "kitchen".to_owned()) && names.went(id(2)));
-        // That it came was never reported.
-        assert!(!names.went(id(3)));
-        let looks: Vec<_> = (1..MAX_LOOKS).map(|_| names.overdue()).collect();
-        assert_eq!(looks.concat(), [id(4)]);
-        assert!(names.overdue().is_empty() && names.went(id(4)));
+        assert!(!names.learn(id(2), "kitchen".to_owned()) && names.left(id(2)));
+        // Its join was never reported.
+        assert!(!names.left(id(3)));
+        let polls: Vec<_> = (1..MAX_POLLS).map(|_| names.overdue()).collect();
+        assert_eq!(polls.concat(), [id(4)]);
+        assert!(names.overdue().is_empty() && names.left(id(4)));
         assert!(names.came(id(2)));
     }
 
     #[test]
-    fn names_are_bounded_and_the_own_one_stays() {
+    fn names_are_bounded_and_ours_is_never_evicted() {
         let mut names = Names::new(id(0), "attic".to_owned());
         for number in 1..=MAX_NAMES as u16 + 9 {
             names.learn(id(number), format!("node-{number}"));

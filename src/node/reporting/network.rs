@@ -1,10 +1,8 @@
-//! Events of the network, as notes for the user.
-//!
-//! Rule: being the first machine is no fault. The full report of a search appears only if something went wrong.
+//! Turns network events into notes. The full search report is shown only if something went wrong.
 
 use ffp2p_net::{Event, Finding, MdnsReport, Report, Via};
 
-/// Words events, and leaves out repeats.
+/// Formats events and suppresses repeats.
 #[derive(Debug, Default)]
 pub(super) struct NetworkNotes {
     /// With a shared home folder every machine has this one's identity: one note is enough.

@@ -1,6 +1,4 @@
-//! What a node sends and receives, as an event.
-//!
-//! Rule: links are told as far as a person would look at them, so that many nodes do not fill a log.
+//! The traffic event. It lists only the busiest links, to keep logs small in large runs.
 
 use std::cmp::Reverse;
 
@@ -9,10 +7,8 @@ use ffp2p_proto::NodeId;
 
 use crate::events::{Event, LinkTraffic};
 
-/// Links that are told at a time, at most.
 const MAX_LINKS: usize = 16;
 
-/// The payload of the node `me` so far, and that of its busiest links.
 pub(super) fn event(
     me: NodeId,
     name: String,
@@ -26,7 +22,6 @@ pub(super) fn event(
         peer: peer.to_string(),
         bytes_in: link.bytes_in,
         bytes_out: link.bytes_out,
-        // A microsecond is as much as anybody could want to know.
         round_trip_ms: link.round_trip.as_micros() as f64 / 1e3,
     };
     let Traffic { bytes_in, bytes_out, .. } = traffic;
@@ -41,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_busiest_links_are_told() {
+    fn only_the_busiest_links_are_reported() {
         let link = |at: u8| {
             let round_trip = Duration::from_micros(1500);
             (NodeId([at; 32]), Link { bytes_in: at.into(), bytes_out: 1, round_trip })
