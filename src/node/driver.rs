@@ -24,7 +24,7 @@ use super::{
     persistence::Persistence,
     reporting::{Reporter, is_alone},
     shell::Shell,
-    trainer::{ComputeGate, Done, Trainer},
+    trainer::{ComputeGate, Reply, Trainer},
     types::{Control, Ending, Settings},
     warning::warning,
 };
@@ -92,7 +92,7 @@ pub struct Node {
     crowd: Crowd,
     latecomers: Latecomers,
     events: mpsc::Receiver<ffp2p_net::Event>,
-    answers: mpsc::Receiver<Done>,
+    answers: mpsc::Receiver<Reply>,
     store_events: mpsc::Receiver<StoreEvent>,
     started: Instant,
     finished: bool,

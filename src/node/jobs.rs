@@ -79,8 +79,8 @@ mod tests {
             |inputs: Vec<Hash>| Output::Refresh { shard, load, step, inputs, feedback: None };
         let done = command(refresh(vec![here]), &store);
         assert!(matches!(done, Ok(Some(Command::Refresh { inputs, .. })) if inputs == [bytes]));
-        let undone = command(refresh(vec![here, lost]), &store).err().unwrap_or_default();
-        let [first, second] = &undone[..] else { panic!("{undone:?}") };
+        let refusal = command(refresh(vec![here, lost]), &store).err().unwrap_or_default();
+        let [first, second] = &refusal[..] else { panic!("{refusal:?}") };
         assert!(matches!(first, Input::Lost { hash } if *hash == lost));
         assert!(matches!(second, Input::Refused { step: 3, bad: None, .. }));
         assert!(matches!(command(Output::Finished, &store), Ok(None)));

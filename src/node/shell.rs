@@ -20,7 +20,7 @@ use super::{
     other_runs::{Answer, OtherRuns},
     persistence::Persistence,
     reporting::{Reporter, is_alone},
-    trainer::{Command, Done, Trainer},
+    trainer::{Command, Reply, Trainer},
     types::Ending,
 };
 use crate::{diverged::Diverged, export::how_to_export, spec::Spec};
@@ -117,16 +117,16 @@ impl Shell {
     }
 
     /// The inputs that an answer of the trainer is.
-    pub(super) fn on_trainer(&mut self, answer: Done) -> Vec<Input> {
+    pub(super) fn on_trainer(&mut self, answer: Reply) -> Vec<Input> {
         vec![match answer {
-            Done::Loaded { shard, load, ok } => Input::Loaded { shard, load, ok },
-            Done::Refused { shard, load, step, bad } => Input::Refused { shard, load, step, bad },
-            Done::Speed(speed) => Input::Speed(speed),
-            Done::Refreshed { shard, load, step, batch: (batch, bytes) } => {
+            Reply::Loaded { shard, load, ok } => Input::Loaded { shard, load, ok },
+            Reply::Refused { shard, load, step, bad } => Input::Refused { shard, load, step, bad },
+            Reply::Speed(speed) => Input::Speed(speed),
+            Reply::Refreshed { shard, load, step, batch: (batch, bytes) } => {
                 self.put_batch(batch.hash, bytes);
                 Input::Refreshed { shard, load, step, batch }
             }
-            Done::Merged { shard, step, outcome } => {
+            Reply::Merged { shard, step, outcome } => {
                 let outcome = match outcome {
                     Ok(((checkpoint, bytes), (mean, mean_bytes))) => {
                         self.store.insert(checkpoint.hash, bytes);
@@ -137,11 +137,11 @@ impl Shell {
                 };
                 Input::Merged { shard, step, outcome }
             }
-            Done::Diverged { place, step, fault, undone } => {
+            Reply::Diverged { place, step, fault, refusal } => {
                 self.diverged = Some(Diverged::new(&self.spec.network, place, step, fault));
-                return [vec![Input::Diverged { step }], self.on_trainer(*undone)].concat();
+                return [vec![Input::Diverged { step }], self.on_trainer(*refusal)].concat();
             }
-            Done::Trained { shard, load, step, batch, checkpoint } => {
+            Reply::Trained { shard, load, step, batch, checkpoint } => {
                 self.reporter.step(shard, load, step);
                 let batch = batch.map(|(blob, bytes)| {
                     self.put_batch(blob.hash, bytes);

@@ -1,19 +1,20 @@
-//! The commands that the trainer takes, and its answers.
-//!
-//! Rule: a load is numbered; an answer bears the number of the load that it belongs to.
+//! The trainer's commands and replies. Each shard load has a number, so stale replies can be recognised.
 
 use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, ShardId};
 
 use crate::ff::{Fault, Shard};
 
-/// A command for the trainer.
 #[derive(Debug)]
 pub(crate) enum Command {
-    /// Load a shard at a step, from a checkpoint's bytes or as it is initialised, to be trained from another
-    /// one on.
-    Load { shard: ShardId, load: u64, step: u64, begin: u64, checkpoint: Option<Bytes> },
-    /// Do one step.
+    /// Load a shard's checkpoint at `step`, or its initial state. Training starts at `begin`.
+    Load {
+        shard: ShardId,
+        load: u64,
+        step: u64,
+        begin: u64,
+        checkpoint: Option<Bytes>,
+    },
     Train {
         shard: ShardId,
         load: u64,
@@ -25,28 +26,34 @@ pub(crate) enum Command {
         checkpoint: bool,
     },
     /// Compute the activations of a step of the chapter just trained, with the weights at its end.
-    Refresh { shard: ShardId, load: u64, step: u64, inputs: Vec<Bytes>, feedback: Option<Bytes> },
-    /// Make a chapter's checkpoint of an earlier one, or the initial state, and of changes: those of a
-    /// chapter's branches, or the means of several chapters.
+    Refresh {
+        shard: ShardId,
+        load: u64,
+        step: u64,
+        inputs: Vec<Bytes>,
+        feedback: Option<Bytes>,
+    },
+    /// Apply changes to an earlier checkpoint or the initial state: either one chapter's branches,
+    /// or the means of several chapters.
     Merge {
         shard: ShardId,
         step: u64,
-        /// Steps done at the earlier one.
+        /// The step of `start`.
         from: u64,
         start: Option<Bytes>,
         changes: Vec<Bytes>,
         are_means: bool,
     },
-    /// Forget a shard.
-    Unload { shard: ShardId },
+    Unload {
+        shard: ShardId,
+    },
 }
 
 /// A new blob with its bytes.
-pub(crate) type Made = (BlobRef, Bytes);
+pub(crate) type Blob = (BlobRef, Bytes);
 
-/// An answer of the trainer.
 #[derive(Debug)]
-pub(crate) enum Done {
+pub(crate) enum Reply {
     Loaded {
         shard: ShardId,
         load: u64,
@@ -56,36 +63,36 @@ pub(crate) enum Done {
         shard: ShardId,
         load: u64,
         step: u64,
-        batch: Option<Made>,
-        checkpoint: Option<(Made, u64)>,
+        batch: Option<Blob>,
+        checkpoint: Option<(Blob, u64)>,
     },
     Refreshed {
         shard: ShardId,
         load: u64,
         step: u64,
-        batch: Made,
+        batch: Blob,
     },
-    /// The checkpoint and the mean, or the hash of what is none; without one, it diverged.
+    /// The checkpoint and the mean change. The error is an invalid input's hash, or `None` on divergence.
     Merged {
         shard: ShardId,
         step: u64,
-        outcome: Result<(Made, Made), Option<Hash>>,
+        outcome: Result<(Blob, Blob), Option<Hash>>,
     },
-    /// The step is not the next one of the shard, or something that it reads is not of this run.
+    /// The step is out of order, or an input does not belong to this run.
     Refused {
         shard: ShardId,
         load: u64,
         step: u64,
         bad: Option<Hash>,
     },
-    /// The shard cannot be trained on from where it began.
+    /// The shard's numbers went out of range.
     Diverged {
         place: Shard,
         /// Steps done.
         step: u64,
         fault: Fault,
-        /// The answer to what was asked.
-        undone: Box<Self>,
+        /// The reply that fails the command.
+        refusal: Box<Self>,
     },
     /// Millions of multiply-accumulates a second while training.
     Speed(u64),

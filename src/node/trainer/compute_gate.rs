@@ -1,8 +1,7 @@
-//! The gate to the processor, which training and scoring pass in turn.
+//! Time-slices the thread pool between training and scoring.
 //!
-//! Rule: only one of them computes at a time, each on all threads. Scoring gets all of the time while
-//! there is nothing to train, and a small part of it while there is. So peers wait for a node that
-//! scores hardly longer than for any other, and the time of a step tells how fast the machine is.
+//! Rule: only one of them computes at a time, so step times reflect the machine's speed. Scoring
+//! gets all idle time, but only a small share while there is training to do.
 
 use std::{
     sync::{
@@ -17,59 +16,51 @@ use crate::{
     pool::Pool,
 };
 
-/// Parts of the time that training gets for each one that scoring gets, while there is something to
-/// train.
+/// Ratio of training time to scoring time under contention.
 const TRAINING_PARTS: f64 = 8.0;
 
-/// Unused time that scoring may still take, seconds, at most: no step waits longer.
-const MAX_SPARE: f64 = 0.1;
+/// Maximum credit that scoring can accumulate, in seconds. Bounds a step's delay.
+const MAX_CREDIT: f64 = 0.1;
 
-/// Time until scoring looks again whether it is its turn, seconds, where only time makes it so.
-const SOON: f64 = 0.001;
+/// Minimum wait in seconds while training is idle and sends no notifications.
+const MIN_WAIT: f64 = 0.001;
 
-/// The same where it is notified.
-const LONG: f64 = 1.0;
+/// Wait timeout in seconds while training is active.
+const NOTIFIED_WAIT: f64 = 1.0;
 
-/// The state of the gate.
 #[derive(Debug, Default)]
 struct Turns {
-    /// Begin of the turn that scoring has.
-    scores: Option<Instant>,
-    trains: bool,
+    scoring_since: Option<Instant>,
+    is_training: bool,
     /// Whether scoring waits for its turn.
-    waits: bool,
-    /// Whether training comes first no longer.
-    hurries: bool,
-    /// Begin of the time without anything to train.
+    is_waiting: bool,
+    /// Whether scoring has the same priority as training.
+    is_urgent: bool,
+    /// When training became idle.
     idle: Option<Instant>,
-    /// Time that scoring may take, seconds; below zero where it took more.
-    spare: f64,
+    /// Scoring's time budget in seconds; negative when overdrawn.
+    credit: f64,
 }
 
 impl Turns {
-    /// Something was trained for `seconds`.
     fn trained(&mut self, seconds: f64) {
-        let parts = if self.hurries { 1.0 } else { TRAINING_PARTS };
-        self.rested(seconds / parts);
+        let parts = if self.is_urgent { 1.0 } else { TRAINING_PARTS };
+        self.idled(seconds / parts);
     }
 
-    /// There was nothing to train for `seconds`.
-    fn rested(&mut self, seconds: f64) {
-        self.spare = (self.spare + seconds).min(MAX_SPARE);
+    fn idled(&mut self, seconds: f64) {
+        self.credit = (self.credit + seconds).min(MAX_CREDIT);
     }
 
-    /// Scoring had a turn of `seconds`.
     fn scored(&mut self, seconds: f64) {
-        self.spare -= seconds;
+        self.credit -= seconds;
     }
 
-    /// Time until the turn of scoring if nothing is trained meanwhile, seconds; it is its turn when that
-    /// is not above zero. There was nothing to train for the last `rested` seconds.
-    fn wait(&self, rested: f64) -> f64 {
-        -self.spare - rested
+    /// Seconds until scoring may run, after `idled` seconds of idleness. It may run at zero or below.
+    fn wait(&self, idled: f64) -> f64 {
+        -self.credit - idled
     }
 
-    /// The same, with the present time of rest.
     fn wait_now(&self) -> f64 {
         self.wait(self.idle.map_or(0.0, |since| since.elapsed().as_secs_f64()))
     }
@@ -81,77 +72,73 @@ pub(crate) struct ComputeGate {
     pool: Pool,
     turns: Mutex<Turns>,
     changed: Condvar,
-    /// Whether the user needs the machine, so that nothing is computed that nobody waits for.
+    /// Suppresses idle benchmarks while the user needs the machine.
     paused: AtomicBool,
 }
 
 impl ComputeGate {
-    /// A gate to these threads.
     pub(crate) fn new(pool: Pool) -> Self {
         let turns = Mutex::new(Turns::default());
         Self { pool, turns, changed: Condvar::new(), paused: AtomicBool::new(false) }
     }
 
-    /// The node pauses, or goes on.
     pub(crate) fn pause(&self, paused: bool) {
         self.paused.store(paused, Ordering::Relaxed);
     }
 
-    /// Whether it pauses.
     pub(crate) fn is_paused(&self) -> bool {
         self.paused.load(Ordering::Relaxed)
     }
 
-    /// The threads.
     pub(crate) fn pool(&self) -> &Pool {
         &self.pool
     }
 
-    /// Does some training, after the turn of scoring that is under way.
+    /// Runs training work, after any scoring turn that is active or due.
     pub(crate) fn train<T>(&self, work: impl FnOnce() -> T) -> T {
         let mut turns = self.turns();
-        while turns.scores.is_some() || (turns.waits && turns.wait_now() <= 0.0) {
+        while turns.scoring_since.is_some() || (turns.is_waiting && turns.wait_now() <= 0.0) {
             turns = self.changed.wait(turns).unwrap_or_else(PoisonError::into_inner);
         }
-        turns.trains = true;
+        turns.is_training = true;
         drop(turns);
         let begin = Instant::now();
         let made = work();
         let mut turns = self.turns();
-        turns.trains = false;
+        turns.is_training = false;
         turns.trained(begin.elapsed().as_secs_f64());
         drop(turns);
         self.changed.notify_all();
         made
     }
 
-    /// Waits for something to train.
-    pub(crate) fn rest<T>(&self, wait: impl FnOnce() -> T) -> T {
+    /// Runs `wait`, and credits the time to scoring.
+    pub(crate) fn idle<T>(&self, wait: impl FnOnce() -> T) -> T {
         self.turns().idle = Some(Instant::now());
         self.changed.notify_all();
         let found = wait();
         let mut turns = self.turns();
         if let Some(since) = turns.idle.take() {
-            turns.rested(since.elapsed().as_secs_f64());
+            turns.idled(since.elapsed().as_secs_f64());
         }
         found
     }
 
-    /// Nothing will be trained any more.
+    /// Marks training as finished for good.
     pub(crate) fn leave(&self) {
         let mut turns = self.turns();
         // After a panic, too: scoring must not wait for a thread that is gone.
-        (turns.trains, turns.idle) = (false, Some(Instant::now()));
+        (turns.is_training, turns.idle) = (false, Some(Instant::now()));
         drop(turns);
         self.changed.notify_all();
     }
 
-    /// Says whether training comes first no longer, because many epochs wait for their scores.
-    pub(crate) fn hurry(&self, hurries: bool) {
-        self.turns().hurries = hurries;
+    /// Gives scoring equal priority, when many epochs await their scores.
+    pub(crate) fn hurry(&self, is_urgent: bool) {
+        self.turns().is_urgent = is_urgent;
     }
 
-    /// For scoring an epoch, or checking a chapter: what lets training go first.
+    /// Low-priority workers, for scoring and audits.
     pub(crate) fn scorer(&self) -> Scorer<'_> {
         Scorer { gate: self, has_turn: AtomicBool::new(false) }
     }
@@ -164,24 +151,23 @@ impl ComputeGate {
     fn begin_turn(&self) {
         let mut turns = self.turns();
         loop {
-            turns.waits = true;
+            turns.is_waiting = true;
             let wait = turns.wait_now();
-            if wait <= 0.0 && !turns.trains && turns.scores.is_none() {
+            if wait <= 0.0 && !turns.is_training && turns.scoring_since.is_none() {
                 break;
             }
-            // Where nothing is trained only time makes it the turn of scoring; otherwise training notifies.
-            let wait = if turns.idle.is_some() { wait.max(SOON) } else { LONG };
+            // Idle training sends no notifications, so wait for the credit to accrue.
+            let wait = if turns.idle.is_some() { wait.max(MIN_WAIT) } else { NOTIFIED_WAIT };
             let wait = Duration::from_secs_f64(wait);
             let waited = self.changed.wait_timeout(turns, wait);
             turns = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
-        (turns.waits, turns.scores) = (false, Some(Instant::now()));
+        (turns.is_waiting, turns.scoring_since) = (false, Some(Instant::now()));
     }
 
-    /// Ends the turn of scoring that is under way, if any.
     fn end_turn(&self) {
         let mut turns = self.turns();
-        if let Some(begun) = turns.scores.take() {
+        if let Some(begun) = turns.scoring_since.take() {
             turns.scored(begun.elapsed().as_secs_f64());
         }
         drop(turns);
@@ -189,7 +175,7 @@ impl ComputeGate {
     }
 }
 
-/// All threads behind a gate, for the turns of scoring.
+/// The thread pool, used only during scoring turns.
 #[derive(Debug)]
 pub(crate) struct Scorer<'a> {
     gate: &'a ComputeGate,
@@ -238,7 +224,7 @@ mod tests {
 
     use super::*;
 
-    /// `turns` turns of scoring; one is always under way or waited for.
+    /// Takes `turns` scoring turns back to back.
     fn score(gate: &ComputeGate, turns: u32, each: impl Fn()) {
         let scorer = gate.scorer();
         for _ in 0..turns {
@@ -263,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn scoring_goes_on_where_nothing_is_trained() {
+    fn scoring_proceeds_while_training_is_idle() {
         let gate = ComputeGate::new(Pool::new(1));
         let (sender, receiver) = mpsc::sync_channel(1);
         thread::scope(|scope| {
@@ -271,13 +257,13 @@ mod tests {
                 score(&gate, 50, || ());
                 sender.send(()).unwrap();
             });
-            gate.rest(|| receiver.recv()).unwrap();
+            gate.idle(|| receiver.recv()).unwrap();
         });
     }
 
-    /// Turns of a second that scoring gets next to `training` seconds of training.
-    fn turns_next_to(training: u32, hurries: bool) -> u32 {
-        let mut turns = Turns { hurries, ..Turns::default() };
+    /// One-second scoring turns granted during `training` seconds of training.
+    fn turns_next_to(training: u32, is_urgent: bool) -> u32 {
+        let mut turns = Turns { is_urgent, ..Turns::default() };
         let mut count = 0;
         for _ in 0..training {
             if turns.wait(0.0) <= 0.0 {
@@ -294,10 +280,10 @@ mod tests {
         assert_eq!((turns_next_to(800, false), turns_next_to(800, true)), (100, 800));
         let mut turns = Turns::default();
         turns.scored(0.5);
-        turns.rested(0.2);
+        turns.idled(0.2);
         assert!(turns.wait(0.2) > 0.0 && turns.wait(0.3) <= 1e-9);
-        turns.rested(1_000.0);
-        turns.scored(MAX_SPARE + 0.01);
+        turns.idled(1_000.0);
+        turns.scored(MAX_CREDIT + 0.01);
         assert!(turns.wait(0.0) > 0.0, "time that was not taken long ago is lost");
     }
 }

@@ -1,19 +1,16 @@
-//! A shard in training, and its bytes.
-//!
-//! Rule: a blob is made here and named by its hash at once.
+//! A loaded shard: its state, its running loss, and its encoding at the end of a chapter.
 
 use std::ops::Range;
 
 use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash};
 
-use super::commands::Made;
+use super::commands::Blob;
 use crate::{
     checkpoint,
     ff::{Change, FeedbackTable, NetworkSpec, Shard, ShardState},
 };
 
-/// The state of a shard.
 pub(super) enum State {
     Shard(Box<ShardState>),
     Feedback(FeedbackTable),
@@ -29,12 +26,11 @@ impl State {
     }
 }
 
-/// A shard in training.
 pub(super) struct Loaded {
-    /// The number of the load that brought it in.
+    /// The load number.
     pub(super) load: u64,
     pub(super) state: State,
-    /// The weights at the chapter's start, where what changes is told.
+    /// The weights at the chapter's start, if the run merges changes.
     start: Option<Box<ShardState>>,
     /// Sum of the losses of the chapter so far.
     loss: f64,
@@ -43,8 +39,7 @@ pub(super) struct Loaded {
 }
 
 impl Loaded {
-    /// A shard as it was loaded, to be trained from the step `begin` on; `is_merged` if a chapter's
-    /// end is made of what is changed.
+    /// Training starts at step `begin`. `is_merged` is set if chapters end by merging changes.
     pub(super) fn new(load: u64, mut state: State, begin: u64, is_merged: bool) -> Self {
         let mut start = None;
         if let State::Shard(state) = &mut state {
@@ -60,16 +55,15 @@ impl Loaded {
         self.steps += 1;
     }
 
-    /// The mean loss since the last time, in millionths, and what is told at a branch's end, in a chapter
-    /// of these steps: what was changed, where peers own branches; otherwise the shard, which
-    /// begins the next chapter as it is told.
+    /// Ends a branch of `chapter`. Returns the encoded change if `by_branch`, otherwise the
+    /// checkpoint from which the shard continues; and the mean loss in millionths.
     pub(super) fn finish(
         &mut self,
         spec: &NetworkSpec,
         place: Shard,
         by_branch: bool,
         chapter: Range<u64>,
-    ) -> (Made, u64) {
+    ) -> (Blob, u64) {
         let mean = self.loss / f64::from(self.steps.max(1));
         (self.loss, self.steps) = (0.0, 0);
         let bytes = match (&mut self.state, &mut self.start) {
@@ -91,8 +85,7 @@ impl Loaded {
     }
 }
 
-/// A blob of these bytes.
-pub(crate) fn hashed(bytes: impl Into<Bytes>) -> Made {
+pub(crate) fn hashed(bytes: impl Into<Bytes>) -> Blob {
     let bytes = bytes.into();
     (BlobRef { hash: Hash::of(&bytes), size: bytes.len() as u64 }, bytes)
 }

@@ -1,33 +1,32 @@
-//! Merging a chapter: its checkpoint, made of what its branches changed.
+//! Merges the changes of a chapter's branches into a checkpoint.
 //!
-//! Rule: the result depends on the bytes and on their order only, so all who merge have the same.
+//! Rule: the result depends only on the inputs and their order, so every peer gets the same bytes.
 
 use bytes::Bytes;
 use ffp2p_proto::Plan;
 
-use super::{commands::Made, loaded::hashed};
+use super::{commands::Blob, loaded::hashed};
 use crate::{
     checkpoint::{self, decode_change, encode_change},
     ff::{Fault, Mean, NetworkSpec, Shard, ShardState},
     schedule::Schedule,
 };
 
-/// The reason why nothing was made.
-pub(super) enum Unmerged<'a> {
-    /// These bytes are no change, or no checkpoint, of the shard.
+pub(super) enum MergeError<'a> {
+    /// These bytes are not a valid change or checkpoint of the shard.
     Bad(&'a Bytes),
-    /// The shard cannot be trained on.
+    /// The result diverged.
     Fault(Fault),
 }
 
-/// What a checkpoint is made of.
+/// The inputs of a merge.
 #[derive(Clone, Copy)]
 pub(super) struct Parts<'a> {
     /// Steps done at the earlier checkpoint.
     pub(super) from: u64,
     /// That checkpoint; `None` for the initial state.
     pub(super) start: Option<&'a Bytes>,
-    /// Those of the branches of a chapter, or the means of several chapters.
+    /// One chapter's branch changes, or the means of several chapters.
     pub(super) changes: &'a [Bytes],
     pub(super) are_means: bool,
 }
@@ -39,7 +38,7 @@ pub(super) fn merge<'a>(
     shard: Shard,
     step: u64,
     parts: Parts<'a>,
-) -> Result<(Made, Made), Unmerged<'a>> {
+) -> Result<(Blob, Blob), MergeError<'a>> {
     let spec = schedule.network();
     let begin = match parts.start {
         Some(bytes) => checkpoint::decode_weights(bytes, spec, shard, parts.from)
@@ -47,17 +46,17 @@ pub(super) fn merge<'a>(
         None => schedule.first_state(shard),
     };
     let (state, mean) = if parts.are_means {
-        follow(spec, plan, shard, begin, parts)?
+        apply_means(spec, plan, shard, begin, parts)?
     } else {
         mean_of(spec, plan, shard, step, &begin, parts)?
     };
     match state.fault() {
-        Some(fault) => Err(Unmerged::Fault(fault)),
+        Some(fault) => Err(MergeError::Fault(fault)),
         None => Ok((hashed(checkpoint::encode(&state, spec, shard)), hashed(mean))),
     }
 }
 
-/// The state after a chapter, by what its branches changed, and their mean.
+/// Averages a chapter's branch changes. Returns the new state and the encoded mean.
 fn mean_of<'a>(
     spec: &NetworkSpec,
     plan: &Plan,
@@ -65,7 +64,7 @@ fn mean_of<'a>(
     step: u64,
     begin: &ShardState,
     parts: Parts<'a>,
-) -> Result<(ShardState, Bytes), Unmerged<'a>> {
+) -> Result<(ShardState, Bytes), MergeError<'a>> {
     let chapter = plan.chapter_ending(step);
     let mut mean: Option<Mean> = None;
     for (branch, bytes) in (0..).zip(parts.changes) {
@@ -77,7 +76,7 @@ fn mean_of<'a>(
             None => mean = Some(Mean::of(change)),
         }
     }
-    let Some(mean) = mean else { return Err(Unmerged::Fault(Fault::Weights)) };
+    let Some(mean) = mean else { return Err(MergeError::Fault(Fault::Weights)) };
     let mean = mean.finish(spec);
     let bytes = match parts.changes {
         [one] => one.clone(),
@@ -87,14 +86,14 @@ fn mean_of<'a>(
     Ok((mean.applied(spec, begin, parts.from..step, branches), bytes))
 }
 
-/// The state after the chapters of these means, and the last of them.
-fn follow<'a>(
+/// Applies the means of consecutive chapters. Returns the new state and the last mean.
+fn apply_means<'a>(
     spec: &NetworkSpec,
     plan: &Plan,
     shard: Shard,
     begin: ShardState,
     parts: Parts<'a>,
-) -> Result<(ShardState, Bytes), Unmerged<'a>> {
+) -> Result<(ShardState, Bytes), MergeError<'a>> {
     let (mut state, mut last) = (begin, Bytes::new());
     for (chapter, bytes) in (plan.chapter_of(parts.from)..).zip(parts.changes) {
         let steps = plan.chapter_start(chapter)..plan.chapter_start(chapter + 1);
@@ -106,7 +105,7 @@ fn follow<'a>(
     Ok((state, last))
 }
 
-fn refused<'a>(error: &checkpoint::CheckpointError, bytes: &'a Bytes) -> Unmerged<'a> {
+fn refused<'a>(error: &checkpoint::CheckpointError, bytes: &'a Bytes) -> MergeError<'a> {
     tracing::warn!(%error, "an input of a chapter's merge was not usable");
-    Unmerged::Bad(bytes)
+    MergeError::Bad(bytes)
 }

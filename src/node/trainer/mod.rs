@@ -1,7 +1,4 @@
-//! The thread that owns the mathematics.
-//!
-//! Rule: it does one command after the other and answers each exactly once; it decides nothing and
-//! knows no peer.
+//! The trainer thread, which executes commands in order and knows nothing about peers.
 
 mod commands;
 mod compute_gate;
@@ -25,34 +22,31 @@ use tokio::sync::mpsc;
 
 use super::error::NodeError;
 use crate::schedule::Schedule;
-pub(super) use commands::{Command, Done};
+pub(super) use commands::{Command, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};
 pub(super) use loaded::hashed;
 use worker::Worker;
 
-/// Commands that can wait; more than the decisions ever have outstanding.
+/// Queue capacity: more commands than the state machine ever has outstanding.
 const QUEUE: usize = 8 * MAX_SHARDS;
 
 /// The trainer thread, and the queue to it.
 #[derive(Debug)]
 pub(super) struct Trainer {
-    /// `None` when no more commands come.
+    /// `None` after closing.
     commands: Option<SyncSender<Command>>,
     thread: Option<JoinHandle<()>>,
     gate: Arc<ComputeGate>,
 }
 
 impl Trainer {
-    /// Starts the thread; its answers go to `answers`. It measures its speed before any command,
-    /// because shards are given out by that; with `by_chapter` it also makes the images ready: where
-    /// peers own chapters, each owner waits for the one before.
-    ///
-    /// # Errors
-    /// If the system gives no thread.
+    /// Starts the thread. It first runs a benchmark, because placement depends on speed. With
+    /// `by_chapter` it also prepares the images, so that later chapters' owners do not wait for
+    /// that.
     pub(super) fn start(
         schedule: Schedule,
         gate: Arc<ComputeGate>,
-        answers: mpsc::Sender<Done>,
+        answers: mpsc::Sender<Reply>,
         by_chapter: bool,
     ) -> io::Result<Self> {
         let (commands, queue) = sync_channel(QUEUE);
@@ -70,15 +64,11 @@ impl Trainer {
         Ok(Self { commands: Some(commands), thread: Some(thread), gate })
     }
 
-    /// Has it measure its speed no more while the node pauses.
+    /// Suspends or resumes idle benchmarks.
     pub(super) fn pause(&self, paused: bool) {
         self.gate.pause(paused);
     }
 
-    /// Hands over a command.
-    ///
-    /// # Errors
-    /// If the trainer is gone, or has more commands than it can ever be given.
     pub(super) fn command(&self, command: Command) -> Result<(), NodeError> {
         match self.commands.as_ref().map(|commands| commands.try_send(command)) {
             Some(Ok(())) => Ok(()),
@@ -87,11 +77,7 @@ impl Trainer {
         }
     }
 
-    /// Waits for the end of the thread, after the command that it is at. Nobody else may wait for its
-    /// answers.
-    ///
-    /// # Errors
-    /// If it panicked.
+    /// Joins the thread after its current command. The reply channel must be closed first.
     pub(super) async fn close(&mut self) -> std::thread::Result<()> {
         self.commands = None;
         let Some(thread) = self.thread.take() else { return Ok(()) };

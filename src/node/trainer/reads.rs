@@ -1,7 +1,4 @@
-//! The inputs of steps, decoded once for all shards that read the same.
-//!
-//! Rule: the last of each kind is kept, with the bytes it came from: shards of one layer that a peer
-//! owns do a step one after the other. It is used again for the very same bytes only.
+//! Caches the last decoded input of each kind, because the shards of a layer read the same input in turn.
 
 use bytes::Bytes;
 
@@ -13,24 +10,22 @@ use crate::{
     schedule::Schedule,
 };
 
-/// The bytes that a step reads.
 #[derive(Clone, Copy)]
-pub(super) struct Reads<'a> {
+pub(super) struct StepInputs<'a> {
     /// The activation batches of the shards below.
     pub(super) inputs: &'a [Bytes],
-    /// The feedback shard's table, for a shard of the first layer, and the step that it has to be of.
+    /// For the first layer: the feedback table and its expected step.
     pub(super) feedback: Option<(&'a Bytes, u64)>,
 }
 
-impl<'a> Reads<'a> {
-    /// The first of the batches that cannot be read.
+impl<'a> StepInputs<'a> {
+    /// The first batch that fails to decode.
     pub(super) fn unreadable(&self, spec: &NetworkSpec, shard: Shard) -> Option<&'a Bytes> {
         let below = Shard { layer: shard.layer.checked_sub(1)?, index: 0 };
         self.inputs.iter().find(|bytes| decode(bytes, spec, below).is_err())
     }
 }
 
-/// The reason why a step cannot be done.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum UnreadableError {
     #[error(transparent)]
@@ -39,29 +34,28 @@ pub(super) enum UnreadableError {
     Table(#[from] CheckpointError),
 }
 
-/// The inputs that were read last.
 #[derive(Default)]
-pub(super) struct Reader {
+pub(super) struct InputCache {
     table: Option<(Bytes, FeedbackTable)>,
     /// The step, the table's bytes, and the input of the first layer.
     images: Option<(u64, Option<Bytes>, FirstInput)>,
-    /// The batches of the shards below, and the activations that they are together.
+    /// The batches of the layer below, and their concatenated activations.
     batch: Option<(Vec<Bytes>, Activations)>,
 }
 
-impl Reader {
+impl InputCache {
     /// The input of a shard of the first layer.
     pub(super) fn images(
         &mut self,
         schedule: &mut Schedule,
         step: u64,
-        reads: Reads<'_>,
+        reads: StepInputs<'_>,
     ) -> Result<&FirstInput, UnreadableError> {
-        let is_kept = |(at, bytes, _): &(u64, Option<Bytes>, FirstInput)| {
-            *at == step && bytes.as_ref().map(place) == reads.feedback.map(|(it, _)| place(it))
+        let is_cached = |(at, bytes, _): &(u64, Option<Bytes>, FirstInput)| {
+            *at == step && bytes.as_ref().map(address) == reads.feedback.map(|(it, _)| address(it))
         };
         let images = match self.images.take() {
-            Some(kept) if is_kept(&kept) => kept,
+            Some(cached) if is_cached(&cached) => cached,
             old => {
                 let old = old.map(|(_, _, input)| input.pixels).unwrap_or_default();
                 let table = match reads.feedback {
@@ -84,9 +78,9 @@ impl Reader {
         bytes: &Bytes,
         step: u64,
     ) -> Result<&FeedbackTable, UnreadableError> {
-        let kept = self.table.take().filter(|(kept, it)| it.step() == step && kept == bytes);
-        let table = match kept {
-            Some(kept) => kept,
+        let cached = self.table.take().filter(|(cached, it)| it.step() == step && cached == bytes);
+        let table = match cached {
+            Some(cached) => cached,
             None => {
                 let (spec, samples) = (schedule.network(), schedule.samples());
                 (bytes.clone(), checkpoint::decode_table(bytes, spec, samples, step)?)
@@ -100,13 +94,13 @@ impl Reader {
         &mut self,
         spec: &NetworkSpec,
         shard: Shard,
-        reads: Reads<'_>,
+        reads: StepInputs<'_>,
     ) -> Result<&Activations, UnreadableError> {
-        let is_kept = |(bytes, _): &(Vec<Bytes>, Activations)| {
-            bytes.iter().map(place).eq(reads.inputs.iter().map(place))
+        let is_cached = |(bytes, _): &(Vec<Bytes>, Activations)| {
+            bytes.iter().map(address).eq(reads.inputs.iter().map(address))
         };
         let batch = match self.batch.take() {
-            Some(kept) if is_kept(&kept) => kept,
+            Some(cached) if is_cached(&cached) => cached,
             old => {
                 let below = Shard { layer: shard.layer - 1, index: 0 };
                 let old = old.map(|(_, activations)| activations);
@@ -117,7 +111,7 @@ impl Reader {
     }
 }
 
-/// The address of bytes: as long as they are kept, no others can have it.
-fn place(bytes: &Bytes) -> (*const u8, usize) {
+/// Identifies a buffer. The address is unique as long as the cache holds the buffer.
+fn address(bytes: &Bytes) -> (*const u8, usize) {
     (bytes.as_ptr(), bytes.len())
 }

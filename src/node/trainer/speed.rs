@@ -1,7 +1,6 @@
-//! The training speed of this machine.
+//! Estimates this machine's training speed, as a moving average over training steps.
 //!
-//! Rule: training steps count; a machine without work runs a short benchmark instead, so that one
-//! that was slow once does not stay slow for ever. One busy second moves nothing.
+//! An idle machine runs short benchmarks instead, so that one slow measurement does not stick.
 
 use std::time::{Duration, Instant};
 
@@ -12,8 +11,7 @@ use crate::ff::{Activations, Buffers, FirstInput, NetworkSpec, Shard, ShardState
 /// Steps between two reports.
 const STEPS: u32 = 32;
 
-/// Share of the newest measurement in the reported speed, at least; the first ones weigh as much as
-/// each other and as a benchmark.
+/// Minimum weight of the newest measurement. The first few are averaged equally with the benchmark.
 const SHARE: f64 = 0.2;
 
 /// Idle time before a trainer's first benchmark.
@@ -25,17 +23,16 @@ const IDLE: Duration = Duration::from_secs(10);
 /// Rounds of a benchmark; the best counts, because other programs may be busy, too.
 const ROUNDS: u32 = 4;
 
-/// Time of a round, at least.
+/// Minimum duration of a round.
 const ROUND: Duration = Duration::from_millis(20);
 
-/// Multiply-accumulates of a benchmarked step, at most: on a slow machine a whole one takes seconds,
-/// so that everything else a start does meanwhile would count, too.
+/// Caps the benchmark's step: a full one takes seconds on a slow machine, and would overlap startup work.
 const MAX_STEP_MACS: u64 = 500_000_000;
 
 /// No round of a benchmark begins after this long: other nodes may wait for the result.
 const LONG_BENCHMARK: Duration = Duration::from_secs(1);
 
-/// The speed, and what was done since it was last reported.
+/// The estimate, and the work since its last report.
 #[derive(Debug, Default)]
 pub(super) struct Speed {
     steps: u32,
@@ -44,7 +41,7 @@ pub(super) struct Speed {
     seconds: f64,
     /// Multiply-accumulates a second, smoothed; 0 before the first measurement.
     smoothed: f64,
-    /// Measurements in it: the last benchmark and the training after it.
+    /// Measurements in the estimate, starting with the last benchmark.
     measured: u32,
     /// Whether it trained or ran a benchmark yet.
     is_known: bool,
@@ -59,7 +56,7 @@ impl Speed {
     }
 
     /// Idle time before the next [`Speed::benchmark`].
-    pub(super) fn patience(&mut self) -> Duration {
+    pub(super) fn idle_timeout(&mut self) -> Duration {
         if std::mem::replace(&mut self.is_known, true) { IDLE } else { FIRST_IDLE }
     }
 
@@ -74,8 +71,8 @@ impl Speed {
         Some(self.renew(self.smoothed + share * (measured - self.smoothed), count))
     }
 
-    /// Millions of multiply-accumulates a second, measured by steps of a shard of the last layer on
-    /// made-up numbers. Matrix products alone would be up to twice as fast.
+    /// Measures millions of multiply-accumulates per second by training a last-layer shard on
+    /// synthetic data. Matrix products alone would be up to twice as fast.
     pub(super) fn benchmark(
         &mut self,
         spec: &NetworkSpec,
@@ -85,9 +82,9 @@ impl Speed {
         let shard = Shard { layer: spec.depth() - 1, index: 0 };
         let spec = &shortened(spec, shard);
         let mut state = ShardState::init(spec, shard);
-        let step = made_up_step(spec, shard);
+        let step = synthetic_step(spec, shard);
         let mut train = || step(&mut state, buffers, workers);
-        // Memory that is used for the first time is slow.
+        // Warm up: the first use of memory is slow.
         train();
         let mut round = || {
             let (begin, mut work) = (Instant::now(), 0);
@@ -113,7 +110,7 @@ impl Speed {
     }
 }
 
-/// The spec with mini-batches so small that a step of `shard` is no larger than [`MAX_STEP_MACS`].
+/// Shrinks the batch until a step of `shard` fits [`MAX_STEP_MACS`].
 fn shortened(spec: &NetworkSpec, shard: Shard) -> NetworkSpec {
     let sample = spec.step_macs(shard) / spec.batch_size.max(1) as u64;
     let most = (MAX_STEP_MACS / sample.max(1)).max(1);
@@ -121,11 +118,9 @@ fn shortened(spec: &NetworkSpec, shard: Shard) -> NetworkSpec {
     NetworkSpec { batch_size, ..spec.clone() }
 }
 
-/// Trains a shard by a step, each time it is called.
 type Step = Box<dyn Fn(&mut ShardState, &mut Buffers, &dyn Workers)>;
 
-/// A step of a shard on made-up numbers.
-fn made_up_step(spec: &NetworkSpec, shard: Shard) -> Step {
+fn synthetic_step(spec: &NetworkSpec, shard: Shard) -> Step {
     let numbers = |rows, width| {
         Array2::from_shape_fn((rows, width), |(i, j): (usize, usize)| ((i + 7 * j) % 3) as f32)
     };
@@ -154,13 +149,13 @@ mod tests {
     use crate::ff::{Inline, Objective, Optimizer};
 
     #[test]
-    fn a_machine_knows_its_speed_with_work_and_without() {
+    fn speed_is_measured_when_busy_and_when_idle() {
         let spec =
             NetworkSpec::default_for(Objective::Goodness, Optimizer::Sgd, vec![20, 30, 30], 4);
         let mut speed = Speed::default();
-        assert_eq!((speed.report(), speed.patience()), (None, FIRST_IDLE));
+        assert_eq!((speed.report(), speed.idle_timeout()), (None, FIRST_IDLE));
         assert!(speed.benchmark(&spec, &mut Buffers::default(), &Inline) > 0);
-        assert_eq!(speed.patience(), IDLE);
+        assert_eq!(speed.idle_timeout(), IDLE);
         let begin = Instant::now();
         (1..STEPS).for_each(|_| speed.trained(1_000_000_000_000, begin));
         assert_eq!(speed.report(), None);
@@ -173,12 +168,12 @@ mod tests {
     fn a_benchmark_counts_no_more_than_training_after_it() {
         let mut speed = Speed::default();
         speed.renew(4e9, 1);
-        let mut told = |thousands: u64| {
+        let mut report = |thousands: u64| {
             let work = thousands * 1_000_000_000;
             speed = Speed { steps: STEPS, work, seconds: 1.0, ..std::mem::take(&mut speed) };
             speed.report()
         };
-        assert_eq!([8, 9, 7, 7, 2].map(&mut told), [6, 7, 7, 7, 6].map(|it| Some(1000 * it)));
+        assert_eq!([8, 9, 7, 7, 2].map(&mut report), [6, 7, 7, 7, 6].map(|it| Some(1000 * it)));
     }
 
     #[test]

@@ -1,8 +1,7 @@
-//! The shards in training: the work of the trainer thread at each command.
+//! Executes commands on the trainer thread.
 //!
-//! Rule: what is computed for a (shard, step) depends on the spec, the data and the inputs only. A shard
-//! is trained step by step from the step that it was loaded at: any other step is refused, so that no
-//! shard ends with other bytes than the run's.
+//! Rule: a step's result depends only on the spec, the data and the inputs. Out-of-order steps are
+//! refused, so a shard cannot deviate from the run's bytes.
 
 use std::{
     collections::BTreeMap,
@@ -15,11 +14,11 @@ use ffp2p_proto::{Hash, Plan, ShardId};
 use tokio::sync::mpsc;
 
 use super::{
-    commands::{Command, Done, Made},
+    commands::{Blob, Command, Reply},
     compute_gate::ComputeGate,
     loaded::{Loaded, State, hashed},
-    merging::{self, Parts, Unmerged},
-    reads::{Reader, Reads, UnreadableError},
+    merging::{self, MergeError, Parts},
+    reads::{InputCache, StepInputs, UnreadableError},
     speed::Speed,
 };
 use crate::{
@@ -28,12 +27,11 @@ use crate::{
     schedule::Schedule,
 };
 
-/// The result of a step.
-struct Stepped {
+struct StepResult {
     /// The shard's outputs; the feedback shard has none.
     outputs: Option<Activations>,
     /// At the end of a chapter, the checkpoint and the chapter's mean loss in millionths.
-    checkpoint: Option<(Made, u64)>,
+    checkpoint: Option<(Blob, u64)>,
 }
 
 /// A step of a shard under a load.
@@ -44,19 +42,17 @@ struct Step {
     step: u64,
 }
 
-/// The reason why a step is not done.
-enum Undone {
+enum StepError {
     Unreadable(UnreadableError),
     Fault(Fault),
 }
 
-impl<E: Into<UnreadableError>> From<E> for Undone {
+impl<E: Into<UnreadableError>> From<E> for StepError {
     fn from(error: E) -> Self {
         Self::Unreadable(error.into())
     }
 }
 
-/// The trainer thread's work.
 pub(super) struct Worker<'a> {
     schedule: Schedule,
     plan: Plan,
@@ -64,8 +60,8 @@ pub(super) struct Worker<'a> {
     /// Layer and index of each shard, by number.
     places: Vec<Shard>,
     shards: BTreeMap<ShardId, Loaded>,
-    reader: Reader,
-    /// For the steps of all shards.
+    cache: InputCache,
+    /// Shared by all shards.
     buffers: Buffers,
     speed: Speed,
 }
@@ -80,17 +76,17 @@ impl<'a> Worker<'a> {
     pub(super) fn new(schedule: Schedule, gate: &'a ComputeGate) -> Self {
         let (network, plan) = (schedule.network(), schedule.plan());
         let places = network.shards().into_iter().chain(network.feedback_shard()).collect();
-        let (shards, reader) = (BTreeMap::new(), Reader::default());
+        let (shards, cache) = (BTreeMap::new(), InputCache::default());
         let (buffers, speed) = (Buffers::default(), Speed::default());
-        Self { schedule, plan, gate, places, shards, reader, buffers, speed }
+        Self { schedule, plan, gate, places, shards, cache, buffers, speed }
     }
 
-    /// Works until the other side is gone.
-    pub(super) fn run(mut self, queue: Receiver<Command>, answers: &mpsc::Sender<Done>) {
+    /// Executes commands until either channel closes.
+    pub(super) fn run(mut self, queue: Receiver<Command>, answers: &mpsc::Sender<Reply>) {
         loop {
-            let patience = self.speed.patience();
+            let idle_timeout = self.speed.idle_timeout();
             let next =
-                queue.try_recv().or_else(|_| self.gate.rest(|| queue.recv_timeout(patience)));
+                queue.try_recv().or_else(|_| self.gate.idle(|| queue.recv_timeout(idle_timeout)));
             let gate = self.gate;
             let (answer, speed) = match next {
                 Ok(command) => (gate.train(|| self.answer(command)), self.speed.report()),
@@ -98,7 +94,7 @@ impl<'a> Worker<'a> {
                 Err(RecvTimeoutError::Timeout) => (None, Some(gate.train(|| self.benchmark()))),
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            for answer in answer.into_iter().chain(speed.map(Done::Speed)) {
+            for answer in answer.into_iter().chain(speed.map(Reply::Speed)) {
                 if answers.blocking_send(answer).is_err() {
                     return;
                 }
@@ -106,10 +102,10 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Does now what others would wait for later: measures the speed, and draws the images where they
-    /// are needed first. Returns false when the other side is gone.
-    pub(super) fn prepare(&mut self, answers: &mpsc::Sender<Done>, by_chapter: bool) -> bool {
-        let is_there = answers.blocking_send(Done::Speed(self.benchmark())).is_ok();
+    /// Runs the benchmark and, with `by_chapter`, prepares the images. Returns false if the node
+    /// has stopped.
+    pub(super) fn prepare(&mut self, answers: &mpsc::Sender<Reply>, by_chapter: bool) -> bool {
+        let is_there = answers.blocking_send(Reply::Speed(self.benchmark())).is_ok();
         if by_chapter {
             self.schedule.draw(self.pool_threads());
         }
@@ -120,7 +116,7 @@ impl<'a> Worker<'a> {
         self.speed.benchmark(self.schedule.network(), &mut self.buffers, self.gate.pool())
     }
 
-    fn answer(&mut self, command: Command) -> Option<Done> {
+    fn answer(&mut self, command: Command) -> Option<Reply> {
         match command {
             Command::Load { shard, load, step, begin, checkpoint } => {
                 Some(self.load(Step { shard, load, step }, begin, checkpoint))
@@ -146,17 +142,16 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// The bytes that a step reads, with the step that its table has to be of.
     fn reads<'b>(
         &self,
         Step { shard, step, .. }: Step,
         inputs: &'b [Bytes],
         feedback: Option<&'b Bytes>,
-    ) -> Reads<'b> {
-        Reads { inputs, feedback: feedback.zip(self.plan.table_of(shard, step)) }
+    ) -> StepInputs<'b> {
+        StepInputs { inputs, feedback: feedback.zip(self.plan.table_of(shard, step)) }
     }
 
-    fn load(&mut self, at: Step, begin: u64, bytes: Option<Bytes>) -> Done {
+    fn load(&mut self, at: Step, begin: u64, bytes: Option<Bytes>) -> Reply {
         let Step { shard, load, step } = at;
         let place = self.places[usize::from(shard.0)];
         let spec = self.schedule.network();
@@ -184,14 +179,14 @@ impl<'a> Worker<'a> {
                 false
             }
         };
-        Done::Loaded { shard, load, ok }
+        Reply::Loaded { shard, load, ok }
     }
 
     fn pool_threads(&self) -> usize {
         crate::ff::Workers::count(self.gate.pool())
     }
 
-    /// The shard that this load brought in, if it can do `step` now; it is put back afterwards.
+    /// Takes the shard out of the table if its load matches and `can` holds. The caller puts it back.
     fn take(
         &mut self,
         Step { shard, load, .. }: Step,
@@ -202,25 +197,25 @@ impl<'a> Worker<'a> {
         if is_due { self.shards.remove(&shard) } else { None }
     }
 
-    fn train(&mut self, at: Step, reads: Reads<'_>, emit: bool, checkpoint: bool) -> Done {
+    fn train(&mut self, at: Step, reads: StepInputs<'_>, emit: bool, checkpoint: bool) -> Reply {
         let Step { shard, load, step } = at;
-        let refused = |bad| Done::Refused { shard, load, step, bad };
+        let refused = |bad| Reply::Refused { shard, load, step, bad };
         let can = |plan: &Plan, done| plan.can_train(shard, done, step);
         let Some(mut loaded) = self.take(at, can) else { return refused(None) };
         let place = self.places[usize::from(shard.0)];
         let begin = Instant::now();
         let done = match self.step(place, &mut loaded, step, reads, checkpoint) {
-            Ok(Stepped { outputs, checkpoint }) => {
+            Ok(StepResult { outputs, checkpoint }) => {
                 let spec = self.schedule.network();
                 let batch = outputs.and_then(|it| {
                     let batch = emit.then(|| hashed(encode(&it, spec, place)));
                     self.buffers.give(it.states);
                     batch
                 });
-                Done::Trained { shard, load, step, batch, checkpoint }
+                Reply::Trained { shard, load, step, batch, checkpoint }
             }
-            Err(Undone::Unreadable(error)) => refused(self.bad(&error, place, reads)),
-            Err(Undone::Fault(fault)) => self.diverged(place, step, fault, refused(None)),
+            Err(StepError::Unreadable(error)) => refused(self.bad(&error, place, reads)),
+            Err(StepError::Fault(fault)) => self.diverged(place, step, fault, refused(None)),
         };
         self.shards.insert(shard, loaded);
         if self.schedule.network().feedback_shard() != Some(place) {
@@ -229,28 +224,27 @@ impl<'a> Worker<'a> {
         done
     }
 
-    /// One step of a shard.
     fn step(
         &mut self,
         place: Shard,
         loaded: &mut Loaded,
         step: u64,
-        reads: Reads<'_>,
+        reads: StepInputs<'_>,
         checkpoint: bool,
-    ) -> Result<Stepped, Undone> {
+    ) -> Result<StepResult, StepError> {
         let outputs = match &mut loaded.state {
             State::Shard(state) => {
                 let (outputs, report) = self.train_shard(place, state, step, reads)?;
                 let fault = if checkpoint { state.fault() } else { None };
                 if let Some(fault) = report.fault.or(fault) {
-                    return Err(Undone::Fault(fault));
+                    return Err(StepError::Fault(fault));
                 }
                 loaded.add(report.loss);
                 Some(outputs)
             }
             State::Feedback(table) => {
-                let read = self.reader.batches(self.schedule.network(), place, reads)?;
-                self.schedule.draw_wrong_labels(table, &read.logits).map_err(Undone::Fault)?;
+                let read = self.cache.batches(self.schedule.network(), place, reads)?;
+                self.schedule.draw_wrong_labels(table, &read.logits).map_err(StepError::Fault)?;
                 None
             }
         };
@@ -259,7 +253,7 @@ impl<'a> Worker<'a> {
         let steps = self.plan.chapter_start(chapter)..self.plan.chapter_start(chapter + 1);
         let by_branch = self.plan.is_by_chapter();
         let checkpoint = checkpoint.then(|| loaded.finish(spec, place, by_branch, steps));
-        Ok(Stepped { outputs, checkpoint })
+        Ok(StepResult { outputs, checkpoint })
     }
 
     fn train_shard(
@@ -267,36 +261,36 @@ impl<'a> Worker<'a> {
         place: Shard,
         state: &mut ShardState,
         step: u64,
-        reads: Reads<'_>,
+        reads: StepInputs<'_>,
     ) -> Result<(Activations, StepReport), UnreadableError> {
         let buffers = &mut self.buffers;
         if place.layer == 0 {
-            let input = self.reader.images(&mut self.schedule, step, reads)?;
+            let input = self.cache.images(&mut self.schedule, step, reads)?;
             let spec = self.schedule.network();
             return Ok(state.train_first(spec, place, input, buffers, self.gate.pool()));
         }
         let labels = self.schedule.labels(step);
         let spec = self.schedule.network();
-        let input = self.reader.batches(spec, place, reads)?;
+        let input = self.cache.batches(spec, place, reads)?;
         Ok(state.train(spec, place, input, &labels, buffers, self.gate.pool()))
     }
 
     /// Makes the checkpoint of a chapter's end.
-    fn merge(&self, shard: ShardId, step: u64, parts: Parts<'_>) -> Done {
+    fn merge(&self, shard: ShardId, step: u64, parts: Parts<'_>) -> Reply {
         let place = self.places[usize::from(shard.0)];
         let outcome = match merging::merge(&self.schedule, &self.plan, place, step, parts) {
             Ok(made) => Ok(made),
-            Err(Unmerged::Bad(bad)) => Err(Some(Hash::of(bad))),
-            Err(Unmerged::Fault(fault)) => {
-                let undone = Done::Merged { shard, step, outcome: Err(None) };
-                return self.diverged(place, step - 1, fault, undone);
+            Err(MergeError::Bad(bad)) => Err(Some(Hash::of(bad))),
+            Err(MergeError::Fault(fault)) => {
+                let refusal = Reply::Merged { shard, step, outcome: Err(None) };
+                return self.diverged(place, step - 1, fault, refusal);
             }
         };
-        Done::Merged { shard, step, outcome }
+        Reply::Merged { shard, step, outcome }
     }
 
-    /// The blob among those that a step reads which is not of this run.
-    fn bad(&self, error: &UnreadableError, place: Shard, reads: Reads<'_>) -> Option<Hash> {
+    /// The hash of the step's invalid input.
+    fn bad(&self, error: &UnreadableError, place: Shard, reads: StepInputs<'_>) -> Option<Hash> {
         let bad = match reads.feedback {
             Some((table, _)) => Some(table),
             None => reads.unreadable(self.schedule.network(), place),
@@ -306,17 +300,17 @@ impl<'a> Worker<'a> {
         bad
     }
 
-    /// The shard has a fault in `step`; the feedback shard has none of its own.
-    fn diverged(&self, place: Shard, step: u64, fault: Fault, undone: Done) -> Done {
+    /// Reports a divergence in `step`. A fault of the feedback shard is attributed to the top shard.
+    fn diverged(&self, place: Shard, step: u64, fault: Fault, refusal: Reply) -> Reply {
         let spec = self.schedule.network();
         let place = if spec.feedback_shard() == Some(place) { spec.top_shard() } else { place };
-        Done::Diverged { place, step: step + 1, fault, undone: Box::new(undone) }
+        Reply::Diverged { place, step: step + 1, fault, refusal: Box::new(refusal) }
     }
 
-    /// The outputs of a shard for a step of the chapter that it has just been trained over.
-    fn refresh(&mut self, at: Step, reads: Reads<'_>) -> Done {
+    /// Recomputes a step's outputs with the weights at the end of its chapter.
+    fn refresh(&mut self, at: Step, reads: StepInputs<'_>) -> Reply {
         let Step { shard, load, step } = at;
-        let refused = |bad| Done::Refused { shard, load, step, bad };
+        let refused = |bad| Reply::Refused { shard, load, step, bad };
         let can = |plan: &Plan, done| plan.can_hand_on(shard, done, step);
         let Some(mut loaded) = self.take(at, can) else { return refused(None) };
         let place = self.places[usize::from(shard.0)];
@@ -326,7 +320,7 @@ impl<'a> Worker<'a> {
                 None => {
                     let batch = hashed(encode(&outputs, self.schedule.network(), place));
                     self.buffers.give(outputs.states);
-                    Done::Refreshed { shard, load, step, batch }
+                    Reply::Refreshed { shard, load, step, batch }
                 }
             },
             // Nothing reads the feedback shard's outputs.
@@ -342,17 +336,17 @@ impl<'a> Worker<'a> {
         place: Shard,
         state: &mut State,
         step: u64,
-        reads: Reads<'_>,
+        reads: StepInputs<'_>,
     ) -> Result<Option<Activations>, UnreadableError> {
         let State::Shard(state) = state else { return Ok(None) };
         let buffers = &mut self.buffers;
         let outputs = if place.layer == 0 {
-            let input = self.reader.images(&mut self.schedule, step, reads)?;
+            let input = self.cache.images(&mut self.schedule, step, reads)?;
             let spec = self.schedule.network();
             state.forward_first(spec, place, step, input, buffers, self.gate.pool())
         } else {
             let spec = self.schedule.network();
-            let input = self.reader.batches(spec, place, reads)?;
+            let input = self.cache.batches(spec, place, reads)?;
             state.forward(spec, place, step, input, buffers, self.gate.pool())
         };
         Ok(Some(outputs))

@@ -1,4 +1,4 @@
-//! Tests of the trainer's work, command by command: what it does, and what it refuses.
+//! Tests of the trainer's commands and refusals.
 
 use super::*;
 use crate::pool::Pool;
@@ -26,10 +26,10 @@ fn with_worker(settings: &SpecBuilder, work: impl FnOnce(&mut Worker<'_>)) {
 
 fn load(worker: &mut Worker<'_>, shard: ShardId, step: u64, checkpoint: Option<Bytes>) -> bool {
     let answer = worker.answer(Command::Load { shard, load: 1, step, begin: step, checkpoint });
-    matches!(answer, Some(Done::Loaded { ok: true, load: 1, .. }))
+    matches!(answer, Some(Reply::Loaded { ok: true, load: 1, .. }))
 }
 
-fn train(worker: &mut Worker<'_>, shard: ShardId, step: u64, inputs: &[&Bytes]) -> Done {
+fn train(worker: &mut Worker<'_>, shard: ShardId, step: u64, inputs: &[&Bytes]) -> Reply {
     let inputs = inputs.iter().copied().cloned().collect();
     let checkpoint = worker.plan.is_boundary(step + 1);
     let (load, feedback, emit) = (1, None, true);
@@ -37,27 +37,27 @@ fn train(worker: &mut Worker<'_>, shard: ShardId, step: u64, inputs: &[&Bytes]) 
     worker.answer(train).unwrap()
 }
 
-fn refresh(worker: &mut Worker<'_>, shard: ShardId, step: u64) -> Done {
+fn refresh(worker: &mut Worker<'_>, shard: ShardId, step: u64) -> Reply {
     let (load, inputs, feedback) = (1, Vec::new(), None);
     worker.answer(Command::Refresh { shard, load, step, inputs, feedback }).unwrap()
 }
 
 #[track_caller]
-fn is_refused(done: &Done, at: u64) {
-    assert!(matches!(done, Done::Refused { step, bad: None, .. } if *step == at), "{done:?}");
+fn is_refused(done: &Reply, at: u64) {
+    assert!(matches!(done, Reply::Refused { step, bad: None, .. } if *step == at), "{done:?}");
 }
 
 /// The step is refused because of these bytes.
 #[track_caller]
-fn is_bad(done: &Done, at: u64, bytes: &Bytes) {
-    let Done::Refused { step, bad: Some(bad), .. } = done else { panic!("{done:?}") };
+fn is_bad(done: &Reply, at: u64, bytes: &Bytes) {
+    let Reply::Refused { step, bad: Some(bad), .. } = done else { panic!("{done:?}") };
     assert_eq!((*step, *bad), (at, Hash::of(bytes)));
 }
 
 /// The batch and the checkpoint of a step that was done.
 #[track_caller]
-fn trained(done: Done) -> (Bytes, Option<Bytes>) {
-    let Done::Trained { batch: Some((_, batch)), checkpoint, .. } = done else {
+fn trained(done: Reply) -> (Bytes, Option<Bytes>) {
+    let Reply::Trained { batch: Some((_, batch)), checkpoint, .. } = done else {
         panic!("{done:?}")
     };
     (batch, checkpoint.map(|((_, bytes), _)| bytes))
@@ -72,7 +72,7 @@ fn lowest(worker: &mut Worker<'_>) -> (Vec<Bytes>, Vec<Bytes>) {
 }
 
 #[test]
-fn steps_behind_a_refused_one_are_refused() {
+fn steps_after_a_refused_one_are_refused() {
     with_worker(&spec(), |worker| {
         let (batches, _) = lowest(worker);
         let ends = |worker: &mut Worker<'_>, faults: bool| {
@@ -141,7 +141,7 @@ fn a_checkpoint_of_another_step_is_not_loaded() {
 }
 
 #[test]
-fn a_chapter_is_handed_on_at_its_end_alone() {
+fn a_chapter_is_refreshed_only_at_its_end() {
     with_worker(&spec().activations(ActivationKind::Refreshed), |worker| {
         assert!(load(worker, LOWEST, 0, None));
         for step in 0..4 {
@@ -150,7 +150,7 @@ fn a_chapter_is_handed_on_at_its_end_alone() {
         }
         is_refused(&refresh(worker, LOWEST, 4), 4);
         for step in 0..4 {
-            assert!(matches!(refresh(worker, LOWEST, step), Done::Refreshed { .. }));
+            assert!(matches!(refresh(worker, LOWEST, step), Reply::Refreshed { .. }));
         }
         trained(train(worker, LOWEST, 4, &[]));
         is_refused(&refresh(worker, LOWEST, 3), 3);
@@ -173,31 +173,31 @@ fn a_table_of_another_step_is_refused() {
         };
         for of in [8, 0] {
             let done = with_table(of);
-            assert!(matches!(done, Done::Refused { step: 8, bad: Some(_), .. }), "{done:?}");
+            assert!(matches!(done, Reply::Refused { step: 8, bad: Some(_), .. }), "{done:?}");
         }
         trained(with_table(4));
     });
 }
 
-/// The first answer of the lowest shard that is not that of a step done.
-fn first_fault(settings: &SpecBuilder) -> Done {
+/// The lowest shard's first reply other than `Trained`.
+fn first_fault(settings: &SpecBuilder) -> Reply {
     let mut found = None;
     with_worker(settings, |worker| {
         assert!(load(worker, LOWEST, 0, None));
         let mut done = (0..8).map(|step| train(worker, LOWEST, step, &[]));
-        found = done.find(|done| !matches!(done, Done::Trained { .. }));
+        found = done.find(|done| !matches!(done, Reply::Trained { .. }));
     });
     found.unwrap()
 }
 
 #[test]
-fn a_shard_that_cannot_be_trained_on_says_so() {
+fn divergence_is_reported() {
     let place = Shard { layer: 0, index: 0 };
     let head = first_fault(&spec().head_weight_decay(f32::MAX));
-    let Done::Diverged { place: at, fault: Fault::Head, step: 2..=4, .. } = head else {
+    let Reply::Diverged { place: at, fault: Fault::Head, step: 2..=4, .. } = head else {
         panic!("{head:?}")
     };
     assert_eq!(at, place);
     let weights = first_fault(&spec().lr(f32::MAX));
-    assert!(matches!(weights, Done::Diverged { fault: Fault::Weights, .. }), "{weights:?}");
+    assert!(matches!(weights, Reply::Diverged { fault: Fault::Weights, .. }), "{weights:?}");
 }
