@@ -1,7 +1,4 @@
-//! A chapter that others trained, trained again to check it.
-//!
-//! Rule: it is the sequential reference's own chapter, from the checkpoints that it begins with, so whoever
-//! computes it gets the same bytes.
+//! Recomputes another peer's chapter with the sequential reference, so every auditor gets the same bytes.
 
 use bytes::Bytes;
 use ffp2p_proto::{Checkpoint, Recomputed};
@@ -91,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chapter_again_is_the_chapter() {
+    fn a_recomputed_chapter_matches_the_original() {
         let settings = Spec::builder().layers([784, 16, 16]).batch_size(20).epochs(2);
         let settings = settings.chapter_steps(5);
         let checked = settings.check(Data::open("digits:200+20").unwrap()).unwrap();

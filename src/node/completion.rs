@@ -1,7 +1,6 @@
-//! Scoring epochs and putting the model together, next to the loop.
+//! Background tasks that score epochs, audit chapters and assemble the model.
 //!
-//! Rule: nothing here changes what is decided; results come back to the loop, a panic too. The model is
-//! put together by one task at a time.
+//! Results and panics return to the node's loop. Only one assembly runs at a time.
 
 use std::{
     path::PathBuf,
@@ -29,54 +28,49 @@ use crate::{
     store::Durability,
 };
 
-/// A result of a task.
 #[derive(Debug)]
-pub(super) enum Finding {
-    /// An epoch's score, and what was taken for what.
+pub(super) enum TaskResult {
+    /// An epoch's score and confusion matrix.
     Score(Score, Vec<Vec<u32>>),
     /// The confusion matrix of the last epoch, for display only.
     Confusion(u64, Vec<Vec<u32>>),
-    /// The store cannot read a blob that it held.
+    /// A stored blob has become unreadable.
     Lost(Hash),
-    /// A chapter was trained again, if it could be.
+    /// A recomputed chapter; `None` if that failed.
     Audited(u64, Option<Outcome>),
-    /// The checkpoint of a shard after this many steps is not of this run.
+    /// The shard's checkpoint at this step does not belong to this run.
     Unusable(ShardId, u64),
     Model(Result<Assembled, ModelError>),
 }
 
-/// A model that was put together.
 #[derive(Debug)]
 pub(super) struct Assembled {
     pub(super) model: Hash,
-    /// Whether it could be written where that was asked for.
+    /// The result of writing the output file.
     pub(super) saved: Result<(), ModelError>,
-    /// Its file in the current folder, if it had no other place.
+    /// The fallback file in the current folder, if the model could be stored nowhere else.
     pub(super) rescued: Option<PathBuf>,
 }
 
-/// The tasks, and what has come of them.
 pub(super) struct Completion {
     checked: Checked,
     out: Option<PathBuf>,
     durability: Durability,
     store: Arc<BlobStore>,
     gate: Arc<ComputeGate>,
-    tasks: JoinSet<Vec<Finding>>,
-    /// Whether the results of the tasks are needed no more.
+    tasks: JoinSet<Vec<TaskResult>>,
     cancelled: Arc<AtomicBool>,
     assembling: bool,
     /// Whether the confusion matrix of the last epoch is wanted and still missing.
     lacks_confusion: bool,
-    /// Whether what is being put together rests on something false.
+    /// Whether the running assembly uses retracted checkpoints.
     outdated: bool,
-    /// The last checkpoints that the run ended with.
+    /// The run's final checkpoints.
     ends: Vec<Hash>,
-    /// Checkpoints to put together, and who trained them, if that fails because some were not here any
-    /// more, or is outdated.
-    again: Option<(Vec<Checkpoint>, Vec<Span>)>,
+    /// Checkpoints and provenance to assemble next, if the running assembly fails or is outdated.
+    pending: Option<(Vec<Checkpoint>, Vec<Span>)>,
     model: Option<Hash>,
-    /// The error when the model was written.
+    /// The error from writing the output file.
     unsaved: Option<ModelError>,
 }
 
@@ -100,7 +94,7 @@ impl Completion {
             lacks_confusion: false,
             outdated: false,
             ends: Vec::new(),
-            again: None,
+            pending: None,
             model: None,
             unsaved: None,
         }
@@ -110,7 +104,7 @@ impl Completion {
     pub(super) fn score(&mut self, epoch: u64, checkpoints: Vec<Hash>) {
         let (spec, data, gate) =
             (self.checked.spec.clone(), self.checked.data.clone(), Arc::clone(&self.gate));
-        // Not when the task begins: the decisions may have hurried it by then.
+        // Reset now: by the time the task starts, the state machine may have raised the priority.
         self.gate.hurry(false);
         self.lacks_confusion &= epoch < spec.plan().epochs();
         let (get, cancelled) = (self.reader(checkpoints.clone()), Arc::clone(&self.cancelled));
@@ -119,14 +113,14 @@ impl Completion {
             let step = spec.plan().epoch_end(epoch);
             let score = || score(&mut Stored::at(&spec, step, get), &spec, &data, epoch, &scorer);
             match gate.pool().aside(score) {
-                Ok((score, confusion)) => vec![Finding::Score(score, confusion)],
-                // The node ends, and reads no checkpoint any more: none was lost.
+                Ok((score, confusion)) => vec![TaskResult::Score(score, confusion)],
+                // The node is shutting down; no checkpoint was lost.
                 Err(_) if cancelled.load(Ordering::Relaxed) => Vec::new(),
                 Err(error) => {
                     tracing::warn!(%error, epoch, "an epoch could not be scored");
                     let none = Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 };
                     let culprit = culprit(&error, &checkpoints, step);
-                    culprit.into_iter().chain([Finding::Score(none, Vec::new())]).collect()
+                    culprit.into_iter().chain([TaskResult::Score(none, Vec::new())]).collect()
                 }
             }
         });
@@ -145,11 +139,11 @@ impl Completion {
             let (scorer, epoch) = (gate.scorer(), spec.plan().epochs());
             let score = || score(&mut Stored::new(&spec, get), &spec, &data, epoch, &scorer);
             let scored = gate.pool().aside(score);
-            scored.into_iter().map(|(_, counts)| Finding::Confusion(epoch, counts)).collect()
+            scored.into_iter().map(|(_, counts)| TaskResult::Confusion(epoch, counts)).collect()
         });
     }
 
-    /// Trains a chapter again from these checkpoints: whole, or its first layer.
+    /// Recomputes a chapter from these checkpoints.
     pub(super) fn audit(&mut self, chapter: u64, starts: Vec<Hash>, scope: Scope) {
         let (checked, shards) = (self.checked.clone(), starts.len());
         let (gate, cancelled) = (Arc::clone(&self.gate), Arc::clone(&self.cancelled));
@@ -163,48 +157,48 @@ impl Completion {
             let train =
                 |starts: Vec<_>| recompute(&checked, chapter, scope, &starts, &scorer, proceed);
             let outcome = starts.and_then(|starts| gate.pool().aside(|| train(starts)));
-            vec![Finding::Audited(chapter, outcome)]
+            vec![TaskResult::Audited(chapter, outcome)]
         });
     }
 
-    /// The model, if there is one or soon will be, rests on something false.
+    /// Invalidates the model, including any that is being assembled.
     pub(super) fn retract(&mut self) {
-        (self.model, self.again, self.outdated) = (None, None, self.assembling);
+        (self.model, self.pending, self.outdated) = (None, None, self.assembling);
     }
 
-    /// Scoring has no longer to wait for training.
+    /// Gives scoring the same priority as training.
     pub(super) fn hurry(&self) {
         self.gate.hurry(true);
     }
 
-    /// All of the model is here, for the first time or again. Returns whether it was put together before.
+    /// Called whenever all final checkpoints are available. Returns whether the model is already assembled.
     pub(super) fn complete(&mut self, checkpoints: Vec<Checkpoint>, provenance: Vec<Span>) -> bool {
         let ends = checkpoints.iter().map(|it| it.blob.hash).collect();
         if std::mem::replace(&mut self.ends, ends) != self.ends {
-            // Two groups that had lost each other came to two ends, and this one is taken over.
+            // The two sides of a partition finished differently, and this result has won.
             self.retract();
         }
         if self.assembling {
-            self.again = Some((checkpoints, provenance));
+            self.pending = Some((checkpoints, provenance));
         } else if self.model.is_none() {
             self.assemble(checkpoints, provenance);
         }
         self.model.is_some()
     }
 
-    /// Puts the trained model together, and writes it where that was asked for.
+    /// Assembles the model, and writes the output file if one was requested.
     fn assemble(&mut self, checkpoints: Vec<Checkpoint>, provenance: Vec<Span>) {
         self.assembling = true;
         let (spec, store, out) =
             (self.checked.spec.clone(), Arc::clone(&self.store), self.out.clone());
         let checkpoints: Vec<Hash> = checkpoints.iter().map(|it| it.blob.hash).collect();
         let get = self.reader(checkpoints.clone());
-        let must_last = out.is_some() || self.durability != Durability::None;
+        let must_persist = out.is_some() || self.durability != Durability::None;
         self.tasks.spawn_blocking(move || {
             // A user who reads that the run is done may kill the node and export from its store.
             store.flush();
-            let needs_file = must_last && !store.is_durable();
-            // All of it at once is needed only for a file.
+            let needs_file = must_persist && !store.is_durable();
+            // Only writing a file needs the whole model in memory.
             let assembled = if out.is_none() && !needs_file {
                 let hash = Stored::new(&spec, get).hash();
                 hash.map(|model| Assembled { model, saved: Ok(()), rescued: None })
@@ -218,11 +212,11 @@ impl Completion {
             };
             let steps = spec.network.steps;
             let culprit = assembled.as_ref().err().and_then(|it| culprit(it, &checkpoints, steps));
-            culprit.into_iter().chain([Finding::Model(assembled)]).collect()
+            culprit.into_iter().chain([TaskResult::Model(assembled)]).collect()
         });
     }
 
-    /// Reads the shards' checkpoints, as long as somebody waits for what is made of them.
+    /// A checkpoint reader that returns `None` after cancellation.
     fn reader(&self, checkpoints: Vec<Hash>) -> impl FnMut(ShardId) -> Option<Bytes> + use<> {
         let (store, cancelled) = (Arc::clone(&self.store), Arc::clone(&self.cancelled));
         move |shard| {
@@ -231,20 +225,19 @@ impl Completion {
         }
     }
 
-    /// Whether the model is being put together.
     pub(super) fn is_assembling(&self) -> bool {
         self.assembling
     }
 
-    /// Waits for what a task found; `None` if there is no task.
-    pub(super) async fn next(&mut self) -> Option<Result<Vec<Finding>, JoinError>> {
+    /// Waits for a task's results; `None` if no task is running.
+    pub(super) async fn next(&mut self) -> Option<Result<Vec<TaskResult>, JoinError>> {
         self.tasks.join_next().await
     }
 
-    /// A model is put together. Returns whether it is the run's: not if it was outdated meanwhile.
+    /// Records an assembled model. Returns false if it was retracted meanwhile.
     pub(super) fn on_assembled(&mut self, assembled: Assembled) -> bool {
         if self.outdated {
-            self.assemble_again();
+            self.assemble_pending();
             return false;
         }
         (self.assembling, self.model) = (false, Some(assembled.model));
@@ -255,28 +248,25 @@ impl Completion {
         true
     }
 
-    /// Puts together what came while something else was, if anything did.
-    fn assemble_again(&mut self) {
+    fn assemble_pending(&mut self) {
         (self.assembling, self.outdated) = (false, false);
-        if let Some((checkpoints, provenance)) = self.again.take() {
+        if let Some((checkpoints, provenance)) = self.pending.take() {
             self.assemble(checkpoints, provenance);
         }
     }
 
-    /// The model could not be put together: tries again, now if all is here again, or when it is.
-    ///
-    /// # Errors
-    /// If that is no matter of a checkpoint.
+    /// Handles a failed assembly. A missing or invalid checkpoint leads to a retry and a note for
+    /// the user; any other error is returned.
     pub(super) fn on_failure(&mut self, error: ModelError) -> Result<String, ModelError> {
         let (ModelError::Shard { .. } | ModelError::Missing { .. }) = &error else {
             self.assembling = false;
             return Err(error);
         };
-        self.assemble_again();
+        self.assemble_pending();
         Ok(format!("{error}; waiting for another"))
     }
 
-    /// The model's hash, once it was put together.
+    /// The model's hash, once it is assembled.
     pub(super) fn model(&self) -> Option<Hash> {
         self.model
     }
@@ -288,25 +278,20 @@ impl Completion {
         self.model.map(|_| Model::assemble(spec, spec.network.steps, provenance, get))
     }
 
-    /// The error when the model was written, if there was one.
     pub(super) fn unsaved(&self) -> Option<&ModelError> {
         self.unsaved.as_ref()
     }
 
-    /// The error when the model was written.
     pub(super) fn take_unsaved(&mut self) -> Option<ModelError> {
         self.unsaved.take()
     }
 
-    /// The results of the tasks are needed no more: they end at the next checkpoint that they read.
+    /// Makes the tasks stop at their next checkpoint read.
     pub(super) fn cancel(&self) {
         self.cancelled.store(true, Ordering::Relaxed);
     }
 
-    /// Cancels all tasks and waits for their end.
-    ///
-    /// # Errors
-    /// If one of them panicked.
+    /// Cancels and joins all tasks.
     pub(super) async fn close(&mut self) -> Result<(), JoinError> {
         self.cancel();
         let mut closed = Ok(());
@@ -317,12 +302,11 @@ impl Completion {
     }
 }
 
-/// The one of these checkpoints after `step` steps that keeps them from being put together or scored, if it is
-/// one of them.
-fn culprit(error: &ModelError, checkpoints: &[Hash], step: u64) -> Option<Finding> {
+/// The checkpoint that caused `error`, if any.
+fn culprit(error: &ModelError, checkpoints: &[Hash], step: u64) -> Option<TaskResult> {
     if let ModelError::Missing { shard, .. } = *error {
-        return checkpoints.get(usize::from(shard)).map(|hash| Finding::Lost(*hash));
+        return checkpoints.get(usize::from(shard)).map(|hash| TaskResult::Lost(*hash));
     }
     let ModelError::Shard { shard, .. } = *error else { return None };
-    Some(Finding::Unusable(ShardId(shard), step))
+    Some(TaskResult::Unusable(ShardId(shard), step))
 }

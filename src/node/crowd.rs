@@ -1,6 +1,6 @@
-//! The limit on the machines of a run: a newcomer that finds it reached says so, and leaves.
+//! Enforces the limit on machines per run: a newcomer leaves if the run is full.
 //!
-//! Rule: only nodes that were there before count, so of two that come together no more leave than have to.
+//! Only older nodes count, so that simultaneous newcomers do not all leave.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use tokio::{task::JoinSet, time::Instant};
 
 use super::error::MAX_MACHINES;
 
-/// Questions to peers, over the life of the node.
-const MAX_QUESTIONS: usize = 4 * MAX_MACHINES;
+/// Maximum requests over the node's lifetime.
+const MAX_REQUESTS: usize = 4 * MAX_MACHINES;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Peer {
@@ -23,22 +23,21 @@ enum Peer {
 
 /// The peers of the run, bounded by the connections.
 #[derive(Debug)]
-pub(super) struct Crowd {
+pub(super) struct Capacity {
     run: Hash,
     started: Instant,
     peers: BTreeMap<NodeId, Peer>,
-    questions: usize,
+    requests: usize,
     answers: JoinSet<Option<NodeId>>,
 }
 
-impl Crowd {
-    /// For the run with this id on the network.
+impl Capacity {
     pub(super) fn new(run: Hash) -> Self {
         Self {
             run,
             started: Instant::now(),
             peers: BTreeMap::new(),
-            questions: 0,
+            requests: 0,
             answers: JoinSet::new(),
         }
     }
@@ -57,8 +56,8 @@ impl Crowd {
             return;
         }
         let unasked = self.peers.iter_mut().filter(|(_, state)| **state == Peer::Connected);
-        for (&peer, state) in unasked.take(MAX_QUESTIONS - self.questions) {
-            (*state, self.questions) = (Peer::Asked, self.questions + 1);
+        for (&peer, state) in unasked.take(MAX_REQUESTS - self.requests) {
+            (*state, self.requests) = (Peer::Asked, self.requests + 1);
             let (net, run, started) = (net.clone(), self.run, self.started);
             self.answers.spawn(async move {
                 let About { data, age_seconds, .. } = net.fetch_spec(peer, run).await.ok()?.about?;
@@ -67,7 +66,7 @@ impl Crowd {
         }
     }
 
-    /// Whether the run was full when this node came.
+    /// Whether the run was full before this node joined.
     pub(super) fn is_full(&mut self) -> bool {
         while let Some(answer) = self.answers.try_join_next() {
             if let Ok(Some(peer)) = answer {
@@ -84,12 +83,12 @@ mod tests {
 
     #[test]
     fn a_run_is_full_while_64_older_nodes_are_there() {
-        let mut crowd = Crowd::new(Hash([0; 32]));
-        (0..70).for_each(|number| crowd.on_network(&Event::Connected(NodeId([number; 32]))));
-        assert!(!crowd.is_full(), "visitors and later nodes do not count");
-        crowd.peers.values_mut().take(MAX_MACHINES).for_each(|state| *state = Peer::Older);
-        assert!(crowd.is_full());
-        crowd.on_network(&Event::Disconnected(NodeId([0; 32])));
-        assert!(!crowd.is_full());
+        let mut capacity = Capacity::new(Hash([0; 32]));
+        (0..70).for_each(|number| capacity.on_network(&Event::Connected(NodeId([number; 32]))));
+        assert!(!capacity.is_full(), "visitors and later nodes do not count");
+        capacity.peers.values_mut().take(MAX_MACHINES).for_each(|state| *state = Peer::Older);
+        assert!(capacity.is_full());
+        capacity.on_network(&Event::Disconnected(NodeId([0; 32])));
+        assert!(!capacity.is_full());
     }
 }

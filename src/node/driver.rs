@@ -1,8 +1,6 @@
-//! One loop: network, trainer, timers and the user go into the state machine; what it asks for is
-//! carried out.
+//! The node's event loop. It feeds inputs to [`State::handle`] and executes the outputs in order.
 //!
-//! Rule: every arm of the loop ends in [`State::handle`], and every output is carried out at once and
-//! in order. Work that takes long (training, scoring, disk) runs elsewhere, and is joined at the end.
+//! Rule: slow work (training, scoring, disk writes) runs off the loop, and is joined at shutdown.
 
 use std::{collections::VecDeque, fmt, ops::ControlFlow, sync::Arc, time::Duration};
 
@@ -17,9 +15,9 @@ use tokio::{
 use super::{
     blobs::{BlobStore, StoreEvent},
     completion::Completion,
-    crowd::Crowd,
+    crowd::Capacity,
     error::NodeError,
-    latecomers::Latecomers,
+    latecomers::Joiners,
     other_runs::{Answer, Fits, Move, OtherRuns},
     persistence::Persistence,
     reporting::{Reporter, is_alone},
@@ -38,27 +36,23 @@ use crate::{
     spec::Checked,
 };
 
-/// Answers of the trainer that can wait.
-const ANSWERS: usize = 64;
+const REPLY_QUEUE: usize = 64;
 
-/// News of the store that can wait.
 const STORE_QUEUE: usize = 8;
 
-/// A node is new for this long: it has met its network by then, and has little to lose.
-const NEW: Duration = Duration::from_secs(30);
+/// How long a node counts as new: enough to find its peers, and too short to lose much work.
+const JOIN_WINDOW: Duration = Duration::from_secs(30);
 
-/// After this long a node stays with its peers: in another group it would have to believe strangers.
+/// After this long a node stays with its peers: in another group it would have to trust strangers' work.
 const SETTLED: Duration = Duration::from_secs(5);
 
-/// Said in the run that other machines move to.
+/// Shown in the run that other machines move to.
 const OTHER_TABLE: &str = "another machine started with these flags and its own table; it joins this run, or says why not";
 
-/// Said on a machine that cannot train the run that it joins.
-const ONLY_KEEPS: &str = "this machine's processor rounds differently from those that train this run: it keeps \
+const REPLICA_ONLY: &str = "this machine's processor rounds differently from those that train this run: it keeps \
      copies and gets the model, and trains nothing";
 
-/// Said on a machine like which there are few.
-const ROUNDS_UNLIKE_MOST: &str = "this run is for processors without a fused multiply-add, as this machine has: \
+const NO_FMA: &str = "this run is for processors without a fused multiply-add, as this machine has: \
      others can only keep copies; begin it on a newer machine if there is one";
 
 /// A running node.
@@ -89,8 +83,8 @@ const ROUNDS_UNLIKE_MOST: &str = "this run is for processors without a fused mul
 pub struct Node {
     state: State,
     shell: Shell,
-    crowd: Crowd,
-    latecomers: Latecomers,
+    capacity: Capacity,
+    joiners: Joiners,
     events: mpsc::Receiver<ffp2p_net::Event>,
     answers: mpsc::Receiver<Reply>,
     store_events: mpsc::Receiver<StoreEvent>,
@@ -108,8 +102,7 @@ impl fmt::Debug for Node {
 }
 
 impl Node {
-    /// Starts a node: the network, the trainer, and what its store has of the run. To be called inside
-    /// a tokio runtime.
+    /// Starts the network and the trainer, and restores stored checkpoints. Needs a Tokio runtime.
     ///
     /// # Errors
     /// If the network or the store cannot be used.
@@ -124,19 +117,19 @@ impl Node {
         let (plan, about) = (checked.spec.plan(), about_data(&checked));
         let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
         let run = run_info(&checked.spec, &network, name, Some(about.clone()));
-        let crowd = Crowd::new(run.id);
+        let capacity = Capacity::new(run.id);
         let remembered = disk.as_ref().map(|disk| disk.store().join("peers"));
         let network = ffp2p_net::Config { run: Some(run), remembered, ..network };
         let name = network.name.clone();
-        let (tell, store_events) = mpsc::channel(STORE_QUEUE);
-        let (store, restored) = BlobStore::open(disk, tell)?;
+        let (store_sender, store_events) = mpsc::channel(STORE_QUEUE);
+        let (store, restored) = BlobStore::open(disk, store_sender)?;
         let store = Arc::new(store);
         let schedule = Schedule::new(&checked, threads)?;
         let own = Arc::clone(&store) as Arc<dyn BlobSource>;
         let blobs = Arc::new(Serving::new(own, &checked));
-        let latecomers = Latecomers::new(blobs.demand().filter(|_| config.exit_when_done));
+        let joiners = Joiners::new(blobs.demand().filter(|_| config.exit_when_done));
         let (net, events) = ffp2p_net::spawn(network, blobs).await?;
-        let (sender, answers) = mpsc::channel(ANSWERS);
+        let (sender, answers) = mpsc::channel(REPLY_QUEUE);
         let gate = Arc::new(ComputeGate::new(Pool::with(threads, nice)));
         let trainer = Trainer::start(schedule, Arc::clone(&gate), sender, plan.is_by_chapter())
             .map_err(NodeError::NoThread)?;
@@ -159,8 +152,8 @@ impl Node {
         let mut node = Self {
             state,
             shell,
-            latecomers,
-            crowd,
+            joiners,
+            capacity,
             events,
             answers,
             store_events,
@@ -170,16 +163,16 @@ impl Node {
             moves: None,
         };
         node.restore(restored)?;
-        node.look_at_rounding()?;
+        node.check_rounding()?;
         Ok(node)
     }
 
-    /// Has the node report the confusion matrix of the final model, even if another node scored it.
+    /// Reports the final model's confusion matrix, even if another node scored it.
     pub(crate) fn report_final_confusion(&mut self) {
         self.shell.completion.want_confusion();
     }
 
-    /// Runs until the run is complete or it is told to end.
+    /// Runs until the run is complete or the node is stopped.
     ///
     /// # Errors
     /// If a part of the node stops working or panics, or the model cannot be written.
@@ -219,11 +212,11 @@ impl Node {
         let worked = self.work(controls).await;
         self.report_progress();
         self.shell.net.clone().shutdown().await;
-        // The trainer must not wait until its answers are taken.
+        // Unblocks a trainer that is waiting to send a reply.
         self.answers.close();
         let closed = self.shell.close().await;
         while let Ok(event) = self.store_events.try_recv() {
-            // What is lost is lost, but a failure to keep something counts.
+            // Lost blobs no longer matter, but write failures do.
             self.shell.on_store_event(event);
         }
         closed.and(worked)
@@ -239,7 +232,7 @@ impl Node {
                     if asked > 1 {
                         break;
                     }
-                    self.obey(control)?;
+                    self.on_control(control)?;
                 }
                 answer = self.answers.recv() => {
                     let answer = answer.ok_or(NodeError::Stopped("trainer"))?;
@@ -248,8 +241,8 @@ impl Node {
                 }
                 event = self.events.recv() => {
                     let event = event.ok_or(NodeError::Stopped("network"))?;
-                    self.crowd.on_network(&event);
-                    self.latecomers.on_network(&event);
+                    self.capacity.on_network(&event);
+                    self.joiners.on_network(&event);
                     let input = self.shell.on_network(event);
                     self.handle(input)?;
                 }
@@ -258,7 +251,7 @@ impl Node {
                     self.handle(input)?;
                 }
                 Some(found) = self.shell.completion.next() => {
-                    let inputs = self.shell.on_findings(found)?;
+                    let inputs = self.shell.on_task_results(found)?;
                     self.handle(inputs)?;
                 }
                 Some(answer) = self.shell.other_runs.next() => self.on_other_run(answer)?,
@@ -269,23 +262,23 @@ impl Node {
         Ok(())
     }
 
-    /// Takes no work where this machine would make other bytes than the run's.
-    fn look_at_rounding(&mut self) -> Result<(), NodeError> {
+    /// Pauses the node if its processor rounds differently from the run's.
+    fn check_rounding(&mut self) -> Result<(), NodeError> {
         let spec = &self.shell.spec;
         if !spec.is_trainable_here() {
-            self.shell.reporter.note(ONLY_KEEPS);
+            self.shell.reporter.note(REPLICA_ONLY);
             self.shell.trainer.pause(true);
             return self.handle([Input::Pause]);
         }
         if !spec.rounding.is_usual() {
-            self.shell.reporter.note(ROUNDS_UNLIKE_MOST);
+            self.shell.reporter.note(NO_FMA);
         }
         Ok(())
     }
 
-    fn obey(&mut self, control: Control) -> Result<(), NodeError> {
+    fn on_control(&mut self, control: Control) -> Result<(), NodeError> {
         if control == Control::Resume && !self.shell.spec.is_trainable_here() {
-            self.shell.reporter.note(ONLY_KEEPS);
+            self.shell.reporter.note(REPLICA_ONLY);
             return Ok(());
         }
         let input = match control {
@@ -308,7 +301,7 @@ impl Node {
 
     fn on_other_run(&mut self, answer: Result<Answer, JoinError>) -> Result<(), NodeError> {
         let Shell { completion, other_runs, store, net, .. } = &self.shell;
-        let is_new = self.started.elapsed() < NEW;
+        let is_new = self.started.elapsed() < JOIN_WINDOW;
         let loses_little = match is_alone(&self.state.snapshot()) {
             true => is_new || store.is_durable(),
             false if self.shell.spec.plan().is_private() => is_new,
@@ -317,7 +310,10 @@ impl Node {
         let is_training = completion.model().is_none() && !completion.is_assembling();
         let fits = self.fits.as_ref().filter(|_| loses_little && is_training);
         self.moves = fits.and_then(|fits| other_runs.better(answer.as_ref().ok()?, fits, is_new));
-        if fits.zip(answer.as_ref().ok()).is_some_and(|(fits, it)| other_runs.will_come(it, fits)) {
+        if fits
+            .zip(answer.as_ref().ok())
+            .is_some_and(|(fits, it)| other_runs.will_join_us(it, fits))
+        {
             self.shell.reporter.note(OTHER_TABLE);
             return Ok(());
         }
@@ -332,14 +328,14 @@ impl Node {
     fn on_tick(&mut self) -> Result<(), NodeError> {
         self.report_progress();
         // Only a newcomer gives way: peers may lie about their age.
-        if self.started.elapsed() < NEW {
-            self.crowd.ask(&self.shell.net);
-            if self.crowd.is_full() {
+        if self.started.elapsed() < JOIN_WINDOW {
+            self.capacity.ask(&self.shell.net);
+            if self.capacity.is_full() {
                 self.shell.net.broadcast(Message::Goodbye);
                 return Err(NodeError::Full);
             }
         }
-        let may_end = self.latecomers.release() && self.shell.completion.model().is_some();
+        let may_end = self.joiners.release() && self.shell.completion.model().is_some();
         self.handle(may_end.then_some(Input::Assembled))
     }
 
@@ -349,11 +345,10 @@ impl Node {
         self.shell.reporter.traffic(self.shell.net.traffic(), self.shell.net.links());
     }
 
-    /// Takes in what the store had.
     fn restore(&mut self, restored: Vec<Checkpoint>) -> Result<(), NodeError> {
         self.shell.restore(&restored);
         for checkpoint in restored {
-            // Forged ones can share their bytes, and go with the first that is given up.
+            // Forged checkpoints may share a blob, which is removed with the first of them.
             if self.shell.store.has(&checkpoint.blob.hash) {
                 self.handle([Input::Restored(checkpoint)])?;
             }
@@ -361,23 +356,23 @@ impl Node {
         Ok(())
     }
 
-    /// The time as the decisions see it.
+    /// The state machine's clock.
     fn now(&self) -> Time {
         Time(self.started.elapsed().as_millis() as u64)
     }
 
-    /// Gives the decisions inputs, and what follows at once from what they ask for.
+    /// Feeds inputs to the state machine, along with any that its outputs produce immediately.
     fn handle(&mut self, inputs: impl IntoIterator<Item = Input>) -> Result<(), NodeError> {
         let mut inputs = VecDeque::from_iter(inputs);
         while let Some(input) = inputs.pop_front() {
-            // The decisions do not know of latecomers, and would end the node.
-            if input == Input::Assembled && self.latecomers.hold() {
+            // The state machine does not know about joining machines, and would stop the node.
+            if input == Input::Assembled && self.joiners.hold() {
                 continue;
             }
             let now = self.now();
             for output in self.state.handle(input, now) {
                 self.finished |= matches!(output, Output::Finished);
-                inputs.extend(self.shell.carry_out(output, &self.state)?);
+                inputs.extend(self.shell.execute(output, &self.state)?);
             }
         }
         Ok(())

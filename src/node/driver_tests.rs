@@ -1,4 +1,4 @@
-//! A whole node whose store loses what it was given.
+//! Tests of a single node with lost blobs, a failing store or different rounding.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -15,16 +15,14 @@ use crate::{
     train::{TrainOptions, train},
 };
 
-/// A run is over by then, or its test fails.
-const BOUND: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Blobs put into the store between two that are lost.
+/// Insertions between two losses.
 const BETWEEN: u64 = 60;
 
-/// Blobs that are lost.
 const LOSSES: usize = 6;
 
-/// A node that meets nobody.
+/// A node without peers.
 async fn node(checked: Checked) -> Node {
     node_with(checked, Settings { threads: 1, ..Settings::default() }).await
 }
@@ -45,7 +43,7 @@ async fn close(mut node: Node) {
     node.shell.close().await.unwrap();
 }
 
-/// The model of one node alone, of whose store some blobs get lost, and how many that were.
+/// Trains on one node while blobs are lost. Returns the model and the number of losses.
 async fn model_of_a_lossy_node(checked: Checked) -> (Option<Hash>, usize) {
     let mut node = node(checked).await;
     let (store, is_over) = (Arc::clone(&node.shell.store), Arc::new(AtomicBool::new(false)));
@@ -61,10 +59,10 @@ async fn model_of_a_lossy_node(checked: Checked) -> (Option<Hash>, usize) {
         lost
     });
     let (_control, controls) = mpsc::channel(1);
-    let worked = tokio::time::timeout(BOUND, node.work(controls)).await;
+    let worked = tokio::time::timeout(TIMEOUT, node.work(controls)).await;
     is_over.store(true, Ordering::Relaxed);
     worked.expect("the run does not end").unwrap();
-    // What is told again, because some of it was lost, is answered again; another end is not it.
+    // Repeating the same final checkpoints keeps the model; different ones retract it.
     let ends: Vec<_> = node.state.snapshot().furthest.iter().map(|(it, _)| *it).collect();
     assert!(node.shell.completion.complete(ends.clone(), Vec::new()));
     let model = node.shell.completion.model();
@@ -88,9 +86,9 @@ async fn a_store_that_loses_blobs_changes_nothing() {
     }
 }
 
-/// It cannot be talked into it either.
+/// Not even after `Resume`.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_machine_that_rounds_otherwise_takes_no_work() {
+async fn a_machine_that_rounds_differently_takes_no_work() {
     let data = Data::open("digits:400+40").unwrap();
     let Checked { spec, data, .. } = Spec::builder().layers([784, 12]).check(data).unwrap();
     for rounding in ["7", "0"] {
@@ -98,15 +96,15 @@ async fn a_machine_that_rounds_otherwise_takes_no_work() {
         let spec = Spec { rounding, ..spec.clone() };
         let role = if spec.is_trainable_here() { Role::Worker } else { Role::Paused };
         let mut node = node(Checked { spec, data: data.clone(), start: None }).await;
-        node.obey(Control::Resume).unwrap();
+        node.on_control(Control::Resume).unwrap();
         assert_eq!(node.state.snapshot().peers[0].role, role);
         close(node).await;
     }
 }
 
-/// A checkpoint that is not read any more is not a lost one, of which the user would be warned.
+/// A cancelled read must not be reported as a lost checkpoint.
 #[tokio::test(flavor = "multi_thread")]
-async fn scoring_that_the_end_of_the_node_cuts_short_finds_nothing() {
+async fn cancelled_scoring_reports_nothing() {
     let data = Data::open("digits:400+40").unwrap();
     let checked = Spec::builder().layers([784, 12]).check(data).unwrap();
     let mut node = node(checked).await;
@@ -135,7 +133,7 @@ async fn a_named_store_that_fails_at_the_end_costs_no_model() {
     let (disk, out, durability) = broken("node");
     let settings = Settings { disk, out, durability, ..Settings::default() };
     let node = node_with(checked, settings).await;
-    let ended = tokio::time::timeout(BOUND, node.run(mpsc::channel(1).1)).await.unwrap();
+    let ended = tokio::time::timeout(TIMEOUT, node.run(mpsc::channel(1).1)).await.unwrap();
     assert!(matches!(ended, Err(NodeError::Store(_))), "{ended:?}");
     for name in ["train/model", "node/model"] {
         assert_eq!(Model::load(&folder.path().join(name)).unwrap().hash(), model.hash());

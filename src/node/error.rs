@@ -1,10 +1,8 @@
-//! The reasons why a node fails.
-//!
-//! Rule: what a thread or a task of the node ends with is one of these, a panic too.
+//! Errors that stop a node.
 
 use crate::{data::BatchSizeError, diverged::Diverged, export::ModelError, store::StoreError};
 
-/// Nodes that train one run.
+/// Maximum nodes that train one run.
 pub(crate) const MAX_MACHINES: usize = 64;
 
 /// The reason why a node failed.
@@ -23,7 +21,7 @@ pub enum NodeError {
     /// The trained model cannot be assembled or written.
     #[error(transparent)]
     Model(#[from] ModelError),
-    /// Training went wrong beyond repair.
+    /// Training diverged.
     #[error(transparent)]
     Diverged(#[from] Diverged),
     /// The run is complete, but its model is in no file, no store and no other node.
@@ -31,12 +29,12 @@ pub enum NodeError {
         "the trained model is kept nowhere: no folder could be written; train again with --out FILE"
     )]
     Nowhere,
-    /// The run has all the nodes that it takes.
+    /// The run has reached its node limit.
     #[error(
         "this run is full: it takes up to {MAX_MACHINES} machines; join when one has left, or get its model with `ffp2p export --wait --out FILE`"
     )]
     Full,
-    /// The system gives no thread to train on.
+    /// The trainer thread could not be spawned.
     #[error("no thread to train on: {0}")]
     NoThread(#[source] std::io::Error),
     /// A part of the node stopped working.

@@ -1,16 +1,13 @@
-//! Events of the network as inputs of the decisions.
+//! Converts network events to state machine inputs.
 //!
-//! Rule: what was fetched is in the store before the decisions hear of it.
+//! Rule: a fetched blob is stored before the state machine learns of it.
 
 use ffp2p_net::{Event, FetchError};
 use ffp2p_proto::Input;
 
 use super::blobs::BlobStore;
 
-/// The input that an event is.
-///
-/// # Errors
-/// The event itself, if it does not concern the decisions.
+/// Returns the event as the error if it does not concern the state machine.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the caller handles all other events")]
 pub(crate) fn input_of(event: Event, store: &BlobStore) -> Result<Input, Box<Event>> {
     Ok(match event {

@@ -1,17 +1,12 @@
-//! Jobs for the trainer: the decisions' words with the store's bytes.
-//!
-//! Rule: a job whose blobs cannot all be read is not begun; the decisions learn which blob is lost, and
-//! that the job is not done.
+//! Converts state machine outputs to trainer commands, resolving hashes to blobs.
 
 use bytes::Bytes;
 use ffp2p_proto::{Hash, Input, Merge, Output, Parts};
 
 use super::{blobs::BlobStore, trainer::Command};
 
-/// The command that a job is; `None` if the output is no job.
-///
-/// # Errors
-/// The inputs for the decisions, if a blob is lost.
+/// `None` if the output is not a job. If a blob is lost, the error holds the inputs that report the
+/// loss and fail the job.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the shell handles all other outputs")]
 pub(super) fn command(job: Output, store: &BlobStore) -> Result<Option<Command>, Vec<Input>> {
     let lost = |failure: Input| move |hash| vec![Input::Lost { hash }, failure];
@@ -41,11 +36,7 @@ pub(super) fn command(job: Output, store: &BlobStore) -> Result<Option<Command>,
     }))
 }
 
-/// The bytes that a step or a merge reads: activation batches and perhaps a table of wrong labels, changes
-/// and perhaps a checkpoint.
-///
-/// # Errors
-/// The name of a blob that is lost.
+/// Reads a list of blobs and an optional extra one. The error is the hash of a lost blob.
 fn reads(
     inputs: Vec<Hash>,
     feedback: Option<Hash>,
@@ -55,7 +46,6 @@ fn reads(
     Ok((inputs, feedback.map(|hash| blob(hash, store)).transpose()?))
 }
 
-/// A blob that the decisions hold.
 fn blob(hash: Hash, store: &BlobStore) -> Result<Bytes, Hash> {
     store.read(&hash).ok_or_else(|| {
         tracing::warn!(%hash, "a blob that is needed cannot be read; it is fetched or made again");
@@ -70,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_job_without_its_blobs_is_undone() {
+    fn a_job_with_a_lost_blob_fails() {
         let (store, bytes) = (BlobStore::default(), Bytes::from_static(b"batch"));
         let (here, lost) = (Hash::of(&bytes), Hash::of(b"lost"));
         store.insert(here, bytes.clone());

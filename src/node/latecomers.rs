@@ -1,4 +1,4 @@
-//! Machines that are still fetching what they need to join: a node that ends with its run waits for them.
+//! Delays a node's exit while joining machines still fetch the data set or the model.
 
 use std::{
     collections::VecDeque,
@@ -11,39 +11,37 @@ use ffp2p_proto::NodeId;
 
 use crate::sharing::Demand;
 
-/// Time for a machine to go from looking to fetching, and from fetching to joining.
+/// Time allowed between a machine's survey and its fetch, and between its fetch and its join.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// Time for which a node waits for them in all.
+/// The longest total delay.
 const MAX_WAIT: Duration = Duration::from_secs(3600);
 
-/// Machines that look around and are remembered.
-const MAX_LOOKING: usize = 64;
+const MAX_SURVEYING: usize = 64;
 
-/// The signs that somebody is on the way into the run.
 #[derive(Debug)]
-pub(super) struct Latecomers {
+pub(super) struct Joiners {
     /// `None` if a newcomer needs nothing from this node, or the node stays anyway.
     demand: Option<Arc<Demand>>,
-    /// Peers that have named no run, and when they came.
-    looking: VecDeque<(NodeId, Instant)>,
+    /// Peers without a run, and when they connected.
+    surveying: VecDeque<(NodeId, Instant)>,
     fetched: Option<Instant>,
-    /// Since when the end of the node is put off.
+    /// When the delay began.
     waiting: Option<Instant>,
 }
 
-impl Latecomers {
+impl Joiners {
     pub(super) fn new(demand: Option<Arc<Demand>>) -> Self {
-        Self { demand, looking: VecDeque::new(), fetched: None, waiting: None }
+        Self { demand, surveying: VecDeque::new(), fetched: None, waiting: None }
     }
 
     pub(super) fn on_network(&mut self, event: &Event) {
         if let Event::Connected(peer) | Event::OtherRun { peer, .. } = event {
-            self.looking.retain(|(it, _)| it != peer);
+            self.surveying.retain(|(it, _)| it != peer);
         } else if let (Event::Greeted { peer, .. }, None) = (event, self.waiting) {
-            // Not after the end: somebody who lists runs all day would keep the node.
-            self.looking.push_front((*peer, Instant::now()));
-            self.looking.truncate(MAX_LOOKING);
+            // Ignored during the delay, or repeated `ffp2p runs` would keep the node alive.
+            self.surveying.push_front((*peer, Instant::now()));
+            self.surveying.truncate(MAX_SURVEYING);
         }
     }
 
@@ -54,12 +52,12 @@ impl Latecomers {
         if demand.inputs.swap(false, Ordering::Relaxed) || wants_model {
             self.fetched = Some(Instant::now());
         }
-        let last = self.fetched.max(self.looking.front().map(|(_, at)| *at));
+        let last = self.fetched.max(self.surveying.front().map(|(_, at)| *at));
         last.is_some_and(|at| at.elapsed() < GRACE)
             && self.waiting.is_none_or(|since| since.elapsed() < MAX_WAIT)
     }
 
-    /// The node has its model; whether it has to wait.
+    /// Called when the model is complete. Returns whether the exit must be delayed.
     pub(super) fn hold(&mut self) -> bool {
         self.waiting = self.are_expected().then(|| self.waiting.unwrap_or_else(Instant::now));
         self.waiting.is_some()

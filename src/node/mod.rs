@@ -1,8 +1,7 @@
-//! A node: the shell that carries out what the decisions ask for.
+//! A node: connects the state machine of `ffp2p-proto` to the network, the trainer and the store.
 //!
-//! Rule: `driver` is one loop; it and its `shell` alone know all parts, and each part owns its state and
-//! knows no other part's. The trainer, the store and the network run next to the loop and speak to it through bounded
-//! queues. Nothing here decides who trains what.
+//! `driver` is the event loop, and `shell` routes between it and the components, which communicate
+//! through bounded queues. Only the state machine assigns work.
 
 mod again;
 mod blobs;

@@ -1,8 +1,7 @@
-//! Peers that train other runs.
+//! Compares other runs on the network with ours.
 //!
-//! Rule: each other run is asked for its spec once, within a bound, and what comes back is a
-//! stranger's: it is checked, named by its hash, and compared. A node moves to it only if its own flags
-//! describe that run as well.
+//! Rule: another run's spec is untrusted, and is verified against its id. A node moves to that run
+//! only if its own flags also describe it.
 
 use std::collections::BTreeSet;
 
@@ -16,10 +15,10 @@ use crate::{
     spec::{ForeignSpecError, Spec},
 };
 
-/// Questions to peers of other runs, over the life of the node.
-const MAX_QUESTIONS: usize = 64;
+/// Maximum spec requests over the node's lifetime.
+const MAX_REQUESTS: usize = 64;
 
-/// Age of a peer that has time left to move.
+/// A peer younger than this still has time to move.
 const JUST_STARTED_SECONDS: u64 = 10;
 
 /// A peer's description of the other run that it trains.
@@ -31,7 +30,7 @@ pub(super) struct Answer {
     described: Result<Described, FetchError>,
 }
 
-/// Another run that a node's flags describe as well, and in which it is to start again.
+/// Another run that matches the node's flags, and in which it should restart.
 #[derive(Debug)]
 pub(crate) struct Move {
     pub(crate) spec: Spec,
@@ -40,26 +39,25 @@ pub(crate) struct Move {
     pub(crate) name: Option<String>,
 }
 
-/// Tells whether a node's flags describe a run, too.
+/// Tests whether a spec matches the node's flags.
 pub(crate) struct Fits(pub(crate) Box<dyn Fn(&Spec) -> bool + Send + Sync>);
 
-/// The other runs that peers train.
 #[derive(Debug)]
 pub(super) struct OtherRuns {
     spec: Spec,
     about: AboutData,
     known: BTreeSet<Hash>,
-    questions: usize,
+    requests: usize,
     asked: JoinSet<Answer>,
 }
 
 impl OtherRuns {
-    /// None are known; `spec` and `about` are this node's.
+    /// `spec` and `about` describe this node's run.
     pub(super) fn new(spec: Spec, about: AboutData) -> Self {
-        Self { spec, about, known: BTreeSet::new(), questions: 0, asked: JoinSet::new() }
+        Self { spec, about, known: BTreeSet::new(), requests: 0, asked: JoinSet::new() }
     }
 
-    /// Asks a peer of another run what that is, unless somebody was asked already.
+    /// Requests another run's spec, once per run.
     pub(super) fn ask(&mut self, net: &Handle, peer: NodeId, run: Hash, version: String) {
         if !self.is_new(run) {
             return tracing::debug!(%peer, %run, "it trains another run, too");
@@ -73,8 +71,8 @@ impl OtherRuns {
 
     /// Whether a peer of `run` is to be asked for its spec.
     fn is_new(&mut self, run: Hash) -> bool {
-        let asks = self.questions < MAX_QUESTIONS && self.known.insert(run);
-        self.questions += usize::from(asks);
+        let asks = self.requests < MAX_REQUESTS && self.known.insert(run);
+        self.requests += usize::from(asks);
         asks
     }
 
@@ -83,8 +81,8 @@ impl OtherRuns {
         self.asked.join_next().await
     }
 
-    /// The run of an answer, if this node belongs there: a group with its spec or, while it `is_new`, a run that
-    /// `fits` and has a smaller id, so that of two nodes only one moves.
+    /// The run to move to, if any: a group with our spec or, while the node `is_new`, a run that
+    /// `fits` and has a smaller id. The ordering ensures that only one side moves.
     pub(super) fn better(&self, answer: &Answer, fits: &Fits, is_new: bool) -> Option<Move> {
         let Described { spec, about } = answer.described.as_ref().ok()?;
         let spec = Spec::from_canonical(spec).ok().filter(|spec| is_id_of(answer.run, spec))?;
@@ -95,14 +93,13 @@ impl OtherRuns {
     }
 
     /// Whether the peer has just started a run that `fits`, and will leave it for this one.
-    pub(super) fn will_come(&self, answer: &Answer, fits: &Fits) -> bool {
+    pub(super) fn will_join_us(&self, answer: &Answer, fits: &Fits) -> bool {
         let Ok(Described { spec, about: Some(about) }) = &answer.described else { return false };
         let gives_way = |spec: Spec| spec.run_id() > self.spec.run_id() && fits.0(&spec);
         about.age_seconds < JUST_STARTED_SECONDS && Spec::from_canonical(spec).is_ok_and(gives_way)
     }
 
-    /// How the run that a peer trains differs from this one; nothing if the peer is gone, and another
-    /// one may be asked.
+    /// Describes how the peer's run differs. `None` if the peer disconnected; another may then be asked.
     pub(super) fn describe(&mut self, answer: Answer) -> Option<(NodeId, String)> {
         let Answer { peer, run, version, described } = answer;
         let text = match described {
@@ -118,10 +115,7 @@ impl OtherRuns {
         Some((peer, format!("trains another run ({}): {text}", run.short())))
     }
 
-    /// The differences between the run of that id and this one.
-    ///
-    /// # Errors
-    /// The reason why they are unknown.
+    /// The differences between that run and ours, or why they are unknown.
     fn compare(&self, run: Hash, version: &str, described: &Described) -> Result<String, String> {
         let unknown = |error: ForeignSpecError| {
             let own = env!("CARGO_PKG_VERSION");
@@ -145,7 +139,6 @@ impl OtherRuns {
         Ok(difference(theirs, ours).to_string())
     }
 
-    /// Ends all questions.
     pub(super) async fn close(&mut self) {
         self.asked.shutdown().await;
     }
@@ -167,12 +160,12 @@ mod tests {
     }
 
     #[test]
-    fn each_run_is_asked_for_once_and_only_some_in_all() {
+    fn spec_requests_are_deduplicated_and_bounded() {
         let mut others = none();
         assert!(others.is_new(run(0)) && !others.is_new(run(0)));
         let asked = (1..1_000).filter(|&number| others.is_new(run(number))).count();
-        assert_eq!(asked, MAX_QUESTIONS - 1);
-        assert_eq!(others.known.len(), MAX_QUESTIONS);
+        assert_eq!(asked, MAX_REQUESTS - 1);
+        assert_eq!(others.known.len(), MAX_REQUESTS);
     }
 
     #[test]

@@ -1,18 +1,16 @@
-//! The run on this node's disk, and the consequences of a failure.
+//! Tracks the checkpoints on disk, and handles store failures.
 //!
-//! Rule: a store that the user named is used or the node stops; without one it goes on in memory, and
-//! says so.
+//! If a store named by the user fails, the node stops. If the default store fails, it continues in memory.
 
 use ffp2p_proto::Checkpoint;
 
 use crate::store::{Disk, Durability, StoreError};
 
-/// A node's work on disk.
 #[derive(Debug)]
 pub(super) struct Persistence {
-    /// The store, for the user, as long as it takes what is to be kept.
+    /// The store's path, for display; `None` after a failure.
     folder: Option<String>,
-    /// Steps at the furthest checkpoint in it, per shard.
+    /// The step of each shard's latest stored checkpoint.
     kept: Vec<u64>,
     durability: Durability,
     /// The failure of a store that was required.
@@ -20,14 +18,13 @@ pub(super) struct Persistence {
 }
 
 impl Persistence {
-    /// Nothing is kept yet of `shards` shards.
     pub(super) fn new(disk: Option<&Disk>, durability: Durability, shards: usize) -> Self {
         let folder = disk.map(|disk| disk.store().display().to_string());
         Self { folder, kept: vec![0; shards], durability, failure: None }
     }
 
-    /// A checkpoint is on disk, or will be soon.
-    pub(super) fn note_kept(&mut self, checkpoint: &Checkpoint) {
+    /// Records a checkpoint that is stored or queued for writing.
+    pub(super) fn record_saved(&mut self, checkpoint: &Checkpoint) {
         if self.folder.is_some()
             && let Some(step) = self.kept.get_mut(usize::from(checkpoint.shard.0))
         {
@@ -35,7 +32,7 @@ impl Persistence {
         }
     }
 
-    /// The store takes no more. Returns what the user is to know.
+    /// Records a write failure. Returns the message for the user.
     pub(super) fn on_failure(&mut self, error: StoreError) -> String {
         self.folder = None;
         if self.durability == Durability::Required {
@@ -52,17 +49,14 @@ impl Persistence {
         self.failure.is_some()
     }
 
-    /// The failure that the node has to stop for.
     pub(super) fn take_failure(&mut self) -> Option<StoreError> {
         self.failure.take()
     }
 
-    /// Steps at the furthest checkpoint on disk, per shard.
     pub(super) fn kept(&self) -> &[u64] {
         &self.kept
     }
 
-    /// The store, for the user.
     pub(super) fn folder(&self) -> Option<&str> {
         self.folder.as_deref()
     }
@@ -72,7 +66,7 @@ impl Persistence {
         self.folder().filter(|_| self.durability == Durability::Required)
     }
 
-    /// Whether it matters that there is no store.
+    /// Whether the default store was wanted but is unavailable.
     pub(super) fn is_missing(&self) -> bool {
         self.folder.is_none() && self.durability == Durability::BestEffort
     }
@@ -91,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_ends_a_node_whose_store_was_named_and_no_other() {
+    fn only_a_named_store_makes_a_failure_fatal() {
         let mut named = persistence(Durability::Required);
         assert_eq!(named.named_folder(), Some("store"));
         assert!(named.on_failure(StoreError::Full(1)).contains("hands over"));
@@ -107,7 +101,7 @@ mod tests {
         let mut persistence = persistence(Durability::Required);
         for (shard, step) in [(1, 8), (1, 4), (7, 9)] {
             let shard = ShardId(shard);
-            persistence.note_kept(&Checkpoint { shard, ..checkpoint(step, &"bytes".into()) });
+            persistence.record_saved(&Checkpoint { shard, ..checkpoint(step, &"bytes".into()) });
         }
         assert_eq!(persistence.kept(), [0, 8]);
     }

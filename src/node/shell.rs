@@ -1,7 +1,4 @@
-//! The parts of a node next to the decisions, and the way between the two.
-//!
-//! Rule: an output of the decisions is carried out by one part, and an event of a part becomes one input
-//! at most; which part knows what is decided here and nowhere else.
+//! Routes state machine outputs to the node's components, and their events back as inputs.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -13,7 +10,7 @@ use tokio::task::JoinError;
 use super::{
     again::Scope::{AllLayers, FirstLayer},
     blobs::{BlobStore, StoreEvent},
-    completion::{Completion, Finding},
+    completion::{Completion, TaskResult},
     error::NodeError,
     inputs::input_of,
     jobs,
@@ -25,7 +22,7 @@ use super::{
 };
 use crate::{diverged::Diverged, export::how_to_export, spec::Spec};
 
-/// All parts of a node but its decisions.
+/// All components of a node except the state machine.
 pub(super) struct Shell {
     pub(super) spec: Spec,
     /// File for the trained model.
@@ -37,24 +34,23 @@ pub(super) struct Shell {
     pub(super) persistence: Persistence,
     pub(super) other_runs: OtherRuns,
     pub(super) reporter: Reporter,
-    /// Where numbers last went out of range.
+    /// The latest divergence.
     pub(super) diverged: Option<Diverged>,
-    /// The model's file in the current folder, if it had no other place.
+    /// The fallback file in the current folder, if the model could be stored nowhere else.
     pub(super) rescued: Option<PathBuf>,
 }
 
 impl Shell {
-    /// Takes in the checkpoints that the store had.
     pub(super) fn restore(&mut self, restored: &[Checkpoint]) {
         if restored.is_empty() {
             return;
         }
-        restored.iter().for_each(|checkpoint| self.persistence.note_kept(checkpoint));
+        restored.iter().for_each(|checkpoint| self.persistence.record_saved(checkpoint));
         self.reporter.restored(self.persistence.kept(), restored.len());
     }
 
-    /// Carries out what the decisions in `state` ask for; returns what has failed already.
-    pub(super) fn carry_out(
+    /// Executes an output. Returns any inputs that result immediately.
+    pub(super) fn execute(
         &mut self,
         output: Output,
         state: &State,
@@ -73,7 +69,7 @@ impl Shell {
             Output::Fetch { blob, from } => self.net.fetch(blob, from),
             Output::Drop(hash) => self.store.remove(hash),
             Output::Keep(checkpoint) => {
-                self.persistence.note_kept(&checkpoint);
+                self.persistence.record_saved(&checkpoint);
                 self.store.keep(checkpoint);
             }
             Output::Evaluate { epoch, checkpoints } => self.completion.score(epoch, checkpoints),
@@ -82,7 +78,7 @@ impl Shell {
             Output::HurryScore => self.completion.hurry(),
             Output::Notify(Notice::Complete(checkpoints)) => {
                 let snapshot = state.snapshot();
-                // The takeovers of a run that is over at once are reported, too.
+                // Flush pending takeovers, which a very short run would never report.
                 self.reporter.takeovers(&snapshot);
                 self.reporter.final_check(&snapshot);
                 if self.completion.complete(checkpoints, snapshot.provenance) {
@@ -96,7 +92,7 @@ impl Shell {
                 self.reporter.on_notice(notice);
             }
             Output::Diverged => {
-                // The others need not wait until it is silent: they take over and find the same.
+                // Spares peers the failure timeout: they take over and diverge as well.
                 self.net.broadcast(Message::Goodbye);
                 let diverged = self.diverged.take().map(NodeError::from);
                 return Err(diverged.unwrap_or(NodeError::Stopped("trainer")));
@@ -107,7 +103,7 @@ impl Shell {
         Ok(Vec::new())
     }
 
-    /// Stores activations, for other peers as well unless they would learn something of private data.
+    /// Stores activations. In federated runs they stay private, because they reveal the data.
     fn put_batch(&self, hash: Hash, bytes: Bytes) {
         if self.spec.placement == Placement::Federated {
             self.store.insert_private(hash, bytes);
@@ -116,7 +112,6 @@ impl Shell {
         }
     }
 
-    /// The inputs that an answer of the trainer is.
     pub(super) fn on_trainer(&mut self, answer: Reply) -> Vec<Input> {
         vec![match answer {
             Reply::Loaded { shard, load, ok } => Input::Loaded { shard, load, ok },
@@ -157,7 +152,6 @@ impl Shell {
         }]
     }
 
-    /// The input that an event of the network is, if it concerns the decisions.
     pub(super) fn on_network(&mut self, event: ffp2p_net::Event) -> Option<Input> {
         match input_of(event, &self.store).map_err(|event| *event) {
             Ok(input) => return Some(input),
@@ -169,9 +163,8 @@ impl Shell {
         None
     }
 
-    /// The input that news of the store are, if they concern the decisions.
-    pub(super) fn on_store_event(&mut self, store_events: StoreEvent) -> Option<Input> {
-        match store_events {
+    pub(super) fn on_store_event(&mut self, event: StoreEvent) -> Option<Input> {
+        match event {
             StoreEvent::WriteFailed(error) => {
                 self.reporter.note(self.persistence.on_failure(error));
                 self.leave_without_store()
@@ -188,12 +181,12 @@ impl Shell {
         (!is_ending || self.completion.model().is_some()).then_some(Input::Leave)
     }
 
-    /// A blob that was fetched again meanwhile is not lost any more.
+    /// Ignores the loss if the blob has been fetched again meanwhile.
     fn on_lost(&self, hash: Hash) -> Option<Input> {
         (!self.store.has(&hash)).then_some(Input::Lost { hash })
     }
 
-    /// A peer described the run that it trains.
+    /// Reports how a peer's run differs from ours.
     pub(super) fn on_answer(&mut self, answer: Result<Answer, JoinError>) -> Result<(), NodeError> {
         let answer = answer.map_err(|error| failed("question to a peer", &error))?;
         if let Some((peer, text)) = self.other_runs.describe(answer) {
@@ -202,13 +195,12 @@ impl Shell {
         Ok(())
     }
 
-    /// The inputs that a task's findings are.
-    pub(super) fn on_findings(
+    pub(super) fn on_task_results(
         &mut self,
-        found: Result<Vec<Finding>, JoinError>,
+        found: Result<Vec<TaskResult>, JoinError>,
     ) -> Result<Vec<Input>, NodeError> {
         let found = found.map_err(|error| failed("scoring", &error))?;
-        let inputs = found.into_iter().map(|finding| self.on_finding(finding));
+        let inputs = found.into_iter().map(|result| self.on_task_result(result));
         let mut inputs: Vec<_> = inputs.filter_map(Result::transpose).collect::<Result<_, _>>()?;
         if inputs.contains(&Input::Assembled) {
             inputs.extend(self.leave_without_store());
@@ -216,20 +208,20 @@ impl Shell {
         Ok(inputs)
     }
 
-    fn on_finding(&mut self, finding: Finding) -> Result<Option<Input>, NodeError> {
-        Ok(match finding {
-            Finding::Score(score, confusion) => {
+    fn on_task_result(&mut self, result: TaskResult) -> Result<Option<Input>, NodeError> {
+        Ok(match result {
+            TaskResult::Score(score, confusion) => {
                 if !confusion.is_empty() {
                     self.reporter.confusion(score.epoch, confusion);
                 }
                 Some(Input::Evaluated(score))
             }
-            Finding::Confusion(epoch, counts) => {
+            TaskResult::Confusion(epoch, counts) => {
                 self.reporter.confusion(epoch, counts);
                 None
             }
-            Finding::Lost(hash) => self.on_lost(hash),
-            Finding::Audited(chapter, made) => {
+            TaskResult::Lost(hash) => self.on_lost(hash),
+            TaskResult::Audited(chapter, made) => {
                 let made = made.map(|(made, bytes)| {
                     let ends = made.ends.iter().zip(bytes);
                     ends.for_each(|(blob, bytes)| self.store.insert(blob.hash, bytes));
@@ -237,8 +229,8 @@ impl Shell {
                 });
                 Some(Input::Audited { chapter, made })
             }
-            Finding::Unusable(shard, step) => Some(Input::Unusable { shard, step }),
-            Finding::Model(Ok(assembled)) => {
+            TaskResult::Unusable(shard, step) => Some(Input::Unusable { shard, step }),
+            TaskResult::Model(Ok(assembled)) => {
                 let model = assembled.model;
                 self.rescued.clone_from(&assembled.rescued);
                 let is_outdated = !self.completion.on_assembled(assembled);
@@ -248,7 +240,7 @@ impl Shell {
                 self.on_complete(model);
                 Some(Input::Assembled)
             }
-            Finding::Model(Err(error)) => {
+            TaskResult::Model(Err(error)) => {
                 let message = self.completion.on_failure(error)?;
                 self.reporter.note(message);
                 None
@@ -256,7 +248,6 @@ impl Shell {
         })
     }
 
-    /// The run is complete, with this model.
     fn on_complete(&mut self, model: Hash) {
         match (self.completion.unsaved(), &self.out) {
             (Some(error), _) => {
@@ -276,7 +267,7 @@ impl Shell {
         }
     }
 
-    /// The end of the node, if all its parts ended well.
+    /// The node's outcome, after a clean shutdown.
     pub(super) fn ending(&mut self, state: &State) -> Result<Ending, NodeError> {
         if let Some(error) = self.completion.take_unsaved() {
             return Err(error.into());
@@ -298,8 +289,7 @@ impl Shell {
         }
     }
 
-    /// Waits for the end of all that runs next to the loop, the network aside. Nobody takes answers of
-    /// the trainer any more.
+    /// Joins all background work except the network. The trainer's reply channel must be closed first.
     pub(super) async fn close(&mut self) -> Result<(), NodeError> {
         let trained = self.trainer.close().await.map_err(|_| NodeError::Panicked("trainer"));
         let completed = self.completion.close().await;
@@ -309,7 +299,7 @@ impl Shell {
     }
 }
 
-/// A task of the node that panicked.
+/// Logs a task's panic and converts it to an error.
 fn failed(task: &'static str, error: &JoinError) -> NodeError {
     tracing::error!(%error, task, "a task of the node failed");
     NodeError::Panicked(task)

@@ -1,6 +1,4 @@
-//! Settings, stop requests and ends of a node.
-//!
-//! Rule: these types are shared by the node and the program that starts it; they do nothing.
+//! A node's settings, control requests and outcome.
 
 use std::path::PathBuf;
 
@@ -11,27 +9,27 @@ use crate::{
     store::{Disk, Durability},
 };
 
-/// The settings of a node that are no part of the spec, the network aside.
+/// A node's local settings, other than those of the network.
 #[derive(Debug)]
 pub struct Settings {
     /// Training threads.
     pub threads: usize,
-    /// Whether everything else on the machine comes before training.
+    /// Whether to train at low priority.
     pub nice: bool,
-    /// The name of the run, for users.
+    /// The run's display name.
     pub name: Option<String>,
-    /// Timers and limits of the decisions.
+    /// Timers and limits of the state machine.
     pub config: ffp2p_proto::Config,
     /// File for the trained model.
     pub out: Option<PathBuf>,
-    /// Store to keep checkpoints in and to go on from; without one all is in memory.
+    /// The store for saving and resuming; without one, everything stays in memory.
     pub disk: Option<Disk>,
-    /// Weight of a failure to keep checkpoints.
+    /// How to handle a store failure.
     pub durability: Durability,
 }
 
 impl Default for Settings {
-    /// All cores, nothing kept, and an end when the run is complete and every peer has the model.
+    /// Uses all cores and no store, and exits once every peer has the model.
     fn default() -> Self {
         let config = ffp2p_proto::Config { exit_when_done: true, ..ffp2p_proto::Config::default() };
         Self {
@@ -46,25 +44,25 @@ impl Default for Settings {
     }
 }
 
-/// What a running node can be told.
+/// A request to a running node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Control {
-    /// To stop: the first time to leave cleanly, the second time to go at once.
+    /// Leave cleanly. A second `Stop` exits at once.
     Stop,
-    /// To leave cleanly, because the program that started the node is gone.
+    /// Leave cleanly, because the parent process has exited.
     Abandon,
-    /// To take no work, and to stay.
+    /// Stay connected, but take no work.
     Pause,
-    /// To take work again.
+    /// Take work again.
     Resume,
 }
 
-/// The end of a node.
+/// How a node ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// The run is complete, and this is its model.
+    /// The run is complete; this is the model's hash.
     Done(Hash),
-    /// It was stopped before that.
+    /// The node was stopped before the run was complete.
     Interrupted,
 }
