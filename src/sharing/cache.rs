@@ -1,7 +1,7 @@
-//! The data sets that were fetched, in a folder of the user's.
+//! The on-disk cache of data sets.
 //!
-//! Rule: a set lies under its id, and every byte of it is compared with the id whenever it is read. One
-//! process at a time writes a set; what a killed one has written counts for the next.
+//! Rule: every read verifies the content against the set's id. One process at a time writes a set,
+//! and an interrupted download can be resumed.
 
 use std::{
     fs::{self, File},
@@ -21,16 +21,15 @@ use crate::data::{
     manifest::{MOST_MANIFEST, Manifest, PIECE},
 };
 
-/// The manifest of a set.
 const MANIFEST: &str = "manifest.json";
 
-/// The pieces of a set, one after the other, once all are there.
+/// The concatenated pieces of a complete set.
 const CONTENT: &str = "content";
 
-/// The same, as far as they are there.
+/// The same file during a download.
 const PARTIAL: &str = "content.part";
 
-/// Digits of an id by which its folder goes.
+/// Digits of the id in a folder's name.
 const NAME: usize = 16;
 
 /// The folder of fetched data sets.
@@ -46,7 +45,7 @@ pub struct CachedSet {
     pub folder: PathBuf,
     /// Bytes on the disk.
     pub bytes: u64,
-    /// Whether all of it is there.
+    /// Whether the download is complete.
     pub is_complete: bool,
 }
 
@@ -71,7 +70,7 @@ impl Cache {
         Ok(Self(home.cache_dir().join("ffp2p").join("data")))
     }
 
-    /// The folder `path`.
+    /// A cache in the folder `path`.
     #[must_use]
     pub fn at(path: PathBuf) -> Self {
         Self(path)
@@ -88,7 +87,7 @@ impl Cache {
         Some(self.0.join(format!("{}-{digits}", kind_of(id))))
     }
 
-    /// The set with this id, if all of it is here and sound.
+    /// The set with this id, if it is complete and intact.
     #[must_use]
     pub fn open(&self, id: &str) -> Option<Data> {
         let folder = self.folder(id)?;
@@ -97,17 +96,13 @@ impl Cache {
         read.ok().flatten().filter(|data| data.id() == id)
     }
 
-    /// The manifest of a set that is here in part.
+    /// The manifest of a possibly incomplete set.
     pub(super) fn manifest(&self, id: &str) -> Option<Manifest> {
         read_manifest(&self.folder(id)?, id)
     }
 
-    /// Goes on with a set of this manifest, or begins it. Waits while another process writes it, and then
-    /// finds it.
-    ///
-    /// # Errors
-    /// If the folder cannot be written.
-    pub(super) fn begin(&self, id: &str, manifest: Manifest) -> Result<Begun, SharingError> {
+    /// Starts or resumes writing a set. Blocks while another process is writing it.
+    pub(super) fn begin(&self, id: &str, manifest: Manifest) -> Result<Opened, SharingError> {
         let folder = self.folder(id).ok_or_else(|| SharingError::Malformed(id.to_owned()))?;
         for folder in [&self.0, &folder] {
             claim_private_folder(folder).map_err(failed(folder))?;
@@ -116,14 +111,14 @@ impl Cache {
         let file = open_private_file(&path).map_err(failed(&path))?;
         file.lock().map_err(failed(&path))?;
         if let Some(data) = self.open(id) {
-            return Ok(Begun::Whole(data));
+            return Ok(Opened::Complete(data));
         }
         let at = folder.join(MANIFEST);
         replace_private(&at, &manifest.to_bytes()).map_err(failed(&at))?;
-        Partial::of(id, folder, file, manifest).map(Begun::Partial)
+        Partial::of(id, folder, file, manifest).map(Opened::Partial)
     }
 
-    /// The sets that are here, by name.
+    /// The cached sets, sorted by name.
     #[must_use]
     pub fn list(&self) -> Vec<CachedSet> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
@@ -139,7 +134,7 @@ impl Cache {
         sets
     }
 
-    /// Removes the only set whose name begins so.
+    /// Removes the only set whose name starts with `name`.
     ///
     /// # Errors
     /// If there is none, or several, or it cannot be removed.
@@ -155,7 +150,7 @@ impl Cache {
     }
 }
 
-/// The manifest in a folder, if it is that of the id.
+/// Reads a manifest and verifies it against the id.
 fn read_manifest(folder: &Path, id: &str) -> Option<Manifest> {
     let mut bytes = Vec::new();
     let file = File::open(folder.join(MANIFEST)).ok()?;
@@ -163,7 +158,7 @@ fn read_manifest(folder: &Path, id: &str) -> Option<Manifest> {
     (hash_in(id) == Some(Hash::of(&bytes))).then(|| Manifest::read(&bytes))?
 }
 
-/// Reads a set piece by piece; `None` if a piece is not what the manifest says.
+/// Reads a set piece by piece; `None` if a piece does not match the manifest.
 fn assemble(id: &str, manifest: &Manifest, mut file: File) -> io::Result<Option<Data>> {
     let mut assembly = Assembly::new(manifest);
     let mut piece = Vec::with_capacity(PIECE);
@@ -177,14 +172,13 @@ fn assemble(id: &str, manifest: &Manifest, mut file: File) -> io::Result<Option<
     Ok(assembly.finish(kind_of(id)))
 }
 
-/// A set that was asked for.
 #[derive(Debug)]
-pub(super) enum Begun {
-    Whole(Data),
+pub(super) enum Opened {
+    Complete(Data),
     Partial(Partial),
 }
 
-/// A set that is not all there.
+/// An incomplete set.
 #[derive(Debug)]
 pub(super) struct Partial {
     id: String,
@@ -196,7 +190,7 @@ pub(super) struct Partial {
 }
 
 impl Partial {
-    /// Compares what is there with the manifest.
+    /// Verifies the existing pieces against the manifest.
     fn of(
         id: &str,
         folder: PathBuf,
@@ -221,7 +215,7 @@ impl Partial {
         Ok(Self { id: id.to_owned(), folder, file, manifest, missing })
     }
 
-    /// The hash and the number of each piece that was missing at the beginning.
+    /// The hash and index of each piece that was missing when the set was opened.
     pub(super) fn missing(&self) -> Vec<(Hash, usize)> {
         self.missing.clone()
     }
@@ -231,15 +225,11 @@ impl Partial {
         self.manifest.content_len()
     }
 
-    /// Bytes of piece `number`.
     pub(super) fn piece_len(&self, number: usize) -> usize {
         self.manifest.piece_len(number)
     }
 
-    /// Puts a piece, whose hash was compared, at its place.
-    ///
-    /// # Errors
-    /// If it cannot be written.
+    /// Writes a verified piece.
     pub(super) fn put(&mut self, number: usize, bytes: &[u8]) -> Result<(), SharingError> {
         let written = self
             .file
@@ -248,10 +238,7 @@ impl Partial {
         written.map_err(failed(&self.folder.join(PARTIAL)))
     }
 
-    /// All pieces are there: the set.
-    ///
-    /// # Errors
-    /// If it cannot be read back, or is no set.
+    /// Verifies the complete set and commits it to the cache.
     pub(super) fn finish(mut self) -> Result<Data, SharingError> {
         let (from, to) = (self.folder.join(PARTIAL), self.folder.join(CONTENT));
         self.file.rewind().map_err(failed(&from))?;
@@ -259,7 +246,7 @@ impl Partial {
         let data = assemble(&self.id, &self.manifest, file).map_err(failed(&from))?;
         let data = data.filter(|data| data.id() == self.id);
         if data.is_none() {
-            // Whoever gave it this id wrote it so: it is of no use to anybody.
+            // The set is malformed at its source, so there is nothing to resume.
             fs::remove_file(&from).map_err(failed(&from))?;
         } else {
             fs::rename(&from, &to).map_err(failed(&to))?;
@@ -286,8 +273,8 @@ mod tests {
 
     fn begin(cache: &Cache, data: &Data) -> Partial {
         match cache.begin(data.id(), data.manifest().unwrap().clone()).unwrap() {
-            Begun::Partial(partial) => partial,
-            Begun::Whole(_) => panic!("it is whole"),
+            Opened::Partial(partial) => partial,
+            Opened::Complete(_) => panic!("it is whole"),
         }
     }
 
@@ -297,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_is_there_once_all_of_it_is() {
+    fn a_set_opens_only_when_complete() {
         let place = tempfile::tempdir().unwrap();
         let (data, cache) = set(place.path());
         assert!(cache.open(data.id()).is_none() && cache.list().is_empty());
@@ -314,14 +301,14 @@ mod tests {
         assert_eq!((read.id(), read.shape()), (data.id(), data.shape()));
         assert_eq!(read.train(1).row(2999), data.train(1).row(2999));
         let again = cache.begin(data.id(), data.manifest().unwrap().clone()).unwrap();
-        assert!(matches!(again, Begun::Whole(_)));
+        assert!(matches!(again, Opened::Complete(_)));
         let name = &cache.list()[0].name;
         assert!(matches!(cache.remove("no"), Err(SharingError::Unknown(_))));
         assert!(cache.remove(&name[..9]).unwrap().is_complete && cache.list().is_empty());
     }
 
     #[test]
-    fn a_damaged_set_is_not_there() {
+    fn a_damaged_set_is_a_cache_miss() {
         let place = tempfile::tempdir().unwrap();
         let (data, cache) = set(place.path());
         let mut partial = begin(&cache, &data);

@@ -1,29 +1,29 @@
-//! The reasons why a data set cannot be shared, in words that say what to do next.
+//! Errors in fetching and caching data sets.
 
 use std::{io, path::PathBuf};
 
 use crate::text::shown_path;
 
-/// The reason why a data set could not be had from peers, or from the cache.
+/// Why a data set is unavailable from peers or the cache.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SharingError {
-    /// Nobody here gives it.
+    /// No peer serves it.
     #[error(
         "no peer gives its data set ({id}){kept}; start a node that has the files, or name them with --data"
     )]
     Nobody {
         /// The set's id.
         id: String,
-        /// What is there so far, in words.
+        /// A description of the progress so far.
         kept: String,
     },
-    /// Nobody here gives the model that a run begins with.
+    /// No peer serves the run's initial model.
     #[error(
         "no peer gives the model that the run begins with ({0}); name its file with --run ID --init FILE"
     )]
     NoModel(String),
-    /// The set is not what its id says, or not a set at all.
+    /// The set does not match its id, or cannot be parsed.
     #[error("the data set {0} is malformed: whoever started the run has to load it again")]
     Malformed(String),
     /// The cache cannot be used.

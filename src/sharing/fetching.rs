@@ -1,7 +1,4 @@
-//! Fetches a data set from the peers of a run.
-//!
-//! Rule: it visits the run, takes part in nothing, asks every peer that says that it has the set, and
-//! leaves. What came stays, so that the next try goes on there.
+//! Downloads a data set from all peers that serve it, as a visitor of their run. Downloads are resumable.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -15,7 +12,7 @@ use tokio::{
 };
 
 use super::{
-    cache::{Begun, Cache, Partial, hash_in},
+    cache::{Cache, Opened, Partial, hash_in},
     error::SharingError,
     pieces::Pieces,
 };
@@ -28,16 +25,15 @@ use crate::{
     text::megabytes,
 };
 
-/// Time without a piece after which nobody is expected to give one.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// The download fails after this long without a piece.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Time between two reports.
 const REPORT: Duration = Duration::from_millis(500);
 
-/// Peers that are asked what they have, at most.
-const MOST_ASKED: usize = 64;
+const MAX_ASKED: usize = 64;
 
-/// The set that is wanted, and where it may be.
+/// A data set to fetch, and where to look for it.
 #[derive(Debug)]
 pub(crate) struct Wanted<'a> {
     /// The run whose peers have it.
@@ -46,14 +42,11 @@ pub(crate) struct Wanted<'a> {
     pub(crate) id: &'a str,
     /// How its peers are found.
     pub(crate) network: ffp2p_net::Config,
-    /// The folder in which it ends up.
+    /// The destination.
     pub(crate) cache: &'a Cache,
 }
 
 /// The set from the cache, or else from peers.
-///
-/// # Errors
-/// If it is not in the cache, and nobody gives it.
 pub(crate) async fn fetch(
     wanted: Wanted<'_>,
     sink: &mut dyn EventSink,
@@ -66,7 +59,7 @@ pub(crate) async fn fetch(
     let name = run.id;
     let config = ffp2p_net::Config { run: Some(run), visits: true, ..network };
     let (net, events) = ffp2p_net::spawn(config, Arc::new(NoBlobs)).await?;
-    let mut visit = Visit {
+    let mut download = Download {
         net: net.clone(),
         events,
         run: name,
@@ -76,29 +69,27 @@ pub(crate) async fn fetch(
         manifest_len: 0,
         last: Instant::now(),
     };
-    let fetched = visit.fetch(id, hash, cache, sink).await;
-    visit.asked.shutdown().await;
+    let fetched = download.fetch(id, hash, cache, sink).await;
+    download.asked.shutdown().await;
     net.shutdown().await;
     fetched
 }
 
-/// A visit to the peers of a run.
-struct Visit {
+struct Download {
     net: Handle,
     events: mpsc::Receiver<NetEvent>,
     run: Hash,
-    /// Questions to peers, one each.
+    /// Pending requests for peers' descriptions.
     asked: JoinSet<(NodeId, Option<About>)>,
-    /// How many were asked.
     count: usize,
     pieces: Pieces,
-    /// Bytes of the manifest, as the first peer said.
+    /// The manifest's size, as advertised by a peer.
     manifest_len: u32,
-    /// When something came last.
+    /// When the last piece arrived.
     last: Instant,
 }
 
-impl Visit {
+impl Download {
     async fn fetch(
         &mut self,
         id: &str,
@@ -111,13 +102,12 @@ impl Visit {
             None => self.manifest(id, hash).await?,
         };
         let partial = match cache.begin(id, manifest)? {
-            Begun::Whole(data) => return Ok(data),
-            Begun::Partial(partial) => partial,
+            Opened::Complete(data) => return Ok(data),
+            Opened::Partial(partial) => partial,
         };
         self.pieces(id, partial, sink).await
     }
 
-    /// Fetches the manifest, which has this hash.
     async fn manifest(&mut self, id: &str, hash: Hash) -> Result<Manifest, SharingError> {
         self.pieces.want([hash]);
         loop {
@@ -125,15 +115,14 @@ impl Visit {
             if len > 0 {
                 self.ask(|_| len);
             }
-            let Some((came, bytes)) = self.next(id, "").await? else { continue };
-            if came == hash {
+            let Some((arrived, bytes)) = self.next(id, "").await? else { continue };
+            if arrived == hash {
                 let malformed = || SharingError::Malformed(id.to_owned());
                 return Manifest::read(&bytes).ok_or_else(malformed);
             }
         }
     }
 
-    /// Fetches what is missing of a set.
     async fn pieces(
         &mut self,
         id: &str,
@@ -173,16 +162,16 @@ impl Visit {
         partial.finish()
     }
 
-    /// Asks for as many pieces as peers may be asked for.
+    /// Requests pieces up to each peer's limit.
     fn ask(&mut self, size: impl Fn(&Hash) -> u64) {
         for (hash, peer) in self.pieces.next() {
             self.net.fetch(BlobRef { hash, size: size(&hash) }, peer);
         }
     }
 
-    /// Waits for the next thing to happen. Returns a blob that came.
+    /// Handles the next event. Returns a blob if one arrived.
     async fn next(&mut self, id: &str, kept: &str) -> Result<Option<(Hash, Bytes)>, SharingError> {
-        let until = self.last + PATIENCE;
+        let until = self.last + IDLE_TIMEOUT;
         let event = tokio::select! {
             event = timeout_at(until, self.events.recv()) => event,
             Some(answer) = self.asked.join_next() => {
@@ -199,7 +188,7 @@ impl Visit {
         let event = event.map_err(|_| nobody())?.ok_or(SharingError::Stopped)?;
         #[expect(clippy::wildcard_enum_match_arm, reason = "other events do not affect a transfer")]
         match event {
-            NetEvent::Connected(peer) if self.count < MOST_ASKED => {
+            NetEvent::Connected(peer) if self.count < MAX_ASKED => {
                 self.count += 1;
                 let (net, run) = (self.net.clone(), self.run);
                 self.asked.spawn(async move {
@@ -208,7 +197,7 @@ impl Visit {
                 });
             }
             NetEvent::Disconnected(peer) => self.pieces.gone(peer),
-            NetEvent::Fetched { blob, bytes } if self.pieces.came(blob.hash) => {
+            NetEvent::Fetched { blob, bytes } if self.pieces.arrived(blob.hash) => {
                 self.last = Instant::now();
                 return Ok(Some((blob.hash, bytes)));
             }

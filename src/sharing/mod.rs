@@ -1,11 +1,9 @@
-//! Data sets shared from peer to peer, so that a machine needs nothing but the program.
+//! Shares data sets between peers, so that a new machine needs only the program.
 //!
-//! A set's id names its manifest, the manifest names its pieces, and both are fetched like any other
-//! blob, from every peer of the run that has the set. What was fetched lies in a cache folder and is
-//! there the next time.
+//! A set's id is the hash of its manifest, which lists the hashes of its pieces. Both are fetched
+//! as ordinary blobs and cached.
 //!
-//! Rule: private data are never served. Nothing of a stranger's set is used before its hash is right,
-//! and a set is complete or it is not there.
+//! Rule: private data is never served. A fetched set is used only when it is complete and verified.
 
 mod cache;
 mod error;

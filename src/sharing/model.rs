@@ -1,6 +1,4 @@
-//! The model that a run begins with: kept in the cache folder, or fetched from a peer.
-//!
-//! Rule: it is known by its hash, wherever it comes from.
+//! Caches and fetches a run's initial model, which is always verified by its hash.
 
 use std::{collections::VecDeque, fs, path::PathBuf, sync::Arc, time::Duration};
 
@@ -11,36 +9,33 @@ use tokio::time::timeout;
 
 use super::{cache::Cache, error::SharingError};
 
-/// The folder next to that of the data sets.
+/// A sibling of the data set cache.
 const FOLDER: &str = "models";
 
-/// Time without news after which nobody is expected to give it.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// The fetch fails after this long without a network event.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
-fn place(blob: BlobRef) -> Option<PathBuf> {
+fn cache_path(blob: BlobRef) -> Option<PathBuf> {
     let data = Cache::of_user().ok()?;
     Some(data.path().parent()?.join(FOLDER).join(blob.hash.to_string()))
 }
 
-/// Keeps the file, so that the run can go on without its being named again.
+/// Caches the file, so that the run can resume without `--init`.
 pub(crate) fn keep_model(blob: BlobRef, file: &[u8]) {
-    let Some(place) = place(blob).filter(|_| kept_model(blob).is_none()) else { return };
-    let folder = place.parent().map_or(Ok(()), create_private_folder);
-    if let Err(error) = folder.and_then(|()| replace_private(&place, file)) {
+    let Some(cache_path) = cache_path(blob).filter(|_| kept_model(blob).is_none()) else { return };
+    let folder = cache_path.parent().map_or(Ok(()), create_private_folder);
+    if let Err(error) = folder.and_then(|()| replace_private(&cache_path, file)) {
         tracing::debug!(%error, "the model that the run begins with is not kept");
     }
 }
 
-/// The file, if it is kept here and sound.
+/// The cached file, if it is intact.
 pub(crate) fn kept_model(blob: BlobRef) -> Option<Bytes> {
-    let file = fs::read(place(blob)?).ok()?;
+    let file = fs::read(cache_path(blob)?).ok()?;
     (Hash::of(&file) == blob.hash).then(|| file.into())
 }
 
 /// The file from a peer of the run.
-///
-/// # Errors
-/// If nobody gives it.
 pub(crate) async fn fetch_model(
     run: RunInfo,
     blob: BlobRef,
@@ -54,8 +49,8 @@ pub(crate) async fn fetch_model(
             asked = peers.pop_front();
             asked.into_iter().for_each(|peer| net.fetch(blob, peer));
         }
-        // What is on its way has time limits of its own.
-        let patience = if asked.is_some() { Duration::MAX } else { PATIENCE };
+        // A fetch in flight has its own timeouts.
+        let patience = if asked.is_some() { Duration::MAX } else { IDLE_TIMEOUT };
         match timeout(patience, events.recv()).await {
             Err(_) => break Err(SharingError::NoModel(blob.hash.short())),
             Ok(None) => break Err(SharingError::Stopped),

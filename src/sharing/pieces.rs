@@ -1,43 +1,39 @@
-//! The pieces of a set that are still to come, and the peers that give them.
+//! Schedules piece requests across peers. Performs no I/O.
 //!
-//! Rule: decides without a network or a clock. Each piece is asked of one peer at a time, of several peers
-//! in turn if one fails; who fails too often is asked no more.
+//! Each piece is requested from one peer at a time. Peers that fail too often are blocked.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use ffp2p_proto::{Hash, NodeId};
 
-/// Pieces on their way from one peer at a time: enough to keep a fast link busy.
-const MOST_ON_THE_WAY: usize = 4;
+/// Pieces in flight per peer: enough to keep a fast link busy.
+const MAX_IN_FLIGHT: usize = 4;
 
-/// Pieces that a peer may fail to give before it is asked no more.
-const MOST_FAILURES: u32 = 8;
+const MAX_FAILURES: u32 = 8;
 
-/// The pieces that are missing.
 #[derive(Debug, Default)]
 pub(super) struct Pieces {
     waiting: VecDeque<Hash>,
     asked: BTreeMap<Hash, NodeId>,
     /// The peers that have the set, and how often each failed.
     holders: BTreeMap<NodeId, u32>,
-    given_up: BTreeSet<NodeId>,
+    blocked: BTreeSet<NodeId>,
 }
 
 impl Pieces {
-    /// These are missing, in the order in which they are wanted.
+    /// Queues pieces in order, without duplicates.
     pub(super) fn want(&mut self, missing: impl IntoIterator<Item = Hash>) {
         let mut known: BTreeSet<Hash> = self.waiting.iter().copied().collect();
         self.waiting.extend(missing.into_iter().filter(|hash| known.insert(*hash)));
     }
 
-    /// A peer has the set.
+    /// Adds a peer that has the set.
     pub(super) fn add(&mut self, peer: NodeId) {
-        if !self.given_up.contains(&peer) {
+        if !self.blocked.contains(&peer) {
             self.holders.entry(peer).or_insert(0);
         }
     }
 
-    /// A peer is gone; it may come back.
     pub(super) fn gone(&mut self, peer: NodeId) {
         self.holders.remove(&peer);
     }
@@ -47,19 +43,18 @@ impl Pieces {
         self.holders.len()
     }
 
-    /// Whether nothing is missing any more.
     pub(super) fn is_done(&self) -> bool {
         self.waiting.is_empty() && self.asked.is_empty()
     }
 
-    /// The next pieces to ask for, each with a peer: of those with the fewest on their way first.
+    /// Assigns queued pieces to the least loaded peers.
     pub(super) fn next(&mut self) -> Vec<(Hash, NodeId)> {
         let mut next = Vec::new();
         let mut load: BTreeMap<NodeId, usize> = self.holders.keys().map(|id| (*id, 0)).collect();
         self.asked.values().for_each(|id| *load.entry(*id).or_default() += 1);
         while let Some(&hash) = self.waiting.front() {
             let free = self.holders.keys().min_by_key(|id| load.get(id)).copied();
-            let Some(peer) = free.filter(|id| load.get(id).is_some_and(|n| *n < MOST_ON_THE_WAY))
+            let Some(peer) = free.filter(|id| load.get(id).is_some_and(|n| *n < MAX_IN_FLIGHT))
             else {
                 break;
             };
@@ -71,12 +66,12 @@ impl Pieces {
         next
     }
 
-    /// A piece came. Whether it was asked for.
-    pub(super) fn came(&mut self, hash: Hash) -> bool {
+    /// Records a piece. Returns whether it was requested.
+    pub(super) fn arrived(&mut self, hash: Hash) -> bool {
         self.asked.remove(&hash).is_some()
     }
 
-    /// A piece did not come.
+    /// Requeues a piece, and counts the failure against the peer.
     pub(super) fn failed(&mut self, hash: Hash, peer: NodeId) {
         if self.asked.get(&hash) != Some(&peer) {
             return;
@@ -85,9 +80,9 @@ impl Pieces {
         self.waiting.push_front(hash);
         let Some(failures) = self.holders.get_mut(&peer) else { return };
         *failures += 1;
-        if *failures >= MOST_FAILURES {
+        if *failures >= MAX_FAILURES {
             self.holders.remove(&peer);
-            self.given_up.insert(peer);
+            self.blocked.insert(peer);
         }
     }
 }
@@ -110,21 +105,21 @@ mod tests {
     }
 
     #[test]
-    fn peers_share_the_pieces_and_each_is_asked_for_some_at_a_time() {
+    fn pieces_are_spread_over_peers_within_the_limit() {
         let mut pieces = wanting(20);
         assert!(pieces.next().is_empty());
         pieces.add(A);
-        assert_eq!(pieces.next().len(), MOST_ON_THE_WAY);
+        assert_eq!(pieces.next().len(), MAX_IN_FLIGHT);
         pieces.add(B);
         let next = pieces.next();
-        assert!(next.len() == MOST_ON_THE_WAY && next.iter().all(|(_, peer)| *peer == B));
+        assert!(next.len() == MAX_IN_FLIGHT && next.iter().all(|(_, peer)| *peer == B));
         assert!(pieces.next().is_empty());
-        assert!(pieces.came(hash(0)) && !pieces.came(hash(0)) && !pieces.came(hash(19)));
+        assert!(pieces.arrived(hash(0)) && !pieces.arrived(hash(0)) && !pieces.arrived(hash(19)));
         assert_eq!(pieces.next(), [(hash(8), A)]);
     }
 
     #[test]
-    fn what_a_peer_fails_to_give_another_one_gives() {
+    fn a_failed_piece_is_requested_from_another_peer() {
         let mut pieces = wanting(1);
         pieces.add(A);
         assert_eq!(pieces.next(), [(hash(0), A)]);
@@ -134,14 +129,14 @@ mod tests {
         pieces.add(B);
         assert_eq!(pieces.next(), [(hash(0), B)]);
         pieces.failed(hash(0), A);
-        assert!(pieces.came(hash(0)) && pieces.is_done());
+        assert!(pieces.arrived(hash(0)) && pieces.is_done());
     }
 
     #[test]
-    fn who_fails_too_often_is_asked_no_more() {
+    fn a_peer_that_fails_too_often_is_blocked() {
         let mut pieces = wanting(3);
         pieces.add(A);
-        for _ in 0..MOST_FAILURES {
+        for _ in 0..MAX_FAILURES {
             let next = pieces.next();
             let (first, _) = *next.first().unwrap();
             pieces.failed(first, A);

@@ -1,8 +1,7 @@
-//! Sets of the user's own files that took long to read, kept in the cache folder.
+//! Caches local data sets that are slow to decode.
 //!
-//! Rule: a set is known again by the paths, sizes and times of change of its files, and by how they are
-//! read; whatever is wrong with what was kept, the files are read again. Of a folder that is read in one way
-//! only the latest state is known.
+//! An entry is keyed by the source and the read options, and is valid while the files' paths, sizes
+//! and modification times are unchanged. Any cache error falls back to reading the files.
 
 use std::{
     fs::File,
@@ -14,7 +13,7 @@ use std::{
 use ffp2p_net::create_private_folder;
 use serde::{Deserialize, Serialize};
 
-use super::cache::{Begun, Cache};
+use super::cache::{Cache, Opened};
 use crate::{
     atomic_file,
     data::{Conventions, Data, DataError, Hints, Reading, Source, Watch, kind_of},
@@ -22,16 +21,14 @@ use crate::{
     store::StateDir,
 };
 
-/// Reading that takes as long is not done twice.
-const LONG: Duration = Duration::from_secs(3);
+/// Reads that take at least this long are cached.
+const SLOW_READ: Duration = Duration::from_secs(3);
 
-/// The folder in the cache that tells which files are which set.
+/// The index that maps sources to cached sets.
 const FOLDER: &str = "read";
 
-/// Bytes of an entry, at most.
-const MOST_ENTRY: u64 = 1 << 20;
+const MAX_ENTRY_BYTES: u64 = 1 << 20;
 
-/// What was found in some files.
 #[derive(Debug, Serialize, Deserialize)]
 struct Entry {
     /// The state of the files, as [`Source::stamp`] names it.
@@ -44,10 +41,7 @@ struct Entry {
     conventions: Conventions,
 }
 
-/// Reads a set, or takes it as it was read before.
-///
-/// # Errors
-/// As [`Source::read`].
+/// Reads a set, from the cache if possible.
 pub(crate) fn read(
     source: &Source,
     reading: &Reading,
@@ -55,16 +49,13 @@ pub(crate) fn read(
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
     match Cache::of_user() {
-        Ok(cache) => read_with(&cache, LONG, source, reading, hints, watch),
+        Ok(cache) => read_with(&cache, SLOW_READ, source, reading, hints, watch),
         Err(_) => source.read_with(reading, hints, watch),
     }
 }
 
-/// Reads files as the run of `spec` read its own. If they are that run's, they are split as they were then, so
+/// Reads files with the options of the run `spec`. The run's own files get their original split, so
 /// that no model is tested on its training samples.
-///
-/// # Errors
-/// As [`Source::read`].
 pub(crate) fn read_for(
     spec: &Spec,
     source: &Source,
@@ -89,7 +80,7 @@ pub(crate) fn read_for(
 
 fn read_with(
     cache: &Cache,
-    long: Duration,
+    threshold: Duration,
     source: &Source,
     reading: &Reading,
     hints: &Hints,
@@ -99,18 +90,18 @@ fn read_with(
         return source.read_with(reading, hints, watch);
     };
     let path = cache.path().join(FOLDER).join(name(source, reading, hints));
-    if let Some(data) = kept(cache, &path, &stamp) {
+    if let Some(data) = load(cache, &path, &stamp) {
         return Ok(data);
     }
     let began = Instant::now();
     let data = source.read_with(reading, hints, watch)?;
-    if began.elapsed() >= long && keep(cache, &path, stamp, &data).is_none() {
+    if began.elapsed() >= threshold && save(cache, &path, stamp, &data).is_none() {
         tracing::debug!(id = data.id(), "a set that took long to read could not be kept");
     }
     Ok(data)
 }
 
-/// The name of the entry about some files and a way to read them, whatever state they are in.
+/// The cache key, which does not depend on the files' contents.
 fn name(source: &Source, reading: &Reading, hints: &Hints) -> String {
     let source = source.clone().anywhere();
     blake3::hash(format!("{source:?} {reading:?} {hints:?}").as_bytes()).to_hex().to_string()
@@ -118,12 +109,12 @@ fn name(source: &Source, reading: &Reading, hints: &Hints) -> String {
 
 fn entry_at(path: &Path) -> Option<Entry> {
     let mut bytes = Vec::new();
-    File::open(path).ok()?.take(MOST_ENTRY).read_to_end(&mut bytes).ok()?;
+    File::open(path).ok()?.take(MAX_ENTRY_BYTES).read_to_end(&mut bytes).ok()?;
     serde_json::from_slice(&bytes).ok()
 }
 
-/// Removes the earlier state of some files, unless another entry or an unfinished run needs it.
-fn forget(cache: &Cache, id: &str) -> Option<()> {
+/// Removes a superseded set, unless another entry or an unfinished run needs it.
+fn evict(cache: &Cache, id: &str) -> Option<()> {
     let entries = cache.path().join(FOLDER).read_dir().ok()?.flatten();
     let is_named = entries.filter_map(|file| entry_at(&file.path())).any(|entry| entry.id == id);
     let is_trained =
@@ -134,17 +125,16 @@ fn forget(cache: &Cache, id: &str) -> Option<()> {
     std::fs::remove_dir_all(cache.folder(id)?).ok()
 }
 
-fn kept(cache: &Cache, path: &Path, now: &str) -> Option<Data> {
+fn load(cache: &Cache, path: &Path, now: &str) -> Option<Data> {
     let Entry { stamp, id, remarks, conventions } = entry_at(path)?;
     (stamp == now)
         .then(|| cache.open(&id))?
         .map(|data| data.with_remarks(remarks).with_conventions(conventions))
 }
 
-/// Keeps a set; `None` if that cannot be.
-fn keep(cache: &Cache, path: &Path, stamp: String, data: &Data) -> Option<()> {
+fn save(cache: &Cache, path: &Path, stamp: String, data: &Data) -> Option<()> {
     let manifest = data.manifest().filter(|_| data.shape().train > 0)?;
-    if let Begun::Partial(mut partial) = cache.begin(data.id(), manifest.clone()).ok()? {
+    if let Opened::Partial(mut partial) = cache.begin(data.id(), manifest.clone()).ok()? {
         for (_, number) in partial.missing() {
             let piece = data.piece(number, 0, partial.piece_len(number))?;
             partial.put(number, &piece).ok()?;
@@ -160,7 +150,7 @@ fn keep(cache: &Cache, path: &Path, stamp: String, data: &Data) -> Option<()> {
     create_private_folder(path.parent()?).ok()?;
     let before = entry_at(path);
     atomic_file::replace(path, &serde_json::to_vec(&entry).ok()?).ok()?;
-    before.map_or(Some(()), |before| forget(cache, &before.id))
+    before.map_or(Some(()), |before| evict(cache, &before.id))
 }
 
 #[cfg(test)]
@@ -184,12 +174,13 @@ mod tests {
         }
         let source = Source::Folder { path: place.path().join("set") };
         let cache = Cache::at(place.path().join("cache"));
-        let read = |long, reading: &Reading| {
+        let read = |threshold, reading: &Reading| {
             let mut files = 0;
-            let data = read_with(&cache, long, &source, reading, &Hints::default(), &mut |_, _| {
-                files += 1
-            })
-            .unwrap();
+            let data =
+                read_with(&cache, threshold, &source, reading, &Hints::default(), &mut |_, _| {
+                    files += 1
+                })
+                .unwrap();
             (data.id().to_owned(), data.found(), files)
         };
         let plain = Reading::default();

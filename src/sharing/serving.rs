@@ -1,6 +1,6 @@
-//! The blobs that a node gives to peers: those of its store, and its data set in pieces.
+//! The blobs that a node serves: its store, its data set and the initial model.
 //!
-//! Rule: of private data nothing is a blob.
+//! Rule: private data is never served.
 
 use std::{
     collections::BTreeMap,
@@ -28,33 +28,32 @@ struct Set {
     pieces: BTreeMap<Hash, usize>,
 }
 
-/// What peers have asked for since these flags were cleared.
+/// The kinds of blob requested since these flags were last cleared.
 #[derive(Debug, Default)]
 pub(crate) struct Demand {
-    /// The data set, or the model that the run begins with.
+    /// The data set or the initial model.
     pub(crate) inputs: AtomicBool,
     pub(crate) checkpoints: AtomicBool,
 }
 
-/// What a node gives: of a set each piece is no longer than what a peer may ask for at once.
+/// The node's blob source. Each piece of a data set fits one request.
 pub(crate) struct Serving {
     store: Arc<dyn BlobSource>,
     set: Option<Set>,
-    /// The model that the run begins with.
+    /// The initial model.
     start: Option<(Hash, Bytes)>,
     demand: Arc<Demand>,
 }
 
-/// The manifest of the set of a run, where it is given to others.
+/// The manifest of the run's data set, if the set is shared.
 pub(crate) fn manifest(checked: &Checked) -> Option<Bytes> {
-    // The id of private data is another: that of their form.
+    // With private data the spec identifies only the sample format, so the ids differ.
     let is_named = checked.spec.data == checked.data.id();
     let manifest = checked.data.manifest().filter(|_| is_named)?.to_bytes();
     (manifest.len() <= MOST_MANIFEST).then(|| manifest.into())
 }
 
 impl Serving {
-    /// The blobs of `store`, and the data set of the run.
     pub(crate) fn new(store: Arc<dyn BlobSource>, checked: &Checked) -> Self {
         let set = manifest(checked).map(|manifest| Set {
             data: checked.data.clone(),
@@ -74,7 +73,7 @@ impl Serving {
         (self.set.is_some() || self.start.is_some()).then(|| Arc::clone(&self.demand))
     }
 
-    /// What is in memory in any case.
+    /// Looks up the initial model or the data set, and records the demand.
     fn own(&self, hash: &Hash) -> Option<Bytes> {
         let start = self.start.as_ref().filter(|(name, _)| name == hash);
         let start = start.map(|(_, file)| file.clone());
