@@ -1,4 +1,4 @@
-//! A store after crashes and damage: what was kept is there, or its absence is noticed.
+//! Tests of a store after crashes and corruption.
 
 use std::{fs, path::Path};
 
@@ -48,7 +48,7 @@ fn names(folder: &Path) -> Vec<String> {
 }
 
 #[test]
-fn what_was_kept_is_there_after_reopening() {
+fn checkpoints_survive_reopening() {
     let (folder, [a, b]) = filled();
     let disk = Disk::open(folder.path(), &spec()).unwrap();
     disk.forget(a.0.blob.hash).unwrap();
@@ -90,8 +90,7 @@ fn what_a_crash_left_half_done_is_swept_away() {
     assert_eq!(names(folder.path()), [b.0.blob.hash.to_string()]);
 }
 
-/// Wherever the database is cut off or changed, the folder opens: with the facts as they were, or
-/// with the file set aside.
+/// After any truncation or bit flip the store opens, either intact or with its database quarantined.
 #[test]
 fn a_damaged_database_is_set_aside() {
     let (folder, all) = filled();
@@ -122,7 +121,7 @@ fn a_damaged_database_is_set_aside() {
 }
 
 #[test]
-fn a_folder_of_something_else_is_refused() {
+fn an_unknown_format_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("format"), "ffp2p store 99").unwrap();
     let error = Disk::open(folder.path(), &spec()).unwrap_err();
@@ -130,10 +129,10 @@ fn a_folder_of_something_else_is_refused() {
     assert!(matches!(Disk::runs(&folder.path().join("no")), Err(StoreError::Missing(_))));
 }
 
-/// Makes something in the place of a file.
+/// A description, and a function that creates the obstacle.
 type Odd = (&'static str, fn(&Path));
 
-/// Things that may be in the place of a file.
+/// Obstacles that may take a file's place.
 const ODD: &[Odd] = &[
     ("a folder", |path| fs::create_dir(path).unwrap()),
     ("a full folder", |path| fs::create_dir_all(path.join("more")).unwrap()),
@@ -150,7 +149,7 @@ const ODD: &[Odd] = &[
 ];
 
 #[test]
-fn what_is_no_blob_bars_nothing() {
+fn an_obstacle_in_place_of_a_blob_is_replaced() {
     for (what, make) in ODD {
         let (folder, [a, b]) = filled();
         let path = blobs(folder.path()).join(a.0.blob.hash.to_string());
@@ -164,7 +163,7 @@ fn what_is_no_blob_bars_nothing() {
 }
 
 #[test]
-fn what_others_put_among_the_blobs_stays() {
+fn unknown_files_among_the_blobs_are_left_alone() {
     for (what, make) in ODD {
         let (folder, all) = filled();
         let (strange, hash) = (blobs(folder.path()).join("notes"), Hash::of(b"no fact names it"));
@@ -177,7 +176,7 @@ fn what_others_put_among_the_blobs_stays() {
 }
 
 #[test]
-fn what_is_in_the_way_is_set_aside() {
+fn obstacles_are_quarantined() {
     for name in ["spec.json", "facts.redb", "blobs", "../../format", "../../lock"] {
         for (what, make) in &ODD[..if cfg!(unix) { 3 } else { 2 }] {
             let (folder, all) = filled();
@@ -213,10 +212,10 @@ fn a_blob_may_be_a_link_to_its_file() {
     assert_eq!(Disk::open(folder.path(), &spec()).unwrap().checkpoints().unwrap(), all);
 }
 
-/// What lies behind a link is not the store's to write to; the store itself may be behind one.
+/// The store's own path may still be a link.
 #[cfg(unix)]
 #[test]
-fn nothing_is_written_behind_links_in_a_store() {
+fn writes_do_not_follow_links_in_a_store() {
     use std::os::unix::fs::symlink;
     let (folder, all) = filled();
     let run = blobs(folder.path()).parent().unwrap().to_owned();
@@ -234,15 +233,15 @@ fn nothing_is_written_behind_links_in_a_store() {
     assert_eq!(Disk::open(&link, &spec()).unwrap().checkpoints().unwrap().len(), 1);
 }
 
-/// The fact of a checkpoint, as stores have it.
-const FACT: &str = include_str!("../../tests/fixtures/store-fact.json");
+/// A checkpoint's pinned record.
+const RECORD: &str = include_str!("../../tests/fixtures/store-fact.json");
 
 /// Table and key are a part of the format.
-const FACTS: redb::TableDefinition<'_, (u16, u64), &[u8]> =
+const RECORDS: redb::TableDefinition<'_, (u16, u64), &[u8]> =
     redb::TableDefinition::new("checkpoints");
 
 #[test]
-fn a_fact_has_these_bytes() {
+fn the_bytes_of_a_record_are_pinned() {
     let folder = tempfile::tempdir().unwrap();
     let bytes = Bytes::from_static(b"first");
     let kept = checkpoint(4, &bytes);
@@ -251,15 +250,15 @@ fn a_fact_has_these_bytes() {
     let written = {
         let database = redb::Database::open(&file).unwrap();
         let read = database.begin_read().unwrap();
-        let fact = read.open_table(FACTS).unwrap().get((0, 4)).unwrap().unwrap();
-        String::from_utf8(fact.value().to_vec()).unwrap()
+        let record = read.open_table(RECORDS).unwrap().get((0, 4)).unwrap().unwrap();
+        String::from_utf8(record.value().to_vec()).unwrap()
     };
-    assert_eq!(written, FACT.trim_end());
-    // And such a fact is read back.
+    assert_eq!(written, RECORD.trim_end());
+    // The pinned record can also be read.
     fs::remove_file(&file).unwrap();
     let database = redb::Database::create(&file).unwrap();
     let write = database.begin_write().unwrap();
-    write.open_table(FACTS).unwrap().insert((0, 4), FACT.trim_end().as_bytes()).unwrap();
+    write.open_table(RECORDS).unwrap().insert((0, 4), RECORD.trim_end().as_bytes()).unwrap();
     write.commit().unwrap();
     drop(database);
     let disk = Disk::open(folder.path(), &spec()).unwrap();

@@ -1,17 +1,15 @@
-//! The reasons why a store cannot be used, and how much that matters.
-//!
-//! Rule: a message names the folder or the file, and ends with the way out.
+//! Store errors, and the policy for handling them.
 
 use std::path::PathBuf;
 
-/// The weight of a failure to keep what is trained on disk.
+/// How to handle a failure to persist checkpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// None: the user wants nothing on disk.
+    /// Nothing is persisted.
     None,
-    /// Training goes on in memory, and the model is written to the current folder.
+    /// Training continues in memory, and the model is written to the current folder.
     BestEffort,
-    /// The user named the store: without it a node hands over its work and stops.
+    /// The user named the store: on failure a node hands over its work and stops.
     Required,
 }
 
@@ -22,12 +20,12 @@ pub enum StoreError {
     /// Another node holds the folder.
     #[error("{0} is in use by another node; choose another --store, or stop that node")]
     InUse(PathBuf),
-    /// The folder is something else, or of another version.
+    /// The folder has an unknown store format.
     #[error("{path} is not a store of this version ({found}); choose another --store")]
     Format {
         /// The folder.
         path: PathBuf,
-        /// The format that it names.
+        /// The format found.
         found: String,
     },
     /// Reading or writing failed.
@@ -38,7 +36,7 @@ pub enum StoreError {
         /// The system's error.
         source: std::io::Error,
     },
-    /// The file system has no locks, as some network file systems.
+    /// The file system does not support locks, like some network file systems.
     #[error(
         "{path}: {source}; this file system cannot lock files: name a local folder with --store DIR"
     )]
@@ -62,10 +60,10 @@ pub enum StoreError {
     /// There is no such folder.
     #[error("{0}: there is no store in this folder")]
     Missing(PathBuf),
-    /// The user has no folder for what programs keep.
+    /// The user has no home folder.
     #[error("there is no home folder ({0}); name a folder with --store DIR, or set HOME")]
     NoHome(String),
-    /// Every folder that a run's nodes on this host may take is taken.
+    /// All of the run's stores on this host are in use.
     #[error(
         "{0} nodes of this run keep their work on this host already; name a folder with --store DIR"
     )]

@@ -1,12 +1,10 @@
-//! The record that a run was protected, so that it is not resumed in the open.
-//!
-//! Only the fact is kept, never the secret or the list.
+//! Records that a run was protected, so that it is not resumed unprotected. Neither the secret nor
+//! the allow list is stored.
 
 use std::path::PathBuf;
 
-use super::{disk::Disk, error::StoreError, files::write_whole};
+use super::{disk::Disk, error::StoreError, files::write_atomic};
 
-/// A protection of a run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Guard {
     Secret,
@@ -21,13 +19,11 @@ impl Guard {
         })
     }
 
-    /// # Errors
-    /// If the store cannot be written.
     pub(crate) fn record(self, disk: &Disk) -> Result<(), StoreError> {
-        write_whole(&self.file(disk), b"")
+        write_atomic(&self.file(disk), b"")
     }
 
-    /// The file that records it for this run: in its store or, with `siblings`, in one next to that.
+    /// The marker file in this store or, with `siblings`, in another store of the run.
     pub(crate) fn recorded(self, disk: &Disk, siblings: bool) -> Option<PathBuf> {
         let own = self.file(disk);
         let within = own.strip_prefix(disk.store()).ok()?.to_owned();

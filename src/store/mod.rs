@@ -1,7 +1,7 @@
-//! Runs on disk: stores, each held by one process at a time, and the folder of the user's runs.
+//! Persistent checkpoints: stores, each locked by one process, and the user's state directory.
 //!
-//! Rule: a checkpoint is in a store when it is whole and survives a power cut, and not before; nothing is
-//! removed but what its owner forgets or the user names.
+//! Rule: a checkpoint counts as stored only once it would survive a power cut. Only its owner or
+//! the user deletes it.
 
 mod disk;
 #[cfg(test)]
@@ -19,6 +19,6 @@ pub use error::{Durability, StoreError};
 pub(crate) use files::{is_earlier_format, read_blob};
 pub(crate) use guard::Guard;
 pub(crate) use origin::{Origin, Untrained, other_version};
-pub(crate) use saves::Saves;
+pub(crate) use saves::Checkpointer as Saves;
 pub use state_dir::{KeptRun, StateDir, StoreUser};
 pub(crate) use writer::Writer;

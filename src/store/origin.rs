@@ -8,7 +8,7 @@ use std::{
 use super::{
     disk::{Disk, VERSION, specs},
     error::StoreError,
-    files::{EARLIER, FORMAT, RUNS, read_small, take_turn, write_whole},
+    files::{FORMAT, PREVIOUS_FORMAT, RUNS, lock_run, read_small, write_atomic},
 };
 use crate::{
     spec::{ForeignSpecError, MAX_SPEC_BYTES, Spec},
@@ -18,7 +18,7 @@ use crate::{
 /// The file with the flags that were typed, as a JSON list.
 const FLAGS: &str = "flags.json";
 
-/// Bytes that are read of it, or of a version.
+/// Size limit for the flags and version files.
 const MAX_BYTES: u64 = 16 << 10;
 
 /// A run in a store, and how it was started.
@@ -35,7 +35,7 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// The runs in a store, which is not locked for this.
+    /// Lists a store's runs without locking it.
     pub(crate) fn all(store: &Path) -> Vec<Self> {
         let origin = |(run, spec): (PathBuf, Spec)| {
             let flags = read_small(&run.join(FLAGS), MAX_BYTES);
@@ -51,17 +51,15 @@ impl Origin {
         specs(store).into_iter().flatten().map(origin).collect()
     }
 
-    /// # Errors
-    /// If the store cannot be written.
     pub(crate) fn record(disk: &Disk, flags: &[String]) -> Result<(), StoreError> {
         let flags = serde_json::json!(flags).to_string();
-        write_whole(&disk.blobs().with_file_name(FLAGS), flags.as_bytes())
+        write_atomic(&disk.blobs().with_file_name(FLAGS), flags.as_bytes())
     }
 
     /// Whether this store has the whole model. It is locked for a moment.
     pub(crate) fn is_complete(&self) -> bool {
-        let _turn = self.store.parent().and_then(take_turn);
-        let mut runs = Disk::facts(&self.store).into_iter().flatten();
+        let _run_lock = self.store.parent().and_then(lock_run);
+        let mut runs = Disk::stored_runs(&self.store).into_iter().flatten();
         let kept = runs.find(|run| run.spec == self.spec).and_then(|run| run.checkpoints);
         let plan = self.spec.plan();
         plan.model_shards()
@@ -69,7 +67,7 @@ impl Origin {
     }
 }
 
-/// A run's place in a store that had no checkpoint of it.
+/// A run's folder in a store that had no checkpoints when it was opened.
 #[derive(Debug)]
 pub(crate) struct Untrained {
     store: PathBuf,
@@ -82,27 +80,28 @@ impl Untrained {
         disk.blobs().read_dir().ok()?.next().is_none().then_some(Self { store, run })
     }
 
-    /// Removes a run that was given up at its start, so that it is not resumed. In the state directory
-    /// (`is_default`) the run's folder goes with the last store.
+    /// Removes a run that was abandoned at startup, so that it is not resumed. In the state
+    /// directory (`is_default`), removing the last store also removes the run's folder.
     pub(crate) fn discard(self, is_default: bool) -> std::io::Result<()> {
         let Some(folder) = self.store.parent().filter(|_| is_default) else {
             return std::fs::remove_dir_all(self.run);
         };
-        let _turn = take_turn(folder);
+        let _run_lock = lock_run(folder);
         std::fs::remove_dir_all(&self.store)?;
         let has_stores = folder.read_dir()?.flatten().any(|entry| entry.path().is_dir());
         if has_stores { Ok(()) } else { std::fs::remove_dir_all(folder) }
     }
 }
 
-/// Which version wrote a store that this one cannot read, in words; `None` if nothing points to another version.
+/// Describes the version that wrote an unreadable store; `None` if nothing suggests another version.
 pub(crate) fn other_version(store: &Path) -> Option<String> {
     let run =
         store.join(RUNS).read_dir().into_iter().flatten().flatten().next().map(|it| it.path());
     let version = run.as_ref().and_then(|run| text(&run.join(VERSION)));
     let version = version.filter(|it| it != env!("CARGO_PKG_VERSION"));
     let spec = run.and_then(|run| read_small(&run.join("spec.json"), MAX_SPEC_BYTES as u64));
-    let format = text(&store.join("format")).filter(|it| ![FORMAT, EARLIER].contains(&it.as_str()));
+    let format =
+        text(&store.join("format")).filter(|it| ![FORMAT, PREVIOUS_FORMAT].contains(&it.as_str()));
     let format = match (format, spec.map(|bytes| Spec::from_file(&bytes))) {
         (Some(format), _) => format!("store format {}", format.strip_prefix("ffp2p store ")?),
         (None, Some(Err(ForeignSpecError::Format(number)))) => format!("spec format {number}"),

@@ -1,7 +1,7 @@
-//! The checkpoints that a training without a network keeps: everything from which it can go on.
+//! Saves the checkpoints of a local training run in the background.
 //!
-//! Rule: what was kept last stays until all of the next is on disk, so that a crash leaves a whole set.
-//! Training never waits for the disk: of the sets that come while one is written, only the latest is held.
+//! Rule: the previous set is deleted only after the next is complete, so a crash leaves a full set.
+//! Training never waits for the disk: while a write is running, only the newest set is queued.
 
 use std::{
     collections::BTreeSet,
@@ -13,50 +13,44 @@ use ffp2p_proto::{Checkpoint, Hash};
 
 use super::{disk::Disk, error::StoreError, writer::Writer};
 
-/// A training's store.
 #[derive(Debug)]
-pub(crate) struct Saves {
+pub(crate) struct Checkpointer {
     writer: Writer,
     failures: Receiver<StoreError>,
     folder: String,
-    /// The blobs that are in the store once all is written.
+    /// The blobs on disk once the queue has drained.
     kept: BTreeSet<Hash>,
-    /// The latest set, if the disk was busy when it came.
-    held: Option<Vec<(Checkpoint, Bytes)>>,
+    /// The newest set, waiting for the writer.
+    pending: Option<Vec<(Checkpoint, Bytes)>>,
 }
 
-impl Saves {
-    /// Takes over the store and what is in it.
-    ///
-    /// # Errors
-    /// If it cannot be read.
+impl Checkpointer {
+    /// Also returns the stored checkpoints.
     pub(crate) fn open(disk: Disk) -> Result<(Self, Vec<(Checkpoint, Bytes)>), StoreError> {
         let stored = disk.checkpoints()?;
         let kept: BTreeSet<Hash> = stored.iter().map(|(it, _)| it.blob.hash).collect();
         let folder = disk.store().display().to_string();
         // The writer fails at most once.
-        let (say, failures) = sync_channel(1);
-        let failed = move |error| drop(say.try_send(error));
+        let (sender, failures) = sync_channel(1);
+        let failed = move |error| drop(sender.try_send(error));
         let writer = Writer::start(disk, kept.clone(), failed);
-        Ok((Self { writer, failures, folder, kept, held: None }, stored))
+        Ok((Self { writer, failures, folder, kept, pending: None }, stored))
     }
 
-    /// The store, for the user.
+    /// The store's path, for display.
     pub(crate) fn folder(&self) -> &str {
         &self.folder
     }
 
-    /// Keeps these checkpoints, soon, and then no others.
-    ///
-    /// # Errors
-    /// If what was to be kept before could not be written; nothing is kept from then on.
+    /// Queues these checkpoints to replace the stored ones. An error comes from an earlier write,
+    /// and is final.
     pub(crate) fn keep(&mut self, checkpoints: Vec<(Checkpoint, Bytes)>) -> Result<(), StoreError> {
-        self.held = Some(checkpoints);
-        if self.writer.is_busy() { Ok(()) } else { self.write_held() }
+        self.pending = Some(checkpoints);
+        if self.writer.is_busy() { Ok(()) } else { self.write_pending() }
     }
 
-    fn write_held(&mut self) -> Result<(), StoreError> {
-        let Some(checkpoints) = self.held.take() else { return Ok(()) };
+    fn write_pending(&mut self) -> Result<(), StoreError> {
+        let Some(checkpoints) = self.pending.take() else { return Ok(()) };
         self.flush()?;
         let next = checkpoints.iter().map(|(it, _)| it.blob.hash).collect();
         let old = std::mem::replace(&mut self.kept, next);
@@ -68,24 +62,18 @@ impl Saves {
     }
 
     /// Waits until everything is on disk.
-    ///
-    /// # Errors
-    /// If it cannot be written.
     fn flush(&self) -> Result<(), StoreError> {
         self.writer.flush();
         if self.writer.is_closed() {
-            // It says why on its way out.
+            // The thread reports its error as it exits.
             self.writer.close()?;
         }
         self.failures.try_recv().map_or(Ok(()), Err)
     }
 
-    /// Waits until everything is on disk, and the thread that writes has ended.
-    ///
-    /// # Errors
-    /// If it cannot be written, or the thread panicked.
+    /// Writes the pending set and joins the writer thread.
     pub(crate) fn close(&mut self) -> Result<(), StoreError> {
-        self.write_held()?;
+        self.write_pending()?;
         let closed = self.writer.close();
         self.failures.try_recv().map_or(closed, Err)
     }
@@ -104,29 +92,30 @@ mod tests {
     #[test]
     fn the_last_set_is_kept_and_no_other() {
         let folder = tempfile::tempdir().unwrap();
-        let open = || Saves::open(Disk::open(folder.path(), &spec()).unwrap()).unwrap();
-        let (mut saves, stored) = open();
+        let open = || Checkpointer::open(Disk::open(folder.path(), &spec()).unwrap()).unwrap();
+        let (mut checkpointer, stored) = open();
         assert!(stored.is_empty());
         for step in [4, 8, 12] {
-            saves.keep(set(step)).unwrap();
+            checkpointer.keep(set(step)).unwrap();
         }
-        saves.close().unwrap();
-        drop(saves);
-        let (mut saves, stored) = open();
+        checkpointer.close().unwrap();
+        drop(checkpointer);
+        let (mut checkpointer, stored) = open();
         assert_eq!(stored, set(12));
-        // What was there before goes as well.
-        saves.keep(set(16)).unwrap();
-        saves.close().unwrap();
-        drop(saves);
+        // Restored checkpoints are replaced as well.
+        checkpointer.keep(set(16)).unwrap();
+        checkpointer.close().unwrap();
+        drop(checkpointer);
         assert_eq!(open().1, set(16));
     }
 
     #[test]
     fn a_failure_is_reported() {
         let folder = tempfile::tempdir().unwrap();
-        let (mut saves, _) = Saves::open(Disk::open(folder.path(), &spec()).unwrap()).unwrap();
+        let (mut checkpointer, _) =
+            Checkpointer::open(Disk::open(folder.path(), &spec()).unwrap()).unwrap();
         std::fs::remove_dir_all(folder.path()).unwrap();
-        saves.keep(set(4)).unwrap();
-        saves.close().unwrap_err();
+        checkpointer.keep(set(4)).unwrap();
+        checkpointer.close().unwrap_err();
     }
 }

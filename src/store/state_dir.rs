@@ -1,9 +1,7 @@
-//! The folder of the user's runs on this machine, used when no other is named, so that nothing that was
-//! trained is lost when a terminal is closed.
+//! The user's state directory, where runs are stored by default.
 //!
-//! Rule: a run has one folder, named by the first digits of its id, and in it each node that works
-//! at the same time has a store of its own; a node that comes back takes the furthest free one. Only what
-//! the user names is removed.
+//! Each run has a folder, named by a prefix of its id, with one store per concurrent process. A
+//! restarted process claims the free store with the most progress.
 
 use std::{
     cmp::Reverse,
@@ -20,7 +18,7 @@ use ffp2p_proto::{Checkpoint, Hash};
 use super::{
     disk::Disk,
     error::StoreError,
-    files::{BLOBS, io, read_small, take_turn, write_whole},
+    files::{BLOBS, io, lock_run, read_small, write_atomic},
     origin::Origin,
 };
 use crate::{data::Source, spec::Spec};
@@ -28,13 +26,12 @@ use crate::{data::Source, spec::Spec};
 /// Digits of a run id that name its folder.
 const NAME: usize = 16;
 
-/// Beginning of the names of nodes' stores.
+/// Name prefix of nodes' stores.
 const NODE: &str = "node";
 
-/// The file that says where a run's data set lies.
+/// The file that records the source of a run's data set.
 const DATA: &str = "data";
 
-/// Bytes of it, at most.
 const MAX_DATA_BYTES: u64 = 8 << 10;
 
 /// The file with a run's events.
@@ -43,18 +40,17 @@ const LOG: &str = "events.jsonl";
 /// The file with the summary of a run, for lists.
 const SUMMARY: &str = "summary.json";
 
-/// Bytes of it, at most.
 const MAX_SUMMARY_BYTES: u64 = 16 << 10;
 
-/// Nodes of one run that keep their work in the folder at the same time, at most.
+/// Maximum concurrent stores per run.
 const MAX_STORES: usize = 64;
 
-/// The user of a store: nodes never read what the reference has trained, nor the other way round.
+/// The kind of process that uses a store. Nodes and the sequential reference never share one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreUser {
     /// A node.
     Node,
-    /// A training without a network.
+    /// Local training, without a network.
     Train,
 }
 
@@ -62,7 +58,7 @@ pub enum StoreUser {
 #[derive(Debug)]
 pub struct StateDir(PathBuf);
 
-/// A run that is kept here.
+/// A run in the state directory.
 #[derive(Debug)]
 pub struct KeptRun {
     /// Its spec.
@@ -71,18 +67,18 @@ pub struct KeptRun {
     pub folder: PathBuf,
     /// The stores in it.
     pub stores: Vec<PathBuf>,
-    /// Steps of the furthest checkpoint of each shard, as far as the stores can be read.
+    /// The step of each shard's latest checkpoint in the readable stores.
     pub steps: Vec<u64>,
-    /// Whether a process is at work in one of the stores.
+    /// Whether a process has locked one of the stores.
     pub in_use: bool,
     /// Bytes of all its files.
     pub bytes: u64,
-    /// When a checkpoint was last put there; 1970 where there is none.
+    /// When the last checkpoint was written; the Unix epoch if there is none.
     pub changed: SystemTime,
 }
 
 impl KeptRun {
-    /// Whether the last checkpoint of every shard is here.
+    /// Whether every shard's final checkpoint is stored.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.steps.iter().all(|step| *step >= self.spec.network.steps)
@@ -94,7 +90,7 @@ impl KeptRun {
         self.spec.run_id()
     }
 
-    /// Whether a node has worked on it here, and not only a training without a network.
+    /// Whether any of its stores belongs to a node rather than to local training.
     #[must_use]
     pub fn has_nodes(&self) -> bool {
         let is_node = |store: &PathBuf| {
@@ -116,7 +112,7 @@ impl KeptRun {
         Some(self.folder.join(LOG)).filter(|log| log.is_file())
     }
 
-    /// The files of its data set as they were typed, if they were the user's own.
+    /// The source of its data set, if that is local files.
     #[must_use]
     pub fn data(&self) -> Option<String> {
         String::from_utf8(read_small(&self.folder.join(DATA), MAX_DATA_BYTES)?).ok()
@@ -135,7 +131,7 @@ impl StateDir {
         Ok(Self(state.join("ffp2p").join("runs")))
     }
 
-    /// The folder `path`, in which each run has one.
+    /// A state directory at `path`.
     #[must_use]
     pub fn at(path: PathBuf) -> Self {
         Self(path)
@@ -161,18 +157,18 @@ impl StateDir {
         self.0.join(run.chars().take(NAME).collect::<String>())
     }
 
-    /// The file for the events of the run with this id, in a folder that is there if anything of it is kept.
+    /// The path of a run's event log. Its folder exists only if the run is stored.
     #[must_use]
     pub fn log(&self, run: &str) -> PathBuf {
         self.folder_of(run).join(LOG)
     }
 
-    /// Notes where the data set of a run lies that has a store here, for who goes on with it.
+    /// Records the source of a stored run's data set, for resuming.
     ///
     /// # Errors
     /// If that cannot be written.
     pub fn note_data(&self, spec: &Spec, data: &Source) -> Result<(), StoreError> {
-        write_whole(&self.folder(spec).join(DATA), data.to_string().as_bytes())
+        write_atomic(&self.folder(spec).join(DATA), data.to_string().as_bytes())
     }
 
     /// The summary of the run with this id, if one is kept.
@@ -184,10 +180,10 @@ impl StateDir {
     pub(crate) fn note_summary(&self, run: &str, summary: &[u8]) -> Result<(), StoreError> {
         let folder = self.folder_of(run);
         check_own_folder(&folder).map_err(io(&folder))?;
-        write_whole(&folder.join(SUMMARY), summary)
+        write_atomic(&folder.join(SUMMARY), summary)
     }
 
-    /// Opens the furthest free store of a run, for `user`.
+    /// Opens the run's free store with the most progress.
     ///
     /// # Errors
     /// If it cannot be made or read, or too many are in use.
@@ -200,7 +196,7 @@ impl StateDir {
             StoreUser::Node => NODE,
             StoreUser::Train => "train",
         };
-        let _turn = take_turn(&run);
+        let _run_lock = lock_run(&run);
         let mut stores: Vec<_> =
             (1..=MAX_STORES).map(|it| run.join(format!("{name}-{it}"))).collect();
         if stores[1..].iter().any(|store| store.exists()) {
@@ -215,8 +211,7 @@ impl StateDir {
         Err(StoreError::Full(MAX_STORES))
     }
 
-    /// All runs that are kept here, the one that changed last first. What cannot be read is left
-    /// out, with a warning.
+    /// All stored runs, most recently changed first. Unreadable stores are skipped with a warning.
     #[must_use]
     pub fn runs(&self) -> Vec<KeptRun> {
         let mut runs: Vec<KeptRun> =
@@ -225,7 +220,7 @@ impl StateDir {
         runs
     }
 
-    /// Folders of runs other than `runs`, which are all that could be read.
+    /// The run folders that are missing from `runs`.
     pub(crate) fn unreadable(&self, runs: &[KeptRun]) -> Vec<PathBuf> {
         let is_run = |folder: &PathBuf| {
             let name = folder.file_name().and_then(|name| name.to_str()).unwrap_or_default();
@@ -235,10 +230,10 @@ impl StateDir {
         folders(&self.0).into_iter().filter(|folder| is_run(folder) && !is_read(folder)).collect()
     }
 
-    /// Removes all that is kept of a run.
+    /// Deletes a run's folder.
     ///
     /// # Errors
-    /// If a process works in it, or a file cannot be removed.
+    /// If the run is in use, or a file cannot be removed.
     pub fn remove(&self, run: &KeptRun) -> Result<(), StoreError> {
         if run.in_use {
             return Err(StoreError::InUse(run.folder.clone()));
@@ -249,7 +244,7 @@ impl StateDir {
 
 /// The steps that a free store has, summed over the shards.
 fn progress(store: &Path) -> u64 {
-    let runs = Disk::facts(store).unwrap_or_default().into_iter();
+    let runs = Disk::stored_runs(store).unwrap_or_default().into_iter();
     let checkpoints = runs.filter_map(|run| run.checkpoints).flatten();
     latest_steps(checkpoints).into_values().fold(0, u64::saturating_add)
 }
@@ -263,21 +258,20 @@ fn latest_steps(checkpoints: impl IntoIterator<Item = Checkpoint>) -> BTreeMap<u
     latest
 }
 
-/// The run in a folder; `None` if there is none.
 fn read(folder: &Path) -> Option<KeptRun> {
-    let _turn = take_turn(folder);
+    let _run_lock = lock_run(folder);
     let stores = folders(folder);
     let mut found: Option<(Spec, Vec<Checkpoint>)> = None;
     let mut in_use = false;
     for store in &stores {
-        let facts = Disk::facts(store).unwrap_or_else(|error| {
-            // A folder that is no store at all belongs to somebody else, and `runs` names other formats.
+        let stored_runs = Disk::stored_runs(store).unwrap_or_else(|error| {
+            // Foreign folders are not our concern, and `ffp2p runs` reports other formats itself.
             if !matches!(error, StoreError::Missing(_) | StoreError::Format { .. }) {
                 tracing::warn!(%error, "a store is left out");
             }
             Vec::new()
         });
-        for run in facts {
+        for run in stored_runs {
             in_use |= run.checkpoints.is_none();
             let (_, all) = found.get_or_insert((run.spec, Vec::new()));
             all.extend(run.checkpoints.into_iter().flatten());
@@ -299,8 +293,7 @@ fn folders(folder: &Path) -> Vec<PathBuf> {
     folders
 }
 
-/// Bytes of all files below a folder, and when a checkpoint was last put there: looking at a store
-/// changes its other files.
+/// A folder's total size, and the time of its newest blob. Other files change whenever a store is listed.
 fn size(folder: &Path) -> (u64, SystemTime) {
     let mut sum = (0, SystemTime::UNIX_EPOCH);
     let mut open = vec![folder.to_owned()];
@@ -346,10 +339,10 @@ mod tests {
         let kept = &state.runs()[0];
         assert_eq!((kept.steps[0], kept.in_use), (8, false));
         assert!(kept.bytes > 9);
-        // Looking changes nothing, and what was done last comes first.
+        // Listing does not change the modification time.
         let changed = kept.changed;
         assert_eq!(state.runs()[0].changed, changed);
-        // A node that comes back finds its work.
+        // A restarted node finds its work.
         let again = state.claim(&spec, StoreUser::Node).unwrap();
         assert_eq!(again.store(), furthest);
         assert_eq!(again.checkpoints().unwrap().len(), 1);
@@ -359,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_run_is_left_alone() {
+    fn unrelated_files_are_left_alone() {
         let folder = tempfile::tempdir().unwrap();
         let state = StateDir::at(folder.path().to_owned());
         fs::create_dir_all(folder.path().join("something/else")).unwrap();

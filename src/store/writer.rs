@@ -1,8 +1,7 @@
-//! The thread that brings a store to what is to be kept.
+//! The background thread that writes and deletes checkpoints.
 //!
-//! Rule: nothing that waits is ever skipped, and what waits is bounded by what is to be kept: a
-//! checkpoint that is forgotten before it was written is not written at all, and forgetting what was
-//! never kept is no work. The first failure, a panic too, ends the writing and is reported once.
+//! The queue is bounded by the live checkpoints, because deleting one cancels its pending write.
+//! The first error or panic stops the thread and is reported once.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -31,34 +30,32 @@ impl Task {
     }
 }
 
-/// The tasks that are still to be done, in order.
 #[derive(Default)]
-struct Due {
+struct Backlog {
     tasks: VecDeque<Task>,
-    /// The blobs that are on disk once all is done.
+    /// The blobs on disk once the queue has drained.
     kept: BTreeSet<Hash>,
-    /// Whether the thread is at a task.
+    /// Whether a task is running.
     busy: bool,
-    /// Whether nothing more is taken.
     closed: bool,
 }
 
-impl Due {
-    /// Adds what keeps a checkpoint, unless it is kept already.
+impl Backlog {
+    /// Queues a write, unless the checkpoint is already stored or queued.
     fn keep(&mut self, checkpoint: Checkpoint, bytes: Bytes) -> bool {
         let hash = checkpoint.blob.hash;
         let is_new = !self.closed && self.kept.insert(hash);
         if is_new {
-            // What waits to take it off the disk need not, and must not do so after this.
+            // A pending delete must not run after this write.
             self.tasks.retain(|task| !matches!(task, Task::Forget(it) if *it == hash));
             self.tasks.push_back(Task::Keep(checkpoint, bytes));
         }
         is_new
     }
 
-    /// Leaves out what keeps a blob, if that still waits. The next of its shard is written in its place: what
-    /// is forgotten in between would otherwise leave the disk without any.
-    fn leave_out(&mut self, hash: Hash) -> bool {
+    /// Cancels a pending write. The shard's next write takes its position, or the deletes in
+    /// between could leave the shard without a checkpoint.
+    fn cancel_write(&mut self, hash: Hash) -> bool {
         let Some(waiting) = self.tasks.iter().position(|task| task.keeps(hash)) else {
             return false;
         };
@@ -73,52 +70,50 @@ impl Due {
     }
 }
 
-/// The queue to the thread.
 #[derive(Default)]
 struct Queue {
-    due: Mutex<Due>,
-    more: Condvar,
+    backlog: Mutex<Backlog>,
+    wakeup: Condvar,
     idle: Condvar,
 }
 
 impl Queue {
-    fn lock(&self) -> MutexGuard<'_, Due> {
+    fn lock(&self) -> MutexGuard<'_, Backlog> {
         // Every change is one step, so a poisoned lock still guards a good list.
-        self.due.lock().unwrap_or_else(PoisonError::into_inner)
+        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The next task; `None` when the queue is closed and empty.
     fn next(&self) -> Option<Task> {
-        let waits = |due: &mut Due| due.tasks.is_empty() && !due.closed;
-        let mut due = self.lock();
-        due.busy = false;
-        if due.tasks.is_empty() {
+        let waits = |backlog: &mut Backlog| backlog.tasks.is_empty() && !backlog.closed;
+        let mut backlog = self.lock();
+        backlog.busy = false;
+        if backlog.tasks.is_empty() {
             self.idle.notify_all();
         }
-        let mut due = self.more.wait_while(due, waits).unwrap_or_else(PoisonError::into_inner);
-        let task = due.tasks.pop_front();
-        due.busy = task.is_some();
+        let mut backlog =
+            self.wakeup.wait_while(backlog, waits).unwrap_or_else(PoisonError::into_inner);
+        let task = backlog.tasks.pop_front();
+        backlog.busy = task.is_some();
         task
     }
 }
 
-/// The end of a thread that has a bug.
 const PANICKED: StoreError = StoreError::Panicked("thread that writes checkpoints");
 
 /// Closes the queue when the thread ends, however it ends.
-struct Ends(Arc<Queue>);
+struct CloseOnDrop(Arc<Queue>);
 
-impl Drop for Ends {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        let mut due = self.0.lock();
-        due.closed = true;
-        due.busy = false;
-        due.tasks.clear();
+        let mut backlog = self.0.lock();
+        backlog.closed = true;
+        backlog.busy = false;
+        backlog.tasks.clear();
         self.0.idle.notify_all();
     }
 }
 
-/// A store's writing thread.
 pub(crate) struct Writer {
     queue: Arc<Queue>,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -131,20 +126,19 @@ impl std::fmt::Debug for Writer {
 }
 
 impl Writer {
-    /// Starts the thread; `kept` is on disk already. `failed` is called at most once, when nothing more is
-    /// written.
+    /// Starts the thread; `kept` is already on disk. `failed` is called on the first error.
     pub(crate) fn start(
         disk: Disk,
         kept: BTreeSet<Hash>,
         failed: impl FnOnce(StoreError) + Send + 'static,
     ) -> Self {
-        let due = Due { kept, ..Due::default() };
-        let queue = Arc::new(Queue { due: Mutex::new(due), ..Queue::default() });
+        let backlog = Backlog { kept, ..Backlog::default() };
+        let queue = Arc::new(Queue { backlog: Mutex::new(backlog), ..Queue::default() });
         let own = Arc::clone(&queue);
         let thread = std::thread::spawn(move || {
-            let ends = Ends(own);
-            let written = catch_unwind(AssertUnwindSafe(|| write(&disk, &ends.0)));
-            drop(ends);
+            let guard = CloseOnDrop(own);
+            let written = catch_unwind(AssertUnwindSafe(|| write(&disk, &guard.0)));
+            drop(guard);
             if let Err(error) = written.unwrap_or(Err(PANICKED)) {
                 failed(error);
             }
@@ -152,49 +146,44 @@ impl Writer {
         Self { queue, thread: Mutex::new(Some(thread)) }
     }
 
-    /// Puts a checkpoint on disk, some time soon.
+    /// Queues a write.
     pub(crate) fn keep(&self, checkpoint: Checkpoint, bytes: Bytes) {
         if self.queue.lock().keep(checkpoint, bytes) {
-            self.queue.more.notify_one();
+            self.queue.wakeup.notify_one();
         }
     }
 
-    /// Takes a checkpoint off the disk, some time soon.
+    /// Queues a delete.
     pub(crate) fn forget(&self, hash: Hash) {
-        let mut due = self.queue.lock();
-        if due.closed || !due.kept.remove(&hash) {
+        let mut backlog = self.queue.lock();
+        if backlog.closed || !backlog.kept.remove(&hash) {
             return;
         }
-        if !due.leave_out(hash) {
-            due.tasks.push_back(Task::Forget(hash));
-            self.queue.more.notify_one();
+        if !backlog.cancel_write(hash) {
+            backlog.tasks.push_back(Task::Forget(hash));
+            self.queue.wakeup.notify_one();
         }
     }
 
-    /// Waits until nothing is due.
+    /// Waits until the queue has drained.
     pub(crate) fn flush(&self) {
-        let works = |due: &mut Due| due.busy || !due.tasks.is_empty();
+        let works = |backlog: &mut Backlog| backlog.busy || !backlog.tasks.is_empty();
         drop(self.queue.idle.wait_while(self.queue.lock(), works));
     }
 
-    /// Whether something is still to be written.
     pub(super) fn is_busy(&self) -> bool {
-        let due = self.queue.lock();
-        due.busy || !due.tasks.is_empty()
+        let backlog = self.queue.lock();
+        backlog.busy || !backlog.tasks.is_empty()
     }
 
-    /// Whether no more is taken.
     pub(crate) fn is_closed(&self) -> bool {
         self.queue.lock().closed
     }
 
-    /// Waits until all is done and the thread has ended, and takes no more.
-    ///
-    /// # Errors
-    /// If the thread panicked while it reported a failure.
+    /// Drains the queue and joins the thread. Later tasks are ignored.
     pub(crate) fn close(&self) -> Result<(), StoreError> {
         self.queue.lock().closed = true;
-        self.queue.more.notify_one();
+        self.queue.wakeup.notify_one();
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         thread.map_or(Ok(()), JoinHandle::join).map_err(|_| PANICKED)
     }
@@ -208,7 +197,6 @@ impl Drop for Writer {
     }
 }
 
-/// Does what is due until the queue is closed.
 fn write(disk: &Disk, queue: &Queue) -> Result<(), StoreError> {
     while let Some(task) = queue.next() {
         match task {
@@ -225,25 +213,25 @@ mod tests {
     use crate::store::disk_tests::{checkpoint, spec};
 
     #[test]
-    fn something_is_always_on_disk_however_slow_that_is() {
+    fn a_slow_disk_always_holds_a_checkpoint() {
         let blob = |step: u64| Bytes::from(step.to_string());
         let keep = |step: u64| Task::Keep(checkpoint(step, &blob(step)), blob(step));
         let hash = |step: u64| Hash::of(&blob(step));
         // The second is being written while the next two come, each of which replaces the one before it.
         let tasks =
             VecDeque::from([keep(3), Task::Forget(hash(1)), keep(4), Task::Forget(hash(2))]);
-        let mut due = Due { tasks, ..Due::default() };
-        assert!(due.leave_out(hash(3)));
-        assert!(due.tasks[0].keeps(hash(4)), "before what it replaces is forgotten");
-        assert_eq!(due.tasks.len(), 3);
-        assert!(!due.leave_out(hash(3)));
-        // One that comes back stays, whatever was to be forgotten before.
-        assert!(due.keep(checkpoint(1, &blob(1)), blob(1)) && due.leave_out(hash(4)));
-        assert!(due.tasks[0].keeps(hash(1)) && due.tasks.len() == 2);
+        let mut backlog = Backlog { tasks, ..Backlog::default() };
+        assert!(backlog.cancel_write(hash(3)));
+        assert!(backlog.tasks[0].keeps(hash(4)), "before what it replaces is forgotten");
+        assert_eq!(backlog.tasks.len(), 3);
+        assert!(!backlog.cancel_write(hash(3)));
+        // Storing a checkpoint again cancels its pending delete.
+        assert!(backlog.keep(checkpoint(1, &blob(1)), blob(1)) && backlog.cancel_write(hash(4)));
+        assert!(backlog.tasks[0].keeps(hash(1)) && backlog.tasks.len() == 2);
     }
 
     #[test]
-    fn the_store_ends_as_it_was_asked_to() {
+    fn the_final_contents_match_the_requests() {
         let folder = tempfile::tempdir().unwrap();
         let disk = Disk::open(folder.path(), &spec()).unwrap();
         let writer = Writer::start(disk, BTreeSet::new(), |error| panic!("{error}"));
@@ -267,13 +255,13 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let disk = Disk::open(folder.path(), &spec()).unwrap();
         std::fs::remove_dir_all(folder.path()).unwrap();
-        let (say, told) = std::sync::mpsc::sync_channel(8);
-        let writer = Writer::start(disk, BTreeSet::new(), move |error| say.send(error).unwrap());
+        let (sender, errors) = std::sync::mpsc::sync_channel(8);
+        let writer = Writer::start(disk, BTreeSet::new(), move |error| sender.send(error).unwrap());
         for step in 1..4 {
             let bytes = Bytes::from(vec![step as u8]);
             writer.keep(checkpoint(step, &bytes), bytes);
         }
         writer.close().unwrap();
-        assert_eq!(told.iter().count(), 1);
+        assert_eq!(errors.iter().count(), 1);
     }
 }
