@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use ffp2p_proto::Hash;
 
+use crate::access::allow_list::Allowed;
+use crate::access::machine::Machine;
+use crate::access::secret::Secret;
 use crate::address::{self, Target, is_dialable};
-use crate::connection::fixed::MAX_GIVEN;
 use crate::connection::ports::DEFAULT_PORT;
-use crate::door::allowed::Allowed;
-use crate::door::machine::Machine;
-use crate::door::secret::Secret;
+use crate::connection::static_addresses::MAX_GIVEN;
 use crate::error::StartError;
 use crate::wire::about::AboutData;
 use crate::wire::greeting::{is_node_name, is_swarm_name};

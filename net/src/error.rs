@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use ffp2p_proto::NodeId;
 
-use crate::connection::fixed::MAX_GIVEN;
+use crate::connection::static_addresses::MAX_GIVEN;
 use crate::discovery::report::Report;
 use crate::wire::greeting::{MAX_NODE_NAME, MAX_SWARM_NAME};
 use crate::wire::limits::MAX_SPEC;

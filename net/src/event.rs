@@ -8,9 +8,9 @@ use std::net::{IpAddr, SocketAddr};
 use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, Message, NodeId};
 
+use crate::access::refusal::Refusal;
+use crate::access::rejection::Rejection;
 use crate::discovery::report::Report;
-use crate::door::kept_out::Rejection;
-use crate::door::refusal::Refusal;
 use crate::error::FetchError;
 
 /// A network event.

@@ -13,6 +13,7 @@
 //! - `io` wraps libp2p and the event queue.
 //! - `event_loop` owns the swarm, and `dispatch` routes its events.
 
+mod access;
 mod address;
 pub mod atomic_file;
 mod config;
@@ -20,7 +21,6 @@ mod connection;
 mod diagnosis;
 mod discovery;
 mod dispatch;
-mod door;
 mod error;
 mod event;
 mod event_loop;
@@ -33,20 +33,20 @@ mod start;
 mod survey;
 mod wire;
 
+pub use access::allow_list::{Allowed, AllowedError};
+pub use access::machine::{Machine, MachineId, MachineIdError};
+pub use access::refusal::Refusal;
+pub use access::rejection::Rejection;
+pub use access::secret::{Secret, SecretError};
 pub use address::parse_listen;
 pub use config::{Config, Listen, RunInfo};
 pub use connection::ports::DEFAULT_PORT;
-pub use connection::unreached::{UnreachablePeer, Via};
+pub use connection::unreachable::{UnreachablePeer, Via};
 pub use diagnosis::examination::{Diagnosis, examine};
 pub use diagnosis::facts::{Interface, Neighbour};
 pub use diagnosis::findings::Finding;
 pub use discovery::multicast::Echo;
 pub use discovery::report::{MdnsReport, Met, Report};
-pub use door::allowed::{Allowed, AllowedError};
-pub use door::kept_out::Rejection;
-pub use door::machine::{Machine, MachineId, MachineIdError};
-pub use door::refusal::Refusal;
-pub use door::secret::{Secret, SecretError};
 pub use error::{FetchError, StartError, SurveyError};
 pub use event::Event;
 pub use exchange::blob_fetching::MAX_BLOB;

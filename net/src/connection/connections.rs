@@ -9,11 +9,11 @@ use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId, identify, ping};
 use tokio::time::Instant;
 
+use crate::access::refusal::Refusal;
 use crate::address::is_dialable;
-use crate::connection::dialing::Dialer;
+use crate::connection::dialer::Dialer;
 use crate::connection::peers::{Peer, Peers};
-use crate::connection::unreached::Via;
-use crate::door::refusal::Refusal;
+use crate::connection::unreachable::Via;
 use crate::event::Event;
 use crate::io::Io;
 use crate::wire::greeting::{Greeting, PROTOCOL_VERSION, version_in};

@@ -3,12 +3,12 @@
 //! `dialer` follows the schedules in `discovered_peers` and `static_addresses`. `connections`
 //! checks greetings and maintains `peers`.
 
+mod backoff;
 pub(crate) mod connections;
-pub(crate) mod dialing;
-pub(crate) mod fixed;
-mod found;
+pub(crate) mod dialer;
+mod discovered_peers;
 pub(crate) mod listening;
-mod pauses;
 pub(crate) mod peers;
 pub(crate) mod ports;
-pub(crate) mod unreached;
+pub(crate) mod static_addresses;
+pub(crate) mod unreachable;

@@ -4,10 +4,10 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 use super::facts::{Interface, Neighbour, port_of};
-use crate::connection::unreached::{UnreachablePeer, Via};
+use crate::access::refusal::Refusal;
+use crate::connection::unreachable::{UnreachablePeer, Via};
 use crate::discovery::multicast::Echo;
 use crate::discovery::report::{MdnsReport, Report};
-use crate::door::refusal::Refusal;
 
 /// A connectivity problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -219,7 +219,7 @@ fn one_way(neighbour: &Neighbour, hears: bool) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::door::kept_out::Rejection;
+    use crate::access::rejection::Rejection;
 
     fn report() -> Report {
         Report { peers: Vec::new(), ..crate::discovery::report::tests::report() }

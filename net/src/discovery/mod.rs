@@ -2,13 +2,13 @@
 //!
 //! Discovered addresses go to the dialer, which decides when to try them.
 
+pub(crate) mod address_book;
 pub(crate) mod announcer;
 pub(crate) mod multicast;
-pub(crate) mod neighbours;
-pub(crate) mod remembered;
 pub(crate) mod rendezvous;
+pub(crate) mod rendezvous_task;
 pub(crate) mod report;
-pub(crate) mod search;
+pub(crate) mod search_log;
 
 use std::io;
 use std::path::PathBuf;
@@ -18,10 +18,10 @@ use tokio::time::Instant;
 
 use crate::config::Config;
 use crate::connection::peers::Peers;
+use crate::discovery::address_book::AddressBook;
 use crate::discovery::announcer::Announcer;
-use crate::discovery::neighbours::RendezvousTask;
-use crate::discovery::remembered::AddressBook;
 use crate::discovery::rendezvous::Entry;
+use crate::discovery::rendezvous_task::RendezvousTask;
 use crate::error::StartError;
 use crate::wire::greeting::Greeting;
 

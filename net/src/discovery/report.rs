@@ -6,9 +6,9 @@ use std::path::PathBuf;
 
 use ffp2p_proto::Hash;
 
-use crate::connection::unreached::UnreachablePeer;
-use crate::door::kept_out::Rejection;
-use crate::door::refusal::Refusal;
+use crate::access::refusal::Refusal;
+use crate::access::rejection::Rejection;
+use crate::connection::unreachable::UnreachablePeer;
 
 /// Maximum entries listed per section.
 const MAX_SHOWN: usize = 8;
@@ -208,7 +208,7 @@ impl fmt::Display for Report {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::connection::unreached::Via;
+    use crate::connection::unreachable::Via;
 
     pub(crate) fn report() -> Report {
         Report {

@@ -19,7 +19,7 @@ use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{Swarm, SwarmBuilder, identify, mdns, ping, yamux};
 
-use crate::door::upgrade::Handshake;
+use crate::access::handshake::Handshake;
 use crate::error::StartError;
 use crate::io::limit::{Limit, Metered, PacedCodec};
 use crate::io::transport::{DIAL_TIMEOUT, Tcp};

@@ -77,7 +77,7 @@ impl Io {
     /// An `Io` that does not listen, and its events.
     #[cfg(test)]
     pub(crate) fn for_tests() -> (Self, tokio::sync::mpsc::Receiver<Event>) {
-        use crate::door::{machine::Machine, siblings::SameIdentity, upgrade::Handshake};
+        use crate::access::{handshake::Handshake, machine::Machine, same_identity::SameIdentity};
         let key = libp2p::identity::Keypair::generate_ed25519();
         let greeting = crate::wire::greeting::Greeting::new("node", "lab", None);
         let handshake =

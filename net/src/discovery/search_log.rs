@@ -11,10 +11,10 @@ use ffp2p_proto::Hash;
 use libp2p::PeerId;
 use tokio::time::Instant;
 
-use crate::connection::dialing::Dialer;
+use crate::access::refusal::Refusal;
+use crate::access::rejection::Rejection;
+use crate::connection::dialer::Dialer;
 use crate::discovery::report::{MdnsReport, Report};
-use crate::door::kept_out::Rejection;
-use crate::door::refusal::Refusal;
 use crate::wire::greeting::Greeting;
 
 const ALONE_AFTER: Duration = Duration::from_secs(10);

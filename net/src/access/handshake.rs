@@ -13,11 +13,11 @@ use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade}
 use libp2p::identity::Keypair;
 use libp2p::{PeerId, noise};
 
-use super::allowed::Allowed;
-use super::kept_out::Rejection;
+use super::allow_list::Allowed;
 use super::machine::{CERTIFICATE, DOMAIN, Machine, MachineId, verify_certificate};
+use super::rejection::Rejection;
+use super::same_identity::SameIdentity;
 use super::secret::Secret;
-use super::siblings::SameIdentity;
 
 /// The verdicts on the peer's certificate.
 const ACCEPT: u8 = 1;

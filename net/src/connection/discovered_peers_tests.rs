@@ -3,7 +3,7 @@
 use libp2p::identity::Keypair;
 
 use super::*;
-use crate::connection::pauses::MAX_BACKOFF;
+use crate::connection::backoff::MAX_BACKOFF;
 
 /// Two ids, the smaller one first.
 fn ids() -> (PeerId, PeerId) {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::door::kept_out::Rejection;
+use crate::access::rejection::Rejection;
 use crate::wire::greeting::PROTOCOL_VERSION;
 
 /// Reasons to refuse a peer.

@@ -8,11 +8,11 @@ use libp2p::swarm::{ConnectionId, DialError, ListenError};
 use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
+use crate::access::refusal::Refusal;
+use crate::access::rejection::{Rejection, rejection_in};
 use crate::address;
-use crate::connection::dialing::rejection_at;
+use crate::connection::dialer::rejection_at;
 use crate::dispatch::Duties;
-use crate::door::kept_out::{Rejection, rejection_in};
-use crate::door::refusal::Refusal;
 use crate::event::Event;
 
 impl Duties {

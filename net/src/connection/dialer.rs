@@ -10,12 +10,12 @@ use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
+use crate::access::rejection::{Rejection, rejection_in};
 use crate::address::{self, Target};
-use crate::connection::fixed::StaticAddresses;
-use crate::connection::found::DiscoveredPeers;
+use crate::connection::discovered_peers::DiscoveredPeers;
 use crate::connection::peers::Peers;
-use crate::connection::unreached::{UnreachablePeer, Via};
-use crate::door::kept_out::{Rejection, rejection_in};
+use crate::connection::static_addresses::StaticAddresses;
+use crate::connection::unreachable::{UnreachablePeer, Via};
 use crate::error::unreached;
 use crate::event::Event;
 use crate::io::{Io, WorkResult};

@@ -55,7 +55,7 @@ impl Allowed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::door::machine::Machine;
+    use crate::access::machine::Machine;
 
     #[test]
     fn a_list_has_one_machine_per_line() {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use libp2p::Multiaddr;
 
 use crate::atomic_file;
-use crate::connection::fixed::MAX_REMEMBERED;
+use crate::connection::static_addresses::MAX_REMEMBERED;
 use crate::private_folder::create_private_folder;
 
 /// Bytes of one line, at most: an IPv6 address and a port take 56.

@@ -11,7 +11,7 @@ use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
 use crate::address::Target;
-use crate::connection::pauses::backoff;
+use crate::connection::backoff::backoff;
 
 /// Maximum number of `--peer` addresses.
 pub(crate) const MAX_GIVEN: usize = 64;
@@ -161,7 +161,7 @@ impl StaticAddresses {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::connection::pauses::MAX_BACKOFF;
+    use crate::connection::backoff::MAX_BACKOFF;
 
     fn address() -> Multiaddr {
         "/ip4/127.0.0.1/tcp/4001".parse().unwrap()

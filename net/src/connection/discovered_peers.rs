@@ -11,8 +11,8 @@ use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
 use crate::address::{self, shown, without_id};
-use crate::connection::pauses::backoff;
-use crate::connection::unreached::{UnreachablePeer, Via};
+use crate::connection::backoff::backoff;
+use crate::connection::unreachable::{UnreachablePeer, Via};
 use crate::wire::limits::MAX_ADDRESSES;
 
 const MAX_DISCOVERED: usize = 256;
@@ -225,5 +225,5 @@ impl DiscoveredPeers {
 }
 
 #[cfg(test)]
-#[path = "found_tests.rs"]
+#[path = "discovered_peers_tests.rs"]
 mod tests;
