@@ -16,7 +16,7 @@ use ffp2p_proto::{Checkpoint, Hash, Score, ShardId, Span};
 use tokio::task::{JoinError, JoinSet};
 
 use super::{
-    again::{Outcome, Scope, recompute},
+    audit::{Outcome, Scope, recompute},
     blobs::BlobStore,
     trainer::ComputeGate,
 };

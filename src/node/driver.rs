@@ -15,16 +15,15 @@ use tokio::{
 use super::{
     blobs::{BlobStore, StoreEvent},
     completion::Completion,
-    crowd::Capacity,
     error::NodeError,
-    latecomers::Joiners,
-    other_runs::{Answer, Fits, Move, OtherRuns},
+    peers::capacity::Capacity,
+    peers::joiners::Joiners,
+    peers::other_runs::{Answer, Fits, Move, OtherRuns},
     persistence::Persistence,
-    reporting::{Reporter, is_alone},
+    reporting::{Reporter, is_alone, warning},
     shell::Shell,
     trainer::{ComputeGate, Reply, Trainer},
     types::{Control, Ending, Settings},
-    warning::warning,
 };
 use crate::{
     about::{about_data, run_info},

@@ -3,22 +3,19 @@
 //! `driver` is the event loop, and `shell` routes between it and the components, which communicate
 //! through bounded queues. Only the state machine assigns work.
 
-mod again;
+mod audit;
 mod blobs;
 mod completion;
-mod crowd;
 mod driver;
 mod error;
 mod inputs;
 mod jobs;
-mod latecomers;
-mod other_runs;
+mod peers;
 mod persistence;
 mod reporting;
 mod shell;
 mod trainer;
 mod types;
-mod warning;
 
 pub(crate) use blobs::BlobStore;
 pub use driver::Node;
@@ -26,6 +23,6 @@ pub(crate) use error::MAX_MACHINES;
 pub use error::NodeError;
 pub use ffp2p_net::{Config as Network, Listen};
 pub(crate) use inputs::input_of;
-pub(crate) use other_runs::{Fits, Move};
+pub(crate) use peers::other_runs::{Fits, Move};
 pub(crate) use reporting::Names;
 pub use types::{Control, Ending, Settings};

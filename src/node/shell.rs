@@ -8,13 +8,13 @@ use ffp2p_proto::{Checkpoint, Hash, Input, Merge, Message, Notice, Output, Place
 use tokio::task::JoinError;
 
 use super::{
-    again::Scope::{AllLayers, FirstLayer},
+    audit::Scope::{AllLayers, FirstLayer},
     blobs::{BlobStore, StoreEvent},
     completion::{Completion, TaskResult},
     error::NodeError,
     inputs::input_of,
     jobs,
-    other_runs::{Answer, OtherRuns},
+    peers::other_runs::{Answer, OtherRuns},
     persistence::Persistence,
     reporting::{Reporter, is_alone},
     trainer::{Command, Reply, Trainer},

@@ -1,11 +1,12 @@
 //! Turns a node's activity into events for its sink.
 
 mod audits;
-mod bounded;
 mod names;
 mod network;
+mod rate_limit;
 mod takeovers;
 mod traffic;
+mod warning;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,6 +28,7 @@ use crate::{
 pub(crate) use names::Names;
 use network::NetworkNotes;
 use takeovers::{Reason, Takeover, Takeovers};
+pub(super) use warning::warning;
 
 pub(super) struct Reporter {
     sink: Box<dyn EventSink>,
@@ -69,7 +71,7 @@ impl Reporter {
         names.came(me);
         let none = vec![0; spec.plan().shard_count()];
         Self {
-            sink: bounded::rate_limited(sink),
+            sink: rate_limit::rate_limited(sink),
             spec,
             me,
             names,

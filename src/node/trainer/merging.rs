@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use ffp2p_proto::Plan;
 
-use super::{commands::Blob, loaded::hashed};
+use super::{commands::Blob, loaded_shard::hashed};
 use crate::{
     checkpoint::{self, decode_change, encode_change},
     ff::{Fault, Mean, NetworkSpec, Shard, ShardState},

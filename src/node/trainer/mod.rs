@@ -2,9 +2,9 @@
 
 mod commands;
 mod compute_gate;
-mod loaded;
+mod input_cache;
+mod loaded_shard;
 mod merging;
-mod reads;
 mod speed;
 mod worker;
 
@@ -24,7 +24,7 @@ use super::error::NodeError;
 use crate::schedule::Schedule;
 pub(super) use commands::{Command, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};
-pub(super) use loaded::hashed;
+pub(super) use loaded_shard::hashed;
 use worker::Worker;
 
 /// Queue capacity: more commands than the state machine ever has outstanding.

@@ -16,9 +16,9 @@ use tokio::sync::mpsc;
 use super::{
     commands::{Blob, Command, Reply},
     compute_gate::ComputeGate,
-    loaded::{Loaded, State, hashed},
+    input_cache::{InputCache, StepInputs, UnreadableError},
+    loaded_shard::{Loaded, State, hashed},
     merging::{self, MergeError, Parts},
-    reads::{InputCache, StepInputs, UnreadableError},
     speed::Speed,
 };
 use crate::{

@@ -23,7 +23,7 @@ const JUST_STARTED_SECONDS: u64 = 10;
 
 /// A peer's description of the other run that it trains.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(crate) struct Answer {
     peer: NodeId,
     run: Hash,
     version: String,
@@ -43,7 +43,7 @@ pub(crate) struct Move {
 pub(crate) struct Fits(pub(crate) Box<dyn Fn(&Spec) -> bool + Send + Sync>);
 
 #[derive(Debug)]
-pub(super) struct OtherRuns {
+pub(crate) struct OtherRuns {
     spec: Spec,
     about: AboutData,
     known: BTreeSet<Hash>,
@@ -53,12 +53,12 @@ pub(super) struct OtherRuns {
 
 impl OtherRuns {
     /// `spec` and `about` describe this node's run.
-    pub(super) fn new(spec: Spec, about: AboutData) -> Self {
+    pub(crate) fn new(spec: Spec, about: AboutData) -> Self {
         Self { spec, about, known: BTreeSet::new(), requests: 0, asked: JoinSet::new() }
     }
 
     /// Requests another run's spec, once per run.
-    pub(super) fn ask(&mut self, net: &Handle, peer: NodeId, run: Hash, version: String) {
+    pub(crate) fn ask(&mut self, net: &Handle, peer: NodeId, run: Hash, version: String) {
         if !self.is_new(run) {
             return tracing::debug!(%peer, %run, "it trains another run, too");
         }
@@ -77,13 +77,13 @@ impl OtherRuns {
     }
 
     /// Waits for the next answer; `None` if none is awaited.
-    pub(super) async fn next(&mut self) -> Option<Result<Answer, JoinError>> {
+    pub(crate) async fn next(&mut self) -> Option<Result<Answer, JoinError>> {
         self.asked.join_next().await
     }
 
     /// The run to move to, if any: a group with our spec or, while the node `is_new`, a run that
     /// `fits` and has a smaller id. The ordering ensures that only one side moves.
-    pub(super) fn better(&self, answer: &Answer, fits: &Fits, is_new: bool) -> Option<Move> {
+    pub(crate) fn better(&self, answer: &Answer, fits: &Fits, is_new: bool) -> Option<Move> {
         let Described { spec, about } = answer.described.as_ref().ok()?;
         let spec = Spec::from_canonical(spec).ok().filter(|spec| is_id_of(answer.run, spec))?;
         let is_better =
@@ -93,14 +93,14 @@ impl OtherRuns {
     }
 
     /// Whether the peer has just started a run that `fits`, and will leave it for this one.
-    pub(super) fn will_join_us(&self, answer: &Answer, fits: &Fits) -> bool {
+    pub(crate) fn will_join_us(&self, answer: &Answer, fits: &Fits) -> bool {
         let Ok(Described { spec, about: Some(about) }) = &answer.described else { return false };
         let gives_way = |spec: Spec| spec.run_id() > self.spec.run_id() && fits.0(&spec);
         about.age_seconds < JUST_STARTED_SECONDS && Spec::from_canonical(spec).is_ok_and(gives_way)
     }
 
     /// Describes how the peer's run differs. `None` if the peer disconnected; another may then be asked.
-    pub(super) fn describe(&mut self, answer: Answer) -> Option<(NodeId, String)> {
+    pub(crate) fn describe(&mut self, answer: Answer) -> Option<(NodeId, String)> {
         let Answer { peer, run, version, described } = answer;
         let text = match described {
             Ok(described) => {
@@ -139,7 +139,7 @@ impl OtherRuns {
         Ok(difference(theirs, ours).to_string())
     }
 
-    pub(super) async fn close(&mut self) {
+    pub(crate) async fn close(&mut self) {
         self.asked.shutdown().await;
     }
 }

@@ -3,7 +3,7 @@
 use crate::{sharing::manifest, spec::Checked};
 
 /// `None` if a secret or an allow list protects the run.
-pub(super) fn warning(checked: &Checked, network: &ffp2p_net::Config) -> Option<&'static str> {
+pub(crate) fn warning(checked: &Checked, network: &ffp2p_net::Config) -> Option<&'static str> {
     let is_open = network.secret.is_none() && network.allowed.is_none();
     is_open.then(|| match manifest(checked) {
         Some(_) => {

@@ -8,7 +8,7 @@ use ffp2p_net::{About, Event, Handle};
 use ffp2p_proto::{Hash, NodeId};
 use tokio::{task::JoinSet, time::Instant};
 
-use super::error::MAX_MACHINES;
+use crate::node::error::MAX_MACHINES;
 
 /// Maximum requests over the node's lifetime.
 const MAX_REQUESTS: usize = 4 * MAX_MACHINES;
@@ -23,7 +23,7 @@ enum Peer {
 
 /// The peers of the run, bounded by the connections.
 #[derive(Debug)]
-pub(super) struct Capacity {
+pub(crate) struct Capacity {
     run: Hash,
     started: Instant,
     peers: BTreeMap<NodeId, Peer>,
@@ -32,7 +32,7 @@ pub(super) struct Capacity {
 }
 
 impl Capacity {
-    pub(super) fn new(run: Hash) -> Self {
+    pub(crate) fn new(run: Hash) -> Self {
         Self {
             run,
             started: Instant::now(),
@@ -42,7 +42,7 @@ impl Capacity {
         }
     }
 
-    pub(super) fn on_network(&mut self, event: &Event) {
+    pub(crate) fn on_network(&mut self, event: &Event) {
         if let Event::Connected(peer) = event {
             self.peers.insert(*peer, Peer::Connected);
         } else if let Event::Disconnected(peer) = event {
@@ -51,7 +51,7 @@ impl Capacity {
     }
 
     /// Asks the peers for their ages, if there are enough of them to fill the run.
-    pub(super) fn ask(&mut self, net: &Handle) {
+    pub(crate) fn ask(&mut self, net: &Handle) {
         if self.peers.len() < MAX_MACHINES {
             return;
         }
@@ -67,7 +67,7 @@ impl Capacity {
     }
 
     /// Whether the run was full before this node joined.
-    pub(super) fn is_full(&mut self) -> bool {
+    pub(crate) fn is_full(&mut self) -> bool {
         while let Some(answer) = self.answers.try_join_next() {
             if let Ok(Some(peer)) = answer {
                 self.peers.entry(peer).and_modify(|state| *state = Peer::Older);

@@ -20,7 +20,7 @@ const MAX_WAIT: Duration = Duration::from_secs(3600);
 const MAX_SURVEYING: usize = 64;
 
 #[derive(Debug)]
-pub(super) struct Joiners {
+pub(crate) struct Joiners {
     /// `None` if a newcomer needs nothing from this node, or the node stays anyway.
     demand: Option<Arc<Demand>>,
     /// Peers without a run, and when they connected.
@@ -31,11 +31,11 @@ pub(super) struct Joiners {
 }
 
 impl Joiners {
-    pub(super) fn new(demand: Option<Arc<Demand>>) -> Self {
+    pub(crate) fn new(demand: Option<Arc<Demand>>) -> Self {
         Self { demand, surveying: VecDeque::new(), fetched: None, waiting: None }
     }
 
-    pub(super) fn on_network(&mut self, event: &Event) {
+    pub(crate) fn on_network(&mut self, event: &Event) {
         if let Event::Connected(peer) | Event::OtherRun { peer, .. } = event {
             self.surveying.retain(|(it, _)| it != peer);
         } else if let (Event::Greeted { peer, .. }, None) = (event, self.waiting) {
@@ -58,13 +58,13 @@ impl Joiners {
     }
 
     /// Called when the model is complete. Returns whether the exit must be delayed.
-    pub(super) fn hold(&mut self) -> bool {
+    pub(crate) fn hold(&mut self) -> bool {
         self.waiting = self.are_expected().then(|| self.waiting.unwrap_or_else(Instant::now));
         self.waiting.is_some()
     }
 
     /// To be called regularly; true once, when the wait is over.
-    pub(super) fn release(&mut self) -> bool {
+    pub(crate) fn release(&mut self) -> bool {
         !self.are_expected() && self.waiting.take().is_some()
     }
 }
