@@ -8,14 +8,14 @@
 mod cache;
 mod error;
 mod fetching;
-mod model;
+mod initial_model;
 mod pieces;
-mod remembered;
+mod read_cache;
 mod serving;
 
 pub use cache::{Cache, CachedSet};
 pub use error::SharingError;
 pub(crate) use fetching::{Wanted, fetch};
-pub(crate) use model::{fetch_model, keep_model, kept_model};
-pub(crate) use remembered::{read, read_for};
+pub(crate) use initial_model::{fetch_model, keep_model, kept_model};
+pub(crate) use read_cache::{read, read_for};
 pub(crate) use serving::{Demand, Serving, manifest};

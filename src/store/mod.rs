@@ -3,6 +3,7 @@
 //! Rule: a checkpoint counts as stored only once it would survive a power cut. Only its owner or
 //! the user deletes it.
 
+mod checkpointer;
 mod disk;
 #[cfg(test)]
 pub(crate) mod disk_tests;
@@ -10,15 +11,14 @@ mod error;
 mod files;
 mod guard;
 mod origin;
-mod saves;
 mod state_dir;
 mod writer;
 
+pub(crate) use checkpointer::Checkpointer as Saves;
 pub use disk::Disk;
 pub use error::{Durability, StoreError};
 pub(crate) use files::{is_earlier_format, read_blob};
 pub(crate) use guard::Guard;
 pub(crate) use origin::{Origin, Untrained, other_version};
-pub(crate) use saves::Checkpointer as Saves;
 pub use state_dir::{KeptRun, StateDir, StoreUser};
 pub(crate) use writer::Writer;
