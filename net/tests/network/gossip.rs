@@ -1,10 +1,9 @@
 //! Broadcasts reach every peer, and are relayed only when needed.
 
-mod common;
-
-use common::{Node, config, run, score, unlisted};
 use ffp2p_net::{Config, Event, Listen};
 use tempfile::tempdir;
+
+use crate::support::{Node, config, run, score, unlisted};
 
 /// Rounds of broadcasts after which all nodes have the same audience.
 const MAX_ROUNDS: u64 = 100;

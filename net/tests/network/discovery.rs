@@ -1,17 +1,16 @@
 //! Discovery, isolation between runs and swarms, and startup errors.
 
-mod common;
-
 use std::fs;
 use std::time::Duration;
 
-use common::{Blobs, Node, TIMEOUT, config, pair, run, score, unlisted};
 use ffp2p_net::{
     AboutData, Config, Described, Event, Listen, Progress, Refusal, RunInfo, StartError,
     SurveyError, spawn, survey,
 };
 use ffp2p_proto::Message;
 use tempfile::tempdir;
+
+use crate::support::{Blobs, Node, TIMEOUT, config, pair, run, score, unlisted};
 
 /// Time for further runs.
 const FURTHER: Duration = Duration::from_millis(300);
@@ -245,7 +244,7 @@ async fn a_node_whose_events_nobody_reads_still_ends() {
     let place = tempdir().unwrap();
     let (a, b) = pair(place.path(), Blobs::default()).await;
     let nobody = ffp2p_proto::NodeId([0; 32]);
-    let blob = common::name(&common::content(1));
+    let blob = crate::support::name(&crate::support::content(1));
     for _ in 0..20_000 {
         a.handle.fetch(blob, nobody);
         tokio::task::yield_now().await;

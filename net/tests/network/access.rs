@@ -1,16 +1,13 @@
 //! Access control: which nodes pass the handshake, and what both sides report.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
-mod common;
-
 use std::time::Duration;
 
-use common::{Node, TIMEOUT, score, unlisted};
 use ffp2p_net::{Allowed, Config, Event, Machine, MachineId, Rejection, Secret, Survey, survey};
 use futures::StreamExt as _;
 use libp2p::swarm::{SwarmEvent, dummy};
 use libp2p::{Multiaddr, Swarm, SwarmBuilder, noise, yamux};
+
+use crate::support::{Node, TIMEOUT, score, unlisted};
 
 fn secret(text: &str) -> Option<Secret> {
     Some(Secret::derive(text).unwrap())

@@ -1,10 +1,5 @@
 //! Test nodes on loopback. Tests wait for events and never sleep; [`TIMEOUT`] only bounds a failure.
 
-// Each test file uses its own part of this.
-#![allow(dead_code, reason = "shared by several test programs")]
-#![allow(unreachable_pub, missing_debug_implementations, reason = "no one else can reach it")]
-#![allow(clippy::unwrap_used, reason = "a helper that cannot go on fails its test")]
-
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -15,11 +10,11 @@ use ffp2p_net::{BlobSource, Config, Event, Handle, Listen, RunInfo, spawn};
 use ffp2p_proto::{BlobRef, Hash, Message, NodeId, Score};
 use tokio::sync::mpsc;
 
-pub const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Blobs by key. A test may deliberately use a wrong hash.
 #[derive(Default)]
-pub struct Blobs(pub BTreeMap<Hash, Bytes>);
+pub(crate) struct Blobs(pub(crate) BTreeMap<Hash, Bytes>);
 
 impl BlobSource for Blobs {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
@@ -27,17 +22,17 @@ impl BlobSource for Blobs {
     }
 }
 
-pub struct Node {
-    pub handle: Handle,
-    pub events: mpsc::Receiver<Event>,
+pub(crate) struct Node {
+    pub(crate) handle: Handle,
+    pub(crate) events: mpsc::Receiver<Event>,
     seen: Vec<Event>,
 }
 
-pub fn run(spec: &'static [u8]) -> RunInfo {
+pub(crate) fn run(spec: &'static [u8]) -> RunInfo {
     RunInfo { id: Hash::of(spec), spec: Bytes::from_static(spec), name: None, data: None }
 }
 
-pub fn config(folder: &Path, run: Option<RunInfo>) -> Config {
+pub(crate) fn config(folder: &Path, run: Option<RunInfo>) -> Config {
     Config {
         run,
         listen: Listen::At(vec!["127.0.0.1:0".parse().unwrap()]),
@@ -48,38 +43,38 @@ pub fn config(folder: &Path, run: Option<RunInfo>) -> Config {
 }
 
 /// A node without discovery: it is reachable only by its address.
-pub fn unlisted() -> Config {
+pub(crate) fn unlisted() -> Config {
     Config { rendezvous: None, ..config("".as_ref(), Some(run(b"r"))) }
 }
 
-pub fn content(len: usize) -> Bytes {
+pub(crate) fn content(len: usize) -> Bytes {
     (0..len).map(|i| u8::try_from(i % 251).unwrap()).collect()
 }
 
-pub fn name(bytes: &Bytes) -> BlobRef {
+pub(crate) fn name(bytes: &Bytes) -> BlobRef {
     BlobRef { hash: Hash::of(bytes), size: bytes.len() as u64 }
 }
 
-pub fn score(epoch: u64) -> Message {
+pub(crate) fn score(epoch: u64) -> Message {
     Message::Score(Score { epoch, samples: 10, softmax_correct: 9, other_correct: 8 })
 }
 
 impl Node {
-    pub async fn start(config: Config) -> Self {
+    pub(crate) async fn start(config: Config) -> Self {
         Self::with(config, Blobs::default()).await
     }
 
-    pub async fn with(config: Config, blobs: impl BlobSource) -> Self {
+    pub(crate) async fn with(config: Config, blobs: impl BlobSource) -> Self {
         let (handle, events) = spawn(config, Arc::new(blobs)).await.unwrap();
         Self { handle, events, seen: Vec::new() }
     }
 
-    pub fn id(&self) -> NodeId {
+    pub(crate) fn id(&self) -> NodeId {
         self.handle.id()
     }
 
     /// Consumes the first past or future event for which `wanted` returns `Some`.
-    pub async fn until<T>(&mut self, mut wanted: impl FnMut(&Event) -> Option<T>) -> T {
+    pub(crate) async fn until<T>(&mut self, mut wanted: impl FnMut(&Event) -> Option<T>) -> T {
         for index in 0..self.seen.len() {
             if let Some(found) = wanted(&self.seen[index]) {
                 self.seen.remove(index);
@@ -98,23 +93,23 @@ impl Node {
         }
     }
 
-    pub async fn wait_for(&mut self, wanted: Event) {
+    pub(crate) async fn wait_for(&mut self, wanted: Event) {
         self.until(|event| (*event == wanted).then_some(())).await;
     }
 
     /// All unconsumed events.
-    pub fn so_far(&mut self) -> &[Event] {
+    pub(crate) fn so_far(&mut self) -> &[Event] {
         while let Ok(event) = self.events.try_recv() {
             self.seen.push(event);
         }
         &self.seen
     }
 
-    pub async fn connected(&mut self, peer: NodeId) {
+    pub(crate) async fn connected(&mut self, peer: NodeId) {
         self.wait_for(Event::Connected(peer)).await;
     }
 
-    pub async fn address(&mut self) -> String {
+    pub(crate) async fn address(&mut self) -> String {
         self.until(
             |event| {
                 if let Event::Listening(all) = event { Some(all[0].to_string()) } else { None }
@@ -125,7 +120,7 @@ impl Node {
 }
 
 /// Two connected nodes of one run; the second has `blobs`.
-pub async fn pair(folder: &Path, blobs: impl BlobSource) -> (Node, Node) {
+pub(crate) async fn pair(folder: &Path, blobs: impl BlobSource) -> (Node, Node) {
     let mut a = Node::start(config(folder, Some(run(b"spec")))).await;
     let mut b = Node::with(config(folder, Some(run(b"spec"))), blobs).await;
     a.connected(b.id()).await;

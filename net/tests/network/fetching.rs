@@ -1,17 +1,14 @@
 //! A fetch delivers a verified blob or fails; it never hangs.
 
-#![allow(clippy::unwrap_used, reason = "a helper that cannot go on fails its test")]
-
-mod common;
-
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex};
 
 use bytes::Bytes;
-use common::{Blobs, TIMEOUT, content, name, pair};
 use ffp2p_net::{BlobSource, Event, FetchError, MAX_BLOB};
 use ffp2p_proto::{BlobRef, Hash};
 use tempfile::tempdir;
+
+use crate::support::{Blobs, TIMEOUT, content, name, pair};
 
 fn holding(blobs: &[(Hash, Bytes)]) -> Blobs {
     Blobs(blobs.iter().cloned().collect::<BTreeMap<_, _>>())
