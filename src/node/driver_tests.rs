@@ -72,6 +72,7 @@ async fn model_of_a_lossy_node(checked: Checked) -> (Option<Hash>, usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn a_store_that_loses_blobs_changes_nothing() {
     for placement in [Placement::SingleLayer, Placement::AllLayers] {
         let settings = Spec::builder().layers([784, 12, 12]).epochs(10).batch_size(20);
