@@ -3,9 +3,9 @@
 //! Rule: this is the definition: every placement has to give these bytes.
 
 mod probe;
-mod saved;
+mod resume;
 
-pub(crate) use saved::{NO_NODE, made};
+pub(crate) use resume::{NO_NODE, made};
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -43,8 +43,11 @@
 
 mod change;
 mod encoding;
+mod layer;
+mod machine;
 mod network;
 mod numerics;
+mod optimizer;
 mod rng;
 mod samples;
 mod shard;
@@ -54,14 +57,16 @@ mod tests;
 
 pub use change::{Change, Mean, RowKind};
 pub use encoding::{DecodeError, decode, decode_all, encode, encoded_len, round};
+pub use machine::{ProductBaseline, Rounding};
 pub use network::{
-    Answers, Below, Evaluation, Layers, Network, NetworkError, ProductBaseline, Rounding, Tensor,
-    TensorView, answer, evaluate, hash_layers, model_hash,
+    Answers, Below, Evaluation, Layers, Network, NetworkError, Tensor, TensorView, answer,
+    evaluate, hash_layers, model_hash,
 };
 pub use numerics::{Buffers, Inline, Mark, Phase, Task, Workers};
+pub use optimizer::Parameter;
 pub use rng::{Key, Purpose, Stream};
 pub use samples::{FeedbackTable, Frame, augment, epoch_order, negative_labels, whitening_filters};
-pub use shard::{Activations, Fault, FirstInput, Parameter, ShardState, StepReport, concat};
+pub use shard::{Activations, Fault, FirstInput, ShardState, StepReport, concat};
 pub use spec::{
     Architecture, ArchitectureError, Delta, Encoding, Head, LabelEmbedding, Layer, LrSchedule,
     MAX_BRANCHES, Map, Negatives, NetworkSpec, Norm, Objective, Optimizer, Shard, SpecError,

@@ -11,7 +11,8 @@ use std::ops::Range;
 use self::grid::Grid;
 pub use self::grid::RowKind;
 use crate::numerics::matrix::{flat, flat_mut};
-use crate::shard::{Parameter, ShardState};
+use crate::optimizer::Parameter;
+use crate::shard::ShardState;
 use crate::spec::{Delta, NetworkSpec, Optimizer, Shard};
 
 /// The change of a shard over some steps: differences of its weights, and its optimiser's state at their

@@ -4,18 +4,14 @@
 //! between layers exactly as their encoding rounds them. Whatever peers do must equal this.
 
 mod answers;
-mod baseline;
 mod evaluate;
 mod kinds;
 mod layers;
-mod rounding;
 mod tensors;
 
 pub use answers::{Answers, answer};
-pub use baseline::ProductBaseline;
 pub use evaluate::{Evaluation, evaluate};
 pub use layers::Layers;
-pub use rounding::Rounding;
 pub use tensors::{Tensor, TensorView, hash_layers, model_hash};
 
 use ndarray::Array2;

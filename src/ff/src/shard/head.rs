@@ -10,16 +10,16 @@ use ndarray::{Array2, ArrayView2};
 
 use super::batch_norm::Moments;
 use super::dropout::Dropout;
-use super::gradient::{Gradient, update};
-use super::map::averages::Averages;
-use super::map::convolution::Convolution;
-use super::optim::{Parameter, Rule};
 use super::state::ShardState;
+use crate::layer::averages::Averages;
+use crate::layer::convolution::Convolution;
+use crate::layer::dense::{Gradient, update};
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::product::times;
 use crate::numerics::reductions::argmax;
 use crate::numerics::workers::{Mark, Phase, Workers};
+use crate::optimizer::{Parameter, Rule};
 use crate::spec::{Map, NetworkSpec, Shard};
 
 /// The classification of a mini-batch.

@@ -8,15 +8,11 @@ pub(crate) mod dropout;
 mod fault;
 pub(crate) mod first_layer;
 pub(crate) mod goodness;
-mod gradient;
 pub(crate) mod head;
-pub(crate) mod map;
-mod optim;
 mod passes;
 mod state;
 
 pub use activations::{Activations, concat};
 pub use fault::Fault;
 pub use first_layer::FirstInput;
-pub use optim::Parameter;
 pub use state::{ShardState, StepReport};

@@ -11,12 +11,12 @@ use super::dropout::Dropout;
 use super::fault::Fault;
 use super::goodness;
 use super::head;
-use super::optim::Rule;
 use super::state::{LogitsBelow, ShardState, StepReport};
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::product::product;
 use crate::numerics::workers::{Mark, Phase, Workers};
+use crate::optimizer::Rule;
 use crate::spec::{NetworkSpec, Objective, Shard};
 
 /// The outputs of a shard in a training pass, and what the way back needs of them.

@@ -9,13 +9,13 @@ use super::activations::Activations;
 use super::batch_norm;
 use super::fault::Fault;
 use super::first_layer::{FirstInput, Labels, Scales};
-use super::gradient::{Gradient, update};
-use super::map::convolution::Convolution;
-use super::optim::{Parameter, Rule};
+use crate::layer::convolution::Convolution;
+use crate::layer::dense::{Gradient, update};
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::product::product;
 use crate::numerics::workers::{Mark, Phase, Workers};
+use crate::optimizer::{Parameter, Rule};
 use crate::rng::{Key, Purpose};
 use crate::spec::{NetworkSpec, Norm, Objective, Shard};
 

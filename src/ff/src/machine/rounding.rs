@@ -8,7 +8,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::Network;
+use crate::network::Network;
 use crate::numerics::workers::Inline;
 use crate::rng::{Key, Purpose};
 use crate::samples::negative_labels;

@@ -4,11 +4,11 @@
 
 use ndarray::{ArrayView2, ArrayViewMut2};
 
-use super::optim::{Parameter, Part, Rule};
 use crate::numerics::matrix;
 use crate::numerics::multiply::multiply;
 use crate::numerics::product::EDGE;
 use crate::numerics::workers::{Mark, Phase, Workers, each, share};
+use crate::optimizer::{Parameter, Part, Rule};
 
 /// Rows of a weight gradient that are made and used up at a time, so that they stay in the cache.
 const BLOCK: usize = 256;

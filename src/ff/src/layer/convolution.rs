@@ -12,7 +12,7 @@ use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::multiply::{multiply, multiply_add};
 use crate::numerics::workers::{Mark, Phase, Workers, each, share};
-use crate::shard::optim::{Parameter, Part, Rule};
+use crate::optimizer::{Parameter, Part, Rule};
 use crate::spec::{FILTER_SIDE, Layer, Layout, Map, NetworkSpec, Shard};
 
 /// Places of a tile, at least, where memory allows: the matrix product takes so many at once.

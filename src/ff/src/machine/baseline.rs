@@ -5,11 +5,11 @@
 
 use ndarray::Array2;
 
+use crate::layer::convolution::Convolution;
 use crate::numerics::matrix::{columns, rows, rows_mut};
 use crate::numerics::product::product;
 use crate::numerics::workers::Workers;
 use crate::rng::{Key, Purpose};
-use crate::shard::map::convolution::Convolution;
 use crate::spec::{NetworkSpec, Objective, Shard};
 
 /// The matrix products of every shard of a network, on random numbers.

@@ -5,5 +5,6 @@
 
 pub(crate) mod averages;
 pub(crate) mod convolution;
+pub(crate) mod dense;
 mod patches;
 mod pooling;
