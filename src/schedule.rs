@@ -7,9 +7,9 @@ use ffp2p_proto::Plan;
 use ndarray::Array2;
 
 use crate::{
-    data::{Batches, Data, Shape, gather_in},
+    data::{Batches, Data, gather_in},
     ff::{
-        Fault, FeedbackTable, FirstInput, Frame, Network, NetworkSpec, Shard, ShardState, augment,
+        Fault, FeedbackTable, FirstInput, Map, Network, NetworkSpec, Shard, ShardState, augment,
         epoch_order, negative_labels,
     },
     spec::{Checked, Spec, Start},
@@ -119,14 +119,11 @@ impl Schedule {
         let epoch = self.batches.epoch(step);
         let negatives = negative_labels(network, epoch, &samples, &labels, table);
         let mut pixels = gather_in(old, self.data.train(self.threads), &samples);
-        augment(network, epoch, &samples, frame(self.data.shape()), &mut pixels);
+        let shape = self.data.shape();
+        let image = Map { channels: shape.channels, height: shape.height, width: shape.columns() };
+        augment(network, epoch, &samples, image, &mut pixels);
         FirstInput::new(network, pixels, labels, negatives)
     }
-}
-
-/// The order of a sample's pixels.
-fn frame(shape: Shape) -> Frame {
-    Frame { channels: shape.channels, height: shape.height, width: shape.columns() }
 }
 
 fn labels_of(data: &Data, samples: &[u32]) -> Vec<u8> {

@@ -6,10 +6,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{
-    CheckpointError, TensorLayout, found_header, header, layouts, put_header, reader::Reader,
-};
-use crate::ff::{Change, NetworkSpec, RowKind, Shard};
+use super::{CheckpointError, body::Body, decode_header, encode_header, header};
+use crate::ff::{Change, NetworkSpec, Shard};
 
 /// The cell and the steps that a change is of.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,35 +36,15 @@ pub fn encode_change(
     step: u64,
     chapter_end: u64,
 ) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let header = change_header(spec, shard, step, chapter_end);
-    put_header(&mut bytes, &header);
-    for (parameter, layout) in
-        change.parameters.iter().zip(change_layouts(spec, shard, chapter_end))
-    {
-        let columns = parameter.value.ncols().max(1);
-        let all = parameter.value.as_slice().unwrap_or_default();
-        all.chunks(columns).for_each(|row| spec.delta.put_row(row, RowKind::Signed, &mut bytes));
-        super::put_moments(&mut bytes, parameter, spec, layout);
-    }
-    change.statistics.iter().for_each(|value| bytes.extend(value.to_le_bytes()));
+    let mut bytes = encode_header(&change_header(spec, shard, step, chapter_end));
+    let body = Body::of_change(spec, shard, chapter_end);
+    body.write(change.parameters.iter(), &change.statistics, &mut bytes);
     bytes
-}
-
-/// The layouts of a change's tensors, in a chapter that ends after `end` steps.
-fn change_layouts(spec: &NetworkSpec, shard: Shard, end: u64) -> [TensorLayout; 5] {
-    let sends = spec.sends_moments();
-    layouts(spec, shard, end).map(|it| if sends { it } else { TensorLayout { moments: &[], ..it } })
 }
 
 /// The length of the changes of a shard, bytes, to within some of their header.
 pub(crate) fn change_len(spec: &NetworkSpec, shard: Shard) -> usize {
-    let rows = |TensorLayout { shape: (rows, columns), moments }| {
-        (1 + moments.len()) * rows * spec.delta.row_len(columns)
-    };
-    super::HEADER_LIMIT
-        + change_layouts(spec, shard, 0).into_iter().map(rows).sum::<usize>()
-        + 4 * spec.statistics(shard)
+    super::HEADER_LIMIT + Body::of_change(spec, shard, 0).len()
 }
 
 /// The change of a shard up to `step`, in the chapter that ends after `chapter_end` steps, in bytes that
@@ -81,17 +59,12 @@ pub fn decode_change(
     step: u64,
     chapter_end: u64,
 ) -> Result<Change, CheckpointError> {
-    let (found, read): (ChangeHeader, usize) = found_header(bytes)?;
+    let (found, read): (ChangeHeader, usize) = decode_header(bytes)?;
     if found != change_header(spec, shard, step, chapter_end) {
         return Err(CheckpointError::Other);
     }
-    let mut reader = Reader(&bytes[read..]);
-    let encodings = (spec.delta, spec.delta);
-    let [weights, bias, first, second, head] =
-        change_layouts(spec, shard, chapter_end).map(|it| reader.parameter(it, encodings));
-    let parameters = [weights?, bias?, first?, second?, head?];
-    let statistics = reader.take_statistics(spec, shard)?;
-    reader.end()?;
+    let reader = Body::of_change(spec, shard, chapter_end).open(bytes, read)?;
+    let (parameters, statistics) = reader.read(true)?;
     Ok(Change { parameters, statistics })
 }
 

@@ -14,17 +14,15 @@ use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
 use ndarray::Array2;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
+mod body;
 mod change;
 mod error;
-mod reader;
 
+use self::body::{Body, Reader};
 pub(crate) use self::change::change_len;
 pub use self::change::{decode_change, encode_change};
 pub use self::error::CheckpointError;
-use self::reader::Reader;
-use crate::ff::{
-    self, Delta, FeedbackTable, NetworkSpec, Optimizer, Parameter, RowKind, Shard, ShardState,
-};
+use crate::ff::{self, FeedbackTable, NetworkSpec, Optimizer, Shard, ShardState};
 
 /// The first bytes of a checkpoint.
 const MAGIC: [u8; 8] = *b"ffp2p-cp";
@@ -83,71 +81,9 @@ fn header(spec: &NetworkSpec, shard: Shard, step: u64) -> Header {
     }
 }
 
-/// Whether anything is trained from a state after `step` steps.
-fn goes_on(spec: &NetworkSpec, step: u64) -> bool {
-    step < spec.steps
-}
-
-/// The layout of a tensor of a shard in a checkpoint.
-#[derive(Debug, Clone, Copy)]
-struct TensorLayout {
-    /// Rows and columns.
-    shape: (usize, usize),
-    /// The moments that its optimiser has, in the order of the file.
-    moments: &'static [RowKind],
-}
-
-impl TensorLayout {
-    /// Bytes of the tensor and its moments.
-    fn len(&self, spec: &NetworkSpec) -> usize {
-        let (rows, columns) = self.shape;
-        rows * (4 * columns + self.moments.len() * spec.delta.row_len(columns))
-    }
-}
-
-/// The layouts of a shard's tensors after `step` steps; after the last one there are no moments.
-fn layouts(spec: &NetworkSpec, shard: Shard, step: u64) -> [TensorLayout; 5] {
-    let (shapes, optimizers) = (spec.tensor_shapes(shard), spec.optimizers(shard));
-    std::array::from_fn(|at| {
-        let moments: &[RowKind] = match optimizers[at] {
-            _ if !goes_on(spec, step) => &[],
-            Optimizer::Sgd | Optimizer::Muon => &[RowKind::Signed],
-            Optimizer::Adam => &[RowKind::Signed, RowKind::Squares],
-        };
-        TensorLayout { shape: shapes[at], moments }
-    })
-}
-
-/// Appends the moments of a parameter: zeros where no gradient has come yet.
-fn put_moments(
-    bytes: &mut Vec<u8>,
-    parameter: &Parameter,
-    spec: &NetworkSpec,
-    layout: TensorLayout,
-) {
-    let (rows, columns) = layout.shape;
-    let zeros = vec![0.0; columns];
-    for kind in layout.moments {
-        let all = match kind {
-            RowKind::Signed => &parameter.first,
-            RowKind::Squares => &parameter.second,
-        };
-        for row in 0..rows {
-            let row = all.get(row * columns..(row + 1) * columns).unwrap_or(&zeros);
-            spec.delta.put_row(row, *kind, bytes);
-        }
-    }
-}
-
-/// The length of the part after the header, after `step` steps, bytes.
-fn body_len(spec: &NetworkSpec, shard: Shard, step: u64) -> usize {
-    let parameters: usize = layouts(spec, shard, step).iter().map(|it| it.len(spec)).sum();
-    parameters + 4 * spec.statistics(shard)
-}
-
 /// The length of a shard's checkpoint after `step` steps, bytes, to within some of its header.
 pub(crate) fn encoded_len(spec: &NetworkSpec, shard: Shard, step: u64) -> usize {
-    HEADER_LIMIT + body_len(spec, shard, step)
+    HEADER_LIMIT + Body::of_checkpoint(spec, shard, step).len()
 }
 
 /// The length that no checkpoint, change, table or activation batch of a run exceeds, bytes.
@@ -165,40 +101,35 @@ pub(crate) fn most_len(spec: &NetworkSpec) -> usize {
 /// The bytes of a shard's state. The state has to be one of this shard of this spec.
 #[must_use]
 pub fn encode(state: &ShardState, spec: &NetworkSpec, shard: Shard) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(encoded_len(spec, shard, state.step));
-    put_header(&mut bytes, &header(spec, shard, state.step));
-    for (parameter, layout) in state.parameters().into_iter().zip(layouts(spec, shard, state.step))
-    {
-        parameter.value.iter().for_each(|value| bytes.extend(value.to_le_bytes()));
-        put_moments(&mut bytes, parameter, spec, layout);
-    }
-    state.statistics.iter().for_each(|value| bytes.extend(value.to_le_bytes()));
+    let mut bytes = encode_header(&header(spec, shard, state.step));
+    Body::of_checkpoint(spec, shard, state.step).write(state.iter(), &state.statistics, &mut bytes);
     bytes
 }
 
 /// The bytes of the feedback shard's table.
 #[must_use]
 pub fn encode_table(table: &FeedbackTable, spec: &NetworkSpec) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(HEADER_LIMIT + table.labels().len());
-    put_header(&mut bytes, &table_header(spec, table.labels().len(), table.step()));
+    let mut bytes = encode_header(&table_header(spec, table.labels().len(), table.step()));
     bytes.extend(table.labels());
     bytes
 }
 
-fn put_header(bytes: &mut Vec<u8>, header: &impl Serialize) {
+fn encode_header(header: &impl Serialize) -> Vec<u8> {
+    let mut bytes = Vec::new();
     // A header of fixed-width fields under the limit encodes into memory without fail.
-    let written = bincode::serde::encode_into_std_write(header, bytes, CONFIG);
+    let written = bincode::serde::encode_into_std_write(header, &mut bytes, CONFIG);
     debug_assert!(written.is_ok(), "the header outgrew its limit");
+    bytes
 }
 
 /// The header that bytes begin with, and its length.
-fn found_header<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), CheckpointError> {
+fn decode_header<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), CheckpointError> {
     bincode::serde::decode_from_slice(bytes, CONFIG).map_err(|_| CheckpointError::Header)
 }
 
 /// The length of the header that bytes begin with, which has to be this one.
-fn read_header(bytes: &[u8], expected: &Header) -> Result<usize, CheckpointError> {
-    let (found, read): (Header, usize) = found_header(bytes)?;
+fn check_header(bytes: &[u8], expected: &Header) -> Result<usize, CheckpointError> {
+    let (found, read): (Header, usize) = decode_header(bytes)?;
     if found == *expected {
         return Ok(read);
     }
@@ -220,7 +151,7 @@ pub fn decode_table(
     samples: usize,
     step: u64,
 ) -> Result<FeedbackTable, CheckpointError> {
-    let read = read_header(bytes, &table_header(spec, samples, step))?;
+    let read = check_header(bytes, &table_header(spec, samples, step))?;
     let (expected, found) = (read + samples, bytes.len());
     if found != expected {
         return Err(CheckpointError::Length { expected, found });
@@ -239,12 +170,7 @@ pub fn decode(
     shard: Shard,
     step: u64,
 ) -> Result<ShardState, CheckpointError> {
-    let mut reader = open(bytes, spec, shard, step)?;
-    let encodings = (Delta::F32, spec.delta);
-    let [weights, bias, first, second, head] =
-        layouts(spec, shard, step).map(|it| reader.parameter(it, encodings));
-    let parameters = [weights?, bias?, first?, second?, head?];
-    let statistics = reader.take_statistics(spec, shard)?;
+    let (parameters, statistics) = open(bytes, spec, shard, step)?.read(true)?;
     Ok(ShardState::from_parts(parameters, statistics, step))
 }
 
@@ -258,16 +184,8 @@ pub fn decode_weights(
     shard: Shard,
     step: u64,
 ) -> Result<ShardState, CheckpointError> {
-    let mut reader = open(bytes, spec, shard, step)?;
-    let [weights, bias, first, second, head] =
-        layouts(spec, shard, step).map(|TensorLayout { shape, moments }| {
-            let value = reader.value(shape, Delta::F32)?;
-            let mut kinds = moments.iter();
-            kinds.try_for_each(|kind| reader.skip_rows(shape, spec.delta, *kind))?;
-            Ok(value)
-        });
-    let tensors = [weights?, bias?, first?, second?, head?];
-    Ok(ShardState::new(tensors, reader.take_statistics(spec, shard)?))
+    let (parameters, statistics) = open(bytes, spec, shard, step)?.read(false)?;
+    Ok(ShardState::new(parameters.into_iter().map(|it| it.value), statistics))
 }
 
 /// The head alone of a shard's state; the rest is not checked.
@@ -280,27 +198,18 @@ pub fn decode_head(
     shard: Shard,
     step: u64,
 ) -> Result<Array2<f32>, CheckpointError> {
-    let mut reader = open(bytes, spec, shard, step)?;
-    let [below @ .., head] = layouts(spec, shard, step);
-    for it in below {
-        reader.pass(it.len(spec))?;
-    }
-    reader.value(head.shape, Delta::F32)
+    open(bytes, spec, shard, step)?.read_head()
 }
 
 /// The numbers of a shard whose bytes have the right header and length.
 fn open<'a>(
     bytes: &'a [u8],
-    spec: &NetworkSpec,
+    spec: &'a NetworkSpec,
     shard: Shard,
     step: u64,
 ) -> Result<Reader<'a>, CheckpointError> {
-    let read = read_header(bytes, &header(spec, shard, step))?;
-    let expected = body_len(spec, shard, step).saturating_add(read);
-    if bytes.len() != expected {
-        return Err(CheckpointError::Length { expected, found: bytes.len() });
-    }
-    Ok(Reader(&bytes[read..]))
+    let read = check_header(bytes, &header(spec, shard, step))?;
+    Body::of_checkpoint(spec, shard, step).open(bytes, read)
 }
 
 #[cfg(test)]

@@ -44,7 +44,9 @@
 mod change;
 mod encoding;
 mod layer;
+mod limits;
 mod machine;
+mod map;
 mod network;
 mod numerics;
 mod optimizer;
@@ -57,17 +59,20 @@ mod tests;
 
 pub use change::{Change, Mean, RowKind};
 pub use encoding::{DecodeError, decode, decode_all, encode, encoded_len, round};
+pub use layer::Layer;
+pub use limits::{MAX_BRANCHES, SpecError};
 pub use machine::{ProductBaseline, Rounding};
+pub use map::{Frame, Map};
 pub use network::{
     Answers, Below, Evaluation, Layers, Network, NetworkError, Tensor, TensorView, answer,
     evaluate, hash_layers, model_hash,
 };
 pub use numerics::{Buffers, Inline, Mark, Phase, Task, Workers};
-pub use optimizer::Parameter;
+pub use optimizer::{Group, Optimizer, Parameter, ParameterSpec};
 pub use rng::{Key, Purpose, Stream};
-pub use samples::{FeedbackTable, Frame, augment, epoch_order, negative_labels, whitening_filters};
+pub use samples::{FeedbackTable, augment, epoch_order, negative_labels, whitening_filters};
 pub use shard::{Activations, Fault, FirstInput, ShardState, StepReport, concat};
 pub use spec::{
-    Architecture, ArchitectureError, Delta, Encoding, Head, LabelEmbedding, Layer, LrSchedule,
-    MAX_BRANCHES, Map, Negatives, NetworkSpec, Norm, Objective, Optimizer, Shard, SpecError,
+    Architecture, ArchitectureError, Delta, Encoding, Head, LabelEmbedding, LrSchedule, Negatives,
+    NetworkSpec, Norm, Objective, Shard,
 };

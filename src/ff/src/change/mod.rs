@@ -11,17 +11,17 @@ use std::ops::Range;
 use self::grid::Grid;
 pub use self::grid::RowKind;
 use crate::numerics::matrix::{flat, flat_mut};
-use crate::optimizer::Parameter;
+use crate::optimizer::{Optimizer, Parameter};
 use crate::shard::ShardState;
-use crate::spec::{Delta, NetworkSpec, Optimizer, Shard};
+use crate::spec::{Delta, NetworkSpec, Shard};
 
 /// The change of a shard over some steps: differences of its weights, and its optimiser's state at their
 /// end. With [`Delta::F32`] the weights at the end stand in place of the differences, so that nothing
 /// is rounded.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Change {
-    /// As [`ShardState::parameters`].
-    pub parameters: [Parameter; 5],
+    /// In the order of [`NetworkSpec::parameters`].
+    pub parameters: Vec<Parameter>,
     /// Running statistics at the end.
     pub statistics: Vec<f32>,
 }
@@ -31,13 +31,12 @@ impl Change {
     #[must_use]
     pub fn between(spec: &NetworkSpec, shard: Shard, start: &ShardState, end: ShardState) -> Self {
         let (mut parameters, statistics) = end.into_parts();
-        let optimizers = spec.optimizers(shard).into_iter();
-        let all = parameters.iter_mut().zip(start.parameters()).zip(optimizers);
-        for ((parameter, start), optimizer) in all {
+        let all = parameters.iter_mut().zip(start.iter()).zip(spec.parameters(shard));
+        for ((parameter, start), declared) in all {
             if !spec.sends_moments() {
                 (parameter.first, parameter.second) = (Vec::new(), Vec::new());
             } else {
-                parameter.remember(optimizer);
+                parameter.allocate_moments(spec.optimizer.for_group(declared.group));
             }
             if spec.delta != Delta::F32 {
                 let values = flat_mut(&mut parameter.value).iter_mut();
@@ -58,11 +57,11 @@ impl Change {
     ) -> ShardState {
         let step = steps.end;
         if !spec.sends_moments() {
-            self.derive_moments(spec, steps, branches);
+            self.derive_moments(spec, start, steps, branches);
         }
         let Self { mut parameters, statistics } = self;
         if spec.delta != Delta::F32 {
-            for (parameter, start) in parameters.iter_mut().zip(start.parameters()) {
+            for (parameter, start) in parameters.iter_mut().zip(start.iter()) {
                 let values = flat_mut(&mut parameter.value).iter_mut();
                 values.zip(flat(&start.value)).for_each(|(x, start)| *x += start);
             }
@@ -72,10 +71,17 @@ impl Change {
 
     /// Sets first moments to the mean gradient of the chapter, which the change tells: it is the sum of the
     /// smoothed gradients times their rates (but for the decay of weights, which is small).
-    fn derive_moments(&mut self, spec: &NetworkSpec, steps: Range<u64>, branches: u16) {
+    fn derive_moments(
+        &mut self,
+        spec: &NetworkSpec,
+        start: &ShardState,
+        steps: Range<u64>,
+        branches: u16,
+    ) {
         let Some(grid) = Grid::of(spec.delta) else { return };
         let gains: f64 = steps.map(|step| f64::from(spec.gain(step))).sum();
-        let rates = [spec.lr, spec.lr, spec.head_lr, spec.head_lr, spec.head_lr];
+        let rates = start.layer_parameters().map(|_| spec.lr);
+        let rates = rates.chain(start.head_parameters().map(|_| spec.head_lr));
         for (parameter, rate) in self.parameters.iter_mut().zip(rates) {
             let sum = gains * f64::from(rate) / f64::from(branches);
             let share = if sum > 0.0 { (1.0 / sum) as f32 } else { 0.0 };
@@ -183,11 +189,11 @@ mod tests {
         let start = ShardState::init(spec, SHARD);
         let moved = |parameter: &Parameter| {
             let mut parameter = Parameter::new(parameter.value.mapv(|x| x + by));
-            parameter.remember(spec.optimizer);
+            parameter.allocate_moments(spec.optimizer);
             parameter.first.fill(by);
             parameter
         };
-        let end = ShardState::from_parts(start.parameters().map(moved), vec![0.25; 5], 10);
+        let end = ShardState::from_parts(start.iter().map(moved), vec![0.25; 5], 10);
         (start, end)
     }
 

@@ -64,7 +64,7 @@ pub fn round(activations: &mut Activations, encoding: Encoding, workers: &dyn Wo
     let (rows, width) = activations.states.dim();
     let Some(quantizer) = Quantizer::of(encoding).filter(|_| width > 0) else { return };
     let share = share(rows, 1, workers) * width;
-    each(workers, flat_mut(&mut activations.states).chunks_mut(share), &|part: &mut [f32]| {
+    each(workers, flat_mut(&mut activations.states).chunks_mut(share), |part| {
         part.chunks_exact_mut(width).for_each(|row| quantizer.round(row));
     });
 }
@@ -111,7 +111,7 @@ pub fn encode(activations: &Activations, spec: &NetworkSpec, shard: Shard) -> Ve
 }
 
 fn floats(bytes: &[u8]) -> impl Iterator<Item = f32> {
-    bytes.chunks_exact(4).map(|word| f32::from_le_bytes([word[0], word[1], word[2], word[3]]))
+    bytes.as_chunks().0.iter().map(|word| f32::from_le_bytes(*word))
 }
 
 /// Whether a number can be a state: finite and not below zero.

@@ -1,24 +1,24 @@
 //! The averages of a map that a head reads, and the way back.
 //!
-//! Rule: a map of `n` places a side becomes one of `k`; the i-th average is over the places from
+//! Rule: a map of `n` positions a side becomes one of `k`; the i-th average is over the positions from
 //! floor(i n / k) to ceil((i + 1) n / k), so neighbours may share a row or a column.
 
 use std::ops::Range;
 
 use ndarray::Array2;
 
+use crate::map::Map;
 use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::workers::{Workers, each, share};
-use crate::spec::Map;
 
-/// A map and the smaller one that its head reads.
+/// Adaptive average pooling from `map` to `head`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Averages {
     map: Map,
     head: Map,
 }
 
-/// The places of one average along a side.
+/// The positions of one average along a side.
 fn window(at: usize, count: usize, side: usize) -> Range<usize> {
     at * side / count..((at + 1) * side).div_ceil(count)
 }
@@ -29,32 +29,32 @@ impl Averages {
         (map != head).then_some(Self { map, head })
     }
 
-    /// Each average with the places that it is over, and one over their number.
+    /// Each average with the positions that it is over, and one over their number.
     fn windows(self) -> impl Iterator<Item = (usize, impl Iterator<Item = usize>, f32)> {
         let Self { map, head } = self;
-        (0..head.places()).map(move |at| {
+        (0..head.positions()).map(move |at| {
             let rows = window(at / head.width, head.height, map.height);
             let columns = window(at % head.width, head.width, map.width);
             let share = 1.0 / (rows.len() * columns.len()) as f32;
-            let places = rows.flat_map(move |y| columns.clone().map(move |x| y * map.width + x));
-            (at, places, share)
+            let positions = rows.flat_map(move |y| columns.clone().map(move |x| y * map.width + x));
+            (at, positions, share)
         })
     }
 
     /// The averages of each sample's map.
-    pub(crate) fn read(self, maps: &Array2<f32>, workers: &dyn Workers) -> Array2<f32> {
+    pub(crate) fn forward(self, maps: &Array2<f32>, workers: &dyn Workers) -> Array2<f32> {
         let (channels, width) = (self.map.channels, self.head.values());
         let mut averages = Array2::zeros((maps.nrows(), width));
         let samples = share(maps.nrows(), 1, workers);
         let parts = flat_mut(&mut averages).chunks_mut(samples * width);
         let parts = parts.zip(flat(maps).chunks(samples * self.map.values()));
-        each(workers, parts, &|(averages, maps): (&mut [f32], &[f32])| {
+        each(workers, parts, |(averages, maps)| {
             let samples = averages.chunks_exact_mut(width);
             for (averages, map) in samples.zip(maps.chunks_exact(self.map.values())) {
-                for (at, places, share) in self.windows() {
+                for (at, positions, share) in self.windows() {
                     let average = &mut averages[at * channels..][..channels];
-                    for place in places {
-                        let values = &map[place * channels..][..channels];
+                    for position in positions {
+                        let values = &map[position * channels..][..channels];
                         average.iter_mut().zip(values).for_each(|(sum, x)| *sum += x);
                     }
                     average.iter_mut().for_each(|x| *x *= share);
@@ -65,7 +65,7 @@ impl Averages {
     }
 
     /// The directions of the maps' values, from those of their averages.
-    pub(crate) fn spread(
+    pub(crate) fn backward(
         self,
         averages: &Array2<f32>,
         maps: &mut Array2<f32>,
@@ -75,14 +75,14 @@ impl Averages {
         let samples = share(maps.nrows(), 1, workers);
         let parts = flat_mut(maps).chunks_mut(samples * self.map.values());
         let parts = parts.zip(flat(averages).chunks(samples * width));
-        each(workers, parts, &|(maps, averages): (&mut [f32], &[f32])| {
+        each(workers, parts, |(maps, averages)| {
             let samples = maps.chunks_exact_mut(self.map.values());
             for (map, averages) in samples.zip(averages.chunks_exact(width)) {
                 map.fill(0.0);
-                for (at, places, share) in self.windows() {
+                for (at, positions, share) in self.windows() {
                     let average = &averages[at * channels..][..channels];
-                    for place in places {
-                        let values = &mut map[place * channels..][..channels];
+                    for position in positions {
+                        let values = &mut map[position * channels..][..channels];
                         values.iter_mut().zip(average).for_each(|(x, d)| *x += share * d);
                     }
                 }
@@ -104,9 +104,9 @@ mod tests {
         assert_eq!([0, 1].map(|at| window(at, 2, 4)), [0..2, 2..4]);
         let map = Map { channels: 1, height: 1, width: 3 };
         let averages = Averages { map, head: Map { width: 2, ..map } };
-        assert_eq!(averages.read(&array![[1.0, 3.0, 7.0]], &Inline), array![[2.0, 5.0]]);
+        assert_eq!(averages.forward(&array![[1.0, 3.0, 7.0]], &Inline), array![[2.0, 5.0]]);
         let mut spread = array![[9.0, 9.0, 9.0]];
-        averages.spread(&array![[4.0, 6.0]], &mut spread, &Inline);
+        averages.backward(&array![[4.0, 6.0]], &mut spread, &Inline);
         assert_eq!(spread, array![[2.0, 5.0, 3.0]]);
     }
 }

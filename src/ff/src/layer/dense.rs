@@ -1,74 +1,84 @@
-//! The gradient of a matrix, and the update that follows it.
+//! The fully connected layer.
 //!
-//! Rule: a gradient is shared out by its rows, never by what is added up.
+//! Rule: threads split a gradient by rows, never along the summed dimension.
 
-use ndarray::{ArrayView2, ArrayViewMut2};
+use ndarray::Array2;
 
-use crate::numerics::matrix;
+use super::kind::{Gradient, Kind};
+use crate::map::{Layout, Map};
+use crate::numerics::matrix::{self, matrix_mut};
 use crate::numerics::multiply::multiply;
-use crate::numerics::product::EDGE;
+use crate::numerics::product::{EDGE, product};
 use crate::numerics::workers::{Mark, Phase, Workers, each, share};
-use crate::optimizer::{Parameter, Part, Rule};
+use crate::numerics::{Blocks, Buffers};
+use crate::optimizer::{Group, Parameter, ParameterSpec, Rule};
 
-/// Rows of a weight gradient that are made and used up at a time, so that they stay in the cache.
+/// Rows of a gradient that are computed and applied at a time, so that they stay in the cache.
 const BLOCK: usize = 256;
 
-/// An ascent direction of a parameter, not yet multiplied out: `inputs^T directions`, plus `extra`
-/// on the first rows.
-pub(crate) struct Gradient<'a> {
-    /// K x rows of the parameter.
-    pub(crate) inputs: ArrayView2<'a, f32>,
-    /// K x columns of the parameter.
-    pub(crate) directions: ArrayView2<'a, f32>,
-    /// A few rows to add, as wide as the parameter.
-    pub(crate) extra: ArrayView2<'a, f32>,
+pub(super) struct Dense {
+    pub(super) input: Layout,
+    pub(super) units: usize,
 }
 
-/// Multiplies a gradient out, block by block, and applies the rule; shared out by rows of the
-/// parameter. `blocks` is memory to work in.
+impl Kind for Dense {
+    fn output(&self) -> Map {
+        Map::flat(self.units)
+    }
+
+    fn weights(&self) -> ParameterSpec {
+        ParameterSpec::new("weight", Group::Weights, self.input, self.units)
+    }
+
+    fn forward(
+        &self,
+        weights: &Array2<f32>,
+        _: &[Parameter],
+        inputs: &Array2<f32>,
+        outputs: &mut Array2<f32>,
+        _: &mut Buffers,
+        workers: &dyn Workers,
+    ) {
+        product(inputs.view(), weights.view(), outputs.view_mut(), workers);
+    }
+
+    fn backward(
+        &self,
+        weights: &mut Parameter,
+        _: &mut [Parameter],
+        gradient: Gradient<'_>,
+        rule: &Rule,
+        buffers: &mut Buffers,
+        workers: &dyn Workers,
+    ) {
+        update(weights, gradient, &[], rule, &mut buffers.blocks, workers);
+    }
+}
+
+/// Applies the gradient `inputs^T directions`, with `label_rows` added to its first rows.
 pub(crate) fn update(
-    parameter: &mut Parameter,
-    gradient: &Gradient<'_>,
+    weights: &mut Parameter,
+    gradient: Gradient<'_>,
+    label_rows: &[f32],
     rule: &Rule,
-    blocks: &mut Vec<Vec<f32>>,
+    blocks: &mut Blocks,
     workers: &dyn Workers,
 ) {
-    let (rows, columns) = parameter.value.dim();
-    let parts = parameter.parts(rule, share(rows, EDGE, workers));
-    let size = BLOCK.min(rows) * columns;
-    blocks.resize_with(blocks.len().max(parts.len()), Vec::new);
-    for block in blocks.iter_mut().filter(|block| block.len() < size) {
-        block.resize(size, 0.0);
-    }
-    each(workers, parts.into_iter().zip(blocks), &|(part, block): (Part<'_>, &mut Vec<f32>)| {
-        update_part(part, gradient, rule, &mut block[..size], workers);
-    });
-}
-
-fn update_part(
-    part: Part<'_>,
-    gradient: &Gradient<'_>,
-    rule: &Rule,
-    block: &mut [f32],
-    workers: &dyn Workers,
-) {
-    let labels = gradient.extra.nrows();
-    let columns = part.columns;
-    for part in part.split(block.len() / columns) {
-        let from = part.first_row;
-        let to = from + part.value.len() / columns;
-        let block = &mut block[..part.value.len()];
-        let mut product = ArrayViewMut2::from_shape((to - from, columns), &mut *block)
-            .expect("a block has whole rows");
-        let inputs = matrix::columns(&gradient.inputs, from..to);
-        workers.mark(Mark::Phase(Phase::Gradient));
-        multiply(inputs.t(), gradient.directions, product.view_mut());
-        workers.mark(Mark::Phase(Phase::Optimizer));
-        if from < labels {
-            let to = to.min(labels);
-            let mut slots = matrix::rows_mut(&mut product, 0..to - from);
-            slots += &matrix::rows(&gradient.extra, from..to);
+    let (rows, columns) = weights.value.dim();
+    let parts = rule.parts(weights, share(rows, EDGE, workers));
+    let blocks = blocks.reserve(parts.len(), BLOCK.min(rows) * columns);
+    each(workers, parts.into_iter().zip(blocks), |(part, block)| {
+        for part in part.split(BLOCK) {
+            let from = part.first_row;
+            let block = &mut block[..part.value.len()];
+            let inputs = matrix::columns(&gradient.inputs, from..from + block.len() / columns);
+            workers.mark(Mark::Phase(Phase::Gradient));
+            multiply(inputs.t(), gradient.directions, matrix_mut(block, columns));
+            workers.mark(Mark::Phase(Phase::Optimizer));
+            let label_rows = label_rows.get(from * columns..).unwrap_or_default();
+            block.iter_mut().zip(label_rows).for_each(|(sum, x)| *sum += x);
+            rule.apply(part, block);
         }
-        rule.apply(part, block);
-    }
+    });
+    rule.finish(weights, workers);
 }

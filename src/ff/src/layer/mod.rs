@@ -1,10 +1,84 @@
-//! What a layer does with a map: filters, pooling, and the averages that its head reads.
-//!
-//! Rule: channels of a place lie side by side, and so do the places of a sample; nothing here looks
-//! at two samples at once, except for the sum that is a gradient.
+//! Layer types. Each implements [`Kind`] in its own file and is registered here.
 
 pub(crate) mod averages;
 pub(crate) mod convolution;
 pub(crate) mod dense;
+mod kind;
 mod patches;
 mod pooling;
+
+use self::convolution::Convolution;
+use self::dense::Dense;
+pub(crate) use self::kind::{Gradient, Kind};
+use crate::map::{Layout, Map};
+
+/// A layer above the input.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Layer {
+    /// A fully connected layer with this many units.
+    Dense(usize),
+    /// A 3 x 3 convolution with zero padding.
+    Convolution {
+        /// Number of filters.
+        channels: usize,
+        /// Whether 2 x 2 max pooling follows.
+        pools: bool,
+    },
+}
+
+impl Layer {
+    /// Parses an entry of `--layers` other than a plain width.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (channels, suffix) = text.split_at(text.find(char::is_alphabetic)?);
+        let channels = channels.parse().ok()?;
+        match suffix {
+            "c3" => Some(Self::Convolution { channels, pools: false }),
+            "c3p2" => Some(Self::Convolution { channels, pools: true }),
+            _ => None,
+        }
+    }
+
+    /// The layer's entry in `--layers`.
+    pub(crate) fn notation(self) -> String {
+        match self {
+            Self::Dense(units) => units.to_string(),
+            Self::Convolution { channels, pools: false } => format!("{channels}c3"),
+            Self::Convolution { channels, pools: true } => format!("{channels}c3p2"),
+        }
+    }
+
+    /// All other types need a map as input, the softmax objective and batch normalisation.
+    pub(crate) fn is_dense(self) -> bool {
+        matches!(self, Self::Dense(_))
+    }
+
+    /// The whole layer, applied to an input.
+    pub(crate) fn on(self, input: Map) -> Operator {
+        Operator { layer: self, input: Layout::of(input), shards: 1 }
+    }
+}
+
+/// One of the `shards` equal parts of a layer, applied to an input.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Operator {
+    pub(crate) layer: Layer,
+    pub(crate) input: Layout,
+    pub(crate) shards: usize,
+}
+
+impl Operator {
+    /// Calls `f` with the layer's implementation, which lives on the stack.
+    pub(crate) fn with<T>(self, f: impl FnOnce(&dyn Kind) -> T) -> T {
+        let Self { layer, input, shards } = self;
+        match layer {
+            Layer::Dense(units) => f(&Dense { input, units: units / shards }),
+            Layer::Convolution { channels, pools } => {
+                f(&Convolution::new(input, channels / shards, pools))
+            }
+        }
+    }
+
+    pub(crate) fn output(self) -> Map {
+        self.with(|kind| kind.output())
+    }
+}

@@ -1,11 +1,14 @@
-//! Patches: the values that a filter reads at each place, as rows of a matrix.
+//! Patches: the values that a filter reads at each position, as rows of a matrix.
 //!
 //! Rule: a column is a value of the filter, in the order of the layout that the map has in memory:
 //! group by group, then row by row of the filter. So a row of the filter is one piece of memory.
 
 use std::ops::Range;
 
-use crate::spec::{FILTER_SIDE, Layout};
+use crate::map::Layout;
+
+/// Height and width of a filter.
+pub(super) const FILTER_SIDE: usize = 3;
 
 /// Some columns of one row of a filter, in one group.
 struct Piece {
@@ -25,7 +28,7 @@ fn pieces(layout: Layout, columns: &Range<usize>) -> Vec<Piece> {
     let piece = |at: usize| {
         let start = columns.start.max(at * width);
         let end = columns.end.min((at + 1) * width);
-        let group = (at / FILTER_SIDE) * layout.map.places() * layout.channels();
+        let group = (at / FILTER_SIDE) * layout.map.positions() * layout.channels();
         let len = end.saturating_sub(start);
         Piece { group, row: at % FILTER_SIDE, start: start.saturating_sub(at * width), len }
     };
@@ -33,18 +36,18 @@ fn pieces(layout: Layout, columns: &Range<usize>) -> Vec<Piece> {
     all.map(piece).filter(|piece| piece.len > 0).collect()
 }
 
-/// Writes `columns` of a sample's patches: places x columns, row-major. Outside of the map there are
+/// Writes `columns` of a sample's patches: positions x columns, row-major. Outside of the map there are
 /// zeros.
 pub(super) fn gather(layout: Layout, sample: &[f32], columns: &Range<usize>, patches: &mut [f32]) {
     let (channels, height) = (layout.channels(), layout.map.height);
     let (row, pieces) = (layout.map.width * channels, pieces(layout, columns));
     let patches = patches.chunks_exact_mut(columns.len());
-    for (place, mut patch) in (0..layout.map.places()).zip(patches) {
-        let (y, x) = (place / layout.map.width, place % layout.map.width);
+    for (position, mut patch) in (0..layout.map.positions()).zip(patches) {
+        let (y, x) = (position / layout.map.width, position % layout.map.width);
         for piece in &pieces {
             let (to, rest) = patch.split_at_mut(piece.len);
             patch = rest;
-            // Of the row of the map, padded by one place.
+            // Of the row of the map, padded by one position.
             let (above, from) = (y + piece.row, x * channels + piece.start);
             if above == 0 || above > height {
                 to.fill(0.0);
@@ -56,14 +59,14 @@ pub(super) fn gather(layout: Layout, sample: &[f32], columns: &Range<usize>, pat
     }
 }
 
-/// Copies values from a place on in a row that has `padding` zeros before and after.
+/// Copies values from a position on in a row that has `padding` zeros before and after.
 fn copy_padded(row: &[f32], from: usize, padding: usize, to: &mut [f32]) {
     let end = from + to.len();
     if from >= padding && end <= padding + row.len() {
         let values = &row[from - padding..end - padding];
         match (values.first_chunk::<FILTER_SIDE>(), to.first_chunk_mut::<FILTER_SIDE>()) {
             // The row of a filter for one plane of an image: too short for a call.
-            (Some(values), Some(short)) if to_is_short(end - from) => *short = *values,
+            (Some(values), Some(short)) if end - from == FILTER_SIDE => *short = *values,
             _ => to.copy_from_slice(values),
         }
         return;
@@ -73,14 +76,10 @@ fn copy_padded(row: &[f32], from: usize, padding: usize, to: &mut [f32]) {
     }
 }
 
-fn to_is_short(len: usize) -> bool {
-    len == FILTER_SIDE
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::Map;
+    use crate::map::Map;
 
     #[test]
     fn every_column_is_what_a_filter_reads() {
@@ -88,29 +87,31 @@ mod tests {
             let map = Map { channels: 6, height: 4, width: 5 };
             let layout = Layout { map, groups };
             let filter = Layout { map: Map { height: 3, width: 3, ..map }, groups };
-            // A value tells its channel and place.
+            // A value tells its channel and position.
             let value =
                 |channel: usize, y: usize, x: usize| (100 * channel + 10 * y + x + 1) as f32;
             let mut sample = vec![0.0; map.values()];
             for at in 0..map.values() {
-                let (channel, place) = (at / 20, at % 20);
-                sample[layout.position(at)] = value(channel, place / 5, place % 5);
+                let (channel, position) = (at / 20, at % 20);
+                sample[layout.offset(at)] = value(channel, position / 5, position % 5);
             }
             for columns in [0..54, 0..16, 16..32, 50..54] {
                 let mut patches = vec![-1.0; 20 * columns.len()];
                 gather(layout, &sample, &columns, &mut patches);
-                for (place, tap) in (0..20).flat_map(|place| (0..54).map(move |tap| (place, tap))) {
-                    let Some(column) = filter.position(tap).checked_sub(columns.start) else {
+                for (position, tap) in
+                    (0..20).flat_map(|position| (0..54).map(move |tap| (position, tap)))
+                {
+                    let Some(column) = filter.offset(tap).checked_sub(columns.start) else {
                         continue;
                     };
                     if column >= columns.len() {
                         continue;
                     }
                     let (channel, dy, dx) = (tap / 9, tap % 9 / 3, tap % 3);
-                    let (y, x) = (place / 5 + dy, place % 5 + dx);
+                    let (y, x) = (position / 5 + dy, position % 5 + dx);
                     let is_inside = (1..=4).contains(&y) && (1..=5).contains(&x);
                     let expected = if is_inside { value(channel, y - 1, x - 1) } else { 0.0 };
-                    assert_eq!(patches[place * columns.len() + column], expected);
+                    assert_eq!(patches[position * columns.len() + column], expected);
                 }
             }
         }

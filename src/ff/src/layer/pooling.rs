@@ -1,23 +1,24 @@
-//! Max pooling: of each 2 x 2 places of a channel the largest value stays.
+//! Max pooling: of each 2 x 2 positions of a channel the largest value stays.
 //!
 //! Rule: of equal ones it is the first, row by row. An odd last row or column is left out.
 
+use crate::map::Map;
 use crate::numerics::reductions::keep;
-use crate::spec::Map;
 
-/// The four places that become one, as offsets in places.
+/// The four positions that become one, as offsets in positions.
 fn corners(map: Map, at: usize) -> [usize; 4] {
     let pooled = map.width / 2;
     let first = 2 * (at / pooled) * map.width + 2 * (at % pooled);
     [first, first + 1, first + map.width, first + map.width + 1]
 }
 
-/// Pools the map of a sample; `picks` gets which of the four places each value came from.
+/// Pools the map of a sample; `picks` gets which of the four positions each value came from.
 pub(super) fn pool(map: Map, values: &[f32], pooled: &mut [f32], picks: &mut [u8]) {
     let channels = map.channels;
-    let places = pooled.chunks_exact_mut(channels).zip(picks.chunks_exact_mut(channels));
-    for (at, (pooled, picks)) in places.enumerate() {
-        let [a, b, c, d] = corners(map, at).map(|place| &values[place * channels..][..channels]);
+    let positions = pooled.chunks_exact_mut(channels).zip(picks.chunks_exact_mut(channels));
+    for (at, (pooled, picks)) in positions.enumerate() {
+        let [a, b, c, d] =
+            corners(map, at).map(|position| &values[position * channels..][..channels]);
         for k in 0..channels {
             let (mut best, mut pick) = (a[k], 0);
             for (corner, value) in [(1, b[k]), (2, c[k]), (3, d[k])] {
@@ -28,16 +29,16 @@ pub(super) fn pool(map: Map, values: &[f32], pooled: &mut [f32], picks: &mut [u8
     }
 }
 
-/// Spreads the directions of a pooled map to the places that its values came from; all others get 0.
+/// Spreads the directions of a pooled map to the positions that its values came from; all others get 0.
 pub(super) fn unpool(map: Map, pooled: &[f32], picks: &[u8], values: &mut [f32]) {
     let channels = map.channels;
     if map.height % 2 + map.width % 2 > 0 {
         values.fill(0.0);
     }
-    let places = pooled.chunks_exact(channels).zip(picks.chunks_exact(channels));
-    for (at, (pooled, picks)) in places.enumerate() {
-        for (corner, place) in (0u8..).zip(corners(map, at)) {
-            let values = &mut values[place * channels..][..channels];
+    let positions = pooled.chunks_exact(channels).zip(picks.chunks_exact(channels));
+    for (at, (pooled, picks)) in positions.enumerate() {
+        for (corner, position) in (0u8..).zip(corners(map, at)) {
+            let values = &mut values[position * channels..][..channels];
             for ((value, x), pick) in values.iter_mut().zip(pooled).zip(picks) {
                 *value = keep(*x, *pick == corner);
             }
@@ -51,7 +52,7 @@ mod tests {
 
     #[test]
     fn the_largest_stays_and_of_equals_the_first() {
-        // One channel, 3 x 5 places: the last row and the last column are left out.
+        // One channel, 3 x 5 positions: the last row and the last column are left out.
         let map = Map { channels: 1, height: 3, width: 5 };
         let values = [1., 2., 7., 7., 9., 3., 0., 7., 7., 9., 9., 9., 9., 9., 9.];
         let (mut pooled, mut picks) = ([0.0; 2], [9; 2]);

@@ -5,7 +5,6 @@
 
 use ndarray::Array2;
 
-use crate::layer::convolution::Convolution;
 use crate::numerics::matrix::{columns, rows, rows_mut};
 use crate::numerics::product::product;
 use crate::numerics::workers::Workers;
@@ -40,12 +39,12 @@ struct ShardProducts {
 /// The operands of one product of a head.
 #[derive(Debug)]
 struct HeadProduct {
-    /// Samples, or all their places, x in.
-    read: Array2<f32>,
+    /// Samples, or all their positions, x in.
+    inputs: Array2<f32>,
     /// In x out.
     weights: Array2<f32>,
     /// As many x out.
-    made: Array2<f32>,
+    outputs: Array2<f32>,
 }
 
 /// Rows 0 to `count`, `most` at a time: how many each time.
@@ -55,25 +54,23 @@ fn tiles(count: usize, most: usize) -> impl Iterator<Item = usize> {
 
 impl ShardProducts {
     fn new(spec: &NetworkSpec, shard: Shard) -> Self {
-        let [weights, ..] = spec.tensor_shapes(shard);
+        let (main, tile) = spec.operator(shard.layer).with(|it| (it.weights(), it.tile_rows()));
         let batch = spec.batch_size;
-        let contrasts = spec.objective == Objective::Goodness;
+        let is_goodness = spec.objective == Objective::Goodness;
         // The first layer multiplies an image once for all passes.
-        let (read, learned) = match (contrasts, shard.layer) {
+        let (forward, backward) = match (is_goodness, shard.layer) {
             (true, 1..) => (3 * batch, 2 * batch),
             (true, 0) | (false, _) => (batch, batch),
         };
-        let convolution = Convolution::of(spec, shard);
-        let (places, rows) = convolution.map_or((1, read), |it| it.tile_places());
+        let (weights, positions, rows) = (main.shape(), main.uses, tile.unwrap_or(forward));
         let mut stream = Key::new(spec.seed, Purpose::Data).stream();
         let mut random = |shape| Array2::from_shape_simple_fn(shape, || stream.normal());
-        let products = spec.head_products(shard).into_iter();
-        let head =
-            products.filter(|(_, shape)| shape.0 > 0).map(|(rows, (read, made))| HeadProduct {
-                read: random((batch * rows, read)),
-                weights: random((read, made)),
-                made: random((batch * rows, made)),
-            });
+        let others = spec.parameters(shard).skip(1).filter(|it| it.macs() > 0);
+        let head = others.map(|it| HeadProduct {
+            inputs: random((batch * it.uses, it.shape().0)),
+            weights: random(it.shape()),
+            outputs: random((batch * it.uses, it.columns)),
+        });
         Self {
             head: head.collect(),
             inputs: random((rows, weights.0)),
@@ -81,8 +78,8 @@ impl ShardProducts {
             weights: random(weights),
             outputs: random((rows, weights.1)),
             gradient: random(weights),
-            count: [read * places, learned * places],
-            through_head: !contrasts,
+            count: [forward * positions, backward * positions],
+            through_head: !is_goodness,
         }
     }
 
@@ -92,12 +89,12 @@ impl ShardProducts {
             let outputs = rows_mut(outputs, 0..count);
             product(rows(inputs, 0..count), weights.view(), outputs, workers);
         }
-        for HeadProduct { read, weights, made } in head {
-            product(read.view(), weights.view(), made.view_mut(), workers);
+        for HeadProduct { inputs, weights, outputs } in head {
+            product(inputs.view(), weights.view(), outputs.view_mut(), workers);
             if self.through_head {
-                product(made.view(), weights.t(), read.view_mut(), workers);
+                product(outputs.view(), weights.t(), inputs.view_mut(), workers);
             }
-            product(read.t(), made.view(), weights.view_mut(), workers);
+            product(inputs.t(), outputs.view(), weights.view_mut(), workers);
             // Keeps the numbers from growing from run to run.
             weights.fill(1.0);
         }
@@ -110,7 +107,7 @@ impl ShardProducts {
     fn macs(&self) -> u64 {
         let products = self.weights.len() * self.count.iter().sum::<usize>();
         let passes = 2 + usize::from(self.through_head);
-        let head = self.head.iter().map(|it| passes * it.weights.len() * it.made.nrows());
+        let head = self.head.iter().map(|it| passes * it.weights.len() * it.outputs.nrows());
         (products + head.sum::<usize>()) as u64
     }
 }

@@ -1,6 +1,6 @@
 //! What a network says of images it has not seen: a score for each class, from each classifier.
 //!
-//! Rule: weights are read only and nothing is rounded. A group of images goes up the stack
+//! Rule: weights are read only and zeros is rounded. A group of images goes up the stack
 //! layer by layer, in blocks, the neutral pass and every label hypothesis of a block as one matrix,
 //! so memory stays bounded, also where only one layer is in memory at a time. Between two
 //! blocks, training may take the machine.
@@ -12,11 +12,11 @@ use crate::numerics::Buffers;
 use crate::numerics::matrix::{argmax_rows, flat, flat_mut, rows};
 use crate::numerics::product::times;
 use crate::numerics::workers::Workers;
-use crate::samples::augment::{Frame, view_of};
-use crate::shard::ShardState;
+use crate::samples::augment::view_of;
 use crate::shard::activations::{Activations, concat_in};
 use crate::shard::first_layer::{Labels, Scales, prepare};
-use crate::spec::{Map, NetworkSpec, Objective, Shard};
+use crate::shard::{Context, ShardState};
+use crate::spec::{NetworkSpec, Objective, Shard};
 
 /// Passes that go through a product together, if one image has no more: as many as training has.
 const BLOCK: usize = 192;
@@ -66,7 +66,7 @@ impl Answers {
 struct Block {
     images: usize,
     /// The layer below.
-    below: Below,
+    below: Input,
     /// Goodness so far of each row.
     goodness: Vec<f32>,
     /// N x classes for each layer so far: accumulated, or its own with the softmax objective.
@@ -74,7 +74,7 @@ struct Block {
 }
 
 /// One layer's input on the way up: images, or the layer below.
-enum Below {
+enum Input {
     Images(Array2<f32>, Scales),
     Layer(Activations),
 }
@@ -105,7 +105,7 @@ pub fn answer<L: Layers>(
     let add = |to: &mut Array2<f32>, more: &Array2<f32>| {
         to.append(Axis(0), more.view()).expect("both have a column for each class");
     };
-    rise(layers, pixels, hypotheses, workers, |spec, block| {
+    forward(layers, pixels, hypotheses, workers, |spec, block| {
         add(&mut all.softmax, &block.logits(spec));
         add(&mut all.goodness, &block.hypotheses());
         all.layers.iter_mut().zip(&block.layers).for_each(|(to, more)| add(to, more));
@@ -114,7 +114,7 @@ pub fn answer<L: Layers>(
 }
 
 /// Takes images up the stack, group by group; `done` gets each block, in order.
-fn rise<L: Layers>(
+fn forward<L: Layers>(
     layers: &mut L,
     pixels: &Array2<f32>,
     hypotheses: usize,
@@ -127,10 +127,9 @@ fn rise<L: Layers>(
         let mut block = Array2::zeros((end - start, pixels.ncols()));
         block.assign(&rows(pixels, start..end));
         if spec.views > 1 {
-            let Map { channels, height, width } = spec.layers.map(0);
-            let frame = Frame { channels, height, width };
+            let shape = spec.layers.map(0);
             let others: Vec<_> =
-                (1..usize::from(spec.views)).map(|view| view_of(frame, &block, view)).collect();
+                (1..usize::from(spec.views)).map(|view| view_of(shape, &block, view)).collect();
             for other in others {
                 block.append(Axis(0), other.view()).expect("both are as wide");
             }
@@ -146,11 +145,11 @@ fn rise<L: Layers>(
             let shards = layers.layer(layer)?;
             for block in &mut blocks {
                 workers.turn();
-                block.rise(&spec, layer, &shards, &mut buffers, workers);
+                block.forward(&spec, layer, &shards, &mut buffers, workers);
             }
         }
         for block in &mut blocks {
-            block.join_views(usize::from(spec.views));
+            block.average_views(usize::from(spec.views));
             done(&spec, block);
         }
     }
@@ -163,11 +162,11 @@ impl Block {
         let below = match spec.objective {
             Objective::Goodness => {
                 let scales = Scales::new(spec, &pixels);
-                Below::Images(pixels, scales)
+                Input::Images(pixels, scales)
             }
             Objective::Softmax => {
                 let logits = Array2::zeros((images, spec.classes));
-                Below::Layer(Activations { states: pixels, logits })
+                Input::Layer(Activations { states: pixels, logits })
             }
         };
         let goodness = vec![0.0; images * (hypotheses + 1)];
@@ -175,7 +174,7 @@ impl Block {
     }
 
     /// Through one layer.
-    fn rise(
+    fn forward(
         &mut self,
         spec: &NetworkSpec,
         layer: usize,
@@ -183,35 +182,34 @@ impl Block {
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) {
-        let nothing = Array2::zeros((self.images, spec.classes));
+        let zeros = Array2::zeros((self.images, spec.classes));
         let mut shards = Vec::with_capacity(shards_of.len());
         for (index, state) in shards_of.iter().enumerate() {
-            let shard = Shard { layer, index };
-            self.pre_activations(spec, shard, state, buffers, workers);
-            let states = state.answer(spec, buffers, workers);
+            let cx = &mut Context { spec, shard: Shard { layer, index }, buffers, workers };
+            self.pre_activations(cx, state);
+            let states = state.infer(cx);
             if spec.objective == Objective::Goodness && spec.counts(layer) {
-                self.goodness.iter_mut().zip(&buffers.goodness).for_each(|(total, g)| *total += g);
+                self.goodness.iter_mut().zip(&cx.buffers.goodness).for_each(|(sum, g)| *sum += g);
             }
             let below = match (&self.below, spec.objective) {
-                (Below::Layer(below), Objective::Goodness) if spec.counts(layer - 1) => {
+                (Input::Layer(below), Objective::Goodness) if spec.counts(layer - 1) => {
                     &below.logits
                 }
-                _ => &nothing,
+                _ => &zeros,
             };
-            let pass = state.head_pass(spec, shard, &states, true, buffers, workers);
-            let read = pass.read();
-            let logits = state.logits(rows(&read, 0..self.images), below, workers);
+            let pass = state.head_pass(cx, &states, true);
+            let logits = state.logits(cx, rows(&pass.features(), 0..self.images), below);
             shards.push(Activations { states, logits });
         }
         let layer = concat_in(shards, buffers);
         self.layers.push(layer.logits.clone());
-        if let Below::Layer(old) = std::mem::replace(&mut self.below, Below::Layer(layer)) {
+        if let Input::Layer(old) = std::mem::replace(&mut self.below, Input::Layer(layer)) {
             buffers.give(old.states);
         }
     }
 
     /// Takes the mean logits of the views of an image, which lie one view after the other.
-    fn join_views(&mut self, views: usize) {
+    fn average_views(&mut self, views: usize) {
         if views > 1 {
             self.images /= views;
             // Labels are never tried where there are several views: each image has its neutral pass alone.
@@ -227,24 +225,17 @@ impl Block {
     }
 
     /// Into `buffers.h`.
-    fn pre_activations(
-        &self,
-        spec: &NetworkSpec,
-        shard: Shard,
-        state: &ShardState,
-        buffers: &mut Buffers,
-        workers: &dyn Workers,
-    ) {
+    fn pre_activations(&self, cx: &mut Context<'_>, state: &ShardState) {
         let (pixels, scales) = match &self.below {
-            Below::Layer(below) => return state.read(spec, shard, &below.states, buffers, workers),
-            Below::Images(pixels, scales) => (pixels, scales),
+            Input::Layer(below) => return state.multiply(cx, &below.states),
+            Input::Images(pixels, scales) => (pixels, scales),
         };
         let weights = &state.weights.value;
-        let shared = times(pixels.view(), weights.view(), workers);
+        let shared = times(pixels.view(), weights.view(), cx.workers);
         let label = |pass: usize, _: usize| pass.checked_sub(1).map(|label| label as u8);
-        let labels = Labels::new(spec, weights);
-        buffers.fit(self.goodness.len(), weights.ncols());
-        labels.spread(flat(&shared), scales, flat_mut(&mut buffers.h), &label, workers);
+        let labels = Labels::new(cx.spec, weights);
+        cx.buffers.fit(self.goodness.len(), weights.ncols());
+        labels.spread(flat(&shared), scales, flat_mut(&mut cx.buffers.h), &label, cx.workers);
     }
 
     /// N x classes: all layers that count together, once the block is at the top.
@@ -252,9 +243,9 @@ impl Block {
         match spec.objective {
             Objective::Goodness => self.layers[spec.depth() - 1].clone(),
             Objective::Softmax => {
-                let nothing = Array2::zeros((self.images, spec.classes));
+                let zeros = Array2::zeros((self.images, spec.classes));
                 let counted = self.layers.iter().enumerate().filter(|(at, _)| spec.counts(*at));
-                counted.fold(nothing, |sum, (_, own)| sum + own)
+                counted.fold(zeros, |sum, (_, own)| sum + own)
             }
         }
     }

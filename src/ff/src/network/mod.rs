@@ -5,24 +5,25 @@
 
 mod answers;
 mod evaluate;
-mod kinds;
+mod hash;
 mod layers;
 mod tensors;
 
 pub use answers::{Answers, answer};
 pub use evaluate::{Evaluation, evaluate};
+pub use hash::{hash_layers, model_hash};
 pub use layers::Layers;
-pub use tensors::{Tensor, TensorView, hash_layers, model_hash};
+pub use tensors::{Tensor, TensorView};
 
 use ndarray::Array2;
 
 use crate::encoding::round;
+use crate::limits::SpecError;
 use crate::numerics::Buffers;
 use crate::numerics::workers::{Mark, Phase, Workers};
 use crate::shard::activations::{Activations, concat_in};
 use crate::shard::first_layer::FirstInput;
 use crate::shard::{ShardState, StepReport};
-use crate::spec::SpecError;
 use crate::spec::{NetworkSpec, Shard};
 
 /// The shards of a network, with memory for their steps.

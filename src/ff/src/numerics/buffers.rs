@@ -19,12 +19,23 @@ pub struct Buffers {
     pub(crate) slots: Array2<f32>,
     /// One for each row of `h`.
     pub(crate) goodness: Vec<f32>,
-    /// One for each worker: a piece of a gradient, or patches of a map.
-    pub(crate) blocks: Vec<Vec<f32>>,
+    pub(crate) blocks: Blocks,
     /// Pooled maps only, one for each value of `h`: which of the pooled places it came from.
     pub(crate) picks: Vec<u8>,
     spare: Vec<Array2<f32>>,
-    head: Option<Box<Self>>,
+}
+
+/// Scratch memory for each thread: part of a gradient, or patches of a map.
+#[derive(Debug, Default)]
+pub(crate) struct Blocks(Vec<Vec<f32>>);
+
+impl Blocks {
+    /// `count` blocks of at least `size` values.
+    pub(crate) fn reserve(&mut self, count: usize, size: usize) -> &mut [Vec<f32>] {
+        self.0.resize_with(self.0.len().max(count), Vec::new);
+        self.0.iter_mut().filter(|block| block.len() < size).for_each(|it| it.resize(size, 0.0));
+        &mut self.0[..count]
+    }
 }
 
 /// Not part of what a network is: equal to any other.
@@ -59,11 +70,6 @@ impl Buffers {
             self.spare.remove(0);
         }
         self.spare.push(matrix);
-    }
-
-    /// Memory for the head of a shard, which works while the shard's own is in use.
-    pub(crate) fn of_head(&mut self) -> &mut Self {
-        self.head.get_or_insert_default()
     }
 
     /// Makes room for the passes of a shard.

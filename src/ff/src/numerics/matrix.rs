@@ -12,7 +12,7 @@ use super::reductions;
 ///
 /// # Panics
 /// If the matrix is not in row-major order.
-pub(crate) fn flat(matrix: &Array2<f32>) -> &[f32] {
+pub(crate) fn flat(matrix: &ArrayRef2<f32>) -> &[f32] {
     matrix.as_slice().expect("matrices here are row-major")
 }
 
@@ -21,7 +21,16 @@ pub(crate) fn flat_mut(matrix: &mut Array2<f32>) -> &mut [f32] {
     matrix.as_slice_mut().expect("matrices here are row-major")
 }
 
-/// Some rows.
+/// Whole rows of `columns` values as a matrix.
+pub(crate) fn matrix(values: &[f32], columns: usize) -> ArrayView2<'_, f32> {
+    ArrayView2::from_shape((values.len() / columns, columns), values).expect("rows are whole")
+}
+
+/// As [`matrix`], to write to.
+pub(crate) fn matrix_mut(values: &mut [f32], columns: usize) -> ArrayViewMut2<'_, f32> {
+    ArrayViewMut2::from_shape((values.len() / columns, columns), values).expect("rows are whole")
+}
+
 pub(crate) fn rows(matrix: &ArrayRef2<f32>, range: Range<usize>) -> ArrayView2<'_, f32> {
     matrix.slice_axis(Axis(0), Slice::from(range))
 }

@@ -10,5 +10,6 @@ pub(crate) mod product;
 pub(crate) mod reductions;
 pub(crate) mod workers;
 
+pub(crate) use buffers::Blocks;
 pub use buffers::Buffers;
 pub use workers::{Inline, Mark, Phase, Task, Workers};

@@ -91,10 +91,10 @@ impl WithSimd for Product<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(mut self, simd: S) {
         let columns = self.c.first().map_or(0, |row| row.len().next_multiple_of(S::F32_LANES));
-        let mut room = vec![0.0; self.inner.min(DEPTH) * columns.min(COLUMNS) + LINE];
+        let mut buffer = vec![0.0; self.inner.min(DEPTH) * columns.min(COLUMNS) + LINE];
         // A register that lies in two lines of the cache takes two reads.
-        let aligned = room.as_ptr().align_offset(size_of::<f32>() * LINE).min(LINE);
-        let panel = &mut room[aligned..];
+        let aligned = buffer.as_ptr().align_offset(size_of::<f32>() * LINE).min(LINE);
+        let panel = &mut buffer[aligned..];
         let mut packed = Vec::new();
         for first in (0..self.inner).step_by(DEPTH) {
             let inner = first..self.inner.min(first + DEPTH);
@@ -107,7 +107,7 @@ impl WithSimd for Product<'_> {
                         Left::Packed(&packed)
                     }
                 };
-                block_product(simd, a, (&self.b, &mut *panel), (c, add), &inner);
+                block_product(simd, a, &self.b, panel, c, add, &inner);
             }
         }
     }
@@ -156,8 +156,10 @@ fn pack_columns(b: &Factor<'_>, inner: &Range<usize>, columns: &Range<usize>, pa
 fn block_product<S: Simd>(
     simd: S,
     a: Left<'_>,
-    (b, panel): (&Factor<'_>, &mut [f32]),
-    (c, add): (&mut [&mut [f32]], bool),
+    b: &Factor<'_>,
+    panel: &mut [f32],
+    c: &mut [&mut [f32]],
+    add: bool,
     inner: &Range<usize>,
 ) {
     let widest = S::F32_LANES * if S::REGISTER_COUNT < 32 { 2 } else { 4 };

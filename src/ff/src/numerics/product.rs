@@ -19,7 +19,7 @@ pub(crate) fn product(
 ) {
     let columns = share(c.ncols(), EDGE, workers);
     let parts = c.axis_chunks_iter_mut(Axis(1), columns).zip(b.axis_chunks_iter(Axis(1), columns));
-    each(workers, parts, &|(c, b): (ArrayViewMut2<'_, f32>, ArrayView2<'_, f32>)| {
+    each(workers, parts, |(c, b)| {
         multiply(a, b, c);
     });
 }

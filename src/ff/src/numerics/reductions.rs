@@ -39,20 +39,11 @@ pub(crate) fn sum(row: &[f32]) -> f32 {
 
 /// The sum of the squares of a row.
 pub(crate) fn sum_squares(row: &[f32]) -> f32 {
-    let mut lanes = [0.0; LANES];
-    let chunks = row.chunks_exact(LANES);
-    for (lane, x) in lanes.iter_mut().zip(chunks.remainder()) {
-        *lane += x * x;
-    }
-    for chunk in chunks {
-        for k in 0..LANES {
-            lanes[k] += chunk[k] * chunk[k];
-        }
-    }
-    reduce(lanes)
+    dot(row, row)
 }
 
 /// The sum of the products of two rows of one length.
+#[inline]
 pub(crate) fn dot(a: &[f32], b: &[f32]) -> f32 {
     let mut lanes = [0.0; LANES];
     let (a, b) = (a.chunks_exact(LANES), b.chunks_exact(LANES));

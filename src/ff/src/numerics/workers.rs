@@ -72,18 +72,16 @@ pub(crate) fn share(total: usize, unit: usize, workers: &dyn Workers) -> usize {
 }
 
 /// Does `work` on every part; on one worker without a box, a queue or a thread.
-pub(crate) fn each<'a, T, W>(
+pub(crate) fn each<T: Send>(
     workers: &dyn Workers,
-    parts: impl Iterator<Item = T> + 'a,
-    work: &'a W,
-) where
-    T: Send + 'a,
-    W: Fn(T) + Sync,
-{
+    parts: impl Iterator<Item = T>,
+    work: impl Fn(T) + Sync,
+) {
+    let work = &work;
     if workers.count() <= 1 {
         parts.for_each(work);
     } else {
-        workers.run(parts.map(|part| Box::new(move || work(part)) as Task<'a>).collect());
+        workers.run(parts.map(|part| Box::new(move || work(part)) as Task<'_>).collect());
     }
 }
 
@@ -98,7 +96,7 @@ mod tests {
             let mut marks = [0u32; 37];
             let size = share(marks.len(), 4, &Scoped(count));
             assert_eq!(size % 4, 0);
-            each(&Scoped(count), marks.chunks_mut(size), &|part: &mut [u32]| {
+            each(&Scoped(count), marks.chunks_mut(size), |part| {
                 part.iter_mut().for_each(|mark| *mark += 1);
             });
             assert!(marks.iter().all(|&mark| mark == 1));

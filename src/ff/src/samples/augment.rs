@@ -6,31 +6,22 @@
 
 use ndarray::Array2;
 
+use crate::limits::MAX_VIEWS;
+use crate::map::Map;
 use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::reductions::sum;
 use crate::rng::{Key, Purpose, Stream};
 use crate::spec::NetworkSpec;
 
-/// The layout of the pixels of an image: plane after plane, each row by row from the top left.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Frame {
-    /// Planes: 1 for grey, 3 for colour.
-    pub channels: usize,
-    /// Rows of a plane.
-    pub height: usize,
-    /// Pixels of a row.
-    pub width: usize,
-}
-
 /// A shift and a mirroring of one image.
-struct Change {
+struct Transform {
     /// Pixels to the right and down.
     shift: (isize, isize),
     /// Left becomes right, before the shift.
     flip: bool,
 }
 
-impl Change {
+impl Transform {
     /// Each shift from -n to n and both directions alike; a sample's own draws in this order.
     fn draw(spec: &NetworkSpec, stream: &mut Stream, sample: u32) -> Self {
         stream.at(u64::from(sample));
@@ -41,14 +32,15 @@ impl Change {
 
     /// The changed `from`. Where nothing came from there are zeros, or with `reflects` the image's own
     /// reflection, its edge not repeated.
-    fn apply(&self, frame: Frame, reflects: bool, from: &[f32], to: &mut [f32]) {
-        let (width, plane) = (frame.width, frame.width * frame.height);
-        let origins = |by, size| (0..size).map(move |place| origin(place, by, size, reflects));
+    fn apply(&self, shape: Map, reflects: bool, from: &[f32], to: &mut [f32]) {
+        let (width, plane) = (shape.width, shape.width * shape.height);
+        let origins =
+            |by, size| (0..size).map(move |position| origin(position, by, size, reflects));
         let columns: Vec<Option<usize>> = origins(self.shift.0, width)
             .map(|x| x.map(|x| if self.flip { width - 1 - x } else { x }))
             .collect();
         for (from, to) in from.chunks_exact(plane).zip(to.chunks_exact_mut(plane)) {
-            for (y, row) in origins(self.shift.1, frame.height).zip(to.chunks_exact_mut(width)) {
+            for (y, row) in origins(self.shift.1, shape.height).zip(to.chunks_exact_mut(width)) {
                 let Some(y) = y else {
                     row.fill(0.0);
                     continue;
@@ -61,40 +53,37 @@ impl Change {
     }
 }
 
-/// Leaves out a square of an image: a pixel of it, drawn evenly, is the middle, and each plane's mean
-/// takes its place, so that the image's brightness and colour stay.
-fn cut_out(frame: Frame, side: usize, stream: &mut Stream, image: &mut [f32]) {
+/// Leaves out a square of an image: a pixel of it, drawn evenly, is the centre, and each plane's mean
+/// takes its position, so that the image's brightness and colour stay.
+fn cut_out(shape: Map, side: usize, stream: &mut Stream, image: &mut [f32]) {
     let mut range = |size: usize| {
-        let middle = stream.below(size as u32) as usize;
-        (middle.saturating_sub(side / 2), (middle + side.div_ceil(2)).min(size))
+        let centre = stream.below(size as u32) as usize;
+        (centre.saturating_sub(side / 2), (centre + side.div_ceil(2)).min(size))
     };
-    let (rows, (start, end)) = (range(frame.height), range(frame.width));
-    for plane in image.chunks_exact_mut(frame.height * frame.width) {
+    let (rows, (start, end)) = (range(shape.height), range(shape.width));
+    for plane in image.chunks_exact_mut(shape.height * shape.width) {
         let mean = sum(plane) / plane.len() as f32;
-        let rows = plane.chunks_exact_mut(frame.width).take(rows.1).skip(rows.0);
+        let rows = plane.chunks_exact_mut(shape.width).take(rows.1).skip(rows.0);
         rows.for_each(|row| row[start..end].fill(mean));
     }
 }
 
 /// Shifts of the views of an image that is classified, in pixels.
-const SHIFTS: [(isize, isize); 3] = [(0, 0), (1, 1), (-1, -1)];
-
-/// Views of an image that is classified, at most: each shift, and each mirrored.
-pub(crate) const MAX_VIEWS: u8 = 2 * SHIFTS.len() as u8;
+const SHIFTS: [(isize, isize); MAX_VIEWS as usize / 2] = [(0, 0), (1, 1), (-1, -1)];
 
 /// Images (N x D, as they are) in another view, counted from 0 for themselves: every second one is the
 /// mirror image of the one before it.
-pub(crate) fn view_of(frame: Frame, images: &Array2<f32>, view: usize) -> Array2<f32> {
-    let change = Change { shift: SHIFTS[view / 2 % SHIFTS.len()], flip: view % 2 == 1 };
+pub(crate) fn view_of(shape: Map, images: &Array2<f32>, view: usize) -> Array2<f32> {
+    let change = Transform { shift: SHIFTS[view / 2 % SHIFTS.len()], flip: view % 2 == 1 };
     let (width, mut seen) = (images.ncols(), Array2::zeros(images.dim()));
     let both = flat_mut(&mut seen).chunks_exact_mut(width).zip(flat(images).chunks_exact(width));
-    both.for_each(|(to, from)| change.apply(frame, true, from, to));
+    both.for_each(|(to, from)| change.apply(shape, true, from, to));
     seen
 }
 
-/// Where a place's value comes from, if everything moves by `by`.
-fn origin(place: usize, by: isize, size: usize, reflects: bool) -> Option<usize> {
-    let from = isize::try_from(place).ok()?.checked_sub(by)?;
+/// Where a position's value comes from, if everything moves by `by`.
+fn origin(position: usize, by: isize, size: usize, reflects: bool) -> Option<usize> {
+    let from = isize::try_from(position).ok()?.checked_sub(by)?;
     let last = isize::try_from(size).ok()? - 1;
     let inside = if from < 0 { -from } else { from.min(2 * last - from) };
     let is_there = reflects || inside == from;
@@ -104,33 +93,33 @@ fn origin(place: usize, by: isize, size: usize, reflects: bool) -> Option<usize>
 /// Changes the images of samples (N x D, as they are) as the spec asks in an epoch.
 ///
 /// # Panics
-/// If the images do not fill the frame, or there are not as many as samples.
+/// If the images do not fill the shape, or there are not as many as samples.
 pub fn augment(
     spec: &NetworkSpec,
     epoch: u64,
     samples: &[u32],
-    frame: Frame,
+    shape: Map,
     pixels: &mut Array2<f32>,
 ) {
     if spec.shift == 0 && !spec.flip && spec.cutout == 0 {
         return;
     }
     let width = pixels.ncols();
-    assert_eq!((samples.len(), frame.channels * frame.height * frame.width), pixels.dim());
+    assert_eq!((samples.len(), shape.values()), pixels.dim());
     let mut stream = Key { epoch, ..Key::new(spec.seed, Purpose::Augment) }.stream();
     let mut first = Key { layer: 1, ..Key::new(spec.seed, Purpose::Augment) }.stream();
     let mut copy = vec![0.0; width];
     for (image, &sample) in flat_mut(pixels).chunks_exact_mut(width).zip(samples) {
         copy.copy_from_slice(image);
-        let mut change = Change::draw(spec, &mut stream, sample);
+        let mut change = Transform::draw(spec, &mut stream, sample);
         if spec.alternate_flip {
             // Half of the images begin mirrored.
             first.at(u64::from(sample));
             change.flip = (u64::from(first.below(2)) + epoch) % 2 == 1;
         }
-        change.apply(frame, spec.reflect, &copy, image);
+        change.apply(shape, spec.reflect, &copy, image);
         if spec.cutout > 0 {
-            cut_out(frame, spec.cutout, &mut stream, image);
+            cut_out(shape, spec.cutout, &mut stream, image);
         }
     }
 }
@@ -139,7 +128,7 @@ pub fn augment(
 mod tests {
     use super::*;
 
-    const FRAME: Frame = Frame { channels: 2, height: 2, width: 3 };
+    const SHAPE: Map = Map { channels: 2, height: 2, width: 3 };
 
     fn spec(shift: usize, flip: bool) -> NetworkSpec {
         NetworkSpec { shift, flip, seed: 0, ..NetworkSpec::hinton(vec![12, 4], 2) }
@@ -150,7 +139,7 @@ mod tests {
         let from: Vec<f32> = (1..=12u8).map(f32::from).collect();
         let apply = |shift, flip| {
             let mut to = vec![9.0; 12];
-            Change { shift, flip }.apply(FRAME, false, &from, &mut to);
+            Transform { shift, flip }.apply(SHAPE, false, &from, &mut to);
             to
         };
         assert_eq!(apply((0, 0), false), from);
@@ -161,7 +150,7 @@ mod tests {
         assert_eq!(apply((5, 0), false), [0.; 12]);
         let reflect = |shift, flip| {
             let mut to = vec![9.0; 12];
-            Change { shift, flip }.apply(FRAME, true, &from, &mut to);
+            Transform { shift, flip }.apply(SHAPE, true, &from, &mut to);
             to
         };
         assert_eq!(reflect((1, 1), false), [5., 4., 5., 2., 1., 2., 11., 10., 11., 8., 7., 8.]);
@@ -169,7 +158,7 @@ mod tests {
         assert_eq!(reflect((9, 9), false), [0.; 12], "farther than there is an image");
         let images = Array2::from_shape_vec((1, 12), from.clone()).unwrap();
         let views: Vec<_> =
-            (0..4).map(|view| flat(&view_of(FRAME, &images, view)).to_vec()).collect();
+            (0..4).map(|view| flat(&view_of(SHAPE, &images, view)).to_vec()).collect();
         let expected = [((0, 0), false), ((0, 0), true), ((1, 1), false), ((1, 1), true)];
         assert_eq!(views, expected.map(|(shift, flip)| reflect(shift, flip)));
     }
@@ -180,7 +169,7 @@ mod tests {
         let images = |samples: &[u32], epoch| {
             let value = |(row, pixel)| (samples[row] as usize * 12 + pixel) as f32 + 1.0;
             let mut pixels = Array2::from_shape_fn((samples.len(), 12), value);
-            augment(&spec, epoch, samples, FRAME, &mut pixels);
+            augment(&spec, epoch, samples, SHAPE, &mut pixels);
             pixels
         };
         let samples: Vec<u32> = (0..50).collect();
@@ -197,13 +186,13 @@ mod tests {
         let samples: Vec<u32> = (0..200).collect();
         let images = Array2::from_shape_fn((200, 12), |(_, pixel)| (pixel as f32).exp());
         let mut cut = images.clone();
-        augment(&spec, 0, &samples, FRAME, &mut cut);
+        augment(&spec, 0, &samples, SHAPE, &mut cut);
         let gone = |row: usize| {
             let pairs = cut.row(row).into_iter().zip(images.row(row)).take(6);
             pairs.map(|(a, b)| a != b).collect::<Vec<_>>()
         };
         let found: std::collections::BTreeSet<_> = (0..200).map(gone).collect();
-        // Middles in either row and in three columns; a square reaches up and left of its middle.
+        // Centres in either row and in three columns; a square reaches up and left of its centre.
         assert_eq!(found.len(), 6, "{found:?}");
         assert!(found.contains(&vec![true, true, false, true, true, false]));
     }
@@ -214,7 +203,7 @@ mod tests {
         let samples: Vec<u32> = (0..400).collect();
         let mirrored = |epoch| -> Vec<bool> {
             let mut pixels = Array2::from_shape_fn((400, 12), |(_, pixel)| pixel as f32);
-            augment(&spec, epoch, &samples, FRAME, &mut pixels);
+            augment(&spec, epoch, &samples, SHAPE, &mut pixels);
             pixels.column(0).iter().map(|first| *first > 0.0).collect()
         };
         let (even, odd) = (mirrored(0), mirrored(1));
@@ -228,7 +217,7 @@ mod tests {
         let spec = spec(2, true);
         let mut stream = Key::new(spec.seed, Purpose::Augment).stream();
         let changes = [0, 1, 2].map(|sample| {
-            let change = Change::draw(&spec, &mut stream, sample);
+            let change = Transform::draw(&spec, &mut stream, sample);
             (change.shift, change.flip)
         });
         assert_eq!(changes, [((2, 1), false), ((1, 0), false), ((1, 1), false)]);
@@ -240,7 +229,7 @@ mod tests {
         let mut stream = Key::new(spec.seed, Purpose::Augment).stream();
         let mut counts = std::collections::BTreeMap::new();
         for sample in 0..18_000 {
-            let change = Change::draw(&spec, &mut stream, sample);
+            let change = Transform::draw(&spec, &mut stream, sample);
             *counts.entry((change.shift, change.flip)).or_insert(0) += 1;
         }
         assert_eq!(counts.len(), 18);

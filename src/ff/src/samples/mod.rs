@@ -8,7 +8,7 @@ mod feedback;
 mod negatives;
 pub(crate) mod whitening;
 
-pub use augment::{Frame, augment};
+pub use augment::augment;
 pub use feedback::FeedbackTable;
 pub use negatives::{epoch_order, negative_labels};
 pub use whitening::whitening_filters;

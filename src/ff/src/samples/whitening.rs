@@ -9,8 +9,8 @@
 
 use ndarray::Array2;
 
+use crate::map::Map;
 use crate::numerics::matrix::{flat, flat_mut};
-use crate::spec::Map;
 
 /// Values of a patch, for each plane: mean, differences across, down and crosswise, above and below zero.
 const VALUES: usize = 8;
@@ -55,38 +55,39 @@ pub fn whitening_filters(planes: usize) -> Vec<f32> {
     filters
 }
 
-/// Whitens images (N x D, plane after plane). A place has its values next to each other; beyond its edge an
+/// Whitens images (N x D, plane after plane). A position has its values next to each other; beyond its edge an
 /// image goes on as the edge.
 pub(crate) fn whiten(image: Map, pixels: &Array2<f32>) -> Array2<f32> {
-    let (places, values) = (image.places(), VALUES * image.channels);
-    let mut whitened = Array2::zeros((pixels.nrows(), values * places));
+    let (positions, values) = (image.positions(), VALUES * image.channels);
+    let mut whitened = Array2::zeros((pixels.nrows(), values * positions));
     let mut colours = vec![0.0; image.values()];
     let images = flat(pixels).chunks_exact(image.values());
-    for (planes, to) in images.zip(flat_mut(&mut whitened).chunks_exact_mut(values * places)) {
-        let each = colours.chunks_exact_mut(places).zip(&COLOURS).zip(&DEVIATIONS).enumerate();
+    for (planes, to) in images.zip(flat_mut(&mut whitened).chunks_exact_mut(values * positions)) {
+        let each = colours.chunks_exact_mut(positions).zip(&COLOURS).zip(&DEVIATIONS).enumerate();
         for (at, ((colour, weights), deviations)) in each {
             colour.fill(0.0);
             // A grey image is a coloured one of three equal planes.
-            for (plane, weight) in planes.chunks_exact(places).cycle().zip(weights) {
+            for (plane, weight) in planes.chunks_exact(positions).cycle().zip(weights) {
                 colour.iter_mut().zip(plane).for_each(|(to, pixel)| *to += weight * pixel);
             }
             let factors = deviations.map(|deviation| 0.5 / deviation);
-            let to = to.chunks_exact_mut(values).map(|place| &mut place[VALUES * at..][..VALUES]);
+            let to =
+                to.chunks_exact_mut(values).map(|position| &mut position[VALUES * at..][..VALUES]);
             compare(image, colour, factors, to);
         }
     }
     whitened
 }
 
-/// Mean and differences of the 2 x 2 pixels at each place, times their factors.
+/// Mean and differences of the 2 x 2 pixels at each position, times their factors.
 fn compare<'a>(
     Map { height, width, .. }: Map,
     colour: &[f32],
     factors: [f32; 4],
     to: impl Iterator<Item = &'a mut [f32]>,
 ) {
-    let places = (0..height).flat_map(|y| (0..width).map(move |x| (y, x)));
-    for ((y, x), to) in places.zip(to) {
+    let positions = (0..height).flat_map(|y| (0..width).map(move |x| (y, x)));
+    for ((y, x), to) in positions.zip(to) {
         let (row, below) = (y * width, (y + 1).min(height - 1) * width);
         let right = (x + 1).min(width - 1);
         let [a, b, c, d] = [row + x, row + right, below + x, below + right].map(|at| colour[at]);
@@ -103,7 +104,7 @@ fn compare<'a>(
 mod tests {
     use super::*;
 
-    /// The values of the first place: those above zero minus those below.
+    /// The values of the first position: those above zero minus those below.
     fn first(image: Map, pixels: &[f32]) -> Vec<f32> {
         let pixels = Array2::from_shape_vec((1, pixels.len()), pixels.to_vec()).unwrap();
         let found = whiten(image, &pixels);
@@ -126,7 +127,7 @@ mod tests {
         close(&first(image, &[1.0, -1.0, 1.0, -1.0]), &[0.0, 2.0 * root / 0.7, 0.0, 0.0]);
         close(&first(image, &[-1.0, -1.0, 1.0, 1.0]), &[0.0, 0.0, -2.0 * root / 0.75, 0.0]);
         close(&first(image, &[1.0, -1.0, -1.0, 1.0]), &[0.0, 0.0, 0.0, 2.0 * root / 0.3]);
-        // The last place of a row and a column has only itself.
+        // The last position of a row and a column has only itself.
         let all = whiten(image, &ndarray::array![[0.0, 0.0, 0.0, 3.0]]);
         assert_eq!(flat(&all)[24 + 1..], [0.0; 7]);
     }

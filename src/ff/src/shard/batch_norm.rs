@@ -1,27 +1,25 @@
 //! Batch normalisation: each channel's products have mean 0 and variance 1 over the mini-batch and all
-//! places (Ioffe and Szegedy 2015, algorithm 1, without the scale), then come bias and ReLU.
+//! positions (Ioffe and Szegedy 2015, algorithm 1, without the scale), then come bias and ReLU.
 //!
 //! Rule: a sum over the mini-batch is that of its samples in order, in double precision; the sum of a
-//! sample is that of its places in order. Mean and variance take a pass each.
+//! sample is that of its positions in order. Mean and variance take a pass each.
+
+use ndarray::Array2;
 
 use super::dropout::Dropout;
+use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::reductions::{keep, relu};
 use crate::numerics::workers::{Workers, each, share};
 
 /// Adds to the variance before its root is taken.
-const TINY: f64 = 1e-5;
+const EPSILON: f64 = 1e-5;
 
 /// Share of the running statistics that stays at each step.
-const MEMORY: f32 = 0.9;
-
-/// Running statistics before the first step: means 0, then variances 1.
-pub(crate) fn first_statistics(channels: usize) -> Vec<f32> {
-    [vec![0.0; channels], vec![1.0; channels]].concat()
-}
+const MOMENTUM: f32 = 0.9;
 
 /// The mean of each channel, and one over its standard deviation.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Moments {
+#[derive(Debug)]
+pub(crate) struct BatchNorm {
     means: Vec<f32>,
     scales: Vec<f32>,
     /// Means, then variances.
@@ -30,34 +28,30 @@ pub(crate) struct Moments {
     count: usize,
 }
 
-impl Moments {
+impl BatchNorm {
     /// Those of running statistics.
     pub(crate) fn of(statistics: &[f32]) -> Self {
         let (means, variances) = statistics.split_at(statistics.len() / 2);
-        let scale = |variance: &f32| (1.0 / (f64::from(*variance) + TINY).sqrt()) as f32;
+        let scale = |variance: &f32| (1.0 / (f64::from(*variance) + EPSILON).sqrt()) as f32;
         let scales = variances.iter().map(scale).collect();
         Self { means: means.to_vec(), scales, statistics: statistics.to_vec(), count: 0 }
     }
 
     /// Those of a mini-batch of `samples` maps of `channels`.
-    pub(crate) fn measure(
-        products: &[f32],
-        samples: usize,
-        channels: usize,
-        workers: &dyn Workers,
-    ) -> Self {
-        let (count, width) = (products.len() / channels, products.len() / samples.max(1));
+    pub(crate) fn measure(products: &Array2<f32>, channels: usize, workers: &dyn Workers) -> Self {
+        let (samples, width) = products.dim();
+        let (count, products) = (products.len() / channels, flat(products));
         let mean = |sum: f64| (sum / count as f64) as f32;
-        let places = |sample: usize| products[sample * width..][..width].chunks_exact(channels);
+        let positions = |sample: usize| products[sample * width..][..width].chunks_exact(channels);
         let sums = batch_sums(samples, channels, workers, &|sample, sums| {
-            for place in places(sample) {
-                sums.iter_mut().zip(place).for_each(|(sum, x)| *sum += x);
+            for position in positions(sample) {
+                sums.iter_mut().zip(position).for_each(|(sum, x)| *sum += x);
             }
         });
         let means: Vec<f32> = sums.into_iter().map(mean).collect();
         let squares = batch_sums(samples, channels, workers, &|sample, sums| {
-            for place in places(sample) {
-                for ((sum, x), mean) in sums.iter_mut().zip(place).zip(&means) {
+            for position in positions(sample) {
+                for ((sum, x), mean) in sums.iter_mut().zip(position).zip(&means) {
                     *sum += (x - mean) * (x - mean);
                 }
             }
@@ -68,9 +62,9 @@ impl Moments {
     }
 
     /// Takes them into the running statistics.
-    pub(crate) fn remember(&self, running: &mut [f32]) {
+    pub(crate) fn update_running(&self, running: &mut [f32]) {
         for (running, new) in running.iter_mut().zip(&self.statistics) {
-            *running = MEMORY * *running + (1.0 - MEMORY) * new;
+            *running = MOMENTUM * *running + (1.0 - MOMENTUM) * new;
         }
     }
 
@@ -83,22 +77,22 @@ impl Moments {
     /// channels of a sample left out.
     pub(crate) fn activate(
         &self,
-        products: &mut [f32],
+        products: &mut Array2<f32>,
         bias: &[f32],
         dropout: &Dropout,
-        outputs: &mut [f32],
-        samples: usize,
+        outputs: &mut Array2<f32>,
         workers: &dyn Workers,
     ) {
-        let width = products.len() / samples.max(1);
+        let (samples, width) = products.dim();
+        let (products, outputs) = (flat_mut(products), flat_mut(outputs));
         let rows = share(samples, 1, workers);
         let parts = products.chunks_mut(rows * width).zip(outputs.chunks_mut(rows * width));
-        each(workers, parts.enumerate(), &|(part, (products, outputs)): Outputs<'_>| {
+        each(workers, parts.enumerate(), |(part, (products, outputs))| {
             let mut mask = dropout.mask(bias.len());
             let rows_of = products.chunks_exact_mut(width).zip(outputs.chunks_exact_mut(width));
             for (row, (products, outputs)) in rows_of.enumerate() {
-                let places = products.chunks_exact_mut(bias.len());
-                for (z, y) in places.zip(outputs.chunks_exact_mut(bias.len())) {
+                let positions = products.chunks_exact_mut(bias.len());
+                for (z, y) in positions.zip(outputs.chunks_exact_mut(bias.len())) {
                     let channels = z.iter_mut().zip(y).zip(bias);
                     let moments = self.means.iter().zip(&self.scales);
                     for (((z, y), bias), (mean, scale)) in channels.zip(moments) {
@@ -114,19 +108,19 @@ impl Moments {
     /// Back through dropout, ReLU, bias and normalisation: `directions` of the outputs become those of
     /// the products, in place, and the sum of those of the bias is returned. With g the directions of
     /// the normalised products z, and means over the mini-batch: (g - mean(g) - z mean(g z)) / deviation.
-    pub(crate) fn directions(
+    pub(crate) fn backward(
         &self,
-        normalized: &[f32],
-        outputs: &[f32],
+        normalized: &Array2<f32>,
+        outputs: &Array2<f32>,
         slope: f32,
-        directions: &mut [f32],
-        samples: usize,
+        directions: &mut Array2<f32>,
         workers: &dyn Workers,
     ) -> Vec<f32> {
-        let (channels, width) = (self.means.len(), outputs.len() / samples.max(1));
+        let (channels, (samples, width)) = (self.means.len(), outputs.dim());
+        let (normalized, directions) = (flat(normalized), flat_mut(directions));
         let values = share(samples, 1, workers) * width;
-        let parts = directions.chunks_mut(values).zip(outputs.chunks(values));
-        each(workers, parts, &|(directions, outputs): (&mut [f32], &[f32])| {
+        let parts = directions.chunks_mut(values).zip(flat(outputs).chunks(values));
+        each(workers, parts, |(directions, outputs)| {
             for (d, y) in directions.iter_mut().zip(outputs) {
                 *d = keep(slope * *d, *y > 0.0);
             }
@@ -147,9 +141,9 @@ impl Moments {
         let means: Vec<[f32; 2]> =
             sums.iter().zip(along).map(|(sum, along)| [mean(sum), mean(along)]).collect();
         let parts = directions.chunks_mut(values).zip(normalized.chunks(values));
-        each(workers, parts, &|(directions, normalized): (&mut [f32], &[f32])| {
-            let places = directions.chunks_exact_mut(channels);
-            for (directions, normalized) in places.zip(normalized.chunks_exact(channels)) {
+        each(workers, parts, |(directions, normalized)| {
+            let positions = directions.chunks_exact_mut(channels);
+            for (directions, normalized) in positions.zip(normalized.chunks_exact(channels)) {
                 let channels = directions.iter_mut().zip(normalized).zip(&means).zip(&self.scales);
                 for (((d, z), [mean, along]), scale) in channels {
                     *d = (*d - mean - z * along) * scale;
@@ -160,10 +154,7 @@ impl Moments {
     }
 }
 
-/// A thread's number, its products and its outputs.
-type Outputs<'a> = (usize, (&'a mut [f32], &'a mut [f32]));
-
-/// Sums over a mini-batch: `add` adds up a sample's places.
+/// Sums over a mini-batch: `add` adds up a sample's positions.
 fn batch_sums(
     samples: usize,
     width: usize,
@@ -172,10 +163,7 @@ fn batch_sums(
 ) -> Vec<f64> {
     let mut parts = vec![0.0; samples * width];
     let rows = share(samples, 1, workers);
-    each(workers, parts.chunks_mut(rows * width).enumerate(), &|(part, sums): (
-        usize,
-        &mut [f32],
-    )| {
+    each(workers, parts.chunks_mut(rows * width).enumerate(), |(part, sums)| {
         let samples = sums.chunks_exact_mut(width).enumerate();
         samples.for_each(|(row, sums)| add(part * rows + row, sums));
     });

@@ -1,7 +1,7 @@
 //! Dropout: units left out at random, drawn again in every training pass; evaluation leaves none out.
 //!
 //! Rule: whether a unit is left out follows from the seed, the shard, the step, the pass, the
-//! sample's place in the mini-batch and the unit, so threads and owners cannot change it.
+//! sample's position in the mini-batch and the unit, so threads and owners cannot change it.
 //!
 //! It comes after the ReLU and before goodness and normalisation. What stays is scaled by
 //! 1 / sqrt(1 - p), which keeps the expected goodness, hence the threshold's meaning. The softmax
@@ -61,15 +61,15 @@ pub(crate) struct Mask {
 }
 
 impl Mask {
-    /// Leaves units of a row out and scales the others; `index` is the row's place in the batch of
+    /// Leaves units of a row out and scales the others; `index` is the row's position in the batch of
     /// all passes.
     pub(crate) fn apply(&mut self, index: usize, row: &mut [f32]) {
         if self.below == 0 {
             return;
         }
         self.stream.fill(index, self.draws.as_flattened_mut());
-        for place in row.chunks_exact_mut(self.draws.len()) {
-            for (x, draw) in place.iter_mut().zip(&self.draws) {
+        for position in row.chunks_exact_mut(self.draws.len()) {
+            for (x, draw) in position.iter_mut().zip(&self.draws) {
                 *x = if u16::from_le_bytes(*draw) < self.below { 0.0 } else { *x * self.scale };
             }
         }

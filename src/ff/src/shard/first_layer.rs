@@ -7,7 +7,7 @@
 
 use ndarray::Array2;
 
-use super::goodness::add_columns;
+use super::goodness::column_sums;
 use crate::numerics::matrix::{columns_mut, flat, flat_mut};
 use crate::numerics::reductions::{inverse_rms, sum, sum_squares};
 use crate::numerics::workers::{Workers, each, share};
@@ -99,8 +99,7 @@ pub(crate) struct Scales {
 impl<'a> Labels<'a> {
     pub(crate) fn new(spec: &NetworkSpec, weights: &'a Array2<f32>) -> Self {
         let rows = &flat(weights)[..spec.classes * weights.ncols()];
-        let mut total = vec![0.0; weights.ncols()];
-        add_columns(rows, &mut total);
+        let total = column_sums(rows, weights.ncols());
         let neutral = spec.label_strength / spec.classes as f32;
         Self { rows, total, strength: spec.label_strength, neutral }
     }
@@ -119,20 +118,18 @@ impl<'a> Labels<'a> {
 
     /// `z` = (product + factor * label row) * scale for every pass and image, pass by pass, without
     /// the bias. `label(pass, image)` says which label, None for the neutral one.
-    pub(crate) fn spread<F>(
+    pub(crate) fn spread(
         &self,
         product: &[f32],
         scales: &Scales,
         z: &mut [f32],
-        label: &F,
+        label: &(impl Fn(usize, usize) -> Option<u8> + Sync),
         workers: &dyn Workers,
-    ) where
-        F: Fn(usize, usize) -> Option<u8> + Sync,
-    {
+    ) {
         let (width, images) = (self.total.len(), scales.labelled.len());
         let rows = share(z.len() / width, 1, workers);
         let parts = z.chunks_mut(rows * width).enumerate();
-        each(workers, parts, &|(part, z): (usize, &mut [f32])| {
+        each(workers, parts, |(part, z)| {
             for (k, z) in z.chunks_exact_mut(width).enumerate() {
                 let k = part * rows + k;
                 let image = k % images;

@@ -12,7 +12,7 @@ use crate::numerics::reductions::{dot, inverse_rms, relu, sigmoid, softplus, sum
 use crate::numerics::workers::{Workers, each, share};
 
 /// Share of the running mean that stays at each step (ffnew.m).
-const PEER_MEMORY: f32 = 0.9;
+const PEER_MOMENTUM: f32 = 0.9;
 
 /// `h = relu(z + b)` in place, with some of it left out, and `goodness` = sum of h^2, per row of
 /// `z`.
@@ -25,7 +25,7 @@ pub(crate) fn activate(
 ) {
     let rows = share(goodness.len(), 1, workers);
     let parts = z.chunks_mut(rows * bias.len()).zip(goodness.chunks_mut(rows)).enumerate();
-    each(workers, parts, &|(part, (z, goodness)): (usize, (&mut [f32], &mut [f32]))| {
+    each(workers, parts, |(part, (z, goodness))| {
         let mut mask = dropout.mask(bias.len());
         for (k, (row, goodness)) in z.chunks_exact_mut(bias.len()).zip(goodness).enumerate() {
             for (x, b) in row.iter_mut().zip(bias) {
@@ -43,7 +43,7 @@ pub(crate) fn normalize(h: &[f32], goodness: &[f32], outputs: &mut [f32], worker
     let rows = share(goodness.len(), 1, workers);
     let inputs = h.chunks(rows * width).zip(goodness.chunks(rows));
     let parts = outputs.chunks_mut(rows * width).zip(inputs);
-    each(workers, parts, &|(outputs, (h, goodness)): (&mut [f32], (&[f32], &[f32]))| {
+    each(workers, parts, |(outputs, (h, goodness))| {
         let rows = h.chunks_exact(width).zip(goodness);
         for (output, (h, &goodness)) in outputs.chunks_exact_mut(width).zip(rows) {
             let scale = inverse_rms(goodness, width);
@@ -68,7 +68,7 @@ pub(crate) fn unnormalize(
     let rows = share(goodness.len(), 1, workers);
     let inputs = outputs.chunks(rows * width).zip(goodness.chunks(rows));
     let parts = directions.chunks_mut(rows * width).zip(inputs);
-    each(workers, parts, &|(directions, (outputs, goodness)): (&mut [f32], (&[f32], &[f32]))| {
+    each(workers, parts, |(directions, (outputs, goodness))| {
         let rows = outputs.chunks_exact(width).zip(goodness);
         for (row, (outputs, &goodness)) in directions.chunks_exact_mut(width).zip(rows) {
             let scale = slope * inverse_rms(goodness, width);
@@ -80,24 +80,23 @@ pub(crate) fn unnormalize(
     });
 }
 
-/// The sum of each column, row after row, added to `sums`.
-pub(crate) fn add_columns(matrix: &[f32], sums: &mut [f32]) {
-    for row in matrix.chunks_exact(sums.len()) {
-        for (sum, x) in sums.iter_mut().zip(row) {
-            *sum += x;
-        }
+/// The sum of each column, added up in row order.
+pub(crate) fn column_sums(matrix: &[f32], width: usize) -> Vec<f32> {
+    let mut sums = vec![0.0; width];
+    for row in matrix.chunks_exact(width) {
+        sums.iter_mut().zip(row).for_each(|(sum, x)| *sum += x);
     }
+    sums
 }
 
 /// Peer normalisation (ffnew.m): takes the batch mean of the positive pass, `positive` = B x width,
 /// into the running mean, and returns what is added to the direction of every positive sample:
 /// lambda (mean over units - own mean). Not gated by the ReLU, so that dead units come back.
 pub(crate) fn peer_term(running_means: &mut [f32], positive: &[f32], strength: f32) -> Vec<f32> {
-    let mut means = vec![0.0; running_means.len()];
-    add_columns(positive, &mut means);
-    let share = (1.0 - PEER_MEMORY) * (running_means.len() as f32 / positive.len() as f32);
+    let means = column_sums(positive, running_means.len());
+    let share = (1.0 - PEER_MOMENTUM) * (running_means.len() as f32 / positive.len() as f32);
     for (running, mean) in running_means.iter_mut().zip(&means) {
-        *running = PEER_MEMORY * *running + share * mean;
+        *running = PEER_MOMENTUM * *running + share * mean;
     }
     let mean = sum(running_means) / running_means.len() as f32;
     running_means.iter().map(|own| strength * (mean - own)).collect()
@@ -121,7 +120,7 @@ pub(crate) fn directions(
     let samples = good.chunks(rows).zip(bad.chunks(rows));
     let parts =
         positive.chunks_mut(rows * width).zip(negative.chunks_mut(rows * width)).zip(samples);
-    each(workers, parts, &|((positive, negative), (good, bad)): Directed<'_>| {
+    each(workers, parts, |((positive, negative), (good, bad))| {
         for (row, goodness) in positive.chunks_exact_mut(width).zip(good) {
             let factor = slope * sample_weight(threshold - goodness);
             for (x, peer) in row.iter_mut().zip(peer_term) {
@@ -146,9 +145,6 @@ fn sample_weight(x: f32) -> f32 {
     let weight = sigmoid(x);
     if weight < MIN_SAMPLE_WEIGHT { 0.0 } else { weight }
 }
-
-/// Some positive and negative samples, and their goodness.
-type Directed<'a> = ((&'a mut [f32], &'a mut [f32]), (&'a [f32], &'a [f32]));
 
 /// The mean loss of the 2B cases, -ln p and -ln (1 - p), summed in batch order.
 pub(crate) fn loss(goodness: &[f32], width: usize) -> f32 {

@@ -8,19 +8,18 @@ use std::borrow::Cow;
 
 use ndarray::{Array2, ArrayView2};
 
-use super::batch_norm::Moments;
+use super::Context;
+use super::batch_norm::BatchNorm;
 use super::dropout::Dropout;
 use super::state::ShardState;
 use crate::layer::averages::Averages;
-use crate::layer::convolution::Convolution;
-use crate::layer::dense::{Gradient, update};
-use crate::numerics::Buffers;
-use crate::numerics::matrix::{flat, flat_mut, rows};
+use crate::layer::convolution::rotated;
+use crate::layer::{Gradient, Layer, Operator, dense};
+use crate::numerics::matrix::flat_mut;
 use crate::numerics::product::times;
 use crate::numerics::reductions::argmax;
-use crate::numerics::workers::{Mark, Phase, Workers};
-use crate::optimizer::{Parameter, Rule};
-use crate::spec::{Map, NetworkSpec, Shard};
+use crate::numerics::workers::Phase;
+use crate::optimizer::{Group, Rule};
 
 /// The classification of a mini-batch.
 pub(crate) struct Outcome {
@@ -58,217 +57,156 @@ pub(crate) fn directions(logits: &mut Array2<f32>, labels: &[u8], smoothing: f32
     Outcome { loss: (loss / labels.len() as f64) as f32, correct }
 }
 
-/// A hidden layer of a head, and what it made of a mini-batch of N samples.
+/// The forward pass of a head's hidden layer. Matrices have a row per sample.
 struct Hidden {
-    /// How the map below it became what it reads.
+    operator: Operator,
+    /// The pooling that produced `inputs`.
     averages: Option<Averages>,
-    /// Where it has filters.
-    convolution: Option<Convolution>,
-    /// N x values.
-    read: Array2<f32>,
-    moments: Moments,
-    /// N x values: normalised products, then the directions of the products.
+    inputs: Array2<f32>,
+    norm: BatchNorm,
+    /// Normalised pre-activations; after the backward pass, their directions.
     products: Array2<f32>,
-    /// N x values.
     outputs: Array2<f32>,
 }
 
 impl Hidden {
-    /// Normalised over the mini-batch, or by what is remembered.
-    fn new(
-        (averages, convolution): (Option<Averages>, Option<Convolution>),
-        read: Array2<f32>,
-        weights: &Array2<f32>,
-        remembered: Option<Moments>,
-        buffers: &mut Buffers,
-        workers: &dyn Workers,
-    ) -> Self {
-        let (samples, units) = (read.nrows(), weights.ncols());
-        let mut products = match &convolution {
-            Some(it) => it.products(weights, &read, buffers.of_head(), workers),
-            None => times(read.view(), weights.view(), workers),
-        };
-        let measure = || Moments::measure(flat(&products), samples, units, workers);
-        let moments = remembered.unwrap_or_else(measure);
-        let (none, mut outputs) = (vec![0.0; units], Array2::zeros(products.dim()));
-        let (values, made) = (flat_mut(&mut products), flat_mut(&mut outputs));
-        moments.activate(values, &none, &Dropout::none(), made, samples, workers);
-        Self { averages, convolution, read, moments, products, outputs }
-    }
-
-    /// The directions of its outputs become those of its products; returns those of what it read. Its weights
-    /// have not learned from them yet.
-    fn descend(
-        &mut self,
-        mut directions: Array2<f32>,
-        weights: &Array2<f32>,
-        buffers: &mut Buffers,
-        workers: &dyn Workers,
-    ) -> Array2<f32> {
-        let (normalized, outputs) = (flat(&self.products), flat(&self.outputs));
-        let (back, samples) = (flat_mut(&mut directions), self.outputs.nrows());
-        // There is no bias that would want their sums.
-        let _ = self.moments.directions(normalized, outputs, 1.0, back, samples, workers);
-        self.products = directions;
-        match &self.convolution {
-            Some(it) => it.input_directions(weights, &self.products, buffers.of_head(), workers),
-            None => times(self.products.view(), weights.t(), workers),
+    /// The directions of the inputs, once `products` holds directions.
+    fn input_directions(&self, cx: &mut Context<'_>, weights: &Array2<f32>) -> Array2<f32> {
+        if self.operator.layer.is_dense() {
+            return times(self.products.view(), weights.t(), cx.workers);
         }
-    }
-
-    /// Its weights follow the directions that [`Hidden::descend`] left.
-    fn train(
-        self,
-        weights: &mut Parameter,
-        rule: &Rule,
-        buffers: &mut Buffers,
-        workers: &dyn Workers,
-    ) {
-        let Some(convolution) = self.convolution else {
-            let blocks = &mut buffers.blocks;
-            return learn(weights, self.read.view(), &self.products, rule, blocks, workers);
-        };
-        let buffers = buffers.of_head();
-        buffers.h = self.products;
-        convolution.update(weights, &self.read, rule, buffers, workers);
+        let mut directions = Array2::zeros(self.inputs.dim());
+        let layer = Layer::Convolution { channels: self.operator.input.map.channels, pools: false };
+        let filters = rotated(weights);
+        layer.on(self.operator.output()).with(|kind| {
+            kind.forward(&filters, &[], &self.products, &mut directions, cx.buffers, cx.workers);
+        });
+        directions
     }
 }
 
-/// What a head made of a mini-batch of N samples, up to its output.
+/// The forward pass of a head, up to its output layer.
 pub(crate) struct HeadPass<'a> {
-    /// N x values: the shard's outputs.
+    /// The shard's outputs.
     states: &'a Array2<f32>,
     hidden: Vec<Hidden>,
+    /// The pooling that produced `features`.
     averages: Option<Averages>,
-    /// N x values.
-    read: Cow<'a, Array2<f32>>,
+    features: Cow<'a, Array2<f32>>,
 }
 
 impl HeadPass<'_> {
-    /// What the head's output reads: N x values.
-    pub(crate) fn read(&self) -> ArrayView2<'_, f32> {
-        self.read.view()
+    /// The inputs of the head's output layer.
+    pub(crate) fn features(&self) -> ArrayView2<'_, f32> {
+        self.features.view()
     }
 
-    /// The directions of the shard's outputs, from the errors of the head's output (N x classes), through
-    /// weights that have not learned from them yet.
-    pub(crate) fn descend(
+    /// Backpropagates the errors (N x classes) to the shard's outputs. Call it before the head's
+    /// weights are updated.
+    pub(super) fn backward(
         &mut self,
+        cx: &mut Context<'_>,
         state: &ShardState,
         errors: &Array2<f32>,
-        buffers: &mut Buffers,
-        workers: &dyn Workers,
     ) -> Array2<f32> {
-        let mut directions = times(errors.view(), state.head.value.t(), workers);
+        let mut directions = times(errors.view(), state.head.value.t(), cx.workers);
         let mut averages = self.averages;
         for (hidden, weights) in self.hidden.iter_mut().zip(&state.hidden).rev() {
+            let Hidden { norm, products, outputs, .. } = hidden;
             if let Some(averages) = averages {
-                let mut maps = Array2::zeros(hidden.outputs.dim());
-                averages.spread(&directions, &mut maps, workers);
+                let mut maps = Array2::zeros(outputs.dim());
+                averages.backward(&directions, &mut maps, cx.workers);
                 directions = maps;
             }
-            directions = hidden.descend(directions, &weights.value, buffers, workers);
+            norm.backward(products, outputs, 1.0, &mut directions, cx.workers);
+            *products = directions;
+            directions = hidden.input_directions(cx, &weights.value);
             averages = hidden.averages;
         }
-        let mut maps = buffers.take(self.states.dim());
+        let mut maps = cx.buffers.take(self.states.dim());
         match averages {
-            Some(averages) => averages.spread(&directions, &mut maps, workers),
+            Some(averages) => averages.backward(&directions, &mut maps, cx.workers),
             None => maps.assign(&directions),
         }
         maps
     }
 }
 
-/// A parameter follows the directions (N x columns) of what it made of `read` (N x rows).
-fn learn(
-    parameter: &mut Parameter,
-    read: ArrayView2<'_, f32>,
-    directions: &Array2<f32>,
-    rule: &Rule,
-    blocks: &mut Vec<Vec<f32>>,
-    workers: &dyn Workers,
-) {
-    let extra = rows(directions, 0..0);
-    let gradient = Gradient { inputs: read, directions: directions.view(), extra };
-    update(parameter, &gradient, rule, blocks, workers);
-}
-
 impl ShardState {
-    /// What the head makes of a shard's outputs (N x values) before its own output; normalised over the
-    /// mini-batch, or as training remembers where images are classified.
+    /// Runs the head's hidden layers on the shard's outputs. Inference uses the running statistics.
     pub(crate) fn head_pass<'a>(
         &self,
-        spec: &NetworkSpec,
-        shard: Shard,
+        cx: &mut Context<'_>,
         states: &'a Array2<f32>,
-        classifies: bool,
-        buffers: &mut Buffers,
-        workers: &dyn Workers,
+        is_inference: bool,
     ) -> HeadPass<'a> {
-        workers.mark(Mark::Phase(Phase::Head));
-        let (maps, output) = spec.head_maps(shard);
-        let (mut below, mut hidden) = (spec.output(shard), Vec::<Hidden>::new());
-        for (at, map) in maps.into_iter().enumerate() {
-            let outputs = hidden.last().map_or(states, |it| &it.outputs);
-            let averages = Averages::between(below, map);
-            let read = averages.map_or_else(|| outputs.clone(), |it| it.read(outputs, workers));
-            let filters = || Convolution::of_head(map, output.channels);
-            let convolution = spec.has_head_filters(shard.layer).then(filters);
-            below = convolution.map_or(Map::flat(output.channels), |it| it.output());
-            let remembered = classifies.then(|| Moments::of(self.running()[1 + at]));
-            let (form, weights) = ((averages, convolution), &self.hidden[at].value);
-            hidden.push(Hidden::new(form, read, weights, remembered, buffers, workers));
+        cx.mark(Phase::Head);
+        let (layers, features) = cx.spec.head_layers(cx.shard);
+        let (mut map, mut hidden) = (cx.spec.output(cx.shard), Vec::<Hidden>::new());
+        for (at, operator) in layers.into_iter().flatten().enumerate() {
+            let below = hidden.last().map_or(states, |it| &it.outputs);
+            let averages = Averages::between(map, operator.input.map);
+            let inputs = averages.map_or_else(|| below.clone(), |it| it.forward(below, cx.workers));
+            map = operator.output();
+            let mut products = cx.buffers.take((states.nrows(), map.values()));
+            let weights = &self.hidden[at].value;
+            operator.with(|kind| {
+                kind.forward(weights, &[], &inputs, &mut products, cx.buffers, cx.workers);
+            });
+            let norm = if is_inference {
+                BatchNorm::of(&self.statistics[self.hidden_statistics(at)])
+            } else {
+                BatchNorm::measure(&products, map.channels, cx.workers)
+            };
+            let (no_bias, mut outputs) = (vec![0.0; map.channels], Array2::zeros(products.dim()));
+            norm.activate(&mut products, &no_bias, &Dropout::none(), &mut outputs, cx.workers);
+            hidden.push(Hidden { operator, averages, inputs, norm, products, outputs });
         }
-        let averages = Averages::between(below, output);
-        let read = match (averages, hidden.last()) {
-            (Some(it), last) => {
-                Cow::Owned(it.read(last.map_or(states, |last| &last.outputs), workers))
-            }
-            (None, Some(last)) => Cow::Owned(last.outputs.clone()),
+        let averages = Averages::between(map, features);
+        let features = match (averages, hidden.last().map(|it| &it.outputs)) {
+            (Some(it), last) => Cow::Owned(it.forward(last.unwrap_or(states), cx.workers)),
+            (None, Some(last)) => Cow::Owned(last.clone()),
             (None, None) => Cow::Borrowed(states),
         };
-        HeadPass { states, hidden, averages, read }
+        HeadPass { states, hidden, averages, features }
     }
 
-    /// The logits of the layers below plus those of this shard: N x classes.
+    /// This shard's logits plus `below`: N x classes.
     pub(crate) fn logits(
         &self,
-        read: ArrayView2<'_, f32>,
+        cx: &Context<'_>,
+        features: ArrayView2<'_, f32>,
         below: &Array2<f32>,
-        workers: &dyn Workers,
     ) -> Array2<f32> {
-        workers.mark(Mark::Phase(Phase::Head));
-        times(read, self.head.value.view(), workers) + below
+        cx.mark(Phase::Head);
+        times(features, self.head.value.view(), cx.workers) + below
     }
 
-    /// The head's output follows its errors (N x classes).
-    pub(crate) fn train_output(
+    pub(super) fn train_output(
         &mut self,
-        spec: &NetworkSpec,
-        read: ArrayView2<'_, f32>,
+        cx: &mut Context<'_>,
+        rule: &Rule,
+        features: ArrayView2<'_, f32>,
         errors: &Array2<f32>,
-        blocks: &mut Vec<Vec<f32>>,
-        workers: &dyn Workers,
     ) {
-        let rule = Rule::new(spec, self.step, errors.nrows(), spec.head_group());
-        learn(&mut self.head, read, errors, &rule, blocks, workers);
+        let gradient = Gradient { inputs: features.view(), directions: errors.view() };
+        let rule = rule.for_group(Group::Output);
+        dense::update(&mut self.head, gradient, &[], &rule, &mut cx.buffers.blocks, cx.workers);
     }
 
-    /// The hidden layers of the head follow the directions that its errors left there.
-    pub(crate) fn train_hidden(
-        &mut self,
-        spec: &NetworkSpec,
-        layer: usize,
-        pass: HeadPass<'_>,
-        buffers: &mut Buffers,
-        workers: &dyn Workers,
-    ) {
-        let rule = Rule::new(spec, self.step, pass.states.nrows(), spec.hidden_group(layer));
-        let mut running = 2 * self.bias.value.len();
-        for (hidden, weights) in pass.hidden.into_iter().zip(&mut self.hidden) {
-            hidden.moments.remember(&mut self.statistics[running..]);
-            running += 2 * weights.value.ncols();
-            hidden.train(weights, &rule, buffers, workers);
+    /// Updates the hidden layers, after [`HeadPass::backward`].
+    pub(super) fn train_hidden(&mut self, cx: &mut Context<'_>, rule: &Rule, pass: HeadPass<'_>) {
+        for (at, hidden) in pass.hidden.into_iter().enumerate() {
+            let Hidden { operator, inputs, norm, products, .. } = hidden;
+            let running = self.hidden_statistics(at);
+            norm.update_running(&mut self.statistics[running]);
+            let gradient = Gradient { inputs: inputs.view(), directions: products.view() };
+            let weights = &mut self.hidden[at];
+            operator.with(|kind| {
+                let rule = rule.for_group(kind.weights().group.in_head());
+                kind.backward(weights, &mut [], gradient, &rule, cx.buffers, cx.workers);
+            });
+            cx.buffers.give(products);
         }
     }
 }

@@ -3,16 +3,35 @@
 //! Rule: a step reads the shard, the spec, the step's input and nothing of any other shard.
 
 pub(crate) mod activations;
-pub(crate) mod batch_norm;
+mod batch_norm;
 pub(crate) mod dropout;
 mod fault;
 pub(crate) mod first_layer;
-pub(crate) mod goodness;
-pub(crate) mod head;
-mod passes;
+mod goodness;
+mod head;
+mod objectives;
 mod state;
+mod step;
 
 pub use activations::{Activations, concat};
 pub use fault::Fault;
 pub use first_layer::FirstInput;
-pub use state::{ShardState, StepReport};
+pub use objectives::StepReport;
+pub use state::ShardState;
+
+use crate::numerics::{Buffers, Mark, Phase, Workers};
+use crate::spec::{NetworkSpec, Shard};
+
+/// The shard that is being computed, and the memory and threads to use.
+pub(crate) struct Context<'a> {
+    pub(crate) spec: &'a NetworkSpec,
+    pub(crate) shard: Shard,
+    pub(crate) buffers: &'a mut Buffers,
+    pub(crate) workers: &'a dyn Workers,
+}
+
+impl Context<'_> {
+    fn mark(&self, phase: Phase) {
+        self.workers.mark(Mark::Phase(phase));
+    }
+}

@@ -9,69 +9,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// What a layer reads or outputs for a sample: values (channels) at each place of a grid. The units
-/// of a dense layer are the channels of one place.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Map {
-    /// Values at each place.
-    pub channels: usize,
-    /// Rows of places.
-    pub height: usize,
-    /// Places of a row.
-    pub width: usize,
-}
-
-impl Map {
-    /// A map of one place.
-    #[must_use]
-    pub fn flat(channels: usize) -> Self {
-        Self { channels, height: 1, width: 1 }
-    }
-
-    /// The number of places.
-    #[must_use]
-    pub fn places(self) -> usize {
-        self.height.saturating_mul(self.width)
-    }
-
-    /// The map with at most `side` rows and `side` places a row.
-    pub(crate) fn within(self, side: usize) -> Self {
-        Self { height: self.height.min(side), width: self.width.min(side), ..self }
-    }
-
-    /// The number of values.
-    #[must_use]
-    pub fn values(self) -> usize {
-        self.places().saturating_mul(self.channels)
-    }
-}
-
-/// A layer above the input.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Layer {
-    /// So many units, each of which reads all values.
-    Dense(usize),
-    /// Filters of 3 x 3 places and all channels; the map is padded by one place of zeros.
-    Convolution {
-        /// Number of filters.
-        channels: usize,
-        /// Whether only the largest value of each 2 x 2 places of a channel is kept.
-        pools: bool,
-    },
-}
-
-impl Layer {
-    /// The map that it makes of one.
-    fn output(self, input: Map) -> Map {
-        match self {
-            Self::Dense(units) => Map::flat(units),
-            Self::Convolution { channels, pools: false } => Map { channels, ..input },
-            Self::Convolution { channels, pools: true } => {
-                Map { channels, height: input.height / 2, width: input.width / 2 }
-            }
-        }
-    }
-}
+use crate::layer::Layer;
+use crate::map::Map;
 
 /// The shape of the input, and the layers above it.
 ///
@@ -107,13 +46,13 @@ impl Architecture {
     /// Whether there is a convolution.
     #[must_use]
     pub fn is_convolutional(&self) -> bool {
-        self.layers.iter().any(|layer| matches!(layer, Layer::Convolution { .. }))
+        self.layers.iter().any(|layer| !layer.is_dense())
     }
 
     /// The map after so many layers: 0 for the input.
     #[must_use]
     pub fn map(&self, layers: usize) -> Map {
-        self.layers.iter().take(layers).fold(self.input, |map, layer| layer.output(map))
+        self.layers.iter().take(layers).fold(self.input, |map, layer| layer.on(map).output())
     }
 
     /// The same layers above another input.
@@ -185,17 +124,10 @@ impl Word {
     }
 
     fn layer(&self) -> Result<Layer, ArchitectureError> {
-        let text = match self {
-            Self::Width(units) => return Ok(Layer::Dense(*units)),
-            Self::Text(text) => text,
-        };
-        let (filters, pools) = match text.strip_suffix("p2") {
-            Some(filters) => (filters, true),
-            None => (text.as_str(), false),
-        };
-        let channels = filters.strip_suffix("c3").and_then(|channels| channels.parse().ok());
-        let channels = channels.ok_or_else(|| self.error())?;
-        Ok(Layer::Convolution { channels, pools })
+        match self {
+            Self::Width(units) => Ok(Layer::Dense(*units)),
+            Self::Text(text) => Layer::parse(text).ok_or_else(|| self.error()),
+        }
     }
 }
 
@@ -226,12 +158,7 @@ impl From<Architecture> for Vec<Word> {
         } else {
             Word::Width(channels)
         };
-        let layer = |layer: &Layer| match layer {
-            Layer::Dense(units) => Word::Width(*units),
-            Layer::Convolution { channels, pools } => {
-                Word::Text(format!("{channels}c3{}", if *pools { "p2" } else { "" }))
-            }
-        };
+        let layer = |layer: &Layer| Word::of(&layer.notation());
         std::iter::once(input).chain(from.layers.iter().map(layer)).collect()
     }
 }
@@ -246,8 +173,7 @@ impl FromStr for Architecture {
 
 impl fmt::Display for Architecture {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let words: Vec<String> =
-            Vec::from(self.clone()).iter().map(|word: &Word| word.to_string()).collect();
+        let words: Vec<String> = Vec::from(self.clone()).iter().map(Word::to_string).collect();
         f.write_str(&words.join(","))
     }
 }

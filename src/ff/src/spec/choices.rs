@@ -61,19 +61,6 @@ pub enum LabelEmbedding {
     None,
 }
 
-/// The rule by which gradients change weights.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Optimizer {
-    /// Smoothed gradient (Hinton's ffnew.m): g <- 0.9 g + 0.1 gradient, w += lr (g - wd w).
-    Sgd,
-    /// Adam with decoupled weight decay (Kingma and Ba 2015; Loshchilov and Hutter 2019).
-    Adam,
-    /// Filters follow their smoothed gradient, made orthogonal: w += lr (O - wd w) (Jordan et al. 2024, "Muon").
-    /// All else learns with Adam, at the rate of the heads.
-    Muon,
-}
-
 /// The encoding of activations on their way to the next layer, and the rounding that it brings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -153,22 +140,10 @@ impl Objective {
     }
 
     /// The passes, from the first, that a shard's weights learn from.
-    pub(crate) fn cases(self) -> usize {
+    pub(crate) fn trained_passes(self) -> usize {
         match self {
             Self::Goodness => 2,
             Self::Softmax => 1,
-        }
-    }
-
-    /// The defaults for an optimiser: learning rates of layers and heads, weight decay of both.
-    pub(super) fn rates(self, optimizer: Optimizer) -> [f32; 4] {
-        match (self, optimizer) {
-            (Self::Goodness, Optimizer::Sgd) => [0.01, 0.1, 0.001, 0.003],
-            // Goodness has no filters, so the check refuses Muon.
-            (Self::Goodness, Optimizer::Adam | Optimizer::Muon) => [5e-4, 5e-4, 0.001, 0.003],
-            (Self::Softmax, Optimizer::Sgd) => [1.0, 0.1, 0.0, 0.0],
-            (Self::Softmax, Optimizer::Adam) => [0.001, 0.001, 0.1, 0.1],
-            (Self::Softmax, Optimizer::Muon) => [0.03, 0.003, 0.02, 0.02],
         }
     }
 }

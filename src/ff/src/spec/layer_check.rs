@@ -2,16 +2,14 @@
 //!
 //! Rule: as for the whole spec: by number and by name, before anything is allocated.
 
-use super::check::{MAX_BATCH_MAP, MAX_LAYERS, MAX_MAP, MAX_WIDTH, SpecError};
-use super::{Layer, Map, NetworkSpec, Norm, Objective};
+use super::{NetworkSpec, Norm, Objective};
+use crate::limits::{MAX_BATCH_MAP, MAX_LAYERS, MAX_MAP, MAX_WIDTH, SpecError};
+use crate::map::Map;
 
 impl NetworkSpec {
     /// Units or channels of the layers.
     pub(super) fn channels(&self) -> impl Iterator<Item = usize> {
-        self.layers.layers().iter().map(|layer| match layer {
-            Layer::Dense(units) => *units,
-            Layer::Convolution { channels, .. } => *channels,
-        })
+        (1..=self.depth()).map(|layers| self.layers.map(layers).channels)
     }
 
     /// Whether the layers fit together and into memory.
@@ -34,23 +32,17 @@ impl NetworkSpec {
             let values = map.values();
             values <= MAX_MAP && values.saturating_mul(self.batch_size) <= MAX_BATCH_MAP
         };
-        if !fits(self.reads(0).map) {
+        if !fits(self.input(0).map) {
             return Err(SpecError::Map);
         }
-        for (at, layer) in self.layers.layers().iter().enumerate() {
-            let below = self.layers.map(at);
-            if let Layer::Convolution { channels, pools } = *layer {
-                if below.places() <= 1 {
-                    return Err(SpecError::NoMap);
-                }
-                if pools && below.height.min(below.width) < 2 {
-                    return Err(SpecError::Pooled(below.height, below.width));
-                }
-                // One sample's products are in memory before they are pooled.
-                let made = Map { channels, ..below };
-                if !fits(self.layers.map(at + 1)) || made.values() > MAX_MAP {
-                    return Err(SpecError::Map);
-                }
+        for (at, layer) in self.layers.layers().iter().enumerate().filter(|it| !it.1.is_dense()) {
+            let operator = layer.on(self.layers.map(at));
+            if operator.input.map.positions() <= 1 {
+                return Err(SpecError::NoMap);
+            }
+            operator.with(|kind| kind.check())?;
+            if !fits(operator.output()) {
+                return Err(SpecError::Map);
             }
         }
         Ok(())

@@ -2,10 +2,13 @@
 
 use ndarray::{Array2, Axis, concatenate};
 
-use super::{Scoped, batch, images, mask, tiny_for, trained};
+use super::{
+    assert_independent_of_threads, assert_shards_match_network, batch, images, mask, tiny_for,
+    trained,
+};
 use crate::{
     Activations, Answers, Buffers, Encoding, Inline, Network, NetworkSpec, Objective, Optimizer,
-    Shard, ShardState, StepReport, concat, decode, encode, model_hash,
+    Shard, ShardState, StepReport, concat, model_hash,
 };
 
 const BATCH: usize = 16;
@@ -141,14 +144,7 @@ fn threads_change_no_bit() {
         let default = local(Optimizer::Adam, Encoding::U8, shards);
         let layers = [150, 272, 300].into();
         let spec = NetworkSpec { layers, steps: 5, dropout: 0.2, ..default };
-        let alone = trained(&spec, &Inline);
-        let (pixels, labels) = images(&spec, 99);
-        let score = alone.evaluate(&pixels, &labels, &Inline);
-        for count in [1, 2, 3] {
-            let together = trained(&spec, &Scoped(count));
-            assert_eq!(together, alone, "{shards} shards, {count} workers");
-            assert_eq!(together.evaluate(&pixels, &labels, &Scoped(count)), score);
-        }
+        assert_independent_of_threads(&spec);
     }
 }
 
@@ -156,30 +152,7 @@ fn threads_change_no_bit() {
 fn shards_that_talk_in_bytes_are_the_network() {
     for (encoding, shards) in [(Encoding::F32, 1), (Encoding::U8, 2), (Encoding::U4, 1)] {
         let spec = local(Optimizer::Sgd, encoding, shards);
-        let mut buffers = Buffers::default();
-        let mut states: Vec<ShardState> =
-            spec.shards().into_iter().map(|shard| ShardState::init(&spec, shard)).collect();
-        for step in 0..spec.steps {
-            let input = batch(&spec, step);
-            let mut lower = Vec::new();
-            for (shard, state) in spec.shards().into_iter().zip(&mut states) {
-                if shard.layer == 0 {
-                    let (out, _) = state.train_first(&spec, shard, &input, &mut buffers, &Inline);
-                    lower.push(decode(&encode(&out, &spec, shard), &spec, shard).unwrap());
-                    buffers.give(out.states);
-                } else {
-                    state.train(
-                        &spec,
-                        shard,
-                        &concat(&lower),
-                        &input.labels,
-                        &mut buffers,
-                        &Inline,
-                    );
-                }
-            }
-        }
-        assert_eq!(states, trained(&spec, &Inline).shards());
+        assert_shards_match_network(&spec);
     }
 }
 

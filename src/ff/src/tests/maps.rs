@@ -3,12 +3,14 @@
 
 use ndarray::{Array2, Array4, Axis};
 
-use super::{Scoped, batch, images, mask, tiny_for, trained};
-use crate::samples::augment::{Frame, view_of};
+use super::{
+    assert_independent_of_threads, assert_shards_match_network, batch, images, mask, tiny_for,
+    trained,
+};
+use crate::samples::augment::view_of;
 use crate::{
     Activations, Answers, Buffers, Encoding, Head, Inline, Key, Network, NetworkSpec, Norm,
-    Objective, Optimizer, Purpose, Shard, ShardState, StepReport, concat, decode, encode,
-    model_hash,
+    Objective, Optimizer, Purpose, Shard, ShardState, StepReport, concat, model_hash,
 };
 
 const BATCH: usize = 16;
@@ -78,12 +80,12 @@ fn steps(case: Case) -> Vec<Step> {
                 Some(it) => after.train(&spec, shard, it, &input.labels, &mut buffers, &Inline),
             };
             let read = below.as_ref().map_or(&input.pixels, |below| &below.states);
-            let layout = spec.reads(layer);
+            let layout = spec.input(layer);
             let (height, width) = (layout.map.height, layout.map.width);
             let shape = (BATCH, layout.map.channels, height, width);
             let value = |(sample, channel, y, x): (usize, usize, usize, usize)| {
                 let at = (channel * height + y) * width + x;
-                f64::from(read[[sample, layout.position(at)]])
+                f64::from(read[[sample, layout.offset(at)]])
             };
             let (inputs, mask) = (Array4::from_shape_fn(shape, value), mask(&spec, shard));
             outs.push(out.clone());
@@ -98,10 +100,11 @@ fn steps(case: Case) -> Vec<Step> {
 /// The products of the weights with what they read, pooled: samples x channels x rows x columns.
 fn products(state: &ShardState, step: &Step) -> Array4<f64> {
     let (spec, layer) = (&step.spec, step.shard.layer);
-    let (filter, output) = (spec.weight_rows(layer), spec.output(step.shard));
+    let (filter, output) =
+        (spec.operator(layer).with(|it| it.weights().rows), spec.output(step.shard));
     let (_, channels, height, width) = step.inputs.dim();
-    let weight = |at: usize, k: usize| f64::from(state.weights.value[[filter.position(at), k]]);
-    if !spec.is_convolution(layer) {
+    let weight = |at: usize, k: usize| f64::from(state.weights.value[[filter.offset(at), k]]);
+    if spec.operator(layer).layer.is_dense() {
         return Array4::from_shape_fn((BATCH, output.channels, 1, 1), |(sample, k, _, _)| {
             let read = step.inputs.index_axis(Axis(0), sample);
             read.iter().enumerate().map(|(at, x)| x * weight(at, k)).sum()
@@ -140,7 +143,7 @@ fn forward(state: &ShardState, step: &Step) -> (Array4<f64>, Array2<f64>) {
     (maps, logits)
 }
 
-/// Maps averaged to at most `most` places a side.
+/// Maps averaged to at most `most` positions a side.
 fn averaged(maps: &Array4<f64>, most: usize) -> Array4<f64> {
     let (samples, channels, height, width) = maps.dim();
     let (rows, columns) = (height.min(most), width.min(most));
@@ -151,30 +154,30 @@ fn averaged(maps: &Array4<f64>, most: usize) -> Array4<f64> {
     Array4::from_shape_fn((samples, channels, rows, columns), |(sample, k, y, x)| {
         let (y, x) = (side(y, rows, height), side(x, columns, width));
         let count = (y.len() * x.len()) as f64;
-        let places = y.flat_map(|y| x.clone().map(move |x| (y, x)));
-        places.map(|(y, x)| maps[[sample, k, y, x]]).sum::<f64>() / count
+        let positions = y.flat_map(|y| x.clone().map(move |x| (y, x)));
+        positions.map(|(y, x)| maps[[sample, k, y, x]]).sum::<f64>() / count
     })
 }
 
-/// A row for each sample: place by place, and at a place channel by channel.
+/// A row for each sample: position by position, and at a position channel by channel.
 fn flattened(maps: &Array4<f64>) -> Array2<f64> {
     let (samples, channels, height, width) = maps.dim();
     Array2::from_shape_fn((samples, height * width * channels), |(sample, at)| {
-        let (place, k) = (at / channels, at % channels);
-        maps[[sample, k, place / width, place % width]]
+        let (position, k) = (at / channels, at % channels);
+        maps[[sample, k, position / width, position % width]]
     })
 }
 
-/// What a hidden layer of a head makes of maps: of each place's neighbours, or of all values.
+/// What a hidden layer of a head makes of maps: of each position's neighbours, or of all values.
 fn hidden(maps: &Array4<f64>, weights: &Array2<f32>, has_filters: bool) -> Array4<f64> {
     let (samples, channels, height, width) = maps.dim();
     let (rows, columns) = if has_filters { (height, width) } else { (1, 1) };
     let patches = || {
         let shape = (samples * rows * columns, 9 * channels);
         Array2::from_shape_fn(shape, |(row, at)| {
-            let (sample, place) = (row / (rows * columns), row % (rows * columns));
+            let (sample, position) = (row / (rows * columns), row % (rows * columns));
             let (tap, k) = (at / channels, at % channels);
-            let (y, x) = (place / columns + tap / 3, place % columns + tap % 3);
+            let (y, x) = (position / columns + tap / 3, position % columns + tap % 3);
             let is_inside = (1..=height).contains(&y) && (1..=width).contains(&x);
             if is_inside { maps[[sample, k, y - 1, x - 1]] } else { 0.0 }
         })
@@ -196,7 +199,7 @@ fn logits(state: &ShardState, step: &Step, maps: &Array4<f64>) -> Array2<f64> {
     let has_filters = step.spec.head == Head::Conv;
     let mut read = averaged(maps, if has_filters { 7 } else { 4 });
     for weights in state.hidden.iter().filter(|it| !it.value.is_empty()) {
-        let has_filters = has_filters && step.spec.is_convolution(step.shard.layer);
+        let has_filters = has_filters && !step.spec.operator(step.shard.layer).layer.is_dense();
         read = averaged(&hidden(&read, &weights.value, has_filters), 4);
     }
     flattened(&read).dot(&state.head.value.mapv(f64::from))
@@ -227,7 +230,7 @@ fn outputs_losses_and_statistics_are_the_definition() {
         for (k, channel) in products.axis_iter(Axis(1)).enumerate() {
             let mean = channel.mean().unwrap();
             let variance = channel.mapv(|z| (z - mean).powi(2)).mean().unwrap();
-            let found = [k, channels + k].map(|at| f64::from(step.after.running()[0][at]));
+            let found = [k, channels + k].map(|at| f64::from(step.after.statistics[at]));
             assert!((found[0] - 0.1 * mean).abs() < 1e-5, "{found:?} {mean}");
             assert!((found[1] - 0.9 - 0.1 * variance).abs() < 1e-5, "{found:?} {variance}");
         }
@@ -270,14 +273,7 @@ fn threads_change_no_bit() {
     ] {
         let case = ("3x12x12,16c3p2,18c3,6c3p2,20", shards, 0.2, head);
         let spec = NetworkSpec { steps: 4, ..spec(case, optimizer) };
-        let alone = trained(&spec, &Inline);
-        let (pixels, labels) = images(&spec, 99);
-        let score = alone.evaluate(&pixels, &labels, &Inline);
-        for count in [2, 3] {
-            let together = trained(&spec, &Scoped(count));
-            assert_eq!(together, alone, "{shards} shards, {count} workers");
-            assert_eq!(together.evaluate(&pixels, &labels, &Scoped(count)), score);
-        }
+        assert_independent_of_threads(&spec);
     }
 }
 
@@ -285,23 +281,7 @@ fn threads_change_no_bit() {
 fn shards_that_talk_in_bytes_are_the_network() {
     for encoding in [Encoding::F32, Encoding::U8, Encoding::U4] {
         let spec = NetworkSpec { encoding, ..spec(CASES[1], Optimizer::Sgd) };
-        let (mut buffers, mut states) =
-            (Buffers::default(), Network::init(spec.clone()).into_shards());
-        for step in 0..spec.steps {
-            let (input, mut lower) = (batch(&spec, step), Vec::new());
-            let (first, second) = states.split_at_mut(2);
-            for (index, state) in first.iter_mut().enumerate() {
-                let shard = Shard { layer: 0, index };
-                let (out, _) = state.train_first(&spec, shard, &input, &mut buffers, &Inline);
-                lower.push(decode(&encode(&out, &spec, shard), &spec, shard).unwrap());
-            }
-            let lower = concat(&lower);
-            for (index, state) in second.iter_mut().enumerate() {
-                let shard = Shard { layer: 1, index };
-                state.train(&spec, shard, &lower, &input.labels, &mut buffers, &Inline);
-            }
-        }
-        assert_eq!(states, trained(&spec, &Inline).shards());
+        assert_shards_match_network(&spec);
     }
 }
 
@@ -338,8 +318,7 @@ fn mirrored_images_are_the_same_to_two_views() {
     let spec = NetworkSpec { views: 2, ..spec(CASES[0], Optimizer::Adam) };
     let network = trained(&spec, &Inline);
     let (pixels, labels) = images(&spec, 77);
-    let frame = Frame { channels: 2, height: 7, width: 5 };
-    let other = view_of(frame, &pixels, 1);
+    let other = view_of(spec.layers.map(0), &pixels, 1);
     let said = Answers::labels(&network.answer(&pixels, false, &Inline).softmax);
     assert_eq!(Answers::labels(&network.answer(&other, false, &Inline).softmax), said);
     let score = network.evaluate(&pixels, &labels, &Inline);

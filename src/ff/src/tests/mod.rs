@@ -9,8 +9,8 @@ use ndarray::Array2;
 
 use crate::shard::dropout::Dropout;
 use crate::{
-    Encoding, FirstInput, Key, Network, NetworkSpec, Objective, Optimizer, Purpose, Shard, Task,
-    Workers, negative_labels,
+    Buffers, Encoding, FirstInput, Inline, Key, Network, NetworkSpec, Objective, Optimizer,
+    Purpose, Shard, Task, Workers, concat, decode, encode, negative_labels,
 };
 
 /// Threads in this number, started again for every call.
@@ -92,4 +92,35 @@ pub(crate) fn trained(spec: &NetworkSpec, workers: &dyn Workers) -> Network {
         network.train_step(&batch(spec, step), workers);
     }
     network
+}
+
+/// Training and evaluation give the same bits on any number of threads.
+fn assert_independent_of_threads(spec: &NetworkSpec) {
+    let alone = trained(spec, &Inline);
+    let (pixels, labels) = images(spec, 99);
+    let score = alone.evaluate(&pixels, &labels, &Inline);
+    for count in [1, 2, 3] {
+        let together = trained(spec, &Scoped(count));
+        assert_eq!(together, alone, "{count} workers");
+        assert_eq!(together.evaluate(&pixels, &labels, &Scoped(count)), score);
+    }
+}
+
+/// The shards of two layers, connected only by encoded activations, train like the network.
+fn assert_shards_match_network(spec: &NetworkSpec) {
+    let buffers = &mut Buffers::default();
+    let mut states = Network::init(spec.clone()).into_shards();
+    for step in 0..spec.steps {
+        let (input, mut lower) = (batch(spec, step), Vec::new());
+        for (shard, state) in spec.shards().into_iter().zip(&mut states) {
+            if shard.layer == 0 {
+                let (out, _) = state.train_first(spec, shard, &input, buffers, &Inline);
+                lower.push(decode(&encode(&out, spec, shard), spec, shard).unwrap());
+                buffers.give(out.states);
+            } else {
+                state.train(spec, shard, &concat(&lower), &input.labels, buffers, &Inline);
+            }
+        }
+    }
+    assert_eq!(Network::from_shards(spec.clone(), states).unwrap(), trained(spec, &Inline));
 }

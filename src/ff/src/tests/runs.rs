@@ -2,10 +2,12 @@
 
 use ndarray::{Array2, Axis, concatenate};
 
-use super::{Scoped, batch, images, tiny, trained};
+use super::{
+    assert_independent_of_threads, assert_shards_match_network, batch, images, tiny, trained,
+};
 use crate::{
-    Answers, Buffers, Encoding, FirstInput, Inline, LabelEmbedding, Network, NetworkError,
-    NetworkSpec, Optimizer, Shard, ShardState, concat, decode, encode, model_hash,
+    Answers, Change, Delta, Encoding, Fault, FirstInput, Inline, LabelEmbedding, Mean, Network,
+    NetworkError, NetworkSpec, Optimizer, Parameter, Shard, ShardState, model_hash,
 };
 
 const OPTIMIZERS: [Optimizer; 2] = [Optimizer::Sgd, Optimizer::Adam];
@@ -19,14 +21,7 @@ fn threads_change_no_bit() {
             let steps = 5;
             let default = tiny(optimizer, Encoding::U8, shards);
             let spec = NetworkSpec { layers, steps, dropout: 0.2, ..default };
-            let alone = trained(&spec, &Inline);
-            let (pixels, labels) = images(&spec, 99);
-            let score = alone.evaluate(&pixels, &labels, &Inline);
-            for count in [1, 2, 3] {
-                let together = trained(&spec, &Scoped(count));
-                assert_eq!(together, alone, "{optimizer:?}, {shards} shards, {count} workers");
-                assert_eq!(together.evaluate(&pixels, &labels, &Scoped(count)), score);
-            }
+            assert_independent_of_threads(&spec);
         }
     }
 }
@@ -67,33 +62,7 @@ fn shards_that_talk_in_bytes_are_the_network() {
         ENCODINGS.into_iter().flat_map(|encoding| [(encoding, 1), (encoding, 2)])
     {
         let spec = tiny(Optimizer::Sgd, encoding, shards);
-        let mut buffers = Buffers::default();
-        let mut states: Vec<ShardState> =
-            spec.shards().into_iter().map(|shard| ShardState::init(&spec, shard)).collect();
-        for step in 0..spec.steps {
-            let input = batch(&spec, step);
-            let mut lower = Vec::new();
-            for (shard, state) in spec.shards().into_iter().zip(&mut states) {
-                if shard.layer == 0 {
-                    let (out, _) = state.train_first(&spec, shard, &input, &mut buffers, &Inline);
-                    let bytes = encode(&out, &spec, shard);
-                    lower.push(decode(&bytes, &spec, shard).unwrap());
-                    buffers.give(out.states);
-                } else {
-                    state.train(
-                        &spec,
-                        shard,
-                        &concat(&lower),
-                        &input.labels,
-                        &mut buffers,
-                        &Inline,
-                    );
-                }
-            }
-        }
-        let network = trained(&spec, &Inline);
-        assert_eq!(states, network.shards());
-        assert_eq!(Network::from_shards(spec, states).unwrap(), network);
+        assert_shards_match_network(&spec);
     }
 }
 
@@ -208,4 +177,26 @@ fn parts_of_another_network_are_refused() {
     states.pop();
     let refused = Network::from_shards(spec, states);
     assert_eq!(refused, Err(NetworkError::Shards { expected: 2, found: 1 }));
+}
+
+#[test]
+fn extra_parameters_are_listed_merged_and_checked() {
+    let spec = NetworkSpec { delta: Delta::U8, ..tiny(Optimizer::Sgd, Encoding::F32, 1) };
+    let shard = Shard { layer: 0, index: 0 };
+    let mut start = ShardState::init(&spec, shard);
+    start.extra.push(Parameter::new(Array2::ones((2, 3))));
+    assert!(!start.fits(&spec, shard), "a dense layer declares none");
+    assert_eq!(start.iter().nth(2), start.extra.first());
+    assert_eq!(start.clone().only_weights(), start);
+
+    let (parameters, statistics) = start.clone().into_parts();
+    let change = Change { parameters, statistics };
+    let mut mean = Mean::of(change.clone());
+    mean.add(&change);
+    let mut end = mean.finish(&spec).applied(&spec, &start, 0..10, 2);
+    assert_eq!(end.extra[0].value, Array2::from_elem((2, 3), 2.0));
+
+    assert_eq!(end.fault(), None);
+    end.extra[0].value[[1, 1]] = f32::NAN;
+    assert_eq!(end.fault(), Some(Fault::Weights));
 }

@@ -1,35 +1,31 @@
-//! The check of a spec: whether it can be trained, and if not, why.
-//!
-//! Rule: everything is checked here, by number and by name, before anything is allocated. A
-//! field that the objective has no use for has one value only, so that equal runs are equal specs.
-
-use super::{LabelEmbedding, Negatives, NetworkSpec, Objective, Optimizer};
-use crate::samples::augment::MAX_VIEWS;
+//! The limits of a spec, and the errors that name them.
 
 /// The widest layer and the widest input.
-pub(super) const MAX_WIDTH: usize = 1 << 16;
+pub(crate) const MAX_WIDTH: usize = 1 << 16;
 /// The most values of a map, for one sample: 16 MiB.
-pub(super) const MAX_MAP: usize = 1 << 22;
+pub(crate) const MAX_MAP: usize = 1 << 22;
 /// The most values of a map for all samples of a mini-batch, where there are convolutions: 1 GiB.
-pub(super) const MAX_BATCH_MAP: usize = 1 << 28;
+pub(crate) const MAX_BATCH_MAP: usize = 1 << 28;
 /// The most layers above the input.
-pub(super) const MAX_LAYERS: usize = 256;
+pub(crate) const MAX_LAYERS: usize = 256;
 /// The largest mini-batch.
-const MAX_BATCH: usize = 1 << 16;
+pub(crate) const MAX_BATCH: usize = 1 << 16;
 /// Labels are one byte.
-const MAX_CLASSES: usize = 256;
+pub(crate) const MAX_CLASSES: usize = 256;
 /// The largest share of units that is left out.
-const MAX_DROPOUT: f32 = 0.9;
+pub(crate) const MAX_DROPOUT: f32 = 0.9;
 /// The largest value of a label's slot: its square has to be a number, too.
-const MAX_LABEL_STRENGTH: f32 = 1e6;
+pub(crate) const MAX_LABEL_STRENGTH: f32 = 1e6;
 /// The least temperature: logits over it have to be numbers.
-const MIN_TEMPERATURE: f32 = 1e-6;
+pub(crate) const MIN_TEMPERATURE: f32 = 1e-6;
 /// The most branches of a chapter.
 pub const MAX_BRANCHES: u16 = 64;
 /// The largest shift of an image.
-const MAX_SHIFT: usize = 64;
+pub(crate) const MAX_SHIFT: usize = 64;
 /// The longest side of a square that is left out of an image.
-const MAX_CUTOUT: usize = 128;
+pub(crate) const MAX_CUTOUT: usize = 128;
+/// Three shifts, each also mirrored.
+pub(crate) const MAX_VIEWS: u8 = 6;
 
 /// The reason why a spec cannot be trained.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -133,142 +129,10 @@ pub enum SpecError {
     Unused(&'static str),
 }
 
-impl NetworkSpec {
-    /// Whether the spec can be trained, and if not, why.
-    ///
-    /// ```
-    /// use ffp2p_ff::{NetworkSpec, SpecError};
-    ///
-    /// let spec = NetworkSpec::hinton(vec![784, 500, 500], 10);
-    /// assert_eq!(spec.check(), Ok(()));
-    /// let spec = NetworkSpec { shards_per_layer: 3, ..spec };
-    /// assert_eq!(spec.check(), Err(SpecError::Shards { width: 500, shards: 3 }));
-    /// ```
-    ///
-    /// # Errors
-    /// The first thing that is wrong, in the order of the fields.
-    pub fn check(&self) -> Result<(), SpecError> {
-        self.check_layers()?;
-        if !(2..=MAX_CLASSES).contains(&self.classes) {
-            return Err(SpecError::Classes(self.classes));
-        }
-        let input = self.layers.map(0).values();
-        if self.label_embedding == LabelEmbedding::Overlay && input < self.classes {
-            return Err(SpecError::LabelSlots { input, classes: self.classes });
-        }
-        let splits =
-            |width: usize| self.shards_per_layer > 0 && width.is_multiple_of(self.shards_per_layer);
-        if let Some(width) = self.channels().find(|width| !splits(*width)) {
-            return Err(SpecError::Shards { width, shards: self.shards_per_layer });
-        }
-        if !(1..=MAX_BATCH).contains(&self.batch_size) {
-            return Err(SpecError::BatchSize(self.batch_size));
-        }
-        if self.steps == 0 || self.steps_per_epoch == 0 {
-            return Err(SpecError::Steps);
-        }
-        if !(1..=MAX_BRANCHES).contains(&self.branches) {
-            return Err(SpecError::Branches(self.branches));
-        }
-        if self.branches > 1 && self.feedback_shard().is_some() {
-            return Err(SpecError::BranchesOfLabels);
-        }
-        if self.shift > MAX_SHIFT {
-            return Err(SpecError::Shift(self.shift));
-        }
-        if self.cutout > MAX_CUTOUT {
-            return Err(SpecError::Cutout(self.cutout));
-        }
-        self.check_norm()?;
-        self.check_recipe()?;
-        self.check_objective()?;
-        self.check_numbers()
-    }
-
-    /// What only goes with another setting, by the setting's name.
-    fn check_recipe(&self) -> Result<(), SpecError> {
-        let shares = "choose a share of 0 to 0.9";
-        let is_share = |share: f32| (0.0..=0.9).contains(&share);
-        let is_contrast = self.objective == Objective::Goodness;
-        let views = "choose 1, or with convolutions 2 (the mirror image, too) or 6 (both moved by a pixel, too)";
-        let wrong = [
-            ("warmup", shares, !is_share(self.warmup)),
-            ("label_smoothing", shares, !is_share(self.label_smoothing)),
-            (
-                "label_smoothing",
-                "it is for the objective softmax",
-                is_contrast && self.label_smoothing != 0.0,
-            ),
-            ("alternate_flip", "it needs --flip", self.alternate_flip && !self.flip),
-            ("reflect", "it needs --shift", self.reflect && self.shift == 0),
-            (
-                "optimizer",
-                "muon is for convolutions; choose adam",
-                self.optimizer == Optimizer::Muon && !self.layers.is_convolutional(),
-            ),
-            ("whiten", "it needs convolutions, and grey or coloured images", !self.can_whiten()),
-            (
-                "views",
-                views,
-                self.views != 1
-                    && !([2, MAX_VIEWS].contains(&self.views) && self.layers.is_convolutional()),
-            ),
-        ];
-        match wrong.into_iter().find(|(.., is_wrong)| *is_wrong) {
-            Some((name, reason, _)) => Err(SpecError::Alone(name, reason)),
-            None => Ok(()),
-        }
-    }
-
-    fn check_objective(&self) -> Result<(), SpecError> {
-        let unused = match self.objective {
-            Objective::Goodness if self.negatives == Negatives::None => {
-                return Err(SpecError::NoNegatives);
-            }
-            Objective::Goodness if self.label_embedding == LabelEmbedding::None => {
-                return Err(SpecError::NoLabels);
-            }
-            Objective::Goodness => [("", false); 4],
-            Objective::Softmax => [
-                ("negatives", self.negatives != Negatives::None),
-                ("label_embedding", self.label_embedding != LabelEmbedding::None),
-                ("label_strength", self.label_strength != 0.0),
-                ("peer_normalization", self.peer_normalization != 0.0),
-            ],
-        };
-        let (adaptive, temperature) = (self.feedback_shard().is_some(), self.negative_temperature);
-        let is_one = temperature.is_finite() && temperature >= MIN_TEMPERATURE;
-        if !is_one || !(adaptive || temperature == 1.0) {
-            return Err(SpecError::Temperature);
-        }
-        match unused.iter().find(|(_, is_set)| *is_set) {
-            Some((name, _)) => Err(SpecError::Unused(name)),
-            None => Ok(()),
-        }
-    }
-
-    fn check_numbers(&self) -> Result<(), SpecError> {
-        let numbers = [
-            ("label_strength", self.label_strength),
-            ("lr", self.lr),
-            ("head_lr", self.head_lr),
-            ("weight_decay", self.weight_decay),
-            ("head_weight_decay", self.head_weight_decay),
-            ("peer_normalization", self.peer_normalization),
-            ("dropout", self.dropout),
-        ];
-        match numbers.iter().find(|(_, value)| !(value.is_finite() && *value >= 0.0)) {
-            Some((name, _)) => Err(SpecError::Number(name)),
-            None if self.dropout > MAX_DROPOUT => Err(SpecError::Dropout),
-            None if self.label_strength > MAX_LABEL_STRENGTH => Err(SpecError::LabelStrength),
-            None => Ok(()),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{LabelEmbedding, Negatives, NetworkSpec, Objective, Optimizer};
 
     #[test]
     fn what_an_objective_has_no_use_for_is_refused() {

@@ -1,0 +1,157 @@
+//! The body of a checkpoint or change: each parameter's values and moments, then the statistics.
+//!
+//! Rule: the bytes are untrusted. Nothing is allocated before their length has been checked.
+
+use ndarray::Array2;
+
+use super::error::CheckpointError;
+use crate::ff::{Delta, NetworkSpec, Parameter, ParameterSpec, RowKind, Shard};
+
+/// The format of a body.
+pub(super) struct Body<'a> {
+    spec: &'a NetworkSpec,
+    shard: Shard,
+    /// The encoding of values. Moments use the spec's, and statistics are exact.
+    values: Delta,
+    has_moments: bool,
+}
+
+impl<'a> Body<'a> {
+    /// A checkpoint after `step` steps. The last one needs no moments.
+    pub(super) fn of_checkpoint(spec: &'a NetworkSpec, shard: Shard, step: u64) -> Self {
+        Self { spec, shard, values: Delta::F32, has_moments: step < spec.steps }
+    }
+
+    /// A change in the chapter that ends after `end` steps.
+    pub(super) fn of_change(spec: &'a NetworkSpec, shard: Shard, end: u64) -> Self {
+        let has_moments = end < spec.steps && spec.sends_moments();
+        Self { spec, shard, values: spec.delta, has_moments }
+    }
+
+    fn moments(&self, parameter: &ParameterSpec) -> &'static [RowKind] {
+        let has_second = self.spec.optimizer.for_group(parameter.group).second_len(1) > 0;
+        match (self.has_moments, has_second) {
+            (false, _) => &[],
+            (true, false) => &[RowKind::Signed],
+            (true, true) => &[RowKind::Signed, RowKind::Squares],
+        }
+    }
+
+    fn parameter_len(&self, parameter: &ParameterSpec) -> usize {
+        let (rows, columns) = parameter.shape();
+        let moments = self.moments(parameter).len() * self.spec.delta.row_len(columns);
+        rows * (self.values.row_len(columns) + moments)
+    }
+
+    /// The length in bytes.
+    pub(super) fn len(&self) -> usize {
+        let parameters = self.spec.parameters(self.shard).map(|it| self.parameter_len(&it));
+        parameters.sum::<usize>() + 4 * self.spec.statistics(self.shard)
+    }
+
+    /// Appends a body. Empty moments are written as zeros.
+    pub(super) fn write<'p>(
+        &self,
+        parameters: impl Iterator<Item = &'p Parameter>,
+        statistics: &[f32],
+        bytes: &mut Vec<u8>,
+    ) {
+        bytes.reserve_exact(self.len());
+        for (parameter, declared) in parameters.zip(self.spec.parameters(self.shard)) {
+            let (rows, columns) = declared.shape();
+            let zeros = vec![0.0; columns];
+            let mut put = |numbers: &[f32], encoding: Delta, kind| {
+                for row in 0..rows {
+                    let row = numbers.get(row * columns..(row + 1) * columns).unwrap_or(&zeros);
+                    encoding.put_row(row, kind, bytes);
+                }
+            };
+            let Parameter { value, first, second } = parameter;
+            let value = value.as_standard_layout();
+            put(value.as_slice().unwrap_or_default(), self.values, RowKind::Signed);
+            for (kind, moments) in self.moments(&declared).iter().zip([first, second]) {
+                put(moments, self.spec.delta, *kind);
+            }
+        }
+        Delta::F32.put_row(statistics, RowKind::Signed, bytes);
+    }
+
+    /// Checks that exactly one body follows a header of `start` bytes.
+    pub(super) fn open(self, bytes: &'a [u8], start: usize) -> Result<Reader<'a>, CheckpointError> {
+        let (expected, found) = (self.len().saturating_add(start), bytes.len());
+        if found != expected {
+            return Err(CheckpointError::Length { expected, found });
+        }
+        Ok(Reader { body: self, rest: &bytes[start..] })
+    }
+}
+
+/// Reads a body of the right length.
+pub(super) struct Reader<'a> {
+    body: Body<'a>,
+    rest: &'a [u8],
+}
+
+impl Reader<'_> {
+    /// The parameters and statistics. Moments are checked even if they are not kept.
+    pub(super) fn read(
+        mut self,
+        keep_moments: bool,
+    ) -> Result<(Vec<Parameter>, Vec<f32>), CheckpointError> {
+        let Body { spec, shard, .. } = self.body;
+        let mut parameters = Vec::new();
+        for declared in spec.parameters(shard) {
+            let mut parameter = Parameter::new(self.value(&declared)?);
+            let moments = [&mut parameter.first, &mut parameter.second];
+            for (kind, moments) in self.body.moments(&declared).iter().zip(moments) {
+                *moments = self.rows(declared.shape(), spec.delta, *kind, keep_moments)?;
+            }
+            parameters.push(parameter);
+        }
+        let statistics =
+            self.rows((1, spec.statistics(shard)), Delta::F32, RowKind::Signed, true)?;
+        if spec.variances(shard).any(|at| statistics[at] < 0.0) {
+            return Err(CheckpointError::Number);
+        }
+        Ok((parameters, statistics))
+    }
+
+    /// The head's output, which is the last parameter. The others are not checked.
+    pub(super) fn read_head(mut self) -> Result<Array2<f32>, CheckpointError> {
+        let parameters: Vec<_> = self.body.spec.parameters(self.body.shard).collect();
+        let (head, others) = parameters.split_last().ok_or(CheckpointError::Other)?;
+        self.take(others.iter().map(|it| self.body.parameter_len(it)).sum())?;
+        self.value(head)
+    }
+
+    fn value(&mut self, parameter: &ParameterSpec) -> Result<Array2<f32>, CheckpointError> {
+        let numbers = self.rows(parameter.shape(), self.body.values, RowKind::Signed, true)?;
+        Array2::from_shape_vec(parameter.shape(), numbers).map_err(|_| CheckpointError::Other)
+    }
+
+    /// Decodes and checks a matrix. The result is empty unless `keep` is set.
+    fn rows(
+        &mut self,
+        (rows, columns): (usize, usize),
+        encoding: Delta,
+        kind: RowKind,
+        keep: bool,
+    ) -> Result<Vec<f32>, CheckpointError> {
+        let mut numbers = Vec::with_capacity(if keep { rows * columns } else { columns });
+        for _ in 0..rows {
+            let row = self.take(encoding.row_len(columns))?;
+            if !encoding.read_row(row, columns, kind, &mut numbers) {
+                return Err(CheckpointError::Number);
+            }
+            if !keep {
+                numbers.clear();
+            }
+        }
+        Ok(numbers)
+    }
+
+    fn take(&mut self, expected: usize) -> Result<&[u8], CheckpointError> {
+        let found = self.rest.len();
+        self.rest.split_off(..expected).ok_or(CheckpointError::Length { expected, found })
+    }
+}
