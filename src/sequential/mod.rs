@@ -47,22 +47,22 @@ pub struct Sequential {
 }
 
 /// The course of a chapter, by shard.
-struct Tally<'a> {
+struct Progress<'a> {
     /// Summed losses.
     losses: Vec<f64>,
     /// Steps of the run that are done.
     done: Vec<u64>,
-    go_on: &'a mut dyn FnMut(&[u64]) -> bool,
+    proceed: &'a mut dyn FnMut(&[u64]) -> bool,
 }
 
-impl Tally<'_> {
+impl Progress<'_> {
     /// Takes note of a step of the shards from `first` on. False when the chapter is to end there.
     fn add(&mut self, first: usize, step: u64, reports: &[StepReport]) -> bool {
         for (shard, report) in (first..).zip(reports) {
             self.losses[shard] += f64::from(report.loss);
             self.done[shard] = step + 1;
         }
-        (self.go_on)(&self.done)
+        (self.proceed)(&self.done)
     }
 }
 
@@ -82,12 +82,12 @@ impl Sequential {
     pub fn step(&self) -> Option<u64> {
         let mut steps = self.network.shards().iter().map(|shard| shard.step);
         let first = steps.next()?;
-        let is_one = steps.all(|step| step == first);
-        (is_one && self.may_begin_at(first)).then_some(first)
+        let are_level = steps.all(|step| step == first);
+        (are_level && self.can_resume_at(first)).then_some(first)
     }
 
     /// Whether a run can be continued after `step` steps.
-    fn may_begin_at(&self, step: u64) -> bool {
+    fn can_resume_at(&self, step: u64) -> bool {
         !self.spec.network.is_merged() && self.spec.activations == ActivationKind::Online
             || self.plan.is_boundary(step)
     }
@@ -102,7 +102,7 @@ impl Sequential {
         self.network
     }
 
-    /// Trains `chapter` while `go_on` says so. Returns the hashes of what its branches changed, branch by
+    /// Trains `chapter` while `proceed` says so. Returns the hashes of what its branches changed, branch by
     /// branch and in each shard by shard, none where they are not merged; or nothing if it was stopped.
     ///
     /// # Errors
@@ -111,10 +111,10 @@ impl Sequential {
         &mut self,
         chapter: u64,
         workers: &dyn Workers,
-        go_on: &mut dyn FnMut(&[u64]) -> bool,
+        proceed: &mut dyn FnMut(&[u64]) -> bool,
     ) -> Result<Option<Vec<Hash>>, Diverged> {
         self.changes = Some(Vec::new());
-        let losses = self.chapter_while(chapter, workers, go_on);
+        let losses = self.chapter_while(chapter, workers, proceed);
         let changes = self.changes.take();
         Ok(losses?.and(changes))
     }
@@ -143,7 +143,7 @@ impl Sequential {
         Ok(losses.unwrap_or_default())
     }
 
-    /// The same, or what is left of the chapter that was stopped, while `go_on` says so: it is asked
+    /// The same, or what is left of the chapter that was stopped, while `proceed` says so: it is asked
     /// after each step of a layer and told how many steps of the run each shard has done. Returns
     /// nothing when it stopped the chapter before its end; losses are over the steps done now.
     ///
@@ -153,20 +153,21 @@ impl Sequential {
         &mut self,
         chapter: u64,
         workers: &dyn Workers,
-        go_on: &mut dyn FnMut(&[u64]) -> bool,
+        proceed: &mut dyn FnMut(&[u64]) -> bool,
     ) -> Result<Option<Vec<f64>>, Diverged> {
-        let steps = self.plan.chapter_start(chapter)..self.plan.chapter_start(chapter + 1);
+        let steps = self.chapter_steps(chapter);
         let begun = self.step().filter(|step| steps.contains(step)).unwrap_or(steps.start);
         let (steps, end, count) = (begun..steps.end, steps.end, steps.end - begun);
         let shards = self.network.shards().len();
-        let mut tally = Tally { losses: vec![0.0; shards], done: vec![begun; shards], go_on };
-        let is_through = if self.spec.network.is_merged() {
-            self.branches(chapter, &mut tally, workers)?
+        let mut progress =
+            Progress { losses: vec![0.0; shards], done: vec![begun; shards], proceed };
+        let is_complete = if self.spec.network.is_merged() {
+            self.branches(chapter, |run, steps| run.steps(steps, &mut progress, workers))?
         } else {
-            self.steps(steps, &mut tally, workers)?
+            self.steps(steps, &mut progress, workers)?
         };
-        self.check(0, self.network.shards().iter().map(ShardState::fault), end)?;
-        if !is_through {
+        self.check_states(end)?;
+        if !is_complete {
             return Ok(None);
         }
         if !self.spec.network.is_merged() {
@@ -178,71 +179,69 @@ impl Sequential {
                 self.tables.pop_front();
             }
         }
-        Ok(Some(tally.losses.iter().map(|sum| sum / count.max(1) as f64).collect()))
+        Ok(Some(progress.losses.iter().map(|sum| sum / count.max(1) as f64).collect()))
     }
 
     /// Trains steps, one after the other. False when it was stopped.
     fn steps(
         &mut self,
         steps: Range<u64>,
-        tally: &mut Tally<'_>,
+        progress: &mut Progress<'_>,
         workers: &dyn Workers,
     ) -> Result<bool, Diverged> {
         match self.spec.activations {
-            ActivationKind::Online => self.online(steps, tally, workers),
-            ActivationKind::Refreshed => self.refreshed(steps, tally, workers),
+            ActivationKind::Online => self.online(steps, progress, workers),
+            ActivationKind::Refreshed => self.refreshed(steps, progress, workers),
         }
     }
 
-    /// Trains each branch of a chapter from the chapter's start, and takes the mean of what they changed.
-    /// False when it was stopped; then the network is as it was at the start.
+    /// Runs `train` on each branch of a chapter, and merges the changes. Returns false if `train`
+    /// does, and then restores the chapter's start.
     fn branches(
         &mut self,
         chapter: u64,
-        tally: &mut Tally<'_>,
-        workers: &dyn Workers,
+        mut train: impl FnMut(&mut Self, Range<u64>) -> Result<bool, Diverged>,
     ) -> Result<bool, Diverged> {
-        let start = self.network.shards().to_vec();
+        let spec = &self.spec.network.clone();
+        let (steps, branches) = (self.chapter_steps(chapter), self.plan.branches_of(chapter));
+        let starts = self.network.replace_shards(Vec::new());
         let mut means: Vec<Mean> = Vec::new();
-        for branch in 0..self.plan.branches_of(chapter) {
-            let steps = self.plan.branch_steps(chapter, branch);
-            let begin = |state: &ShardState| ShardState { step: steps.start, ..state.clone() };
-            drop(self.network.replace_shards(start.iter().map(begin).collect()));
-            if !self.steps(steps.clone(), tally, workers)? {
-                drop(self.network.replace_shards(start));
+        for branch in 0..branches {
+            let part = self.plan.branch_steps(chapter, branch);
+            let copy = |start: &ShardState| ShardState { step: part.start, ..start.clone() };
+            drop(self.network.replace_shards(starts.iter().map(copy).collect()));
+            if !train(self, part.clone())? {
+                drop(self.network.replace_shards(starts));
                 return Ok(false);
             }
             self.next_turn();
-            self.check(0, self.network.shards().iter().map(ShardState::fault), steps.end)?;
+            self.check_states(part.end)?;
             let ends = self.network.replace_shards(Vec::new());
-            let spec = &self.spec.network;
-            let shards = spec.shards();
-            let both = start.iter().zip(ends).zip(&shards);
-            let changes: Vec<Change> = both
-                .map(|((start, end), shard)| Change::between(spec, *shard, start, end))
-                .collect();
-            if let Some(hashes) = &mut self.changes {
-                let end = self.plan.chapter_start(chapter + 1);
-                for (shard, change) in shards.into_iter().zip(&changes) {
-                    let bytes = encode_change(change, spec, shard, steps.end, end);
+            for (at, (shard, end)) in spec.shards().into_iter().zip(ends).enumerate() {
+                let change = Change::between(spec, shard, &starts[at], end);
+                if let Some(hashes) = &mut self.changes {
+                    let bytes = encode_change(&change, spec, shard, part.end, steps.end);
                     hashes.push(Hash::of(&bytes));
                 }
-            }
-            let changes = changes.into_iter();
-            if means.is_empty() {
-                means = changes.map(Mean::of).collect();
-            } else {
-                means.iter_mut().zip(changes).for_each(|(mean, change)| mean.add(&change));
+                match means.get_mut(at) {
+                    Some(mean) => mean.add(&change),
+                    None => means.push(Mean::of(change)),
+                }
             }
         }
-        let steps = self.plan.chapter_start(chapter)..self.plan.chapter_start(chapter + 1);
-        let (spec, branches) = (&self.spec.network, self.plan.branches_of(chapter));
-        let merged = start.iter().zip(means);
-        let merged = merged
-            .map(|(start, mean)| mean.finish(spec).applied(spec, start, steps.clone(), branches));
-        let merged = merged.collect();
-        drop(self.network.replace_shards(merged));
+        let merge = |(start, mean): (_, Mean)| {
+            mean.finish(spec).applied(spec, start, steps.clone(), branches)
+        };
+        drop(self.network.replace_shards(starts.iter().zip(means).map(merge).collect()));
         Ok(true)
+    }
+
+    fn chapter_steps(&self, chapter: u64) -> Range<u64> {
+        self.plan.chapter_start(chapter)..self.plan.chapter_start(chapter + 1)
+    }
+
+    fn check_states(&self, step: u64) -> Result<(), Diverged> {
+        self.check(0, self.network.shards().iter().map(ShardState::fault), step)
     }
 
     /// Whether the shards from layer `first` on have none of these faults after `step` steps.
@@ -267,7 +266,7 @@ impl Sequential {
         self.schedule.first_input(step, table, std::mem::take(&mut self.pixels))
     }
 
-    fn learn(&mut self, logits: &Array2<f32>, step: u64) -> Result<(), Diverged> {
+    fn update_table(&mut self, logits: &Array2<f32>, step: u64) -> Result<(), Diverged> {
         let (spec, Some(table)) = (&self.spec.network, &mut self.table) else { return Ok(()) };
         let drawn = self.schedule.draw_wrong_labels(table, logits);
         drawn.map_err(|fault| Diverged::new(spec, spec.top_shard(), step + 1, fault))
@@ -277,16 +276,16 @@ impl Sequential {
     fn online(
         &mut self,
         steps: Range<u64>,
-        tally: &mut Tally<'_>,
+        progress: &mut Progress<'_>,
         workers: &dyn Workers,
     ) -> Result<bool, Diverged> {
         for step in steps.clone() {
             let input = self.images(step);
             let (reports, logits) = self.network.train_step(&input, workers);
             self.check(0, reports.iter().map(|report| report.fault), step + 1)?;
-            self.learn(&logits, step)?;
+            self.update_table(&logits, step)?;
             self.pixels = input.pixels;
-            if !tally.add(0, step, &reports) {
+            if !progress.add(0, step, &reports) {
                 return Ok(step + 1 == steps.end);
             }
         }
@@ -297,43 +296,53 @@ impl Sequential {
     fn refreshed(
         &mut self,
         steps: Range<u64>,
-        tally: &mut Tally<'_>,
+        progress: &mut Progress<'_>,
         workers: &dyn Workers,
     ) -> Result<bool, Diverged> {
         let mut below: Encoded = Vec::new();
         for layer in 0..self.spec.network.depth() {
             let first = layer * self.spec.network.shards_per_layer;
             for (at, step) in steps.clone().enumerate() {
-                let train = |network: &mut Network, below: &Below<'_>| {
-                    let (shards, reports) = network.train_layer(layer, below, workers);
-                    network.give(shards);
-                    reports
-                };
-                let reports = self.on_input(layer, step, below.get(at), train)?;
-                self.check(layer, reports.iter().map(|report| report.fault), step + 1)?;
-                if !tally.add(first, step, &reports) {
+                let reports = self.train_layer(layer, step, below.get(at), workers)?;
+                if !progress.add(first, step, &reports) {
                     return Ok(false);
                 }
             }
             let is_read = layer + 1 < self.spec.network.depth() || self.table.is_some();
-            let mut handed_on = Vec::new();
+            let mut outputs = Vec::new();
             for (at, step) in steps.clone().enumerate().filter(|_| is_read) {
-                let hand_on = |network: &mut Network, below: &Below<'_>| {
+                let forward = |network: &mut Network, below: &Below<'_>| {
                     network.forward(layer, step, below, workers)
                 };
-                let shards = self.on_input(layer, step, below.get(at), hand_on)?;
+                let shards = self.on_input(layer, step, below.get(at), forward)?;
                 self.check(layer, shards.iter().map(Activations::fault), step + 1)?;
-                handed_on.push(self.encoded(layer, &shards));
+                outputs.push(self.encoded(layer, &shards));
                 self.network.give(shards);
             }
-            below = handed_on;
+            below = outputs;
         }
         for (at, step) in steps.enumerate().filter(|_| self.table.is_some()).collect::<Vec<_>>() {
             let depth = self.spec.network.depth();
             let top = self.decoded(depth, step, below.get(at))?;
-            self.learn(&top.logits, step)?;
+            self.update_table(&top.logits, step)?;
         }
         Ok(true)
+    }
+
+    /// Trains one layer for a step, and discards its outputs.
+    fn train_layer(
+        &mut self,
+        layer: usize,
+        step: u64,
+        below: Option<&Vec<Vec<u8>>>,
+        workers: &dyn Workers,
+    ) -> Result<Vec<StepReport>, Diverged> {
+        let (outputs, reports) = self.on_input(layer, step, below, |network, below| {
+            network.train_layer(layer, below, workers)
+        })?;
+        self.network.give(outputs);
+        self.check(layer, reports.iter().map(|report| report.fault), step + 1)?;
+        Ok(reports)
     }
 
     /// Runs `work` on the network and the input of a layer in a step.
@@ -374,7 +383,7 @@ impl Sequential {
             |(index, bytes): (usize, &Vec<u8>)| decode(bytes, &self.spec.network, shard(index));
         let shards: Result<Vec<Activations>, _> = below.enumerate().map(decode).collect();
         let (spec, below) = (&self.spec.network, Shard { layer: layer - 1, index: 0 });
-        let overflown = |_| Diverged::new(spec, below, step + 1, Fault::Weights);
-        shards.map(|shards| concat(&shards)).map_err(overflown)
+        let diverged = |_| Diverged::new(spec, below, step + 1, Fault::Weights);
+        shards.map(|shards| concat(&shards)).map_err(diverged)
     }
 }

@@ -46,12 +46,12 @@ impl Sequential {
             stored.iter().map(|(it, bytes)| ((it.shard, it.step), bytes)).collect();
         let steps: BTreeSet<u64> = stored.keys().map(|(_, step)| *step).collect();
         let mut steps = steps.into_iter().rev().filter(|step| *step > 0);
-        steps.find(|step| self.take_up_at(*step, &stored).is_some()).unwrap_or(0)
+        steps.find(|step| self.resume_at(*step, &stored).is_some()).unwrap_or(0)
     }
 
     /// Takes the run up at `step`, if all is there and is what the spec asks for.
-    fn take_up_at(&mut self, step: u64, stored: &Stored<'_>) -> Option<()> {
-        if step > self.spec.network.steps || !self.may_begin_at(step) {
+    fn resume_at(&mut self, step: u64, stored: &Stored<'_>) -> Option<()> {
+        if step > self.spec.network.steps || !self.can_resume_at(step) {
             return None;
         }
         let network = &self.spec.network;
