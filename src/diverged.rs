@@ -3,34 +3,18 @@
 //! Rule: it names where, when, and the flags that may be the cause with their values; training alone
 //! and every node say the same.
 
-use std::fmt;
-
 use crate::ff::{Fault, NetworkSpec, Objective, Shard};
 
 /// A shard that cannot be trained on; every node would find the same.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{place} diverged at step {step}: its {fault} {} not finite any more; {advice}", verb(*.fault))]
 pub struct Diverged {
-    place: Place,
+    place: String,
     /// Steps done when it was noticed.
     step: u64,
     fault: Fault,
     /// The settings to change.
     advice: String,
-}
-
-/// The place of a shard, in words.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Place {
-    shard: Shard,
-    is_sharded: bool,
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "layer {}", self.shard.layer)?;
-        if self.is_sharded { write!(f, ", shard {}", self.shard.index) } else { Ok(()) }
-    }
 }
 
 fn verb(fault: Fault) -> &'static str {
@@ -43,7 +27,10 @@ fn verb(fault: Fault) -> &'static str {
 impl Diverged {
     /// `shard` has this fault after `step` steps.
     pub(crate) fn new(spec: &NetworkSpec, shard: Shard, step: u64, fault: Fault) -> Self {
-        let place = Place { shard, is_sharded: spec.shards_per_layer > 1 };
+        let place = match spec.shards_per_layer {
+            1 => format!("layer {}", shard.layer),
+            _ => format!("layer {}, shard {}", shard.layer, shard.index),
+        };
         Self { place, step, fault, advice: advice(spec, fault) }
     }
 }
@@ -92,16 +79,16 @@ mod tests {
     #[test]
     fn one_line_names_the_place_and_the_flags() {
         let default = NetworkSpec::hinton(vec![20, 8, 6], 4);
-        let told = |spec: &NetworkSpec, fault| {
+        let message = |spec: &NetworkSpec, fault| {
             Diverged::new(spec, Shard { layer: 1, index: 0 }, 7, fault).to_string()
         };
         assert_eq!(
-            told(&NetworkSpec { head_weight_decay: 30.0, ..default.clone() }, Fault::Head),
+            message(&NetworkSpec { head_weight_decay: 30.0, ..default.clone() }, Fault::Head),
             "layer 1 diverged at step 7: its head is not finite any more; lower \
              --head-weight-decay (30) or --head-lr (0.1)"
         );
         assert_eq!(
-            told(
+            message(
                 &NetworkSpec { lr: 1e6, weight_decay: 0.0, shards_per_layer: 2, ..default },
                 Fault::Weights
             ),
@@ -109,7 +96,7 @@ mod tests {
              --lr (1e6) or --peer-normalization (0.03)"
         );
         let softmax = NetworkSpec::default_for(Objective::Softmax, Optimizer::Sgd, vec![20, 8], 4);
-        let told = told(&softmax, Fault::Weights);
-        assert!(told.ends_with("lower --lr (1) or --head-lr (0.1)"), "{told}");
+        let message = message(&softmax, Fault::Weights);
+        assert!(message.ends_with("lower --lr (1) or --head-lr (0.1)"), "{message}");
     }
 }

@@ -35,7 +35,7 @@ impl Pool {
         }
         let builder = rayon::ThreadPoolBuilder::new()
             .num_threads(threads)
-            .start_handler(move |_| step_back(nice))
+            .start_handler(move |_| lower_priority(nice))
             .thread_name(|n| format!("train-{n}"));
         match builder.build() {
             Ok(pool) => Self { threads: Some(pool), nice },
@@ -53,7 +53,7 @@ impl Pool {
         }
         // The calling thread may have other work later, and could not be raised again.
         let work = || {
-            step_back(true);
+            lower_priority(true);
             work()
         };
         let ended = std::thread::scope(|scope| scope.spawn(work).join());
@@ -101,18 +101,16 @@ impl Workers for Pool {
 /// Gives this thread the lowest priority, if it is to be nice. On Linux a priority is a thread's; elsewhere
 /// it may be the whole process's.
 #[cfg(unix)]
-fn step_back(nice: bool) {
+fn lower_priority(nice: bool) {
     if nice && let Err(error) = rustix::process::setpriority_process(None, LOWEST) {
         tracing::warn!(%error, "--nice: the priority stays as it is");
     }
 }
 
 #[cfg(not(unix))]
-fn step_back(nice: bool) {
+fn lower_priority(nice: bool) {
     if nice {
-        tracing::warn!(
-            "--nice: this system has no such priorities; training goes on as without it"
-        );
+        tracing::warn!("--nice: this system has no such priorities; the flag has no effect");
     }
 }
 

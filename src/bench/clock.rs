@@ -80,19 +80,12 @@ impl Workers for Clocked<'_> {
 
     fn run<'a>(&self, tasks: Vec<Task<'a>>) {
         let work = self.times().end();
-        let counted = |task: Task<'a>| {
-            // Tasks may outlive the borrow of a closure, never this call.
-            move |times: &Mutex<Times>| {
-                let times = || times.lock().unwrap_or_else(PoisonError::into_inner);
-                times().begin(work);
-                task();
-                times().end();
-            }
-        };
-        let times = &self.times;
         let tasks = tasks.into_iter().map(|task| {
-            let task = counted(task);
-            Box::new(move || task(times)) as Task<'_>
+            Box::new(move || {
+                self.times().begin(work);
+                task();
+                self.times().end();
+            }) as Task<'_>
         });
         self.inner.run(tasks.collect());
         self.times().begin(work);

@@ -101,13 +101,13 @@ pub fn step(
     let steps = (2.0 * TURN.as_secs_f64() / began.elapsed().as_secs_f64()).ceil() as u32;
     let (mut whole, mut products, mut input) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..rounds {
-        whole.push(timed(steps, || bench.steps(steps, workers)));
-        products.push(timed(steps, || (0..steps).for_each(|_| baseline.run(workers))));
-        input.push(timed(steps, || (0..steps).for_each(|_| bench.pixels = bench.input().pixels)));
+        whole.push(timed(steps, || bench.steps(1, workers)));
+        products.push(timed(steps, || baseline.run(workers)));
+        input.push(timed(steps, || bench.pixels = bench.input().pixels));
     }
     let clock = Clocked::new(workers);
     bench.steps(steps, &clock);
-    let a_step = |spent: Duration| spent.as_secs_f64() / f64::from(steps);
+    let per_step = |spent: Duration| spent.as_secs_f64() / f64::from(steps);
     let phases = clock.spent().into_iter();
     Ok(StepCost {
         steps,
@@ -116,7 +116,7 @@ pub fn step(
         operations: 2 * baseline.macs(),
         input: median(input),
         phases: phases
-            .map(|((layer, phase), spent)| PhaseCost { layer, phase, seconds: a_step(spent) })
+            .map(|((layer, phase), spent)| PhaseCost { layer, phase, seconds: per_step(spent) })
             .collect(),
         activation_batches: activation_batches(&spec),
     })
@@ -186,12 +186,8 @@ fn activation_batches(spec: &NetworkSpec) -> Vec<BatchCost> {
         let bytes = encode(&activations, spec, shard);
         BatchCost {
             bytes: bytes.len(),
-            encode: timed(ENCODINGS, || {
-                (0..ENCODINGS).for_each(|_| drop(encode(&activations, spec, shard)));
-            }),
-            decode: timed(ENCODINGS, || {
-                (0..ENCODINGS).for_each(|_| drop(decode(&bytes, spec, shard)));
-            }),
+            encode: timed(ENCODINGS, || drop(encode(&activations, spec, shard))),
+            decode: timed(ENCODINGS, || drop(decode(&bytes, spec, shard))),
         }
     };
     shards.map(time).collect()
@@ -201,9 +197,9 @@ fn activation_batches(spec: &NetworkSpec) -> Vec<BatchCost> {
 const ENCODINGS: u32 = 20;
 
 /// Seconds of one of `count` equal pieces of work.
-fn timed(count: u32, work: impl FnOnce()) -> f64 {
+fn timed(count: u32, mut work: impl FnMut()) -> f64 {
     let began = Instant::now();
-    work();
+    (0..count).for_each(|_| work());
     began.elapsed().as_secs_f64() / f64::from(count)
 }
 

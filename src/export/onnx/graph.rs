@@ -14,7 +14,7 @@ use super::proto::{
 
 /// The version of the file's form, and of its operators: those that onnxruntime has had since 2022.
 const IR_VERSION: i64 = 8;
-const OPERATORS: i64 = 17;
+const OPSET: i64 = 17;
 
 /// What the numbers of a tensor are.
 #[derive(Clone, Copy, Debug)]
@@ -77,6 +77,21 @@ impl Graph {
             attribute: attribute.into(),
         });
         output
+    }
+
+    /// One row per sample.
+    pub(super) fn flatten(&mut self, values: &Value) -> Value {
+        self.op_with("Flatten", &[values], [("axis", Setting::Int(1))])
+    }
+
+    /// `x W^T + b` for the inputs `[x, W]` or `[x, W, b]`.
+    pub(super) fn linear(&mut self, inputs: &[&Value]) -> Value {
+        self.op_with("Gemm", inputs, [("transB", Setting::Int(1))])
+    }
+
+    pub(super) fn reshape(&mut self, values: &Value, shape: &[i64]) -> Value {
+        let shape = self.ints(shape);
+        self.op("Reshape", &[values, &shape])
     }
 
     fn constant(&mut self, number: Number, shape: &[usize], raw_data: Vec<u8>) -> Value {
@@ -150,7 +165,7 @@ impl Graph {
             producer_name: "ffp2p".to_owned(),
             producer_version: env!("CARGO_PKG_VERSION").to_owned(),
             graph: Some(self.inner),
-            opset_import: vec![OperatorSetProto { domain: String::new(), version: OPERATORS }],
+            opset_import: vec![OperatorSetProto { domain: String::new(), version: OPSET }],
             metadata_props: metadata.iter().map(entry).collect(),
         };
         model.encode_to_vec()

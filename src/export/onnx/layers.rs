@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Added to a variance before its root is taken.
-const TINY: f32 = 1e-5;
+const EPSILON: f32 = 1e-5;
 
 /// The tensors of a model by their names.
 pub(super) struct Tensors<'a> {
@@ -43,15 +43,14 @@ impl<'a> Tensors<'a> {
     /// The outputs of a layer for rows before they are scaled.
     fn dense(&self, graph: &mut Graph, layer: usize, rows: &Value) -> Value {
         let (weight, bias) = (self.of(graph, layer, "weight"), self.of(graph, layer, "bias"));
-        let transposed = [("transB", Setting::Int(1))];
-        let product = graph.op_with("Gemm", &[rows, &weight, &bias], transposed);
+        let product = graph.linear(&[rows, &weight, &bias]);
         graph.op("Relu", &[&product])
     }
 
     /// The logits of a layer's head, which reads rows.
     fn head(&self, graph: &mut Graph, layer: usize, rows: &Value) -> Value {
         let weight = self.get(graph, &format!("heads.{layer}.weight"));
-        graph.op_with("Gemm", &[rows, &weight], [("transB", Setting::Int(1))])
+        graph.linear(&[rows, &weight])
     }
 
     /// The scores by the heads of all layers that count: their sum, or their mean where each answers by itself.
@@ -89,24 +88,13 @@ impl<'a> Tensors<'a> {
     pub(super) fn by_maps(&self, graph: &mut Graph, form: &SampleForm, rows: Value) -> Value {
         let layers = self.network.layers.layers();
         let mut map = Map { channels: form.channels, height: form.height, width: form.width };
-        let shape = graph.ints(&[0, map.channels as i64, map.height as i64, map.width as i64]);
-        let mut values = graph.op("Reshape", &[&rows, &shape]);
+        let mut values =
+            graph.reshape(&rows, &[0, map.channels as i64, map.height as i64, map.width as i64]);
         if self.network.whiten {
             values = whitened(graph, map, &values);
         }
         for (at, layer) in layers.iter().enumerate() {
-            let weight = self.of(graph, at, "weight");
-            values = match layer {
-                Layer::Dense(_) => {
-                    let rows = graph.op_with("Flatten", &[&values], [("axis", Setting::Int(1))]);
-                    graph.op_with("Gemm", &[&rows, &weight], [("transB", Setting::Int(1))])
-                }
-                Layer::Convolution { pools, .. } => {
-                    let pads = [kernel(3), ("pads", Setting::Ints(vec![1; 4]))];
-                    let filtered = graph.op_with("Conv", &[&values, &weight], pads);
-                    if *pools { pooled(graph, &filtered) } else { filtered }
-                }
-            };
+            values = self.pre_activations(graph, at, layer, &values);
             map = self.network.layers.map(at + 1);
             let bias = self.of(graph, at, "bias");
             values = self.normalised(graph, &format!("layers.{at}"), &values, map.channels, &bias);
@@ -114,14 +102,36 @@ impl<'a> Tensors<'a> {
         let (last, shards) = (layers.len() - 1, self.network.shards_per_layer);
         let (maps, output) = self.network.head_maps(Shard { layer: last, index: 0 });
         for (at, read) in maps.into_iter().enumerate() {
-            let seen = averaged(graph, map, read, shards, values);
-            values = self.hidden(graph, last, at, &seen);
-            // Filters keep the places of what they read.
+            let inputs = averaged(graph, map, read, shards, values);
+            values = self.hidden(graph, last, at, &inputs);
+            // Filters keep the indices of what they read.
             map = if self.network.head == Head::Conv { read } else { output };
         }
-        let seen = averaged(graph, map, output, shards, values);
-        let rows = graph.op_with("Flatten", &[&seen], [("axis", Setting::Int(1))]);
+        let inputs = averaged(graph, map, output, shards, values);
+        let rows = graph.flatten(&inputs);
         self.head(graph, last, &rows)
+    }
+
+    /// The ONNX form of each layer type.
+    fn pre_activations(
+        &self,
+        graph: &mut Graph,
+        at: usize,
+        layer: &Layer,
+        values: &Value,
+    ) -> Value {
+        let weight = self.of(graph, at, "weight");
+        match layer {
+            Layer::Dense(_) => {
+                let rows = graph.flatten(values);
+                graph.linear(&[&rows, &weight])
+            }
+            Layer::Convolution { pools, .. } => {
+                let pads = [kernel(3), ("pads", Setting::Ints(vec![1; 4]))];
+                let filtered = graph.op_with("Conv", &[values, &weight], pads);
+                if *pools { pooled(graph, &filtered) } else { filtered }
+            }
+        }
     }
 
     /// Batch normalisation as training remembers it, bias and ReLU.
@@ -138,7 +148,7 @@ impl<'a> Tensors<'a> {
         let ones = graph.floats(&[channels], &vec![1.0; channels]);
         let inputs = [values, &ones, bias, &mean, &variance];
         let values =
-            graph.op_with("BatchNormalization", &inputs, [("epsilon", Setting::Float(TINY))]);
+            graph.op_with("BatchNormalization", &inputs, [("epsilon", Setting::Float(EPSILON))]);
         graph.op("Relu", &[&values])
     }
 
@@ -149,8 +159,8 @@ impl<'a> Tensors<'a> {
         let name = format!("layers.{layer}.{}", ["head", "head.next"][at]);
         let weights = self.all.iter().find(|it| it.name == format!("{name}.weight"));
         let (units, read) = weights.map_or((0, 0), |it| (it.shape[0], it.shape[1]));
-        let nothing = graph.floats(&[units], &vec![0.0; units]);
-        // A dense layer is a convolution of one place, which can have groups.
+        let no_bias = graph.floats(&[units], &vec![0.0; units]);
+        // A dense layer is a convolution of one position, which can have groups.
         let (side, values) = match weights.is_some_and(|it| it.shape.len() == 4) {
             true => (3, values.clone()),
             false => (1, reshaped(graph, values, &[shards * read, 1, 1])),
@@ -159,7 +169,7 @@ impl<'a> Tensors<'a> {
         let pads = ("pads", Setting::Ints(vec![side as i64 / 2; 4]));
         let settings = [kernel(side as i64), pads, ("group", Setting::Int(shards as i64))];
         let filtered = graph.op_with("Conv", &[&values, &weight], settings);
-        self.normalised(graph, &name, &filtered, units, &nothing)
+        self.normalised(graph, &name, &filtered, units, &no_bias)
     }
 }
 
@@ -170,8 +180,7 @@ fn kernel(side: i64) -> (&'static str, Setting) {
 /// Values as any number of items of this shape.
 fn reshaped(graph: &mut Graph, values: &Value, item: &[usize]) -> Value {
     let shape: Vec<i64> = [-1].into_iter().chain(item.iter().map(|it| *it as i64)).collect();
-    let shape = graph.ints(&shape);
-    graph.op("Reshape", &[values, &shape])
+    graph.reshape(values, &shape)
 }
 
 /// These rows and columns of images.
@@ -181,12 +190,12 @@ fn gathered(graph: &mut Graph, pixels: &Value, [rows, columns]: [Vec<i64>; 2]) -
     graph.op_with("Gather", &[&values, &columns], [("axis", Setting::Int(3))])
 }
 
-/// The largest of each 2 x 2 places.
+/// The largest of each 2 x 2 indices.
 fn pooled(graph: &mut Graph, values: &Value) -> Value {
     graph.op_with("MaxPool", &[values], [kernel(2), ("strides", Setting::Ints(vec![2; 2]))])
 }
 
-/// The values of a map, averaged to the places of a smaller one, which is each shard's.
+/// The values of a map, averaged to the indices of a smaller one, which is each shard's.
 fn averaged(graph: &mut Graph, map: Map, read: Map, shards: usize, values: Value) -> Value {
     if (map.height, map.width) == (read.height, read.width) {
         return values;
@@ -194,15 +203,15 @@ fn averaged(graph: &mut Graph, map: Map, read: Map, shards: usize, values: Value
     let means = kron(&averages(map.height, read.height), &averages(map.width, read.width));
     let means = graph.floats(means.shape(), means.as_slice().unwrap_or_default());
     let planes = reshaped(graph, &values, &[map.height * map.width]);
-    let planes = graph.op_with("Gemm", &[&planes, &means], [("transB", Setting::Int(1))]);
+    let planes = graph.linear(&[&planes, &means]);
     reshaped(graph, &planes, &[shards * read.channels, read.height, read.width])
 }
 
-/// The matrix that makes `count` averages of the places of a side.
+/// The matrix that makes `count` averages of the indices of a side.
 fn averages(side: usize, count: usize) -> Array2<f32> {
-    Array2::from_shape_fn((count, side), |(at, place)| {
+    Array2::from_shape_fn((count, side), |(at, position)| {
         let window = at * side / count..((at + 1) * side).div_ceil(count);
-        if window.contains(&place) { 1.0 / window.len() as f32 } else { 0.0 }
+        if window.contains(&position) { 1.0 / window.len() as f32 } else { 0.0 }
     })
 }
 
@@ -211,8 +220,8 @@ fn whitened(graph: &mut Graph, image: Map, pixels: &Value) -> Value {
     let filters = whitening_filters(image.channels);
     let count = filters.len() / (4 * image.channels);
     let filters = graph.floats(&[count, image.channels, 2, 2], &filters);
-    let places = |size: usize| (0..=size).map(|at| at.min(size - 1) as i64).collect();
-    let wider = gathered(graph, pixels, [image.height, image.width].map(places));
+    let indices = |size: usize| (0..=size).map(|at| at.min(size - 1) as i64).collect();
+    let wider = gathered(graph, pixels, [image.height, image.width].map(indices));
     let values = graph.op_with("Conv", &[&wider, &filters], [kernel(2)]);
     graph.op("Relu", &[&values])
 }
@@ -221,15 +230,15 @@ fn whitened(graph: &mut Graph, image: Map, pixels: &Value) -> Value {
 /// then up and left.
 pub(super) fn views(graph: &mut Graph, form: &SampleForm, count: usize, pixels: &Value) -> Value {
     let view = |view: usize| {
-        let places = |size: usize, is_mirrored: bool| {
+        let indices = |size: usize, is_mirrored: bool| {
             let (last, shift) = (size as i64 - 1, [0, 1, -1][view / 2 % 3]);
             // Beyond its edge an image is reflected.
             let from =
                 (0..=last).map(|at: i64| (at - shift).abs()).map(|at| at.min(2 * last - at).max(0));
             from.map(|at| if is_mirrored { last - at } else { at }).collect()
         };
-        gathered(graph, pixels, [places(form.height, false), places(form.width, view % 2 == 1)])
+        gathered(graph, pixels, [indices(form.height, false), indices(form.width, view % 2 == 1)])
     };
-    let seen: Vec<Value> = (0..count).map(view).collect();
-    graph.op_with("Concat", &seen.iter().collect::<Vec<_>>(), [("axis", Setting::Int(0))])
+    let inputs: Vec<Value> = (0..count).map(view).collect();
+    graph.op_with("Concat", &inputs.iter().collect::<Vec<_>>(), [("axis", Setting::Int(0))])
 }

@@ -52,8 +52,7 @@ pub(super) fn to_onnx(
             let labels: Vec<Vec<f32>> = (0..network.classes).map(one).collect();
             let labelled = with_labels(&mut graph, network, &pixels, &labels);
             let goodness = tensors.goodness(&mut graph, labelled);
-            let shape = graph.ints(&[-1, network.classes as i64]);
-            graph.op("Reshape", &[&goodness, &shape])
+            graph.reshape(&goodness, &[-1, network.classes as i64])
         }
     };
     let axis = || ("axis", Setting::Int(1));
@@ -83,37 +82,37 @@ fn input(graph: &mut Graph, spec: &Spec) -> Value {
             form.table.iter().map(|column| column.deviation).collect(),
         ];
         let (means, deviations) = (graph.doubles(&means), graph.doubles(&deviations));
-        let [steps, middle, least, most] =
+        let [steps, centre, min, max] =
             [f64::from(STEPS), f64::from(MEAN) + 0.5, 0.0, 255.0].map(|it| graph.doubles(&[it]));
         // A missing number is NaN, which alone is not equal to itself.
-        let is_there = graph.op("Equal", &[&row, &row]);
-        let row = graph.op("Where", &[&is_there, &row, &means]);
-        let far = graph.op("Sub", &[&row, &means]);
-        let far = graph.op("Div", &[&far, &deviations]);
-        let far = graph.op("Mul", &[&far, &steps]);
-        let byte = graph.op("Add", &[&far, &middle]);
+        let is_present = graph.op("Equal", &[&row, &row]);
+        let row = graph.op("Where", &[&is_present, &row, &means]);
+        let offset = graph.op("Sub", &[&row, &means]);
+        let offset = graph.op("Div", &[&offset, &deviations]);
+        let offset = graph.op("Mul", &[&offset, &steps]);
+        let byte = graph.op("Add", &[&offset, &centre]);
         let byte = graph.op("Floor", &[&byte]);
-        let byte = graph.op("Max", &[&byte, &least]);
-        let byte = graph.op("Min", &[&byte, &most]);
+        let byte = graph.op("Max", &[&byte, &min]);
+        let byte = graph.op("Min", &[&byte, &max]);
         float(graph, &byte)
     };
-    let most = graph.number(255.0);
-    graph.op("Div", &[&bytes, &most])
+    let max = graph.number(255.0);
+    graph.op("Div", &[&bytes, &max])
 }
 
 /// Images or rows (N x anything) as rows, with what the spec asks for before labels or scales.
 fn prepared(graph: &mut Graph, network: &NetworkSpec, pixels: &Value) -> Value {
-    let mut rows = graph.op_with("Flatten", &[pixels], [("axis", Setting::Int(1))]);
+    let mut rows = graph.flatten(pixels);
     if network.contrast_normalization {
         let mean = graph.op_with("ReduceMean", &[&rows], [("axes", Setting::Ints(vec![1]))]);
         let centred = graph.op("Sub", &[&rows, &mean]);
         rows = scaled(graph, &centred, 1);
     }
     if network.standardized {
-        let [most, mean, steps] = [255.0, MEAN, STEPS].map(|number| graph.number(number));
-        let bytes = graph.op("Mul", &[&rows, &most]);
-        let far = graph.op("Sub", &[&bytes, &mean]);
-        rows = graph.op("Div", &[&far, &steps]);
+        let [max, mean, steps] = [255.0, MEAN, STEPS].map(|number| graph.number(number));
+        let bytes = graph.op("Mul", &[&rows, &max]);
+        let offset = graph.op("Sub", &[&bytes, &mean]);
+        rows = graph.op("Div", &[&offset, &steps]);
     }
     rows
 }
@@ -128,10 +127,7 @@ fn unlabelled(graph: &mut Graph, network: &NetworkSpec, pixels: &Value) -> Value
 fn scaled(graph: &mut Graph, rows: &Value, groups: usize) -> Value {
     let parts = match groups {
         1 => rows.clone(),
-        _ => {
-            let shape = graph.ints(&[0, groups as i64, -1]);
-            graph.op("Reshape", &[rows, &shape])
-        }
+        _ => graph.reshape(rows, &[0, groups as i64, -1]),
     };
     let squares = graph.op("Mul", &[&parts, &parts]);
     let mean = graph.op_with("ReduceMean", &[&squares], [("axes", Setting::Ints(vec![-1]))]);
@@ -139,11 +135,7 @@ fn scaled(graph: &mut Graph, rows: &Value, groups: usize) -> Value {
     let mean = graph.op("Add", &[&mean, &tiny]);
     let root = graph.op("Sqrt", &[&mean]);
     let parts = graph.op("Div", &[&parts, &root]);
-    if groups == 1 {
-        parts
-    } else {
-        graph.op_with("Flatten", &[&parts], [("axis", Setting::Int(1))])
-    }
+    if groups == 1 { parts } else { graph.flatten(&parts) }
 }
 
 /// Images with each of the labels in turn, scaled: N x labels rows, image by image.
@@ -171,11 +163,9 @@ fn with_labels(
         .flat_map(|label| label.iter().copied().chain(std::iter::repeat_n(0.0, width - classes)))
         .collect();
     let slots = graph.floats(&[1, labels.len(), width], &slots);
-    let shape = graph.ints(&[0, 1, width as i64]);
-    let each = graph.op("Reshape", &[&empty, &shape]);
+    let each = graph.reshape(&empty, &[0, 1, width as i64]);
     let each = graph.op("Add", &[&each, &slots]);
-    let shape = graph.ints(&[-1, width as i64]);
-    let each = graph.op("Reshape", &[&each, &shape]);
+    let each = graph.reshape(&each, &[-1, width as i64]);
     scaled(graph, &each, 1)
 }
 
@@ -183,15 +173,15 @@ fn with_labels(
 fn by_views(graph: &mut Graph, spec: &Spec, tensors: &Tensors<'_>, pixels: &Value) -> Value {
     let (network, form) = (&spec.network, &spec.form);
     let views = usize::from(network.views);
-    let seen = if views == 1 { pixels.clone() } else { layers::views(graph, form, views, pixels) };
-    let rows = unlabelled(graph, network, &seen);
+    let images =
+        if views == 1 { pixels.clone() } else { layers::views(graph, form, views, pixels) };
+    let rows = unlabelled(graph, network, &images);
     let logits = tensors.by_maps(graph, form, rows);
     if views == 1 {
         return logits;
     }
     // The views of all images lie one after the other.
-    let shape = graph.ints(&[views as i64, -1, network.classes as i64]);
-    let each = graph.op("Reshape", &[&logits, &shape]);
+    let each = graph.reshape(&logits, &[views as i64, -1, network.classes as i64]);
     let axes = [("axes", Setting::Ints(vec![0])), ("keepdims", Setting::Int(0))];
     graph.op_with("ReduceMean", &[&each], axes)
 }
