@@ -1,11 +1,8 @@
-//! The end of a run whose numbers went out of range, in one line.
-//!
-//! Rule: it names where, when, and the flags that may be the cause with their values; training alone
-//! and every node say the same.
+//! The error of a diverged run: where, when, and which flags to lower.
 
 use crate::ff::{Fault, NetworkSpec, Objective, Shard};
 
-/// A shard that cannot be trained on; every node would find the same.
+/// A shard whose numbers went out of range. Every node would get the same result.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{place} diverged at step {step}: its {fault} {} not finite any more; {advice}", verb(*.fault))]
 pub struct Diverged {
@@ -50,7 +47,7 @@ fn advice(spec: &NetworkSpec, fault: Fault) -> String {
     let flags: Vec<Flag> = match (fault, objective) {
         (Fault::Head, _) => heads.into(),
         (Fault::Weights, Objective::Goodness) => layers.into(),
-        // Their errors come through the head.
+        // The layer's gradient passes through the head.
         (Fault::Weights, Objective::Softmax) => layers.into_iter().chain(heads).collect(),
     };
     let mut set: Vec<(&str, f32, f32)> =

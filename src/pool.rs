@@ -6,7 +6,7 @@ use std::num::NonZeroUsize;
 
 use crate::ff::{Task, Workers};
 
-/// The lowest priority, as `nice` counts.
+/// The highest `nice` value.
 #[cfg(unix)]
 const LOWEST: i32 = 19;
 
@@ -21,13 +21,13 @@ pub struct Pool {
 impl Pool {
     /// A pool of `threads` threads; one thread means the caller's own.
     ///
-    /// When the system refuses threads, the caller's own does all the work.
+    /// If threads cannot be started, the calling thread does all the work.
     #[must_use]
     pub fn new(threads: usize) -> Self {
         Self::with(threads, false)
     }
 
-    /// The same; with `nice`, everything else on the machine comes first.
+    /// As [`Pool::new`]; with `nice`, the threads get the lowest priority.
     #[must_use]
     pub fn with(threads: usize, nice: bool) -> Self {
         if threads <= 1 {
@@ -46,12 +46,12 @@ impl Pool {
         }
     }
 
-    /// Does work that belongs to the training, but not on its threads: with their priority.
+    /// Runs `work` outside the pool, but with the pool's priority.
     pub(crate) fn aside<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         if !self.nice {
             return work();
         }
-        // The calling thread may have other work later, and could not be raised again.
+        // Use a new thread, because a lowered priority cannot be raised again.
         let work = || {
             lower_priority(true);
             work()
@@ -60,8 +60,7 @@ impl Pool {
         ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 
-    /// Runs `work` on one of the threads, from where [`Workers::run`] hands tasks to the others without
-    /// the system: for work that calls it often.
+    /// Runs `work` on a pool thread, where frequent calls of [`Workers::run`] are cheaper.
     pub fn inside<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         match &self.threads {
             Some(pool) => pool.install(work),
@@ -84,7 +83,7 @@ impl Workers for Pool {
 
     fn run<'a>(&self, tasks: Vec<Task<'a>>) {
         match &self.threads {
-            // The calling thread does its share, which may be none of the pool's.
+            // The calling thread takes one task, even if it is not part of the pool.
             Some(pool) => pool.in_place_scope(|scope| {
                 let mut tasks = tasks.into_iter();
                 let own = tasks.next();
@@ -98,8 +97,7 @@ impl Workers for Pool {
     }
 }
 
-/// Gives this thread the lowest priority, if it is to be nice. On Linux a priority is a thread's; elsewhere
-/// it may be the whole process's.
+/// On Linux this affects only the calling thread; elsewhere it may affect the process.
 #[cfg(unix)]
 fn lower_priority(nice: bool) {
     if nice && let Err(error) = rustix::process::setpriority_process(None, LOWEST) {
@@ -125,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_nice_lowers_the_training_threads_and_no_others() {
+    fn nice_lowers_only_the_training_threads() {
         let before = priority();
         let cases = [
             (1, true, Some(LOWEST)),

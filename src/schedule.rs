@@ -37,7 +37,7 @@ impl Schedule {
     /// The schedule of a checked spec; generated images are drawn on `threads` threads.
     ///
     /// # Errors
-    /// If the batch size does not fit the data set, which a checked spec's does.
+    /// If the data set is smaller than a batch. A checked spec rules this out.
     pub fn new(checked: &Checked, threads: usize) -> Result<Self, crate::data::BatchSizeError> {
         let (seed, n) = (checked.spec.network.seed, checked.data.shape().train);
         let order: Order = Box::new(move |epoch| epoch_order(seed, epoch, n));
@@ -60,17 +60,17 @@ impl Schedule {
         given.unwrap_or_else(|| Network::init(self.spec.network.clone()))
     }
 
-    /// The mathematics.
+    /// The network's settings.
     pub fn network(&self) -> &NetworkSpec {
         &self.spec.network
     }
 
-    /// The run as the decisions see it.
+    /// The run's plan, as the protocol uses it.
     pub fn plan(&self) -> Plan {
         self.spec.plan()
     }
 
-    /// Draws generated training images, which takes seconds; others are there already.
+    /// Renders the training images of a generated data set, which takes seconds.
     pub fn draw(&self, threads: usize) {
         self.data.train(threads);
     }
@@ -105,8 +105,8 @@ impl Schedule {
         self.data.shape().train as usize
     }
 
-    /// The input of the first layer in a step; `table` is that of the feedback shard which its chapter
-    /// reads. The memory of `old` is used for the images, if it has their shape.
+    /// The first layer's input at a step. `table` supplies adaptive negatives. The memory of `old`
+    /// is reused if its shape matches.
     pub fn first_input(
         &mut self,
         step: u64,

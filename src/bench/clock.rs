@@ -1,7 +1,6 @@
-//! The time of a step by phase: workers that watch the clock.
+//! A profiler for the phases of a step.
 //!
-//! Rule: the mathematics only marks its phases ([`Mark`]); they are timed here, and each thread on its
-//! own, so times are thread-seconds.
+//! Each thread is timed separately between [`Mark`]s, so times are thread-seconds.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -18,7 +17,7 @@ type Work = (usize, Option<Phase>);
 /// Thread time by layer and phase.
 pub(super) type Spent = BTreeMap<(usize, Phase), Duration>;
 
-/// Workers that time what their threads do.
+/// Workers that time their threads.
 pub(super) struct Clocked<'a> {
     inner: &'a dyn Workers,
     times: Mutex<Times>,
@@ -98,7 +97,7 @@ mod tests {
     use crate::pool::Pool;
 
     #[test]
-    fn every_thread_is_counted_for_what_it_says() {
+    fn time_is_attributed_to_each_threads_mark() {
         for threads in [1, 3] {
             let pool = Pool::new(threads);
             let clock = Clocked::new(&pool);

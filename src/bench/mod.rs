@@ -1,7 +1,6 @@
 //! The time of a training step, next to that of the matrix products in it.
 //!
-//! Rule: both are timed in turn within one run, and the median of the rounds counts, so that a busy
-//! machine slows both. The step is that of `train`.
+//! The two are timed alternately and the median counts, so a busy machine slows both alike.
 
 mod clock;
 
@@ -21,10 +20,10 @@ use crate::{
 };
 use clock::Clocked;
 
-/// Time of one turn of a round, at least, for the clock's sake.
+/// The minimum duration of one measurement.
 const TURN: Duration = Duration::from_millis(250);
 
-/// Steps that are timed to tell how long a run takes.
+/// Steps timed to estimate the duration of a run.
 const TIMED_STEPS: usize = 5;
 
 /// The cost of scoring a sample, in units of training on one.
@@ -36,7 +35,7 @@ const MERGING: f64 = 0.7;
 /// The cost of a step.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StepCost {
-    /// Steps of one turn of a round.
+    /// Steps per measurement.
     pub steps: u32,
     /// Seconds of a whole step, images, labels and rounding included.
     pub step: f64,
@@ -44,7 +43,7 @@ pub struct StepCost {
     pub products: f64,
     /// Floating point operations of these, two for each multiply-accumulate.
     pub operations: u64,
-    /// Seconds to make a step's images and labels ready.
+    /// Seconds to prepare a step's images and labels.
     pub input: f64,
     /// Time of a step by layer and phase.
     pub phases: Vec<PhaseCost>,
@@ -75,7 +74,7 @@ pub struct BatchCost {
 }
 
 impl StepCost {
-    /// The part of the whole step's time that its products would take alone.
+    /// The time of the products as a share of the whole step.
     #[must_use]
     pub fn ratio(&self) -> f64 {
         self.products / self.step
@@ -196,7 +195,7 @@ fn activation_batches(spec: &NetworkSpec) -> Vec<BatchCost> {
 /// Encodings and decodings that are timed.
 const ENCODINGS: u32 = 20;
 
-/// Seconds of one of `count` equal pieces of work.
+/// The mean duration of `count` calls, in seconds.
 fn timed(count: u32, mut work: impl FnMut()) -> f64 {
     let began = Instant::now();
     (0..count).for_each(|_| work());
@@ -208,7 +207,7 @@ fn median(mut values: Vec<f64>) -> f64 {
     values.get(values.len() / 2).copied().unwrap_or_default()
 }
 
-/// The peak memory of this process, bytes, where the system tells.
+/// The peak memory of this process in bytes, if the system reports it.
 #[must_use]
 pub fn peak_memory() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;

@@ -1,15 +1,10 @@
-//! What a branch of a chapter changed as bytes and back.
-//!
-//! Rule: as for checkpoints. Layout: a header, then for weights, bias and head the rows of differences,
-//! of first moments and of second moments, each as the run encodes them, then the running statistics as
-//! raw f32. In the run's last chapter there are no moments.
+//! A branch's change as bytes: like a checkpoint, but the values are quantised like the moments.
 
 use serde::{Deserialize, Serialize};
 
 use super::{CheckpointError, body::Body, decode_header, encode_header, header};
 use crate::ff::{Change, NetworkSpec, Shard};
 
-/// The cell and the steps that a change is of.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct ChangeHeader {
     cell: super::Header,
@@ -23,11 +18,9 @@ fn change_header(spec: &NetworkSpec, shard: Shard, step: u64, chapter_end: u64) 
     ChangeHeader { cell, chapter_end }
 }
 
-/// The first bytes of a change.
 const CHANGE_MAGIC: [u8; 8] = *b"ffp2p-ch";
 
-/// The bytes of a change of a shard up to `step`, in the chapter that ends after `chapter_end` steps. It
-/// has to be one of this shard of this spec.
+/// Encodes a shard's change up to `step`, in the chapter that ends after `chapter_end` steps.
 #[must_use]
 pub fn encode_change(
     change: &Change,
@@ -42,13 +35,12 @@ pub fn encode_change(
     bytes
 }
 
-/// The length of the changes of a shard, bytes, to within some of their header.
+/// An upper bound on the length of a shard's changes.
 pub(crate) fn change_len(spec: &NetworkSpec, shard: Shard) -> usize {
     super::HEADER_LIMIT + Body::of_change(spec, shard, 0).len()
 }
 
-/// The change of a shard up to `step`, in the chapter that ends after `chapter_end` steps, in bytes that
-/// may come from anyone. The spec has to be one that passes its check.
+/// The inverse of [`encode_change`], for untrusted bytes. The spec must be valid.
 ///
 /// # Errors
 /// If the bytes are not exactly such a change.

@@ -1,8 +1,8 @@
-//! The reasons why bytes are not a checkpoint.
+//! Errors of decoding a checkpoint.
 //!
-//! Rule: nothing of the bytes is shown, as they may come from anyone.
+//! Rule: messages never quote the bytes, which are untrusted.
 
-/// The reason why bytes are not a checkpoint of a shard.
+/// Why a checkpoint cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CheckpointError {
@@ -12,7 +12,7 @@ pub enum CheckpointError {
     /// It belongs to another shard, spec or version.
     #[error("the checkpoint belongs to another shard, spec or version")]
     Other,
-    /// It is of another step than was announced.
+    /// Its step differs from the announced one.
     #[error("the checkpoint is of step {found}, not of step {expected} as announced")]
     Step {
         /// The announced step.
@@ -20,7 +20,7 @@ pub enum CheckpointError {
         /// The step in the bytes.
         found: u64,
     },
-    /// Not the length that the shapes ask for.
+    /// The length is wrong.
     #[error("a checkpoint of {expected} bytes is {found} bytes long")]
     Length {
         /// The length that the shapes give.

@@ -1,14 +1,11 @@
-//! A shard's state as bytes and back: peers store, send and hash those.
+//! A shard's state as bytes, which peers store, send and hash.
 //!
-//! Rule: canonical and exact. Equal states give equal bytes, and bytes are taken only if they are
-//! of the step that was announced, every length follows from the spec, every number is finite, and
-//! nothing is left over. Whatever the bytes say, nothing is allocated that the spec does not ask for.
+//! Rule: equal states give equal bytes. Decoding requires the announced step, the exact length and
+//! finite numbers, and only the spec determines how much is allocated.
 //!
-//! Layout: a header (bincode, fixed-width little-endian integers), then raw little-endian f32:
-//! weights, their first and second moments, the same for bias, the head's hidden layer and head, then the running statistics. Moments
-//! are encoded as the run encodes what a chapter changes ([`Delta`]). After
-//! the run's last step there are none, because nothing is trained from there. The feedback shard
-//! has a byte a training sample instead.
+//! Layout: a header (bincode, fixed-width little-endian), then each of [`NetworkSpec::parameters`]
+//! as f32 with its moments encoded as [`ff::Delta`], then the running statistics. The last
+//! checkpoint of a run has no moments. The feedback shard stores one byte per training sample.
 
 use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
 use ndarray::Array2;
@@ -24,20 +21,17 @@ pub use self::change::{decode_change, encode_change};
 pub use self::error::CheckpointError;
 use crate::ff::{self, FeedbackTable, NetworkSpec, Optimizer, Shard, ShardState};
 
-/// The first bytes of a checkpoint.
 const MAGIC: [u8; 8] = *b"ffp2p-cp";
 
-/// The layout of the bytes. Another layout has another number.
+/// Changes whenever the layout does.
 const VERSION: u32 = 2;
 
-/// The most bytes a header can have.
 const HEADER_LIMIT: usize = 128;
 
-/// Little-endian, fixed width, never more than the limit.
 const CONFIG: Configuration<LittleEndian, Fixint, Limit<HEADER_LIMIT>> =
     bincode::config::standard().with_fixed_int_encoding().with_limit::<HEADER_LIMIT>();
 
-/// The cell whose numbers follow.
+/// Identifies the cell.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Header {
     magic: [u8; 8],
@@ -66,7 +60,6 @@ fn table_header(spec: &NetworkSpec, samples: usize, step: u64) -> Header {
     }
 }
 
-/// The header of a shard of a spec at a step.
 fn header(spec: &NetworkSpec, shard: Shard, step: u64) -> Header {
     Header {
         magic: MAGIC,
@@ -81,24 +74,24 @@ fn header(spec: &NetworkSpec, shard: Shard, step: u64) -> Header {
     }
 }
 
-/// The length of a shard's checkpoint after `step` steps, bytes, to within some of its header.
+/// The length of a checkpoint after `step` steps, with the header rounded up to its limit.
 pub(crate) fn encoded_len(spec: &NetworkSpec, shard: Shard, step: u64) -> usize {
     HEADER_LIMIT + Body::of_checkpoint(spec, shard, step).len()
 }
 
-/// The length that no checkpoint, change, table or activation batch of a run exceeds, bytes.
+/// An upper bound on the length of a run's checkpoints, changes, tables and activation batches.
 pub(crate) fn most_len(spec: &NetworkSpec) -> usize {
     let lengths = |shard| {
         // Later checkpoints have no more moments than the first one.
         [encoded_len(spec, shard, 0), change_len(spec, shard), ff::encoded_len(spec, shard)]
     };
-    // The last samples of an epoch may fill no batch.
+    // An epoch may end with less than a batch of unused samples.
     let samples = (spec.steps_per_epoch as usize + 1).saturating_mul(spec.batch_size);
     let table = spec.feedback_shard().map_or(0, |_| HEADER_LIMIT + samples);
     spec.shards().into_iter().flat_map(lengths).fold(table, usize::max)
 }
 
-/// The bytes of a shard's state. The state has to be one of this shard of this spec.
+/// Encodes a state, which must belong to this shard and spec.
 #[must_use]
 pub fn encode(state: &ShardState, spec: &NetworkSpec, shard: Shard) -> Vec<u8> {
     let mut bytes = encode_header(&header(spec, shard, state.step));
@@ -116,18 +109,18 @@ pub fn encode_table(table: &FeedbackTable, spec: &NetworkSpec) -> Vec<u8> {
 
 fn encode_header(header: &impl Serialize) -> Vec<u8> {
     let mut bytes = Vec::new();
-    // A header of fixed-width fields under the limit encodes into memory without fail.
+    // Writing a small fixed-width header to memory cannot fail.
     let written = bincode::serde::encode_into_std_write(header, &mut bytes, CONFIG);
     debug_assert!(written.is_ok(), "the header outgrew its limit");
     bytes
 }
 
-/// The header that bytes begin with, and its length.
+/// Returns the header and its length.
 fn decode_header<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), CheckpointError> {
     bincode::serde::decode_from_slice(bytes, CONFIG).map_err(|_| CheckpointError::Header)
 }
 
-/// The length of the header that bytes begin with, which has to be this one.
+/// Returns the header's length if it is the expected one.
 fn check_header(bytes: &[u8], expected: &Header) -> Result<usize, CheckpointError> {
     let (found, read): (Header, usize) = decode_header(bytes)?;
     if found == *expected {
@@ -140,8 +133,7 @@ fn check_header(bytes: &[u8], expected: &Header) -> Result<usize, CheckpointErro
     Err(CheckpointError::Other)
 }
 
-/// The feedback shard's table of `samples` entries after `step` steps, in bytes that may come from
-/// anyone.
+/// Decodes the feedback table after `step` steps from untrusted bytes.
 ///
 /// # Errors
 /// If the bytes are not exactly such a table.
@@ -159,8 +151,7 @@ pub fn decode_table(
     FeedbackTable::from_parts(spec, bytes[read..].to_vec(), step).ok_or(CheckpointError::Number)
 }
 
-/// The shard's state after `step` steps, in bytes that may come from anyone. The spec has to be one
-/// that passes its check.
+/// Decodes a shard's state after `step` steps from untrusted bytes. The spec must be valid.
 ///
 /// # Errors
 /// If the bytes are not exactly the checkpoint of that cell of this spec.
@@ -174,7 +165,7 @@ pub fn decode(
     Ok(ShardState::from_parts(parameters, statistics, step))
 }
 
-/// As [`decode`], but without the part that only training needs, which is most of it.
+/// As [`decode`], but drops the optimiser state, which is most of the data.
 ///
 /// # Errors
 /// As [`decode`].
@@ -188,7 +179,7 @@ pub fn decode_weights(
     Ok(ShardState::new(parameters.into_iter().map(|it| it.value), statistics))
 }
 
-/// The head alone of a shard's state; the rest is not checked.
+/// Decodes only the head's output layer; the other numbers are not checked.
 ///
 /// # Errors
 /// If the header, the length or the head are not those of this cell of this spec.
@@ -201,7 +192,7 @@ pub fn decode_head(
     open(bytes, spec, shard, step)?.read_head()
 }
 
-/// The numbers of a shard whose bytes have the right header and length.
+/// Checks header and length.
 fn open<'a>(
     bytes: &'a [u8],
     spec: &'a NetworkSpec,

@@ -1,4 +1,4 @@
-//! Tests of checkpoints: training goes on from one as if nothing had happened, and no bytes do harm.
+//! Checkpoints resume training exactly, and damaged ones are refused.
 
 use super::*;
 use crate::ff::{
@@ -53,7 +53,7 @@ fn through_bytes(network: Network) -> Network {
 }
 
 #[test]
-fn training_goes_on_as_if_nothing_had_happened() {
+fn training_resumes_exactly() {
     for optimizer in [Optimizer::Sgd, Optimizer::Adam] {
         let mut stopped = through_bytes(trained(optimizer, 5));
         for step in 5..10 {
@@ -64,7 +64,7 @@ fn training_goes_on_as_if_nothing_had_happened() {
 }
 
 #[test]
-fn after_the_last_step_nothing_is_remembered() {
+fn the_last_checkpoint_has_no_moments() {
     for optimizer in [Optimizer::Sgd, Optimizer::Adam] {
         let network = trained(optimizer, 4);
         let spec = NetworkSpec { steps: 4, ..network.spec().clone() };
@@ -119,7 +119,7 @@ fn another_shard_or_spec_is_refused() {
 }
 
 #[test]
-fn another_step_than_was_announced_is_refused() {
+fn an_unexpected_step_is_refused() {
     let network = trained(Optimizer::Sgd, 2);
     let (spec, shard) = (network.spec(), network.spec().shards()[0]);
     let bytes = encode(&network.shards()[0], spec, shard);

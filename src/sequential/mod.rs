@@ -1,6 +1,6 @@
 //! The sequential reference: every cell of a run in one process, chapter by chapter.
 //!
-//! Rule: this is the definition: every placement has to give these bytes.
+//! Rule: every placement must produce the same bytes as this code.
 
 mod probe;
 mod resume;
@@ -33,20 +33,20 @@ pub struct Sequential {
     spec: Spec,
     plan: Plan,
     schedule: Schedule,
-    /// Those of the peers whose turn comes later, where each has private data.
+    /// With private data, the schedules of the peers whose turn comes later.
     waiting: VecDeque<Schedule>,
     network: Network,
-    /// The feedback shard, where there is one.
+    /// The state of the feedback shard, if there is one.
     table: Option<FeedbackTable>,
-    /// Its table at the ends of as many chapters as there are layers, the oldest first.
+    /// The table at the end of each of the last `depth` chapters, oldest first.
     tables: VecDeque<FeedbackTable>,
     /// Memory for the next step's images.
     pixels: Array2<f32>,
-    /// The hashes of what the last chapter's branches changed, shard by shard, for who asks for them.
+    /// If set, collects the hashes of the branches' changes.
     changes: Option<Vec<Hash>>,
 }
 
-/// The course of a chapter, by shard.
+/// The progress of a chapter, by shard.
 struct Progress<'a> {
     /// Summed losses.
     losses: Vec<f64>,
@@ -56,7 +56,7 @@ struct Progress<'a> {
 }
 
 impl Progress<'_> {
-    /// Takes note of a step of the shards from `first` on. False when the chapter is to end there.
+    /// Records a step of the shards from `first` on. Returns whether to continue.
     fn add(&mut self, first: usize, step: u64, reports: &[StepReport]) -> bool {
         for (shard, report) in (first..).zip(reports) {
             self.losses[shard] += f64::from(report.loss);
@@ -77,8 +77,7 @@ impl Sequential {
         Self { plan, spec, schedule, waiting, network, table, tables, pixels, changes: None }
     }
 
-    /// Steps done; `None` where it was stopped while a layer is ahead of another, as in the middle
-    /// of a refreshed chapter.
+    /// Steps done, or `None` if the run stopped at a point from which it cannot resume.
     pub fn step(&self) -> Option<u64> {
         let mut steps = self.network.shards().iter().map(|shard| shard.step);
         let first = steps.next()?;
@@ -86,24 +85,23 @@ impl Sequential {
         (are_level && self.can_resume_at(first)).then_some(first)
     }
 
-    /// Whether a run can be continued after `step` steps.
     fn can_resume_at(&self, step: u64) -> bool {
         !self.spec.network.is_merged() && self.spec.activations == ActivationKind::Online
             || self.plan.is_boundary(step)
     }
 
-    /// The network as trained so far.
+    /// The current network.
     pub fn network(&self) -> &Network {
         &self.network
     }
 
-    /// The network as trained so far.
+    /// Ends the run and returns its network.
     pub fn into_network(self) -> Network {
         self.network
     }
 
-    /// Trains `chapter` while `proceed` says so. Returns the hashes of what its branches changed, branch by
-    /// branch and in each shard by shard, none where they are not merged; or nothing if it was stopped.
+    /// As [`Sequential::chapter_while`], but returns the hashes of the changes, by branch and
+    /// shard.
     ///
     /// # Errors
     /// If a number is not finite.
@@ -119,8 +117,8 @@ impl Sequential {
         Ok(losses?.and(changes))
     }
 
-    /// Continues with these schedules, those of peers with private data: each trains a chapter, or a
-    /// branch where chapters are merged, and then it is the next one's turn, round and round.
+    /// Rotates through the schedules of peers with private data. Each trains a chapter, or a branch
+    /// if chapters are merged.
     pub fn take_turns(&mut self, schedules: impl IntoIterator<Item = Schedule>) {
         let mut schedules = schedules.into_iter();
         if let Some(first) = schedules.next() {
@@ -134,7 +132,7 @@ impl Sequential {
         }
     }
 
-    /// Trains a chapter, the one after the last. Returns the mean loss of each shard.
+    /// Trains `chapter`, which must be the next one. Returns the mean loss of each shard.
     ///
     /// # Errors
     /// If a shard has a fault: at the step that shows it, or at the chapter's end.
@@ -143,9 +141,8 @@ impl Sequential {
         Ok(losses.unwrap_or_default())
     }
 
-    /// The same, or what is left of the chapter that was stopped, while `proceed` says so: it is asked
-    /// after each step of a layer and told how many steps of the run each shard has done. Returns
-    /// nothing when it stopped the chapter before its end; losses are over the steps done now.
+    /// Trains or resumes a chapter. After each step, `proceed` receives every shard's step count
+    /// and may stop the chapter, which gives `None`. The losses cover the steps of this call.
     ///
     /// # Errors
     /// As [`Sequential::chapter`].
@@ -182,7 +179,7 @@ impl Sequential {
         Ok(Some(progress.losses.iter().map(|sum| sum / count.max(1) as f64).collect()))
     }
 
-    /// Trains steps, one after the other. False when it was stopped.
+    /// Trains consecutive steps. Returns false if stopped.
     fn steps(
         &mut self,
         steps: Range<u64>,
@@ -244,7 +241,7 @@ impl Sequential {
         self.check(0, self.network.shards().iter().map(ShardState::fault), step)
     }
 
-    /// Whether the shards from layer `first` on have none of these faults after `step` steps.
+    /// Turns the first fault into an error. `faults` starts at layer `first`.
     fn check(
         &self,
         first: usize,
@@ -259,7 +256,7 @@ impl Sequential {
         }
     }
 
-    /// The input of the first layer in a step: wrong labels are as many chapters old as there are layers.
+    /// The first layer's input. Adaptive negatives are `depth` chapters old.
     fn images(&mut self, step: u64) -> FirstInput {
         let is_old = self.tables.len() == self.spec.network.depth();
         let table = self.tables.front().filter(|_| is_old);
@@ -272,7 +269,7 @@ impl Sequential {
         drawn.map_err(|fault| Diverged::new(spec, spec.top_shard(), step + 1, fault))
     }
 
-    /// A step of every shard, then the next step. False when it was stopped.
+    /// Trains all layers step by step.
     fn online(
         &mut self,
         steps: Range<u64>,
@@ -292,7 +289,7 @@ impl Sequential {
         Ok(true)
     }
 
-    /// All steps of a layer, then all its outputs, then the next layer. False when it was stopped.
+    /// Trains layer by layer, and recomputes each layer's outputs with its final weights.
     fn refreshed(
         &mut self,
         steps: Range<u64>,

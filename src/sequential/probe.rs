@@ -1,6 +1,6 @@
 //! The first layer of a chapter, trained alone to verify a peer.
 //!
-//! Rule: no layer depends on a higher one, so this gives the bytes of the whole chapter's first layer.
+//! No layer depends on a higher one, so the bytes equal those from training the whole chapter.
 
 use std::ops::Range;
 
@@ -15,7 +15,7 @@ use crate::{
 
 impl Sequential {
     /// Trains the first layer from `starts`. Returns its checkpoints and the hashes of its branches'
-    /// changes, or nothing if a start is unreadable, numbers overflow or `proceed` says no.
+    /// changes, or nothing if a start is unreadable, numbers overflow or `proceed` returns false.
     pub(crate) fn first_layer(
         mut self,
         chapter: u64,

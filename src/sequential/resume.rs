@@ -1,7 +1,7 @@
-//! A run that is trained in one process as checkpoints, and back.
+//! Saving and resuming a sequential run.
 //!
-//! Rule: a run that is continued gives the same bytes as one that was never stopped. So it is continued
-//! only at a step at which everything is there that the next step needs.
+//! Rule: a resumed run gives the same bytes as an uninterrupted one, so it resumes only at a step
+//! with a complete set of checkpoints.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,15 +14,14 @@ use crate::{
     ff::{FeedbackTable, Network, ShardState},
 };
 
-/// Stands for the peer of checkpoints that were trained without a network.
+/// The author of checkpoints that were trained without a network.
 pub(crate) const NO_NODE: NodeId = NodeId([0; 32]);
 
 /// The bytes of checkpoints, by shard and steps done.
 type Stored<'a> = BTreeMap<(ShardId, u64), &'a Bytes>;
 
 impl Sequential {
-    /// Everything from which the run can go on where it is now; empty where it cannot go on from
-    /// here.
+    /// The checkpoints needed to resume here; empty if that is impossible.
     pub fn checkpoints(&self) -> Vec<(Checkpoint, Bytes)> {
         let Some(step) = self.step() else { return Vec::new() };
         let network = &self.spec.network;
@@ -39,8 +38,7 @@ impl Sequential {
         shards.chain(tables).collect()
     }
 
-    /// Goes on at the furthest step for which `stored` has everything. Returns that step; 0 where
-    /// there is none.
+    /// Resumes at the latest step for which `stored` is complete. Returns that step, or 0.
     pub fn resume(&mut self, stored: &[(Checkpoint, Bytes)]) -> u64 {
         let stored: Stored<'_> =
             stored.iter().map(|(it, bytes)| ((it.shard, it.step), bytes)).collect();
@@ -49,7 +47,7 @@ impl Sequential {
         steps.find(|step| self.resume_at(*step, &stored).is_some()).unwrap_or(0)
     }
 
-    /// Takes the run up at `step`, if all is there and is what the spec asks for.
+    /// Changes nothing unless all checkpoints of `step` are present and valid.
     fn resume_at(&mut self, step: u64, stored: &Stored<'_>) -> Option<()> {
         if step > self.spec.network.steps || !self.can_resume_at(step) {
             return None;
@@ -69,7 +67,7 @@ impl Sequential {
         Some(())
     }
 
-    /// The table at `step`, and those of the ends of as many chapters before as are read again.
+    /// The table at `step`, and the earlier tables that are still needed.
     fn tables_at(
         &self,
         shard: ShardId,
@@ -89,7 +87,7 @@ impl Sequential {
     }
 }
 
-/// A checkpoint that no peer is known to have trained.
+/// A checkpoint without a known author.
 pub(crate) fn made(shard: ShardId, step: u64, bytes: impl Into<Bytes>) -> (Checkpoint, Bytes) {
     let bytes = bytes.into();
     let blob = ffp2p_proto::BlobRef { hash: Hash::of(&bytes), size: bytes.len() as u64 };
@@ -127,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_goes_on_wherever_it_was_stopped() {
+    fn a_run_resumes_after_any_chapter() {
         let all = [
             Spec::builder(),
             adaptive(),
@@ -150,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_goes_on_in_the_middle_of_a_chapter() {
+    fn a_run_resumes_within_a_chapter() {
         let exact = || adaptive().delta(Delta::F32);
         let whole = finish(run(exact()));
         let mut stopped = run(exact());
@@ -164,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_of_which_something_is_missing_is_no_place_to_go_on() {
+    fn incomplete_steps_are_skipped() {
         let mut stopped = run(adaptive());
         let mut kept = Vec::new();
         for chapter in 0..4 {

@@ -1,7 +1,4 @@
-//! An ONNX graph that grows operation by operation.
-//!
-//! Rule: each operation gives its output a name of its own, which the next ones take; equal calls make equal
-//! bytes.
+//! A builder for ONNX graphs. Equal calls give equal bytes.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +9,11 @@ use super::proto::{
     ShapeProto, TensorProto, TensorTypeProto, TypeProto, ValueProto,
 };
 
-/// The version of the file's form, and of its operators: those that onnxruntime has had since 2022.
+/// The format and operator versions that onnxruntime has supported since 2022.
 const IR_VERSION: i64 = 8;
 const OPSET: i64 = 17;
 
-/// What the numbers of a tensor are.
+/// The element type of a tensor.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Number {
     F32 = 1,
@@ -28,14 +25,13 @@ pub(super) enum Number {
 /// The name of a value in the graph.
 pub(super) type Value = String;
 
-/// A setting of an operation.
+/// An attribute of an operation.
 pub(super) enum Setting {
     Float(f32),
     Int(i64),
     Ints(Vec<i64>),
 }
 
-/// Operations and constants so far.
 #[derive(Default)]
 pub(super) struct Graph {
     inner: GraphProto,
@@ -48,12 +44,12 @@ impl Graph {
         format!("{of}{}", self.count)
     }
 
-    /// An operation; its output.
+    /// Adds an operation and returns its output.
     pub(super) fn op(&mut self, kind: &str, inputs: &[&Value]) -> Value {
         self.op_with(kind, inputs, [])
     }
 
-    /// An operation with settings; its output.
+    /// As [`Graph::op`], with attributes.
     pub(super) fn op_with<const N: usize>(
         &mut self,
         kind: &str,
@@ -102,30 +98,27 @@ impl Graph {
         name
     }
 
-    /// A constant of this shape.
     pub(super) fn floats(&mut self, shape: &[usize], values: &[f32]) -> Value {
         let bytes = values.iter().flat_map(|value| value.to_le_bytes()).collect();
         self.constant(Number::F32, shape, bytes)
     }
 
-    /// A number.
+    /// A scalar constant.
     pub(super) fn number(&mut self, value: f32) -> Value {
         self.floats(&[], &[value])
     }
 
-    /// A row of numbers in double precision.
     pub(super) fn doubles(&mut self, values: &[f64]) -> Value {
         let bytes = values.iter().flat_map(|value| value.to_le_bytes()).collect();
         self.constant(Number::F64, &[values.len()], bytes)
     }
 
-    /// A list of whole numbers: axes, a shape, places.
     pub(super) fn ints(&mut self, values: &[i64]) -> Value {
         let bytes = values.iter().flat_map(|value| value.to_le_bytes()).collect();
         self.constant(Number::I64, &[values.len()], bytes)
     }
 
-    /// An input or an output: any number of samples of a shape.
+    /// The type of an input or output, with a variable batch size.
     fn value(name: &str, number: Number, sample: &[usize]) -> ValueProto {
         let samples = ExtentProto { value: None, name: Some("samples".to_owned()) };
         let extent = |&extent: &usize| ExtentProto { value: Some(extent as i64), name: None };
@@ -135,13 +128,11 @@ impl Graph {
         ValueProto { name: name.to_owned(), kind: Some(TypeProto { tensor }) }
     }
 
-    /// The input, by this name.
     pub(super) fn input(&mut self, name: &str, number: Number, sample: &[usize]) -> Value {
         self.inner.input.push(Self::value(name, number, sample));
         name.to_owned()
     }
 
-    /// Gives a value out by this name.
     pub(super) fn output(&mut self, name: &str, value: &Value, number: Number, sample: &[usize]) {
         self.inner.node.push(NodeProto {
             input: vec![value.clone()],
@@ -153,7 +144,7 @@ impl Graph {
         self.inner.output.push(Self::value(name, number, sample));
     }
 
-    /// The bytes of a file.
+    /// Encodes the model file.
     pub(super) fn finish(mut self, metadata: &BTreeMap<String, String>) -> Vec<u8> {
         self.inner.name = "ffp2p".to_owned();
         let entry = |(key, value): (&String, &String)| EntryProto {

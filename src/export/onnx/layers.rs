@@ -1,7 +1,6 @@
 //! The layers of a network as ONNX operations.
 //!
-//! Rule: tensors are taken as the model has them, by name; what they mean is said in `docs/TRAINING.md`. Only
-//! operations that OpenCV also reads are used.
+//! Rule: use only operations that OpenCV also supports.
 
 use ndarray::{Array2, linalg::kron};
 
@@ -14,7 +13,6 @@ use crate::{
     spec::SampleForm,
 };
 
-/// Added to a variance before its root is taken.
 const EPSILON: f32 = 1e-5;
 
 /// The tensors of a model by their names.
@@ -28,7 +26,7 @@ impl<'a> Tensors<'a> {
         Self { network, all }
     }
 
-    /// A tensor as a constant; a model has all that its spec asks for.
+    /// A tensor as a constant. A model has every tensor of its spec.
     fn get(&self, graph: &mut Graph, name: &str) -> Value {
         match self.all.iter().find(|tensor| tensor.name == name) {
             Some(tensor) => graph.floats(&tensor.shape, &tensor.data),
@@ -40,7 +38,7 @@ impl<'a> Tensors<'a> {
         self.get(graph, &format!("layers.{layer}.{name}"))
     }
 
-    /// The outputs of a layer for rows before they are scaled.
+    /// A dense layer's outputs before normalisation.
     fn dense(&self, graph: &mut Graph, layer: usize, rows: &Value) -> Value {
         let (weight, bias) = (self.of(graph, layer, "weight"), self.of(graph, layer, "bias"));
         let product = graph.linear(&[rows, &weight, &bias]);
@@ -53,7 +51,7 @@ impl<'a> Tensors<'a> {
         graph.linear(&[rows, &weight])
     }
 
-    /// The scores by the heads of all layers that count: their sum, or their mean where each answers by itself.
+    /// The sum of the counted heads' logits, or their mean with the softmax objective.
     pub(super) fn by_heads(&self, graph: &mut Graph, mut rows: Value) -> Value {
         let mut logits = Vec::new();
         for layer in 0..self.network.depth() {
@@ -104,7 +102,7 @@ impl<'a> Tensors<'a> {
         for (at, read) in maps.into_iter().enumerate() {
             let inputs = averaged(graph, map, read, shards, values);
             values = self.hidden(graph, last, at, &inputs);
-            // Filters keep the indices of what they read.
+            // Convolutions preserve height and width.
             map = if self.network.head == Head::Conv { read } else { output };
         }
         let inputs = averaged(graph, map, output, shards, values);
@@ -134,7 +132,7 @@ impl<'a> Tensors<'a> {
         }
     }
 
-    /// Batch normalisation as training remembers it, bias and ReLU.
+    /// Batch normalisation with the running statistics, then bias and ReLU.
     fn normalised(
         &self,
         graph: &mut Graph,
@@ -152,15 +150,14 @@ impl<'a> Tensors<'a> {
         graph.op("Relu", &[&values])
     }
 
-    /// What one of the head's hidden layers makes of values: each shard has units of its own, which read its
-    /// channels alone.
+    /// A hidden layer of the head, as a convolution with one group per shard.
     fn hidden(&self, graph: &mut Graph, layer: usize, at: usize, values: &Value) -> Value {
         let shards = self.network.shards_per_layer;
         let name = format!("layers.{layer}.{}", ["head", "head.next"][at]);
         let weights = self.all.iter().find(|it| it.name == format!("{name}.weight"));
         let (units, read) = weights.map_or((0, 0), |it| (it.shape[0], it.shape[1]));
         let no_bias = graph.floats(&[units], &vec![0.0; units]);
-        // A dense layer is a convolution of one position, which can have groups.
+        // A dense layer becomes a 1 x 1 convolution, because `Gemm` has no groups.
         let (side, values) = match weights.is_some_and(|it| it.shape.len() == 4) {
             true => (3, values.clone()),
             false => (1, reshaped(graph, values, &[shards * read, 1, 1])),
@@ -177,25 +174,24 @@ fn kernel(side: i64) -> (&'static str, Setting) {
     ("kernel_shape", Setting::Ints(vec![side; 2]))
 }
 
-/// Values as any number of items of this shape.
+/// Reshapes to a batch of items with this shape.
 fn reshaped(graph: &mut Graph, values: &Value, item: &[usize]) -> Value {
     let shape: Vec<i64> = [-1].into_iter().chain(item.iter().map(|it| *it as i64)).collect();
     graph.reshape(values, &shape)
 }
 
-/// These rows and columns of images.
+/// Selects rows and columns of images.
 fn gathered(graph: &mut Graph, pixels: &Value, [rows, columns]: [Vec<i64>; 2]) -> Value {
     let (rows, columns) = (graph.ints(&rows), graph.ints(&columns));
     let values = graph.op_with("Gather", &[pixels, &rows], [("axis", Setting::Int(2))]);
     graph.op_with("Gather", &[&values, &columns], [("axis", Setting::Int(3))])
 }
 
-/// The largest of each 2 x 2 indices.
 fn pooled(graph: &mut Graph, values: &Value) -> Value {
     graph.op_with("MaxPool", &[values], [kernel(2), ("strides", Setting::Ints(vec![2; 2]))])
 }
 
-/// The values of a map, averaged to the indices of a smaller one, which is each shard's.
+/// Average pooling from `map` to `read`, whose channels are those of one shard.
 fn averaged(graph: &mut Graph, map: Map, read: Map, shards: usize, values: Value) -> Value {
     if (map.height, map.width) == (read.height, read.width) {
         return values;
@@ -207,7 +203,7 @@ fn averaged(graph: &mut Graph, map: Map, read: Map, shards: usize, values: Value
     reshaped(graph, &planes, &[shards * read.channels, read.height, read.width])
 }
 
-/// The matrix that makes `count` averages of the indices of a side.
+/// The matrix that pools `side` positions to `count`.
 fn averages(side: usize, count: usize) -> Array2<f32> {
     Array2::from_shape_fn((count, side), |(at, position)| {
         let window = at * side / count..((at + 1) * side).div_ceil(count);
@@ -215,7 +211,7 @@ fn averages(side: usize, count: usize) -> Array2<f32> {
     })
 }
 
-/// Images whitened: each value above zero and below it. Beyond its edge an image goes on as the edge.
+/// Whitening, with the edge padded by replication.
 fn whitened(graph: &mut Graph, image: Map, pixels: &Value) -> Value {
     let filters = whitening_filters(image.channels);
     let count = filters.len() / (4 * image.channels);
@@ -226,13 +222,12 @@ fn whitened(graph: &mut Graph, image: Map, pixels: &Value) -> Value {
     graph.op("Relu", &[&values])
 }
 
-/// The views of images, one after the other: as they are and mirrored, then both moved by a pixel down and right,
-/// then up and left.
+/// Stacks the views: original and mirrored, both shifted down-right, both shifted up-left.
 pub(super) fn views(graph: &mut Graph, form: &SampleForm, count: usize, pixels: &Value) -> Value {
     let view = |view: usize| {
         let indices = |size: usize, is_mirrored: bool| {
             let (last, shift) = (size as i64 - 1, [0, 1, -1][view / 2 % 3]);
-            // Beyond its edge an image is reflected.
+            // Padding by reflection.
             let from =
                 (0..=last).map(|at: i64| (at - shift).abs()).map(|at| at.min(2 * last - at).max(0));
             from.map(|at| if is_mirrored { last - at } else { at }).collect()

@@ -1,7 +1,6 @@
-//! A model as an ONNX file, which takes pixels as they are and answers with probabilities.
+//! A model as an ONNX file that maps raw pixels to probabilities.
 //!
-//! Rule: it is the definition of `ffp2p-ff`'s evaluation once more, operation by operation, and gives what
-//! `ffp2p predict` gives, to within the rounding of the sums.
+//! Rule: the graph mirrors inference in `ffp2p-ff`, and matches `ffp2p predict` up to rounding.
 
 mod graph;
 mod layers;
@@ -16,14 +15,13 @@ use crate::{
 use graph::{Graph, Number, Setting, Value};
 use layers::Tensors;
 
-/// The byte of a table's mean, and its steps in a deviation.
+/// Standardised bytes: the value of the mean, and the steps per standard deviation.
 const MEAN: f32 = 128.0;
 const STEPS: f32 = 32.0;
 
 /// Added to a mean square before its root is taken.
 const TINY: f32 = 1e-12;
 
-/// The bytes of a file with the model of these tensors.
 pub(super) fn to_onnx(
     spec: &Spec,
     owned: Vec<Tensor>,
@@ -65,8 +63,8 @@ pub(super) fn to_onnx(
     graph.finish(metadata)
 }
 
-/// The input as numbers from 0 to 1, as training reads them: `image` has bytes, and `row` the numbers of a table
-/// as they are, with 1 and 0 for columns of texts.
+/// The input, scaled to 0..1. `image` takes bytes; `row` takes raw numbers, with categories
+/// one-hot.
 fn input(graph: &mut Graph, spec: &Spec) -> Value {
     let form = &spec.form;
     let float = |graph: &mut Graph, value: &Value| {
@@ -84,7 +82,7 @@ fn input(graph: &mut Graph, spec: &Spec) -> Value {
         let (means, deviations) = (graph.doubles(&means), graph.doubles(&deviations));
         let [steps, centre, min, max] =
             [f64::from(STEPS), f64::from(MEAN) + 0.5, 0.0, 255.0].map(|it| graph.doubles(&[it]));
-        // A missing number is NaN, which alone is not equal to itself.
+        // Missing values are NaN, the only value that differs from itself.
         let is_present = graph.op("Equal", &[&row, &row]);
         let row = graph.op("Where", &[&is_present, &row, &means]);
         let offset = graph.op("Sub", &[&row, &means]);
@@ -100,7 +98,7 @@ fn input(graph: &mut Graph, spec: &Spec) -> Value {
     graph.op("Div", &[&bytes, &max])
 }
 
-/// Images or rows (N x anything) as rows, with what the spec asks for before labels or scales.
+/// Flattens the samples, and applies contrast normalisation or standardisation.
 fn prepared(graph: &mut Graph, network: &NetworkSpec, pixels: &Value) -> Value {
     let mut rows = graph.flatten(pixels);
     if network.contrast_normalization {
@@ -117,13 +115,13 @@ fn prepared(graph: &mut Graph, network: &NetworkSpec, pixels: &Value) -> Value {
     rows
 }
 
-/// As [`prepared`], and scaled; of a table's rows the length tells something.
+/// As [`prepared`], then scaled to mean square 1 unless the samples are standardised.
 fn unlabelled(graph: &mut Graph, network: &NetworkSpec, pixels: &Value) -> Value {
     let rows = prepared(graph, network, pixels);
     if network.standardized { rows } else { scaled(graph, &rows, 1) }
 }
 
-/// Each of `groups` equal parts of each row with mean square 1.
+/// Scales each of a row's `groups` equal parts to mean square 1.
 fn scaled(graph: &mut Graph, rows: &Value, groups: usize) -> Value {
     let parts = match groups {
         1 => rows.clone(),
@@ -180,7 +178,7 @@ fn by_views(graph: &mut Graph, spec: &Spec, tensors: &Tensors<'_>, pixels: &Valu
     if views == 1 {
         return logits;
     }
-    // The views of all images lie one after the other.
+    // The views are stacked along the batch axis.
     let each = graph.reshape(&logits, &[views as i64, -1, network.classes as i64]);
     let axes = [("axes", Setting::Ints(vec![0])), ("keepdims", Setting::Int(0))];
     graph.op_with("ReduceMean", &[&each], axes)

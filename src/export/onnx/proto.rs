@@ -1,7 +1,6 @@
-//! The messages of an ONNX file that a model needs, with the numbers of `onnx.proto`.
+//! The subset of ONNX's protobuf messages that our models need.
 //!
-//! Rule: names and numbers are those of the format (<https://github.com/onnx/onnx/blob/main/onnx/onnx.proto>); what no
-//! model of ours has is left out.
+//! Tags follow <https://github.com/onnx/onnx/blob/main/onnx/onnx.proto>.
 
 use prost::Message;
 
@@ -40,7 +39,7 @@ pub(super) struct EntryProto {
     pub(super) value: String,
 }
 
-/// Operations in an order in which they can be done.
+/// Operations in topological order.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct GraphProto {
     #[prost(message, repeated, tag = "1")]
@@ -70,7 +69,6 @@ pub(super) struct NodeProto {
     pub(super) attribute: Vec<AttributeProto>,
 }
 
-/// A setting of an operation: a number or a list of numbers.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct AttributeProto {
     #[prost(string, tag = "1")]
@@ -110,14 +108,12 @@ pub(super) struct ValueProto {
     pub(super) kind: Option<TypeProto>,
 }
 
-/// The type of a value.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct TypeProto {
     #[prost(message, optional, tag = "1")]
     pub(super) tensor: Option<TensorTypeProto>,
 }
 
-/// What a tensor holds, and its shape.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct TensorTypeProto {
     #[prost(int32, tag = "1")]
@@ -126,14 +122,13 @@ pub(super) struct TensorTypeProto {
     pub(super) shape: Option<ShapeProto>,
 }
 
-/// The extents of a tensor.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct ShapeProto {
     #[prost(message, repeated, tag = "1")]
     pub(super) dim: Vec<ExtentProto>,
 }
 
-/// An extent: a number, or a name for one that is not fixed.
+/// A dimension: fixed, or symbolic.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct ExtentProto {
     #[prost(int64, optional, tag = "1")]

@@ -1,16 +1,16 @@
-//! Forward-Forward networks (Hinton 2022): layers that are trained one by one, each for an objective
-//! of its own, without a gradient from the layer above.
+//! Forward-Forward networks (Hinton 2022): each layer is trained for its own objective, without a
+//! gradient from the layer above.
 //!
 //! Rule: pure and reproducible. Nothing here reads a file, a clock or entropy, every sum has a
-//! written order, and threads are an argument ([`Workers`]) that never changes a result. So a
+//! fixed order, and threads are an argument ([`Workers`]) that never changes a result. So a
 //! [`NetworkSpec`] and its images determine every byte of the trained [`Network`].
 //!
-//! - `spec` is what determines a run, and which specs can be trained; `rng` its random numbers.
-//! - `samples` has a step's images: their order, their changes, their wrong labels.
-//! - `shard` is one step of what has its own weights; `network` all of it, scored, named and hashed.
-//! - `change` is what a branch of a chapter changes, and the mean of several.
-//! - `encoding` turns what one layer outputs into the bytes that the next one reads.
-//! - `numerics` has the sums, the memory and the threads below it all.
+//! - `spec` has the settings of a run, `limits` their bounds, `rng` its random numbers.
+//! - `samples` orders and augments images, and draws wrong labels.
+//! - `layer` and `optimizer` make up a `shard`, and shards a `network`.
+//! - `change` merges the branches of a chapter.
+//! - `encoding` converts activations to bytes and back.
+//! - `numerics` has sums, memory and threads; `machine` measures a processor.
 //!
 //! A network that learns to tell two kinds of images apart:
 //!

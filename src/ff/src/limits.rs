@@ -2,51 +2,46 @@
 
 /// The widest layer and the widest input.
 pub(crate) const MAX_WIDTH: usize = 1 << 16;
-/// The most values of a map, for one sample: 16 MiB.
+/// Values of one sample's map: 16 MiB.
 pub(crate) const MAX_MAP: usize = 1 << 22;
-/// The most values of a map for all samples of a mini-batch, where there are convolutions: 1 GiB.
+/// Values of a mini-batch's maps: 1 GiB.
 pub(crate) const MAX_BATCH_MAP: usize = 1 << 28;
-/// The most layers above the input.
 pub(crate) const MAX_LAYERS: usize = 256;
-/// The largest mini-batch.
 pub(crate) const MAX_BATCH: usize = 1 << 16;
 /// Labels are one byte.
 pub(crate) const MAX_CLASSES: usize = 256;
-/// The largest share of units that is left out.
 pub(crate) const MAX_DROPOUT: f32 = 0.9;
-/// The largest value of a label's slot: its square has to be a number, too.
+/// Its square must be finite.
 pub(crate) const MAX_LABEL_STRENGTH: f32 = 1e6;
-/// The least temperature: logits over it have to be numbers.
+/// Logits divided by it must be finite.
 pub(crate) const MIN_TEMPERATURE: f32 = 1e-6;
-/// The most branches of a chapter.
+/// The maximum number of branches per chapter.
 pub const MAX_BRANCHES: u16 = 64;
-/// The largest shift of an image.
 pub(crate) const MAX_SHIFT: usize = 64;
-/// The longest side of a square that is left out of an image.
 pub(crate) const MAX_CUTOUT: usize = 128;
 /// Three shifts, each also mirrored.
 pub(crate) const MAX_VIEWS: u8 = 6;
 
-/// The reason why a spec cannot be trained.
+/// Why a spec cannot be trained.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SpecError {
     /// Too few or too many layers.
     #[error("a network has an input and 1 to {MAX_LAYERS} layers, not {0} widths")]
     Layers(usize),
-    /// A width of nothing or of too much.
+    /// A width out of range.
     #[error("a layer has 1 to {MAX_WIDTH} units, not {0}")]
     Width(usize),
-    /// A convolution where there is no map.
+    /// A convolution on a flat input.
     #[error(
         "a convolution reads a map: write the input as planes x height x width (3x32x32), and dense \
          layers last"
     )]
     NoMap,
-    /// A map with a side of one place, pooled.
+    /// Pooling of a map with a single row or column.
     #[error("a map of {0} x {1} places is too small for p2; leave it out there")]
     Pooled(usize, usize),
-    /// A map of too many values.
+    /// A map that is too large.
     #[error(
         "a map has at most {MAX_MAP} values, and {MAX_BATCH_MAP} for a mini-batch; choose fewer channels, \
          more pooling or a smaller batch"
@@ -58,7 +53,7 @@ pub enum SpecError {
          cross-entropy has 89); choose the objective softmax"
     )]
     MapOfGoodness,
-    /// A normalisation that does not go with the layers or the objective.
+    /// A normalisation that does not suit the layers or the objective.
     #[error("{0}")]
     Norm(&'static str),
     /// Too few or too many classes.
@@ -72,7 +67,7 @@ pub enum SpecError {
         /// Number of classes.
         classes: usize,
     },
-    /// A layer that does not split.
+    /// A width that is not a multiple of the number of shards.
     #[error("a layer of {width} units does not split into {shards} equal shards")]
     Shards {
         /// Width of the layer.
@@ -89,25 +84,25 @@ pub enum SpecError {
     /// No branch, or too many.
     #[error("a chapter has 1 to {MAX_BRANCHES} branches, not {0}")]
     Branches(u16),
-    /// Branches whose tables would have to be averaged.
+    /// Several branches with adaptive negatives.
     #[error(
         "with adaptive negatives a chapter has one branch: the labels that they are drawn from have no \
          mean"
     )]
     BranchesOfLabels,
-    /// An image that would be moved out of sight.
+    /// A shift that is too large.
     #[error("images are shifted by 0 to {MAX_SHIFT} pixels, not {0}")]
     Shift(usize),
-    /// A square that would leave nothing of an image.
+    /// A cutout that is too large.
     #[error("squares of 0 to {MAX_CUTOUT} pixels a side are left out of images, not {0}")]
     Cutout(usize),
-    /// Too few units left.
+    /// A dropout rate that is too high.
     #[error("a share of 0 to {MAX_DROPOUT} of the units is left out, no more")]
     Dropout,
-    /// A label that outshines its image beyond measure.
+    /// A label strength that is too high.
     #[error("label_strength is 0 to {MAX_LABEL_STRENGTH}, no more")]
     LabelStrength,
-    /// Something that only goes with another setting.
+    /// A setting's name, and the condition that it violates.
     #[error("{1}")]
     Alone(&'static str, &'static str),
     /// A number that is negative, infinite or NaN.
@@ -116,7 +111,7 @@ pub enum SpecError {
     /// The goodness objective without wrong labels.
     #[error("the goodness objective needs negatives: choose adaptive, random or fixed")]
     NoNegatives,
-    /// A temperature that is NaN or too low, or that nothing has a use for.
+    /// A temperature that is invalid or unused.
     #[error(
         "a temperature is a finite number of {MIN_TEMPERATURE} or more, and only adaptive negatives have one"
     )]
@@ -124,7 +119,7 @@ pub enum SpecError {
     /// The goodness objective without labels.
     #[error("the goodness objective needs labels in its input: choose overlay or append")]
     NoLabels,
-    /// A field that the objective has no use for.
+    /// A setting that the objective does not use.
     #[error("the softmax objective has no use for {0}; leave it out")]
     Unused(&'static str),
 }
@@ -135,7 +130,7 @@ mod tests {
     use crate::{LabelEmbedding, Negatives, NetworkSpec, Objective, Optimizer};
 
     #[test]
-    fn what_an_objective_has_no_use_for_is_refused() {
+    fn settings_must_suit_the_objective() {
         let goodness = NetworkSpec::hinton(vec![20, 8], 4);
         let without = NetworkSpec { negatives: Negatives::None, ..goodness.clone() };
         assert_eq!(without.check(), Err(SpecError::NoNegatives));
@@ -143,7 +138,7 @@ mod tests {
         assert_eq!(without.check(), Err(SpecError::NoLabels));
         let append = LabelEmbedding::Append;
         let narrow = NetworkSpec { label_embedding: append, layers: [3, 8].into(), ..goodness };
-        assert_eq!(narrow.check(), Ok(()), "the slots are no pixels");
+        assert_eq!(narrow.check(), Ok(()), "appended slots replace no pixels");
         let softmax = NetworkSpec::default_for(Objective::Softmax, Optimizer::Adam, vec![3, 8], 4);
         assert_eq!(softmax.check(), Ok(()), "no label slots, so three pixels are enough");
         let bad = [

@@ -1,11 +1,11 @@
-//! Random numbers that are a function of what they are for.
+//! Counter-based random numbers.
 //!
-//! Rule: no shared stream. A number is named by its key (seed, purpose, layer, shard, epoch)
-//! and its place in that key's stream, so any peer can draw it in any order and gets the same.
+//! Rule: there is no shared stream. A number depends only on its key and its position in that key's
+//! stream, so peers can draw in any order.
 
 use blake3::{Hasher, OutputReader};
 
-/// Names this generator and its version: another version is another context.
+/// Identifies this generator and its version.
 const CONTEXT: &str = "ffp2p 1 counter-based random numbers";
 
 /// Bytes of a stream that [`Stream::at`] sets aside for one item: sixteen draws.
@@ -14,11 +14,11 @@ const ITEM_BYTES: u64 = 64;
 /// Bytes read ahead from the hash's output.
 const BUFFER: usize = 256;
 
-/// The use of random numbers. The number of each is part of every result.
+/// The purpose of a stream. The discriminants affect every result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Purpose {
-    /// The first weights of a shard.
+    /// The initial weights of a shard.
     Weights = 1,
     /// The order of the samples in an epoch.
     Order = 2,
@@ -30,9 +30,9 @@ pub enum Purpose {
     Data = 5,
     /// The shift and the mirroring of an image in an epoch.
     Augment = 6,
-    /// The units that a step leaves out.
+    /// Dropout masks.
     Dropout = 7,
-    /// A wrong label drawn from what the network predicted.
+    /// A wrong label drawn from the network's predictions.
     AdaptiveNegative = 8,
 }
 
@@ -87,7 +87,7 @@ impl std::fmt::Debug for Stream {
 }
 
 impl Stream {
-    /// Goes to the numbers of one item. Sixteen draws belong to it alone.
+    /// Seeks to the sixteen draws that are reserved for an item.
     pub fn at(&mut self, item: u64) {
         self.output.set_position(item * ITEM_BYTES);
         self.read = BUFFER;

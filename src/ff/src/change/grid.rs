@@ -1,20 +1,20 @@
-//! Rows on a grid: whole multiples of a power of two, one power for each row.
+//! Quantisation of changes: each row holds integer multiples of its own power of two.
 //!
-//! Rule: a number on its grid is sent without loss, and rounding it again changes nothing. Powers of two
-//! see to both: multiplying by one is exact.
+//! Rule: quantised rows encode losslessly, and quantising is idempotent. Both hold because
+//! multiplying by a power of two is exact.
 
 use crate::spec::Delta;
 
-/// The exponents of a row's power of two: squares of such numbers are numbers, too.
+/// The range in which squares stay finite.
 const EXPONENTS: std::ops::RangeInclusive<i32> = -60..=60;
 
 /// The exponent of a row of zeros.
 const ZEROS: i8 = i8::MIN;
 
-/// Numbers this large have no fraction, and their last byte is the last of what was added to them.
+/// 1.5 x 2^23. Adding it rounds to an integer, which lands in the low bits of the sum.
 const WHOLE: f32 = 12_582_912.0;
 
-/// The numbers of a row.
+/// The contents of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RowKind {
     /// Changes and first moments, which have signs.
@@ -23,7 +23,6 @@ pub enum RowKind {
     Squares,
 }
 
-/// The grid of a row.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Grid {
     /// The largest multiple of changes and first moments, which have signs.
@@ -35,7 +34,7 @@ pub(super) struct Grid {
 }
 
 impl Grid {
-    /// That of an encoding; `None` where numbers go as they are.
+    /// `None` for the exact encoding.
     pub(super) fn of(delta: Delta) -> Option<Self> {
         match delta {
             Delta::F32 => None,
@@ -44,7 +43,6 @@ impl Grid {
         }
     }
 
-    /// Rounds a row.
     pub(super) fn round(self, row: &mut [f32], kind: RowKind) {
         match kind {
             RowKind::Signed => self.round_to_nearest(row),
@@ -52,15 +50,13 @@ impl Grid {
         }
     }
 
-    /// Rounds a row to the nearest multiples.
     fn round_to_nearest(self, row: &mut [f32]) {
         let (step, inverse) = powers(exponent(largest(row), self.signed));
         let most = self.signed;
         row.iter_mut().for_each(|x| *x = nearest((*x * inverse).clamp(-most, most)) * step);
     }
 
-    /// Rounds a row of second moments so that their roots are multiples. Upwards, because a smaller one
-    /// would make larger steps.
+    /// Rounds the roots of second moments up, because smaller ones would cause larger steps.
     fn round_up(self, row: &mut [f32]) {
         row.iter_mut().for_each(|x| *x = x.sqrt());
         let (step, inverse) = powers(exponent(largest(row), self.unsigned));
@@ -83,7 +79,7 @@ impl Grid {
         let exponent = exponent(largest(row), top);
         let (_, inverse) = powers(exponent);
         bytes.push(exponent.to_le_bytes()[0]);
-        // The last byte of a whole number in this range is its own, also of one below zero.
+        // The low byte is the integer in two's complement.
         let multiple = |x: &f32| (*x * inverse + WHOLE).to_bits() as u8;
         if self.per_byte == 1 {
             bytes.extend(row.iter().map(multiple));
@@ -94,7 +90,7 @@ impl Grid {
         }
     }
 
-    /// Appends the numbers of a row to `row`; false where the bytes are not those of one.
+    /// Decodes onto the end of `row`. Returns false if the bytes are invalid.
     fn read(self, bytes: &[u8], width: usize, kind: RowKind, row: &mut Vec<f32>) -> bool {
         let [exponent, bytes @ ..] = bytes else { return false };
         let exponent = i8::from_le_bytes([*exponent]);
@@ -107,7 +103,7 @@ impl Grid {
         let multiple = |at: usize| match (kind, self.per_byte) {
             (RowKind::Signed, 1) => f32::from(i8::from_le_bytes([bytes[at]])),
             (RowKind::Squares, 1) => f32::from(bytes[at]),
-            // The sign of four bits.
+            // Sign extension from four bits.
             (RowKind::Signed, _) => f32::from((half(at) << 4).cast_signed() >> 4),
             (RowKind::Squares, _) => f32::from(half(at)),
         };
@@ -121,7 +117,7 @@ impl Grid {
         is_padded && row[first..].iter().all(|x| x.abs() <= self.reach(kind, step))
     }
 
-    /// The largest number of a row.
+    /// The largest value that a row can hold.
     fn reach(self, kind: RowKind, step: f32) -> f32 {
         match kind {
             RowKind::Signed => self.signed * step,
@@ -137,7 +133,7 @@ impl Delta {
         Grid::of(self).map_or(4 * width, |grid| 1 + width.div_ceil(grid.per_byte))
     }
 
-    /// Appends the bytes of a row, which has to be on the grid: then they are all of it.
+    /// Encodes a row. This is lossless if the row is already quantised.
     pub fn put_row(self, row: &[f32], kind: RowKind, bytes: &mut Vec<u8>) {
         match Grid::of(self) {
             Some(grid) => grid.put(row, kind, bytes),
@@ -145,8 +141,7 @@ impl Delta {
         }
     }
 
-    /// Appends the `width` numbers of a row to `row`. False where the bytes, which may come from anyone,
-    /// are not those of one.
+    /// Decodes `width` numbers onto the end of `row`. Returns false if the bytes are invalid.
     #[must_use]
     pub fn read_row(self, bytes: &[u8], width: usize, kind: RowKind, row: &mut Vec<f32>) -> bool {
         if bytes.len() != self.row_len(width) {
@@ -168,15 +163,14 @@ fn largest(row: &[f32]) -> f32 {
     row.iter().fold(0.0, |most, x| if x.abs() > most { x.abs() } else { most })
 }
 
-/// The least exponent whose power of two times `top` reaches `most`; [`ZEROS`] if there is nothing
-/// to reach.
+/// The smallest e with `top` x 2^e >= `most`, or [`ZEROS`] for a negligible row.
 fn exponent(most: f32, top: f32) -> i8 {
     let bits = (most / top).to_bits();
     let floor = (bits >> 23) as i32 - 127;
     let exponent = floor + i32::from(bits & 0x007f_ffff != 0);
     let (&least, &greatest) = (EXPONENTS.start(), EXPONENTS.end());
     let exponent = exponent.clamp(least, greatest);
-    // Half a step is rounded to nothing, or up: either way a row that has nothing left is one of zeros.
+    // A row whose maximum is at most half a step counts as zeros.
     if most * powers(exponent as i8).1 > 0.5 { exponent as i8 } else { ZEROS }
 }
 
@@ -189,7 +183,7 @@ fn powers(exponent: i8) -> (f32, f32) {
     (power(i32::from(exponent)), power(-i32::from(exponent)))
 }
 
-/// The nearest whole number, of two the even one.
+/// Rounds to the nearest integer, ties to even.
 fn nearest(x: f32) -> f32 {
     (x + WHOLE) - WHOLE
 }
@@ -215,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_on_the_grid_stays_there_and_is_sent_without_loss() {
+    fn quantised_rows_are_stable_and_encode_losslessly() {
         for delta in [Delta::U8, Delta::U4] {
             let grid = Grid::of(delta).unwrap();
             for kind in [RowKind::Signed, RowKind::Squares] {
@@ -251,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_row_are_refused() {
+    fn invalid_rows_are_refused() {
         let read = |delta: Delta, bytes: &[u8], width, kind| {
             delta.read_row(bytes, width, kind, &mut Vec::new())
         };
@@ -259,14 +253,14 @@ mod tests {
         assert!(read(Delta::U8, &[0, 1, 255], 2, signed));
         assert!(!read(Delta::U8, &[0, 1], 2, signed) && !read(Delta::U8, &[0, 1, 2, 3], 2, signed));
         assert!(!read(Delta::U8, &[100, 1, 2], 2, signed), "its power of two is too large");
-        assert!(!read(Delta::U8, &[0, 128, 2], 2, signed), "-128 is no multiple");
+        assert!(!read(Delta::U8, &[0, 128, 2], 2, signed), "-128 is out of range");
         assert!(read(Delta::U8, &[0, 128, 2], 2, squares));
         assert!(
             read(Delta::U8, &[128, 0, 0], 2, signed) && !read(Delta::U8, &[128, 1, 0], 2, signed)
         );
         assert!(read(Delta::U4, &[0, 0x17, 0x0f], 3, signed));
-        assert!(!read(Delta::U4, &[0, 0x18, 0x0f], 3, signed), "-8 is no multiple");
-        assert!(!read(Delta::U4, &[0, 0x17, 0x1f], 3, signed), "half a byte is over");
+        assert!(!read(Delta::U4, &[0, 0x18, 0x0f], 3, signed), "-8 is out of range");
+        assert!(!read(Delta::U4, &[0, 0x17, 0x1f], 3, signed), "the padding is not zero");
         let [nan, negative] = [f32::NAN, -1.0].map(f32::to_le_bytes);
         assert!(!read(Delta::F32, &nan, 1, signed) && !read(Delta::F32, &negative, 1, squares));
         assert!(read(Delta::F32, &negative, 1, signed));

@@ -1,8 +1,7 @@
-//! Branches of a chapter: what each of them changed, and their mean.
+//! The changes of a chapter's branches, and their mean (local SGD; McMahan et al. 2017).
 //!
-//! Rule: the state after a chapter follows from the state before it and the branches' changes alone, in
-//! the order of the branches, whoever trained them. A change is on its grid before anybody reads it, so
-//! it is the same here and where it is sent. (Local SGD: McMahan et al. 2017, Stich 2019.)
+//! Rule: a chapter's end depends only on its start and the changes in branch order. A change is
+//! quantised before any use, so sender and receiver have the same values.
 
 mod grid;
 
@@ -15,9 +14,8 @@ use crate::optimizer::{Optimizer, Parameter};
 use crate::shard::ShardState;
 use crate::spec::{Delta, NetworkSpec, Shard};
 
-/// The change of a shard over some steps: differences of its weights, and its optimiser's state at their
-/// end. With [`Delta::F32`] the weights at the end stand in place of the differences, so that nothing
-/// is rounded.
+/// A shard's weight differences over some steps, with its final optimiser state. With
+/// [`Delta::F32`] it holds the final weights instead, so that nothing is rounded.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Change {
     /// In the order of [`NetworkSpec::parameters`].
@@ -46,7 +44,7 @@ impl Change {
         Self { parameters, statistics }.rounded(spec)
     }
 
-    /// The state at the end of a chapter of these steps, cut into so many branches: `start`, changed.
+    /// Applies the change to `start`, for a chapter with these steps and branches.
     #[must_use]
     pub fn applied(
         mut self,
@@ -69,8 +67,8 @@ impl Change {
         ShardState::from_parts(parameters, statistics, step)
     }
 
-    /// Sets first moments to the mean gradient of the chapter, which the change tells: it is the sum of the
-    /// smoothed gradients times their rates (but for the decay of weights, which is small).
+    /// Recovers the first moments as the chapter's mean gradient. Apart from weight decay, which is
+    /// small, a change is the sum of the smoothed gradients times their rates.
     fn derive_moments(
         &mut self,
         spec: &NetworkSpec,
@@ -92,7 +90,6 @@ impl Change {
         }
     }
 
-    /// Rounded to its grid.
     fn rounded(mut self, spec: &NetworkSpec) -> Self {
         let Some(grid) = Grid::of(spec.delta) else { return self };
         for Parameter { value, first, second } in &mut self.parameters {
@@ -105,7 +102,6 @@ impl Change {
         self
     }
 
-    /// Every number, to write to.
     fn numbers(&mut self) -> impl Iterator<Item = &mut f32> {
         let parameters =
             self.parameters.iter_mut().flat_map(|Parameter { value, first, second }| {
@@ -114,7 +110,6 @@ impl Change {
         parameters.chain(&mut self.statistics)
     }
 
-    /// Adds the numbers of another change.
     fn add(&mut self, other: &Self) {
         let others = other.parameters.iter().flat_map(|Parameter { value, first, second }| {
             flat(value).iter().chain(first).chain(second)
@@ -125,21 +120,20 @@ impl Change {
 }
 
 impl NetworkSpec {
-    /// Whether a chapter's end is made of what its branches changed, and is not as its last step leaves it.
+    /// Whether a chapter ends by merging changes, rather than with the state of its last step.
     #[must_use]
     pub fn is_merged(&self) -> bool {
         self.branches > 1 || !self.delta.is_exact()
     }
 
-    /// Whether changes bring the optimiser's state with them. That of the smoothed gradient follows from
-    /// what it changed, unless that is not to be rounded.
+    /// Whether changes include moments. Quantised SGD recovers them from the change instead.
     #[must_use]
     pub fn sends_moments(&self) -> bool {
         self.optimizer != Optimizer::Sgd || self.delta.is_exact()
     }
 }
 
-/// The mean of the changes of a chapter's branches, which come in their order.
+/// The mean of a chapter's changes, added in branch order.
 #[derive(Debug, Clone)]
 pub struct Mean {
     sum: Change,
@@ -147,19 +141,19 @@ pub struct Mean {
 }
 
 impl Mean {
-    /// That of one branch.
+    /// Starts with the first branch.
     #[must_use]
     pub fn of(first: Change) -> Self {
         Self { sum: first, count: 1 }
     }
 
-    /// Takes in the next branch.
+    /// Adds the next branch.
     pub fn add(&mut self, next: &Change) {
         self.sum.add(next);
         self.count += 1;
     }
 
-    /// The mean, on its grid.
+    /// The quantised mean.
     #[must_use]
     pub fn finish(self, spec: &NetworkSpec) -> Change {
         let Self { mut sum, count } = self;
@@ -184,7 +178,7 @@ mod tests {
         NetworkSpec { delta, branches: 2, steps: 40, ..spec }
     }
 
-    /// The initial state, and one in which every number is `by` more.
+    /// The initial state, and a copy with `by` added to every number.
     fn states(spec: &NetworkSpec, by: f32) -> (ShardState, ShardState) {
         let start = ShardState::init(spec, SHARD);
         let moved = |parameter: &Parameter| {
@@ -198,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn one_branch_as_it_is_changes_nothing() {
+    fn one_exact_branch_is_lossless() {
         for optimizer in [Optimizer::Sgd, Optimizer::Adam] {
             let spec = spec(optimizer, Delta::F32);
             let (start, end) = states(&spec, 0.1);

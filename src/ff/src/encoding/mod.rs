@@ -1,13 +1,11 @@
 //! Activations as bytes, and the rounding that comes with it.
 //!
-//! Rule: a layer always learns from what the bytes hold, `decode(encode(x))`, also where nothing
-//! is sent. So a run alone and a run over a network are the same bytes. Everything is
-//! little-endian; a length that is not exactly right is refused before anything is allocated.
+//! Rule: a layer always trains on `decode(encode(x))`, even if nothing is sent, so local and shared
+//! runs give the same bytes. A wrong length is refused before anything is allocated.
 //!
-//! Layout, for the rows of states of all passes and B rows of logits: F32 has the states, then the
-//! logits. U8 has one scale a row, the states as one byte each, then the logits; a value is its byte
-//! times its row's scale, and a row's scale is its largest value / 255. U4 is U8 with half a byte
-//! and 15. Where only the feedback shard reads, there are logits and no states.
+//! Layout (little-endian): F32 has the states, then the logits. U8 has one scale per row (its
+//! maximum / 255), one byte per state, then the logits. U4 is the same with four bits and 15. The
+//! feedback shard receives only logits.
 
 mod quantize;
 
@@ -19,14 +17,14 @@ use crate::numerics::workers::{Workers, each, share};
 use crate::shard::activations::Activations;
 use crate::spec::{Encoding, NetworkSpec, Shard};
 
-/// The reason why bytes are not activations.
+/// Why activations cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
-    /// Not the length that the shapes ask for.
+    /// The length is wrong.
     #[error("activations of {expected} bytes are {found} bytes long")]
     Length {
-        /// Bytes that the shapes ask for.
+        /// Bytes expected.
         expected: usize,
         /// Bytes given.
         found: usize,
@@ -48,8 +46,7 @@ fn counts(spec: &NetworkSpec, shard: Shard) -> (usize, usize) {
     (passes * spec.batch_size, spec.batch_size * spec.output_logits())
 }
 
-/// The length in bytes of a shard's outputs for a mini-batch. The spec has to be one that passes
-/// its check.
+/// The length in bytes of a shard's outputs for a mini-batch. The spec must be valid.
 #[must_use]
 pub fn encoded_len(spec: &NetworkSpec, shard: Shard) -> usize {
     let (rows, logits) = counts(spec, shard);
@@ -114,7 +111,6 @@ fn floats(bytes: &[u8]) -> impl Iterator<Item = f32> {
     bytes.as_chunks().0.iter().map(|word| f32::from_le_bytes(*word))
 }
 
-/// Whether a number can be a state: finite and not below zero.
 fn is_state(x: f32) -> bool {
     x.is_finite() && x >= 0.0
 }
@@ -138,7 +134,7 @@ fn read_states<'a>(
     let (scales, bytes) = bytes.split_at(4 * rows.len());
     let bytes = bytes.chunks_exact(quantizer.bytes(width));
     for ((row, bytes), scale) in rows.zip(bytes).zip(floats(scales)) {
-        // Then every value of the row can be a state.
+        // This check covers every value of the row.
         if !is_state(quantizer.top() * scale) {
             return Err(DecodeError::State);
         }
@@ -150,8 +146,7 @@ fn read_states<'a>(
     Ok(())
 }
 
-/// The outputs of a shard, from the bytes that another peer sent. The spec has to be one that passes
-/// its check.
+/// Decodes a shard's outputs from untrusted bytes. The spec must be valid.
 ///
 /// # Errors
 /// If the length is not exactly that of a mini-batch of the shard, or a number is not finite.
@@ -159,9 +154,8 @@ pub fn decode(bytes: &[u8], spec: &NetworkSpec, shard: Shard) -> Result<Activati
     decode_all(&[bytes], spec, shard, None)
 }
 
-/// The outputs of the shards of a layer, as one: [`decode`] of each, and [`concat`] of these, in one
-/// pass over memory. `shard` is any of the layer; `old` gives its memory to the result if it has the
-/// shape.
+/// [`decode`] and [`concat`] for all shards of a layer, in one pass over memory. `shard` is any of
+/// them. The memory of `old` is reused if its shape matches.
 ///
 /// # Errors
 /// As [`decode`].

@@ -1,26 +1,24 @@
-//! Quantisation: a row as whole numbers times a scale, a byte or half a byte each.
+//! Quantisation of activations: 8-bit or 4-bit integers with a scale per row.
 //!
-//! Rule: a number is the same whether it is kept or sent, so rounding here is what the other
-//! side reads, bit for bit. No value is converted by itself, so all of it vectorises on any
-//! processor.
+//! Rule: `round` equals `read` after `put`, bit for bit. Float-to-integer casts are avoided, so
+//! that the loops vectorise on any processor.
 
 use crate::numerics::reductions;
 use crate::spec::Encoding;
 
-/// Numbers this large have no fraction, and the last byte of one is what was added to it.
+/// 2^23. Adding it rounds to an integer, which lands in the low bits of the sum.
 const WHOLE: f32 = 8_388_608.0;
 
-/// The whole numbers that replace the values of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Quantizer {
     /// 0 to 255: a byte each.
     Byte,
-    /// 0 to 15: two a byte, the first in its low half. The last half of an odd row is zero.
+    /// 0 to 15: two per byte, low bits first. An odd row is padded with zero.
     Nibble,
 }
 
 impl Quantizer {
-    /// The one of an encoding; `None` where values go as they are.
+    /// `None` for the exact encoding.
     pub(super) fn of(encoding: Encoding) -> Option<Self> {
         match encoding {
             Encoding::F32 => None,
@@ -45,8 +43,7 @@ impl Quantizer {
         }
     }
 
-    /// The scale of a row without negative values, and what to multiply a value by to get its
-    /// number: nothing, where values are so small that this would be infinite.
+    /// The scale of a non-negative row, and its inverse (0 if that would be infinite).
     pub(super) fn scales(self, row: &[f32]) -> (f32, f32) {
         let scale = reductions::max(row) / self.top();
         let inverse = 1.0 / scale;
@@ -73,7 +70,6 @@ impl Quantizer {
         }
     }
 
-    /// Reads a row from its bytes.
     pub(super) fn read(self, row: &mut [f32], bytes: &[u8], scale: f32) {
         let value = |number: u8| f32::from(number) * scale;
         match self {
@@ -95,7 +91,7 @@ impl Quantizer {
     }
 }
 
-/// The number of a value: the nearest, halves up.
+/// Scales a value and rounds it to the nearest integer, ties up.
 fn number(x: f32, inverse: f32) -> f32 {
     let y = x * inverse + 0.5;
     let near = (y + WHOLE) - WHOLE;

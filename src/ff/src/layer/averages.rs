@@ -1,7 +1,4 @@
-//! The averages of a map that a head reads, and the way back.
-//!
-//! Rule: a map of `n` positions a side becomes one of `k`; the i-th average is over the positions from
-//! floor(i n / k) to ceil((i + 1) n / k), so neighbours may share a row or a column.
+//! Adaptive average pooling, for the inputs of heads.
 
 use std::ops::Range;
 
@@ -18,18 +15,18 @@ pub(crate) struct Averages {
     head: Map,
 }
 
-/// The positions of one average along a side.
+/// The window of output `at` along one side. Neighbouring windows may overlap.
 fn window(at: usize, count: usize, side: usize) -> Range<usize> {
     at * side / count..((at + 1) * side).div_ceil(count)
 }
 
 impl Averages {
-    /// Those by which `map` becomes `head`; `None` where that is the map as it is.
+    /// `None` if no pooling is needed.
     pub(crate) fn between(map: Map, head: Map) -> Option<Self> {
         (map != head).then_some(Self { map, head })
     }
 
-    /// Each average with the positions that it is over, and one over their number.
+    /// Each output position, with its window and one over the window's size.
     fn windows(self) -> impl Iterator<Item = (usize, impl Iterator<Item = usize>, f32)> {
         let Self { map, head } = self;
         (0..head.positions()).map(move |at| {
@@ -41,7 +38,6 @@ impl Averages {
         })
     }
 
-    /// The averages of each sample's map.
     pub(crate) fn forward(self, maps: &Array2<f32>, workers: &dyn Workers) -> Array2<f32> {
         let (channels, width) = (self.map.channels, self.head.values());
         let mut averages = Array2::zeros((maps.nrows(), width));
@@ -64,7 +60,7 @@ impl Averages {
         averages
     }
 
-    /// The directions of the maps' values, from those of their averages.
+    /// Overwrites `maps` with their directions, given those of the averages.
     pub(crate) fn backward(
         self,
         averages: &Array2<f32>,

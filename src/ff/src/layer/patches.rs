@@ -1,7 +1,6 @@
 //! Patches: the values that a filter reads at each position, as rows of a matrix.
 //!
-//! Rule: a column is a value of the filter, in the order of the layout that the map has in memory:
-//! group by group, then row by row of the filter. So a row of the filter is one piece of memory.
+//! Columns follow the map's memory layout, so each row of a filter is one contiguous copy.
 
 use std::ops::Range;
 
@@ -18,11 +17,9 @@ struct Piece {
     row: usize,
     /// First value, from the start of the filter's row.
     start: usize,
-    /// Number of values.
     len: usize,
 }
 
-/// The pieces of these columns, in order.
 fn pieces(layout: Layout, columns: &Range<usize>) -> Vec<Piece> {
     let width = FILTER_SIDE * layout.channels();
     let piece = |at: usize| {
@@ -36,8 +33,7 @@ fn pieces(layout: Layout, columns: &Range<usize>) -> Vec<Piece> {
     all.map(piece).filter(|piece| piece.len > 0).collect()
 }
 
-/// Writes `columns` of a sample's patches: positions x columns, row-major. Outside of the map there are
-/// zeros.
+/// Writes `columns` of a sample's zero-padded patches: positions x columns, row-major.
 pub(super) fn gather(layout: Layout, sample: &[f32], columns: &Range<usize>, patches: &mut [f32]) {
     let (channels, height) = (layout.channels(), layout.map.height);
     let (row, pieces) = (layout.map.width * channels, pieces(layout, columns));
@@ -47,7 +43,7 @@ pub(super) fn gather(layout: Layout, sample: &[f32], columns: &Range<usize>, pat
         for piece in &pieces {
             let (to, rest) = patch.split_at_mut(piece.len);
             patch = rest;
-            // Of the row of the map, padded by one position.
+            // Coordinates in the padded map.
             let (above, from) = (y + piece.row, x * channels + piece.start);
             if above == 0 || above > height {
                 to.fill(0.0);
@@ -59,13 +55,13 @@ pub(super) fn gather(layout: Layout, sample: &[f32], columns: &Range<usize>, pat
     }
 }
 
-/// Copies values from a position on in a row that has `padding` zeros before and after.
+/// Copies from offset `from` of a row that has `padding` zeros at both ends.
 fn copy_padded(row: &[f32], from: usize, padding: usize, to: &mut [f32]) {
     let end = from + to.len();
     if from >= padding && end <= padding + row.len() {
         let values = &row[from - padding..end - padding];
         match (values.first_chunk::<FILTER_SIDE>(), to.first_chunk_mut::<FILTER_SIDE>()) {
-            // The row of a filter for one plane of an image: too short for a call.
+            // Three values of one image plane: too short to be worth a `memcpy`.
             (Some(values), Some(short)) if end - from == FILTER_SIDE => *short = *values,
             _ => to.copy_from_slice(values),
         }
@@ -82,12 +78,12 @@ mod tests {
     use crate::map::Map;
 
     #[test]
-    fn every_column_is_what_a_filter_reads() {
+    fn columns_match_the_inputs_of_a_filter() {
         for groups in [1, 2, 6] {
             let map = Map { channels: 6, height: 4, width: 5 };
             let layout = Layout { map, groups };
             let filter = Layout { map: Map { height: 3, width: 3, ..map }, groups };
-            // A value tells its channel and position.
+            // Each value encodes its channel and position.
             let value =
                 |channel: usize, y: usize, x: usize| (100 * channel + 10 * y + x + 1) as f32;
             let mut sample = vec![0.0; map.values()];

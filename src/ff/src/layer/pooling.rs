@@ -1,18 +1,16 @@
-//! Max pooling: of each 2 x 2 positions of a channel the largest value stays.
-//!
-//! Rule: of equal ones it is the first, row by row. An odd last row or column is left out.
+//! 2 x 2 max pooling. Ties go to the first in row order; an odd last row or column is dropped.
 
 use crate::map::Map;
 use crate::numerics::reductions::keep;
 
-/// The four positions that become one, as offsets in positions.
+/// The four input positions of output `at`.
 fn corners(map: Map, at: usize) -> [usize; 4] {
     let pooled = map.width / 2;
     let first = 2 * (at / pooled) * map.width + 2 * (at % pooled);
     [first, first + 1, first + map.width, first + map.width + 1]
 }
 
-/// Pools the map of a sample; `picks` gets which of the four positions each value came from.
+/// Pools one sample, and records the corner of each maximum in `picks`.
 pub(super) fn pool(map: Map, values: &[f32], pooled: &mut [f32], picks: &mut [u8]) {
     let channels = map.channels;
     let positions = pooled.chunks_exact_mut(channels).zip(picks.chunks_exact_mut(channels));
@@ -29,7 +27,7 @@ pub(super) fn pool(map: Map, values: &[f32], pooled: &mut [f32], picks: &mut [u8
     }
 }
 
-/// Spreads the directions of a pooled map to the positions that its values came from; all others get 0.
+/// Routes each direction back to the position of its maximum; all others get 0.
 pub(super) fn unpool(map: Map, pooled: &[f32], picks: &[u8], values: &mut [f32]) {
     let channels = map.channels;
     if map.height % 2 + map.width % 2 > 0 {
@@ -51,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_largest_stays_and_of_equals_the_first() {
+    fn the_first_maximum_wins() {
         // One channel, 3 x 5 positions: the last row and the last column are left out.
         let map = Map { channels: 1, height: 3, width: 5 };
         let values = [1., 2., 7., 7., 9., 3., 0., 7., 7., 9., 9., 9., 9., 9., 9.];

@@ -1,7 +1,6 @@
-//! The baseline that a step is measured against: its matrix products and nothing else.
+//! The benchmark's baseline: only the matrix products of a step.
 //!
-//! Rule: the shapes are those of the step, each product in one piece a thread, so that what the
-//! step does differently (blocks, updates between them) counts for or against it.
+//! They have the step's shapes but not its blocking, so the comparison also measures that.
 
 use ndarray::Array2;
 
@@ -18,19 +17,15 @@ pub struct ProductBaseline(Vec<ShardProducts>);
 /// The operands of one shard.
 #[derive(Debug)]
 struct ShardProducts {
-    /// Rows read at a time x in: states of the layer below, images, or patches.
+    /// Tile rows x in.
     inputs: Array2<f32>,
-    /// In x rows read at a time: the transposed inputs, as a gradient reads them.
+    /// In x tile rows, column-major as in a gradient.
     transposed: Array2<f32>,
-    /// In x out.
     weights: Array2<f32>,
-    /// Rows read at a time x out.
     outputs: Array2<f32>,
-    /// In x out.
     gradient: Array2<f32>,
-    /// Rows read, and rows learned from.
+    /// Total rows of the forward and of the backward pass.
     count: [usize; 2],
-    /// The products of the head.
     head: Vec<HeadProduct>,
     /// Whether the error goes back through the head.
     through_head: bool,
@@ -39,15 +34,12 @@ struct ShardProducts {
 /// The operands of one product of a head.
 #[derive(Debug)]
 struct HeadProduct {
-    /// Samples, or all their positions, x in.
     inputs: Array2<f32>,
-    /// In x out.
     weights: Array2<f32>,
-    /// As many x out.
     outputs: Array2<f32>,
 }
 
-/// Rows 0 to `count`, `most` at a time: how many each time.
+/// The sizes of the tiles that cover `count` rows.
 fn tiles(count: usize, most: usize) -> impl Iterator<Item = usize> {
     (0..count).step_by(most.max(1)).map(move |start| most.min(count - start))
 }

@@ -1,8 +1,7 @@
 //! How a machine rounds.
 //!
-//! Rule: machines that round alike train the same bytes. Additions and products of numbers are the same
-//! everywhere; what differs is whether a processor rounds a product before it adds it to a sum. So a few
-//! steps of training tell, by what they make.
+//! Processors differ only in whether they round a product before adding it. The hash of a few
+//! training steps reveals this.
 
 use std::fmt;
 
@@ -15,16 +14,15 @@ use crate::samples::negative_labels;
 use crate::shard::first_layer::FirstInput;
 use crate::spec::{Encoding, NetworkSpec};
 
-/// The steps' result where a product is not rounded before it is added; to be replaced when the
-/// mathematics of a step changes.
+/// The hash with fused multiply-add. Update it if the mathematics of a step changes.
 const USUAL: u32 = 0x46c1_51d4;
 
-/// The way in which a machine rounds: equal on machines that train the same bytes.
+/// A fingerprint that is equal on machines that train the same bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rounding(u32);
 
 impl Rounding {
-    /// That of processors with a fused multiply-add, as nearly all have since 2013.
+    /// Fused multiply-add, which nearly all processors since 2013 have.
     pub const USUAL: Self = Self(0);
 
     /// Whether it is the usual one.
@@ -33,10 +31,10 @@ impl Rounding {
         *self == Self::USUAL
     }
 
-    /// That of this machine, by training a small network.
+    /// Measures this machine by training a small network.
     #[must_use]
     pub fn measured() -> Self {
-        // Wide enough that products are cut as those of a real layer are.
+        // Wide enough that products are split as in a real layer.
         let spec = NetworkSpec {
             batch_size: 20,
             steps: 2,

@@ -1,9 +1,7 @@
-//! What a network says of images it has not seen: a score for each class, from each classifier.
+//! Inference: a score for each class, from each classifier.
 //!
-//! Rule: weights are read only and zeros is rounded. A group of images goes up the stack
-//! layer by layer, in blocks, the neutral pass and every label hypothesis of a block as one matrix,
-//! so memory stays bounded, also where only one layer is in memory at a time. Between two
-//! blocks, training may take the machine.
+//! Activations are not rounded. Images pass through one layer at a time, in blocks, so memory stays
+//! bounded and training can take over between blocks.
 
 use ndarray::{Array2, Axis};
 
@@ -18,28 +16,26 @@ use crate::shard::first_layer::{Labels, Scales, prepare};
 use crate::shard::{Context, ShardState};
 use crate::spec::{NetworkSpec, Objective, Shard};
 
-/// Passes that go through a product together, if one image has no more: as many as training has.
+/// Rows per matrix product, unless one image needs more. Training uses about as many.
 const BLOCK: usize = 192;
 
-/// Images that go up the stack together: a layer is asked for once for all of them, and their
-/// activations are in memory meanwhile.
+/// Images per load of a layer. Their activations are in memory together.
 const GROUP: usize = 256;
 
-/// What each classifier says of N images: the larger the score of a class, the likelier it is.
+/// Class scores for N images. Higher means more likely.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Answers {
     /// N x classes: logits of the neutral pass, over all layers that count.
     pub softmax: Array2<f32>,
     /// N x classes: the goodness of the input with each label; N x 0 where labels were not tried.
     pub goodness: Array2<f32>,
-    /// N x classes for each layer: logits accumulated up to it, where the first layer stands alone; with the
-    /// softmax objective its own.
+    /// N x classes for each layer: its own logits, or with goodness those accumulated from layer 1.
     pub layers: Vec<Array2<f32>>,
 }
 
 impl Answers {
-    /// The probability of each class by the scores of one classifier (N x classes). Where heads that answer by
-    /// themselves were added up, their mean counts: each of them is as sure as it should be.
+    /// Class probabilities from one classifier's scores (N x classes). Independent heads are
+    /// averaged, because their sum would be overconfident.
     #[must_use]
     pub fn probabilities(spec: &NetworkSpec, scores: &Array2<f32>) -> Array2<f32> {
         let counted = (0..spec.depth()).filter(|layer| spec.counts(*layer)).count();
@@ -54,18 +50,16 @@ impl Answers {
         all
     }
 
-    /// The likeliest class of each image by the scores of one classifier, the first of equals.
+    /// The class with the highest score for each image; ties go to the first.
     #[must_use]
     pub fn labels(scores: &Array2<f32>) -> Vec<u8> {
         if scores.is_empty() { Vec::new() } else { argmax_rows(scores) }
     }
 }
 
-/// A block of N images on its way up. Its rows are the neutral pass, then hypothesis by
-/// hypothesis.
+/// N images during inference. The rows are the neutral pass, then one pass per label.
 struct Block {
     images: usize,
-    /// The layer below.
     below: Input,
     /// Goodness so far of each row.
     goodness: Vec<f32>,
@@ -73,17 +67,16 @@ struct Block {
     layers: Vec<Array2<f32>>,
 }
 
-/// One layer's input on the way up: images, or the layer below.
 enum Input {
     Images(Array2<f32>, Scales),
     Layer(Activations),
 }
 
-/// The answers about images: `pixels` N x D as they are (label slots are ignored). Trying every label for its
-/// goodness takes a pass each; with the softmax objective there is none to try.
+/// Scores raw images (N x D; label slots are ignored). With the goodness objective, `tries_labels`
+/// adds one pass per class.
 ///
 /// # Errors
-/// If a layer cannot be had.
+/// If a layer cannot be loaded.
 ///
 /// # Panics
 /// If an image is not as wide as the input.
@@ -113,7 +106,7 @@ pub fn answer<L: Layers>(
     Ok(all)
 }
 
-/// Takes images up the stack, group by group; `done` gets each block, in order.
+/// Runs images through all layers, and passes each block to `done` in order.
 fn forward<L: Layers>(
     layers: &mut L,
     pixels: &Array2<f32>,
@@ -173,7 +166,6 @@ impl Block {
         Self { images, below, goodness, layers: Vec::with_capacity(spec.depth()) }
     }
 
-    /// Through one layer.
     fn forward(
         &mut self,
         spec: &NetworkSpec,
@@ -208,11 +200,11 @@ impl Block {
         }
     }
 
-    /// Takes the mean logits of the views of an image, which lie one view after the other.
+    /// Averages the logits over the views, which are stacked one after the other.
     fn average_views(&mut self, views: usize) {
         if views > 1 {
             self.images /= views;
-            // Labels are never tried where there are several views: each image has its neutral pass alone.
+            // Networks with several views have only the neutral pass.
             self.goodness.truncate(self.images);
             let view = |all: &Array2<f32>, at: usize| {
                 rows(all, at * self.images..(at + 1) * self.images).to_owned()
@@ -224,7 +216,7 @@ impl Block {
         }
     }
 
-    /// Into `buffers.h`.
+    /// Writes to `buffers.h`.
     fn pre_activations(&self, cx: &mut Context<'_>, state: &ShardState) {
         let (pixels, scales) = match &self.below {
             Input::Layer(below) => return state.multiply(cx, &below.states),
@@ -238,7 +230,7 @@ impl Block {
         labels.spread(flat(&shared), scales, flat_mut(&mut cx.buffers.h), &label, cx.workers);
     }
 
-    /// N x classes: all layers that count together, once the block is at the top.
+    /// The network's logits (N x classes), after the last layer.
     fn logits(&self, spec: &NetworkSpec) -> Array2<f32> {
         match spec.objective {
             Objective::Goodness => self.layers[spec.depth() - 1].clone(),

@@ -1,6 +1,4 @@
-//! Evaluation: how often a network is right about images it has not seen.
-//!
-//! Rule: an answer that is not a number is never right.
+//! Evaluation: counts of correct predictions.
 
 use ndarray::Array2;
 
@@ -9,7 +7,7 @@ use super::answers::{Answers, answer};
 use super::layers::Layers;
 use crate::numerics::workers::Workers;
 
-/// The number of images that were classified right, in every way.
+/// The number of correctly classified images, per classifier.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Evaluation {
     /// Images.
@@ -19,13 +17,12 @@ pub struct Evaluation {
     /// By the label whose input has the largest goodness (one pass per class); 0 with the softmax
     /// objective, whose input has no label.
     pub goodness_correct: u32,
-    /// By the largest logit accumulated up to each layer, where the first layer stands alone;
-    /// with the softmax objective by each layer's own.
+    /// By each entry of [`Answers::layers`].
     pub layers_correct: Vec<u32>,
 }
 
 impl Evaluation {
-    /// The counts over these images and other ones of the same network.
+    /// Adds the counts for more images.
     #[must_use]
     pub fn and(mut self, other: &Self) -> Self {
         self.samples += other.samples;
@@ -36,7 +33,7 @@ impl Evaluation {
         self
     }
 
-    /// How often these answers are right.
+    /// Counts the correct answers.
     #[must_use]
     pub fn of(answers: &Answers, labels: &[u8]) -> Self {
         Self {
@@ -48,11 +45,10 @@ impl Evaluation {
     }
 }
 
-/// Classifies images in every way that the objective has: `pixels` N x D as they are (label slots are
-/// ignored).
+/// Evaluates every classifier on raw images (N x D; label slots are ignored).
 ///
 /// # Errors
-/// If a layer cannot be had.
+/// If a layer cannot be loaded.
 ///
 /// # Panics
 /// If an image is not as wide as the input.
@@ -97,8 +93,7 @@ impl Network {
     }
 }
 
-/// How often the largest score is the label's; never where there are no scores, or one is NaN or
-/// infinite.
+/// Counts the rows whose highest score is the label's. Rows that are not finite count as wrong.
 fn correct(scores: &Array2<f32>, labels: &[u8]) -> u32 {
     let predicted = Answers::labels(scores);
     let finite = scores.outer_iter().map(|scores| scores.iter().all(|x| x.is_finite()));

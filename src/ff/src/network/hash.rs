@@ -4,7 +4,7 @@ use super::Network;
 use super::layers::Layers;
 use super::tensors::{Entry, Tensor, entries};
 
-/// Values that are turned into bytes at once.
+/// Values hashed at a time.
 const BLOCK: usize = 1 << 14;
 
 /// The hash of a model. Plain BLAKE3 over the number of tensors and then, for every tensor in the
@@ -21,14 +21,13 @@ pub fn model_hash(tensors: &[Tensor]) -> blake3::Hash {
     hasher.finalize()
 }
 
-/// The hash of `count` tensors, before the first of them.
+/// Starts the hash of `count` tensors.
 fn begin(count: usize) -> blake3::Hasher {
     let mut hasher = blake3::Hasher::new();
     hasher.update(&number(count));
     hasher
 }
 
-/// One more tensor: as many values as the shape asks for.
 fn add(
     hasher: &mut blake3::Hasher,
     name: &str,
@@ -56,11 +55,10 @@ fn number(n: usize) -> [u8; 8] {
     (n as u64).to_le_bytes()
 }
 
-/// The hash of a model, which is [`model_hash`] of its tensors, from its layers: heads come first, by
-/// their names, then each layer is asked for once.
+/// Equals [`model_hash`], but needs only one layer in memory at a time.
 ///
 /// # Errors
-/// If a layer cannot be had.
+/// If a layer cannot be loaded.
 pub fn hash_layers<L: Layers>(layers: &mut L) -> Result<blake3::Hash, L::Error> {
     let spec = layers.spec().clone();
     let mut all: Vec<Entry> = (0..spec.depth()).flat_map(|layer| entries(&spec, layer)).collect();

@@ -1,6 +1,6 @@
 //! A network layer by layer, so that not all of it has to be in memory.
 //!
-//! Rule: a layer that is asked for twice is the same both times.
+//! Rule: loading a layer twice gives the same values.
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -13,7 +13,7 @@ use crate::spec::NetworkSpec;
 
 /// A source of the layers of a network.
 pub trait Layers {
-    /// The reason why a layer cannot be had.
+    /// Why a layer cannot be loaded.
     type Error;
 
     /// The spec that the network was made from.
@@ -22,7 +22,7 @@ pub trait Layers {
     /// The shards of one layer, in order.
     ///
     /// # Errors
-    /// If it cannot be had; no other layer is asked for then.
+    /// If the layer cannot be loaded.
     fn layer(&mut self, layer: usize) -> Result<Cow<'_, [ShardState]>, Self::Error>;
 
     /// The heads of one layer's shards, H x classes each, in order.

@@ -1,7 +1,7 @@
 //! The whole network in one place: the sequential reference.
 //!
-//! Rule: a step of the network is a step of every shard in order, with activations rounded
-//! between layers exactly as their encoding rounds them. Whatever peers do must equal this.
+//! Rule: activations are rounded between layers exactly as their encoding rounds them, so a shared
+//! run gives the same bytes.
 
 mod answers;
 mod evaluate;
@@ -34,7 +34,7 @@ pub struct Network {
     buffers: Buffers,
 }
 
-/// The reason why parts do not make a network.
+/// Why a network cannot be assembled.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NetworkError {
@@ -49,21 +49,21 @@ pub enum NetworkError {
         /// Shards given.
         found: usize,
     },
-    /// A shard of another shape.
+    /// A shard with the wrong shape.
     #[error("shard {index} of layer {layer} does not have the shape of the spec", layer = .0.layer, index = .0.index)]
     Shape(Shard),
-    /// A tensor is missing, or has another shape, or holds a number that is not finite.
+    /// A tensor is missing, has the wrong shape, or is not finite.
     #[error("there is no tensor {name} of shape {shape:?} with finite values")]
     Tensor {
-        /// Name looked for.
+        /// The expected name.
         name: String,
-        /// Shape looked for.
+        /// The expected shape.
         shape: Vec<usize>,
     },
 }
 
 impl Network {
-    /// A network before its first step. The spec has to be one that passes its check.
+    /// A network before its first step. The spec must be valid.
     #[must_use]
     pub fn init(spec: NetworkSpec) -> Self {
         let shards =
@@ -93,19 +93,19 @@ impl Network {
         &self.spec
     }
 
-    /// Its shards, in the order of [`NetworkSpec::shards`].
+    /// The shards, in the order of [`NetworkSpec::shards`].
     #[must_use]
     pub fn shards(&self) -> &[ShardState] {
         &self.shards
     }
 
-    /// Its shards, in the order of [`NetworkSpec::shards`].
+    /// Takes the shards out of the network.
     #[must_use]
     pub fn into_shards(self) -> Vec<ShardState> {
         self.shards
     }
 
-    /// Takes other shards of the same shapes in place of its own, which it returns.
+    /// Swaps in shards of the same shapes, and returns the old ones.
     #[must_use]
     pub fn replace_shards(&mut self, shards: Vec<ShardState>) -> Vec<ShardState> {
         std::mem::replace(&mut self.shards, shards)
@@ -136,7 +136,7 @@ impl Network {
         (reports, logits)
     }
 
-    /// Takes back what [`Network::train_layer`] or [`Network::forward`] returned, to use its memory again.
+    /// Recycles the outputs of [`Network::train_layer`] or [`Network::forward`].
     pub fn give(&mut self, shards: Vec<Activations>) {
         shards.into_iter().for_each(|shard| self.buffers.give(shard.states));
     }
@@ -173,7 +173,7 @@ impl Network {
         shards.enumerate().map(train).unzip()
     }
 
-    /// The outputs of the shards of one layer in a step with their weights as they are, not rounded.
+    /// The unrounded outputs of one layer's shards for a step, without training.
     ///
     /// # Panics
     /// As [`Network::train_step`].

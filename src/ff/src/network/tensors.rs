@@ -18,9 +18,9 @@ use crate::spec::{NetworkSpec, Shard};
 pub struct Tensor {
     /// Such as `layers.0.weight`.
     pub name: String,
-    /// Extents, the slowest first.
+    /// Dimensions, outermost first.
     pub shape: Vec<usize>,
-    /// As many values as the shape asks for.
+    /// The values, row-major.
     pub data: Vec<f32>,
 }
 
@@ -145,7 +145,7 @@ impl Entry {
 pub struct TensorView<'a> {
     /// Such as `layers.0.weight`.
     pub name: String,
-    /// Extents, the slowest first.
+    /// Dimensions, outermost first.
     pub shape: Vec<usize>,
     entry: Entry,
     shards: &'a [ShardState],
@@ -155,7 +155,7 @@ impl TensorView<'_> {
     /// Passes the values to `each`, in row-major order.
     ///
     /// # Errors
-    /// The first one of `each`.
+    /// The first error that `each` returns.
     pub fn try_for_each<E>(&self, each: impl FnMut(f32) -> Result<(), E>) -> Result<(), E> {
         self.entry.values(self.shards, &self.entry.row_order()).try_for_each(each)
     }

@@ -1,11 +1,10 @@
-//! Memory that one step uses and the next one uses again.
+//! Scratch memory that is reused from step to step.
 //!
-//! Rule: it changes nothing but the time a step takes. Large matrices are made once and used by
-//! every shard in turn; what one held before is never read.
+//! Rule: the old contents of a buffer are never read, so reuse cannot change a result.
 
 use ndarray::Array2;
 
-/// Matrices that wait to be used again, at most: the outputs of the shards of two layers.
+/// The maximum number of spare matrices: enough for the shards of two layers.
 const SPARE: usize = 32;
 
 /// Memory for the steps of any shards, one after the other.
@@ -20,7 +19,7 @@ pub struct Buffers {
     /// One for each row of `h`.
     pub(crate) goodness: Vec<f32>,
     pub(crate) blocks: Blocks,
-    /// Pooled maps only, one for each value of `h`: which of the pooled places it came from.
+    /// With max pooling, the corner that each value of `h` came from.
     pub(crate) picks: Vec<u8>,
     spare: Vec<Array2<f32>>,
 }
@@ -38,14 +37,14 @@ impl Blocks {
     }
 }
 
-/// Not part of what a network is: equal to any other.
+/// Scratch memory does not affect equality.
 impl PartialEq for Buffers {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-/// A copy makes its own.
+/// A clone starts empty.
 impl Clone for Buffers {
     fn clone(&self) -> Self {
         Self::default()
@@ -53,7 +52,7 @@ impl Clone for Buffers {
 }
 
 impl Buffers {
-    /// A row-major matrix whose values are all to be written.
+    /// A row-major matrix with arbitrary contents.
     pub(crate) fn take(&mut self, shape: (usize, usize)) -> Array2<f32> {
         match self.spare.iter().position(|matrix| matrix.dim() == shape) {
             Some(at) => self.spare.swap_remove(at),
@@ -61,7 +60,7 @@ impl Buffers {
         }
     }
 
-    /// Takes a row-major matrix that is not read any more, for the next one of its shape.
+    /// Recycles a row-major matrix.
     pub fn give(&mut self, matrix: Array2<f32>) {
         if matrix.is_empty() {
             return;
@@ -72,7 +71,7 @@ impl Buffers {
         self.spare.push(matrix);
     }
 
-    /// Makes room for the passes of a shard.
+    /// Sizes `h` and `goodness`.
     pub(crate) fn fit(&mut self, rows: usize, width: usize) {
         if self.h.dim() != (rows, width) {
             let room = self.take((rows, width));
@@ -82,7 +81,7 @@ impl Buffers {
         self.goodness.resize(rows, 0.0);
     }
 
-    /// Makes room for what labelled images need in addition.
+    /// Sizes `shared` and `slots`.
     pub(crate) fn fit_first(&mut self, batch: usize, width: usize, classes: usize) {
         if self.shared.dim() != (batch, width) || self.slots.dim() != (classes, width) {
             self.shared = Array2::zeros((batch, width));
@@ -96,19 +95,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_matrix_lies_where_one_of_its_shape_lay() {
+    fn matrices_are_reused_by_shape() {
         let mut buffers = Buffers::default();
-        let places: Vec<*const f32> = (1..4)
+        let pointers: Vec<*const f32> = (1..4)
             .map(|rows| {
                 let matrix = buffers.take((rows, 5));
-                let place = matrix.as_ptr();
+                let pointer = matrix.as_ptr();
                 buffers.give(matrix);
-                place
+                pointer
             })
             .collect();
         for rows in 1..4 {
             let matrix = buffers.take((rows, 5));
-            assert_eq!((matrix.as_ptr(), matrix.dim()), (places[rows - 1], (rows, 5)));
+            assert_eq!((matrix.as_ptr(), matrix.dim()), (pointers[rows - 1], (rows, 5)));
         }
         (0..2 * SPARE).for_each(|rows| buffers.give(Array2::zeros((rows, 1))));
         assert_eq!(buffers.spare.len(), SPARE);

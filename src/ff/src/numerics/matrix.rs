@@ -1,6 +1,4 @@
 //! Views of matrices.
-//!
-//! Rule: a matrix made here is row-major and owned, so its values are one slice.
 
 use std::ops::Range;
 
@@ -8,7 +6,7 @@ use ndarray::{Array2, ArrayRef2, ArrayView2, ArrayViewMut2, Axis, Slice};
 
 use super::reductions;
 
-/// The values of a matrix of this crate's making, row by row.
+/// The values of a matrix as one slice.
 ///
 /// # Panics
 /// If the matrix is not in row-major order.
@@ -16,7 +14,6 @@ pub(crate) fn flat(matrix: &ArrayRef2<f32>) -> &[f32] {
     matrix.as_slice().expect("matrices here are row-major")
 }
 
-/// As [`flat`], to write to.
 pub(crate) fn flat_mut(matrix: &mut Array2<f32>) -> &mut [f32] {
     matrix.as_slice_mut().expect("matrices here are row-major")
 }
@@ -26,7 +23,6 @@ pub(crate) fn matrix(values: &[f32], columns: usize) -> ArrayView2<'_, f32> {
     ArrayView2::from_shape((values.len() / columns, columns), values).expect("rows are whole")
 }
 
-/// As [`matrix`], to write to.
 pub(crate) fn matrix_mut(values: &mut [f32], columns: usize) -> ArrayViewMut2<'_, f32> {
     ArrayViewMut2::from_shape((values.len() / columns, columns), values).expect("rows are whole")
 }
@@ -35,17 +31,14 @@ pub(crate) fn rows(matrix: &ArrayRef2<f32>, range: Range<usize>) -> ArrayView2<'
     matrix.slice_axis(Axis(0), Slice::from(range))
 }
 
-/// Some rows, to write to.
 pub(crate) fn rows_mut(matrix: &mut ArrayRef2<f32>, range: Range<usize>) -> ArrayViewMut2<'_, f32> {
     matrix.slice_axis_mut(Axis(0), Slice::from(range))
 }
 
-/// Some columns.
 pub(crate) fn columns(matrix: &ArrayRef2<f32>, range: Range<usize>) -> ArrayView2<'_, f32> {
     matrix.slice_axis(Axis(1), Slice::from(range))
 }
 
-/// Some columns, to write to.
 pub(crate) fn columns_mut(
     matrix: &mut ArrayRef2<f32>,
     range: Range<usize>,
@@ -53,7 +46,7 @@ pub(crate) fn columns_mut(
     matrix.slice_axis_mut(Axis(1), Slice::from(range))
 }
 
-/// The index of the largest value of each row, the first of equals.
+/// The index of each row's maximum; ties go to the first.
 pub(crate) fn argmax_rows(matrix: &Array2<f32>) -> Vec<u8> {
     flat(matrix).chunks_exact(matrix.ncols()).map(|row| reductions::argmax(row) as u8).collect()
 }

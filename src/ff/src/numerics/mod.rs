@@ -1,6 +1,4 @@
 //! The base of every computation: matrices, sums, memory and threads.
-//!
-//! Rule: nothing here knows what a network is.
 
 mod buffers;
 pub(crate) mod matrix;

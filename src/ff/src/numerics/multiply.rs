@@ -1,8 +1,7 @@
-//! Matrix products, as fast as the processor can add up.
+//! The SIMD matrix product.
 //!
-//! Rule: the order of a sum is written here and follows from the inner dimension alone. It does not depend
-//! on the processor's width, nor on which rows and columns are asked for: so a product may be cut along its
-//! output, and only there.
+//! Rule: the order of summation depends only on the inner dimension, not on the register width or
+//! the output's size. So a product may be split along its output, and only there.
 
 use std::ops::Range;
 
@@ -10,7 +9,7 @@ use ndarray::linalg::general_mat_mul;
 use ndarray::{ArrayView2, ArrayViewMut2, Axis};
 use pulp::{Arch, NullaryFnOnce, Simd, WithSimd};
 
-/// So many products are added up, each rounded once, before their sum is added to the result.
+/// Terms per partial sum.
 const DEPTH: usize = 256;
 
 /// Rows of the left factor that are multiplied at a time; their sums stay in registers.
@@ -19,16 +18,17 @@ const ROWS: usize = 6;
 /// Columns of the right factor that are packed at a time, at most: four registers of AVX-512.
 const COLUMNS: usize = 64;
 
-/// Numbers of a cache line.
+/// Floats per cache line.
 const LINE: usize = 16;
 
-/// Rows of the left factor for which packed columns are used; so many, packed, stay in a second-level cache.
+/// Rows of the left factor per packed panel, sized for the L2 cache.
 const BLOCK: usize = 32 * ROWS;
 
 /// `c = a b`
 ///
 /// # Panics
-/// If the shapes do not fit, or if `c` or neither side of a factor lies in one piece.
+/// If the shapes do not match, or a matrix is not contiguous by rows (or, for a factor, by
+/// columns).
 pub(crate) fn multiply(a: ArrayView2<'_, f32>, b: ArrayView2<'_, f32>, c: ArrayViewMut2<'_, f32>) {
     dispatch(a, b, c, false);
 }
@@ -51,16 +51,16 @@ fn dispatch(
     assert_eq!((a.nrows(), a.ncols(), b.ncols()), (c.nrows(), b.nrows(), c.ncols()), "shapes fit");
     let arch = Arch::new();
     if matches!(arch, Arch::Scalar) || a.ncols() == 0 {
-        // Without a fused multiply-add, with a processor that is not known here, or with nothing to add up.
+        // No fused multiply-add, an unknown processor, or an empty inner dimension.
         return general_mat_mul(1.0, &a, &b, f32::from(u8::from(add)), &mut c);
     }
     let inner = a.ncols();
     let (a, b) = (Factor::of(&a), Factor::of(&b));
-    let rows = c.axis_iter_mut(Axis(0)).map(|row| row.into_slice().expect("rows in one piece"));
+    let rows = c.axis_iter_mut(Axis(0)).map(|row| row.into_slice().expect("contiguous rows"));
     arch.dispatch(Product { a, b, c: rows.collect(), inner, add });
 }
 
-/// A factor's rows, or where those do not lie in one piece its columns.
+/// A factor's rows if they are contiguous, otherwise its columns.
 enum Factor<'a> {
     Rows(Vec<&'a [f32]>),
     Columns(Vec<&'a [f32]>),
@@ -72,7 +72,7 @@ impl<'a> Factor<'a> {
         let rows: Option<Vec<&[f32]>> = lines(Axis(0));
         rows.map(Self::Rows)
             .or_else(|| lines(Axis(1)).map(Self::Columns))
-            .expect("rows or columns in one piece")
+            .expect("contiguous rows or columns")
     }
 }
 
@@ -92,7 +92,7 @@ impl WithSimd for Product<'_> {
     fn with_simd<S: Simd>(mut self, simd: S) {
         let columns = self.c.first().map_or(0, |row| row.len().next_multiple_of(S::F32_LANES));
         let mut buffer = vec![0.0; self.inner.min(DEPTH) * columns.min(COLUMNS) + LINE];
-        // A register that lies in two lines of the cache takes two reads.
+        // A load that spans two cache lines costs two reads.
         let aligned = buffer.as_ptr().align_offset(size_of::<f32>() * LINE).min(LINE);
         let panel = &mut buffer[aligned..];
         let mut packed = Vec::new();
@@ -117,11 +117,11 @@ impl WithSimd for Product<'_> {
 #[derive(Clone, Copy)]
 enum Left<'a> {
     Rows(&'a [&'a [f32]]),
-    /// Of each [`ROWS`] rows, for each of the inner dimension in question, the values side by side.
+    /// For each group of [`ROWS`] rows, one array per inner index.
     Packed(&'a [[f32; ROWS]]),
 }
 
-/// Packs some rows of a factor whose columns lie in one piece each.
+/// Packs rows of a column-major factor.
 fn pack_rows(columns: &[&[f32]], first: usize, count: usize, packed: &mut Vec<[f32; ROWS]>) {
     packed.clear();
     for first in (first..first + count).step_by(ROWS) {
@@ -132,8 +132,7 @@ fn pack_rows(columns: &[&[f32]], first: usize, count: usize, packed: &mut Vec<[f
     }
 }
 
-/// Packs some columns of the right factor, `width` values for each of the inner dimension; what is beyond the
-/// last column keeps what it was, and is not used.
+/// Packs columns of the right factor. Padding after the last column is stale and unused.
 fn pack_columns(b: &Factor<'_>, inner: &Range<usize>, columns: &Range<usize>, panel: &mut [f32]) {
     let width = panel.len() / inner.len();
     match b {
@@ -185,7 +184,7 @@ fn block_product<S: Simd>(
     }
 }
 
-/// What a few rows and packed columns are multiplied into.
+/// The operands of the kernel.
 struct Tile<'a, 'c> {
     a: Left<'a>,
     b: &'a [f32],
@@ -211,7 +210,7 @@ impl<S: Simd, const V: usize> NullaryFnOnce for Sums<'_, '_, S, V> {
         let mut sums = [[simd.splat_f32s(0.0); V]; ROWS];
         match a {
             Left::Rows(rows) => {
-                // A row that is not there is the last one once more, and is not used.
+                // Missing rows repeat the last one; their sums are discarded.
                 let row = |at: usize| &rows[at.min(rows.len() - 1)][inner.clone()];
                 let [r, s, t, u, v, w] = [row(0), row(1), row(2), row(3), row(4), row(5)];
                 for (at, b) in b[..inner.len()].iter().enumerate() {
@@ -225,7 +224,7 @@ impl<S: Simd, const V: usize> NullaryFnOnce for Sums<'_, '_, S, V> {
                 }
             }
         }
-        // A copy: what is read at a changing place would be kept in memory all the time.
+        // Without this copy, dynamic indexing would force the sums out of the registers.
         let sums = sums;
         for (row, sums) in c.iter_mut().zip(&sums) {
             let (whole, rest) = S::as_mut_simd_f32s(&mut row[columns.clone()]);
@@ -241,7 +240,7 @@ impl<S: Simd, const V: usize> NullaryFnOnce for Sums<'_, '_, S, V> {
     }
 }
 
-/// One more of the inner dimension: a column of the left factor times a row of the right one.
+/// A rank-one update: a column of the left factor times a row of the right one.
 #[inline(always)]
 fn add_products<S: Simd, const V: usize>(
     simd: S,
@@ -265,7 +264,7 @@ mod tests {
     use crate::numerics::matrix::columns_mut;
     use crate::rng::{Key, Purpose};
 
-    /// The sum as the rule of this file has it.
+    /// The reference summation order.
     fn element(a: &ArrayView2<'_, f32>, b: &ArrayView2<'_, f32>, at: (usize, usize)) -> f32 {
         let fused = !matches!(Arch::new(), Arch::Scalar);
         let add = |sum: f32, k| match fused {
@@ -277,7 +276,7 @@ mod tests {
         parts.reduce(|sum, part| sum + part).unwrap_or(0.0)
     }
 
-    /// Every way in which factors lie in memory, and every edge of a tile.
+    /// Covers every memory layout and tile edge.
     #[test]
     fn a_product_has_the_sums_of_its_definition() {
         let mut stream = Key::new(7, Purpose::Data).stream();
@@ -306,7 +305,7 @@ mod tests {
                     let sum = element(&a.view(), &b.view(), (row, column));
                     assert_eq!(*value, sum, "{m} x {k} x {n}, layout {layout}, {row}, {column}");
                 }
-                assert_eq!(c.column(0), before.column(0), "what is beside it stays");
+                assert_eq!(c.column(0), before.column(0), "neighbouring columns are unchanged");
                 assert_eq!(c.column(n + 1), before.column(n + 1));
             }
         }

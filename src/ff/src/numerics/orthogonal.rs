@@ -1,6 +1,4 @@
-//! Orthogonalisation: a matrix with the singular vectors of another one, but singular values of about 1.
-//!
-//! Rule: products and sums in a written order alone, so that every machine makes the same bits.
+//! Orthogonalisation: keeps a matrix's singular vectors and moves its singular values towards 1.
 
 use ndarray::{Array2, ArrayView1, ArrayView2};
 
@@ -11,24 +9,22 @@ use super::workers::Workers;
 /// Rounds of the iteration. Three are enough for singular values of at least a fiftieth of the matrix's norm.
 const ROUNDS: usize = 3;
 
-/// A round makes `a s + b s^3 + c s^5` of each singular value `s` (Jordan et al. 2024, "Muon").
+/// A round maps each singular value `s` to `a s + b s^3 + c s^5` (Jordan et al. 2024, "Muon").
 const A: f32 = 3.4445;
 const B: f32 = -4.7750;
 const C: f32 = 2.0315;
 
-/// The matrix, orthogonalised; one of zeros stays as it is. This is a Newton-Schulz iteration, but on the Gram
-/// matrix of the rows (or of the columns, if there are fewer), which is smaller than the matrix.
+/// A Newton-Schulz iteration on the smaller Gram matrix. A zero matrix stays zero.
 ///
 /// # Panics
-/// If the rows do not lie in one piece each.
+/// If the rows are not contiguous.
 pub(crate) fn orthogonal(matrix: ArrayView2<'_, f32>, workers: &dyn Workers) -> Array2<f32> {
-    let squares =
-        |row: ArrayView1<'_, f32>| sum_squares(row.to_slice().expect("rows in one piece"));
+    let squares = |row: ArrayView1<'_, f32>| sum_squares(row.to_slice().expect("contiguous rows"));
     let squares: f32 = matrix.rows().into_iter().map(squares).sum();
     let scale = 1.0 / (squares.sqrt() + TINY);
     let is_tall = matrix.nrows() >= matrix.ncols();
     let (left, right) = if is_tall { (matrix.t(), matrix) } else { (matrix, matrix.t()) };
-    // Scaled here, where there are fewer numbers than in the matrix.
+    // The Gram matrix is cheaper to scale than the matrix.
     let mut gram = times(left, right, workers) * (scale * scale);
     let mut round = polynomial(&gram, workers);
     let mut all = round.clone();
@@ -41,7 +37,7 @@ pub(crate) fn orthogonal(matrix: ArrayView2<'_, f32>, workers: &dyn Workers) -> 
     if is_tall { times(right, all.view(), workers) } else { times(all.view(), left, workers) }
 }
 
-/// What a round multiplies the matrix by: `a + b g + c g^2`, `g` the Gram matrix.
+/// The factor of one round: `a + b g + c g^2` for the Gram matrix `g`.
 fn polynomial(gram: &Array2<f32>, workers: &dyn Workers) -> Array2<f32> {
     let mut all = times(gram.view(), gram.view(), workers);
     all.zip_mut_with(gram, |square, product| *square = C * *square + B * product);

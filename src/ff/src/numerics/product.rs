@@ -1,16 +1,16 @@
 //! Matrix products by several threads.
 //!
-//! Rule: a product is shared out by its output, never by what is added up.
+//! Rule: threads split a product by its output, never along the summed dimension.
 
 use ndarray::{Array2, ArrayView2, ArrayViewMut2, Axis};
 
 use super::multiply::multiply;
 use super::workers::{Workers, each, share};
 
-/// Rows and columns are shared out in multiples of the widest register, so that no worker has a ragged edge.
+/// Work is split in multiples of the widest register.
 pub(crate) const EDGE: usize = 16;
 
-/// `c = a b`, shared out by columns of `c`.
+/// `c = a b`, split by columns of `c`.
 pub(crate) fn product(
     a: ArrayView2<'_, f32>,
     b: ArrayView2<'_, f32>,

@@ -7,7 +7,7 @@
 /// Lanes of a row sum. Part of every result: changing it changes the bits of a run.
 const LANES: usize = 16;
 
-/// Adds to the mean square before its root is taken: keeps an all-zero row zero.
+/// The epsilon under a root mean square; it keeps an all-zero row zero.
 pub(crate) const TINY: f32 = 1e-12;
 
 /// The fixed tree: lane k meets lane k+8, then k+4, k+2, k+1.
@@ -22,7 +22,6 @@ fn reduce(mut lanes: [f32; LANES]) -> f32 {
     lanes[0]
 }
 
-/// The sum of a row.
 pub(crate) fn sum(row: &[f32]) -> f32 {
     let mut lanes = [0.0; LANES];
     let chunks = row.chunks_exact(LANES);
@@ -37,12 +36,10 @@ pub(crate) fn sum(row: &[f32]) -> f32 {
     reduce(lanes)
 }
 
-/// The sum of the squares of a row.
 pub(crate) fn sum_squares(row: &[f32]) -> f32 {
     dot(row, row)
 }
 
-/// The sum of the products of two rows of one length.
 #[inline]
 pub(crate) fn dot(a: &[f32], b: &[f32]) -> f32 {
     let mut lanes = [0.0; LANES];
@@ -79,7 +76,7 @@ pub(crate) fn relu(x: f32) -> f32 {
     if x > 0.0 { x } else { 0.0 }
 }
 
-/// `x`, or 0 if it is not to be kept; without a branch, which random signs would make slow.
+/// `x` or 0, without a branch: random signs would defeat branch prediction.
 pub(crate) fn keep(x: f32, is_kept: bool) -> f32 {
     f32::from_bits(x.to_bits() & 0u32.wrapping_sub(u32::from(is_kept)))
 }
@@ -104,7 +101,7 @@ pub(crate) fn inverse_rms(squares: f32, width: usize) -> f32 {
     1.0 / (squares / width as f32 + TINY).sqrt()
 }
 
-/// The index of the largest entry, the first of equals.
+/// The index of the maximum; ties go to the first.
 pub(crate) fn argmax(row: &[f32]) -> usize {
     let mut best = 0;
     for (k, x) in row.iter().enumerate() {

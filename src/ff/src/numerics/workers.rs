@@ -6,7 +6,7 @@
 /// One independent piece of work.
 pub type Task<'a> = Box<dyn FnOnce() + Send + 'a>;
 
-/// The kind of work that a thread does from now on, for a profile.
+/// A profiling mark: the work that a thread starts now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mark {
     /// Work for this layer.
@@ -36,13 +36,13 @@ pub enum Phase {
 
 /// Runs independent pieces of work; the result never depends on how.
 pub trait Workers: Sync {
-    /// Called by a thread that begins another kind of work. Changes nothing.
+    /// A profiling hook, called when a thread starts another kind of work.
     fn mark(&self, _mark: Mark) {}
 
-    /// Called where a thread may be made to wait while others compute. Changes nothing.
+    /// A point at which the caller may pause this thread for other work.
     fn turn(&self) {}
 
-    /// The number of pieces worth making: the number of threads, at least 1.
+    /// The number of threads, at least 1.
     fn count(&self) -> usize;
 
     /// Runs every task to its end, in any order, before it returns.
@@ -71,7 +71,7 @@ pub(crate) fn share(total: usize, unit: usize, workers: &dyn Workers) -> usize {
     share.next_multiple_of(unit).max(1)
 }
 
-/// Does `work` on every part; on one worker without a box, a queue or a thread.
+/// Runs `work` on every part. A single worker needs no allocation.
 pub(crate) fn each<T: Send>(
     workers: &dyn Workers,
     parts: impl Iterator<Item = T>,

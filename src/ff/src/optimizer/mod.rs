@@ -15,14 +15,12 @@ use crate::numerics::matrix::{flat_mut, matrix};
 use crate::numerics::orthogonal::orthogonal;
 use crate::numerics::workers::Workers;
 
-/// Smoothing of the gradient, and Adam's beta 1.
+/// The momentum of all optimisers.
 const BETA_1: f32 = 0.9;
-/// Adam's beta 2.
 const BETA_2: f32 = 0.999;
-/// Adam's epsilon.
 const EPSILON: f32 = 1e-8;
 
-/// The rule by which gradients change weights.
+/// The rule that turns gradients into updates.
 // Checkpoint headers store the variant's index, so new variants go last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -31,8 +29,8 @@ pub enum Optimizer {
     Sgd,
     /// Adam with decoupled weight decay (Kingma and Ba 2015; Loshchilov and Hutter 2019).
     Adam,
-    /// Filters follow their smoothed gradient, made orthogonal: w += lr (O - wd w) (Jordan et al. 2024, "Muon").
-    /// All else learns with Adam, at the rate of the heads.
+    /// Orthogonalised momentum for filters: w += lr (O - wd w) (Jordan et al. 2024, "Muon"). All
+    /// other parameters use Adam at the heads' rate.
     Muon,
 }
 
@@ -72,7 +70,7 @@ impl Parameter {
                 || self.first.len() == size && self.second.len() == optimizer.second_len(size))
     }
 
-    /// Gives it an optimiser's state, all zeros, if it has none.
+    /// Allocates zero moments, unless they exist.
     pub(crate) fn allocate_moments(&mut self, optimizer: Optimizer) {
         if self.is_untouched() {
             let size = self.value.len();
@@ -81,8 +79,7 @@ impl Parameter {
         }
     }
 
-    /// The optimiser's state, in the order of a checkpoint: `first`, then `second`, zeros where
-    /// no gradient has come yet.
+    /// The first moments, then the second ones; zeros before the first update.
     pub fn moments(&self, optimizer: Optimizer) -> impl Iterator<Item = f32> {
         let size = self.value.len();
         let zeros = if self.is_untouched() { size + optimizer.second_len(size) } else { 0 };
@@ -164,7 +161,7 @@ impl Rule {
         self.finish(parameter, workers);
     }
 
-    /// Changes a part by its share of the gradient.
+    /// Applies the matching rows of a gradient.
     pub(crate) fn apply(&self, part: Part<'_>, gradient: &[f32]) {
         match self.optimizer.for_group(self.group) {
             Optimizer::Sgd => self.sgd(part, gradient),
@@ -173,9 +170,8 @@ impl Rule {
         }
     }
 
-    /// Takes the step of Muon, once every part of the filters has its share of the gradient; nothing is left to do
-    /// with other optimisers. Each filter moves by about the learning rate, even if there are more filters than
-    /// values in one.
+    /// Completes the update after [`Rule::apply`] has seen every part. Muon moves each filter by
+    /// about the learning rate, even if there are more filters than values per filter.
     pub(crate) fn finish(&self, filters: &mut Parameter, workers: &dyn Workers) {
         if self.optimizer.for_group(self.group) != Optimizer::Muon {
             return;
@@ -253,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_of_muon_moves_by_its_rate_whatever_its_gradient_was() {
+    fn muon_steps_do_not_depend_on_the_size_of_the_gradient() {
         let mut filters = Parameter::new(Array2::zeros((3, 2)));
         rule(Optimizer::Muon, 0.0).update(&mut filters, &[8.0, 0.0, 0.0, 0.4, 0.0, 0.0], &Inline);
         let lengths = filters.value.columns().into_iter().map(|it| it.dot(&it).sqrt());

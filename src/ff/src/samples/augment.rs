@@ -1,8 +1,4 @@
-//! Images moved and mirrored, so that a sample is not the same in every epoch.
-//!
-//! Rule: what is done to a sample follows from the seed, the epoch and the sample's number, so
-//! it is the same wherever the sample is trained. Labels are written afterwards, and all passes of
-//! a step see the same image.
+//! Augmentation: shifts, mirroring and cutout.
 
 use ndarray::Array2;
 
@@ -17,12 +13,12 @@ use crate::spec::NetworkSpec;
 struct Transform {
     /// Pixels to the right and down.
     shift: (isize, isize),
-    /// Left becomes right, before the shift.
+    /// Mirror horizontally, before the shift.
     flip: bool,
 }
 
 impl Transform {
-    /// Each shift from -n to n and both directions alike; a sample's own draws in this order.
+    /// Draws uniformly from the sample's own part of the stream.
     fn draw(spec: &NetworkSpec, stream: &mut Stream, sample: u32) -> Self {
         stream.at(u64::from(sample));
         let mut shift = || stream.below(2 * spec.shift as u32 + 1) as isize - spec.shift as isize;
@@ -30,8 +26,7 @@ impl Transform {
         Self { shift, flip: spec.flip && stream.below(2) == 1 }
     }
 
-    /// The changed `from`. Where nothing came from there are zeros, or with `reflects` the image's own
-    /// reflection, its edge not repeated.
+    /// Pads with zeros, or with `reflects` by reflection without repeating the edge.
     fn apply(&self, shape: Map, reflects: bool, from: &[f32], to: &mut [f32]) {
         let (width, plane) = (shape.width, shape.width * shape.height);
         let origins =
@@ -53,8 +48,7 @@ impl Transform {
     }
 }
 
-/// Leaves out a square of an image: a pixel of it, drawn evenly, is the centre, and each plane's mean
-/// takes its position, so that the image's brightness and colour stay.
+/// Fills a randomly centred square with each plane's mean, which preserves brightness and colour.
 fn cut_out(shape: Map, side: usize, stream: &mut Stream, image: &mut [f32]) {
     let mut range = |size: usize| {
         let centre = stream.below(size as u32) as usize;
@@ -68,11 +62,10 @@ fn cut_out(shape: Map, side: usize, stream: &mut Stream, image: &mut [f32]) {
     }
 }
 
-/// Shifts of the views of an image that is classified, in pixels.
+/// The shifts of the test-time views, in pixels.
 const SHIFTS: [(isize, isize); MAX_VIEWS as usize / 2] = [(0, 0), (1, 1), (-1, -1)];
 
-/// Images (N x D, as they are) in another view, counted from 0 for themselves: every second one is the
-/// mirror image of the one before it.
+/// A test-time view of raw images (N x D). View 0 is the original; odd views are mirrored.
 pub(crate) fn view_of(shape: Map, images: &Array2<f32>, view: usize) -> Array2<f32> {
     let change = Transform { shift: SHIFTS[view / 2 % SHIFTS.len()], flip: view % 2 == 1 };
     let (width, mut seen) = (images.ncols(), Array2::zeros(images.dim()));
@@ -81,7 +74,7 @@ pub(crate) fn view_of(shape: Map, images: &Array2<f32>, view: usize) -> Array2<f
     seen
 }
 
-/// Where a position's value comes from, if everything moves by `by`.
+/// The source index of `position` after a shift.
 fn origin(position: usize, by: isize, size: usize, reflects: bool) -> Option<usize> {
     let from = isize::try_from(position).ok()?.checked_sub(by)?;
     let last = isize::try_from(size).ok()? - 1;
@@ -90,10 +83,10 @@ fn origin(position: usize, by: isize, size: usize, reflects: bool) -> Option<usi
     usize::try_from(inside).ok().filter(|inside| is_there && *inside < size)
 }
 
-/// Changes the images of samples (N x D, as they are) as the spec asks in an epoch.
+/// Augments raw images (N x D) for an epoch.
 ///
 /// # Panics
-/// If the images do not fill the shape, or there are not as many as samples.
+/// If `pixels` is not one image of this shape per sample.
 pub fn augment(
     spec: &NetworkSpec,
     epoch: u64,
@@ -155,7 +148,7 @@ mod tests {
         };
         assert_eq!(reflect((1, 1), false), [5., 4., 5., 2., 1., 2., 11., 10., 11., 8., 7., 8.]);
         assert_eq!(reflect((-2, 0), true), [1., 2., 3., 4., 5., 6., 7., 8., 9., 10., 11., 12.]);
-        assert_eq!(reflect((9, 9), false), [0.; 12], "farther than there is an image");
+        assert_eq!(reflect((9, 9), false), [0.; 12], "shifted beyond the reflection");
         let images = Array2::from_shape_vec((1, 12), from.clone()).unwrap();
         let views: Vec<_> =
             (0..4).map(|view| flat(&view_of(SHAPE, &images, view)).to_vec()).collect();

@@ -1,8 +1,7 @@
-//! Adaptive negatives: wrong labels drawn from what the network predicted.
+//! Adaptive negatives: wrong labels drawn from the network's predictions (Hinton 2022, ffnew.m).
 //!
-//! Rule: a sample's wrong label is drawn where its logits are known, once, from the softmax of
-//! the wrong classes (Hinton 2022, ffnew.m), by a key of epoch and sample. Readers get the table
-//! as it was a fixed number of chapters ago, so it does not matter which peer is ahead.
+//! Rule: readers use the table from a fixed number of chapters ago, so it does not matter which
+//! peer is ahead.
 
 use ndarray::Array2;
 
@@ -29,7 +28,7 @@ impl FeedbackTable {
         Self { labels: vec![NONE; samples], step: 0 }
     }
 
-    /// A table from its parts; `None` if an entry is no class of the spec.
+    /// A table from its parts; `None` if an entry is not a valid class.
     #[must_use]
     pub fn from_parts(spec: &NetworkSpec, labels: Vec<u8>, step: u64) -> Option<Self> {
         let is_entry = |&label: &u8| label == NONE || usize::from(label) < spec.classes;
@@ -48,16 +47,14 @@ impl FeedbackTable {
         self.step
     }
 
-    /// The wrong label of a sample, if one was drawn and it is not `right`, which only a
-    /// false table could say.
+    /// A sample's wrong label, if one was drawn. A forged entry that equals `right` is ignored.
     pub(crate) fn wrong(&self, sample: u32, right: u8) -> Option<u8> {
         let label = self.labels.get(sample as usize).copied()?;
         (label != NONE && label != right).then_some(label)
     }
 
-    /// One step of the feedback shard: draws a wrong label for each sample of a mini-batch from its
-    /// logits (B x classes) over the spec's temperature, in an epoch counted from 0. `samples` are
-    /// numbers in the data set, `labels` their right labels.
+    /// One step of the feedback shard: draws each sample's wrong label from its logits (B x
+    /// classes). `samples` are data set indices, `labels` the true labels.
     ///
     /// # Errors
     /// If a logit is not finite; then nothing is drawn.
@@ -116,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_classes_are_drawn_as_often_as_the_network_takes_them_for_right() {
+    fn wrong_classes_are_drawn_by_their_probability() {
         let logits = array![[3.0f32, 1.0, 0.0, -40.0]];
         let logits = logits.broadcast((8_000, 4)).unwrap().to_owned();
         let samples: Vec<u32> = (0..8_000).collect();
@@ -161,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_label_that_is_right_or_no_class_is_not_given() {
+    fn true_and_invalid_labels_are_not_returned() {
         let table = FeedbackTable::from_parts(&spec(), vec![2, NONE, 0], 5).unwrap();
         let given = [table.wrong(0, 1), table.wrong(0, 2), table.wrong(1, 0), table.wrong(9, 0)];
         assert_eq!(given, [Some(2), None, None, None]);

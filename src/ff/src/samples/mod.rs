@@ -1,7 +1,7 @@
-//! The samples of a step: their order, how their images are changed, and their wrong labels.
+//! The order of samples, their augmentation and their wrong labels.
 //!
-//! Rule: what happens to a sample follows from the spec, the epoch and the sample's number, never
-//! from the mini-batch it is in or the peer that trains it.
+//! Rule: these depend on the spec, the epoch and the sample's index, never on its mini-batch or the
+//! peer that trains it.
 
 pub(crate) mod augment;
 mod feedback;

@@ -1,15 +1,11 @@
 //! The order of the samples in an epoch, and their wrong labels.
-//!
-//! Rule: a function of the seed, the epoch and the sample's number; never of the batch a
-//! sample happens to sit in, and never the right label.
 
 use super::feedback::FeedbackTable;
 use crate::rng::{Key, Purpose};
 use crate::spec::{Negatives, NetworkSpec};
 
-/// A wrong label for each of a batch's samples; empty where there is no negative pass. The entry of
-/// a sample in `table` comes first, the rest is uniform over the wrong classes. `samples` are numbers
-/// in the data set, `labels` their right labels (below `classes`).
+/// A wrong label for each sample, or none without a negative pass. It comes from `table` if present
+/// there, and is uniform otherwise. `samples` are data set indices, `labels` the true labels.
 #[must_use]
 pub fn negative_labels(
     spec: &NetworkSpec,

@@ -1,18 +1,15 @@
-//! Whitening: what neighbouring pixels have in common and what tells them apart, each value as large as
-//! the others.
+//! Whitening: the mean and differences of 2 x 2 patches, scaled to equal variance.
 //!
-//! Rule: the filters are fixed, so nobody has to see the data before a run begins, and private images
-//! do not shape them. Patches of natural images all have nearly the same principal components, mean and
-//! differences of 2 x 2 pixels for each of three colours: on CIFAR-10 no two of these values correlate
-//! by more than 0.15. The first layer reads them above and below zero, as K. Jordan's airbench does with
-//! components of the data.
+//! The filters are fixed, so they need no pass over the data and reveal nothing about it. Natural
+//! images have nearly the same principal components: on CIFAR-10 no two outputs correlate by more
+//! than 0.15. Each output is split into a positive and a negative part, as in K. Jordan's airbench.
 
 use ndarray::Array2;
 
 use crate::map::Map;
 use crate::numerics::matrix::{flat, flat_mut};
 
-/// Values of a patch, for each plane: mean, differences across, down and crosswise, above and below zero.
+/// Outputs per plane: mean and horizontal, vertical and diagonal difference, each with both signs.
 const VALUES: usize = 8;
 
 /// Brightness, red against blue, and green against both; the rows have length 1.
@@ -22,18 +19,17 @@ const COLOURS: [[f32; 3]; 3] = [
     [0.408_248_3, -0.816_496_6, 0.408_248_3],
 ];
 
-/// Deviations of the mean and the differences of each colour, on CIFAR-10 with contrast normalisation; below
-/// 0.05 there is little but traces of compression.
+/// Standard deviations on contrast-normalised CIFAR-10. Below 0.05 there is mostly compression
+/// noise.
 const DEVIATIONS: [[f32; 4]; 3] =
     [[3.0, 0.7, 0.75, 0.3], [1.1, 0.075, 0.09, 0.05], [0.55, 0.05, 0.055, 0.05]];
 
-/// What the first layer reads of images of this shape; `None` if they are neither grey nor coloured.
+/// The shape of whitened images; `None` unless they have 1 or 3 channels.
 pub(crate) fn whitened_map(image: Map) -> Option<Map> {
     matches!(image.channels, 1 | 3).then(|| Map { channels: VALUES * image.channels, ..image })
 }
 
-/// The same as filters of 2 x 2 pixels, before what is below zero becomes zero: 8 P x P x 2 x 2 numbers for images
-/// of P planes, row-major, for programs that take a convolution.
+/// Whitening as convolution filters before a ReLU: 8 P x P x 2 x 2 for P planes, row-major.
 #[must_use]
 pub fn whitening_filters(planes: usize) -> Vec<f32> {
     // The signs of the four pixels, row by row, in the mean and in each difference.
@@ -41,7 +37,7 @@ pub fn whitening_filters(planes: usize) -> Vec<f32> {
         [[1.0; 4], [1.0, -1.0, 1.0, -1.0], [1.0, 1.0, -1.0, -1.0], [1.0, -1.0, -1.0, 1.0]];
     let mut filters = Vec::with_capacity(4 * VALUES * planes * planes);
     for (weights, deviations) in COLOURS.iter().zip(&DEVIATIONS).take(planes) {
-        // A grey image is a coloured one of three equal planes.
+        // Grey counts as three equal planes.
         let all = [weights.iter().sum::<f32>()];
         let weights = if planes == 1 { &all[..] } else { &weights[..] };
         for (signs, deviation) in SIGNS.iter().zip(deviations) {
@@ -55,8 +51,7 @@ pub fn whitening_filters(planes: usize) -> Vec<f32> {
     filters
 }
 
-/// Whitens images (N x D, plane after plane). A position has its values next to each other; beyond its edge an
-/// image goes on as the edge.
+/// Whitens planar images (N x D) into channels-last maps. The edge is padded by replication.
 pub(crate) fn whiten(image: Map, pixels: &Array2<f32>) -> Array2<f32> {
     let (positions, values) = (image.positions(), VALUES * image.channels);
     let mut whitened = Array2::zeros((pixels.nrows(), values * positions));
@@ -66,7 +61,7 @@ pub(crate) fn whiten(image: Map, pixels: &Array2<f32>) -> Array2<f32> {
         let each = colours.chunks_exact_mut(positions).zip(&COLOURS).zip(&DEVIATIONS).enumerate();
         for (at, ((colour, weights), deviations)) in each {
             colour.fill(0.0);
-            // A grey image is a coloured one of three equal planes.
+            // Grey counts as three equal planes.
             for (plane, weight) in planes.chunks_exact(positions).cycle().zip(weights) {
                 colour.iter_mut().zip(plane).for_each(|(to, pixel)| *to += weight * pixel);
             }

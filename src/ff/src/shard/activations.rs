@@ -1,4 +1,4 @@
-//! Activation batches: what a layer passes to the next one in a step.
+//! Activation batches: a layer's outputs for one step.
 //!
 //! Rule: rows come in the order positive, negative, neutral pass, each in batch order; the softmax
 //! objective has the neutral pass alone.
@@ -28,8 +28,7 @@ pub fn concat(shards: &[Activations]) -> Activations {
     side_by_side(shards, &mut Buffers::default())
 }
 
-/// As [`concat()`], in memory that was used before, to which that of the shards is added; one shard
-/// is not copied.
+/// As [`concat()`], but reuses memory and does not copy a single shard.
 pub(crate) fn concat_in(mut shards: Vec<Activations>, buffers: &mut Buffers) -> Activations {
     if shards.len() == 1 {
         return shards.swap_remove(0);
@@ -62,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shards_lie_side_by_side() {
+    fn shards_are_concatenated() {
         let a = Activations { states: array![[1.0], [2.0], [3.0]], logits: array![[1.0, 4.0]] };
         let b = Activations {
             states: array![[4.0, 5.0], [6.0, 7.0], [8.0, 9.0]],

@@ -1,8 +1,7 @@
-//! Batch normalisation: each channel's products have mean 0 and variance 1 over the mini-batch and all
-//! positions (Ioffe and Szegedy 2015, algorithm 1, without the scale), then come bias and ReLU.
+//! Batch normalisation without a learnt scale (Ioffe and Szegedy 2015), then bias and ReLU.
 //!
-//! Rule: a sum over the mini-batch is that of its samples in order, in double precision; the sum of a
-//! sample is that of its positions in order. Mean and variance take a pass each.
+//! Rule: each sample is summed over its positions in order, then the samples are summed in order in
+//! double precision, so threads cannot change the result.
 
 use ndarray::Array2;
 
@@ -11,10 +10,8 @@ use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::reductions::{keep, relu};
 use crate::numerics::workers::{Workers, each, share};
 
-/// Adds to the variance before its root is taken.
 const EPSILON: f64 = 1e-5;
 
-/// Share of the running statistics that stays at each step.
 const MOMENTUM: f32 = 0.9;
 
 /// The mean of each channel, and one over its standard deviation.
@@ -29,7 +26,7 @@ pub(crate) struct BatchNorm {
 }
 
 impl BatchNorm {
-    /// Those of running statistics.
+    /// From means followed by variances.
     pub(crate) fn of(statistics: &[f32]) -> Self {
         let (means, variances) = statistics.split_at(statistics.len() / 2);
         let scale = |variance: &f32| (1.0 / (f64::from(*variance) + EPSILON).sqrt()) as f32;
@@ -37,7 +34,7 @@ impl BatchNorm {
         Self { means: means.to_vec(), scales, statistics: statistics.to_vec(), count: 0 }
     }
 
-    /// Those of a mini-batch of `samples` maps of `channels`.
+    /// From a mini-batch with a row per sample.
     pub(crate) fn measure(products: &Array2<f32>, channels: usize, workers: &dyn Workers) -> Self {
         let (samples, width) = products.dim();
         let (count, products) = (products.len() / channels, flat(products));
@@ -61,7 +58,6 @@ impl BatchNorm {
         Self { count, ..Self::of(&statistics) }
     }
 
-    /// Takes them into the running statistics.
     pub(crate) fn update_running(&self, running: &mut [f32]) {
         for (running, new) in running.iter_mut().zip(&self.statistics) {
             *running = MOMENTUM * *running + (1.0 - MOMENTUM) * new;
@@ -73,8 +69,7 @@ impl BatchNorm {
         self.statistics[self.means.len()..].iter().sum()
     }
 
-    /// Normalises products in place, and writes the outputs: relu(normalised + bias), with some
-    /// channels of a sample left out.
+    /// Normalises `products` in place, and writes dropout(relu(normalised + bias)) to `outputs`.
     pub(crate) fn activate(
         &self,
         products: &mut Array2<f32>,
@@ -105,9 +100,8 @@ impl BatchNorm {
         });
     }
 
-    /// Back through dropout, ReLU, bias and normalisation: `directions` of the outputs become those of
-    /// the products, in place, and the sum of those of the bias is returned. With g the directions of
-    /// the normalised products z, and means over the mini-batch: (g - mean(g) - z mean(g z)) / deviation.
+    /// Turns the outputs' `directions` into the products' in place, and returns the bias gradient.
+    /// With g the directions of the normalised products z: (g - mean(g) - z mean(g z)) / deviation.
     pub(crate) fn backward(
         &self,
         normalized: &Array2<f32>,

@@ -1,13 +1,9 @@
-//! Dropout: units left out at random, drawn again in every training pass; evaluation leaves none out.
+//! Dropout of units, or of whole channels of a map.
 //!
-//! Rule: whether a unit is left out follows from the seed, the shard, the step, the pass, the
-//! sample's position in the mini-batch and the unit, so threads and owners cannot change it.
+//! Rule: a mask depends only on seed, shard, step, pass, row and unit, not on threads or owners.
 //!
-//! It comes after the ReLU and before goodness and normalisation. What stays is scaled by
-//! 1 / sqrt(1 - p), which keeps the expected goodness, hence the threshold's meaning. The softmax
-//! objective reads normalised outputs only, where any scale cancels. With batch normalisation it comes
-//! last and the scale is 1 / (1 - p), which keeps the expected output. Of a map a channel is left out
-//! as a whole.
+//! It follows the ReLU. The scale 1 / sqrt(1 - p) preserves the expected goodness, and so the
+//! threshold. With batch normalisation, 1 / (1 - p) preserves the expected output.
 
 use crate::rng::{Key, Purpose, Stream};
 use crate::spec::{NetworkSpec, Shard};
@@ -19,13 +15,12 @@ const DRAWS: f32 = 65_536.0;
 #[derive(Debug)]
 pub(crate) struct Dropout {
     stream: Stream,
-    /// Draws below this leave a unit out.
+    /// A draw below this drops the unit.
     below: u16,
     scale: f32,
 }
 
 impl Dropout {
-    /// The dropout of a shard in a step.
     pub(crate) fn new(spec: &NetworkSpec, shard: Shard, step: u64) -> Self {
         let (layer, shard) = (shard.layer as u32, shard.index as u32);
         let key = Key { layer, shard, epoch: step, ..Key::new(spec.seed, Purpose::Dropout) };
@@ -35,12 +30,12 @@ impl Dropout {
         Self { stream: key.stream(), below, scale }
     }
 
-    /// The dropout of evaluation: every unit stays as it is.
+    /// Keeps every unit.
     pub(crate) fn none() -> Self {
         Self { stream: Key::new(0, Purpose::Dropout).stream(), below: 0, scale: 1.0 }
     }
 
-    /// The factor of the units that stay.
+    /// The scale of the remaining units.
     pub(crate) fn scale(&self) -> f32 {
         self.scale
     }
@@ -52,7 +47,7 @@ impl Dropout {
     }
 }
 
-/// A dropout with room for the draws of one row.
+/// A dropout with a buffer for one row's draws.
 pub(crate) struct Mask {
     stream: Stream,
     below: u16,
@@ -61,8 +56,7 @@ pub(crate) struct Mask {
 }
 
 impl Mask {
-    /// Leaves units of a row out and scales the others; `index` is the row's position in the batch of
-    /// all passes.
+    /// Drops and scales the units of a row. `index` counts rows over all passes.
     pub(crate) fn apply(&mut self, index: usize, row: &mut [f32]) {
         if self.below == 0 {
             return;

@@ -1,8 +1,7 @@
-//! Faults: numbers of a shard from which training cannot go on.
+//! Faults: numbers that are out of range, so that training cannot continue.
 //!
-//! Rule: whatever a reader of activations or of a checkpoint would refuse is found where it is
-//! made: a shard's outputs and losses at every step, all its tensors at a chapter's end. So
-//! every peer that trains a cell finds the same fault at the same step.
+//! Rule: the producer detects everything that a decoder would refuse: outputs and losses at each
+//! step, parameters at a chapter's end. So all peers find the same fault at the same step.
 
 use std::fmt;
 
@@ -10,12 +9,12 @@ use super::activations::Activations;
 use crate::numerics::matrix::flat;
 use crate::numerics::reductions;
 
-/// The part of a shard that is out of range or NaN, or a second moment below zero.
+/// The part of a shard with an overflow, a NaN or a negative second moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// Its weights or biases, what its optimiser remembers of them, or its outputs.
+    /// The layer's parameters, their moments, or its outputs.
     Weights,
-    /// Its head, what its optimiser remembers of it, or its logits.
+    /// The head's parameters, their moments, or its logits.
     Head,
 }
 
@@ -29,11 +28,10 @@ impl fmt::Display for Fault {
 }
 
 impl Activations {
-    /// The reason why no reader would take them.
+    /// The part that is not finite, if any.
     #[must_use]
     pub fn fault(&self) -> Option<Fault> {
-        // States are few, and none is far above the root of how many were normalised together: a sum of
-        // them does not overflow.
+        // Normalised states are small, so their sum is finite if each of them is.
         let width = self.states.ncols().max(1);
         let mut rows = flat(&self.states).chunks_exact(width);
         if !rows.all(|row| reductions::sum(row).is_finite()) {
@@ -72,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn what_went_out_of_range_is_named() {
+    fn a_fault_names_its_part() {
         let of =
             |change: fn(&mut NetworkSpec)| first_fault(change).map(|(shard, _, it)| (shard, it));
         assert_eq!(of(|_| ()), None);
@@ -84,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn every_tensor_is_looked_at() {
+    fn every_tensor_is_checked() {
         let spec = tiny(Optimizer::Adam, Encoding::F32, 1);
         let mut network = Network::init(spec.clone());
         network.train_step(&batch(&spec, 0), &Inline);
@@ -111,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_reader_takes_is_a_fault() {
+    fn non_finite_activations_are_a_fault() {
         let of = |state: f32, logit: f32| {
             Activations { states: array![[0.5, state], [1.0, 0.0]], logits: array![[logit, 0.0]] }
                 .fault()

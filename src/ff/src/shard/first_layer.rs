@@ -1,9 +1,8 @@
-//! The first layer, where labels enter: each label of an image costs one added row, not a product.
-//! Where no label enters the input, an image is a layer's output like any other.
+//! The first layer's input, and its label slots.
 //!
-//! Rule: an image is multiplied once. With x the image with empty label slots and s the label
-//! strength, the length r of the input is the same for every label y, so the normalised input's
-//! product is (x W + s W\[y\]) / r, and the neutral one's (x W + s/C sum of W\[c\]) / r0.
+//! An image is multiplied once for all labels. With x the image with empty slots and s the label
+//! strength, the input's length r is the same for every label y. So the normalised product is (x W
+//! + s W\[y\]) / r, and the neutral one is (x W + s/C sum of W\[c\]) / r0.
 
 use ndarray::Array2;
 
@@ -14,14 +13,14 @@ use crate::numerics::workers::{Workers, each, share};
 use crate::samples::whitening::whiten;
 use crate::spec::{LabelEmbedding, NetworkSpec};
 
-/// The byte of a column's mean, and its steps in a deviation.
+/// Standardised bytes: the value of the mean, and the steps per standard deviation.
 const MEAN: f32 = 128.0;
 const STEPS: f32 = 32.0;
 
 /// The input of the first layer in one step, B samples of D pixels.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FirstInput {
-    /// B x D pixels as `prepare` leaves them, row-major.
+    /// B x D preprocessed pixels, row-major.
     pub pixels: Array2<f32>,
     /// B right labels.
     pub labels: Vec<u8>,
@@ -30,7 +29,7 @@ pub struct FirstInput {
 }
 
 impl FirstInput {
-    /// A mini-batch of images as they are (B x D, about 0 to 1).
+    /// Preprocesses raw images (B x D, about 0 to 1).
     #[must_use]
     pub fn new(
         spec: &NetworkSpec,
@@ -42,9 +41,8 @@ impl FirstInput {
     }
 }
 
-/// Images (N x D, as they are) as the first layer reads them. With labels: the first `classes`
-/// columns are empty slots, and nothing is scaled, because the label counts for the scale. Without:
-/// scaled to mean square 1, except for rows of a table, where the length tells something.
+/// Preprocesses raw images (N x D). With labels, the first `classes` columns become empty slots,
+/// and scaling waits for the label. Otherwise rows get mean square 1, unless they are standardised.
 pub(crate) fn prepare(spec: &NetworkSpec, mut pixels: Array2<f32>) -> Array2<f32> {
     let (images, width) = pixels.dim();
     if spec.contrast_normalization {
@@ -80,7 +78,7 @@ fn normalize_contrast(image: &mut [f32]) {
     image.iter_mut().for_each(|x| *x *= scale);
 }
 
-/// The part of a label in the product of an image, next to `x W`.
+/// The contribution of labels to an image's product.
 pub(crate) struct Labels<'a> {
     /// classes x width: the weights of the label slots.
     rows: &'a [f32],
@@ -144,7 +142,7 @@ impl<'a> Labels<'a> {
 }
 
 impl Scales {
-    /// Of images (N x D) with empty label slots.
+    /// For images (N x D) with empty label slots.
     pub(crate) fn new(spec: &NetworkSpec, pixels: &Array2<f32>) -> Self {
         let width = pixels.ncols();
         let energy = spec.label_strength * spec.label_strength;

@@ -1,4 +1,4 @@
-//! Goodness, the objective of a shard, and the outputs that follow from it.
+//! The goodness objective and RMS normalisation.
 //!
 //! Rule: a shard needs nothing from its siblings. Its threshold is its own width, its outputs
 //! are normalised by its own length, and its goodness is taken before that.
@@ -11,11 +11,10 @@ use super::dropout::Dropout;
 use crate::numerics::reductions::{dot, inverse_rms, relu, sigmoid, softplus, sum, sum_squares};
 use crate::numerics::workers::{Workers, each, share};
 
-/// Share of the running mean that stays at each step (ffnew.m).
+/// As in ffnew.m.
 const PEER_MOMENTUM: f32 = 0.9;
 
-/// `h = relu(z + b)` in place, with some of it left out, and `goodness` = sum of h^2, per row of
-/// `z`.
+/// `h = dropout(relu(z + b))` in place, and `goodness` = sum of h^2, per row.
 pub(crate) fn activate(
     z: &mut [f32],
     bias: &[f32],
@@ -54,9 +53,8 @@ pub(crate) fn normalize(h: &[f32], goodness: &[f32], outputs: &mut [f32], worker
     });
 }
 
-/// Back through [`normalize`], dropout and the ReLU, per row and in place: `directions` d of the
-/// outputs become those of the pre-activations. With y = h / r of mean square 1 over n units, and
-/// `slope` the scale of what dropout left, slope (d - y (d y) / n) / r where h > 0, 0 elsewhere.
+/// Backpropagates `directions` d in place through [`normalize`], dropout (scale `slope`) and ReLU.
+/// With y = h / r over n units: slope (d - y (d y) / n) / r where h > 0, and 0 elsewhere.
 pub(crate) fn unnormalize(
     outputs: &[f32],
     goodness: &[f32],
@@ -89,9 +87,8 @@ pub(crate) fn column_sums(matrix: &[f32], width: usize) -> Vec<f32> {
     sums
 }
 
-/// Peer normalisation (ffnew.m): takes the batch mean of the positive pass, `positive` = B x width,
-/// into the running mean, and returns what is added to the direction of every positive sample:
-/// lambda (mean over units - own mean). Not gated by the ReLU, so that dead units come back.
+/// Peer normalisation (ffnew.m). Updates the running means from the positive pass (B x width) and
+/// returns lambda (mean over units - own mean). The ReLU does not gate it, so dead units recover.
 pub(crate) fn peer_term(running_means: &mut [f32], positive: &[f32], strength: f32) -> Vec<f32> {
     let means = column_sums(positive, running_means.len());
     let share = (1.0 - PEER_MOMENTUM) * (running_means.len() as f32 / positive.len() as f32);
@@ -102,9 +99,8 @@ pub(crate) fn peer_term(running_means: &mut [f32], positive: &[f32], strength: f
     running_means.iter().map(|own| strength * (mean - own)).collect()
 }
 
-/// Turns the outputs of the positive and the negative pass (2B x width, positives first) into
-/// ascent directions: (1 - p) h + peer term, and -p h; h times `slope`, the scale of what dropout
-/// left.
+/// Turns the positive and negative outputs (2B x width) into ascent directions: (1 - p) h + peer
+/// term, and -p h. `slope` is dropout's scale.
 pub(crate) fn directions(
     h: &mut [f32],
     goodness: &[f32],
@@ -136,17 +132,16 @@ pub(crate) fn directions(
     });
 }
 
-/// A smaller weight of a sample is none: no sum over the mini-batch would notice it, and some processors take much
-/// longer for the subnormal numbers that follow from it.
+/// Smaller weights become zero. They are negligible, and subnormal numbers can be very slow.
 const MIN_SAMPLE_WEIGHT: f32 = 1e-27;
 
-/// How much a sample counts that is `x` away from the threshold, on the wrong side: sigmoid(x).
+/// The weight of a sample whose goodness is `x` on the wrong side of the threshold.
 fn sample_weight(x: f32) -> f32 {
     let weight = sigmoid(x);
     if weight < MIN_SAMPLE_WEIGHT { 0.0 } else { weight }
 }
 
-/// The mean loss of the 2B cases, -ln p and -ln (1 - p), summed in batch order.
+/// The mean loss of the 2B rows, -ln p and -ln (1 - p), summed in batch order.
 pub(crate) fn loss(goodness: &[f32], width: usize) -> f32 {
     let (good, bad) = goodness.split_at(goodness.len() / 2);
     let threshold = width as f32;

@@ -1,8 +1,6 @@
-//! The softmax head of a shard: the label that its neutral outputs speak for.
+//! The classifier head of a shard.
 //!
-//! Rule: no gradient ever travels down to another shard. With the goodness objective only the head's
-//! own weights learn from it, and it corrects the logits of the layers below; with the softmax
-//! objective it stands alone and its shard learns with it.
+//! Rule: its gradient never reaches another shard.
 
 use std::borrow::Cow;
 
@@ -21,7 +19,6 @@ use crate::numerics::reductions::argmax;
 use crate::numerics::workers::Phase;
 use crate::optimizer::{Group, Rule};
 
-/// The classification of a mini-batch.
 pub(crate) struct Outcome {
     /// Mean cross-entropy, in nats.
     pub(crate) loss: f32,
@@ -29,9 +26,8 @@ pub(crate) struct Outcome {
     pub(crate) correct: u32,
 }
 
-/// Turns accumulated logits (B x classes) into ascent directions of the log-likelihood: one-hot
-/// label minus softmax, the share `smoothing` of the label being spread over all classes. The outcome
-/// is that of the label itself.
+/// Turns logits (B x classes) into ascent directions of the log-likelihood: smoothed one-hot label
+/// minus softmax. The reported loss uses the unsmoothed label.
 pub(crate) fn directions(logits: &mut Array2<f32>, labels: &[u8], smoothing: f32) -> Outcome {
     let classes = logits.ncols();
     let share = smoothing / classes as f32;

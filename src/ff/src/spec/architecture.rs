@@ -1,8 +1,7 @@
 //! The architecture of a network: the shape of its input, and its layers.
 //!
-//! Rule: it is written in one way, as a flag, in TOML and in the canonical bytes of a spec:
-//! `784,500,500` or `3x32x32,64c3p2,500`, there as a list of numbers and texts. The input has a
-//! shape where a convolution reads it, and a width otherwise, so equal networks are equal texts.
+//! Rule: equal networks have one notation, such as `784,500,500` or `3x32x32,64c3p2,500`, because
+//! it is hashed into the run id. The input keeps its shape only if there is a convolution.
 
 use std::fmt;
 use std::str::FromStr;
@@ -49,13 +48,13 @@ impl Architecture {
         self.layers.iter().any(|layer| !layer.is_dense())
     }
 
-    /// The map after so many layers: 0 for the input.
+    /// The map after `layers` layers; 0 gives the input.
     #[must_use]
     pub fn map(&self, layers: usize) -> Map {
         self.layers.iter().take(layers).fold(self.input, |map, layer| layer.on(map).output())
     }
 
-    /// The same layers above another input.
+    /// The same layers on a different input.
     #[must_use]
     pub fn with_input(&self, input: Map) -> Self {
         Self::new(input, self.layers.clone())
@@ -68,7 +67,7 @@ impl Architecture {
     }
 }
 
-/// Widths, the input's first.
+/// Dense layers from widths, starting with the input.
 impl From<Vec<usize>> for Architecture {
     fn from(widths: Vec<usize>) -> Self {
         let input = widths.first().copied().unwrap_or(0);
@@ -77,14 +76,14 @@ impl From<Vec<usize>> for Architecture {
     }
 }
 
-/// Widths, the input's first.
+/// Dense layers from widths, starting with the input.
 impl<const N: usize> From<[usize; N]> for Architecture {
     fn from(widths: [usize; N]) -> Self {
         Self::from(Vec::from(widths))
     }
 }
 
-/// The reason why a text is no architecture.
+/// An invalid entry in an architecture.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is neither a width (500), nor filters (64c3, or 64c3p2 to pool 2x2 places), nor, at the \
@@ -92,7 +91,7 @@ impl<const N: usize> From<[usize; N]> for Architecture {
 )]
 pub struct ArchitectureError(String);
 
-/// One part of an architecture: a width is a number, anything else a text.
+/// An entry of an architecture. Widths are serialised as numbers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(untagged)]
 enum Word {
@@ -106,7 +105,7 @@ impl Word {
     }
 
     fn error(&self) -> ArchitectureError {
-        // It may be a stranger's.
+        // The text is untrusted.
         ArchitectureError(self.to_string().chars().take(40).collect())
     }
 
@@ -183,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_and_has_one_way_to_be_written() {
+    fn the_notation_round_trips_and_is_canonical() {
         for text in ["784,500,500", "3x32x32,64c3p2,64c3,500", "1x28x28,8c3"] {
             let network: Architecture = text.parse().unwrap();
             assert_eq!(network.to_string(), text);

@@ -1,6 +1,6 @@
-//! The choices that a spec has by name.
+//! The settings with named values.
 //!
-//! Rule: a name in JSON is the name of the flag's value.
+//! Rule: the serde names are also the values of the flags.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 pub enum Objective {
     /// High goodness for right labels, low for wrong ones (Hinton 2022, section 2, equation 1).
     Goodness,
-    /// The shard's own softmax head is right: a local cross-entropy, without negatives and without a
-    /// label in the input (the paper's Performance-Optimized network, section 4.4).
+    /// A local cross-entropy on the shard's own head, without negatives or label slots (the paper's
+    /// Performance-Optimized network, section 4.4).
     Softmax,
 }
 
@@ -19,10 +19,10 @@ pub enum Objective {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LrSchedule {
-    /// In a straight line to 0 over the second half (ffnew.m).
+    /// Linearly to 0 over the second half (ffnew.m).
     #[default]
     Half,
-    /// In a straight line to 0 from the end of the warm-up on.
+    /// Linearly to 0 after the warm-up.
     Linear,
 }
 
@@ -42,79 +42,78 @@ pub enum Negatives {
     Fixed,
     /// A wrong label per sample and epoch (the paper's RandomNEG).
     Random,
-    /// A wrong label per sample and epoch, drawn from what the network predicted earlier
-    /// (the paper's AdaptiveNEG, with the draw of ffnew.m); random before that.
+    /// A wrong label per sample and epoch, drawn from earlier predictions (the paper's AdaptiveNEG,
+    /// sampled as in ffnew.m); random until there are any.
     Adaptive,
     /// There is no negative pass (the softmax objective).
     None,
 }
 
-/// The way in which labels enter the input.
+/// How labels enter the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LabelEmbedding {
     /// Over the first `classes` pixels (Hinton 2022, section 3.3).
     Overlay,
-    /// Next to the pixels, in `classes` slots of their own before the first.
+    /// In `classes` extra slots before the pixels.
     Append,
     /// Not at all (the softmax objective).
     None,
 }
 
-/// The encoding of activations on their way to the next layer, and the rounding that it brings.
+/// The encoding of activations between layers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Encoding {
-    /// As they are: 4 bytes a value.
+    /// Exact: 4 bytes per value.
     F32,
-    /// One byte a value and one f32 scale per row.
+    /// One byte per value and one f32 scale per row.
     U8,
-    /// Half a byte a value and one f32 scale per row.
+    /// Four bits per value and one f32 scale per row.
     U4,
 }
 
-/// The encoding of what a chapter changes.
+/// The encoding of a chapter's changes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Delta {
-    /// The state as it is: 4 bytes a number.
+    /// The exact state: 4 bytes per value.
     #[default]
     F32,
-    /// One byte a number and one for each row.
+    /// One byte per value and one per row.
     U8,
-    /// Half a byte a number and one byte for each row.
+    /// Four bits per value and one byte per row.
     U4,
 }
 
-/// The normalisation of what a layer outputs. The softmax objective has the choice.
+/// The normalisation of a layer's outputs. Goodness needs `Rms`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Norm {
     /// Each sample's outputs have mean square 1.
     #[default]
     Rms,
-    /// Each unit's or channel's products have mean 0 and variance 1 over the mini-batch (Ioffe and
-    /// Szegedy 2015), before bias and ReLU.
+    /// Batch normalisation (Ioffe and Szegedy 2015), before bias and ReLU.
     Batch,
 }
 
-/// The way from what a shard outputs to its logits.
+/// The classifier on a shard's outputs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Head {
-    /// A product.
+    /// A linear layer.
     #[default]
     Linear,
-    /// A product, batch normalisation and ReLU, and another product (as the auxiliary networks of
-    /// Belilovsky et al. 2020, section 4).
+    /// A hidden layer with batch normalisation and ReLU, then a linear layer (Belilovsky et al.
+    /// 2020, section 4).
     Mlp,
-    /// Two convolutions, each with batch normalisation and ReLU, and a product. In a dense layer the
-    /// convolutions are products, too.
+    /// Two convolutions with batch normalisation and ReLU, then a linear layer. On a dense layer,
+    /// all three are dense.
     Conv,
 }
 
 impl Head {
-    /// Whether it is one product.
+    /// Whether the head has no hidden layer.
     #[must_use]
     pub fn is_linear(&self) -> bool {
         *self == Self::Linear
@@ -139,7 +138,7 @@ impl Objective {
         }
     }
 
-    /// The passes, from the first, that a shard's weights learn from.
+    /// The number of leading passes that train the layer's weights.
     pub(crate) fn trained_passes(self) -> usize {
         match self {
             Self::Goodness => 2,

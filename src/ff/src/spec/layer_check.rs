@@ -1,6 +1,4 @@
-//! The check of the layers: whether each can read what the one below makes, and how much that is.
-//!
-//! Rule: as for the whole spec: by number and by name, before anything is allocated.
+//! Checks that the layers fit together and into memory.
 
 use super::{NetworkSpec, Norm, Objective};
 use crate::limits::{MAX_BATCH_MAP, MAX_LAYERS, MAX_MAP, MAX_WIDTH, SpecError};
@@ -12,7 +10,6 @@ impl NetworkSpec {
         (1..=self.depth()).map(|layers| self.layers.map(layers).channels)
     }
 
-    /// Whether the layers fit together and into memory.
     pub(super) fn check_layers(&self) -> Result<(), SpecError> {
         if !(1..=MAX_LAYERS).contains(&self.depth()) {
             return Err(SpecError::Layers(self.depth() + 1));
@@ -48,7 +45,6 @@ impl NetworkSpec {
         Ok(())
     }
 
-    /// Whether the normalisation goes with layers and objective.
     pub(super) fn check_norm(&self) -> Result<(), SpecError> {
         let problem = match (self.norm, self.objective) {
             (Norm::Batch, Objective::Goodness) => {

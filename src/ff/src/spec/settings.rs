@@ -27,22 +27,20 @@ pub struct NetworkSpec {
     pub shards_per_layer: usize,
     /// The objective of every layer.
     pub objective: Objective,
-    /// The normalisation of what layers output.
+    /// The normalisation of each layer's outputs.
     #[serde(default, skip_serializing_if = "is_default")]
     pub norm: Norm,
-    /// The heads.
+    /// The type of each shard's classifier.
     #[serde(default, skip_serializing_if = "is_default")]
     pub head: Head,
     /// The source of wrong labels.
     pub negatives: Negatives,
-    /// The divisor of the logits before adaptive negatives are drawn from their softmax; 1 for other
-    /// negatives.
+    /// The softmax temperature for drawing adaptive negatives; 1 for other negatives.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub negative_temperature: f32,
-    /// The way in which labels enter the input.
+    /// How labels enter the input.
     pub label_embedding: LabelEmbedding,
-    /// The value of a label's slot, in units of a pixel, after contrast normalisation; 0 where the
-    /// input has none.
+    /// The value of a label slot, on the scale of the normalised pixels; 0 without slots.
     pub label_strength: f32,
     /// Each image is moved by -shift to shift pixels each way, drawn again every epoch.
     pub shift: usize,
@@ -51,29 +49,27 @@ pub struct NetworkSpec {
     /// Whether each image is mirrored in every second epoch, instead of half of them at random.
     #[serde(default, skip_serializing_if = "is_default")]
     pub alternate_flip: bool,
-    /// Whether a moved image goes on as its own reflection, instead of in black.
+    /// Whether shifted images are padded by reflection instead of with black.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reflect: bool,
-    /// Views of an image that is classified: itself, with 2 its mirror image, and with 6 both moved by a
-    /// pixel down and right, and up and left.
+    /// Test-time views: 1, 2 (also mirrored) or 6 (both also shifted diagonally by a pixel).
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub views: u8,
-    /// Whether each image is taken as its differences from its mean, in units of their root mean
-    /// square (global contrast normalisation; Goodfellow et al. 2016, section 12.2.1.1).
+    /// Whether each image is scaled to mean 0 and variance 1 (global contrast normalisation;
+    /// Goodfellow et al. 2016, section 12.2.1.1).
     #[serde(default, skip_serializing_if = "is_default")]
     pub contrast_normalization: bool,
-    /// Whether the first layer reads patches of 2 x 2 pixels whose values are decorrelated, and not pixels.
+    /// Whether the first layer reads decorrelated 2 x 2 patches instead of pixels.
     #[serde(default, skip_serializing_if = "is_default")]
     pub whiten: bool,
-    /// The side of a square that is left out of each image, drawn again every epoch; 0 for none (DeVries and
-    /// Taylor 2017).
+    /// The side of a random square masked in each image, or 0 (DeVries and Taylor 2017).
     #[serde(default, skip_serializing_if = "is_default")]
     pub cutout: usize,
-    /// Whether all samples share one scale, in which a pixel p stands for (255 p - 128) / 32: the rows of a table,
-    /// and images whose brightness counts.
+    /// Whether a pixel p becomes (255 p - 128) / 32, with no scaling per sample. Used for tables,
+    /// and for images whose brightness matters.
     #[serde(default, skip_serializing_if = "is_default")]
     pub standardized: bool,
-    /// The rule by which gradients change weights.
+    /// The optimiser.
     pub optimizer: Optimizer,
     /// The share of the run's steps over which the learning rate rises from 0.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -81,8 +77,7 @@ pub struct NetworkSpec {
     /// How the learning rate falls.
     #[serde(default, skip_serializing_if = "is_default")]
     pub schedule: LrSchedule,
-    /// The share of a right label that a head learns as spread over all classes (Szegedy et al. 2016,
-    /// section 7).
+    /// The share of the target that is spread over all classes (Szegedy et al. 2016, section 7).
     #[serde(default, skip_serializing_if = "is_default")]
     pub label_smoothing: f32,
     /// Learning rate of the layers.
@@ -95,15 +90,15 @@ pub struct NetworkSpec {
     pub head_weight_decay: f32,
     /// Strength of peer normalisation (`lambda` in ffnew.m); 0 with the softmax objective.
     pub peer_normalization: f32,
-    /// Share of a shard's units that each training pass leaves out.
+    /// The share of units dropped in each training pass.
     pub dropout: f32,
     /// The encoding of activations between layers.
     #[serde(rename = "wire")]
     pub encoding: Encoding,
-    /// The encoding of what a chapter changes, and the rounding that it brings.
+    /// The encoding of a chapter's changes.
     #[serde(default, skip_serializing_if = "is_default")]
     pub delta: Delta,
-    /// Parts of a chapter that are trained from the same state and averaged; 1 for one after the other.
+    /// The number of parts of a chapter that train from the same state and are averaged.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub branches: u16,
     /// Samples of a step.
@@ -203,7 +198,7 @@ impl NetworkSpec {
     /// ```
     ///
     /// # Errors
-    /// The first thing that is wrong, in the order of the fields.
+    /// The first invalid setting.
     pub fn check(&self) -> Result<(), SpecError> {
         self.check_layers()?;
         if !(2..=MAX_CLASSES).contains(&self.classes) {
@@ -242,7 +237,7 @@ impl NetworkSpec {
         self.check_numbers()
     }
 
-    /// What only goes with another setting, by the setting's name.
+    /// A table of setting, advice and violation. The check of a new setting is one more row.
     fn check_conditions(&self) -> Result<(), SpecError> {
         let shares = "choose a share of 0 to 0.9";
         let is_share = |share: f32| (0.0..=0.9).contains(&share);

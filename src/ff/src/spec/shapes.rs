@@ -1,7 +1,4 @@
-//! The shapes that follow from a spec: of what shards read and output, and of their tensors.
-//!
-//! Rule: whoever reads, stores or sends a shard asks here, so nobody else has to know what kind of
-//! layer it belongs to.
+//! The shapes of a shard's inputs, outputs and head.
 
 use super::choices::{Head, LabelEmbedding, Negatives, Norm, Objective};
 use super::{NetworkSpec, Shard};
@@ -9,17 +6,16 @@ use crate::layer::{Layer, Operator};
 use crate::map::{Layout, Map};
 use crate::samples::whitening::whitened_map;
 
-/// Places on a side of the map that the output of a head reads, at most: larger maps are averaged to
-/// that. Of 1, 2 and 4, 4 learns fastest.
+/// Maps are average-pooled to this side for a head's output layer. It learns faster than 1 or 2.
 const HEAD_SIDE: usize = 4;
 
-/// As that, of the map that the filters of a head read first: they see what 4 places would hide.
+/// The same for a head's first convolution, which benefits from more detail.
 const FILTERED_SIDE: usize = 7;
 
 /// Filters of each of a head's convolutions.
 const HEAD_FILTERS: usize = 64;
 
-/// Units of a head's hidden layer. Wider ones cost more than the layer that they judge.
+/// Units of a head's hidden layer. More would cost more than the layer itself.
 const HEAD_UNITS: usize = 256;
 
 impl NetworkSpec {
@@ -50,13 +46,13 @@ impl NetworkSpec {
         Shard { layer: self.depth().saturating_sub(1), index: 0 }
     }
 
-    /// Whether the outputs of a shard have states: above the last layer only logits are read.
+    /// Whether a shard sends its states. The feedback shard reads only logits.
     #[must_use]
     pub fn outputs_states(&self, shard: Shard) -> bool {
         shard.layer + 1 < self.depth() || self.feedback_shard().is_none()
     }
 
-    /// Whether the images can be whitened, if they have to be.
+    /// False if whitening is requested but impossible.
     pub(super) fn can_whiten(&self) -> bool {
         !self.whiten
             || (self.layers.is_convolutional() && whitened_map(self.layers.map(0)).is_some())
@@ -84,7 +80,7 @@ impl NetworkSpec {
         Operator { layer, input, shards: self.shards_per_layer }
     }
 
-    /// The map that a shard makes.
+    /// The output map of a shard.
     #[must_use]
     pub fn output(&self, shard: Shard) -> Map {
         let map = self.layers.map(shard.layer + 1);
@@ -130,8 +126,7 @@ impl NetworkSpec {
         self.output(shard).values()
     }
 
-    /// The number of logits that a shard outputs per sample: heads that correct the layers below read
-    /// the logits of those, a head that stands alone does not.
+    /// The number of logits that a shard passes up per sample. Only goodness accumulates them.
     #[must_use]
     pub fn output_logits(&self) -> usize {
         match self.objective {
@@ -140,9 +135,9 @@ impl NetworkSpec {
         }
     }
 
-    /// Whether a layer's logits and goodness count. Where labels enter the input, the first one's
-    /// count only when it is alone (`minlevelsup` in ffnew.m). With batch normalisation the last
-    /// layer's count alone: the sum over layers is worse there.
+    /// Whether a layer contributes to predictions. With goodness, the first layer does so only if
+    /// it is the only one (`minlevelsup` in ffnew.m). With batch normalisation, the last layer
+    /// alone is more accurate than the sum.
     #[must_use]
     pub fn counts(&self, layer: usize) -> bool {
         match (self.objective, self.norm) {

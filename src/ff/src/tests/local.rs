@@ -122,7 +122,7 @@ fn climbs(
             *value += by;
             (f64::from(*value), likelihood(&state, step))
         };
-        // So small that next to no unit crosses the corner of its ReLU.
+        // Small enough that hardly any unit crosses the kink of its ReLU.
         let ((up, more), (down, less)) = (moved(1e-6), moved(-1e-6));
         let (expected, found) = ((more - less) / (up - down), f64::from(first[at]) * 160.0);
         assert!((found - expected).abs() < 2e-3 * expected.abs().max(0.5), "{found} {expected}");
@@ -149,7 +149,7 @@ fn threads_change_no_bit() {
 }
 
 #[test]
-fn shards_that_talk_in_bytes_are_the_network() {
+fn separate_shards_match_the_network() {
     for (encoding, shards) in [(Encoding::F32, 1), (Encoding::U8, 2), (Encoding::U4, 1)] {
         let spec = local(Optimizer::Sgd, encoding, shards);
         assert_shards_match_network(&spec);
@@ -172,7 +172,7 @@ fn a_run_is_pinned() {
 const PINNED: [&str; 3] = ["a01fe97265eb9bf6", "e3db9ac8cbf6de2c", "f91196beebfbfa0e"];
 
 #[test]
-fn it_learns_and_says_so_layer_by_layer() {
+fn every_layer_learns() {
     for (optimizer, shards) in [(Optimizer::Sgd, 1), (Optimizer::Adam, 2)] {
         let default = local(optimizer, Encoding::U8, shards);
         let (lr, head_lr) = (2.0 * default.lr, 2.0 * default.head_lr);

@@ -44,7 +44,7 @@ fn spec((layers, shards, dropout, head): Case, optimizer: Optimizer) -> NetworkS
     }
 }
 
-/// A step of a shard: before, after, what it read (samples x channels x rows x columns) and made.
+/// A step of a shard. `inputs` is samples x channels x rows x columns.
 struct Step {
     spec: NetworkSpec,
     shard: Shard,
@@ -68,7 +68,7 @@ fn steps(case: Case) -> Vec<Step> {
         for index in 0..spec.shards_per_layer {
             let shard = Shard { layer, index };
             let mut after = ShardState::init(&spec, shard);
-            // Filters that hand on channels would make equal values to pool, where there is no slope.
+            // Identity filters would cause ties in pooling, where the slope is undefined.
             let mut stream = Key { layer: layer as u32, ..Key::new(5, Purpose::Data) }.stream();
             after.weights.value.mapv_inplace(|x| x + 0.2 * stream.normal());
             after.bias.value.fill(0.05);
@@ -97,7 +97,7 @@ fn steps(case: Case) -> Vec<Step> {
     steps
 }
 
-/// The products of the weights with what they read, pooled: samples x channels x rows x columns.
+/// The pooled pre-activations: samples x channels x rows x columns.
 fn products(state: &ShardState, step: &Step) -> Array4<f64> {
     let (spec, layer) = (&step.spec, step.shard.layer);
     let (filter, output) =
@@ -127,7 +127,7 @@ fn products(state: &ShardState, step: &Step) -> Array4<f64> {
     })
 }
 
-/// What the shard outputs, and its logits.
+/// The shard's outputs and logits.
 fn forward(state: &ShardState, step: &Step) -> (Array4<f64>, Array2<f64>) {
     let mut maps = products(state, step);
     for (k, mut channel) in maps.axis_iter_mut(Axis(1)).enumerate() {
@@ -168,7 +168,7 @@ fn flattened(maps: &Array4<f64>) -> Array2<f64> {
     })
 }
 
-/// What a hidden layer of a head makes of maps: of each position's neighbours, or of all values.
+/// The outputs of a head's hidden layer.
 fn hidden(maps: &Array4<f64>, weights: &Array2<f32>, has_filters: bool) -> Array4<f64> {
     let (samples, channels, height, width) = maps.dim();
     let (rows, columns) = if has_filters { (height, width) } else { (1, 1) };
@@ -246,7 +246,7 @@ fn climbs(step: &Step, tensor: fn(&mut ShardState) -> &mut Array2<f32>, first: &
             *value += by;
             (f64::from(*value), likelihood(&state, step))
         };
-        // So small that next to no unit crosses the corner of its ReLU.
+        // Small enough that hardly any unit crosses the kink of its ReLU.
         let ((up, more), (down, less)) = (moved(1e-6), moved(-1e-6));
         let (expected, found) = ((more - less) / (up - down), f64::from(first[at]) * 160.0);
         assert!((found - expected).abs() < 3e-3 * expected.abs().max(0.5), "{found} {expected}");
@@ -278,7 +278,7 @@ fn threads_change_no_bit() {
 }
 
 #[test]
-fn shards_that_talk_in_bytes_are_the_network() {
+fn separate_shards_match_the_network() {
     for encoding in [Encoding::F32, Encoding::U8, Encoding::U4] {
         let spec = NetworkSpec { encoding, ..spec(CASES[1], Optimizer::Sgd) };
         assert_shards_match_network(&spec);
@@ -312,7 +312,6 @@ fn it_learns_and_its_model_classifies_alike() {
     }
 }
 
-/// Whoever is asked about an image and its mirror image says the same of both.
 #[test]
 fn mirrored_images_are_the_same_to_two_views() {
     let spec = NetworkSpec { views: 2, ..spec(CASES[0], Optimizer::Adam) };

@@ -57,7 +57,7 @@ const PINNED: [&str; 12] = [
 ];
 
 #[test]
-fn shards_that_talk_in_bytes_are_the_network() {
+fn separate_shards_match_the_network() {
     for (encoding, shards) in
         ENCODINGS.into_iter().flat_map(|encoding| [(encoding, 1), (encoding, 2)])
     {
@@ -103,7 +103,6 @@ fn it_learns() {
     }
 }
 
-/// Evaluation must say what a training pass with that label would have said.
 #[test]
 fn evaluation_is_the_training_pass() {
     for (depth, label_embedding) in [(1, LabelEmbedding::Append), (2, LabelEmbedding::Overlay)] {
