@@ -7,13 +7,14 @@ use super::{
     branches,
     builder::SpecBuilder,
     canonical::Spec,
-    checked::Checked,
+    check,
     choices::{Placement, name},
     defaults,
     error::{Problem, SpecError},
     form::SampleForm,
     length::length,
-    network, private, rounding,
+    private, rounding,
+    run::Checked,
 };
 use crate::{data::Data, ff::NetworkSpec};
 
@@ -38,22 +39,22 @@ impl SpecBuilder {
     /// The spec of these settings, whatever their recipe is.
     pub(super) fn complete(&self, data: &Data) -> Result<Spec, SpecError> {
         let shape = data.shape();
-        let classes = network::classes(self, &shape)?;
-        let mut network = network::with_defaults(self, shape.width, classes);
+        let classes = check::classes(self, &shape)?;
+        let mut network = check::with_defaults(self, shape.width, classes);
         if self.batch_size.is_none() {
             network.batch_size =
                 defaults::batch_size(network.batch_size, self.placement, shape.train);
         }
-        let rules @ (placement, activations) = network::rules(self, network.objective);
+        let rules @ (placement, activations) = check::rules(self, network.objective);
         let length = length(self, placement, shape.train, network.batch_size)?;
-        let network = network::with_branches(self, network, rules, length.chapter_steps);
+        let network = check::with_branches(self, network, rules, length.chapter_steps);
         let network = NetworkSpec {
             steps: length.epochs.saturating_mul(length.steps_per_epoch),
             steps_per_epoch: length.steps_per_epoch,
             standardized: !data.table().is_empty() || self.keep_brightness == Some(true),
             ..network
         };
-        network::check(self, &network, data)?;
+        check::check(self, &network, data)?;
         branches::check(&network, rules, length.chapter_steps)?;
         let classifier = self.classifier.unwrap_or(defaults::CLASSIFIER);
         if !classifier.suits(network.objective) {

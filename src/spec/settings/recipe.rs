@@ -5,10 +5,10 @@
 
 use super::{
     builder::SpecBuilder,
+    check,
     choices::{Placement, Recipe},
     defaults,
     length::epochs,
-    network,
 };
 use crate::{
     data::{Background, Cues, Data, Shape, kind_of},
@@ -111,7 +111,7 @@ impl Recipe {
 
 /// Samples of a step of convolutions, by the number of branches that the run will have.
 fn image_batch(given: &SpecBuilder) -> usize {
-    let (placement, activations) = network::rules(given, Objective::Softmax);
+    let (placement, activations) = check::rules(given, Objective::Softmax);
     let by_default = defaults::branches(Objective::Softmax, placement, activations, u64::MAX);
     let branches = given.branches.unwrap_or(by_default);
     (IMAGE_BATCH / usize::from(branches.max(1))).max(LEAST_IMAGE_BATCH)

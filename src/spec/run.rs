@@ -2,9 +2,7 @@
 //!
 //! Rule: whatever trains takes both, and may rely on their fitting.
 
-use super::{
-    builder::SpecBuilder, canonical::Spec, error::UnfitError, settings::given, start::Start,
-};
+use super::{builder::SpecBuilder, canonical::Spec, error::UnfitError, flags::given, start::Start};
 use crate::data::Data;
 
 /// A checked spec with its open data set.
