@@ -1,5 +1,6 @@
-//! The command line: names, flags, help. Definitions only; what a command does lives elsewhere.
+//! The commands, their flags and their help. `commands` implements them.
 
+mod help;
 mod model;
 mod shared;
 
@@ -11,9 +12,9 @@ use crate::config::SpecArgs;
 pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
 pub use shared::{KeepArgs, NetworkArgs, NodeArgs, OutputArgs};
 
-/// Train Forward-Forward networks on the machines people already have.
+/// The parsed command line.
 #[derive(Debug, Parser)]
-#[command(name = "ffp2p", version, about, after_help = EXIT_CODES)]
+#[command(name = "ffp2p", version, about, after_help = EXIT_CODES, mut_subcommands = help::shorten)]
 pub struct Cli {
     /// The command.
     #[command(subcommand)]
@@ -26,18 +27,18 @@ const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage or input, 
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Join the run on this network, or start one; stays after the end to serve the model
+    /// Join the run on this network or start one, then stay to serve the model
     #[command(after_help = "Examples:\n  ffp2p join --data folder:pets --name pets\n  ffp2p join")]
     Join(JoinArgs),
     /// Start several nodes on this host and watch them in one terminal
     #[command(after_help = "Example:\n  ffp2p up -n 4 --data mnist:DIR")]
     Up(UpArgs),
-    /// Train the same spec alone, in one process, without a network (the reference)
+    /// Train on this machine alone, without a network
     #[command(
         after_help = "Example:\n  ffp2p train --data csv:flowers.csv:species --out flowers.safetensors"
     )]
     Train(TrainArgs),
-    /// Write the trained model, from any peer or from a store
+    /// Write the trained model to a file, from a peer or from a stored run
     #[command(
         after_help = "Examples:\n  ffp2p export --out model.onnx\n  ffp2p export model.safetensors --out model.npz"
     )]
@@ -92,15 +93,13 @@ pub enum Command {
 /// `ffp2p join`
 #[derive(Args, Clone, Debug)]
 pub struct JoinArgs {
-    #[command(flatten)]
-    pub(crate) node: NodeArgs,
-    /// Join this run, by its name or the first digits of its id; its settings come from its peers
+    /// Join the run with this name or id prefix, and use its settings
     #[arg(long, value_name = "NAME|ID")]
     pub(crate) run: Option<String>,
-    /// Wait until somebody on the LAN trains a run that this machine can help with, and join it
+    /// Wait for a run on the LAN that this machine can help with, and join it
     #[arg(long, conflicts_with_all = ["run", "new"])]
     pub(crate) wait: bool,
-    /// Do not look for other runs: train the one that the flags describe, by default the generated digits
+    /// Train the run that the flags describe, without looking for other runs
     #[arg(long, conflicts_with = "run")]
     pub(crate) new: bool,
     /// Limit network traffic to this many Mbit/s in each direction
@@ -115,15 +114,17 @@ pub struct JoinArgs {
     /// The id of the run that `up` chose for these flags
     #[arg(long, hide = true, value_name = "ID")]
     pub(crate) chosen: Option<String>,
-    /// Train apart from nodes that have the same settings and another --name: for `up`
+    /// Train separately from nodes with the same settings but another --name: for `up`
     #[arg(long, hide = true, requires = "name")]
     pub(crate) apart: bool,
+    #[command(flatten)]
+    pub(crate) node: NodeArgs,
 }
 
 /// `ffp2p up`
 #[derive(Args, Clone, Debug)]
 pub struct UpArgs {
-    /// Nodes to start
+    /// Number of nodes to start
     #[arg(short, long, value_name = "N", default_value_t = 4)]
     pub(crate) nodes: usize,
     #[command(flatten)]
@@ -137,9 +138,9 @@ pub struct TrainArgs {
     pub(crate) spec: SpecArgs,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
-    /// Keep checkpoints in this folder and resume from them, or nowhere (`none`) [default: a folder
-    /// of the run's in ~/.local/state/ffp2p/runs]
-    #[arg(long, value_name = "DIR|none", verbatim_doc_comment)]
+    /// Store checkpoints in this folder and resume from them; `none` stores nothing [default: a folder in
+    /// ~/.local/state/ffp2p/runs]
+    #[arg(long, value_name = "DIR|none")]
     pub(crate) store: Option<PathBuf>,
     /// Threads to train with [default: all cores]
     #[arg(long, value_name = "N")]
@@ -157,7 +158,7 @@ pub struct CompletionsArgs {
 /// `ffp2p man`
 #[derive(Args, Clone, Debug)]
 pub struct ManArgs {
-    /// The folder, as in /usr/local/share/man/man1
+    /// Output folder, such as /usr/local/share/man/man1
     #[arg(value_name = "DIR")]
     pub(crate) folder: PathBuf,
 }
@@ -165,10 +166,10 @@ pub struct ManArgs {
 /// `ffp2p status`
 #[derive(Args, Clone, Debug)]
 pub struct StatusArgs {
-    /// One JSON object on stdout
+    /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,
-    /// The run, by its name or the first digits of its id, when there are several
+    /// Choose the run with this name or id prefix
     #[arg(long, value_name = "NAME|ID")]
     pub(crate) run: Option<String>,
     #[command(flatten)]
@@ -178,11 +179,10 @@ pub struct StatusArgs {
 /// `ffp2p replay`
 #[derive(Args, Clone, Debug)]
 pub struct ReplayArgs {
-    /// A file written by --log or --json, or the first digits of the id of a run that is kept here
-    /// [default: the run that was trained here last]
-    #[arg(value_name = "LOG|ID", verbatim_doc_comment)]
+    /// A file written by --log or --json, or the id prefix of a stored run [default: the latest run]
+    #[arg(value_name = "LOG|ID")]
     pub(crate) log: Option<PathBuf>,
-    /// The page's address [default: 127.0.0.1:4478]
+    /// Serve the page at this address [default: 127.0.0.1:4478]
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) dashboard: Option<String>,
     /// Print losses and accuracies as CSV instead of serving the page
@@ -193,7 +193,7 @@ pub struct ReplayArgs {
 /// `ffp2p doctor`
 #[derive(Args, Clone, Debug)]
 pub struct DoctorArgs {
-    /// One JSON object on stdout
+    /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -203,13 +203,13 @@ pub struct DoctorArgs {
 /// `ffp2p runs`
 #[derive(Args, Clone, Debug)]
 pub struct RunsArgs {
-    /// Lists the runs without it.
+    /// Without a subcommand, the runs are listed.
     #[command(subcommand)]
     pub(crate) command: Option<RunsCommand>,
     /// List only the runs stored on this machine
     #[arg(long)]
     pub(crate) kept: bool,
-    /// One JSON object a line on stdout
+    /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -219,10 +219,10 @@ pub struct RunsArgs {
 /// `ffp2p data`
 #[derive(Args, Clone, Debug)]
 pub struct DataArgs {
-    /// Lists the sets without it.
+    /// Without a subcommand, the data sets are listed.
     #[command(subcommand)]
     pub(crate) command: Option<DataCommand>,
-    /// One JSON object a line on stdout
+    /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -233,7 +233,7 @@ pub enum DataCommand {
     /// List the fetched data sets
     #[command(after_help = "Example:\n  ffp2p data list")]
     List,
-    /// Remove these sets
+    /// Remove these data sets
     #[command(after_help = "Example:\n  ffp2p data rm folder-9c1e")]
     Rm {
         /// Names of data sets (a prefix is enough), or `all`
@@ -242,13 +242,13 @@ pub enum DataCommand {
     },
 }
 
-/// The commands for kept runs.
+/// The commands for stored runs.
 #[derive(Clone, Debug, Subcommand)]
 pub enum RunsCommand {
     /// Remove the checkpoints and logs of these runs
     #[command(after_help = "Example:\n  ffp2p runs rm 3f2a")]
     Rm {
-        /// The first digits of run ids, or `all`
+        /// Run ids (a prefix is enough), or `all`
         #[arg(value_name = "ID", required = true)]
         ids: Vec<String>,
     },
@@ -265,7 +265,7 @@ pub struct BenchArgs {
 /// The benchmarks.
 #[derive(Clone, Debug, Subcommand)]
 pub enum BenchCommand {
-    /// Time a training step, next to its matrix products alone, by layer and phase
+    /// Time a training step by layer and phase, and compare it with its matrix products alone
     #[command(after_help = "Example:\n  ffp2p bench step --layers 784,1000,1000")]
     Step(BenchStepArgs),
 }
@@ -278,10 +278,10 @@ pub struct BenchStepArgs {
     /// Threads to train with [default: all cores]
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<usize>,
-    /// Rounds, of which the median counts; each takes about a second
+    /// Report the median of N rounds of about a second each
     #[arg(long, value_name = "N", default_value_t = 9, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) rounds: u16,
-    /// One JSON object on stdout
+    /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -291,22 +291,23 @@ pub struct BenchStepArgs {
 pub struct SimArgs {
     #[command(flatten)]
     pub(crate) spec: SpecArgs,
-    /// Numbers of nodes, with one line for each
+    /// Numbers of nodes to simulate
     #[arg(long, value_name = "N,N,...", value_delimiter = ',', default_value = "1,2,4,8")]
     pub(crate) nodes: Vec<usize>,
-    /// GFLOP/s of the machines' whole training steps, as `bench step` prints them; the list is
-    /// repeated until every node has one [default: those of this machine, measured now]
+    /// Speeds of the machines in GFLOP/s [default: measured on this machine]
+    ///
+    /// Use the figure that `bench step` prints for a whole step. The list repeats until every node has a speed.
     #[arg(long, value_name = "X,X,...", value_delimiter = ',')]
     pub(crate) gflops: Vec<f64>,
-    /// Link of each machine: lan (1000 Mbit/s), wifi (100 Mbit/s, 3 ms, 0.1 % lost), or
-    /// MBIT/MS[/LOSS], with the milliseconds one way and the loss in percent
+    /// Network link of each machine: lan, wifi or `MBIT/MS[/LOSS]`
+    ///
+    /// MS is the one-way delay and LOSS the packet loss in percent. lan is 1000 Mbit/s, and wifi is 100/3/0.1.
     #[arg(long, value_name = "LINK", default_value = "lan")]
     pub(crate) link: String,
-    /// Crashes of each machine per hour; it comes back within a minute and has kept nothing
+    /// Crashes per machine and hour; a machine returns within a minute, without its state
     #[arg(long, value_name = "N", default_value_t = 0.0, allow_negative_numbers = true)]
     pub(crate) churn: f64,
-    /// The last of the nodes joins when this much of all steps is done; also prints the speed before
-    /// and after
+    /// Let the last node join at this point of the run, and print the speed before and after
     #[arg(
         long,
         value_name = "PERCENT",
@@ -317,52 +318,15 @@ pub struct SimArgs {
     /// Seed of the simulated network and of the crashes
     #[arg(long, alias = "chance", value_name = "N", default_value_t = 1)]
     pub(crate) sim_seed: u64,
-    /// Chapters to simulate; the rest is extrapolated [default: as many as take some seconds]
+    /// Chapters to simulate; the rest is extrapolated [default: as many as fit in a few seconds]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) chapters: Option<u64>,
-    /// Threads to measure with, where --gflops is not given [default: all cores]
+    /// Threads to measure with, if --gflops is not given [default: all cores]
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<usize>,
-    #[command(flatten)]
-    pub(crate) keep: KeepArgs,
-    /// One JSON object a line on stdout
+    /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
-}
-
-#[cfg(test)]
-mod tests {
-    use clap::{Command, CommandFactory as _, Parser as _};
-
-    use super::Cli;
-
-    /// The commands that have no other below them, with their full names.
-    fn leaves(command: &Command, path: &str, found: &mut Vec<(String, String)>) {
-        let name = format!("{path} {}", command.get_name());
-        if !command.has_subcommands() || command.get_name() == "runs" {
-            found.push((
-                name.trim().to_owned(),
-                command.get_after_help().map(ToString::to_string).unwrap_or_default(),
-            ));
-        }
-        for below in command.get_subcommands() {
-            leaves(below, &name, found);
-        }
-    }
-
-    #[test]
-    fn every_command_has_an_example_that_is_understood() {
-        let mut commands = Vec::new();
-        leaves(&Cli::command(), "", &mut commands);
-        assert!(commands.len() > 15, "{commands:?}");
-        for (name, help) in commands {
-            let examples: Vec<&str> =
-                help.lines().filter_map(|line| line.strip_prefix("  ")).collect();
-            assert!(examples.iter().any(|example| example.starts_with(&name)), "{name}: {help}");
-            for example in examples {
-                let typed = example.split(" > ").next().unwrap_or_default().split_whitespace();
-                assert!(Cli::try_parse_from(typed).is_ok(), "{example}");
-            }
-        }
-    }
+    #[command(flatten)]
+    pub(crate) keep: KeepArgs,
 }

@@ -1,6 +1,4 @@
-//! The flags of the commands that a trained model is given to, or comes from.
-//!
-//! Rule: a model that is there already is named without a flag.
+//! The flags of the commands that read or write a trained model.
 
 use std::path::PathBuf;
 
@@ -15,10 +13,10 @@ pub struct PredictArgs {
     /// The exported model
     #[arg(value_name = "MODEL")]
     pub(crate) model: PathBuf,
-    /// Images of any size, folders or archives of them, or `-` for standard input; for a model of tables, CSV files
+    /// Images, folders, archives or `-` for standard input; CSV files if the model was trained on a table
     #[arg(value_name = "FILE", required = true)]
     pub(crate) files: Vec<PathBuf>,
-    /// Write the answers as CSV: the table, or the names of the images, with the columns prediction and confidence
+    /// Write a CSV file: the input rows or image names, plus the columns prediction and confidence
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
     /// Show the K likeliest classes
@@ -41,7 +39,7 @@ pub struct InspectArgs {
     /// Also show which machines trained each layer, from the file that `export --trained-by` wrote
     #[arg(long, value_name = "FILE")]
     pub(crate) trained_by: Option<PathBuf>,
-    /// One JSON object on stdout
+    /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -55,16 +53,16 @@ pub struct ExportArgs {
     /// Where to write the model
     #[arg(long, value_name = "FILE")]
     pub(crate) out: PathBuf,
-    /// The file format [default: by its ending: .onnx, .npz, otherwise safetensors]
-    #[arg(long, value_name = "FORM")]
+    /// File format [default: by the extension: .onnx, .npz, otherwise safetensors]
+    #[arg(long, value_name = "FORMAT")]
     pub(crate) format: Option<Format>,
     /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
-    /// Read this store instead of asking the LAN and then looking at the runs that are kept here
+    /// Read only this store [default: ask the LAN, then look at this machine's stored runs]
     #[arg(long, value_name = "DIR")]
     pub(crate) store: Option<PathBuf>,
-    /// The run, by its name or the first digits of its id, when there are several
+    /// Choose the run with this name or id prefix
     #[arg(long, value_name = "NAME|ID")]
     pub(crate) run: Option<String>,
     /// Also write which machine trained each chapter, as JSON
@@ -86,12 +84,11 @@ pub struct EvalArgs {
     /// The exported model
     #[arg(value_name = "FILE")]
     pub(crate) model: PathBuf,
-    /// Data set whose test split is used, written as for `train --data`; the images of a folder are
-    /// resized as the model needs them
+    /// Data set whose test split is used, as in `train --data`; images are resized to fit the model
     #[arg(long, value_name = "SET")]
     pub(crate) data: String,
-    /// Share of each class that is tested on, where a folder has no test/: as in training, or 1 for all
-    /// of it [default: 0.1]
+    /// Share of each class to test on, if a folder has no test/; use the training's value, or 1 for all
+    /// [default: 0.1]
     #[arg(long, value_name = "P", allow_negative_numbers = true)]
     pub(crate) test_share: Option<f64>,
     /// Write the confusion matrix to this file, as a table (.csv) or a picture (.svg)
@@ -114,14 +111,13 @@ pub struct VerifyArgs {
     /// The exported model
     #[arg(value_name = "FILE")]
     pub(crate) model: PathBuf,
-    /// Data set that it was trained on, written as for `train --data` [default: generated or fetched, as
-    /// the run had it]
+    /// The training data, as in `train --data` [default: the run's generated or fetched data]
     #[arg(long, value_name = "SET")]
     pub(crate) data: Option<String>,
-    /// The model that its run began with, if there was one and it is not kept here
+    /// The training's --init model, unless it is stored on this machine
     #[arg(long, value_name = "MODEL")]
     pub(crate) init: Option<PathBuf>,
-    /// The share of each class that its training held out, if that was given
+    /// The training's --test-share, if it had one
     #[arg(long, value_name = "P", requires = "data")]
     pub(crate) test_share: Option<f64>,
     /// Print one JSON object per line
