@@ -3,10 +3,13 @@
 use clap::{Args as _, FromArgMatches as _};
 
 use super::*;
-use crate::spec::{Problem, Spec, settings};
+use crate::{
+    ff::Encoding,
+    spec::{Problem, Spec, settings},
+};
 
 /// The arguments that these flags give.
-fn parse(flags: &[(&str, &str)]) -> SpecArgs {
+pub(super) fn parse(flags: &[(&str, &str)]) -> SpecArgs {
     let words = flags.iter().map(|(flag, value)| format!("--{flag}={value}"));
     let words = ["test".to_owned()].into_iter().chain(words);
     let matches = SpecArgs::augment_args(clap::Command::new("test")).get_matches_from(words);
@@ -82,15 +85,6 @@ fn flags_come_back_as_they_were_typed() {
     assert_eq!(found, all);
     let flags = parse(&all).to_flags();
     assert_eq!(flags, all.map(|(flag, value)| [format!("--{flag}"), value.to_owned()]).concat());
-    // And no flag is left out.
-    let command = SpecArgs::augment_args(clap::Command::new("test"));
-    let mut flags: Vec<_> = command.get_arguments().filter_map(|it| it.get_long()).collect();
-    let others = "spec objective norm epoch-steps branches delta head label-smoothing views whiten data \
-                  image-size test-share recipe init keep-brightness";
-    let others: Vec<_> = others.split_whitespace().collect();
-    flags.retain(|flag| !others.contains(flag));
-    flags.sort_unstable();
-    assert_eq!(flags, all.map(|(flag, _)| flag));
 }
 
 #[test]
@@ -130,8 +124,6 @@ fn help_tells_the_defaults() {
         }
     }
     assert!(told >= 15, "{told}");
-    let federated = Spec::builder().placement(Placement::Federated).build(&data).unwrap();
-    assert_eq!(federated.network.steps_per_epoch, 600, "as the help of --epoch-steps says");
     assert_eq!(spec.chapter_steps * spec.network.batch_size as u64, 20_000);
 }
 
@@ -154,9 +146,11 @@ fn a_wrong_value_names_the_flag_and_what_is_possible() {
 fn choices_are_listed_in_the_help() {
     let mut command = SpecArgs::augment_args(clap::Command::new("test"));
     let help = command.render_long_help().to_string();
-    for values in
-        ["[possible values: u8, u4, f32]", "[possible values: single-layer, all-layers, federated"]
-    {
+    for values in [
+        "[possible values: f32, u8, u4",
+        "images, digits, none, tables",
+        "[possible values: single-layer, all-layers, federated",
+    ] {
         assert!(help.contains(values), "{help}");
     }
     let wrong = SpecArgs::augment_args(clap::Command::new("test"));

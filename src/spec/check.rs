@@ -1,138 +1,114 @@
-//! The mathematics of a spec: the given settings, the defaults of the rest, and whether they fit.
-//!
-//! Rule: an error names the setting that it comes from, and what would be right.
+//! Checks that settings are in range, fit each other and fit the data.
 
 use ffp2p_proto::MAX_SHARDS;
 
 use super::{
-    bounds::{MAX_CLASSES, MAX_WEIGHTS},
-    builder::SpecBuilder,
-    canonical::weights,
-    choices::{ActivationKind, Placement},
-    defaults,
-    error::{Problem, SpecError},
+    ActivationKind, Placement, Problem, SampleForm, Spec, SpecBuilder, SpecError,
+    canonical::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_WEIGHTS, weights},
+    name_of,
 };
 use crate::{
     data::{Data, Shape},
-    ff::{self, Map, NetworkSpec, Objective},
+    ff::{self, Negatives},
 };
 
-/// The classes that the network tells apart: those of the data, or more.
-pub(super) fn classes(settings: &SpecBuilder, shape: &Shape) -> Result<usize, SpecError> {
-    let (least, classes) = (shape.classes, settings.classes.unwrap_or(shape.classes));
-    if (least..=MAX_CLASSES).contains(&classes) {
-        return Ok(classes);
-    }
-    Err(SpecError::new("classes", classes, Problem::Classes { least }))
-}
+impl SpecBuilder {
+    /// The checked spec of these settings and the plain defaults.
+    pub(super) fn build_without_recipe(&self, data: &Data) -> Result<Spec, SpecError> {
+        let shape = data.shape();
+        let mut spec = self.with_defaults(shape.width, shape.classes, shape.train);
+        spec.data = data.id().to_owned();
+        spec.form = SampleForm::of(data);
+        spec.network.standardized |= !data.table().is_empty();
+        spec.rounding = spec.local_rounding();
 
-/// The mathematics, its steps aside, for samples of `input` pixels.
-pub(super) fn with_defaults(settings: &SpecBuilder, input: usize, classes: usize) -> NetworkSpec {
-    let layers = settings.layers.clone().unwrap_or_else(|| defaults::layers(input));
-    let objective = settings.objective.unwrap_or(defaults::OBJECTIVE);
-    let optimizer = settings.optimizer.unwrap_or(defaults::OPTIMIZER);
-    let mut network = NetworkSpec::default_for(objective, optimizer, layers, classes);
-    macro_rules! take {
-        ($($field:ident from $setting:ident),*) => {
-            $(if let Some(given) = settings.$setting.clone() { network.$field = given; })*
+        self.check_counts(&spec, &shape)?;
+        self.check_network(&spec)?;
+        spec.check_branches()?;
+        let is_trained = spec.classifier.suits(spec.network.objective);
+        require(is_trained, "classifier", name_of(&spec.classifier), Problem::NoGoodness)?;
+        if self.is_federated() {
+            spec.check_privacy()?;
+            spec.data = data.form(spec.network.classes);
+        }
+        Ok(spec)
+    }
+
+    fn check_counts(&self, spec: &Spec, shape: &Shape) -> Result<(), SpecError> {
+        let ff::NetworkSpec { classes, batch_size, steps_per_epoch, .. } = spec.network;
+        let (least, samples) = (shape.classes, shape.train);
+        let fits = (least..=MAX_CLASSES).contains(&classes);
+        require(fits, "classes", classes, Problem::Classes { least })?;
+        let up_to = |most: u64, setting, value: u64, problem| {
+            require((1..=most).contains(&value), setting, value, problem)
         };
+        up_to(MAX_EPOCHS, "epochs", spec.epochs, Problem::Epochs)?;
+        up_to(samples.into(), "batch_size", batch_size as u64, Problem::BatchSize { samples })?;
+        let is_allowed = self.is_federated() || self.epoch_steps.is_none();
+        require(is_allowed, "epoch_steps", steps_per_epoch, Problem::EpochStepsUnused)?;
+        up_to(MAX_EPOCH_STEPS, "epoch_steps", steps_per_epoch, Problem::EpochSteps)?;
+        let problem = Problem::ChapterSteps { steps_per_epoch };
+        up_to(steps_per_epoch, "chapter_steps", spec.chapter_steps, problem)
     }
-    take!(
-        shards_per_layer from shards,
-        norm from norm,
-        head from head,
-        negatives from negatives,
-        negative_temperature from negative_temperature,
-        label_embedding from label_embedding,
-        label_strength from label_strength,
-        shift from shift,
-        flip from flip,
-        alternate_flip from alternate_flip,
-        reflect from reflect,
-        views from views,
-        contrast_normalization from contrast_normalization,
-        whiten from whiten,
-        cutout from cutout,
-        warmup from warmup,
-        schedule from schedule,
-        label_smoothing from label_smoothing,
-        lr from lr,
-        head_lr from head_lr,
-        weight_decay from weight_decay,
-        head_weight_decay from head_weight_decay,
-        peer_normalization from peer_normalization,
-        dropout from dropout,
-        encoding from wire,
-        batch_size from batch_size,
-        seed from seed
-    );
-    network
-}
 
-/// How work goes to peers, and what layers output.
-pub(super) fn rules(settings: &SpecBuilder, objective: Objective) -> (Placement, ActivationKind) {
-    let placement = settings.placement.unwrap_or(defaults::PLACEMENT);
-    let usual = defaults::activations(placement, objective);
-    (placement, settings.activations.unwrap_or(usual))
-}
-
-/// How a chapter of so many steps is cut, what its changes are encoded as, and the rate that goes with that.
-pub(super) fn with_branches(
-    settings: &SpecBuilder,
-    network: NetworkSpec,
-    (placement, activations): (Placement, ActivationKind),
-    chapter_steps: u64,
-) -> NetworkSpec {
-    let by_default =
-        || defaults::branches(network.objective, placement, activations, chapter_steps);
-    let branches = settings.branches.unwrap_or_else(by_default);
-    let delta = settings.delta.unwrap_or(defaults::delta(activations));
-    let lr = settings.lr.unwrap_or(network.lr * network.lr_scale(branches));
-    NetworkSpec { branches, delta, lr, ..network }
-}
-
-/// Checks the network, its input width, and the number of its shards and weights.
-pub(super) fn check(
-    settings: &SpecBuilder,
-    network: &NetworkSpec,
-    data: &Data,
-) -> Result<(), SpecError> {
-    let shape = data.shape();
-    let layers = |problem| wrong(settings, "layers", problem);
-    let image = Map { channels: shape.channels, height: shape.height, width: shape.columns() };
-    let fitting = network.layers.with_input(image);
-    if network.layers != fitting {
+    fn check_network(&self, spec: &Spec) -> Result<(), SpecError> {
+        let Spec { network, form, .. } = spec;
+        let given = |name: &str| self.by_flag().remove(&name.replace('_', "-")).unwrap_or_default();
+        let layers = &given("layers");
+        let fitting = network.layers.with_input(form.map());
         let input = fitting.to_string().split(',').next().unwrap_or_default().to_owned();
-        return Err(layers(Problem::Input { input, data: data.id().to_owned() }));
+        let problem = Problem::Input { input, data: spec.data.clone() };
+        require(network.layers == fitting, "layers", layers, problem)?;
+        if let Err(error) = network.check() {
+            let setting = setting_of(&error);
+            return Err(SpecError { setting, value: given(setting), problem: error.into() });
+        }
+        let conflicts = self.keep_brightness == Some(true) && network.contrast_normalization;
+        require(!conflicts, "keep_brightness", true, Problem::Brightness)?;
+        let side = form.height.min(form.width);
+        require(network.shift < side, "shift", network.shift, Problem::Shift { side })?;
+        require(network.cutout < side, "cutout", network.cutout, Problem::Cutout { side })?;
+        let found = network.shards().len();
+        require(found <= MAX_SHARDS, "layers", layers, Problem::Shards { found })?;
+        require(weights(network) <= MAX_WEIGHTS, "layers", layers, Problem::Weights)
     }
-    network.check().map_err(|error| wrong(settings, setting_of(&error), error.into()))?;
-    if settings.keep_brightness == Some(true) && network.contrast_normalization {
-        return Err(SpecError::new("keep_brightness", true, Problem::Brightness));
-    }
-    let side = data.shape().height.min(data.shape().columns());
-    if network.shift >= side {
-        return Err(SpecError::new("shift", network.shift, Problem::Shift { side }));
-    }
-    if network.cutout >= side {
-        return Err(SpecError::new("cutout", network.cutout, Problem::Cutout { side }));
-    }
-    let found = network.shards().len();
-    if found > MAX_SHARDS {
-        return Err(layers(Problem::Shards { found }));
-    }
-    if weights(network) > MAX_WEIGHTS {
-        return Err(layers(Problem::Weights));
-    }
-    Ok(())
 }
 
-/// A setting that is wrong, with the value that was given for it, if one was.
-fn wrong(settings: &SpecBuilder, setting: &'static str, problem: Problem) -> SpecError {
-    let given = settings.by_flag().remove(&setting.replace('_', "-"));
-    SpecError::new(setting, given.unwrap_or_default(), problem)
+impl Spec {
+    /// Checks that the placement supports the branches and the encoding of their changes.
+    pub(super) fn check_branches(&self) -> Result<(), SpecError> {
+        let ff::NetworkSpec { delta, branches, .. } = self.network;
+        // A shard's owner would refresh from the rounded state, but a chapter's owner from the exact one.
+        let by_shard = matches!(self.placement, Placement::SingleLayer | Placement::Sequential);
+        if by_shard && self.activations == ActivationKind::Refreshed {
+            require(delta.is_exact(), "delta", name_of(&delta), Problem::RefreshedDelta)?;
+        }
+        require(self.placement.cuts(branches), "branches", branches, Problem::BranchPlacement)?;
+        let steps = self.chapter_steps;
+        require(u64::from(branches) <= steps, "branches", branches, Problem::BranchSteps { steps })
+    }
+
+    /// Checks that a federated run sends nothing about single samples (the paper, 4.3).
+    pub(super) fn check_privacy(&self) -> Result<(), SpecError> {
+        let sends_labels = self.network.negatives == Negatives::Adaptive;
+        require(!sends_labels, "negatives", "adaptive", Problem::PrivateNegatives)?;
+        // A lost branch is trained again from its start, so it needs no other peer's activations.
+        let is_local = self.activations == ActivationKind::Refreshed || self.network.is_merged();
+        require(is_local, "activations", "online", Problem::PrivateActivations)
+    }
 }
 
-/// The setting that makes a network wrong.
+/// Blames `setting` unless the condition holds.
+pub(super) fn require(
+    holds: bool,
+    setting: &'static str,
+    value: impl ToString,
+    problem: Problem,
+) -> Result<(), SpecError> {
+    if holds { Ok(()) } else { Err(SpecError { setting, value: value.to_string(), problem }) }
+}
+
+/// The setting to blame for an invalid network.
 fn setting_of(error: &ff::SpecError) -> &'static str {
     use ff::SpecError as Wrong;
     match error {

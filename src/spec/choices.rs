@@ -49,6 +49,6 @@ pub enum Recipe {
 }
 
 /// The name of a choice.
-pub(super) fn name<T: Serialize>(choice: &T) -> String {
+pub(crate) fn name_of<T: Serialize>(choice: &T) -> String {
     serde_json::json!(choice).as_str().unwrap_or_default().to_owned()
 }

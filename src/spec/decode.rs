@@ -1,27 +1,33 @@
-//! Specs of format 2, which did not record the form of a sample.
+//! Decodes and checks a spec from a peer or a file.
 //!
-//! Rule: only files are upgraded, never the specs of peers. Format 2 had no rounded changes and no branches.
+//! Rule: only files are upgraded from format 2, never the specs of peers.
 
+use ffp2p_proto::MAX_SHARDS;
 use serde::Deserialize;
 
 use super::{
-    bounds::SPEC_FORMAT,
-    canonical::Spec,
-    choices::{ActivationKind, Classifier, Placement},
-    error::ForeignSpecError,
-    form::SampleForm,
+    ActivationKind, Classifier, ForeignSpecError, Placement, SampleForm, Spec,
+    canonical::{MAX_EPOCHS, MAX_SPEC_BYTES, MAX_WEIGHTS, SPEC_FORMAT, weights},
 };
 use crate::{
-    data::{Conventions, Data, kind_of},
+    data::{Conventions, Data, PRIVATE, kind_of},
     ff::{NetworkSpec, Rounding},
+    text::shown,
 };
 
-/// The format that is read.
-const EARLIER: u32 = 2;
+/// Characters shown of a syntax error, which may quote untrusted bytes.
+const MAX_SHOWN: usize = 200;
 
+/// The field that all formats share.
+#[derive(Deserialize)]
+struct Format {
+    format: u32,
+}
+
+/// Format 2 did not record the form of a sample, and had neither branches nor rounded changes.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Earlier {
+struct Format2 {
     format: u32,
     data: String,
     placement: Placement,
@@ -33,6 +39,48 @@ struct Earlier {
 }
 
 impl Spec {
+    /// Reads a spec from canonical bytes, which may come from a stranger.
+    ///
+    /// # Errors
+    /// If the bytes are not a spec, or its numbers are out of range.
+    pub fn from_canonical(bytes: &[u8]) -> Result<Self, ForeignSpecError> {
+        if bytes.len() > MAX_SPEC_BYTES {
+            return Err(ForeignSpecError::Range);
+        }
+        let syntax = |error: serde_json::Error| {
+            ForeignSpecError::Syntax(shown(&error.to_string()).chars().take(MAX_SHOWN).collect())
+        };
+        let Format { format } = serde_json::from_slice(bytes).map_err(syntax)?;
+        if format != SPEC_FORMAT {
+            return Err(ForeignSpecError::Format(format));
+        }
+        let spec: Self = serde_json::from_slice(bytes).map_err(syntax)?;
+        spec.network.check()?;
+        if !spec.classifier.suits(spec.network.objective) {
+            return Err(ForeignSpecError::Classifier);
+        }
+        let network = &spec.network;
+        spec.check_branches().map_err(|_| ForeignSpecError::Branches)?;
+        let is_private = spec.data.starts_with(PRIVATE);
+        let can_federate = spec.check_privacy().is_ok() && spec.rounding.is_usual();
+        if is_private != (spec.placement == Placement::Federated) || (is_private && !can_federate) {
+            return Err(ForeignSpecError::Private);
+        }
+        let in_range = (1..=MAX_EPOCHS).contains(&spec.epochs)
+            && (1..=network.steps_per_epoch).contains(&spec.chapter_steps)
+            && network.steps == spec.epochs.saturating_mul(network.steps_per_epoch)
+            && network.shards().len() + usize::from(network.feedback_shard().is_some())
+                <= MAX_SHARDS
+            && weights(network) <= MAX_WEIGHTS
+            && spec.start.as_ref().is_none_or(|start| start.blob().is_some())
+            && spec.form.fits(network);
+        if !in_range {
+            return Err(ForeignSpecError::Range);
+        }
+        // A setting that was passed over would give another network than was meant.
+        if spec.canonical() == bytes { Ok(spec) } else { Err(ForeignSpecError::Unknown) }
+    }
+
     /// The same spec with id and form as `original` has them, if that is a run of format 2 on these data.
     pub(crate) fn named_as(self, original: &Self, data: &Data) -> Self {
         if self.data == original.data || !data.has_id(&original.data) {
@@ -42,16 +90,13 @@ impl Spec {
     }
 
     /// Reads a spec from a file, which may be of the format before.
-    ///
-    /// # Errors
-    /// As [`Spec::from_canonical`].
     pub(crate) fn from_file(bytes: &[u8]) -> Result<Self, ForeignSpecError> {
         Self::from_canonical(upgraded(bytes).as_deref().unwrap_or(bytes))
     }
 }
 
 /// The form of a sample of so many pixels: a square, of three planes if that is what fits.
-fn form(width: usize, data: &str) -> SampleForm {
+fn guess_form(width: usize, data: &str) -> SampleForm {
     let side = |pixels: usize| Some(pixels.isqrt()).filter(|side| side * side == pixels);
     let (channels, height, width) = match (side(width), side(width / 3)) {
         (Some(side), _) => (1, side, side),
@@ -65,30 +110,20 @@ fn form(width: usize, data: &str) -> SampleForm {
 
 /// The canonical bytes that the same spec has today; `None` if the bytes are not of the earlier format.
 fn upgraded(bytes: &[u8]) -> Option<Vec<u8>> {
-    let earlier: Earlier = serde_json::from_slice(bytes).ok()?;
-    let Earlier {
-        format,
-        data,
-        placement,
-        activations,
-        classifier,
-        epochs,
-        chapter_steps,
-        network,
-    } = earlier;
-    network.check().ok()?;
+    let old: Format2 = serde_json::from_slice(bytes).ok()?;
+    old.network.check().ok()?;
     let spec = Spec {
         format: SPEC_FORMAT,
-        form: form(network.layers.map(0).values(), &data),
-        data,
-        placement,
-        activations,
-        classifier,
-        epochs,
-        chapter_steps,
-        network,
+        form: guess_form(old.network.layers.map(0).values(), &old.data),
+        data: old.data,
+        placement: old.placement,
+        activations: old.activations,
+        classifier: old.classifier,
+        epochs: old.epochs,
+        chapter_steps: old.chapter_steps,
+        network: old.network,
         rounding: Rounding::USUAL,
         start: None,
     };
-    (format == EARLIER).then(|| spec.canonical())
+    (old.format == 2).then(|| spec.canonical())
 }

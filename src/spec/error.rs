@@ -4,7 +4,7 @@
 
 use ffp2p_proto::MAX_SHARDS;
 
-use super::bounds::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_WEIGHTS, SPEC_FORMAT};
+use super::canonical::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_WEIGHTS, SPEC_FORMAT};
 use crate::ff;
 
 /// A setting from which no spec can be built.
@@ -120,13 +120,6 @@ pub enum Problem {
     /// Two settings that contradict each other.
     #[error("--contrast-normalization removes the brightness; give only one of the two")]
     Brightness,
-}
-
-impl SpecError {
-    /// `setting` has the wrong value `value`.
-    pub(super) fn new(setting: &'static str, value: impl ToString, problem: Problem) -> Self {
-        Self { setting, value: value.to_string(), problem }
-    }
 }
 
 /// The reason why bytes are not a spec that this program can run.

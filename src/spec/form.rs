@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The form of the samples of a data set.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SampleForm {
     /// Planes of an image: 1 for grey, 3 for red, green and blue.
@@ -39,14 +39,11 @@ impl SampleForm {
         let is_numbered = data.names().iter().enumerate().all(|(i, name)| *name == i.to_string());
         let classes = if is_numbered { Vec::new() } else { data.names().to_vec() };
         let (channels, height, width) = (shape.channels, shape.height, shape.columns());
-        Self {
-            channels,
-            height,
-            width,
-            classes,
-            table: data.table().to_vec(),
-            conventions: Conventions::default(),
-        }
+        Self { channels, height, width, classes, table: data.table().to_vec(), ..Self::default() }
+    }
+
+    pub(super) fn map(&self) -> Map {
+        Map { channels: self.channels, height: self.height, width: self.width }
     }
 
     /// Planes, rows and columns.
@@ -75,15 +72,13 @@ impl SampleForm {
 
     /// Whether such samples fit the network's input and number of classes.
     pub(super) fn fits(&self, network: &NetworkSpec) -> bool {
-        let &Self { channels, height, width, .. } = self;
-        let image = Map { channels, height, width };
         let mut names: Vec<_> = self.classes.iter().filter(|name| !name.is_empty()).collect();
         names.sort_unstable();
         names.dedup();
         let is_table = !self.table.is_empty();
-        network.layers == network.layers.with_input(image)
+        network.layers == network.layers.with_input(self.map())
             && (network.standardized || !is_table)
-            && (!is_table || (channels, height, width) == (1, 1, self.table.len()))
+            && (!is_table || self.measures() == [1, 1, self.table.len()])
             && self.table.iter().all(Column::is_sound)
             && names.len() == self.classes.len()
             && names.len() <= network.classes

@@ -1,13 +1,13 @@
-//! A spec with the data set that it was checked against.
-//!
-//! Rule: whatever trains takes both, and may rely on their fitting.
+//! A run: a spec with the data set that it was checked against.
 
-use super::{builder::SpecBuilder, canonical::Spec, error::UnfitError, flags::given, start::Start};
+use super::{
+    MAX_SPEC_BYTES, Problem, Spec, SpecBuilder, SpecError, Start, UnfitError, check::require,
+};
 use crate::data::Data;
 
 /// A checked spec with its open data set.
 #[derive(Clone, Debug)]
-pub struct Checked {
+pub struct Run {
     /// The spec of the run.
     pub spec: Spec,
     /// Its samples.
@@ -16,15 +16,38 @@ pub struct Checked {
     pub start: Option<Start>,
 }
 
-impl Checked {
+/// The former name of [`Run`].
+pub type Checked = Run;
+
+impl SpecBuilder {
+    /// Applies the recipe and the defaults, and checks everything against the data set.
+    ///
+    /// # Errors
+    /// The first invalid setting, with the values that it accepts.
+    pub fn build(&self, data: &Data) -> Result<Spec, SpecError> {
+        let settings = self.clone().or(self.chosen(data));
+        let spec = settings.build_without_recipe(data)?.with_conventions(data);
+        require(spec.canonical().len() <= MAX_SPEC_BYTES, "data", data.id(), Problem::ClassNames)?;
+        Ok(spec)
+    }
+
+    /// Like [`SpecBuilder::build`], but returns the spec together with its data set.
+    ///
+    /// # Errors
+    /// See [`SpecBuilder::build`].
+    pub fn check(&self, data: Data) -> Result<Run, SpecError> {
+        Ok(Run { spec: self.build(&data)?, data, start: None })
+    }
+}
+
+impl Run {
     /// A spec that may come from a stranger, with the data set that it is about. The model that it may begin with
     /// is still missing.
     ///
     /// # Errors
     /// If the data set is another one, or no settings give this spec for it.
     pub fn of(spec: Spec, data: Data) -> Result<Self, UnfitError> {
-        let again = given(&spec).build(&data).map_err(UnfitError::Spec)?;
-        let again = inheriting(again, &spec).named_as(&spec, &data);
+        let again = rebuild(&spec, Spec::builder(), &data).map_err(UnfitError::Spec)?;
         if again.data != spec.data {
             return Err(UnfitError::Data { given: data.id().to_owned(), wanted: spec.data });
         }
@@ -33,17 +56,17 @@ impl Checked {
 
     /// The same run with some settings changed, if they fit the others.
     pub(crate) fn with(&self, changed: SpecBuilder) -> Option<Self> {
-        let Self { spec, data, .. } =
-            changed.or(given(&self.spec)).check(self.data.clone()).ok()?;
-        let spec = inheriting(spec, &self.spec).named_as(&self.spec, &data);
-        Some(Self { spec, data, start: self.start.clone() })
+        Some(Self { spec: rebuild(&self.spec, changed, &self.data).ok()?, ..self.clone() })
     }
 }
 
-/// `spec` with the parts of `original` that follow neither from settings nor from samples.
-fn inheriting(mut spec: Spec, original: &Spec) -> Spec {
+/// Builds `original` again, and keeps the parts that follow neither from settings nor from samples.
+fn rebuild(original: &Spec, changed: SpecBuilder, data: &Data) -> Result<Spec, SpecError> {
+    let mut spec = changed.or(SpecBuilder::of(original)).build(data)?;
     spec.form.conventions = original.form.conventions.clone();
-    Spec { rounding: original.rounding, start: original.start.clone(), ..spec }
+    spec.rounding = original.rounding;
+    spec.start = original.start.clone();
+    Ok(spec.named_as(original, data))
 }
 
 #[cfg(test)]
@@ -55,7 +78,7 @@ mod tests {
     fn a_strangers_spec_goes_with_its_own_data_only() {
         let data = |name: &str| Data::open(name).unwrap();
         let spec = |name: &str| Spec::builder().seed(7).shift(1).build(&data(name)).unwrap();
-        let fitting = |spec: &Spec, name: &str| Checked::of(spec.clone(), data(name));
+        let fitting = |spec: &Spec, name: &str| Run::of(spec.clone(), data(name));
         let small = spec("digits:400+50");
         assert_eq!(fitting(&small, "digits:400+50").unwrap().spec, small);
         let other = fitting(&small, "digits:400+60");

@@ -139,7 +139,7 @@ fn an_error_about_a_strangers_spec_can_be_shown() {
     let text = Spec::from_canonical(strange.as_bytes()).unwrap_err().to_string();
     assert!(text.len() < 400 && !text.contains('\u{1b}'), "{text:?}");
     // Its format is told, whatever else is new in it.
-    let next = bounds::SPEC_FORMAT + 1;
+    let next = canonical::SPEC_FORMAT + 1;
     let newer = format!("{{\"format\":{next},\"new\":1}}");
     let text = Spec::from_canonical(newer.as_bytes()).unwrap_err().to_string();
     assert!(text.contains(&format!("format {next}")) && text.contains("same version"), "{text}");

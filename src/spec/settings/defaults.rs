@@ -1,72 +1,99 @@
-//! The defaults of a spec: the only place where they are.
+//! The defaults that depend on other settings or on the data.
 //!
-//! Rule: a default is a constant, or follows from other settings and from the data; so two specs of
-//! the same data differ in a setting that was given, or are equal. The recipe of an objective, an
-//! optimiser and layers is [`NetworkSpec::default_for`](crate::ff::NetworkSpec::default_for).
+//! [`NetworkSpec::default_for`] has those that follow from objective, optimiser and layers.
 
-use super::choices::{ActivationKind, Classifier, Placement};
-use crate::ff::{Architecture, Delta, Objective, Optimizer};
+use super::builder::{DEFAULT, SpecBuilder};
+use crate::{
+    ff::{Architecture, Delta, NetworkSpec, Objective, Rounding},
+    spec::{ActivationKind, SampleForm, Spec, canonical::SPEC_FORMAT},
+};
 
-/// Widths of the layers above the input, which is as wide as the data.
+/// Widths of the layers after the input.
 const LAYERS: [usize; 4] = [500; 4];
 
-/// Passes over the training set.
-pub(super) const EPOCHS: u64 = 8;
-
-/// Steps of an epoch where each peer has private data: those of 60,000 samples, 100 a step.
-pub(super) const EPOCH_STEPS: u64 = 600;
-
-/// Samples of a chapter, at most. What a checkpoint costs to copy and to keep, compared with the
-/// training between two of them, depends on this alone: a layer's width counts in both. 20,000 samples
-/// cost 3 % (docs/RECOVERY.md); a newcomer may have to wait for the end of a chapter for its first
-/// shard.
+/// Maximum samples per chapter. Checkpoints then cost 3 % of the training time at any layer width
+/// (docs/RECOVERY.md). Longer chapters would make a newcomer wait longer for work.
 const CHAPTER_SAMPLES: u64 = 20_000;
 
-/// The rule by which tasks go to peers: the one that is faster on a LAN (docs/PERFORMANCE.md).
-pub(super) const PLACEMENT: Placement = Placement::AllLayers;
-
-/// Branches of a chapter where a mean of them loses little accuracy (docs/RESULTS.md).
+/// Averaging this many branches loses little accuracy (docs/RESULTS.md).
 const BRANCHES: u16 = 4;
 
-/// The objective of a layer.
-pub(super) const OBJECTIVE: Objective = Objective::Goodness;
+impl SpecBuilder {
+    /// The unchecked spec for `samples` training samples of `input` values. It names no data set yet.
+    pub(in crate::spec) fn with_defaults(
+        &self,
+        input: usize,
+        classes: usize,
+        samples: u32,
+    ) -> Spec {
+        let objective = self.objective.unwrap_or(DEFAULT.objective);
+        let optimizer = self.optimizer.unwrap_or(DEFAULT.optimizer);
+        let layers = self.layers.clone().unwrap_or_else(|| layers(input));
+        let mut network = NetworkSpec::default_for(objective, optimizer, layers, classes);
+        self.write_to(&mut network);
 
-/// The optimiser.
-pub(super) const OPTIMIZER: Optimizer = Optimizer::Sgd;
+        network.batch_size = self.batch_size_or(DEFAULT.batch_size, samples);
+        let batch_size = network.batch_size.max(1) as u64;
+        if self.epoch_steps.is_none() && !self.is_federated() {
+            network.steps_per_epoch = u64::from(samples) / batch_size;
+        }
+        let epochs = self.epochs.unwrap_or(DEFAULT.epochs);
+        network.steps = epochs.saturating_mul(network.steps_per_epoch);
+        let chapter_steps = self
+            .chapter_steps
+            .unwrap_or_else(|| chapter_steps(network.steps_per_epoch, batch_size));
 
-/// The classifier whose answer comes first.
-pub(super) const CLASSIFIER: Classifier = Classifier::Softmax;
+        let activations = self.activations_for(objective);
+        let delta = if activations == ActivationKind::Refreshed { Delta::F32 } else { Delta::U8 };
+        network.delta = self.delta.unwrap_or(delta);
+        network.branches = self.branches_for(objective, chapter_steps);
+        network.lr = self.lr.unwrap_or(network.lr * network.lr_scale(network.branches));
+        Spec {
+            format: SPEC_FORMAT,
+            data: String::new(),
+            form: SampleForm::default(),
+            placement: self.placement.unwrap_or(DEFAULT.placement),
+            activations,
+            classifier: self.classifier.unwrap_or(DEFAULT.classifier),
+            epochs,
+            chapter_steps,
+            network,
+            rounding: Rounding::USUAL,
+            start: None,
+        }
+    }
 
-/// The activations that layers output: computed again where a peer with data of its own may have to go on from
-/// a layer that another one trained. A branch is trained as a whole.
-pub(super) fn activations(placement: Placement, objective: Objective) -> ActivationKind {
-    if placement == Placement::Federated && objective != Objective::Softmax {
-        ActivationKind::Refreshed
-    } else {
-        ActivationKind::Online
+    /// Federated peers must agree on a spec, so their numbers of samples do not cap the default.
+    pub(super) fn batch_size_or(&self, usual: usize, samples: u32) -> usize {
+        let default = if self.is_federated() { usual } else { usual.min(samples as usize) };
+        self.batch_size.unwrap_or(default)
+    }
+
+    /// A federated peer may take over in mid-chapter, and then recomputes the activations from its own
+    /// data. With softmax it trains whole branches instead.
+    fn activations_for(&self, objective: Objective) -> ActivationKind {
+        let recomputes = self.is_federated() && objective != Objective::Softmax;
+        let default = if recomputes { ActivationKind::Refreshed } else { ActivationKind::Online };
+        self.activations.unwrap_or(default)
+    }
+
+    /// Goodness loses too much accuracy by averaging, and refreshed activations send uncompressed changes.
+    pub(super) fn branches_for(&self, objective: Objective, chapter_steps: u64) -> u16 {
+        let splits = objective == Objective::Softmax
+            && self.placement.unwrap_or(DEFAULT.placement).cuts(BRANCHES)
+            && self.activations_for(objective) == ActivationKind::Online;
+        let default = if splits { chapter_steps.clamp(1, BRANCHES.into()) as u16 } else { 1 };
+        self.branches.unwrap_or(default)
     }
 }
 
-/// The layers for samples of `input` pixels.
 pub(super) fn layers(input: usize) -> Architecture {
     [&[input], &LAYERS[..]].concat().into()
 }
 
-/// Samples of a step where nobody names a number: the usual one, or all where there are fewer. Peers with data of
-/// their own have one spec, however many samples each has.
-pub(super) fn batch_size(usual: usize, placement: Option<Placement>, samples: u32) -> usize {
-    match placement {
-        Some(Placement::Federated) => usual,
-        Some(Placement::SingleLayer | Placement::AllLayers | Placement::Sequential) | None => {
-            usual.min(samples as usize)
-        }
-    }
-}
-
-/// Steps of a chapter: the largest divisor of an epoch of at most [`CHAPTER_SAMPLES`], unless that is
-/// less than a third of them.
-pub(super) fn chapter_steps(steps_per_epoch: u64, batch_size: u64) -> u64 {
-    let most = (CHAPTER_SAMPLES / batch_size.max(1)).clamp(1, steps_per_epoch.max(1));
+/// The largest divisor of an epoch within [`CHAPTER_SAMPLES`], unless that is less than a third of them.
+fn chapter_steps(steps_per_epoch: u64, batch_size: u64) -> u64 {
+    let most = (CHAPTER_SAMPLES / batch_size).clamp(1, steps_per_epoch.max(1));
     (1..=most)
         .rev()
         .find(|steps| steps_per_epoch.is_multiple_of(*steps))
@@ -74,44 +101,20 @@ pub(super) fn chapter_steps(steps_per_epoch: u64, batch_size: u64) -> u64 {
         .unwrap_or(most)
 }
 
-/// Branches of a chapter of so many steps: several where the objective bears that, the placement hands them
-/// out, and what they change is rounded.
-pub(super) fn branches(
-    objective: Objective,
-    placement: Placement,
-    activations: ActivationKind,
-    chapter_steps: u64,
-) -> u16 {
-    let is_rounded = !delta(activations).is_exact();
-    if objective == Objective::Softmax && placement.cuts(BRANCHES) && is_rounded {
-        BRANCHES.min(u16::try_from(chapter_steps).unwrap_or(u16::MAX)).max(1)
-    } else {
-        1
-    }
-}
-
-/// The encoding of what a chapter changes: a byte a number, which loses no accuracy (docs/RESULTS.md),
-/// except where layers are computed again after a chapter.
-pub(super) fn delta(activations: ActivationKind) -> Delta {
-    if activations == ActivationKind::Refreshed { Delta::F32 } else { Delta::U8 }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{branches, chapter_steps};
-    use crate::{
-        ff::Objective,
-        spec::{ActivationKind, Placement},
-    };
+    use super::*;
+    use crate::spec::Placement;
 
     #[test]
-    fn only_what_bears_it_is_cut() {
-        let (online, refreshed) = (ActivationKind::Online, ActivationKind::Refreshed);
-        let all = |steps| branches(Objective::Softmax, Placement::AllLayers, online, steps);
-        assert_eq!([all(200), all(3), all(0)], [4, 3, 1]);
-        assert_eq!(branches(Objective::Softmax, Placement::AllLayers, refreshed, 200), 1);
-        assert_eq!(branches(Objective::Goodness, Placement::AllLayers, online, 200), 1);
-        assert_eq!(branches(Objective::Softmax, Placement::SingleLayer, online, 200), 1);
+    fn only_online_softmax_has_several_branches() {
+        let plain = Spec::builder;
+        let softmax =
+            |settings: SpecBuilder, steps| settings.branches_for(Objective::Softmax, steps);
+        assert_eq!([200, 3, 0].map(|steps| softmax(plain(), steps)), [4, 3, 1]);
+        assert_eq!(softmax(plain().activations(ActivationKind::Refreshed), 200), 1);
+        assert_eq!(softmax(plain().placement(Placement::SingleLayer), 200), 1);
+        assert_eq!(plain().branches_for(Objective::Goodness, 200), 1);
     }
 
     #[test]

@@ -3,16 +3,11 @@
 //! Rule: a recipe only stands in for settings that are not given, so a run that it began is the run
 //! of those settings, and nobody who joins it has to know the recipe.
 
-use super::{
-    builder::SpecBuilder,
-    check,
-    choices::{Placement, Recipe},
-    defaults,
-    length::epochs,
-};
+use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
     data::{Background, Cues, Data, Shape, kind_of},
     ff::{Architecture, Head, LabelEmbedding, LrSchedule, Map, Norm, Objective, Optimizer},
+    spec::{Recipe, Spec, SpecError},
 };
 
 /// Larger sides are halved first, by a layer of few filters.
@@ -34,13 +29,12 @@ const LEAST_IMAGE_BATCH: usize = 16;
 struct Effort {
     /// Filters of the first pair of layers.
     filters: usize,
-    /// Samples that are trained on, within [`IMAGE_EPOCHS`].
+    /// Target number of samples over all epochs.
     samples: u64,
 }
 
 /// For many images; version 0.1.0 had no other.
 const FULL: Effort = Effort { filters: 64, samples: 100_000 };
-const IMAGE_EPOCHS: [u64; 2] = [14, 200];
 
 /// Fewer images are learnt as well with half the filters (docs/RESULTS.md, "Few photos").
 const MANY_IMAGES: u32 = 1000;
@@ -63,7 +57,6 @@ const TABLE_LAYERS: [usize; 2] = [128; 2];
 
 /// Steps for a table, as far as that gives so many epochs.
 const TABLE_STEPS: u64 = 3000;
-const TABLE_EPOCHS: [u64; 2] = [10, 200];
 
 /// From so many rows on, steps have more samples.
 const MANY_ROWS: u32 = 10_000;
@@ -99,9 +92,7 @@ impl Recipe {
         let shape = &data.shape();
         match self {
             // Machines with private images have to agree on a spec without comparing them.
-            Self::Images if given.placement == Some(Placement::Federated) => {
-                images(given, shape, Cues::default(), FULL)
-            }
+            Self::Images if given.is_federated() => images(given, shape, Cues::default(), FULL),
             Self::Images => images(given, shape, data.cues(), effort(shape.train)),
             Self::Digits => SpecBuilder::default(),
             Self::Tables => tables(given, shape),
@@ -109,12 +100,13 @@ impl Recipe {
     }
 }
 
-/// Samples of a step of convolutions, by the number of branches that the run will have.
-fn image_batch(given: &SpecBuilder) -> usize {
-    let (placement, activations) = check::rules(given, Objective::Softmax);
-    let by_default = defaults::branches(Objective::Softmax, placement, activations, u64::MAX);
-    let branches = given.branches.unwrap_or(by_default);
-    (IMAGE_BATCH / usize::from(branches.max(1))).max(LEAST_IMAGE_BATCH)
+/// The number of epochs that gives about `steps` steps.
+fn epochs(steps: u64, given: &SpecBuilder, samples: u32, batch_size: usize) -> u64 {
+    let steps_per_epoch = match given.is_federated() {
+        true => given.epoch_steps.unwrap_or(DEFAULT.epoch_steps),
+        false => u64::from(samples).div_ceil(batch_size.max(1) as u64),
+    };
+    steps / steps_per_epoch.max(1)
 }
 
 /// Convolutions, and what makes them learn fast, as far as it keeps the `cues` that tell classes apart.
@@ -130,9 +122,10 @@ fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> Spe
         given.shift.unwrap_or(if cues.position && !is_asked(given.reflect) { 0 } else { 2 });
     let keeps_brightness =
         given.keep_brightness.unwrap_or(cues.brightness && !is_asked(given.contrast_normalization));
-    let usual = if is_convolutional { image_batch(given) } else { IMAGE_BATCH };
-    let usual = defaults::batch_size(usual, given.placement, shape.train);
-    let batch_size = given.batch_size.unwrap_or(usual);
+    let branches =
+        if is_convolutional { given.branches_for(Objective::Softmax, u64::MAX) } else { 1 };
+    let usual = (IMAGE_BATCH / usize::from(branches.max(1))).max(LEAST_IMAGE_BATCH);
+    let batch_size = given.batch_size_or(usual, shape.train);
     let steps = effort.samples / batch_size.max(1) as u64;
     SpecBuilder {
         // Mirrored and shifted views help only a network that was trained on such images.
@@ -140,7 +133,7 @@ fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> Spe
         whiten: (is_convolutional && matches!(shape.channels, 1 | 3)).then_some(true),
         layers: Some(layers),
         objective: Some(Objective::Softmax),
-        epochs: Some(epochs(steps, IMAGE_EPOCHS, given, shape.train, batch_size)),
+        epochs: Some(epochs(steps, given, shape.train, batch_size).clamp(14, 200)),
         batch_size: Some(batch_size),
         optimizer: Some(optimizer),
         lr: unless_sgd(if optimizer == Optimizer::Muon { 0.03 } else { 0.003 }),
@@ -171,14 +164,13 @@ fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
     }
     let layers = [&[shape.width][..], &TABLE_LAYERS].concat().into();
     let is_adam = given.optimizer.is_none_or(|optimizer| optimizer == Optimizer::Adam);
-    let is_small = given.placement == Some(Placement::Federated) || shape.train < MANY_ROWS;
+    let is_small = given.is_federated() || shape.train < MANY_ROWS;
     let usual = if is_small { 32 } else { 128 };
-    let usual = defaults::batch_size(usual, given.placement, shape.train);
-    let batch_size = given.batch_size.unwrap_or(usual);
+    let batch_size = given.batch_size_or(usual, shape.train);
     SpecBuilder {
         layers: Some(layers),
         objective: Some(Objective::Softmax),
-        epochs: Some(epochs(TABLE_STEPS, TABLE_EPOCHS, given, shape.train, batch_size)),
+        epochs: Some(epochs(TABLE_STEPS, given, shape.train, batch_size).clamp(10, 200)),
         batch_size: Some(batch_size),
         optimizer: Some(Optimizer::Adam),
         lr: is_adam.then_some(0.002),
@@ -204,18 +196,19 @@ impl SpecBuilder {
             return Self::default();
         }
         let chosen = of(Recipe::Images);
-        let conflicts =
-            self.clone().or(chosen.clone()).complete(data).is_err() && self.complete(data).is_ok();
+        let conflicts = self.clone().or(chosen.clone()).build_without_recipe(data).is_err()
+            && self.build_without_recipe(data).is_ok();
         if conflicts { Self::default() } else { chosen }
     }
 
-    /// The settings that version 0.1.0 chose.
-    pub(super) fn chosen_legacy(&self, data: &Data) -> Self {
-        match self.recipe {
+    /// The spec that version 0.1.0 built from these settings.
+    pub(crate) fn build_legacy(&self, data: &Data) -> Result<Spec, SpecError> {
+        let chosen = match self.recipe {
             Some(Recipe::Images) => images(self, &data.shape(), Cues::default(), FULL),
             None if data.table().is_empty() => Self::default(),
             _ => self.chosen(data),
-        }
+        };
+        self.clone().or(chosen).build_without_recipe(data)
     }
 
     /// Whether the data are images that dense layers learn badly.
@@ -227,7 +220,7 @@ impl SpecBuilder {
         }
         let are_drawings = shape.channels == 1
             && height.max(columns) <= DRAWING_SIDE
-            && (self.placement == Some(Placement::Federated)
+            && (self.is_federated()
                 || shape.train >= MANY_DRAWINGS && data.background() != Background::Varied);
         !are_drawings
     }
@@ -236,7 +229,7 @@ impl SpecBuilder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::Spec;
+    use crate::spec::Placement;
 
     fn layers(channels: usize, side: usize, classes: usize) -> String {
         let width = channels * side * side;

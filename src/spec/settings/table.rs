@@ -1,0 +1,209 @@
+//! The table of settings.
+//!
+//! Each row gives a method of the builder, a flag, a TOML key, the way back from a spec to flags, and a
+//! line of `docs/SETTINGS.md`. To update that page, run
+//! `FFP2P_REWRITE=1 cargo test --workspace --lib settings_page`.
+//!
+//! ```text
+//! /// The help, in one line.
+//! /// Further lines are notes, which `-h` leaves out.
+//! name(PLACEHOLDER): type = default => field, rule: "text", inherited: true;
+//! ```
+//!
+//! - The placeholder `NAME` marks an enum, whose values are its serde names. `BOOL` marks a switch.
+//! - `rule` describes a default that depends on other settings or on the data. `defaults.rs` computes it.
+//! - `inherited` settings come from the model that `--init` names.
+//! - A row needs a `default` or a `rule`.
+
+/// Passes the table to the macro `$consumer`, which needs `ff` and `spec` in scope.
+macro_rules! settings_table {
+    ($consumer:ident) => {
+        $consumer! {
+            "Data and length" {
+                /// Preset for the settings that you leave out.
+                /// `none`, also called `digits`, keeps the plain defaults.
+                recipe(NAME): spec::Recipe, rule: "by the data";
+
+                /// Number of classes, if the data have no samples of the last ones.
+                /// At most 256.
+                classes(N): usize => network.classes, rule: "as in the data";
+
+                /// Passes over the training set.
+                /// At most 100,000.
+                epochs(N): u64 = 8 => spec.epochs;
+
+                /// Samples per step.
+                /// At most 65,536 and the size of the training set, which also caps the default.
+                batch_size(N): usize = 100 => network.batch_size;
+
+                /// Seed of the training's random numbers.
+                seed(N): u64 = 1 => network.seed;
+            }
+
+            "Layers and objective" {
+                /// Layer widths, starting with the input.
+                /// For example `784,500,500`. Convolutions start with channels x height x width, as in
+                /// `3x32x32,64c3p2,500`: `64c3` is 64 filters of 3 x 3, and `p2` adds 2 x 2 pooling. They need
+                /// the softmax objective.
+                layers(LIST): ff::Architecture => network.layers,
+                    rule: "the input, then 500,500,500,500", inherited: true;
+
+                /// Loss of each layer.
+                /// `goodness` is Forward-Forward, and `softmax` a local cross-entropy.
+                objective(NAME): ff::Objective = ff::Objective::Goodness => network.objective,
+                    inherited: true;
+
+                /// Normalise a layer's outputs per sample (`rms`) or over the batch.
+                /// `batch` needs the softmax objective, and convolutions need `batch`.
+                norm(NAME): ff::Norm => network.norm,
+                    rule: "rms; batch with convolutions", inherited: true;
+
+                /// Classifier on top of each layer.
+                /// `mlp` has a hidden layer of 256 units, and `conv` two convolutions. Both need `--norm batch`.
+                head(NAME): ff::Head = ff::Head::Linear => network.head, inherited: true;
+
+                /// Predict with the heads (`softmax`), or by the goodness of each label.
+                /// `goodness` needs the goodness objective.
+                classifier(NAME): spec::Classifier = spec::Classifier::Softmax => spec.classifier;
+
+                /// Source of wrong labels.
+                /// Needs the goodness objective. `adaptive` needs one branch and cannot be federated.
+                negatives(NAME): ff::Negatives => network.negatives,
+                    rule: "random; none with the softmax objective";
+
+                /// Temperature for drawing wrong labels; higher values draw more evenly.
+                /// Needs `--negatives adaptive`. At least 0.000001.
+                negative_temperature(T): f32 = 1.0 => network.negative_temperature;
+
+                /// Write the label over the first inputs, or add inputs for it.
+                /// Needs the goodness objective.
+                label_embedding(NAME): ff::LabelEmbedding => network.label_embedding,
+                    rule: "overlay; none with the softmax objective", inherited: true;
+
+                /// Input value of the label, where a white pixel is 1.
+                /// Needs the goodness objective. At most 1,000,000.
+                label_strength(X): f32 => network.label_strength,
+                    rule: "1; 0 with the softmax objective", inherited: true;
+
+                /// How strongly each unit's mean activity is pulled towards its layer's.
+                /// Needs the goodness objective.
+                peer_normalization(X): f32 => network.peer_normalization,
+                    rule: "0.03; 0 with the softmax objective";
+            }
+
+            "Optimiser" {
+                /// Rule for updating the weights.
+                /// `sgd` uses momentum. `muon` needs convolutions.
+                optimizer(NAME): ff::Optimizer = ff::Optimizer::Sgd => network.optimizer,
+                    inherited: true;
+
+                /// Learning rate of the layers.
+                /// With the softmax objective, the default is multiplied by the square root of `--branches`.
+                lr(X): f32 => network.lr, rule: "by objective and optimiser";
+
+                /// Learning rate of the heads.
+                head_lr(X): f32 => network.head_lr, rule: "by objective and optimiser";
+
+                /// Weight decay of the layers.
+                weight_decay(X): f32 => network.weight_decay, rule: "by objective and optimiser";
+
+                /// Weight decay of the heads.
+                head_weight_decay(X): f32 => network.head_weight_decay,
+                    rule: "by objective and optimiser";
+
+                /// Share of the run during which the learning rate rises from 0.
+                /// At most 0.9.
+                warmup(P): f32 = 0.0 => network.warmup;
+
+                /// How the learning rate falls to 0.
+                /// It falls during the second `half` of the run, or from the end of the warm-up (`linear`).
+                schedule(NAME): ff::LrSchedule = ff::LrSchedule::Half => network.schedule;
+
+                /// Share of the target that is spread over all classes.
+                /// Needs the softmax objective. At most 0.9.
+                label_smoothing(P): f32 = 0.0 => network.label_smoothing;
+
+                /// Share of a layer's units that are dropped in each training pass.
+                /// At most 0.9.
+                dropout(P): f32 = 0.0 => network.dropout;
+            }
+
+            "Images" {
+                /// Shift each image at random by up to N pixels in each direction.
+                /// Less than the image's side, and at most 64.
+                shift(N): usize = 0 => network.shift;
+
+                /// Fill the border of shifted images with their reflection, not with black.
+                /// Needs `--shift`.
+                reflect(BOOL): bool = false => network.reflect;
+
+                /// Mirror a random half of the images left to right in each epoch.
+                flip(BOOL): bool = false => network.flip;
+
+                /// Mirror each image in every second epoch, not at random.
+                /// Needs `--flip`.
+                alternate_flip(BOOL): bool = false => network.alternate_flip;
+
+                /// Blank a random square of N x N pixels in each image.
+                /// Less than the image's side, and at most 128.
+                cutout(N): usize = 0 => network.cutout;
+
+                /// Subtract each image's mean and divide by its standard deviation.
+                contrast_normalization(BOOL): bool = false => network.contrast_normalization,
+                    inherited: true;
+
+                /// Use one scale for all images, so that the network sees their brightness.
+                /// Needs the softmax objective, and excludes `--contrast-normalization`.
+                keep_brightness(BOOL): bool = false => network.standardized, inherited: true;
+
+                /// Decorrelate patches of 2 x 2 pixels before the first layer.
+                /// Needs convolutions, and grey or RGB images.
+                whiten(BOOL): bool = false => network.whiten, inherited: true;
+
+                /// Average the predictions for N versions of each image.
+                /// 1, or with convolutions 2 (also mirrored) or 6 (both also shifted by a pixel).
+                views(N): u8 = 1 => network.views;
+            }
+
+            "Sharing the work" {
+                /// How machines share the work.
+                /// With `federated`, each trains on its own samples and sends none.
+                placement(NAME): spec::Placement = spec::Placement::AllLayers => spec.placement;
+
+                /// Steps per chapter, that is, between checkpoints.
+                /// At most an epoch.
+                chapter_steps(N): u64 => spec.chapter_steps,
+                    rule: "an equal part of an epoch, up to 20,000 samples";
+
+                /// Split each chapter into M parts, which are trained in parallel and averaged.
+                /// Needs the placement `all-layers` or `federated`. At most 64 and the chapter's steps.
+                branches(M): u16 => network.branches,
+                    rule: "1; up to 4 with the softmax objective and online activations";
+
+                /// Split each layer into N groups of neurons, which different machines can train.
+                /// N must divide every layer's width.
+                shards(N): usize = 1 => network.shards_per_layer, inherited: true;
+
+                /// Encoding of a chapter's weight changes.
+                /// `u8` takes a byte a weight and `u4` half a byte. `f32` is exact, and required for refreshed
+                /// activations with the placement `single-layer` or `sequential`.
+                delta(NAME): ff::Delta => network.delta, rule: "u8; f32 with refreshed activations";
+
+                /// Encoding of activations between layers.
+                /// `u4` takes half a byte a value, for slow networks.
+                wire(NAME): ff::Encoding = ff::Encoding::U8 => network.encoding;
+
+                /// Pass on a layer's training outputs (`online`), or recompute them after each chapter.
+                /// A federated run with one branch and `--delta f32` needs `refreshed`.
+                activations(NAME): spec::ActivationKind => spec.activations,
+                    rule: "online; refreshed in federated runs with the goodness objective";
+
+                /// Steps per epoch of a federated run.
+                /// Needs `--placement federated`.
+                epoch_steps(N): u64 = 600 => network.steps_per_epoch;
+            }
+        }
+    };
+}
+
+pub(crate) use settings_table;
