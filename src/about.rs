@@ -1,6 +1,6 @@
-//! A node's account of its run and its data, for others.
+//! How a node describes its run and its data to others.
 //!
-//! Rule: of a data set it tells the form and the number of samples, and of private data the form alone.
+//! Rule: private data are described only by their form, never by their number of samples.
 
 use ffp2p_net::{AboutData, Config, RunInfo};
 use ffp2p_proto::Hash;
@@ -10,14 +10,14 @@ use crate::{
     events::Event,
     ff::NetworkSpec,
     sharing::manifest,
-    spec::{Checked, Spec},
+    spec::{Run, Spec},
     text::thousands,
 };
 
-/// Bytes of a run's id that every group which trains it announces unchanged.
+/// Length of the prefix that a group's id shares with its run's id, in bytes.
 const COMMON: usize = 24;
 
-/// The id on the network of a group that trains a run apart from others. Stores and models have the run's own id.
+/// The network id of a group that trains a run separately. Stores and models use the run's own id.
 pub(crate) fn group_id(spec: &Spec, name: &str) -> Hash {
     let mut id = spec.run_id();
     id.0[COMMON..].copy_from_slice(&Hash::of(name.as_bytes()).0[COMMON..]);
@@ -29,12 +29,12 @@ pub(crate) fn is_id_of(id: Hash, spec: &Spec) -> bool {
     id.0[..COMMON] == spec.run_id().0[..COMMON]
 }
 
-/// Has every node and visitor with these settings meet those that announce `id`.
+/// Makes nodes and visitors with this configuration connect to the peers that announce `id`.
 pub(crate) fn aim(network: &mut Config, id: Hash) {
     network.run = Some(RunInfo { id, spec: bytes::Bytes::new(), name: None, data: None });
 }
 
-/// The run as a node announces it, in the group that `network` aims at; `data` are its own.
+/// A node's announcement of its run and its data, in the group that `network` selects.
 pub(crate) fn run_info(
     spec: &Spec,
     network: &Config,
@@ -45,7 +45,7 @@ pub(crate) fn run_info(
     RunInfo { id: id.unwrap_or_else(|| spec.run_id()), spec: spec.canonical().into(), name, data }
 }
 
-/// The event that a run begins with here; without a network `peer`, `name` and `listen` are empty.
+/// The first event of a run. Without a network, `peer`, `name` and `listen` are empty.
 pub(crate) fn ready(spec: &Spec, peer: String, name: String, listen: Vec<String>) -> Event {
     let shards = spec.network.shards();
     Event::Ready {
@@ -63,19 +63,19 @@ pub(crate) fn ready(spec: &Spec, peer: String, name: String, listen: Vec<String>
 }
 
 /// The description of a node's data.
-pub(crate) fn about_data(checked: &Checked) -> AboutData {
-    let Checked { spec: Spec { data, network: NetworkSpec { classes, .. }, .. }, .. } = checked;
-    let (shape, form) = (checked.data.shape(), &checked.spec.form);
+pub(crate) fn about_data(run: &Run) -> AboutData {
+    let Run { spec: Spec { data, network: NetworkSpec { classes, .. }, .. }, .. } = run;
+    let (shape, form) = (run.data.shape(), &run.spec.form);
     AboutData {
         kind: kind_of(data).to_owned(),
         form: form.to_string(),
         classes: *classes as u32,
         samples: (!data.starts_with(PRIVATE)).then_some((shape.train, shape.test)),
-        manifest: manifest(checked).map_or(0, |manifest| manifest.len() as u32),
+        manifest: manifest(run).map_or(0, |manifest| manifest.len() as u32),
     }
 }
 
-/// What a sample of such data is called.
+/// The plural noun for the samples.
 pub(crate) fn noun(data: &AboutData) -> &'static str {
     if data.form.ends_with("numbers") { "rows" } else { "images" }
 }
@@ -98,15 +98,15 @@ mod tests {
     use crate::{data::Data, spec::Placement};
 
     #[test]
-    fn of_private_data_only_the_form_is_told() {
+    fn private_data_are_described_only_by_their_form() {
         let check = |placement: Placement| {
             let data = Data::open("digits:2000+50").unwrap();
             Spec::builder().placement(placement).check(data).unwrap()
         };
-        let told = about_data(&check(Placement::SingleLayer));
-        assert_eq!(in_words(&told), "digits, 2,000 + 50 images of 28 x 28 grey, 10 classes");
-        let told = about_data(&check(Placement::Federated));
-        assert_eq!(told.samples, None);
-        assert_eq!(in_words(&told), "private, images of 28 x 28 grey, 10 classes");
+        let about = about_data(&check(Placement::SingleLayer));
+        assert_eq!(in_words(&about), "digits, 2,000 + 50 images of 28 x 28 grey, 10 classes");
+        let about = about_data(&check(Placement::Federated));
+        assert_eq!(about.samples, None);
+        assert_eq!(in_words(&about), "private, images of 28 x 28 grey, 10 classes");
     }
 }

@@ -17,17 +17,16 @@ use crate::{
 };
 pub use args::SpecArgs;
 
-/// The name of the default data set.
 const DEFAULT_DATA: &str = "digits";
 
-/// The reason why flags and file give no spec.
+/// Why the flags and the spec file give no spec.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SpecArgsError {
     /// The data set cannot be opened.
     #[error(transparent)]
     Data(#[from] DataError),
-    /// The run cannot begin with that model.
+    /// The initial model cannot be used.
     #[error("--init {0}")]
     Model(#[from] ModelError),
     /// A setting is wrong.
@@ -43,53 +42,53 @@ pub enum SpecArgsError {
     },
 }
 
-/// The settings that flags and file give, and the name of the data set.
+/// The settings from flags and spec file combined, with the name of the data set.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Given {
-    /// The data set, as it is typed; the default one if it is not given.
+    /// The data set as typed; `None` for the default.
     pub data: Option<String>,
-    /// The model that the run begins with.
+    /// The initial model.
     pub init: Option<PathBuf>,
-    /// How its files are read.
+    /// How the data set's files are read.
     pub reading: Reading,
     /// Everything else.
     pub settings: SpecBuilder,
 }
 
 impl SpecArgs {
-    /// Reads the spec file, if there is one, below the flags.
+    /// Reads the spec file, if any, and overrides it with the flags.
     ///
     /// # Errors
-    /// If the file cannot be read or has something unknown in it.
+    /// If the file cannot be read or contains an unknown key or value.
     pub fn read(mut self) -> Result<Given, SpecArgsError> {
-        let below = match self.spec.take() {
+        let file = match self.spec.take() {
             Some(path) => read_toml(&path)?.given(),
             None => Given::default(),
         };
         let own = self.given();
         Ok(Given {
-            data: own.data.or(below.data),
-            init: own.init.or(below.init),
-            reading: own.reading.or(below.reading),
-            settings: own.settings.or(below.settings),
+            data: own.data.or(file.data),
+            init: own.init.or(file.init),
+            reading: own.reading.or(file.reading),
+            settings: own.settings.or(file.settings),
         })
     }
 
     /// Opens the data set and builds the spec.
     ///
     /// # Errors
-    /// The first thing that is wrong, with what would be right.
+    /// The first invalid file or setting.
     pub fn check(self) -> Result<Run, SpecArgsError> {
         self.read()?.check()
     }
 
-    /// The flags that are given here, the file aside, in alphabetical order.
+    /// These arguments as flags, without the spec file.
     #[must_use]
     pub fn to_flags(&self) -> Vec<String> {
         self.clone().given().to_flags()
     }
 
-    /// The settings given here, the file aside.
+    /// These arguments, without the spec file.
     fn given(self) -> Given {
         let settings = self.settings();
         let Self { init, image_size, test_share, .. } = self;
@@ -102,15 +101,15 @@ impl Given {
     /// Opens the data set and builds the spec.
     ///
     /// # Errors
-    /// The first thing that is wrong, with what would be right.
+    /// The first invalid file or setting.
     pub fn check(&self) -> Result<Run, SpecArgsError> {
         self.check_watched(&mut |_, _| {})
     }
 
-    /// As [`Given::check`]; `watch` hears how far the files are read.
+    /// Like [`Given::check`], and reports the progress of reading to `watch`.
     ///
     /// # Errors
-    /// As [`Given::check`].
+    /// See [`Given::check`].
     pub fn check_watched(&self, watch: &mut Watch<'_>) -> Result<Run, SpecArgsError> {
         let source: Source = self.data.as_deref().unwrap_or(DEFAULT_DATA).parse()?;
         let Some(path) = &self.init else {
@@ -129,7 +128,7 @@ impl Given {
         Ok(begin_with(run, path, file.into())?)
     }
 
-    /// The same as flags for another process.
+    /// These values as flags for another process.
     #[must_use]
     pub fn to_flags(&self) -> Vec<String> {
         let data = self.data.iter().flat_map(|data| ["--data".to_owned(), data.clone()]);

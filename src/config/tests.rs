@@ -1,4 +1,4 @@
-//! Specs as users write them: what is one run, and what is refused in which words.
+//! Flags and spec files: round trips, defaults and errors.
 
 use clap::{Args as _, FromArgMatches as _};
 
@@ -88,7 +88,7 @@ fn flags_come_back_as_they_were_typed() {
 }
 
 #[test]
-fn flags_that_need_others_are_typed_back() {
+fn flags_that_need_others_come_back() {
     for other in [
         [("objective", "softmax"), ("placement", "federated"), ("epoch-steps", "30")],
         [("objective", "softmax"), ("delta", "f32"), ("branches", "2")],
@@ -106,24 +106,24 @@ fn flags_that_need_others_are_typed_back() {
 
 /// The default in the help of each flag is the builder's.
 #[test]
-fn help_tells_the_defaults() {
+fn help_shows_the_defaults() {
     let data = crate::data::Data::open("digits").unwrap();
     let spec = Spec::builder().build(&data).unwrap();
     let found = settings(&spec, None);
     let command = SpecArgs::augment_args(clap::Command::new("test"));
-    let mut told = 0;
+    let mut compared = 0;
     for argument in command.get_arguments() {
         let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
         let Some((_, default)) = help.split_once("[default: ") else { continue };
         let default = default.split([';', ']']).next().unwrap();
         let flag = argument.get_long().unwrap();
-        // Others say in words what they follow from.
+        // Defaults of several words describe a rule.
         if let Some(setting) = found.iter().find(|it| it.flag == flag && !default.contains(' ')) {
             assert_eq!(default, setting.value, "--{flag}");
-            told += 1;
+            compared += 1;
         }
     }
-    assert!(told >= 15, "{told}");
+    assert!(compared >= 15, "{compared}");
     assert_eq!(spec.chapter_steps * spec.network.batch_size as u64, 20_000);
 }
 
@@ -132,7 +132,7 @@ fn small() -> SpecArgs {
 }
 
 #[test]
-fn a_wrong_value_names_the_flag_and_what_is_possible() {
+fn a_wrong_value_names_the_flag_and_its_range() {
     let text = |args: SpecArgs| args.check().unwrap_err().to_string();
     let layers = text(SpecArgs { layers: Some([700, 10].into()), ..small() });
     assert!(layers.contains("--layers 700,10") && layers.contains("784"), "{layers}");

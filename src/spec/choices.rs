@@ -1,6 +1,4 @@
-//! The choices of a spec beyond those of the mathematics.
-//!
-//! Rule: a choice is written in JSON, in TOML and as a flag by the same name.
+//! The enums among the settings, apart from those in `ff`.
 
 pub use ffp2p_proto::Placement;
 use serde::{Deserialize, Serialize};
@@ -11,13 +9,13 @@ use crate::ff::Objective;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ActivationKind {
-    /// Those of the training pass itself (Hinton 2022).
+    /// The outputs of the training pass itself (Hinton 2022).
     Online,
-    /// Computed again after each chapter, with the weights at its end (the paper, algorithm 1).
+    /// Recomputed after each chapter, with the weights at its end (the paper, algorithm 1).
     Refreshed,
 }
 
-/// The classifier whose answer comes first, and is that of the model.
+/// The classifier that makes the model's predictions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Classifier {
@@ -35,20 +33,20 @@ impl Classifier {
     }
 }
 
-/// A kind of data, which chooses settings.
+/// A preset of settings for a kind of data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Recipe {
     /// Photographs: convolutions.
     Images,
-    /// Written digits and whatever is like them: the defaults.
+    /// The plain defaults, which suit handwritten digits.
     #[serde(alias = "none")]
     Digits,
-    /// Rows of numbers: chosen where the data are a table.
+    /// Rows of numbers; the default for tables.
     Tables,
 }
 
-/// The name of a choice.
+/// The name of an enum's value in JSON, in TOML and after a flag.
 pub(crate) fn name_of<T: Serialize>(choice: &T) -> String {
     serde_json::json!(choice).as_str().unwrap_or_default().to_owned()
 }

@@ -1,4 +1,4 @@
-//! What a spec records about its files, so that others are read the same way.
+//! The conventions of the training files, recorded so that later files are read the same way.
 //!
 //! Rule: a spec without such records keeps its bytes and its meaning.
 
@@ -18,7 +18,7 @@ impl Spec {
         self
     }
 
-    /// What the training images were drawn on.
+    /// The background of the training images.
     pub(crate) fn background(&self) -> Background {
         self.form.conventions.background.unwrap_or_else(|| self.implied_background())
     }
@@ -32,7 +32,7 @@ impl Spec {
         }
     }
 
-    /// What decides where files leave a choice.
+    /// Hints for reading ambiguous files as the training did.
     pub(crate) fn hints(&self) -> Hints {
         let (label, classes) =
             (self.form.conventions.label.clone(), self.form.names(self.network.classes));

@@ -39,7 +39,7 @@ struct Format2 {
 }
 
 impl Spec {
-    /// Reads a spec from canonical bytes, which may come from a stranger.
+    /// Reads a spec from untrusted canonical bytes.
     ///
     /// # Errors
     /// If the bytes are not a spec, or its numbers are out of range.
@@ -77,11 +77,11 @@ impl Spec {
         if !in_range {
             return Err(ForeignSpecError::Range);
         }
-        // A setting that was passed over would give another network than was meant.
+        // Ignoring an unknown setting would train the wrong network.
         if spec.canonical() == bytes { Ok(spec) } else { Err(ForeignSpecError::Unknown) }
     }
 
-    /// The same spec with id and form as `original` has them, if that is a run of format 2 on these data.
+    /// Takes the data id and form of `original`, if that is a format 2 run on the same data.
     pub(crate) fn named_as(self, original: &Self, data: &Data) -> Self {
         if self.data == original.data || !data.has_id(&original.data) {
             return self;
@@ -89,13 +89,13 @@ impl Spec {
         Self { data: original.data.clone(), form: original.form.clone(), ..self }
     }
 
-    /// Reads a spec from a file, which may be of the format before.
+    /// Reads a spec from a file, which may be in format 2.
     pub(crate) fn from_file(bytes: &[u8]) -> Result<Self, ForeignSpecError> {
         Self::from_canonical(upgraded(bytes).as_deref().unwrap_or(bytes))
     }
 }
 
-/// The form of a sample of so many pixels: a square, of three planes if that is what fits.
+/// Guesses a sample's form from its length: a grey square, an RGB square, or else one row.
 fn guess_form(width: usize, data: &str) -> SampleForm {
     let side = |pixels: usize| Some(pixels.isqrt()).filter(|side| side * side == pixels);
     let (channels, height, width) = match (side(width), side(width / 3)) {
@@ -108,7 +108,7 @@ fn guess_form(width: usize, data: &str) -> SampleForm {
     SampleForm { channels, height, width, classes: Vec::new(), table: Vec::new(), conventions }
 }
 
-/// The canonical bytes that the same spec has today; `None` if the bytes are not of the earlier format.
+/// Converts format 2 to today's canonical bytes; `None` for any other input.
 fn upgraded(bytes: &[u8]) -> Option<Vec<u8>> {
     let old: Format2 = serde_json::from_slice(bytes).ok()?;
     old.network.check().ok()?;

@@ -1,25 +1,23 @@
-//! The reasons why there is no spec.
-//!
-//! Rule: an error names the setting that is wrong, its value, and what would be right.
+//! Errors of building or decoding a spec.
 
 use ffp2p_proto::MAX_SHARDS;
 
 use super::canonical::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_WEIGHTS, SPEC_FORMAT};
 use crate::ff;
 
-/// A setting from which no spec can be built.
+/// An invalid setting.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{setting}{}{value}: {problem}", if value.is_empty() { "" } else { " " })]
 pub struct SpecError {
     /// The setting, by the name of its method in [`SpecBuilder`](super::SpecBuilder), or `data`.
     pub setting: &'static str,
-    /// Its value; empty where none was given.
+    /// Its value; empty if none was given.
     pub value: String,
     /// The problem.
     pub problem: Problem,
 }
 
-/// The problem of a setting.
+/// Why a setting is invalid.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Problem {
@@ -32,7 +30,7 @@ pub enum Problem {
         /// Size of the training set.
         samples: u32,
     },
-    /// A number of steps for an epoch that is a pass over the training samples.
+    /// `epoch_steps` in a run that is not federated.
     #[error(
         "an epoch is a pass over the training samples, unless the placement is federated; leave it out"
     )]
@@ -43,21 +41,21 @@ pub enum Problem {
     /// A chapter without steps, or longer than an epoch.
     #[error("choose 1 to {steps_per_epoch}, the steps of an epoch")]
     ChapterSteps {
-        /// Steps of an epoch.
+        /// Steps per epoch.
         steps_per_epoch: u64,
     },
     /// More branches than a chapter has steps.
     #[error("choose 1 to {steps}, the steps of a chapter, or longer chapters with --chapter-steps")]
     BranchSteps {
-        /// Steps of a chapter.
+        /// Steps per chapter.
         steps: u64,
     },
-    /// Branches where peers do not own any.
+    /// Branches with a placement that does not support them.
     #[error(
         "only the placements all-layers and federated cut chapters into branches; choose one of them"
     )]
     BranchPlacement,
-    /// Rounded changes where shards are handed on again.
+    /// Rounded changes with refreshed activations, in a placement by shards.
     #[error("refreshed activations need f32, or the placement all-layers")]
     RefreshedDelta,
     /// Fewer classes than the data have, or too many.
@@ -66,7 +64,7 @@ pub enum Problem {
         /// The classes of the data.
         least: usize,
     },
-    /// An input that has not the shape of the data.
+    /// An input layer that does not match the data.
     #[error("they must begin with {input}, the pixels of {data}")]
     Input {
         /// The width or shape of a sample, as it is typed.
@@ -80,7 +78,7 @@ pub enum Problem {
         /// The smaller side of an image, pixels.
         side: usize,
     },
-    /// A square that would leave nothing of an image.
+    /// A cutout that covers the whole image.
     #[error("choose less than {side}, the smaller side of an image")]
     Cutout {
         /// The smaller side of an image, pixels.
@@ -92,7 +90,7 @@ pub enum Problem {
         /// Shards in all.
         found: usize,
     },
-    /// A network too large.
+    /// Too many weights.
     #[error("more than {MAX_WEIGHTS} weights")]
     Weights,
     /// A network that cannot be trained.
@@ -101,13 +99,13 @@ pub enum Problem {
     /// A classifier that the objective does not train.
     #[error("the softmax objective has no goodness classifier; leave it out")]
     NoGoodness,
-    /// Adaptive negatives of private data.
+    /// Adaptive negatives in a federated run.
     #[error(
         "the network's answer for each sample would have to go to the peers that train later \
          chapters, and nothing about a sample leaves a peer; choose random or fixed"
     )]
     PrivateNegatives,
-    /// Online activations of private data.
+    /// Online activations in a federated run that does not merge chapters.
     #[error(
         "a peer that takes over computes the activations again, from its own data; choose refreshed, or --delta u8"
     )]
@@ -122,14 +120,14 @@ pub enum Problem {
     Brightness,
 }
 
-/// The reason why bytes are not a spec that this program can run.
+/// Why bytes are not a spec that this program can run.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ForeignSpecError {
     /// Not a spec at all.
     #[error("its spec is unknown to this version of ffp2p: {0}")]
     Syntax(String),
-    /// Something in it that is not known here, or another way to write it.
+    /// Unknown settings, or bytes that are not canonical.
     #[error(
         "its spec has settings that this version of ffp2p does not know: use the version that wrote it"
     )]
@@ -140,8 +138,7 @@ pub enum ForeignSpecError {
     /// A network that cannot be trained.
     #[error(transparent)]
     Network(#[from] ff::SpecError),
-    /// More branches than a chapter has steps, branches where peers do not own any, or rounded
-    /// changes where shards are handed on again.
+    /// Branches or rounded changes that the placement or the chapter length does not allow.
     #[error(
         "the placement does not cut chapters into that many branches, or does not round what they change"
     )]
@@ -149,7 +146,7 @@ pub enum ForeignSpecError {
     /// A classifier that the objective does not train.
     #[error("the softmax objective has no goodness classifier")]
     Classifier,
-    /// Private data about whose samples others would learn something.
+    /// Settings that would reveal something about private samples.
     #[error(
         "with the federated placement, data are private, negatives not adaptive and, without branches, activations refreshed; no other placement has private data"
     )]
@@ -159,11 +156,11 @@ pub enum ForeignSpecError {
     Range,
 }
 
-/// The reason why a data set is not that of a spec.
+/// Why a data set does not match a spec.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum UnfitError {
-    /// It is another one.
+    /// The ids differ.
     #[error(
         "the run trains on another data set ({wanted}) than this one ({given}); name the same files, with the same --test-share"
     )]
@@ -173,10 +170,10 @@ pub enum UnfitError {
         /// The id that the spec names.
         wanted: String,
     },
-    /// No such run can be begun with it.
+    /// The spec's settings are invalid for this data set.
     #[error("its data set does not fit: {0}")]
     Spec(SpecError),
-    /// What the spec says of its data set is not so.
+    /// The spec describes its data set incorrectly.
     #[error("its spec does not match its data set")]
     Form,
 }

@@ -1,6 +1,6 @@
-//! The form of a sample: what its image looks like and what its label means.
+//! The form of a sample: its dimensions, and the names of its classes and columns.
 //!
-//! Rule: it holds nothing of a sample's content, so that it may be told where data are private.
+//! Rule: it contains no single sample's content, because federated peers announce it.
 
 use std::fmt;
 
@@ -15,25 +15,24 @@ use crate::{
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SampleForm {
-    /// Planes of an image: 1 for grey, 3 for red, green and blue.
+    /// Channels of an image: 1 for grey, 3 for red, green and blue.
     pub channels: usize,
-    /// Rows of an image, pixels.
+    /// Height in pixels.
     pub height: usize,
-    /// Columns of an image, pixels.
+    /// Width in pixels.
     pub width: usize,
-    /// Names of the classes, by label; empty where they go by their numbers.
+    /// Names of the classes, by label; empty if the classes are only numbered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub classes: Vec<String>,
-    /// The inputs of a table, each a pixel of an image of one row; empty for images.
+    /// The inputs of a table, whose rows are stored as images of height 1; empty for images.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub table: Vec<Column>,
-    /// How the training files were understood.
+    /// How the training files were interpreted.
     #[serde(default, skip_serializing_if = "Conventions::is_empty")]
     pub conventions: Conventions,
 }
 
 impl SampleForm {
-    /// The form of a data set.
     pub(crate) fn of(data: &Data) -> Self {
         let shape = data.shape();
         let is_numbered = data.names().iter().enumerate().all(|(i, name)| *name == i.to_string());
@@ -46,23 +45,23 @@ impl SampleForm {
         Map { channels: self.channels, height: self.height, width: self.width }
     }
 
-    /// Planes, rows and columns.
+    /// Channels, height and width.
     pub(crate) fn measures(&self) -> [usize; 3] {
         [self.channels, self.height, self.width]
     }
 
-    /// How files are read so that their samples have this form, as far as that can be.
+    /// Reading options that bring samples as close to this form as possible.
     pub(crate) fn reading(&self, source: &Source) -> Reading {
         let &Self { channels, height, width, .. } = self;
         Reading { table: self.table.clone(), ..source.fitting(channels, height, width) }
     }
 
-    /// Whether samples of both mean the same to a network; the classes may be others.
+    /// Whether a network can read samples of both forms alike; the classes may differ.
     pub(crate) fn has_samples_of(&self, other: &Self) -> bool {
         self.measures() == other.measures() && self.table == other.table
     }
 
-    /// The names of `count` classes, by label; a class without a name goes by its number.
+    /// The names of `count` classes, by label; a class without a name gets its number.
     #[must_use]
     pub fn names(&self, count: usize) -> Vec<String> {
         let number = |label: usize| label.to_string();

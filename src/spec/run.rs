@@ -12,7 +12,7 @@ pub struct Run {
     pub spec: Spec,
     /// Its samples.
     pub data: Data,
-    /// The model that it begins with, if there is one.
+    /// The initial model, if any.
     pub start: Option<Start>,
 }
 
@@ -41,11 +41,10 @@ impl SpecBuilder {
 }
 
 impl Run {
-    /// A spec that may come from a stranger, with the data set that it is about. The model that it may begin with
-    /// is still missing.
+    /// Checks an untrusted spec against a data set. The initial model, if any, is not loaded.
     ///
     /// # Errors
-    /// If the data set is another one, or no settings give this spec for it.
+    /// If the spec names another data set, or no settings give this spec for it.
     pub fn of(spec: Spec, data: Data) -> Result<Self, UnfitError> {
         let again = rebuild(&spec, Spec::builder(), &data).map_err(UnfitError::Spec)?;
         if again.data != spec.data {
@@ -75,7 +74,7 @@ mod tests {
     use crate::spec::Placement;
 
     #[test]
-    fn a_strangers_spec_goes_with_its_own_data_only() {
+    fn an_untrusted_spec_matches_only_its_own_data() {
         let data = |name: &str| Data::open(name).unwrap();
         let spec = |name: &str| Spec::builder().seed(7).shift(1).build(&data(name)).unwrap();
         let fitting = |spec: &Spec, name: &str| Run::of(spec.clone(), data(name));
@@ -94,6 +93,6 @@ mod tests {
         assert!(matches!(fitting(&larger, "digits:400+50"), Err(UnfitError::Spec(_))));
         let private = Spec::builder().placement(Placement::Federated);
         let private = private.build(&data("digits:400+50")).unwrap();
-        assert!(fitting(&private, "digits:900+90").is_ok(), "of one form");
+        assert!(fitting(&private, "digits:900+90").is_ok(), "the form is the same");
     }
 }

@@ -1,7 +1,6 @@
-//! The model that a run begins with, where it does not begin with random weights.
+//! The initial model of a run that does not start from random weights.
 //!
-//! Rule: the spec names it by the hash of its file, so equal specs still make equal bytes. Who has another file, or
-//! none, has another run.
+//! Rule: the spec contains the hash of the model's file, so equal specs still train equal models.
 
 use std::{fmt, sync::Arc};
 
@@ -11,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ff::{Network, Shard, ShardState};
 
-/// Length of the file of such a model, at most, bytes: everybody who joins fetches it.
+/// Maximum size of the file, which every joining peer fetches.
 const MAX_BYTES: u64 = 1 << 30;
 
 /// A model's file, as a spec names it.
@@ -29,17 +28,17 @@ impl StartName {
         Self { file: Hash::of(file).to_string(), size: file.len() as u64 }
     }
 
-    /// The file as a blob; `None` if it cannot be one.
+    /// The file as a blob; `None` if its hash or size is invalid.
     pub(crate) fn blob(&self) -> Option<BlobRef> {
         let hash = Hash::from_hex(&self.file).filter(|hash| hash.to_string() == self.file)?;
         (1..=MAX_BYTES).contains(&self.size).then_some(BlobRef { hash, size: self.size })
     }
 }
 
-/// A model that a run begins with.
+/// The initial model of a run.
 #[derive(Clone)]
 pub struct Start {
-    /// Its file, for who joins.
+    /// Its file, served to joining peers.
     pub(crate) file: Bytes,
     /// The run's network with its weights.
     pub(crate) network: Arc<Network>,
@@ -54,7 +53,7 @@ impl fmt::Debug for Start {
 impl Start {
     /// The state of a shard before the first step.
     pub(crate) fn state(&self, shard: Shard) -> Option<ShardState> {
-        let place = self.network.spec().shards().iter().position(|it| *it == shard)?;
-        self.network.shards().get(place).cloned()
+        let position = self.network.spec().shards().iter().position(|it| *it == shard)?;
+        self.network.shards().get(position).cloned()
     }
 }

@@ -1,4 +1,4 @@
-//! Specs that are one run, specs that are not, and those that are refused.
+//! Which specs are the same run, and which are refused.
 
 use super::*;
 use crate::{
@@ -33,7 +33,7 @@ fn equal_specs_are_the_same_run_and_others_are_not() {
 }
 
 #[test]
-fn an_encoding_goes_by_its_name_in_the_canonical_bytes() {
+fn an_encoding_is_named_in_the_canonical_bytes() {
     for (encoding, name) in [(Encoding::F32, "f32"), (Encoding::U8, "u8"), (Encoding::U4, "u4")] {
         let spec = spec(&small().wire(encoding));
         let bytes = spec.canonical();
@@ -67,7 +67,7 @@ fn a_wrong_setting_is_named() {
 }
 
 #[test]
-fn the_softmax_objective_refuses_what_it_does_not_have() {
+fn the_softmax_objective_refuses_goodness_settings() {
     let softmax = || small().objective(Objective::Softmax);
     let valid = spec(&softmax());
     assert_eq!((valid.network.negatives, valid.classifier), (Negatives::None, Classifier::Softmax));
@@ -84,12 +84,12 @@ fn the_softmax_objective_refuses_what_it_does_not_have() {
         let (found, text) = wrong(&settings);
         assert!(found == setting && text.contains("objective"), "{text}");
     }
-    let stranger = Spec { classifier: Classifier::Goodness, ..valid };
-    assert!(Spec::from_canonical(&stranger.canonical()).is_err());
+    let untrusted = Spec { classifier: Classifier::Goodness, ..valid };
+    assert!(Spec::from_canonical(&untrusted.canonical()).is_err());
 }
 
 #[test]
-fn the_form_of_private_data_is_the_run_and_not_the_content() {
+fn a_federated_run_depends_only_on_the_form_of_its_data() {
     let federated = || small().placement(Placement::Federated);
     let build = |name: &str| federated().build(&Data::open(name).unwrap()).unwrap();
     let one = build("digits:400+50:1");
@@ -106,8 +106,8 @@ fn the_form_of_private_data_is_the_run_and_not_the_content() {
     }
     let open = Spec { data: spec(&small()).data, ..one.clone() };
     let online = Spec { activations: ActivationKind::Online, ..one };
-    for stranger in [open, online] {
-        assert!(Spec::from_canonical(&stranger.canonical()).is_err(), "{stranger:?}");
+    for untrusted in [open, online] {
+        assert!(Spec::from_canonical(&untrusted.canonical()).is_err(), "{untrusted:?}");
     }
 }
 
@@ -126,7 +126,7 @@ fn private_data_can_be_trained_on_in_branches() {
 }
 
 #[test]
-fn a_strangers_spec_is_checked() {
+fn an_untrusted_spec_is_checked() {
     let mut spec = spec(&small());
     spec.chapter_steps = 0;
     assert!(Spec::from_canonical(&spec.canonical()).is_err());
@@ -134,11 +134,11 @@ fn a_strangers_spec_is_checked() {
 }
 
 #[test]
-fn an_error_about_a_strangers_spec_can_be_shown() {
+fn an_error_about_an_untrusted_spec_can_be_shown() {
     let strange = format!("{{\"\u{1b}[2J{}\": 1}}", "x".repeat(10_000));
     let text = Spec::from_canonical(strange.as_bytes()).unwrap_err().to_string();
     assert!(text.len() < 400 && !text.contains('\u{1b}'), "{text:?}");
-    // Its format is told, whatever else is new in it.
+    // The format is reported before any unknown field.
     let next = canonical::SPEC_FORMAT + 1;
     let newer = format!("{{\"format\":{next},\"new\":1}}");
     let text = Spec::from_canonical(newer.as_bytes()).unwrap_err().to_string();
@@ -146,7 +146,7 @@ fn an_error_about_a_strangers_spec_can_be_shown() {
 }
 
 #[test]
-fn branches_are_for_whoever_owns_chapters_and_has_that_many_steps() {
+fn branches_need_a_placement_by_chapter_and_enough_steps() {
     let by_chapter = || small().placement(Placement::AllLayers).batch_size(50).chapter_steps(8);
     let four = by_chapter().objective(Objective::Softmax).branches(4).delta(Delta::U8);
     let one = spec(&four);
@@ -171,7 +171,7 @@ fn branches_are_for_whoever_owns_chapters_and_has_that_many_steps() {
         let (wrong, error) = wrong(&settings);
         assert!(wrong == setting && error.contains(says), "{error}");
     }
-    // A stranger's is refused by the same rule.
+    // An untrusted spec is refused by the same rule.
     let (placement, activations) = (Placement::SingleLayer, ActivationKind::Refreshed);
     let rounded = Spec { placement, ..spec(&by_chapter()) };
     assert!(Spec::from_canonical(&rounded.canonical()).is_ok());

@@ -9,7 +9,7 @@ use crate::{
 /// A setting of a spec, as a flag.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
-    /// Its flag, without dashes in front.
+    /// Its flag, without the leading dashes.
     pub(crate) flag: String,
     /// Its value, as it is typed.
     pub(crate) value: String,
@@ -25,8 +25,7 @@ impl std::fmt::Display for Setting {
     }
 }
 
-/// The settings of a spec, its data aside, by flag; `data_classes` is the number of classes of its data,
-/// those of the network where that is not known.
+/// All settings but the data, sorted by flag. `data_classes` is the data's number of classes, if known.
 pub(crate) fn settings(spec: &Spec, data_classes: Option<usize>) -> Vec<Setting> {
     let input = spec.network.layers.map(0).values();
     let classes = data_classes.unwrap_or(spec.network.classes);
@@ -40,21 +39,20 @@ pub(crate) fn settings(spec: &Spec, data_classes: Option<usize>) -> Vec<Setting>
     SpecBuilder::of(spec).by_flag().into_iter().map(setting).collect()
 }
 
-/// The settings that have to be given to be in the run of a spec, its data among them where anybody can
-/// generate those.
+/// The flags that a user must type to get this spec, including `--data` for generated data.
 pub(crate) fn typed_settings(spec: &Spec, data_classes: Option<usize>) -> Vec<Setting> {
     // Tables, and image files without given layers, would choose a recipe of their own.
     let layers = &spec.network.layers;
     let may_be_photos = !["digits", "mnist"].contains(&kind_of(&spec.data));
-    let has_own = !spec.form.table.is_empty()
+    let implies_recipe = !spec.form.table.is_empty()
         || may_be_photos && *layers == defaults::layers(layers.map(0).values());
     let (flag, value) = ("recipe".to_owned(), name_of(&Recipe::Digits));
-    let plain = Setting { flag, value, is_default: !has_own };
+    let plain = Setting { flag, value, is_default: !implies_recipe };
     let data = data_setting(&spec.data).into_iter().chain([plain]);
     data.chain(settings(spec, data_classes)).filter(|setting| !setting.is_default).collect()
 }
 
-/// The setting for data that anybody can generate; `None` for data that lie in files.
+/// `--data` for a generated data set; `None` for files.
 pub(crate) fn data_setting(id: &str) -> Option<Setting> {
     let source = Source::of_id(id)?;
     let text = source.to_string();
@@ -67,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn generated_data_can_be_asked_for() {
+    fn generated_data_have_a_flag() {
         let given = |id: &str| data_setting(id).map(|it| (it.value, it.is_default));
         let digits = "digits:v1:60000+10000:0";
         assert_eq!(given(digits), Some(("digits:60000+10000".to_owned(), true)));

@@ -1,7 +1,6 @@
-//! Recipes: everything that a kind of data asks for, chosen by one setting.
+//! Recipes: presets of settings for images and tables.
 //!
-//! Rule: a recipe only stands in for settings that are not given, so a run that it began is the run
-//! of those settings, and nobody who joins it has to know the recipe.
+//! Rule: a recipe only fills in missing settings. The spec records the result, so peers need not know the recipe.
 
 use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
@@ -16,11 +15,11 @@ const LARGE_SIDE: usize = 48;
 /// Smaller sides are not halved any more.
 const SMALL_SIDE: usize = 6;
 
-/// More classes than this ask for more filters in the last two layers.
+/// With more classes, the last two layers get more filters.
 const MANY_CLASSES: usize = 50;
 
-/// Samples of a step without branches. Each of several branches takes fewer steps, and learns more if they
-/// are smaller (docs/SETTINGS.md, "Recipes"); the least bounds how often Muon's own work is due.
+/// Batch size with one branch. Several branches each take fewer steps, and learn more from smaller batches
+/// (docs/SETTINGS.md, "Recipes"). The minimum limits the overhead of Muon's orthogonalisation.
 const IMAGE_BATCH: usize = 64;
 const LEAST_IMAGE_BATCH: usize = 16;
 
@@ -33,7 +32,7 @@ struct Effort {
     samples: u64,
 }
 
-/// For many images; version 0.1.0 had no other.
+/// For many images; version 0.1.0 always used it.
 const FULL: Effort = Effort { filters: 64, samples: 100_000 };
 
 /// Fewer images are learnt as well with half the filters (docs/RESULTS.md, "Few photos").
@@ -48,21 +47,20 @@ fn effort(images: u32) -> Effort {
 /// Images with a shorter side are left to dense layers.
 const LEAST_SIDE: usize = 8;
 
-/// So are grey drawings up to this side, if there are this many: they learn them well, in a fraction of the time.
+/// Dense layers also get large sets of small grey drawings, which they learn well and much faster.
 const DRAWING_SIDE: usize = 32;
 const MANY_DRAWINGS: u32 = 30_000;
 
 /// The layers of a table.
 const TABLE_LAYERS: [usize; 2] = [128; 2];
 
-/// Steps for a table, as far as that gives so many epochs.
+/// Target number of steps for a table.
 const TABLE_STEPS: u64 = 3000;
 
-/// From so many rows on, steps have more samples.
+/// Tables with at least this many rows get larger batches.
 const MANY_ROWS: u32 = 10_000;
 
-/// Pairs of layers, the first of each halving the map, as in a network that is known to learn fast
-/// (docs/SETTINGS.md, "Recipes").
+/// Pairs of layers, the first of which halves the map, as in airbench (docs/SETTINGS.md, "Recipes").
 fn convolutions(shape: &Shape, filters: usize) -> Architecture {
     let mut map = Map { channels: shape.channels, height: shape.height, width: shape.columns() };
     let mut words = vec![format!("{}x{}x{}", map.channels, map.height, map.width)];
@@ -87,7 +85,7 @@ fn convolutions(shape: &Shape, filters: usize) -> Architecture {
 }
 
 impl Recipe {
-    /// What it chooses next to the given settings.
+    /// The recipe's settings, adapted to the given ones.
     fn settings(self, given: &SpecBuilder, data: &Data) -> SpecBuilder {
         let shape = &data.shape();
         match self {
@@ -109,7 +107,7 @@ fn epochs(steps: u64, given: &SpecBuilder, samples: u32, batch_size: usize) -> u
     steps / steps_per_epoch.max(1)
 }
 
-/// Convolutions, and what makes them learn fast, as far as it keeps the `cues` that tell classes apart.
+/// Convolutions, with all augmentation and normalisation that preserves the `cues` which separate the classes.
 fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> SpecBuilder {
     let layers = given.layers.clone().unwrap_or_else(|| convolutions(shape, effort.filters));
     let is_convolutional = layers.is_convolutional();
@@ -155,7 +153,7 @@ fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> Spe
     }
 }
 
-/// A small network and many epochs, as few rows ask for.
+/// A small network and many epochs, because tables have few rows.
 fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
     if given.objective == Some(Objective::Goodness) {
         // A label over the first columns would hide them.
@@ -181,17 +179,19 @@ fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
 }
 
 impl SpecBuilder {
-    /// The settings that the recipe chooses for this data set. Tables and photos have a recipe of their own, unless
-    /// another one is given; photos not where the given settings describe another network.
+    /// The settings that the recipe chooses for this data set. By default tables get [`Recipe::Tables`], and photos
+    /// get [`Recipe::Images`] unless the given settings describe another kind of network.
     #[must_use]
     pub fn chosen(&self, data: &Data) -> Self {
         let of = |recipe: Recipe| recipe.settings(self, data).except(self);
         if let Some(recipe) = self.recipe.or((!data.table().is_empty()).then_some(Recipe::Tables)) {
             return of(recipe);
         }
-        let is_open =
+        let allows_recipe =
             self.layers.as_ref().is_none_or(|it| it.is_convolutional() && self.objective.is_none());
-        if !is_open || self.objective == Some(Objective::Goodness) || !self.wants_convolutions(data)
+        if !allows_recipe
+            || self.objective == Some(Objective::Goodness)
+            || !self.wants_convolutions(data)
         {
             return Self::default();
         }
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_counts_and_the_run_is_that_of_its_settings() {
+    fn a_recipe_only_fills_in_missing_settings() {
         let data = Data::open("digits:400+50").unwrap();
         let images = || Spec::builder().recipe(Recipe::Images);
         let spec = images().build(&data).unwrap();
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn few_images_are_seen_more_often_but_private_ones_tell_nothing() {
+    fn small_sets_get_more_epochs_unless_federated() {
         let chosen = |samples: &str, placement| {
             let data = Data::open(&format!("digits:{samples}+10")).unwrap();
             let [images, tables] = [Recipe::Images, Recipe::Tables].map(|recipe| {
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn branches_of_convolutions_have_smaller_steps() {
+    fn branches_of_convolutions_have_smaller_batches() {
         let data = Data::open("digits:400+50").unwrap();
         let batch = |branches| {
             let settings = Spec::builder().recipe(Recipe::Images).branches(branches);
