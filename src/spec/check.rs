@@ -68,13 +68,17 @@ impl SpecBuilder {
         let side = form.height.min(form.width);
         require(network.shift < side, "shift", network.shift, Problem::Shift { side })?;
         require(network.cutout < side, "cutout", network.cutout, Problem::Cutout { side })?;
-        let found = network.shards().len();
+        let found = spec.shard_count();
         require(found <= MAX_SHARDS, "layers", layers, Problem::Shards { found })?;
         require(weights(network) <= MAX_WEIGHTS, "layers", layers, Problem::Weights)
     }
 }
 
 impl Spec {
+    pub(super) fn shard_count(&self) -> usize {
+        self.network.shards().len() + usize::from(self.network.feedback_shard().is_some())
+    }
+
     /// Checks that the placement supports the branches and the encoding of their changes.
     pub(super) fn check_branches(&self) -> Result<(), SpecError> {
         let ff::NetworkSpec { delta, branches, .. } = self.network;

@@ -69,8 +69,7 @@ impl Spec {
         let in_range = (1..=MAX_EPOCHS).contains(&spec.epochs)
             && (1..=network.steps_per_epoch).contains(&spec.chapter_steps)
             && network.steps == spec.epochs.saturating_mul(network.steps_per_epoch)
-            && network.shards().len() + usize::from(network.feedback_shard().is_some())
-                <= MAX_SHARDS
+            && spec.shard_count() <= MAX_SHARDS
             && weights(network) <= MAX_WEIGHTS
             && spec.start.as_ref().is_none_or(|start| start.blob().is_some())
             && spec.form.fits(network);

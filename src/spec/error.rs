@@ -85,7 +85,9 @@ pub enum Problem {
         side: usize,
     },
     /// Too many shards in all.
-    #[error("{found} shards (layers times shards of a layer) are more than {MAX_SHARDS}")]
+    #[error(
+        "{found} shards (layers times shards of a layer, plus one with adaptive negatives) are more than {MAX_SHARDS}"
+    )]
     Shards {
         /// Shards in all.
         found: usize,

@@ -54,6 +54,7 @@ fn a_wrong_setting_is_named() {
         (small().shards(3), "shards"),
         (small().layers([784]), "layers"),
         (small().layers([700, 10]), "layers"),
+        (small().layers([784, 64]).shards(64).negatives(Negatives::Adaptive), "layers"),
         (small().lr(f32::NAN), "lr"),
         (small().shift(28), "shift"),
         (small().shift(usize::MAX), "shift"),
