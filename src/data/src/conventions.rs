@@ -1,0 +1,66 @@
+//! Facts about the training files that a model needs in order to read new files the same way.
+
+use serde::{Deserialize, Serialize};
+
+/// What the images of a set are drawn on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Background {
+    /// Light strokes on dark, with the usual brightness of the background.
+    Dark(u8),
+    /// Dark strokes on light, likewise.
+    Light(u8),
+    /// Photos, or drawings of both kinds.
+    Varied,
+}
+
+impl Background {
+    /// What such images are called, and their opposite.
+    pub fn in_words(self) -> Option<[&'static str; 2]> {
+        match self {
+            Self::Dark(_) => Some(["light on dark", "dark on light"]),
+            Self::Light(_) => Some(["dark on light", "light on dark"]),
+            Self::Varied => None,
+        }
+    }
+}
+
+/// How the training files were understood. It has no effect on the weights.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Conventions {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub label: Option<String>,
+    /// Bits that 16-bit images use, if fewer than all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub bits: Option<u8>,
+    /// Recorded only where the kind of the set does not imply it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub background: Option<Background>,
+    /// Whether the names of the class folders were not recorded, as in format 2.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub nameless: bool,
+}
+
+impl Conventions {
+    /// The name of a table's label column.
+    #[must_use]
+    pub fn label(&self) -> Option<&str> {
+        self.label.as_deref()
+    }
+
+    /// Whether a version before 0.2.0 may have written these.
+    #[doc(hidden)]
+    pub fn may_be_legacy(&self) -> bool {
+        self.nameless || self.is_empty()
+    }
+
+    #[doc(hidden)]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}

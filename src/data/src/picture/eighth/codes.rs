@@ -1,0 +1,246 @@
+//! The Huffman codes of a JPEG, and the bits that they are read from (ITU-T T.81, annexes C and F).
+//!
+//! Rule: bits that are no code, and reading on behind the last one, give `None`; nothing is made up.
+//! What is not needed is passed over, several coefficients at a time.
+
+/// Bits of the longest code.
+const LONGEST: u32 = 16;
+
+/// Bits by which coefficients are passed over.
+const LOOK: u32 = 12;
+
+/// Bits that can be seen at once, at least.
+const WINDOW: u32 = 57;
+
+/// Coefficients of a block.
+const BLOCK: u32 = 64;
+
+/// The bits of an interval: its bytes without stuffing, and [`Bits::BEHIND`] zeros behind them.
+#[derive(Debug)]
+pub(super) struct Bits<'a> {
+    bytes: &'a [u8],
+    /// Bits that were read.
+    at: usize,
+}
+
+impl<'a> Bits<'a> {
+    /// Bytes that are looked at, but not read, behind the last one.
+    pub(super) const BEHIND: usize = 8;
+
+    pub(super) fn new(bytes: &'a [u8]) -> Self {
+        Self { bytes, at: 0 }
+    }
+
+    /// The next [`WINDOW`] bits, the first one on top.
+    fn window(&self) -> Option<u64> {
+        let next = self.bytes.get(self.at / 8..)?.first_chunk()?;
+        Some(u64::from_be_bytes(*next) << (self.at % 8))
+    }
+
+    /// A bit.
+    pub(super) fn bit(&mut self) -> Option<bool> {
+        let window = self.window()?;
+        self.at += 1;
+        Some(window >> 63 == 1)
+    }
+
+    /// Whether all was read but what fills the last byte.
+    pub(super) fn is_at_end(&self) -> bool {
+        self.at.div_ceil(8) + Self::BEHIND == self.bytes.len()
+    }
+}
+
+/// A code: for all bits of a longest word the value of the word that they begin with, and above it the
+/// word's length; 0 if there is none.
+#[derive(Debug)]
+pub(super) struct Codes {
+    words: Vec<u16>,
+    /// Bits of a longest word.
+    longest: u32,
+}
+
+impl Codes {
+    /// The code with this definition: how many words have 1 to 16 bits, and the values of all.
+    pub(super) fn new(definition: &[u8]) -> Option<Self> {
+        let (counts, mut values) = definition.split_at_checked(LONGEST as usize)?;
+        let longest = counts.iter().rposition(|&count| count > 0)? as u32 + 1;
+        let mut words = Vec::with_capacity(1 << longest);
+        for (&count, length) in counts.iter().zip(1..=longest) {
+            let own;
+            (own, values) = values.split_at_checked(usize::from(count))?;
+            for &value in own {
+                // Words follow each other as numbers do.
+                let end = words.len() + (1 << (longest - length));
+                if end > 1 << longest {
+                    return None;
+                }
+                words.resize(end, (length as u16) << 8 | u16::from(value));
+            }
+        }
+        words.resize(1 << longest, 0);
+        Some(Self { words, longest })
+    }
+
+    /// The value of the word that a window begins with, and its length.
+    fn first(&self, window: u64) -> Option<(u32, u32)> {
+        let found = u32::from(self.words[(window >> (64 - self.longest)) as usize]);
+        (found != 0).then_some((found & 0xff, found >> 8))
+    }
+
+    /// The difference between the means of two blocks.
+    pub(super) fn difference(&self, bits: &mut Bits<'_>) -> Option<i32> {
+        let window = bits.window()?;
+        let (size, length) = self.first(window)?;
+        if size >= LONGEST {
+            return None;
+        }
+        bits.at += (length + size) as usize;
+        let number = (window << length >> 32 >> (32 - size)) as i32;
+        // Without the sign on top it is negative.
+        let is_negative = size > 0 && number >> (size - 1) == 0;
+        Some(if is_negative { number + 1 - (1 << size) } else { number })
+    }
+}
+
+/// What some bits begin with: whole coefficients, or nothing.
+#[derive(Clone, Copy, Debug, Default)]
+struct Step {
+    /// Bits that they take, those behind the known ones as well.
+    bits: u8,
+    /// Coefficients that they tell of.
+    places: u8,
+    /// Whether the block ends with them.
+    is_end: bool,
+}
+
+/// A code of coefficients that nobody needs.
+#[derive(Debug)]
+pub(super) struct Skips {
+    codes: Codes,
+    steps: Vec<Step>,
+}
+
+impl Skips {
+    pub(super) fn new(codes: Codes) -> Self {
+        let steps = (0..1_u64 << LOOK).map(|bits| steps(&codes, bits << (64 - LOOK))).collect();
+        Self { codes, steps }
+    }
+
+    /// Passes over the coefficients of a block behind the first one.
+    pub(super) fn skip(&self, bits: &mut Bits<'_>) -> Option<()> {
+        let (mut place, mut window, mut used) = (1, bits.window()?, 0);
+        loop {
+            let mut step = self.steps[(window >> (64 - LOOK)) as usize];
+            // A full block has no end of its own: what follows belongs to the next one.
+            if step.bits == 0 || place + u32::from(step.places) + u32::from(step.is_end) > BLOCK {
+                step = one(&self.codes, window)?;
+            }
+            used += u32::from(step.bits);
+            place += u32::from(step.places);
+            if step.is_end || place >= BLOCK {
+                bits.at += used as usize;
+                return (place <= BLOCK).then_some(());
+            }
+            window <<= step.bits;
+            if used > WINDOW - LONGEST {
+                bits.at += used as usize;
+                (window, used) = (bits.window()?, 0);
+            }
+        }
+    }
+}
+
+/// The coefficient that a window begins with, and the zeros before it.
+fn one(codes: &Codes, window: u64) -> Option<Step> {
+    let (value, length) = codes.first(window)?;
+    let (zeros, size) = (value >> 4, value & 15);
+    let is_end = value == 0;
+    // Without a size there are 16 zeros, or only zeros.
+    if size == 0 && !is_end && zeros != 15 {
+        return None;
+    }
+    let places = if is_end { 0 } else { zeros + 1 };
+    Some(Step { bits: (length + size) as u8, places: places as u8, is_end })
+}
+
+/// The coefficients whose code words lie in the upper [`LOOK`] bits of a window.
+fn steps(codes: &Codes, window: u64) -> Step {
+    let mut all = Step::default();
+    while u32::from(all.bits) < LOOK && !all.is_end {
+        let rest = window << all.bits;
+        let word = codes.first(rest).map_or(LONGEST, |(_, length)| length);
+        let Some(next) = one(codes, rest).filter(|_| u32::from(all.bits) + word <= LOOK) else {
+            break;
+        };
+        let places = all.places + next.places;
+        if u32::from(places) >= BLOCK {
+            break;
+        }
+        all = Step { bits: all.bits + next.bits, places, is_end: next.is_end };
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Words of 1 to 16 bits for coefficients after 0 to 15 zeros, for the end of a block and for 16 zeros.
+    const DEFINITION: [u8; 16 + 10] = [
+        1, 1, 1, 1, 1, 1, 1, 0, 1, 0, 0, 1, 0, 0, 0, 1, // how many
+        0x01, 0x11, 0x02, 0x31, 0x41, 0x00, 0xf0, 0x2a, 0xe3, 0xff,
+    ];
+
+    #[test]
+    fn several_coefficients_at_a_time_are_the_same_as_one_by_one() {
+        let skips = Skips::new(Codes::new(&DEFINITION).unwrap());
+        let mut random = crate::random::Stream::new(8, 0, 0);
+        let (mut ends, mut full) = (0, 0);
+        for _ in 0..20_000 {
+            let bytes: Vec<u8> = (0..200).map(|_| random.below(256) as u8).collect();
+            let mut slow = Bits::new(&bytes);
+            let mut place = 1;
+            let expected = loop {
+                let Some(step) = slow.window().and_then(|window| one(&skips.codes, window)) else {
+                    break None;
+                };
+                slow.at += usize::from(step.bits);
+                place += u32::from(step.places);
+                if step.is_end || place >= BLOCK {
+                    ends += u32::from(step.is_end);
+                    full += u32::from(place == BLOCK);
+                    break (place <= BLOCK).then_some(slow.at);
+                }
+            };
+            let mut bits = Bits::new(&bytes);
+            assert_eq!(skips.skip(&mut bits).map(|()| bits.at), expected);
+        }
+        assert!(ends > 100 && full > 100, "{ends} {full}");
+    }
+
+    #[test]
+    fn a_code_with_too_many_words_is_none() {
+        let definition = |counts: [u8; 3]| [&counts[..], &[0; 13], &[1, 2, 3, 4]].concat();
+        assert!(Codes::new(&definition([1, 1, 2])).is_some());
+        assert!(Codes::new(&definition([2, 1, 0])).is_none(), "two words of a bit leave no room");
+        assert!(Codes::new(&definition([0, 0, 5])).is_none(), "a value is missing");
+        assert!(Codes::new(&definition([0, 0, 0])).is_none());
+    }
+
+    #[test]
+    fn a_difference_has_its_sign_in_the_first_bit() {
+        let codes = Codes::new(&DEFINITION).unwrap();
+        // The word 0 says one bit, 110 two, and 10 makes no sense here.
+        for (byte, expected) in [
+            (0b0000_0000, Some(-1)),
+            (0b0100_0000, Some(1)),
+            (0b1100_0000, Some(-3)),
+            (0b1100_1000, Some(-2)),
+            (0b1101_1000, Some(3)),
+            (0b1000_0000, None),
+        ] {
+            let bytes = [byte, 0, 0, 0, 0, 0, 0, 0];
+            assert_eq!(codes.difference(&mut Bits::new(&bytes)), expected);
+        }
+    }
+}

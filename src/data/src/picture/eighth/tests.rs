@@ -1,0 +1,81 @@
+//! The means of blocks, against the image that is decoded whole.
+
+use super::{super::super::random::Stream, *};
+
+/// The size of the images, pixels.
+const WIDE: usize = 90;
+const TALL: usize = 77;
+
+/// Colour planes of half the size both ways, with restarts; of half the width; the same in
+/// several scans; and grey.
+const FILES: [&[u8]; 4] = [
+    include_bytes!("../../../../../tests/data/subsampled.jpg"),
+    include_bytes!("../../../../../tests/data/wide.jpg"),
+    include_bytes!("../../../../../tests/data/scans.jpg"),
+    include_bytes!("../../../../../tests/data/shades.jpg"),
+];
+
+/// The means of `side` x `side` pixels of an image, plane by plane.
+fn means(pixels: &[u8], (height, columns): (usize, usize), side: usize) -> Vec<f64> {
+    let (down, across) = (TALL / 16, WIDE / 16);
+    let mean = |plane: &[u8], area: usize| {
+        let (top, left) = (area / across * side, area % across * side);
+        let pixel = |i: usize| f64::from(plane[(top + i / side) * columns + left + i % side]);
+        (0..side * side).map(pixel).sum::<f64>() / (side * side) as f64
+    };
+    let planes = pixels.chunks(height * columns);
+    planes.flat_map(|plane| (0..down * across).map(move |area| mean(plane, area))).collect()
+}
+
+#[test]
+fn the_mean_of_an_area_is_that_of_the_whole_image() {
+    for file in FILES {
+        let Decoded { frame, grain, pixels } = decode(file).unwrap();
+        assert_eq!((frame.height, frame.columns, grain), (TALL, WIDE, 8));
+        let small = Frame { height: TALL.div_ceil(8), columns: WIDE.div_ceil(8), ..frame };
+        let mut planes = Vec::new();
+        small.planes(&pixels, &mut planes);
+        let found = means(&planes, (small.height, small.columns), 2);
+        let whole = super::super::decode(file, None, None).unwrap().pixels;
+        let expected = means(&whole, (TALL, WIDE), 16);
+        assert_eq!(found.len(), expected.len());
+        for (found, expected) in found.iter().zip(&expected) {
+            // The whole image has its colours smoothed across the edge of the area, and is rounded.
+            assert!((found - expected).abs() < 1.5, "{found} {expected}");
+        }
+    }
+}
+
+#[test]
+fn photographs_have_the_same_pixels_everywhere() {
+    for (file, pin) in FILES.into_iter().zip([
+        "f5134bd06059839b",
+        "d0ad07e643aa7c07",
+        "f5134bd06059839b",
+        "ec1f6c1cc2fe53fc",
+    ]) {
+        let found = super::super::decode(file, Some(3), None).unwrap();
+        assert_eq!(&blake3::hash(&found.pixels).to_hex().as_str()[..16], pin);
+    }
+}
+
+#[test]
+fn nothing_is_made_up_for_what_is_missing_or_wrong() {
+    let mut random = Stream::new(7, 0, 0);
+    for file in FILES {
+        for end in 0..file.len() {
+            assert!(decode(&file[..end]).is_none(), "{end} of {}", file.len());
+        }
+        for _ in 0..20_000 {
+            let mut bytes = file.to_vec();
+            for _ in 0..=random.below(3) {
+                let place = random.below(bytes.len());
+                bytes[place] = random.below(256) as u8;
+            }
+            if let Some(Decoded { frame, pixels, .. }) = decode(&bytes) {
+                let count = frame.height.div_ceil(8) * frame.columns.div_ceil(8) * frame.channels;
+                assert_eq!(pixels.len(), count);
+            }
+        }
+    }
+}

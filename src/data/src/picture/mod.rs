@@ -1,0 +1,157 @@
+//! Images, decoded to planes of bytes.
+//!
+//! Rule: the first bytes tell what a file is, its measures are bounded before it is decoded, and a
+//! cut or damaged image is refused, never filled in. An image is turned as its Exif block says, and what
+//! is transparent lies on white.
+//! JPEG leaves the rounding to the decoder; this one is held to whole numbers and to no special
+//! instructions, so that the pixels are the same on every machine. Of a photograph that becomes a small
+//! square only the means of its blocks are read.
+
+mod decoded;
+mod depth;
+mod eighth;
+mod flaw;
+mod others;
+mod outline;
+mod scanned;
+mod square;
+
+use std::io::Cursor;
+
+use zune_core::{colorspace::ColorSpace, options::DecoderOptions};
+use zune_jpeg::JpegDecoder;
+
+use super::{
+    exif::Orientation,
+    files::{Frame, MOST_PIXELS},
+    forms,
+};
+use decoded::{Decoded, Room, damaged, on_white};
+use depth::Depth;
+pub use flaw::ImageFlaw;
+use outline::{JPEG, MOST_SCANS, Outline, PNG};
+
+/// Memory that the PNG decoder may allocate besides the pixels, bytes.
+const PNG_MEMORY: usize = 4 << 20;
+
+/// Pixels of a JPEG, each way, for one of the square that it becomes, from which on the means of its blocks
+/// are enough: two and a half of them.
+const PLENTY: usize = 20;
+
+/// An image.
+#[derive(Debug)]
+pub(crate) struct Picture {
+    /// The order of its pixels.
+    pub(crate) frame: Frame,
+    /// The pixels, plane by plane.
+    pub(crate) pixels: Vec<u8>,
+    /// Whether it was stored otherwise, and turned.
+    pub(crate) turned: bool,
+    /// The bits that its samples need, if they are stored in 16.
+    pub(crate) bits: Option<u8>,
+}
+
+/// Decodes an image, and makes it a square of `side` pixels if there is one. 16-bit samples use so many `bits`.
+///
+/// # Errors
+/// If it is of no format that is known, damaged, or larger than its [`Room`].
+pub(crate) fn decode(
+    bytes: &[u8],
+    side: Option<usize>,
+    bits: Option<u8>,
+) -> Result<Picture, ImageFlaw> {
+    let mut depth = Depth::new(bits);
+    let room = side.map_or(Room::AsIs, Room::Resized);
+    let (image, exif) = if bytes.starts_with(PNG) {
+        let Outline { image, exif } = outline::png(bytes)?;
+        (decode_png(&image, room, &mut depth)?, exif)
+    } else if bytes.starts_with(JPEG) {
+        let Outline { image, exif } = outline::jpeg(bytes)?;
+        (decode_jpeg(&image, room)?, exif)
+    } else if scanned::is_tiff(bytes) {
+        // An Exif block has the form of a TIFF file.
+        (scanned::decode(bytes, room, &mut depth)?, bytes.to_vec())
+    } else if let Some(format) = others::format(bytes) {
+        others::decode(bytes, format, room)?
+    } else {
+        return Err(ImageFlaw::Format(forms::of(bytes).map_or("of another kind", |form| form.is)));
+    };
+    let (frame, interleaved) = match side {
+        Some(side) => square::square(&image, side),
+        None => (image.frame, image.pixels),
+    };
+    let mut pixels = Vec::with_capacity(frame.width());
+    frame.planes(&interleaved, &mut pixels);
+    let orientation = Orientation::of(outline::exif(&exif));
+    if orientation == Orientation::UPRIGHT {
+        return Ok(Picture { frame, pixels, turned: false, bits: depth.needed() });
+    }
+    let pixels = orientation.turn(frame, &pixels);
+    Ok(Picture { frame: orientation.frame(frame), pixels, turned: true, bits: depth.needed() })
+}
+
+fn decode_png(bytes: &[u8], room: Room, depth: &mut Depth) -> Result<Decoded, ImageFlaw> {
+    let limits = png::Limits { bytes: PNG_MEMORY };
+    let mut decoder = png::Decoder::new_with_limits(Cursor::new(bytes), limits);
+    // The decoder alone would not look at the sum of the unpacked pixels.
+    decoder.ignore_checksums(false);
+    // Palettes and small depths become bytes.
+    decoder.set_transformations(png::Transformations::EXPAND);
+    let (columns, height) = decoder.read_header_info().map_err(damaged)?.size();
+    room.check(height as usize, columns as usize, 1)?;
+    let mut reader = decoder.read_info().map_err(damaged)?;
+    let (channels, alpha) = match reader.output_color_type().0 {
+        png::ColorType::Grayscale => (1, 0),
+        png::ColorType::GrayscaleAlpha => (1, 1),
+        png::ColorType::Rgb => (3, 0),
+        png::ColorType::Rgba => (3, 1),
+        // The transformations leave none.
+        png::ColorType::Indexed => return Err(ImageFlaw::Colours("of a palette")),
+    };
+    let frame = room.check(height as usize, columns as usize, channels)?;
+    let is_wide = reader.output_color_type().1 == png::BitDepth::Sixteen;
+    let mut pixels =
+        vec![0; frame.width() / channels * (channels + alpha) * (1 + usize::from(is_wide))];
+    reader.next_frame(&mut pixels).map_err(damaged)?;
+    reader.finish().map_err(damaged)?;
+    if is_wide {
+        let values = pixels.as_chunks().0.iter().copied().map(u16::from_be_bytes);
+        pixels = depth.narrow(values, channels, channels + alpha);
+    }
+    let pixels = if alpha == 0 { pixels } else { on_white(&pixels, channels) };
+    Ok(Decoded { frame, grain: 1, pixels })
+}
+
+fn decode_jpeg(bytes: &[u8], room: Room) -> Result<Decoded, ImageFlaw> {
+    let options = DecoderOptions::new_safe()
+        .set_strict_mode(true)
+        .set_max_width(MOST_PIXELS)
+        .set_max_height(MOST_PIXELS)
+        .jpeg_set_max_scans(MOST_SCANS);
+    let mut decoder = JpegDecoder::new_with_options(Cursor::new(bytes), options);
+    decoder.decode_headers().map_err(damaged)?;
+    let (columns, height) = decoder.dimensions().unwrap_or((0, 0));
+    let stored = decoder.input_colorspace();
+    let (channels, space) = match stored {
+        Some(ColorSpace::Luma) => (1, ColorSpace::Luma),
+        Some(ColorSpace::YCbCr | ColorSpace::RGB | ColorSpace::CMYK | ColorSpace::YCCK) => {
+            (3, ColorSpace::RGB)
+        }
+        _ => return Err(ImageFlaw::Colours("in an unknown colour space")),
+    };
+    let frame = room.check(height, columns, channels)?;
+    if let Room::Resized(side) = room
+        && height.min(columns) >= side * PLENTY
+        && matches!(stored, Some(ColorSpace::Luma | ColorSpace::YCbCr))
+        && let Some(small) = eighth::decode(bytes)
+    {
+        return Ok(small);
+    }
+    decoder.set_options(options.jpeg_set_out_colorspace(space));
+    let mut pixels = vec![0; frame.width()];
+    decoder.decode_into(&mut pixels).map_err(damaged)?;
+    Ok(Decoded { frame, grain: 1, pixels })
+}
+
+#[cfg(test)]
+mod tests;

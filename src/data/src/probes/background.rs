@@ -1,0 +1,110 @@
+//! Dark on light or light on dark: what a set is drawn on, and turning an image into that.
+//!
+//! Rule: an image is inverted only if the training images are colourless drawings that agree on their background
+//! in every class, and the image has the other one.
+
+use super::super::{conventions::Background, files::Frame};
+
+/// In smaller images most pixels are at the edge.
+const LEAST_SIDE: usize = 10;
+
+/// Difference in brightness between ink and paper, at least.
+const LEAST_CONTRAST: u8 = 48;
+
+/// Difference between the planes of a pixel from which on it has a colour.
+const COLOURED: u8 = 64;
+
+/// The brightness of an image.
+struct Levels {
+    darkest: u8,
+    lightest: u8,
+    /// The quartiles of its edge. Shadows, and strokes that leave the image, may take a quarter of it.
+    edge: [u8; 3],
+}
+
+impl Levels {
+    fn of(frame: Frame, pixels: &[u8]) -> Self {
+        let Frame { height, columns, .. } = frame;
+        let grey: Vec<u8> =
+            frame.grey(pixels, height, columns).into_iter().map(|it| it as u8).collect();
+        let is_edge = |at: &usize| {
+            [0, height - 1].contains(&(at / columns)) || [0, columns - 1].contains(&(at % columns))
+        };
+        let mut edge: Vec<u8> = (0..grey.len()).filter(is_edge).map(|at| grey[at]).collect();
+        edge.sort_unstable();
+        let (darkest, lightest) =
+            grey.iter().fold((u8::MAX, 0), |(a, b), it| (a.min(*it), b.max(*it)));
+        Self { darkest, lightest, edge: [1, 2, 3].map(|quarter| edge[edge.len() * quarter / 4]) }
+    }
+
+    /// Whether the edge is on the light side or on the dark one; `None` if on both.
+    fn is_on_light(&self) -> Option<bool> {
+        let middle = self.darkest.midpoint(self.lightest);
+        let [low, _, high] = self.edge.map(|it| it > middle);
+        (low == high && self.darkest < self.lightest).then_some(low)
+    }
+
+    fn is_blank(&self) -> bool {
+        self.lightest - self.darkest < LEAST_CONTRAST
+    }
+}
+
+impl Background {
+    pub(crate) fn of_set(frame: Frame, classes: &[Vec<&[u8]>]) -> Self {
+        if frame.height.min(frame.columns) < LEAST_SIDE || have_colours(frame, classes) {
+            return Self::Varied;
+        }
+        let levels = |class: &Vec<&[u8]>| class.iter().map(|it| Levels::of(frame, it)).collect();
+        let classes: Vec<Vec<Levels>> = classes.iter().map(levels).collect();
+        let mut papers: Vec<u8> = classes.iter().flatten().map(|it| it.edge[1]).collect();
+        papers.sort_unstable();
+        let Some(&paper) = papers.get(papers.len() / 2) else { return Self::Varied };
+        let count = |class: &[Levels], light| {
+            class.iter().filter(|it| !it.is_blank() && it.is_on_light() == Some(light)).count()
+        };
+        let agree = |light: bool| {
+            classes.iter().all(|class| count(class, !light) * 20 <= class.len())
+                && classes.iter().map(|class| count(class, light)).sum::<usize>() * 3
+                    >= papers.len() * 2
+        };
+        match paper > u8::MAX / 2 {
+            true if agree(true) => Self::Light(paper),
+            false if agree(false) => Self::Dark(paper),
+            _ => Self::Varied,
+        }
+    }
+
+    /// Inverts an image that has the opposite background, and tells whether it had. Its paper gets the brightness of
+    /// this background and its strongest ink full contrast: plain inversion would leave grey paper grey.
+    pub fn adapt(self, pixels: &mut [u8], [channels, height, columns]: [usize; 3]) -> bool {
+        let levels = Levels::of(Frame { height, columns, channels }, pixels);
+        let (from, to) = match (self, levels.is_on_light()) {
+            (Self::Dark(paper), Some(true)) => ([levels.edge[0], levels.darkest], [paper, u8::MAX]),
+            (Self::Light(paper), Some(false)) => ([levels.edge[2], levels.lightest], [paper, 0]),
+            _ => return false,
+        };
+        // A speck on the usual paper is no drawing on the other one.
+        if from[0].abs_diff(to[0]) < LEAST_CONTRAST {
+            return false;
+        }
+        let ([paper, ink], [new_paper, new_ink]) = (from.map(i32::from), to.map(i32::from));
+        for pixel in pixels {
+            let strength = ((i32::from(*pixel) - paper) * 255 / (ink - paper)).clamp(0, 255);
+            *pixel = (new_paper + (new_ink - new_paper) * strength / 255) as u8;
+        }
+        true
+    }
+}
+
+/// Whether a tenth of the images have colours, which inverting would falsify.
+fn have_colours(frame: Frame, classes: &[Vec<&[u8]>]) -> bool {
+    let area = frame.height * frame.columns;
+    let is_coloured = |image: &[u8]| {
+        let differs = |at: &usize| {
+            image[*at..].iter().step_by(area).any(|it| it.abs_diff(image[*at]) > COLOURED)
+        };
+        (0..area).filter(differs).count() * 50 > area
+    };
+    let images = classes.iter().flatten();
+    images.clone().filter(|image| is_coloured(image)).count() * 10 > images.count()
+}

@@ -1,0 +1,51 @@
+//! What tells the classes of a set of images apart, as far as preprocessing could destroy it.
+//!
+//! Rule: only training images are looked at, in whole numbers, so that every machine chooses the same settings.
+
+mod background;
+mod handedness;
+mod levels;
+mod position;
+#[cfg(test)]
+mod tests;
+
+use super::{files::Frame, images::Images};
+
+/// Images that are examined: of a class, and in all.
+const MOST_OF_CLASS: usize = 100;
+const MOST_IMAGES: usize = 4000;
+
+/// The properties in which classes differ.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Cues {
+    /// Left and right: mirroring would mix classes up.
+    pub handedness: bool,
+    /// Brightness or contrast of the whole image: normalising would.
+    pub brightness: bool,
+    /// A few pixels of position: shifting would.
+    pub position: bool,
+}
+
+impl Cues {
+    pub(crate) fn of(frame: Frame, classes: &[Vec<&[u8]>]) -> Self {
+        Self {
+            handedness: handedness::matters(frame, classes),
+            brightness: levels::matter(classes),
+            position: position::matters(frame, classes),
+        }
+    }
+}
+
+/// Images of each class that has any, spread over the class.
+pub(crate) fn examples<'a>(images: &'a Images, labels: &[u8]) -> Vec<Vec<&'a [u8]>> {
+    let mut classes = vec![Vec::new(); 256];
+    for (row, label) in labels.iter().enumerate() {
+        classes[usize::from(*label)].push(images.row(row));
+    }
+    classes.retain(|class| !class.is_empty());
+    let most = MOST_OF_CLASS.min(MOST_IMAGES / classes.len().max(1));
+    for class in classes.iter_mut().filter(|class| class.len() > most) {
+        *class = (0..most).map(|at| class[at * class.len() / most]).collect();
+    }
+    classes
+}

@@ -1,0 +1,67 @@
+//! Keeping related samples on one side of the split, and noticing where they are on both.
+//!
+//! A model that has seen one frame of a burst recognises the next, and its score then says nothing about new ones.
+
+mod leaks;
+mod photos;
+mod thumbnail;
+
+use std::collections::BTreeMap;
+
+use super::order::{Placed, held_out};
+pub(crate) use leaks::{images_on_both_sides, rows_on_both_sides};
+pub(crate) use photos::groups_of_photos;
+
+/// Names of a training half, and of a test half, the preferred ones first.
+pub(crate) const TRAIN_NAMES: [&str; 3] = ["train", "training", "trainset"];
+pub(crate) const TEST_NAMES: [&str; 8] =
+    ["test", "testing", "testset", "val", "valid", "validation", "eval", "dev"];
+
+/// As [`held_out`], with whole groups: `groups` has a number for each row. A class that is one group stays in
+/// the training half.
+pub(crate) fn by_group<'a>(
+    mut samples: Vec<Placed<'a>>,
+    groups: &[usize],
+    share: f64,
+) -> [Vec<Placed<'a>>; 2] {
+    samples.sort_unstable_by_key(|it| (it.key, it.label));
+    let (mut members, mut sizes) = (BTreeMap::<usize, Vec<Placed<'_>>>::new(), [0_usize; 256]);
+    for sample in samples {
+        sizes[usize::from(sample.label)] += 1;
+        members.entry(groups[sample.row]).or_default().push(sample);
+    }
+    // A group with several labels counts for its rarest class.
+    let mut classes = BTreeMap::<Option<u8>, Vec<Vec<Placed<'_>>>>::new();
+    for group in members.into_values() {
+        let rarest =
+            group.iter().map(|it| it.label).min_by_key(|it| (sizes[usize::from(*it)], *it));
+        classes.entry(rarest).or_default().push(group);
+    }
+    let mut halves = [Vec::new(), Vec::new()];
+    for groups in classes.into_values() {
+        let are_single = groups.iter().all(|group| group.iter().all(|it| it.key == group[0].key));
+        let parts = if are_single || share >= 1.0 {
+            held_out(groups.concat(), share)
+        } else {
+            whole(groups, share)
+        };
+        halves.iter_mut().zip(parts).for_each(|(half, part)| half.extend(part));
+    }
+    halves
+}
+
+/// Holds out each group that brings the test half nearer to its share; the smallest if none does.
+fn whole(mut groups: Vec<Vec<Placed<'_>>>, share: f64) -> [Vec<Placed<'_>>; 2] {
+    // The least hash of a large group is small; the hash of that is not.
+    groups.sort_by_cached_key(|group| *blake3::hash(group[0].key).as_bytes());
+    let total: usize = groups.iter().map(Vec::len).sum();
+    let smallest = groups.iter().map(Vec::len).min().unwrap_or(0);
+    let twice_wanted = ((2.0 * share * total as f64) as usize).max(smallest);
+    let [mut train, mut test] = [Vec::new(), Vec::new()];
+    for group in groups {
+        let is_nearer = 2 * test.len() + group.len() <= twice_wanted;
+        if is_nearer && test.len() + group.len() < total { &mut test } else { &mut train }
+            .extend(group);
+    }
+    [train, test]
+}

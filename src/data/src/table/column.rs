@@ -1,0 +1,169 @@
+//! How the cells of a table become the inputs of a network: numbers in units of their column's deviation.
+//!
+//! Rule: what an input stands for and its scale are learnt from the training half, and travel with the set
+//! and with the model, so that a number means the same wherever it is read. Sums have a written order and
+//! the scale is a short decimal, so that it has the same bytes on every machine.
+
+use serde::{Deserialize, Serialize};
+
+/// The byte of a column's mean.
+const MEAN: f64 = 128.0;
+
+/// Steps of a byte in a deviation.
+const STEPS: f64 = 32.0;
+
+/// Deviations from the mean that a byte reaches; what is further out counts as that far.
+const REACH: f64 = 4.0;
+
+/// Times that a column is measured, each time with what is far out drawn in to [`REACH`]. Otherwise a single
+/// huge number would make all others equal.
+const ROUNDS: usize = 8;
+
+/// Digits of a deviation; the mean has as many places.
+const DIGITS: i32 = 4;
+
+/// Numbers beyond count as this one, so that no sum of squares is infinite.
+const MOST: f64 = 1e100;
+
+/// An input of a table: a column of numbers, or whether a column has a certain text.
+///
+/// In JSON a list of its fields.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(from = "Fields", into = "Fields")]
+pub struct Column {
+    /// The name in the first row, or the column's number, from 1.
+    pub name: String,
+    /// The mean of the training half.
+    pub mean: f64,
+    /// The standard deviation of the training half, above 0.
+    pub deviation: f64,
+    /// The text that counts as 1, and every other one as 0; empty for missing cells. `None` for a column of
+    /// numbers.
+    pub text: Option<String>,
+}
+
+type Fields = (String, f64, f64, Option<String>);
+
+impl From<Fields> for Column {
+    fn from((name, mean, deviation, text): Fields) -> Self {
+        Self { name, mean, deviation, text }
+    }
+}
+
+impl From<Column> for Fields {
+    fn from(column: Column) -> Self {
+        (column.name, column.mean, column.deviation, column.text)
+    }
+}
+
+impl Column {
+    /// The input for these numbers of the training half; `None` if they are all the same.
+    pub(crate) fn of(name: &str, text: Option<&str>, numbers: &[f64]) -> Option<Self> {
+        let (mean, deviation) = measured(numbers)?;
+        let text = text.map(str::to_owned);
+        Some(Self { name: name.to_owned(), mean, deviation, text })
+    }
+
+    /// A number as a byte, in steps of 1/32 deviation around 128; a missing one is the mean.
+    #[doc(hidden)]
+    pub fn byte(&self, number: Option<f64>) -> u8 {
+        let far = number.map_or(0.0, |number| (number - self.mean) / self.deviation);
+        // A cast ends at 0 and 255.
+        (MEAN + far * STEPS).round() as u8
+    }
+
+    /// Rows of numbers as bytes; NaN is a missing number.
+    #[doc(hidden)]
+    pub fn scaled(inputs: &[Self], numbers: &[f64]) -> Vec<u8> {
+        let cells = inputs.iter().cycle().zip(numbers);
+        cells.map(|(input, &number)| input.byte((!number.is_nan()).then_some(number))).collect()
+    }
+
+    /// The cell that a byte stands for, roughly; `None` for a category that the row does not have.
+    #[doc(hidden)]
+    pub fn in_words(&self, byte: u8) -> Option<String> {
+        let far = (f64::from(byte) - MEAN) / STEPS;
+        let places = (-libm::log10(self.deviation / STEPS)).round().clamp(0.0, 12.0) as usize;
+        match &self.text {
+            Some(text) => (far > 0.0).then(|| text.clone()),
+            None => Some(format!("{:.places$}", self.mean + far * self.deviation)),
+        }
+    }
+
+    /// The inputs by the column that they come from: one for numbers, one for each category otherwise.
+    #[doc(hidden)]
+    pub fn grouped(inputs: &[Self]) -> impl Iterator<Item = &[Self]> + Clone {
+        inputs.chunk_by(|a, b| a.name == b.name && a.text.is_some())
+    }
+
+    /// Whether its numbers can be used, wherever it comes from.
+    #[doc(hidden)]
+    pub fn is_sound(&self) -> bool {
+        self.mean.is_finite() && self.deviation.is_finite() && self.deviation > 0.0
+    }
+}
+
+/// Mean and standard deviation of numbers that are not all the same.
+fn measured(numbers: &[f64]) -> Option<(f64, f64)> {
+    let first = numbers.first()?;
+    if numbers.iter().all(|number| number == first) {
+        return None;
+    }
+    let (count, mut mean, mut deviation) = (numbers.len() as f64, 0.0, f64::INFINITY);
+    for _ in 0..ROUNDS {
+        let reach = (REACH * deviation).min(MOST);
+        let (low, high) = (mean - reach, mean + reach);
+        let near = || numbers.iter().map(|number| number.clamp(low, high));
+        mean = near().sum::<f64>() / count;
+        deviation = (near().map(|x| (x - mean) * (x - mean)).sum::<f64>() / count).sqrt();
+    }
+    // As a decimal, so that it is short where it is written and exact where it is read.
+    let power = format!("{deviation:e}").split_once('e')?.1.parse::<i32>().ok()? + 1 - DIGITS;
+    let unit: f64 = format!("1e{power}").parse().ok()?;
+    let short = |number: f64| format!("{}e{power}", (number / unit).round()).parse::<f64>().ok();
+    Some((short(mean)?, short(deviation)?)).filter(|(_, deviation)| *deviation > 0.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn column(numbers: &[f64]) -> Column {
+        Column::of("x", None, numbers).unwrap()
+    }
+
+    #[test]
+    fn numbers_are_bytes_around_their_mean() {
+        let column = column(&[1.0, 2.0, 3.0, 4.0]);
+        assert_eq!((column.mean, column.deviation), (2.5, 1.118));
+        let bytes = [2.5, 1.0, 4.0, 100.0, -100.0, f64::NAN].map(|x| column.byte(Some(x)));
+        assert_eq!(bytes, [128, 85, 171, 255, 0, 0]);
+        assert_eq!(column.byte(None), 128);
+    }
+
+    #[test]
+    fn a_scale_is_a_short_decimal_of_any_size() {
+        let text = |numbers: &[f64]| serde_json::to_string(&column(numbers)).unwrap();
+        assert_eq!(text(&[0.1, 0.2, 0.4]), r#"["x",0.2333,0.1247,null]"#);
+        assert_eq!(text(&[1.6e9, 1.6e9 + 7.0]), r#"["x",1600000003.5,3.5,null]"#);
+        assert_eq!(text(&[1e30, 3e30]), r#"["x",2e+30,1e+30,null]"#);
+        for numbers in [[1e-30, 3e-30], [-1e300, 1e300], [0.0, f64::MIN_POSITIVE]] {
+            let Some(column) = Column::of("x", Some("a"), &numbers) else { continue };
+            let text = serde_json::to_string(&column).unwrap();
+            assert_eq!(serde_json::from_str::<Column>(&text).unwrap(), column);
+            assert!(column.is_sound() && column.byte(Some(numbers[1])) > 150, "{column:?}");
+        }
+        assert_eq!(Column::of("x", None, &[0.1; 3]), None);
+        assert_eq!(Column::of("x", None, &[]), None);
+    }
+
+    #[test]
+    fn a_huge_number_does_not_hide_the_others() {
+        let mut numbers: Vec<f64> = (0..1000).map(f64::from).collect();
+        let plain = column(&numbers);
+        numbers.push(1e9);
+        let other = column(&numbers);
+        assert_eq!(other.byte(Some(1e9)), 255);
+        assert!(other.byte(Some(999.0)).abs_diff(plain.byte(Some(999.0))) < 20, "{other:?}");
+    }
+}
