@@ -5,13 +5,13 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{
-    forms::{self, Form},
-    found::counted,
-    names::{FORMS, MOST_DIGITS},
+use crate::{
+    file_type::{self, Form},
     picture::ImageFlaw,
+    source::{FORMS, MOST_DIGITS},
+    summary::counted,
+    text::{shown, shown_path},
 };
-use crate::text::{shown, shown_path};
 
 /// Characters of what a library says of a file, at most: some say the file itself.
 const MOST_SAID: usize = 120;
@@ -207,9 +207,9 @@ impl DataError {
     pub(crate) fn or_pointer(self) -> Self {
         if let Self::Malformed { file, .. } | Self::Npz { file, .. } | Self::Form { path: file, .. } =
             &self
-            && forms::of_file(file) == forms::LFS
+            && file_type::of_file(file) == file_type::LFS
         {
-            return Self::Form { path: file.clone(), form: forms::LFS };
+            return Self::Form { path: file.clone(), form: file_type::LFS };
         }
         self
     }
@@ -220,7 +220,7 @@ impl DataError {
         if !path.exists() {
             return Self::Absent { path };
         }
-        let is = forms::of_file(&path).is;
+        let is = file_type::of_file(&path).is;
         Self::Form { path, form: Form { is, way } }
     }
 }

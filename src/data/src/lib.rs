@@ -6,80 +6,56 @@
 //! Rule: this folder knows nothing of the rest of the program but how text is written. No length or
 //! count in a file is believed before it is compared with a bound.
 
-mod arrays;
-#[doc(hidden)]
-pub mod assembly;
-mod batches;
-mod cifar10;
+mod column;
 mod conventions;
 mod digits;
-mod earlier;
 mod error;
-mod exif;
-mod files;
-mod folder;
-mod forms;
-mod found;
-mod gallery;
-mod gunzip;
-mod hints;
-mod idx;
+mod file_type;
+mod formats;
 mod images;
-#[doc(hidden)]
-pub mod manifest;
-mod mnist;
-mod names;
-mod npy;
-mod npz;
-mod order;
-mod pen;
+mod limits;
 mod picture;
 mod probes;
-mod random;
-mod reading;
 mod set;
 mod shape;
 mod source;
 mod split;
-mod spreadsheet;
-mod strokes;
-mod table;
+mod summary;
 #[doc(hidden)]
 pub mod text;
-mod unlabelled;
 
-pub use arrays::ArrayError;
-pub use batches::{BatchSizeError, Batches};
-#[doc(hidden)]
-pub use conventions::Background;
+pub use column::Column;
 pub use conventions::Conventions;
 pub use error::DataError;
-#[doc(hidden)]
-pub use files::MOST_FILE;
-#[doc(hidden)]
-pub use folder::images_below;
-pub use forms::Form;
-#[doc(hidden)]
-pub use forms::lfs_pointer;
-#[doc(hidden)]
-pub use found::listed_names;
-#[doc(hidden)]
-pub use hints::Hints;
+pub use file_type::Form;
 pub use images::{Images, gather, gather_in};
-pub use names::MOST_DIGITS;
 pub use picture::ImageFlaw;
-#[doc(hidden)]
-pub use probes::Cues;
-pub use reading::{Reading, Watch};
-pub use set::Data;
+pub use set::{
+    Data,
+    arrays::ArrayError,
+    batches::{BatchSizeError, Batches},
+};
 pub use shape::Shape;
+pub use source::{
+    MOST_DIGITS,
+    parse::Source,
+    reading::{Reading, Watch},
+};
+
+// Hidden items serve the `ffp2p` package and may change in any version.
 #[doc(hidden)]
-pub use shape::{PRIVATE, UNKNOWN, kind_of};
-pub use source::Source;
-#[doc(hidden)]
-pub use spreadsheet::Spreadsheet;
-pub use table::Column;
-#[doc(hidden)]
-pub use table::Questions;
-#[doc(hidden)]
-pub use unlabelled::picture;
+pub use crate::{
+    conventions::Background,
+    file_type::lfs_pointer,
+    formats::{
+        csv::{Questions, Spreadsheet},
+        folder::images_below,
+    },
+    limits::MOST_FILE,
+    picture::picture,
+    probes::Cues,
+    set::{assembly, manifest},
+    shape::{PRIVATE, UNKNOWN, kind_of},
+    source::hints::Hints,
+    summary::listed_names,
+};

@@ -2,7 +2,7 @@
 //!
 //! Rule: an id begins with its kind, as that is typed.
 
-use super::files::Frame;
+use crate::limits::Frame;
 
 /// Prefix of the id of private data.
 pub const PRIVATE: &str = "private:";

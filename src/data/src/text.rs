@@ -4,8 +4,7 @@
 //! line. Such a character is written as its escape, bytes that are not UTF-8 as `\xff`; everything else
 //! stays as it is.
 
-use std::borrow::Cow;
-use std::path::Path;
+use std::{borrow::Cow, path::Path};
 
 use unicode_normalization::UnicodeNormalization as _;
 

@@ -2,9 +2,9 @@
 //!
 //! Rule: each ends with the way out.
 
-use super::super::{
-    files::{MOST_AREA, MOST_FILE},
-    forms::{HEIC, LFS},
+use crate::{
+    file_type::{HEIC, LFS},
+    limits::{MOST_AREA, MOST_FILE},
 };
 
 /// The reason why an image cannot be used.

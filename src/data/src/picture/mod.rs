@@ -7,29 +7,32 @@
 //! instructions, so that the pixels are the same on every machine. Of a photograph that becomes a small
 //! square only the means of its blocks are read.
 
-mod decoded;
+mod container;
 mod depth;
 mod eighth;
+pub(crate) mod exif;
 mod flaw;
-mod others;
-mod outline;
-mod scanned;
-mod square;
+mod model_input;
+mod other_formats;
+mod raster;
+mod resize;
+mod tiff_page;
 
 use std::io::Cursor;
 
 use zune_core::{colorspace::ColorSpace, options::DecoderOptions};
 use zune_jpeg::JpegDecoder;
 
-use super::{
-    exif::Orientation,
-    files::{Frame, MOST_PIXELS},
-    forms,
+use crate::{
+    file_type,
+    limits::{Frame, MOST_PIXELS},
 };
-use decoded::{Decoded, Room, damaged, on_white};
+use container::{JPEG, MOST_SCANS, Outline, PNG};
 use depth::Depth;
+use exif::Orientation;
 pub use flaw::ImageFlaw;
-use outline::{JPEG, MOST_SCANS, Outline, PNG};
+pub use model_input::picture;
+use raster::{Decoded, Room, damaged, on_white};
 
 /// Memory that the PNG decoder may allocate besides the pixels, bytes.
 const PNG_MEMORY: usize = 4 << 20;
@@ -63,26 +66,28 @@ pub(crate) fn decode(
     let mut depth = Depth::new(bits);
     let room = side.map_or(Room::AsIs, Room::Resized);
     let (image, exif) = if bytes.starts_with(PNG) {
-        let Outline { image, exif } = outline::png(bytes)?;
+        let Outline { image, exif } = container::png(bytes)?;
         (decode_png(&image, room, &mut depth)?, exif)
     } else if bytes.starts_with(JPEG) {
-        let Outline { image, exif } = outline::jpeg(bytes)?;
+        let Outline { image, exif } = container::jpeg(bytes)?;
         (decode_jpeg(&image, room)?, exif)
-    } else if scanned::is_tiff(bytes) {
+    } else if tiff_page::is_tiff(bytes) {
         // An Exif block has the form of a TIFF file.
-        (scanned::decode(bytes, room, &mut depth)?, bytes.to_vec())
-    } else if let Some(format) = others::format(bytes) {
-        others::decode(bytes, format, room)?
+        (tiff_page::decode(bytes, room, &mut depth)?, bytes.to_vec())
+    } else if let Some(format) = other_formats::format(bytes) {
+        other_formats::decode(bytes, format, room)?
     } else {
-        return Err(ImageFlaw::Format(forms::of(bytes).map_or("of another kind", |form| form.is)));
+        return Err(ImageFlaw::Format(
+            file_type::of(bytes).map_or("of another kind", |form| form.is),
+        ));
     };
     let (frame, interleaved) = match side {
-        Some(side) => square::square(&image, side),
+        Some(side) => resize::square(&image, side),
         None => (image.frame, image.pixels),
     };
     let mut pixels = Vec::with_capacity(frame.width());
     frame.planes(&interleaved, &mut pixels);
-    let orientation = Orientation::of(outline::exif(&exif));
+    let orientation = Orientation::of(container::exif(&exif));
     if orientation == Orientation::UPRIGHT {
         return Ok(Picture { frame, pixels, turned: false, bits: depth.needed() });
     }

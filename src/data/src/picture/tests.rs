@@ -43,7 +43,7 @@ fn no_damage_makes_a_decoder_panic() {
     let mut writer = png::Encoder::new(&mut png, 9, 7).write_header().unwrap();
     writer.write_image_data(&[5; 63]).unwrap();
     writer.finish().unwrap();
-    let mut random = crate::random::Stream::new(1, 0, 0);
+    let mut random = crate::digits::random::Stream::new(1, 0, 0);
     for whole in [COLOUR, PROGRESSIVE, GREY, &png] {
         for _ in 0..20_000 {
             let mut bytes = whole.to_vec();
@@ -159,7 +159,7 @@ fn a_damaged_png_is_refused() {
 
 #[test]
 fn images_are_turned_as_their_exif_block_says() {
-    use crate::exif::tests::block;
+    use crate::picture::exif::tests::block;
     let Picture { frame, pixels, turned, .. } = decode(&png(2, &[])).unwrap();
     assert!(!turned);
     for orientation in 2..=8 {
@@ -180,7 +180,7 @@ fn images_are_turned_as_their_exif_block_says() {
 
 #[test]
 fn no_png_with_right_sums_makes_the_decoder_panic() {
-    let mut random = crate::random::Stream::new(2, 0, 0);
+    let mut random = crate::digits::random::Stream::new(2, 0, 0);
     let more = [chunk(b"PLTE", &[7; 30]), chunk(b"tRNS", &[1, 2, 3])];
     for colour in [0, 2, 3] {
         for more in [&more[..], &more[..1], &[]] {
@@ -197,7 +197,7 @@ fn no_png_with_right_sums_makes_the_decoder_panic() {
 }
 
 /// A PNG with changed, missing or doubled chunks, whose sums are right again.
-fn damaged_png(whole: &[u8], random: &mut crate::random::Stream) -> Vec<u8> {
+fn damaged_png(whole: &[u8], random: &mut crate::digits::random::Stream) -> Vec<u8> {
     let mut bytes = PNG.to_vec();
     let mut rest = &whole[PNG.len()..];
     while rest.len() >= 12 {
@@ -258,7 +258,7 @@ fn other_formats_have_the_pixels_that_were_written() {
         assert_eq!(frame, Frame { height: 2, columns: 3, channels: 3 });
         assert_eq!((pixels[0], pixels[1], pixels[6], pixels[17]), (0, 42, 14, 238), "{format:?}");
         assert_eq!(super::decode(&bytes, Some(1), None).unwrap().pixels.len(), 3);
-        let mut random = crate::random::Stream::new(6, 0, 0);
+        let mut random = crate::digits::random::Stream::new(6, 0, 0);
         for _ in 0..5000 {
             let mut damaged = bytes.clone();
             for _ in 0..=random.below(3) {

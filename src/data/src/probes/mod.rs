@@ -3,13 +3,14 @@
 //! Rule: only training images are looked at, in whole numbers, so that every machine chooses the same settings.
 
 mod background;
+mod brightness;
 mod handedness;
-mod levels;
 mod position;
+
 #[cfg(test)]
 mod tests;
 
-use super::{files::Frame, images::Images};
+use crate::{images::Images, limits::Frame};
 
 /// Images that are examined: of a class, and in all.
 const MOST_OF_CLASS: usize = 100;
@@ -30,7 +31,7 @@ impl Cues {
     pub(crate) fn of(frame: Frame, classes: &[Vec<&[u8]>]) -> Self {
         Self {
             handedness: handedness::matters(frame, classes),
-            brightness: levels::matter(classes),
+            brightness: brightness::matter(classes),
             position: position::matters(frame, classes),
         }
     }

@@ -1,9 +1,7 @@
 //! Small drawn sets, each with one cue or none.
 
-use super::{
-    super::{conventions::Background, random::Stream},
-    *,
-};
+use super::*;
+use crate::{conventions::Background, digits::random::Stream};
 
 const SIDE: usize = 16;
 const FRAME: Frame = Frame { height: SIDE, columns: SIDE, channels: 1 };

@@ -4,10 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{
-    super::{files::Frame, set::Half},
-    thumbnail::{Thumbnail, UNRELATED},
-};
+use super::thumbnail::{Thumbnail, UNRELATED};
+use crate::{limits::Frame, set::Half};
 
 /// Test samples that are examined: at most, and at least.
 const MOST_EXAMINED: usize = 100;

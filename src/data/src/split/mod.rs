@@ -3,13 +3,14 @@
 //! A model that has seen one frame of a burst recognises the next, and its score then says nothing about new ones.
 
 mod leaks;
+pub(crate) mod order;
 mod photos;
 mod thumbnail;
 
 use std::collections::BTreeMap;
 
-use super::order::{Placed, held_out};
 pub(crate) use leaks::{images_on_both_sides, rows_on_both_sides};
+use order::{Placed, held_out};
 pub(crate) use photos::groups_of_photos;
 
 /// Names of a training half, and of a test half, the preferred ones first.

@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    super::{files::Frame, order::Placed},
-    thumbnail::Thumbnail,
-};
+use super::{order::Placed, thumbnail::Thumbnail};
+use crate::limits::Frame;
 
 /// Pairs of images that are compared, at most. In larger sets only neighbours by name are.
 const MOST_PAIRS: usize = 30_000_000;

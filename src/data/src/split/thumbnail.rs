@@ -1,6 +1,6 @@
 //! Small grey versions of images, which are alike if the images show the same view.
 
-use super::super::files::Frame;
+use crate::limits::Frame;
 
 /// Pixels of a side.
 const SIDE: usize = 12;

@@ -11,10 +11,10 @@ mod plane;
 mod scan;
 
 use super::{
-    super::files::Frame,
-    decoded::Decoded,
-    outline::{self, JPEG, Segment},
+    container::{self, JPEG, Segment},
+    raster::Decoded,
 };
+use crate::limits::Frame;
 use codes::{Codes, Skips};
 use plane::Planes;
 use scan::{Scan, Turn, Words};
@@ -40,7 +40,7 @@ struct Tables<'a> {
 pub(super) fn decode(bytes: &[u8]) -> Option<Decoded> {
     let (mut tables, mut planes, mut at) = (Tables::default(), None, JPEG.len());
     loop {
-        let Segment { marker, content, next } = outline::segment(bytes, at)?;
+        let Segment { marker, content, next } = container::segment(bytes, at)?;
         at = next;
         match marker {
             0xc0..=0xc2 if planes.is_none() => planes = Some(Planes::read(content)?),

@@ -1,6 +1,7 @@
 //! The means of blocks, against the image that is decoded whole.
 
-use super::{super::super::random::Stream, *};
+use super::*;
+use crate::digits::random::Stream;
 
 /// The size of the images, pixels.
 const WIDE: usize = 90;

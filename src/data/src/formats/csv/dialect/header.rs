@@ -1,0 +1,235 @@
+//! Which rows of a file are the header, which are samples, and which are titles, units, comments or totals.
+//!
+//! A row is compared with its columns: a name stands above numbers, or is unique in a column whose texts repeat.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::records::Records;
+use crate::formats::csv::{
+    number::Written,
+    vocabulary::{is_missing, is_total, is_unit, loosely, most_frequent},
+};
+
+/// Rows in which the header is looked for.
+const MOST_PREAMBLE: usize = 200;
+
+/// Rows at the end that may be totals or notes.
+const MOST_FOOTER: usize = 10;
+
+/// Cells from which the kinds of the columns are judged, besides those of the first rows.
+const SAMPLE_CELLS: usize = 200_000;
+
+/// The parts of a table, as rows of its records.
+#[derive(Debug)]
+pub(super) struct Layout {
+    pub(super) header: Option<usize>,
+    pub(super) samples: Vec<usize>,
+    pub(super) skipped: Vec<usize>,
+    /// The usual number of cells of a sample.
+    pub(super) width: usize,
+}
+
+/// What most cells of a column are.
+enum Kind<'a> {
+    /// Numbers; the other cells are counted.
+    Numbers(BTreeMap<&'a str, usize>),
+    /// Texts that repeat, counted.
+    Categories(BTreeMap<&'a str, usize>),
+    Other,
+}
+
+/// The cells of a row, by what they suggest.
+#[derive(Default)]
+struct Votes {
+    names: usize,
+    categories: usize,
+    numbers: usize,
+}
+
+struct Table<'a> {
+    records: &'a Records,
+    kinds: Vec<Kind<'a>>,
+    /// The usual number of cells that are not empty.
+    filled: usize,
+    /// Categories that a model knows: a few rows are too few to repeat them.
+    known: BTreeSet<&'a str>,
+}
+
+impl Layout {
+    /// `names` are columns that the table should have, and `texts` are cells.
+    pub(super) fn of(records: &Records, width: usize, names: &[&str], texts: &[&str]) -> Self {
+        let table = Table::of(records, width, texts);
+        let first_rows = 0..records.count().min(MOST_PREAMBLE);
+        let first_sample = first_rows.clone().find(|row| table.is_sample(*row));
+        let preamble = 0..first_sample.unwrap_or(first_rows.end.min(1));
+        let up_to_sample = 0..first_sample.map_or(first_rows.end, |row| row + 1);
+        let header = table.row_with(names, up_to_sample).or_else(|| {
+            let candidates = preamble.clone().filter(|row| table.may_be_header(*row));
+            candidates.max_by_key(|row| table.merit(*row))
+        });
+        let last_rows = records.count().saturating_sub(MOST_FOOTER).max(preamble.end + 1);
+        let footer = (last_rows..records.count()).rev().take_while(|row| table.is_footer(*row));
+        let end = footer.last().unwrap_or(records.count());
+        let is_skipped = |row: usize| {
+            let is_above = match header {
+                Some(header) => {
+                    row < header
+                        || records.cells(row).eq(records.cells(header)) && !table.is_numbered(row)
+                        || row < preamble.end && table.has_units(row)
+                }
+                None => row < preamble.end && table.is_sparse(row),
+            };
+            is_above || row >= end || table.is_comment(row)
+        };
+        let rows = (0..records.count()).filter(|row| Some(*row) != header);
+        let (skipped, samples) = rows.partition(|row| is_skipped(*row));
+        Self { header, samples, skipped, width }
+    }
+}
+
+impl<'a> Table<'a> {
+    fn of(records: &'a Records, width: usize, texts: &[&'a str]) -> Self {
+        let stride = (records.count() * width / SAMPLE_CELLS) | 1;
+        let rows = (0..records.count()).filter(|row| *row < MOST_PREAMBLE || row % stride == 0);
+        // A header is repeated where files were joined, and must not look like a row of categories.
+        let is_copy = |row: usize| row > 0 && records.cells(row).eq(records.cells(0));
+        let rows: Vec<usize> = rows.filter(|row| !is_copy(*row)).collect();
+        let full = rows.iter().filter(|row| records.width(**row) == width);
+        let filled = most_frequent(full.map(|row| records.filled(*row))).map_or(1, |(it, _)| it);
+        let rows: Vec<usize> =
+            rows.into_iter().filter(|row| records.filled(*row) >= filled.min(2)).collect();
+        let kind = |column| Kind::of(rows.iter().map(|row| records.cell(*row, column)));
+        Self {
+            records,
+            kinds: (0..width).map(kind).collect(),
+            filled,
+            known: texts.iter().copied().collect(),
+        }
+    }
+
+    fn votes(&self, row: usize) -> Votes {
+        let mut votes = Votes::default();
+        for (cell, kind) in self.records.cells(row).zip(&self.kinds) {
+            let repeats = |texts: &BTreeMap<&str, usize>| texts.get(cell).is_some_and(|n| *n > 1);
+            match kind {
+                _ if cell.is_empty() => {}
+                Kind::Numbers(_) if Written::is_number(cell) => votes.numbers += 1,
+                _ if self.known.contains(cell) => votes.categories += 1,
+                Kind::Categories(texts) if repeats(texts) => votes.categories += 1,
+                _ if is_missing(cell) => {}
+                Kind::Numbers(odd) if repeats(odd) || !cell.contains(char::is_alphabetic) => {}
+                Kind::Numbers(_) | Kind::Categories(_) => votes.names += 1,
+                Kind::Other => {}
+            }
+        }
+        votes
+    }
+
+    fn is_sample(&self, row: usize) -> bool {
+        let Votes { names, categories, numbers } = self.votes(row);
+        let has_values = names < categories || names == categories && numbers > 0;
+        has_values && !self.is_sparse(row) && !self.is_comment(row) && !self.is_numbered(row)
+    }
+
+    fn is_sparse(&self, row: usize) -> bool {
+        self.records.filled(row) * 2 <= self.filled
+    }
+
+    /// Whether a row counts the columns, as pandas does where they have no names.
+    fn is_numbered(&self, row: usize) -> bool {
+        let numbers = self.records.cells(row).filter(|cell| Written::is_number(cell));
+        let counts_from =
+            |from: usize| numbers.clone().zip(from..).all(|(it, n)| it.parse() == Ok(n));
+        let count = numbers.clone().count();
+        count > 3 && count + 2 >= self.kinds.len() && (counts_from(0) || counts_from(1))
+    }
+
+    fn may_be_header(&self, row: usize) -> bool {
+        let is_whole = self.records.width(row) == self.kinds.len();
+        !self.is_sparse(row) && (is_whole || !self.is_comment(row))
+    }
+
+    /// Ranks the rows above the samples: the header has a different name for each column.
+    fn merit(&self, row: usize) -> (bool, bool, bool, usize) {
+        let names: BTreeSet<&str> = self.records.cells(row).take(self.kinds.len()).collect();
+        let is_remark = self.records.cell(row, 0).starts_with("# ");
+        (
+            self.votes(row).categories == 0,
+            !self.has_units(row),
+            !is_remark,
+            names.iter().filter(|name| !name.is_empty()).count(),
+        )
+    }
+
+    fn has_units(&self, row: usize) -> bool {
+        self.records.cells(row).filter(|cell| is_unit(cell)).count() * 2 >= self.records.filled(row)
+    }
+
+    /// The first of `rows` that has most of these names.
+    fn row_with(&self, names: &[&str], mut rows: impl Iterator<Item = usize>) -> Option<usize> {
+        // Columns without a header go by their numbers, which may also be values.
+        let is_position = |name: &&str| {
+            name.parse().is_ok_and(|n: usize| (1..=self.kinds.len() + 1).contains(&n))
+        };
+        if names.iter().all(is_position) {
+            let is_telling = names.len() > 2 && names[0] != "1";
+            return rows.next().filter(|row| {
+                is_telling && self.records.cells(*row).take(names.len()).eq(names.iter().copied())
+            });
+        }
+        let names: BTreeSet<String> = names.iter().map(|name| loosely(name)).collect();
+        rows.find(|row| {
+            let cells: BTreeSet<String> = self.records.cells(*row).map(loosely).collect();
+            !self.is_sparse(*row) && cells.intersection(&names).count() * 2 > names.len()
+        })
+    }
+
+    fn is_comment(&self, row: usize) -> bool {
+        let first = self.records.cell(row, 0);
+        let Some(text) = ["#", "//", "%"].iter().find_map(|mark| first.strip_prefix(mark)) else {
+            return false;
+        };
+        // `#17` and `#ff0000` are values in a column of their like, and `#DIV/0!` is one anywhere.
+        let is_odd = text.starts_with(' ') || self.records.width(row) != self.kinds.len();
+        self.is_sparse(row)
+            || match self.kinds.first() {
+                Some(Kind::Categories(texts)) if texts.get(first) > Some(&1) => {
+                    first.starts_with("# ")
+                }
+                Some(Kind::Numbers(_)) => {
+                    !Written::is_number(first) && (is_odd || Written::is_number(text))
+                }
+                _ => is_odd,
+            }
+    }
+
+    fn is_footer(&self, row: usize) -> bool {
+        let Votes { categories, numbers, .. } = self.votes(row);
+        let is_note = self.filled > 1
+            && self.records.filled(row) == 1
+            && numbers == 0
+            && (self.records.width(row) == 1 || self.records.cell(row, 0).contains([' ', ':']));
+        categories == 0 && (is_note || self.records.cells(row).any(is_total))
+    }
+}
+
+impl<'a> Kind<'a> {
+    fn of(cells: impl Iterator<Item = &'a str>) -> Self {
+        let (mut texts, mut numbers) = (BTreeMap::<&str, usize>::new(), 0);
+        for cell in cells.filter(|cell| !cell.is_empty()) {
+            match Written::is_number(cell) {
+                true => numbers += 1,
+                false => *texts.entry(cell).or_default() += 1,
+            }
+        }
+        let words: usize = texts.iter().filter(|(it, _)| !is_missing(it)).map(|(_, n)| n).sum();
+        let unique = texts.values().filter(|count| **count == 1).count();
+        if numbers > 0 && numbers >= words.min(texts.len() + 1) {
+            Self::Numbers(texts)
+        } else if unique * 10 <= words {
+            Self::Categories(texts)
+        } else {
+            Self::Other
+        }
+    }
+}

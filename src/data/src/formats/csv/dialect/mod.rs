@@ -1,0 +1,143 @@
+//! How a table's file is written: encoding, separator, quotes, header, and rows that are no samples.
+//!
+//! Rule: each is decided once for the whole file. Guesses and skipped rows are reported.
+
+mod encoding;
+mod header;
+mod records;
+mod separator;
+
+use std::{collections::BTreeSet, fs::File, io::Read as _, path::Path};
+
+use crate::{
+    error::DataError,
+    file_type::{self, Form},
+    limits::{MOST_PIXELS, MOST_SAMPLES},
+    summary::counted,
+};
+use header::Layout;
+pub(super) use records::Records;
+use records::{MOST_CELLS, NO_SEPARATOR};
+
+/// The most bytes of a file.
+const MOST_TEXT: u64 = 1 << 30;
+
+/// The most rows of a file.
+const MOST_ROWS: usize = 2 * MOST_SAMPLES;
+
+/// Bytes that tell whether a file is text.
+const START: usize = 1 << 16;
+
+/// Text has at most one control character in so many bytes; packed data have one in 32.
+const RARE_CONTROLS: usize = 200;
+
+const SAVE_AS_CSV: &str = "save the table as CSV (UTF-8) and write csv:FILE";
+
+/// Words that the user or a model expects in a table.
+#[derive(Debug, Default)]
+pub(super) struct Expected<'a> {
+    /// Names of columns.
+    pub(super) names: Vec<&'a str>,
+    /// Categories and classes.
+    pub(super) texts: Vec<&'a str>,
+}
+
+/// A file, taken apart.
+#[derive(Debug)]
+pub(super) struct Parsed {
+    pub(super) records: Records,
+    /// The records that are samples.
+    pub(super) samples: Vec<usize>,
+    /// A cell for each column; all are empty where there is no header.
+    pub(super) header: Vec<String>,
+    /// `None` for a single column.
+    pub(super) separator: Option<u8>,
+    pub(super) remarks: Vec<String>,
+}
+
+/// Reads a file.
+///
+/// # Errors
+/// If it is no text, or too large.
+pub(super) fn parse(file: &Path, expected: &Expected<'_>) -> Result<Parsed, DataError> {
+    let bytes = content(file)?;
+    let (text, guessed) =
+        encoding::decode(&bytes, &[&expected.names[..], &expected.texts].concat());
+    check_text(file, &bytes, &text)?;
+    // DOS marks the end of a file.
+    let (syntax, text) = separator::detect(text.trim_end_matches('\u{1a}'), &expected.names);
+    let records = Records::of(text, syntax, MOST_ROWS);
+    if records.is_cut() || records.count() * syntax.width > MOST_CELLS {
+        let most = format!("{MOST_ROWS} rows, {MOST_PIXELS} columns or {MOST_CELLS} cells");
+        return Err(too_large(file, &most));
+    }
+    let layout = Layout::of(&records, syntax.width, &expected.names, &expected.texts);
+    let encoding = guessed
+        .map(|name| format!("read as {name} (if names look wrong, save the table as UTF-8)"));
+    let quote =
+        records.stray_quote().map(|line| format!("ignored an unclosed quote in line {line}"));
+    let skipped = layout.skipped.first().map(|first| {
+        let (rows, line) = (counted(layout.skipped.len(), "row"), records.line(*first));
+        format!("skipped {rows} of titles, units, comments or totals, the first in line {line}")
+    });
+    Ok(Parsed {
+        header: header(&records, &layout),
+        records,
+        samples: layout.samples,
+        separator: Some(syntax.separator).filter(|it| *it != NO_SEPARATOR),
+        remarks: [encoding, quote, skipped].into_iter().flatten().collect(),
+    })
+}
+
+fn content(file: &Path) -> Result<Vec<u8>, DataError> {
+    if !file.exists() {
+        return Err(DataError::Absent { path: file.to_owned() });
+    }
+    let mut bytes = Vec::new();
+    File::open(file)
+        .and_then(|input| input.take(MOST_TEXT + 1).read_to_end(&mut bytes))
+        .map_err(|source| DataError::Unreadable { file: file.to_owned(), source })?;
+    match bytes.len() as u64 > MOST_TEXT {
+        true => Err(too_large(file, &format!("{MOST_TEXT} bytes"))),
+        false => Ok(bytes),
+    }
+}
+
+fn too_large(file: &Path, most: &str) -> DataError {
+    let reason = format!("it has more than {most}; use a part of it");
+    DataError::Table { file: file.to_owned(), place: String::new(), reason }
+}
+
+/// Refuses binary files, web pages and placeholders.
+fn check_text(file: &Path, bytes: &[u8], text: &str) -> Result<(), DataError> {
+    let start = text.trim_start();
+    let is_markup = start.strip_prefix('<').is_some_and(|tag| {
+        tag.starts_with(|first: char| first.is_ascii_alphabetic() || "!?".contains(first))
+    });
+    let controls = start.bytes().take(START).filter(|byte| *byte < 8).count();
+    let is_binary = controls * RARE_CONTROLS > start.len().min(START);
+    let form = match file_type::of(bytes) {
+        Some(form) if form == file_type::LFS => form,
+        _ if !is_binary && !is_markup && !start.is_empty() => return Ok(()),
+        form => Form { is: form.map_or(file_type::UNKNOWN, |form| form.is), way: SAVE_AS_CSV },
+    };
+    Err(DataError::Form { path: file.to_owned(), form })
+}
+
+/// The header's cells, one for each column.
+fn header(records: &Records, layout: &Layout) -> Vec<String> {
+    let cells = layout.header.into_iter().flat_map(|row| records.cells(row));
+    let mut cells: Vec<String> = cells.map(str::to_owned).collect();
+    let column = |at: usize| layout.samples.iter().map(move |row| records.cell(*row, at));
+    // R writes no name above the names of the rows.
+    if cells.len() + 1 == layout.width
+        && column(cells.len()).any(|cell| !cell.is_empty())
+        && column(0).collect::<BTreeSet<_>>().len() == layout.samples.len()
+    {
+        cells.insert(0, String::new());
+    }
+    let named = cells.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1);
+    let most = MOST_CELLS / layout.samples.len().max(1);
+    cells.resize(layout.width.max(named.min(most)), String::new());
+    cells
+}

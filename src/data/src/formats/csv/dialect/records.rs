@@ -1,0 +1,184 @@
+//! Text split into rows and cells.
+//!
+//! Rule: a stray quote costs no row. CSV libraries read on to the next quote, however many rows lie between; here
+//! a cell spans lines only if it is closed properly and those lines do not look like rows.
+
+use std::ops::Range;
+
+use memchr::{memchr, memchr3};
+
+use crate::limits::MOST_PIXELS;
+
+/// The most cells: their places take 1 GiB.
+pub(super) const MOST_CELLS: usize = 1 << 28;
+
+/// The separator of a table with one column.
+pub(super) const NO_SEPARATOR: u8 = b'\n';
+
+/// How cells are written.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Syntax {
+    /// An ASCII character; a space stands for any number of them.
+    pub(super) separator: u8,
+    pub(super) quote: u8,
+    /// The usual number of cells in a row; 0 while it is unknown.
+    pub(super) width: usize,
+}
+
+/// The rows of a file that are not blank, each with any number of cells.
+#[derive(Debug, Default)]
+pub(crate) struct Records {
+    /// The cells one after the other, and the end of each.
+    text: String,
+    ends: Vec<u32>,
+    /// The line and the cells of each row.
+    rows: Vec<(usize, Range<usize>)>,
+    stray_quote: Option<usize>,
+    is_cut: bool,
+}
+
+impl Records {
+    /// Splits `text`, up to `most` rows.
+    pub(super) fn of(text: &str, syntax: Syntax, most: usize) -> Self {
+        let mut all = Self::default();
+        let mut cursor = Cursor { rest: text, syntax, line: 1, stray_quote: None };
+        while !cursor.rest.is_empty() && !all.is_cut {
+            let (line, first, length) = (cursor.line, all.ends.len(), all.text.len());
+            loop {
+                cursor.cell(&mut all.text, all.ends.len() - first);
+                all.ends.push(u32::try_from(all.text.len()).unwrap_or(u32::MAX));
+                all.is_cut = all.ends.len() - first > MOST_PIXELS || all.ends.len() > MOST_CELLS;
+                if !cursor.has_next_cell() || all.is_cut {
+                    break;
+                }
+            }
+            if all.text.len() == length {
+                all.ends.truncate(first);
+            } else {
+                all.rows.push((line, first..all.ends.len()));
+            }
+            all.is_cut |= all.rows.len() > most;
+        }
+        Self { stray_quote: cursor.stray_quote, ..all }
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// Whether a bound was reached before the end of the text.
+    pub(super) fn is_cut(&self) -> bool {
+        self.is_cut
+    }
+
+    /// The first line with a quote that is not closed.
+    pub(super) fn stray_quote(&self) -> Option<usize> {
+        self.stray_quote
+    }
+
+    /// The line in which a row begins, from 1.
+    pub(crate) fn line(&self, row: usize) -> usize {
+        self.rows[row].0
+    }
+
+    /// The number of cells of a row.
+    pub(crate) fn width(&self, row: usize) -> usize {
+        self.rows[row].1.len()
+    }
+
+    /// A cell without the spaces around it; empty beyond the end of its row.
+    pub(crate) fn cell(&self, row: usize, column: usize) -> &str {
+        let Some(at) = self.rows[row].1.clone().nth(column) else { return "" };
+        let start = at.checked_sub(1).map_or(0, |before| self.ends[before]);
+        self.text.get(start as usize..self.ends[at] as usize).unwrap_or_default()
+    }
+
+    pub(crate) fn cells(&self, row: usize) -> impl Iterator<Item = &str> + Clone {
+        (0..self.width(row)).map(move |column| self.cell(row, column))
+    }
+
+    /// The number of cells of a row that are not empty.
+    pub(super) fn filled(&self, row: usize) -> usize {
+        self.cells(row).filter(|cell| !cell.is_empty()).count()
+    }
+}
+
+struct Cursor<'a> {
+    rest: &'a str,
+    syntax: Syntax,
+    line: usize,
+    stray_quote: Option<usize>,
+}
+
+impl Cursor<'_> {
+    /// Appends the next cell, which is in this column.
+    fn cell(&mut self, text: &mut String, column: usize) {
+        let quote = char::from(self.syntax.quote);
+        self.rest = self.rest.trim_start_matches([' ', '\u{feff}']);
+        let mut quoted = String::new();
+        if let Some(inner) = self.rest.strip_prefix(quote) {
+            self.rest = inner;
+            if let Some(end) = self.closing_quote(column) {
+                let cell = &inner[..end];
+                self.line += cell.matches(['\n', '\r']).count() - cell.matches("\r\n").count();
+                quoted = cell.replace(&String::from_iter([quote; 2]), &quote.to_string());
+                self.rest = &inner[end + 1..];
+            } else {
+                self.stray_quote.get_or_insert(self.line);
+            }
+        }
+        let end = memchr3(self.syntax.separator, b'\n', b'\r', self.rest.as_bytes());
+        let (bare, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
+        self.rest = rest;
+        match quoted.is_empty() {
+            true => text.push_str(bare.trim_matches(is_padding)),
+            false => text.push_str((quoted + bare).trim_matches(is_padding)),
+        }
+    }
+
+    /// The place of the quote that closes the cell, if there is a credible one.
+    fn closing_quote(&self, column: usize) -> Option<usize> {
+        let (Syntax { separator, quote, width }, bytes) = (self.syntax, self.rest.as_bytes());
+        let ends_cell = |at: usize| {
+            let next = bytes[at + 1..].iter().find(|byte| **byte != b' ' || separator == b' ');
+            next.is_none_or(|next| [separator, b'\n', b'\r'].contains(next))
+        };
+        let mut at = 0;
+        loop {
+            at += memchr(quote, &bytes[at..])?;
+            if bytes[..at].ends_with(b"\\") && !ends_cell(at) {
+                at += 1;
+            } else if bytes.get(at + 1) == Some(&quote) {
+                at += 2;
+            } else {
+                break;
+            }
+        }
+        let Some((first, others)) = self.rest[..at].split_once(['\n', '\r']) else {
+            return Some(at);
+        };
+        let cells = |line: &str| 1 + line.matches(char::from(separator)).count();
+        let mut lines = others.split(['\n', '\r']).filter(|line| !line.is_empty());
+        let last = lines.next_back().map_or(0, cells);
+        let (count, rows) = (lines.clone().count(), lines.filter(|it| cells(it) == width).count());
+        let has_rows = if count == 0 { last == column + 1 && width > 2 } else { rows * 2 > count };
+        let swallows_rows = width == 0 && count > 20 || column + cells(first) == width && has_rows;
+        (ends_cell(at) && !swallows_rows).then_some(at)
+    }
+
+    /// Passes the separator or the end of the line, and tells which it was.
+    fn has_next_cell(&mut self) -> bool {
+        let rest = self.rest.trim_start_matches(' ');
+        let next_line = rest.strip_prefix("\r\n").or_else(|| rest.strip_prefix(['\n', '\r']));
+        if next_line.is_some() || rest.is_empty() {
+            (self.rest, self.line) = (next_line.unwrap_or_default(), self.line + 1);
+            return false;
+        }
+        self.rest = &self.rest[1..];
+        true
+    }
+}
+
+fn is_padding(letter: char) -> bool {
+    letter.is_whitespace() || matches!(letter, '\0' | '\u{200b}')
+}

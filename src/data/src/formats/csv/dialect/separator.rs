@@ -1,0 +1,70 @@
+//! The separator and the quotes of a table: those that give rows of equal length and clean cells.
+
+use super::records::{NO_SEPARATOR, Records, Syntax};
+use crate::formats::csv::{number::Written, vocabulary::most_frequent};
+
+/// Separators, each with a weight: colons and spaces also stand in times and texts. The first of equals wins.
+const SEPARATORS: [(u8, f64); 6] =
+    [(b'\t', 1.0), (b';', 1.0), (b',', 1.0), (b'|', 1.0), (b' ', 0.7), (b':', 0.7)];
+
+/// Rows and bytes that are tried with each separator.
+const SAMPLE_ROWS: usize = 1000;
+const SAMPLE_BYTES: usize = 4 << 20;
+
+/// The weight of a separator that also suits the first row.
+const FIRST_ROW: f64 = 1.3;
+
+/// The syntax of `text`, and the text without Excel's line `sep=`. `names` are columns that it should have.
+pub(super) fn detect<'a>(text: &'a str, names: &[&str]) -> (Syntax, &'a str) {
+    let first = text.split(['\n', '\r']).next().unwrap_or_default();
+    let (separators, text) = match declared(first) {
+        // The line's end stays, so that lines keep their numbers.
+        Some(separator) => (vec![(separator, 1.0)], &text[first.len()..]),
+        None if names.contains(&first.trim()) => (Vec::new(), text),
+        None => (SEPARATORS.to_vec(), text),
+    };
+    let end = (0..=text.len().min(SAMPLE_BYTES)).rev().find(|end| text.is_char_boundary(*end));
+    let sample = &text[..end.unwrap_or(0)];
+    let mut best = (0.0, Syntax { separator: NO_SEPARATOR, quote: b'"', width: 1 });
+    let quotes: &[u8] = if sample.contains('"') { b"\"" } else { b"\"'" };
+    for (separator, weight) in separators {
+        for &quote in quotes {
+            let syntax = Syntax { separator, quote, width: 0 };
+            let (score, width) = score(&Records::of(sample, syntax, SAMPLE_ROWS));
+            if score * weight > best.0 {
+                best = (score * weight, Syntax { width, ..syntax });
+            }
+        }
+    }
+    (best.1, text)
+}
+
+/// The separator that a line such as `sep=;` declares.
+fn declared(line: &str) -> Option<u8> {
+    match line.trim_start_matches('"').to_ascii_lowercase().strip_prefix("sep=")?.as_bytes() {
+        [b'\\', b't', ..] => Some(b'\t'),
+        [separator, ..] if separator.is_ascii() && *separator != b'"' => Some(*separator),
+        _ => None,
+    }
+}
+
+/// How much these records look like a table, and their usual width.
+fn score(records: &Records) -> (f64, usize) {
+    let is_comment =
+        |row: usize| records.cell(row, 0) == "#" || records.cell(row, 0).starts_with("# ");
+    let rows = (0..records.count()).filter(|row| !is_comment(*row));
+    let split = rows.clone().filter(|row| records.width(*row) > 1);
+    let Some((width, equal)) = most_frequent(split.clone().map(|row| records.width(row))) else {
+        return (0.0, 1);
+    };
+    let uniformity = (equal + split.clone().count()) as f64 / (2 * rows.clone().count()) as f64;
+    let cleanness = |cell: &str| match cell {
+        _ if cell.contains(['\t', ';', '|']) => 0.0,
+        _ if cell.contains(',') && !Written::is_number(cell) => 0.5,
+        _ => 1.0,
+    };
+    let cells = split.flat_map(|row| records.cells(row));
+    let clean = cells.clone().map(cleanness).sum::<f64>() / cells.count() as f64;
+    let suits_first = rows.take(1).all(|row| records.width(row) == width);
+    (uniformity * (0.5 + clean) * if suits_first { FIRST_ROW } else { 1.0 }, width)
+}

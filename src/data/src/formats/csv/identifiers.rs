@@ -1,0 +1,85 @@
+//! Columns that identify rows, or groups of rows such as the measurements of one patient.
+//!
+//! Neither is an input: in a sorted table they give the class away, and they say nothing about new rows.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    sheet::Sheet,
+    vocabulary::{is_id, is_subject},
+};
+
+/// Rows from which on a column can be known to number them.
+const LEAST_NUMBERED: usize = 20;
+
+/// Values from which on a column may name groups; fewer are categories.
+const LEAST_GROUPS: usize = 8;
+
+/// Whole numbers are no measurements if chance would give this many equal pairs, and there is none.
+const EXPECTED_PAIRS: f64 = 7.0;
+
+/// Whether a column of numbers counts or identifies the rows.
+pub(super) fn numbers_rows(sheet: &Sheet, column: usize) -> bool {
+    let numbers = (0..sheet.rows()).filter_map(|row| sheet.number(row, column));
+    // The first rows rule most columns out.
+    let first: BTreeSet<u64> = numbers.clone().take(2 * LEAST_NUMBERED).map(f64::to_bits).collect();
+    if first.len() < LEAST_NUMBERED || numbers.clone().any(|number| number.fract() != 0.0) {
+        return false;
+    }
+    let mut numbers: Vec<f64> = numbers.collect();
+    let count = numbers.len() as f64;
+    let is_sorted = numbers.is_sorted() || numbers.iter().rev().is_sorted();
+    let is_even = numbers.windows(3).all(|it| it[1] - it[0] == it[2] - it[1]);
+    let counts_up =
+        numbers.windows(2).filter(|it| it[1] - it[0] == 1.0).count() as f64 >= 0.9 * count;
+    numbers.sort_unstable_by(f64::total_cmp);
+    numbers.dedup();
+    let (least, most) = (numbers[0], numbers[numbers.len() - 1]);
+    let distinct = numbers.len() as f64 / count;
+    let name = sheet.header().map(|header| header[column].as_str());
+    // The index of joined tables begins anew in each part.
+    let is_named = name
+        .is_some_and(|name| is_id(name) && (column == 0 || !name.is_empty()) || is_subject(name));
+    if is_named && (distinct >= 0.9 || counts_up) {
+        return true;
+    }
+    // Seconds or milliseconds since 1970.
+    let is_time = [1.0, 1e3].iter().any(|unit| least >= 9e8 * unit && most <= 2.2e9 * unit);
+    let is_dense = count * count / (2.0 * (most - least)) > EXPECTED_PAIRS;
+    let is_index = column == 0 && is_sorted && (is_dense || is_even || name.is_none());
+    is_time && distinct >= 0.9 || distinct == 1.0 && (most - least < 2.0 * count || is_index)
+}
+
+/// The column that names the group of each row: of several, the one with the largest groups.
+pub(super) fn group_column(sheet: &Sheet, label: usize) -> Option<usize> {
+    let columns = (0..sheet.names().len()).filter(|column| *column != label);
+    columns
+        .filter_map(|column| Some((groups(sheet, column, label)?, column)))
+        .min()
+        .map(|(_, it)| it)
+}
+
+/// The number of groups that a column names, if it does.
+fn groups(sheet: &Sheet, column: usize, label: usize) -> Option<usize> {
+    let name = &sheet.names()[column];
+    let has_digit = |cell: &str| cell.contains(|it: char| it.is_ascii_digit());
+    let are_codes =
+        sheet.cells(column).all(|cell| cell.starts_with(char::is_alphabetic) && has_digit(cell));
+    if !is_id(name) && !is_subject(name) && !are_codes {
+        return None;
+    }
+    let mut labels = BTreeMap::<&str, BTreeSet<&str>>::new();
+    for (group, label) in sheet.cells(column).zip(sheet.cells(label)) {
+        labels.entry(group).or_default().insert(label);
+    }
+    // `store_id` is a category like any other unless it settles the label, and `subject` may be one of a school.
+    let settles_label = labels.values().filter(|it| it.len() == 1).count() * 10 >= labels.len() * 9;
+    let is_numbered = labels.keys().any(|group| has_digit(group));
+    let changes =
+        sheet.cells(column).zip(sheet.cells(column).skip(1)).filter(|(a, b)| a != b).count();
+    let names_groups = match is_subject(name) || name.eq_ignore_ascii_case("id") {
+        true => settles_label || is_numbered,
+        false => settles_label && (is_id(name) || changes < labels.len()),
+    };
+    (names_groups && (LEAST_GROUPS..sheet.rows()).contains(&labels.len())).then_some(labels.len())
+}

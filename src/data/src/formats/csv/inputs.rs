@@ -1,0 +1,124 @@
+//! The inputs that a table has: which of its columns are numbers, which are categories, and which are of no
+//! use.
+//!
+//! Rule: what is left out is said, with the reason.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{identifiers::numbers_rows, sheet::Sheet};
+use crate::{
+    column::Column,
+    error::DataError,
+    limits::{MOST_BYTES, MOST_PIXELS, MOST_SAMPLES},
+    summary::counted,
+    text::shown,
+};
+
+/// The most texts of a column that become an input each.
+const MOST_TEXTS: usize = 64;
+
+/// Different numbers that may still be categories, as in 0, 1, 2, `3+`.
+const FEW_NUMBERS: usize = 10;
+
+/// Texts are exceptions in a column with this many numbers for each.
+const RARE_TEXTS: usize = 20;
+
+/// Names of columns that are listed for one reason.
+const MOST_LISTED: usize = 5;
+
+/// A column's inputs, or why it has none.
+type Found = Result<Vec<Column>, &'static str>;
+
+const EMPTY: &str = "empty";
+const CONSTANT: &str = "always the same";
+
+/// The inputs of all columns but label and group, learnt from these rows; and what is left out, in words.
+///
+/// # Errors
+/// If no input remains.
+pub(super) fn learnt(
+    sheet: &Sheet,
+    (label, group): (usize, Option<usize>),
+    rows: &[usize],
+) -> Result<(Vec<Column>, Option<String>), DataError> {
+    let (mut inputs, mut left) = (Vec::new(), BTreeMap::<&str, Vec<String>>::new());
+    for column in (0..sheet.names().len()).filter(|&column| column != label) {
+        let is_group = group == Some(column);
+        match if is_group { Err("it names groups of rows") } else { of_column(sheet, column, rows) }
+        {
+            // A separator at the end of each line makes no column.
+            Err(EMPTY) if sheet.header().is_none_or(|header| header[column].is_empty()) => {}
+            Ok(found) => inputs.extend(found),
+            Err(reason) => {
+                left.entry(reason).or_default().push(shown(&sheet.names()[column]).into_owned());
+            }
+        }
+    }
+    let count = left.values().map(Vec::len).sum();
+    let reasons = left.iter().map(|(reason, names)| {
+        let more = names.len().saturating_sub(MOST_LISTED);
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        format!("{}{more} ({reason})", names[..names.len().min(MOST_LISTED)].join(", "))
+    });
+    let reasons: Vec<_> = reasons.collect();
+    let said = format!("{} left out: {}", counted(count, "column"), reasons.join(", "));
+    if inputs.is_empty() {
+        let reason =
+            format!("nothing to learn from ({said}); add a column of numbers or categories");
+        return Err(sheet.wrong(None, None, reason));
+    }
+    Ok((inputs, Some(said).filter(|_| count > 0)))
+}
+
+fn of_column(sheet: &Sheet, column: usize, rows: &[usize]) -> Found {
+    let name = &sheet.names()[column];
+    if sheet.cells(column).all(str::is_empty) {
+        return Err(EMPTY);
+    }
+    if holds_numbers(sheet, column) {
+        if numbers_rows(sheet, column) {
+            return Err("it only numbers the rows");
+        }
+        let numbers: Vec<f64> = rows.iter().filter_map(|&row| sheet.number(row, column)).collect();
+        return Column::of(name, None, &numbers).map(|column| vec![column]).ok_or(CONSTANT);
+    }
+    let texts: BTreeSet<&str> = rows.iter().map(|&row| sheet.text(row, column)).collect();
+    if texts.len() > MOST_TEXTS || texts.len() * 2 > rows.len() {
+        return Err("too many different texts");
+    }
+    let input = |text: &&str| {
+        let is_it = |&row: &usize| f64::from(u8::from(sheet.text(row, column) == *text));
+        Column::of(name, Some(text), &rows.iter().map(is_it).collect::<Vec<_>>())
+    };
+    let inputs: Vec<Column> = texts.iter().filter_map(input).collect();
+    if inputs.is_empty() { Err(CONSTANT) } else { Ok(inputs) }
+}
+
+/// Whether a column is one of numbers, perhaps with odd cells, judged by all its rows.
+fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
+    let rows = (0..sheet.rows()).filter(|row| !sheet.text(*row, column).is_empty());
+    let (numbers, odd): (Vec<_>, Vec<_>) =
+        rows.partition(|row| sheet.number(*row, column).is_some());
+    if odd.len() * RARE_TEXTS <= numbers.len() {
+        return true;
+    }
+    // Limits of detection, such as `<0.1` and `<0.2`, count as one text.
+    let text = |row: &usize| sheet.cell(*row, column).split(['<', '>', '≤', '≥']).next();
+    let [numbers, odd] =
+        [numbers, odd].map(|rows| rows.iter().map(text).collect::<BTreeSet<_>>().len());
+    numbers > FEW_NUMBERS.min(sheet.rows() / 2) && numbers > 3 * odd
+}
+
+/// Checks that a half of so many rows is within bounds.
+///
+/// # Errors
+/// If it is not.
+pub(super) fn check_size(sheet: &Sheet, inputs: &[Column], rows: usize) -> Result<(), DataError> {
+    let most = (MOST_BYTES / inputs.len().max(1)).min(MOST_SAMPLES);
+    if inputs.len() <= MOST_PIXELS && rows <= most {
+        return Ok(());
+    }
+    let (inputs, rows) = (counted(inputs.len(), "input"), counted(sheet.rows(), "row"));
+    let reason = format!("{inputs} in {rows}; choose at most {MOST_PIXELS} inputs and {most} rows");
+    Err(sheet.wrong(None, None, reason))
+}

@@ -1,0 +1,99 @@
+//! The choice of the column that is learnt.
+//!
+//! Rule: the choice and its reason are always reported.
+
+use std::collections::BTreeSet;
+
+use super::{
+    sheet::Sheet,
+    vocabulary::{label_rank, loosely, most_frequent},
+};
+use crate::{
+    column::Column, error::DataError, limits::MOST_CLASSES, source::hints::Hints, text::shown,
+};
+
+/// Columns from which on a table may hold images.
+const LEAST_PIXELS: usize = 64;
+
+/// A column, and why it is the label.
+type Choice = (usize, &'static str);
+
+/// The label column, and a remark on it. `inputs` are those of a model, if the table is read for one.
+///
+/// # Errors
+/// If the column that the user named is missing, or the table is empty.
+pub(super) fn choose(
+    sheet: &Sheet,
+    named: Option<&str>,
+    inputs: &[Column],
+    hints: &Hints,
+) -> Result<(usize, String), DataError> {
+    let said = |column: usize| format!("label: `{}`", shown(&sheet.names()[column]));
+    if let Some(name) = named {
+        let position =
+            name.parse::<usize>().ok().filter(|it| (1..=sheet.names().len()).contains(it));
+        let column = sheet.column(name).or_else(|error| position.map(|it| it - 1).ok_or(error))?;
+        return Ok((column, said(column)));
+    }
+    let taken: BTreeSet<usize> = inputs.iter().filter_map(|it| sheet.find(&it.name)).collect();
+    let is_free = |it: &usize| !taken.contains(it) && sheet.cells(*it).any(|cell| !cell.is_empty());
+    let free: Vec<usize> = (0..sheet.names().len()).filter(is_free).collect();
+    let choice = of_model(sheet, &free, hints).or_else(|| by_name(sheet, &free));
+    let (column, reason) = choice.or_else(|| by_place(sheet, &free)).ok_or_else(|| {
+        let reason = match sheet.rows() {
+            0 => "it has no rows",
+            _ => "it has no label column; `ffp2p predict` answers rows without labels",
+        };
+        sheet.wrong(None, None, reason.to_owned())
+    })?;
+    Ok((column, format!("{}, {reason} (csv:FILE:COLUMN chooses another)", said(column))))
+}
+
+/// The column with the name of a model's label, or with its classes.
+fn of_model(sheet: &Sheet, free: &[usize], hints: &Hints) -> Option<Choice> {
+    let has_classes = |column: &usize| {
+        let known = sheet.cells(*column).filter(|cell| hints.classes.iter().any(|it| it == cell));
+        known.count() * 2 > sheet.rows()
+    };
+    let named = hints.label.as_deref().and_then(|name| sheet.find(name));
+    Some((named.or_else(|| free.iter().copied().rfind(has_classes))?, "as in training"))
+}
+
+fn by_name(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
+    // Next to `x`, numbers in `y` are coordinates, unless nothing else could be the label.
+    let is_coordinate = |column: usize| {
+        loosely(&sheet.names()[column]) == "y"
+            && sheet.find("x").is_some()
+            && (0..sheet.rows()).any(|row| sheet.number(row, column).is_some())
+            && free.last().is_some_and(|last| holds_classes(sheet, *last))
+    };
+    let ranked = free.iter().rev().filter_map(|&column| {
+        let name = &sheet.names()[column];
+        let rank = label_rank(name).filter(|_| !is_coordinate(column))?;
+        // A `target` that is a quantity is refused, rather than something else being learnt.
+        (rank == 0 || holds_classes(sheet, column)).then_some((rank, column))
+    });
+    let (_, column) = ranked.min_by_key(|(rank, _)| *rank)?;
+    Some((column, if free.last() == Some(&column) { "the last column" } else { "by its name" }))
+}
+
+/// The last column; or the first, where that alone can be a label and no header says that a quantity is meant.
+fn by_place(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
+    let (&first, &last) = (free.first()?, free.last()?);
+    // In a table of images the last column is a corner, which is nearly always blank.
+    let is_corner = |column| {
+        free.len() > LEAST_PIXELS
+            && most_frequent(sheet.cells(column))
+                .is_some_and(|(_, count)| count * 10 > sheet.rows() * 9)
+    };
+    let may_be_label = |column| holds_classes(sheet, column) && !is_corner(column);
+    let is_first = sheet.header().is_none() && !may_be_label(last) && may_be_label(first);
+    Some(if is_first { (first, "the first column") } else { (last, "the last column") })
+}
+
+/// Whether a column has a few texts or whole numbers that repeat.
+fn holds_classes(sheet: &Sheet, column: usize) -> bool {
+    let texts: BTreeSet<&str> = sheet.cells(column).filter(|cell| !cell.is_empty()).collect();
+    (2..=MOST_CLASSES.min(sheet.rows() / 2)).contains(&texts.len())
+        && (0..sheet.rows()).all(|row| sheet.number(row, column).is_none_or(|it| it.fract() == 0.0))
+}

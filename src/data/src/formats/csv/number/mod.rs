@@ -1,0 +1,200 @@
+//! A number as people write it: with thousands separators, a currency, a percent sign or a unit.
+
+pub(super) mod notation;
+
+/// Signs that group digits and are never a decimal mark.
+const GROUPING: [char; 7] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '’', '٬'];
+
+const MINUS: [char; 4] = ['-', '－', '−', '–'];
+
+/// What may stand before a number, besides letters with a currency sign.
+const PREFIXES: &str =
+    "% EUR USD GBP CHF JPY CNY RMB INR AUD CAD SEK NOK DKK PLN BRL kr Fr Rs Rp RM";
+
+/// The zero of each script whose digits are read.
+const ZEROS: [char; 5] = ['0', '０', '٠', '۰', '०'];
+
+/// Bytes of a unit, at most.
+const MOST_UNIT: usize = 16;
+
+/// The decimal mark. The other of the two signs separates thousands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Mark {
+    Comma,
+    Point,
+}
+
+impl Mark {
+    pub(super) fn other(self) -> Self {
+        if self == Self::Point { Self::Comma } else { Self::Point }
+    }
+
+    pub(super) fn sign(self) -> char {
+        if self == Self::Point { '.' } else { ',' }
+    }
+}
+
+/// The parts of a cell that may be a number.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Written<'a> {
+    is_negative: bool,
+    /// The digits with the signs between them.
+    pub(super) digits: &'a str,
+    /// As in `e-3`.
+    exponent: &'a str,
+    /// Empty if there is none.
+    pub(super) unit: &'a str,
+}
+
+impl<'a> Written<'a> {
+    pub(super) fn of(cell: &'a str) -> Option<Self> {
+        let digits = cell.strip_prefix('-').unwrap_or(cell);
+        // Most cells are plain, and a table may have millions.
+        if digits.starts_with(|it: char| it.is_ascii_digit())
+            && digits.bytes().all(|it| it.is_ascii_digit() || it == b'.')
+        {
+            return Some(Self {
+                is_negative: digits.len() < cell.len(),
+                digits,
+                exponent: "",
+                unit: "",
+            });
+        }
+        // Spreadsheets protect numbers as '12 or ="12", and accountants write (12) for -12.
+        let cell = cell.trim_start_matches('=').trim_matches(['\'', '"']);
+        let start = cell.find(|it| digit(it).is_some())?;
+        let has_mark = cell[..start]
+            .strip_suffix(['.', ','])
+            .is_some_and(|it| !it.ends_with(char::is_alphabetic));
+        let (before, rest) = cell.split_at(start - usize::from(has_mark));
+        let is_part = |it| {
+            digit(it).is_some() || matches!(it, '.' | ',' | '٫' | '．') || GROUPING.contains(&it)
+        };
+        let end = rest.find(|it| !is_part(it)).unwrap_or(rest.len());
+        let (digits, rest) = rest.split_at(rest[..end].trim_end_matches(GROUPING).len());
+        let (exponent, after) = rest.split_at(exponent_length(rest));
+        let bracketed = after.strip_suffix(')').filter(|_| before.contains('('));
+        let dashed = after.strip_suffix(MINUS);
+        // `12,-` is a round price, and `12-` a negative number.
+        let is_negative = before.contains(MINUS)
+            || bracketed.is_some()
+            || dashed.is_some() && !digits.ends_with(['.', ',']);
+        let is_sign = |it: char| it.is_whitespace() || MINUS.contains(&it) || "+(".contains(it);
+        let (before, after) =
+            (before.trim_matches(is_sign), bracketed.or(dashed).unwrap_or(after).trim());
+        let unit = if after.is_empty() { before } else { after };
+        (is_prefix(before) && is_suffix(after)).then_some(Self {
+            is_negative,
+            digits,
+            exponent,
+            unit,
+        })
+    }
+
+    /// Whether a cell is a number with either mark.
+    pub(super) fn is_number(cell: &'a str) -> bool {
+        Self::of(cell)
+            .is_some_and(|it| it.value(Mark::Point).or_else(|| it.value(Mark::Comma)).is_some())
+    }
+
+    /// The value with this decimal mark; `None` if the digits are not grouped as thousands then.
+    pub(super) fn value(&self, mark: Mark) -> Option<f64> {
+        let is_plain =
+            self.exponent.is_empty() && (mark == Mark::Point || !self.digits.contains('.'));
+        let plain = if is_plain { self.digits.parse().ok() } else { None };
+        let size: f64 = plain.or_else(|| self.ungrouped(mark)?.parse().ok())?;
+        size.is_finite().then_some(if self.is_negative { -size } else { size })
+    }
+
+    fn ungrouped(&self, mark: Mark) -> Option<String> {
+        let (whole, fraction) =
+            self.digits.split_once([mark.sign(), '٫', '．']).unwrap_or((self.digits, ""));
+        let groups = whole.split(|it| it == mark.other().sign() || GROUPING.contains(&it));
+        let mut lengths = groups.clone().map(|group| group.chars().count());
+        if let (Some(first), Some(last)) = (lengths.next(), lengths.next_back()) {
+            // In India the groups before the last have two digits.
+            let is_grouped =
+                (1..=3).contains(&first) && last == 3 && lengths.all(|it| it == 2 || it == 3);
+            if !is_grouped || whole.starts_with('0') {
+                return None;
+            }
+        }
+        let digits = groups.flat_map(str::chars).map(digit).chain([Some('.')]);
+        digits.chain(fraction.chars().map(digit)).chain(self.exponent.chars().map(Some)).collect()
+    }
+}
+
+/// The ASCII digit of the same value.
+fn digit(letter: char) -> Option<char> {
+    ZEROS
+        .iter()
+        .find_map(|zero| char::from_digit(u32::from(letter).checked_sub(u32::from(*zero))?, 10))
+}
+
+fn exponent_length(text: &str) -> usize {
+    let Some(signed) = text.strip_prefix(['e', 'E']) else { return 0 };
+    let digits = signed.strip_prefix(['+', '-']).unwrap_or(signed);
+    let rest = digits.trim_start_matches(|it: char| it.is_ascii_digit());
+    if rest.len() == digits.len() { 0 } else { text.len() - rest.len() }
+}
+
+fn is_currency(sign: char) -> bool {
+    matches!(sign, '$' | '¢'..='¥' | '฿' | '\u{20a0}'..='\u{20cf}' | '￥')
+}
+
+fn is_prefix(text: &str) -> bool {
+    let is_country =
+        |letters: &str| letters.len() <= 3 && letters.bytes().all(|it| it.is_ascii_uppercase());
+    text.is_empty()
+        || text.strip_suffix(is_currency).is_some_and(is_country)
+        || PREFIXES.split(' ').any(|known| known == text.trim_end_matches('.'))
+}
+
+fn is_suffix(text: &str) -> bool {
+    let begins_unit = |it: char| it.is_alphabetic() || is_currency(it) || "%％‰°℃℉/".contains(it);
+    // The only digit in a unit is a power, as in m2.
+    let letters = text
+        .strip_suffix(['2', '3'])
+        .filter(|it| it.ends_with(char::is_alphabetic))
+        .unwrap_or(text);
+    text.is_empty()
+        || text.len() <= MOST_UNIT
+            && text.starts_with(begins_unit)
+            && !letters.contains(|it: char| it.is_ascii_digit() || ",;".contains(it))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_read_with_their_mark_and_unit() {
+        for (cell, mark, value, unit) in [
+            ("-1.5e-3", Mark::Point, -0.0015, ""),
+            (".5", Mark::Point, 0.5, ""),
+            ("$1,200.50", Mark::Point, 1200.5, "$"),
+            ("($34.70)", Mark::Point, -34.7, "$"),
+            ("CHF 1'234.-", Mark::Point, 1234.0, "CHF"),
+            ("Rs.12,34,567", Mark::Point, 1_234_567.0, "Rs."),
+            ("１２３円", Mark::Point, 123.0, "円"),
+            ("1.234,5 €", Mark::Comma, 1234.5, "€"),
+            ("−1\u{202f}234,5", Mark::Comma, -1234.5, ""),
+            ("1,5E+02", Mark::Comma, 150.0, ""),
+            ("12,5%", Mark::Comma, 12.5, "%"),
+            ("70 m2", Mark::Comma, 70.0, "m2"),
+            ("5EUR", Mark::Comma, 5.0, "EUR"),
+        ] {
+            let written = Written::of(cell).unwrap();
+            assert_eq!((written.value(mark), written.unit), (Some(value), unit), "{cell}");
+        }
+    }
+
+    #[test]
+    fn dates_codes_and_bounds_are_no_numbers() {
+        let cells =
+            "01.02.2024 2024-01-02 1/2 12:30 10.0.0.1 P017 <0.1 65+ 10-20 inf 1e999 1,2,3 - .";
+        for cell in cells.split(' ') {
+            assert!(!Written::is_number(cell), "{cell}");
+        }
+    }
+}

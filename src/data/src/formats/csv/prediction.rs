@@ -1,0 +1,93 @@
+//! A table that a model is asked about, and the same table with the answers.
+
+use std::path::Path;
+
+use super::{
+    encoder::Encoder,
+    number::{Mark, Written},
+    sheet::Sheet,
+    spreadsheet::Spreadsheet,
+};
+use crate::{column::Column, error::DataError, images::Images};
+
+/// Cells of a row that its note names.
+const MOST_NOTED: usize = 3;
+
+/// The rows of a file as samples.
+#[derive(Debug)]
+pub struct Questions {
+    sheet: Sheet,
+    samples: Images,
+    notes: Vec<Option<String>>,
+}
+
+impl Questions {
+    /// Reads a file, labelled or not, for a model with these inputs.
+    ///
+    /// # Errors
+    /// If it is no table, or lacks a column.
+    pub fn read(file: &Path, inputs: &[Column]) -> Result<Self, DataError> {
+        let sheet = Sheet::open(file, None, inputs, &[])?;
+        super::inputs::check_size(&sheet, inputs, sheet.rows().div_ceil(2))?;
+        let encoder = Encoder::new(&sheet, inputs)?;
+        let (mut bytes, mut notes) = (Vec::new(), Vec::new());
+        for row in 0..sheet.rows() {
+            let mut flaws = Vec::new();
+            if encoder.is_short(row) || sheet.surplus(row).next().is_some() {
+                flaws.push(format!(
+                    "{} cells for {} columns",
+                    sheet.width(row),
+                    sheet.names().len()
+                ));
+            }
+            encoder.encode(row, &mut bytes, |odd| {
+                if flaws.len() < MOST_NOTED {
+                    flaws.push(format!("{} and was ignored", odd.in_words(&sheet)));
+                }
+            });
+            notes.push((!flaws.is_empty()).then(|| flaws.join("; ")));
+        }
+        Ok(Self { sheet, samples: Images::new(inputs.len(), bytes), notes })
+    }
+
+    pub fn samples(&self) -> &Images {
+        &self.samples
+    }
+
+    /// What was guessed or skipped in the file.
+    pub fn remarks(&self) -> Vec<String> {
+        self.sheet.remarks()
+    }
+
+    /// The line of a row in the file.
+    pub fn line(&self, row: usize) -> usize {
+        self.sheet.line(row)
+    }
+
+    /// What could not be read in a row.
+    pub fn note(&self, row: usize) -> Option<&str> {
+        self.notes[row].as_deref()
+    }
+
+    /// The table with two more columns, in its own separator and decimal mark.
+    pub fn answered<'a>(&self, answers: impl Iterator<Item = (&'a str, f32)>) -> Vec<u8> {
+        let sheet = &self.sheet;
+        let columns = 0..sheet.names().len();
+        let mut numbers = columns.clone().flat_map(|it| sheet.cells(it)).filter_map(Written::of);
+        let has_commas =
+            numbers.any(|it| it.value(Mark::Point).is_none() && it.value(Mark::Comma).is_some());
+        let mut table = Spreadsheet::new(sheet.separator().unwrap_or(b','));
+        if let Some(header) = sheet.header() {
+            table.row(header.iter().map(String::as_str).chain(Spreadsheet::ANSWER));
+        }
+        for (row, (class, probability)) in answers.enumerate() {
+            let [class, mut probability] = Spreadsheet::answer(class, probability);
+            if has_commas {
+                probability = probability.replace('.', ",");
+            }
+            let cells = columns.clone().map(|column| sheet.cell(row, column));
+            table.row(cells.chain([&*class, &*probability]).chain(sheet.surplus(row)));
+        }
+        table.finish()
+    }
+}

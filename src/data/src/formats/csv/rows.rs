@@ -1,0 +1,86 @@
+//! The rows of a table that have a label.
+//!
+//! Rule: in the label column only an empty cell is missing: `None` and `NA` are classes.
+
+use std::collections::BTreeMap;
+
+use super::{classes::Classes, sheet::Sheet};
+use crate::{error::DataError, source::hints::Hints, split::order::Placed, summary::counted};
+
+/// A table is refused if more than one row in this many is too long: its separator also stands within cells.
+const LONG_ROWS: usize = 10;
+
+/// A sheet with its label column.
+pub(super) struct Labelled {
+    pub(super) sheet: Sheet,
+    pub(super) column: usize,
+    /// The rows that are used, and the hash of each.
+    pub(super) rows: Vec<usize>,
+    hashes: Vec<blake3::Hash>,
+    pub(super) remarks: Vec<String>,
+}
+
+impl Labelled {
+    /// Leaves out the rows without a label, and those whose cells cannot be assigned to columns.
+    ///
+    /// # Errors
+    /// If many rows are too long.
+    pub(super) fn of(sheet: Sheet, column: usize, hints: &Hints) -> Result<Self, DataError> {
+        let label =
+            |row| if hints.is_legacy { sheet.text(row, column) } else { sheet.cell(row, column) };
+        let (long, rows): (Vec<usize>, Vec<usize>) =
+            (0..sheet.rows()).partition(|row| sheet.surplus(*row).next().is_some());
+        if long.len() > 1 && long.len() * LONG_ROWS > sheet.rows() {
+            let (cells, columns) = (sheet.width(long[0]), sheet.names().len());
+            let reason = format!(
+                "{cells} cells for {columns} columns, as in {}; put quotes around cells that contain the separator",
+                counted(long.len() - 1, "other row")
+            );
+            return Err(sheet.wrong(Some(long[0]), None, reason));
+        }
+        let (bare, rows): (Vec<_>, Vec<_>) =
+            rows.into_iter().partition(|row| label(*row).is_empty());
+        let mut remarks = sheet.remarks();
+        for (rows, reason) in [(long, "with too many cells"), (bare, "without a label")] {
+            remarks.extend(rows.first().map(|first| {
+                let (rows, line) = (counted(rows.len(), "row"), sheet.line(*first));
+                format!("{rows} {reason} left out, the first in line {line}")
+            }));
+        }
+        let hash = |&row: &usize| {
+            let mut hasher = blake3::Hasher::new();
+            for column in 0..sheet.names().len() {
+                hasher.update(sheet.cell(row, column).as_bytes()).update(b"\n");
+            }
+            hasher.finalize()
+        };
+        let hashes = rows.iter().map(hash).collect();
+        Ok(Self { sheet, column, rows, hashes, remarks })
+    }
+
+    /// The rows with their classes.
+    ///
+    /// # Errors
+    /// If a label is none of the classes.
+    pub(super) fn placed(&self, classes: &Classes) -> Result<Vec<Placed<'_>>, DataError> {
+        let rows = self.rows.iter().zip(&self.hashes);
+        rows.map(|(&row, hash)| {
+            Ok(Placed {
+                label: classes.label(&self.sheet, row, self.column)?,
+                key: hash.as_bytes(),
+                row,
+            })
+        })
+        .collect()
+    }
+
+    /// For each row of the sheet, the first one with the same text in `column`.
+    pub(super) fn groups(&self, column: usize) -> Vec<usize> {
+        let mut first = BTreeMap::new();
+        let group = |row| match self.sheet.text(row, column) {
+            "" => row,
+            text => *first.entry(text).or_insert(row),
+        };
+        (0..self.sheet.rows()).map(group).collect()
+    }
+}

@@ -1,0 +1,168 @@
+//! A table's samples by row and column, as texts and as numbers.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+use super::{
+    dialect::{self, Expected, Parsed},
+    number::notation::Notation,
+    vocabulary::{is_missing, loosely},
+};
+use crate::{column::Column, error::DataError, summary::listed_names, text::shown};
+
+/// The cells of a file.
+#[derive(Debug)]
+pub(super) struct Sheet {
+    file: PathBuf,
+    parsed: Parsed,
+    /// The names of the columns. One without a name, or with that of another, goes by its number.
+    names: Vec<String>,
+    by_name: BTreeMap<String, usize>,
+    /// By name without case and punctuation; `None` where that fits several.
+    by_loose_name: BTreeMap<String, Option<usize>>,
+    notations: Vec<Notation>,
+}
+
+impl Sheet {
+    /// Reads a file. The `label`, `inputs` and `classes` that are known already decide what is ambiguous.
+    ///
+    /// # Errors
+    /// If it is no table, or too large.
+    pub(super) fn open(
+        file: &Path,
+        label: Option<&str>,
+        inputs: &[Column],
+        classes: &[String],
+    ) -> Result<Self, DataError> {
+        let texts = inputs.iter().filter_map(|it| it.text.as_ref()).chain(classes);
+        let expected = Expected {
+            names: inputs.iter().map(|it| it.name.as_str()).chain(label).collect(),
+            texts: texts.map(String::as_str).collect(),
+        };
+        let parsed = dialect::parse(file, &expected)?;
+        let (mut names, mut by_name, mut by_loose_name) =
+            (Vec::new(), BTreeMap::new(), BTreeMap::new());
+        let written: BTreeSet<&String> = parsed.header.iter().collect();
+        for (column, name) in parsed.header.iter().enumerate() {
+            let is_new = !name.is_empty() && !by_name.contains_key(name);
+            let mut name = if is_new { name.clone() } else { (column + 1).to_string() };
+            if !is_new && written.contains(&name) {
+                name = format!("column {name}");
+            }
+            by_name.entry(name.clone()).or_insert(column);
+            by_loose_name.entry(loosely(&name)).and_modify(|it| *it = None).or_insert(Some(column));
+            names.push(name);
+        }
+        let sheet = Self {
+            file: file.to_owned(),
+            parsed,
+            names,
+            by_name,
+            by_loose_name,
+            notations: Vec::new(),
+        };
+        let columns = 0..sheet.names.len();
+        let mut notations: Vec<_> = columns.map(|it| Notation::of(sheet.cells(it))).collect();
+        Notation::settle(&mut notations, sheet.separator());
+        for input in inputs.iter().filter(|input| input.text.is_none()) {
+            if let Some(column) = sheet.find(&input.name) {
+                notations[column].fit(sheet.cells(column), input.mean.abs().max(input.deviation));
+            }
+        }
+        Ok(Self { notations, ..sheet })
+    }
+
+    pub(super) fn names(&self) -> &[String] {
+        &self.names
+    }
+
+    /// The header as it is written, if there is one.
+    pub(super) fn header(&self) -> Option<&[String]> {
+        Some(&self.parsed.header[..]).filter(|cells| cells.iter().any(|it| !it.is_empty()))
+    }
+
+    pub(super) fn separator(&self) -> Option<u8> {
+        self.parsed.separator
+    }
+
+    /// What was guessed or skipped.
+    pub(super) fn remarks(&self) -> Vec<String> {
+        let guess = self.notations.iter().zip(&self.names).find_map(|(notation, name)| {
+            let (cell, value) = notation.guess()?;
+            Some(format!("`{cell}` in `{}` is read as {value}", shown(name)))
+        });
+        self.parsed.remarks.iter().cloned().chain(guess).collect()
+    }
+
+    /// The number of rows.
+    pub(super) fn rows(&self) -> usize {
+        self.parsed.samples.len()
+    }
+
+    /// The text of a cell, without the spaces around it.
+    pub(super) fn cell(&self, row: usize, column: usize) -> &str {
+        self.parsed.records.cell(self.parsed.samples[row], column)
+    }
+
+    /// The cells of a column.
+    pub(super) fn cells(&self, column: usize) -> impl Iterator<Item = &str> + Clone {
+        (0..self.rows()).map(move |row| self.cell(row, column))
+    }
+
+    /// The cells of a row beyond the last column that are not empty.
+    pub(super) fn surplus(&self, row: usize) -> impl Iterator<Item = &str> {
+        let columns = self.names.len()..self.width(row);
+        columns.map(move |column| self.cell(row, column)).filter(|cell| !cell.is_empty())
+    }
+
+    /// The number of cells that a row has in the file.
+    pub(super) fn width(&self, row: usize) -> usize {
+        self.parsed.records.width(self.parsed.samples[row])
+    }
+
+    /// The text of an input's cell; empty if the value is missing.
+    pub(super) fn text(&self, row: usize, column: usize) -> &str {
+        Some(self.cell(row, column)).filter(|cell| !is_missing(cell)).unwrap_or_default()
+    }
+
+    /// The number in a cell, if it is one.
+    pub(super) fn number(&self, row: usize, column: usize) -> Option<f64> {
+        self.notations[column].read(self.cell(row, column))
+    }
+
+    /// The column of this name, or the only one that differs from it in case and punctuation alone.
+    pub(super) fn find(&self, name: &str) -> Option<usize> {
+        self.by_name.get(name).copied().or_else(|| *self.by_loose_name.get(&loosely(name))?)
+    }
+
+    /// As [`Sheet::find`].
+    ///
+    /// # Errors
+    /// If there is none.
+    pub(super) fn column(&self, name: &str) -> Result<usize, DataError> {
+        self.find(name).ok_or_else(|| {
+            let (name, names) = (shown(name), listed_names(&self.names));
+            self.wrong(None, None, format!("there is no column `{name}`; the columns are {names}"))
+        })
+    }
+
+    /// The error about a place in the table.
+    pub(super) fn wrong(
+        &self,
+        row: Option<usize>,
+        column: Option<usize>,
+        reason: String,
+    ) -> DataError {
+        let line = row.map(|row| format!(", line {}", self.line(row)));
+        let column = column.map(|column| format!(", column `{}`", shown(&self.names[column])));
+        let place = [line, column].into_iter().flatten().collect();
+        DataError::Table { file: self.file.clone(), place, reason }
+    }
+
+    /// The line of a row in the file, from 1.
+    pub(super) fn line(&self, row: usize) -> usize {
+        self.parsed.records.line(self.parsed.samples[row])
+    }
+}

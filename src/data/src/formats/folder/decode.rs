@@ -1,0 +1,74 @@
+//! Image files decoded on all cores.
+//!
+//! Rule: one thread reads, the others decode, and the files between them are a few; so a set takes no more
+//! memory than its small images and some large ones. The threads change how long it takes, nothing else.
+
+use std::{
+    num::NonZeroUsize,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    thread,
+};
+
+use super::{file_tree::Shelf, pixel_buffer::Canvas};
+use crate::{error::DataError, picture, source::reading::Watch};
+
+/// Threads that decode, at most: each may hold a photograph of 64 megapixels.
+const MOST_THREADS: usize = 8;
+
+/// The place of a file among the images, and its bytes.
+type File = (usize, Vec<u8>);
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Decodes the files at `spots`, as squares of `side` pixels if that is given.
+///
+/// # Errors
+/// If a file cannot be read.
+pub(super) fn paint<L: Shelf>(
+    shelf: &L,
+    spots: &[&L::Spot],
+    side: Option<usize>,
+    bits: Option<u8>,
+    watch: &mut Watch<'_>,
+) -> Result<Canvas, DataError> {
+    let canvas = Mutex::new(Canvas::new(spots.len(), shelf.room()));
+    let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get).min(MOST_THREADS);
+    let (sender, receiver) = mpsc::sync_channel::<File>(threads);
+    let receiver = Arc::new(Mutex::new(receiver));
+    let decode = |receiver: Arc<Mutex<mpsc::Receiver<File>>>| {
+        loop {
+            // The lock is free again before the image is decoded.
+            let next = locked(&receiver).recv();
+            let Ok((row, bytes)) = next else { return };
+            let image = picture::decode(&bytes, side, bits);
+            let image = image.map(|image| (image, *blake3::hash(&bytes).as_bytes()));
+            locked(&canvas).put(row, image, side.is_some());
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 0..threads {
+            let receiver = Arc::clone(&receiver);
+            scope.spawn(|| decode(receiver));
+        }
+        // Without a decoder there is nobody to wait for.
+        drop(receiver);
+        let mut done = 0;
+        let read = shelf.read(spots, &mut |row, bytes| {
+            watch(done, spots.len());
+            done += 1;
+            let sent = match bytes {
+                Ok(bytes) => sender.send((row, bytes.to_vec())).is_ok(),
+                Err(flaw) => {
+                    locked(&canvas).put(row, Err(flaw), side.is_some());
+                    true
+                }
+            };
+            sent && locked(&canvas).end.is_none()
+        });
+        drop(sender);
+        read
+    })?;
+    Ok(canvas.into_inner().unwrap_or_else(PoisonError::into_inner))
+}

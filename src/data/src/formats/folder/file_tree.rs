@@ -1,0 +1,91 @@
+//! A folder or an archive, as what looks for images sees it.
+//!
+//! Rule: both answer the same questions, so that a folder and its archive are the same set.
+
+use std::path::Path;
+
+use crate::{error::DataError, picture::ImageFlaw};
+
+/// The kinds of things under a name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Folder,
+    File,
+    /// A link that leads nowhere.
+    Dangling,
+    /// A device, a pipe, a socket.
+    Other,
+}
+
+/// An entry of a folder.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry<S> {
+    pub(crate) name: Vec<u8>,
+    pub(super) spot: S,
+    pub(super) kind: Kind,
+}
+
+/// The use of each image's bytes, which are missing where there are too many of them. Whether it wants more.
+pub(crate) type Each<'a> = dyn FnMut(usize, Result<&[u8], ImageFlaw>) -> bool + 'a;
+
+/// A folder or an archive.
+pub(crate) trait Shelf {
+    /// The place of a file or a folder, links followed.
+    type Spot: Clone;
+
+    /// The folder or the archive, as it was named.
+    fn path(&self) -> &Path;
+
+    /// Its outermost folder.
+    fn root(&self) -> Self::Spot;
+
+    /// The entries of a folder, sorted by name.
+    ///
+    /// # Errors
+    /// If it cannot be read, or holds too much.
+    fn list(&self, folder: &Self::Spot) -> Result<Vec<Entry<Self::Spot>>, DataError>;
+
+    /// Whether a folder is the other one, or has it somewhere in it.
+    fn holds(&self, outer: &Self::Spot, inner: &Self::Spot) -> bool;
+
+    /// Hands the bytes of the given files to `each`, with their places in the list, in any order.
+    ///
+    /// # Errors
+    /// If a file cannot be read.
+    fn read(&self, files: &[&Self::Spot], each: &mut Each<'_>) -> Result<(), DataError>;
+
+    /// The most bytes that the images may take.
+    fn room(&self) -> u64;
+
+    /// Remarks on the archive.
+    fn remark(&self) -> Option<String>;
+
+    /// An error about the arrangement of the set.
+    fn layout(&self, reason: String) -> DataError {
+        DataError::Layout { set: self.path().to_owned(), reason }
+    }
+}
+
+/// An image that is used.
+#[derive(Debug)]
+pub(crate) struct Image<S> {
+    pub(crate) label: u8,
+    /// Its name, below the folder of its class.
+    pub(crate) name: Vec<u8>,
+    pub(crate) spot: S,
+}
+
+/// The used images of a set, and what is left out.
+#[derive(Debug)]
+pub(crate) struct Survey<S> {
+    /// The names of the classes, sorted; the labels are the places in it.
+    pub(crate) classes: Vec<String>,
+    /// The images of the halves, in no order.
+    pub(crate) halves: [Vec<Image<S>>; 2],
+    /// What the path of an image in each half begins with, before its class.
+    pub(crate) tops: [String; 2],
+    /// Whether there is a test half; otherwise all images are in the first one.
+    pub(crate) is_whole: bool,
+    /// Remarks on the set.
+    pub(crate) remarks: Vec<String>,
+}

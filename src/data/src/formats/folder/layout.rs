@@ -1,0 +1,262 @@
+//! Which folders are classes, which are halves, and which only wrap the set.
+//!
+//! Rule: a folder is a half by its content as well as its name, since `train` and `test` are also names of classes.
+//! Training and evaluation come to the same answer.
+
+use std::cell::Cell;
+
+use super::{
+    archive_index::MOST_FOLDERS,
+    file_tree::{Entry, Kind, Shelf},
+};
+use crate::{
+    error::DataError,
+    formats::cifar10,
+    source::hints::Hints,
+    split::{TEST_NAMES, TRAIN_NAMES},
+    summary::{self, is_image},
+    text::{folded, shown_bytes},
+};
+
+/// Folders around a set, and folders between a class and its first image, at most.
+const MOST_NESTED: usize = 6;
+
+/// Beginnings of the names of folders that lie beside `train/` and are no classes.
+const EXTRAS: &str =
+    "test val pred unlabel unsorted new sample example extra doc image img raw output result";
+
+const MONTHS: &str =
+    "january february march april may june july august september october november december";
+
+/// The parts of a set.
+pub(super) struct Arrangement<S> {
+    /// The entries of each half: its classes, and stray files. A class may have several folders.
+    pub(super) halves: [Option<Vec<Entry<S>>>; 2],
+    /// The folder of each half, as paths begin.
+    pub(super) tops: [String; 2],
+    /// Entries that belong to neither half.
+    pub(super) others: Vec<Entry<S>>,
+    pub(super) remark: Option<String>,
+}
+
+struct Finder<'a, L> {
+    shelf: &'a L,
+    test_only: bool,
+    hints: &'a Hints,
+    /// Folders that may still be listed: links can make few look like many.
+    budget: Cell<usize>,
+}
+
+/// Finds the parts of a set. With `test_only` one class is enough, and there may be no training half.
+///
+/// # Errors
+/// If there is no set, or more than one.
+pub(super) fn find<L: Shelf>(
+    shelf: &L,
+    test_only: bool,
+    hints: &Hints,
+) -> Result<Arrangement<L::Spot>, DataError> {
+    let finder = Finder { shelf, test_only, hints, budget: Cell::new(MOST_FOLDERS) };
+    let entries = shelf.list(&shelf.root())?;
+    finder.within(&entries, MOST_NESTED)?.ok_or_else(|| {
+        let names: Vec<_> = folders(&entries).map(|folder| folder.name.as_slice()).collect();
+        let visible = entries.iter().filter(|entry| !summary::is_passed_over(&entry.name));
+        let mut there = summary::contents(&names, visible.count() - names.len());
+        if let Some(way) = entries.iter().find_map(|entry| cifar10::way_with(&entry.name)) {
+            there = format!("{there}; {way}");
+        }
+        shelf.layout(format!("no folder train/, and too few folders with images; {there}"))
+    })
+}
+
+impl<L: Shelf> Finder<'_, L> {
+    fn within(
+        &self,
+        entries: &[Entry<L::Spot>],
+        depth: usize,
+    ) -> Result<Option<Arrangement<L::Spot>>, DataError> {
+        if let Some(found) = self.halves(entries) {
+            return Ok(Some(found));
+        }
+        let filled: Vec<_> =
+            folders(entries).filter(|it| self.has_images(it, MOST_NESTED)).collect();
+        let mut sets = filled.iter().filter_map(|it| Some((*it, self.halves(&self.list(it))?)));
+        let inner = match (sets.next(), &filled[..]) {
+            (Some(_), _) if sets.next().is_some() => {
+                return Err(self.shelf.layout("more than one folder with a train/".to_owned()));
+            }
+            (Some(set), _) => Some(set),
+            (None, []) => None,
+            (None, [only]) if self.test_only && self.is_class(only) => {
+                return Ok(Some(self.flat(entries)));
+            }
+            (None, [only]) if rank(only, &TEST_NAMES).is_some() => {
+                return Ok(self.test_only.then(|| self.of_halves(entries, [None, Some(only)])));
+            }
+            (None, [_]) if depth == 0 => None,
+            (None, [only]) => self.within(&self.list(only), depth - 1)?.map(|set| (*only, set)),
+            (None, _) => return Ok(Some(self.flat(entries))),
+        };
+        Ok(inner.map(|(wrapper, mut set)| {
+            set.others.extend(without(entries, &[Some(wrapper)]));
+            set
+        }))
+    }
+
+    /// The set, if one of the entries is its training half.
+    fn halves(&self, entries: &[Entry<L::Spot>]) -> Option<Arrangement<L::Spot>> {
+        let train = *named(entries, &TRAIN_NAMES).first()?;
+        let inner = self.list(train);
+        let classes = folders(&inner).count();
+        let test = self.test_half(entries, &inner);
+        let is_extra = |it: &Entry<_>| {
+            rank(it, &TEST_NAMES).is_some()
+                || EXTRAS.split(' ').any(|start| name(it).starts_with(start))
+        };
+        let are_dates = folders(&inner).all(is_date);
+        let is_rival = |it: &&Entry<_>| {
+            it.name != train.name
+                && !is_extra(it)
+                && self.has_images(it, MOST_NESTED)
+                && (are_dates || !share_folders(&self.list(it), &inner))
+        };
+        let is_certain = self.hints.is_legacy || test.is_some() && !are_dates;
+        let rivals = if is_certain { 0 } else { folders(entries).filter(is_rival).take(2).count() };
+        if classes == 0 || rivals == 2 || rivals == 1 && (are_dates || classes == 1) {
+            return None;
+        }
+        let remark = (rivals == 1).then(|| {
+            format!("{} is taken as the training half (rename it if it is a class)", top(train))
+        });
+        Some(Arrangement { remark, ..self.of_halves(entries, [Some(train), test]) })
+    }
+
+    fn of_halves(
+        &self,
+        entries: &[Entry<L::Spot>],
+        halves: [Option<&Entry<L::Spot>>; 2],
+    ) -> Arrangement<L::Spot> {
+        Arrangement {
+            halves: halves.map(|half| half.map(|it| self.list(it))),
+            tops: halves.map(|half| half.map(top).unwrap_or_default()),
+            others: without(entries, &halves),
+            remark: None,
+        }
+    }
+
+    /// The entry that is named like a test half and has images of these classes.
+    fn test_half<'e>(
+        &self,
+        entries: &'e [Entry<L::Spot>],
+        classes: &[Entry<L::Spot>],
+    ) -> Option<&'e Entry<L::Spot>> {
+        let names = if self.hints.is_legacy { &TEST_NAMES[..1] } else { &TEST_NAMES[..] };
+        let has_classes = |it: &&Entry<_>| {
+            share_folders(&self.list(it), classes) && self.has_images(it, MOST_NESTED)
+        };
+        named(entries, names).into_iter().find(has_classes)
+    }
+
+    /// The set whose classes are the entries themselves, or lie in a folder for each month.
+    fn flat(&self, entries: &[Entry<L::Spot>]) -> Arrangement<L::Spot> {
+        let test = self.test_half(entries, entries).filter(|_| !self.hints.is_legacy);
+        let mut set = self.of_halves(entries, [None, test]);
+        let mut classes = std::mem::take(&mut set.others);
+        let filled: Vec<_> =
+            folders(&classes).filter(|it| self.has_images(it, MOST_NESTED)).cloned().collect();
+        let inner: Vec<_> = filled.iter().take(2).map(|it| self.list(it)).collect();
+        let repeat = matches!(&inner[..], [one, two] if share_folders(one, two) && !folders(one).all(is_date));
+        if repeat && filled.iter().all(is_date) {
+            set.others = without(&classes, &filled.iter().map(Some).collect::<Vec<_>>());
+            classes = filled.iter().flat_map(|it| self.list(it)).collect();
+            classes.sort_by(|a, b| a.name.cmp(&b.name));
+            set.remark = Some("the classes are the folders within those named by date".to_owned());
+        } else if let Some(class) =
+            named(&classes, &[&TRAIN_NAMES[..], &TEST_NAMES].concat()).first()
+        {
+            set.remark = Some(format!("{} is taken as a class", top(class)));
+        } else if repeat {
+            set.remark =
+                Some("the outer folders are the classes, not those within them".to_owned());
+        }
+        set.halves[0] = Some(classes);
+        set
+    }
+
+    /// Whether a folder that stands alone is a class, rather than a wrapper of classes.
+    fn is_class(&self, folder: &Entry<L::Spot>) -> bool {
+        let is_known =
+            |it: &Entry<_>| self.hints.classes.iter().any(|class| folded(class) == name(it));
+        let inner = self.list(folder);
+        folders(&inner).next().is_none() || is_known(folder) && !folders(&inner).any(is_known)
+    }
+
+    /// Images that cannot be read count, too: the user is told to convert them.
+    fn has_images(&self, folder: &Entry<L::Spot>, depth: usize) -> bool {
+        let inner = self.list(folder);
+        let mut files =
+            inner.iter().filter(|it| it.kind == Kind::File && !summary::is_passed_over(&it.name));
+        files.any(|it| is_image(&it.name) || summary::other_image(&it.name).is_some())
+            || depth > 0 && folders(&inner).any(|it| self.has_images(it, depth - 1))
+    }
+
+    /// A folder that cannot be read is no part of the set.
+    fn list(&self, folder: &Entry<L::Spot>) -> Vec<Entry<L::Spot>> {
+        let Some(left) = self.budget.get().checked_sub(1) else { return Vec::new() };
+        self.budget.set(left);
+        self.shelf.list(&folder.spot).unwrap_or_default()
+    }
+}
+
+fn folders<S>(entries: &[Entry<S>]) -> impl Iterator<Item = &Entry<S>> {
+    entries
+        .iter()
+        .filter(|entry| entry.kind == Kind::Folder && !summary::is_passed_over(&entry.name))
+}
+
+fn without<S: Clone>(entries: &[Entry<S>], taken: &[Option<&Entry<S>>]) -> Vec<Entry<S>> {
+    entries
+        .iter()
+        .filter(|entry| taken.iter().flatten().all(|it| it.name != entry.name))
+        .cloned()
+        .collect()
+}
+
+fn name<S>(entry: &Entry<S>) -> String {
+    folded(&String::from_utf8_lossy(&entry.name))
+}
+
+fn top<S>(entry: &Entry<S>) -> String {
+    format!("{}/", shown_bytes(&entry.name))
+}
+
+/// The place in `names` of a word of the entry's name, as in `Train`, `seg_train` or `test set`. Whole names
+/// come first.
+fn rank<S>(entry: &Entry<S>, names: &[&str]) -> Option<(usize, usize)> {
+    let name = name(entry);
+    let words = name.split(|it: char| !it.is_alphabetic());
+    Some((names.iter().position(|it| words.clone().any(|word| word == *it))?, name.len()))
+}
+
+/// The folders with one of these names, in the order of the names.
+fn named<'e, S>(entries: &'e [Entry<S>], names: &[&str]) -> Vec<&'e Entry<S>> {
+    let mut found: Vec<_> = folders(entries).filter(|it| rank(it, names).is_some()).collect();
+    found.sort_by_key(|it| rank(it, names));
+    found
+}
+
+fn share_folders<S>(one: &[Entry<S>], other: &[Entry<S>]) -> bool {
+    let names: std::collections::BTreeSet<String> = folders(one).map(name).collect();
+    folders(other).any(|it| names.contains(&name(it)))
+}
+
+/// Whether a name is like `2024`, `2024-05`, `20240517` or `May`.
+fn is_date<S>(entry: &Entry<S>) -> bool {
+    name(entry).split(|it: char| !it.is_alphanumeric()).any(|word| {
+        let is_year = word
+            .get(..4)
+            .and_then(|it| it.parse().ok())
+            .is_some_and(|it: u16| (1990..2100).contains(&it));
+        is_year || MONTHS.split(' ').any(|month| month == word || month[..3] == *word)
+    })
+}

@@ -1,0 +1,122 @@
+//! Sets of image files: a folder for each class, or `train/CLASS/` and `test/CLASS/`, in a folder or in
+//! a .tar or .tar.gz.
+//!
+//! Rule: a folder and an archive of it are the same set. Folders around the set are allowed in both. Reads
+//! of a file, and of an archive, are bounded.
+
+mod archive;
+mod archive_index;
+mod bounded;
+mod decode;
+mod directory;
+mod file_tree;
+mod layout;
+mod pixel_buffer;
+mod samples;
+mod walk;
+
+use std::{path::Path, time::UNIX_EPOCH};
+
+use crate::{
+    error::DataError,
+    file_type,
+    picture::ImageFlaw,
+    set::Data,
+    source::{
+        hints::Hints,
+        reading::{Reading, Watch},
+    },
+    text::{shown_bytes, shown_path},
+};
+use archive::Tape;
+use directory::Disk;
+use file_tree::Shelf;
+use walk::survey;
+
+/// Opens the folder or the archive at `path`. To be tested on only it may lack `train/`; then there is
+/// nothing to train on, and the classes are those of `test/`.
+///
+/// # Errors
+/// The first thing that is wrong, with the image or the folder it is wrong with.
+pub(crate) fn open(
+    path: &Path,
+    reading: &Reading,
+    hints: &Hints,
+    watch: &mut Watch<'_>,
+) -> Result<Data, DataError> {
+    let test_only = reading.test_only;
+    if path.is_dir() {
+        let disk = Disk::open(path)?;
+        return samples::hang(&disk, survey(&disk, test_only, hints)?, (reading, hints), watch);
+    }
+    if !path.exists() {
+        return Err(DataError::Absent { path: path.to_owned() });
+    }
+    let form = file_type::of_file(path);
+    if !matches!(form.is, file_type::GZIP | file_type::TAR | file_type::UNKNOWN) {
+        return Err(DataError::Form { path: path.to_owned(), form });
+    }
+    let tape = Tape::open(path)?;
+    samples::hang(&tape, survey(&tape, test_only, hints)?, (reading, hints), watch)
+}
+
+/// Gets the path and the bytes of an image.
+type EachImage<'a> = dyn FnMut(String, Result<&[u8], ImageFlaw>) + 'a;
+
+/// Hands over the images in a folder or an archive, chosen as those of a class are, and returns a remark on the
+/// other files. `None` if `path` is neither.
+pub fn images_below(
+    path: &Path,
+    each: &mut EachImage<'_>,
+) -> Option<Result<Option<String>, DataError>> {
+    if path.is_dir() {
+        return Some(Disk::open(path).and_then(|disk| read_all(&disk, 1, each)));
+    }
+    let is_archive = matches!(file_type::of_file(path).is, file_type::GZIP | file_type::TAR);
+    is_archive.then(|| read_all(&Tape::open(path)?, usize::MAX, each))
+}
+
+/// Reads so many files `together`: an archive in one pass, a folder one by one, so that one file costs no other.
+fn read_all<L: Shelf>(
+    shelf: &L,
+    together: usize,
+    each: &mut EachImage<'_>,
+) -> Result<Option<String>, DataError> {
+    let (images, remark) = walk::all_images(shelf)?;
+    let top = shown_path(&shelf.path().join(""));
+    let read = |images: &[walk::Seen<L::Spot>]| {
+        let spots: Vec<_> = images.iter().map(|image| &image.spot).collect();
+        shelf.read(&spots, &mut |at, bytes| {
+            each(format!("{top}{}", shown_bytes(&images[at].name)), bytes);
+            true
+        })
+    };
+    images.chunks(together).map(read).reduce(Result::and).transpose().map(|_| remark)
+}
+
+/// The version of the samples that image files become.
+const PIXELS: u32 = 3;
+
+/// Names the images at `path` by what the system says of their files: places, sizes, times of change.
+pub(crate) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<String> {
+    let mut all = blake3::Hasher::new();
+    all.update(format!("{PIXELS} {reading:?}").as_bytes());
+    let mut add = |path: &Path| {
+        let file = path.metadata().ok()?;
+        let changed = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_nanos();
+        all.update(format!("{path:?} {} {changed}", file.len()).as_bytes());
+        Some(())
+    };
+    if path.is_dir() {
+        let found = survey(&Disk::open(path).ok()?, reading.test_only, hints).ok()?;
+        found.halves.iter().flatten().try_for_each(|image| add(&image.spot))?;
+        let rest = (found.classes, found.tops, found.is_whole, found.remarks);
+        all.update(format!("{rest:?}").as_bytes());
+    } else {
+        add(&path.canonicalize().ok()?)?;
+    }
+    Some(all.finalize().to_hex().to_string())
+}
+
+#[cfg(test)]
+mod tests;

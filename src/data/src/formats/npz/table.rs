@@ -1,0 +1,95 @@
+//! Arrays of numbers that are no pixels: the rows of a table whose columns go by their numbers.
+//!
+//! Rule: as in a text file, the scale of a column is learnt from the training half, and a column that is
+//! always the same is left out.
+
+use std::io::Read;
+
+use super::{
+    Archive, Named, array, classes, labels_for,
+    npy::{Array, Flaw},
+};
+use crate::{
+    column::Column,
+    images::Images,
+    limits::MOST_PIXELS,
+    set::{Data, Half},
+    source::reading::Reading,
+    summary::counted,
+};
+
+/// The most numbers of an array: they take 1 GiB.
+const MOST_NUMBERS: usize = 1 << 27;
+
+/// Whether an array holds the rows of a table.
+pub(super) fn is_table(array: &Array<impl Read>) -> bool {
+    array.descr != "|u1" && array.is_of_numbers() && array.shape.len() == 2
+}
+
+/// Reads the four arrays.
+///
+/// # Errors
+/// The first one that does not fit.
+pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Named> {
+    let [[x_train, y_train], [x_test, y_test]] = super::ARRAYS;
+    let (width, train) = rows(archive, x_train)?;
+    let columns = match reading.table.is_empty() {
+        true => learnt(&train, width),
+        false => reading.table.clone(),
+    };
+    let place = |column: &Column| column.name.parse().ok().filter(|&at| (1..=width).contains(&at));
+    let places: Option<Vec<usize>> = columns.iter().map(place).collect();
+    let places = places.filter(|places| !places.is_empty()).ok_or_else(|| {
+        let expected = match reading.table.is_empty() {
+            true => "a column whose numbers differ".to_owned(),
+            false => format!("{}, as the model was trained on", counted(columns.len(), "column")),
+        };
+        (x_train, Flaw::new(expected, counted(width, "column")))
+    })?;
+    let half = |numbers: &[f64], labels: Vec<u8>| {
+        let mut pixels = Vec::with_capacity(numbers.len() / width * places.len());
+        for row in numbers.chunks_exact(width) {
+            let number = |at: usize| Some(row[at - 1]).filter(|number| !number.is_nan());
+            pixels.extend(places.iter().zip(&columns).map(|(&at, it)| it.byte(number(at))));
+        }
+        Half::read(Images { width: places.len(), pixels }, labels)
+    };
+    let train_labels = labels_for(archive, [x_train, y_train], (train.len() / width, "row"))?;
+    let first = half(&train, train_labels);
+    drop(train);
+    let (other, test) = rows(archive, x_test)?;
+    if other != width {
+        let expected = format!("{} like x_train", counted(width, "column"));
+        return Err((x_test, Flaw::new(expected, other)));
+    }
+    let second = half(&test, labels_for(archive, [x_test, y_test], (test.len() / width, "row"))?);
+    let classes = classes(&first, &second)?;
+    let left = width - columns.len();
+    let remark = (left > 0 && reading.table.is_empty())
+        .then(|| format!("{} left out: always the same", counted(left, "column")));
+    let remarks = remark.into_iter().collect();
+    Ok(Data::of_table("npz", columns, (Vec::new(), classes), [first, second], remarks))
+}
+
+/// The width of an array, and its numbers row by row.
+fn rows(archive: &mut Archive, name: &'static str) -> Result<(usize, Vec<f64>), Named> {
+    let named = |flaw| (name, flaw);
+    let array = array(archive, name).map_err(named)?;
+    let [count, width] = array.shape[..] else {
+        return Err(named(Flaw::new("rows of numbers like x_train", format!("{:?}", array.shape))));
+    };
+    if width > MOST_PIXELS || count * width > MOST_NUMBERS {
+        let expected = format!("at most {MOST_PIXELS} columns and {MOST_NUMBERS} numbers");
+        return Err(named(Flaw::new(expected, format!("the shape {:?}", array.shape))));
+    }
+    Ok((width, array.numbers().map_err(named)?))
+}
+
+/// The columns whose numbers differ.
+fn learnt(numbers: &[f64], width: usize) -> Vec<Column> {
+    let column = |at: usize| {
+        let own = numbers.iter().skip(at).step_by(width).copied();
+        Column::of(&(at + 1).to_string(), None, &own.filter(|it| !it.is_nan()).collect::<Vec<_>>())
+    };
+    (0..width).filter_map(column).collect()
+}

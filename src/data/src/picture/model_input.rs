@@ -1,0 +1,71 @@
+//! Samples without labels, as a trained model is asked about them.
+//!
+//! Rule: a file becomes the pixels that it would become in a data set of the model's form.
+
+use super::{ImageFlaw, decode};
+use crate::limits::{Frame, MOST_FILE};
+
+/// Weights of red, green and blue in the brightness of a pixel, in thousandths (ITU-R BT.601).
+const BRIGHTNESS: [u32; 3] = [299, 587, 114];
+
+/// An image file as a sample of `channels` planes of `height` x `columns` pixels: cut to the centred square and
+/// resized, where that is a square.
+///
+/// # Errors
+/// If it is no image, or has another size than a model has that does not see squares.
+pub fn picture(
+    bytes: &[u8],
+    [channels, height, columns]: [usize; 3],
+    bits: Option<u8>,
+) -> Result<Vec<u8>, ImageFlaw> {
+    if bytes.len() as u64 > MOST_FILE {
+        return Err(ImageFlaw::Heavy);
+    }
+    let found = decode(bytes, (height == columns).then_some(height), bits)?;
+    let Frame { height: rows, columns: width, channels: planes } = found.frame;
+    if (rows, width) != (height, columns) {
+        return Err(ImageFlaw::Size { found: found.frame.to_string(), wanted: (columns, height) });
+    }
+    Ok(match (planes, channels) {
+        (3, 1) => grey(&found.pixels),
+        _ => found.pixels.repeat(channels / planes),
+    })
+}
+
+/// The brightness of three planes.
+fn grey(planes: &[u8]) -> Vec<u8> {
+    let size = planes.len() / BRIGHTNESS.len();
+    let brightness = |at: usize| {
+        let weighted = |(plane, weight)| u32::from(planes[plane * size + at]) * weight;
+        let sum: u32 = BRIGHTNESS.into_iter().enumerate().map(weighted).sum();
+        ((sum + 500) / 1000) as u8
+    };
+    (0..size).map(brightness).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A PNG of one colour.
+    fn png(width: u32, height: u32, colour: [u8; 3]) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let mut encoder = png::Encoder::new(&mut bytes, width, height);
+        encoder.set_color(png::ColorType::Rgb);
+        let pixels = colour.repeat((width * height) as usize);
+        encoder.write_header().unwrap().write_image_data(&pixels).unwrap();
+        bytes
+    }
+
+    #[test]
+    fn images_of_any_size_become_what_the_model_sees() {
+        let red = png(30, 20, [255, 0, 0]);
+        assert_eq!(picture(&red, [1, 4, 4], None).unwrap(), [76; 16]);
+        let planes = picture(&red, [3, 4, 4], None).unwrap();
+        assert_eq!(planes, [[255; 16], [0; 16], [0; 16]].concat());
+        assert_eq!(picture(&red, [3, 20, 30], None).unwrap().len(), 3 * 600);
+        let said = picture(&red, [3, 30, 20], None).unwrap_err().to_string();
+        assert!(said.contains("30 x 20") && said.contains("20 x 30"), "{said}");
+        assert!(picture(b"text", [3, 4, 4], None).is_err());
+    }
+}

@@ -1,0 +1,55 @@
+//! WebP, BMP, PNM, and the first frame of a GIF.
+//!
+//! Rule: the decoders compute in whole numbers, so the pixels are the same on every machine. Measures are
+//! bounded before anything is decoded.
+
+use std::io::Cursor;
+
+use image::{DynamicImage, ImageDecoder as _, ImageFormat, ImageReader, Limits};
+
+use super::{
+    flaw::ImageFlaw,
+    raster::{Decoded, Room, damaged, on_white},
+};
+
+/// Bytes that a decoder may allocate for a pixel of the largest image.
+const PER_PIXEL: u64 = 16;
+
+/// The format with these first bytes.
+pub(super) fn format(bytes: &[u8]) -> Option<ImageFormat> {
+    match bytes {
+        [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => Some(ImageFormat::WebP),
+        [b'G', b'I', b'F', b'8', ..] => Some(ImageFormat::Gif),
+        [b'B', b'M', ..] => Some(ImageFormat::Bmp),
+        [b'P', b'1'..=b'6', ..] => Some(ImageFormat::Pnm),
+        _ => None,
+    }
+}
+
+/// The image, on white where it is transparent, and its Exif block.
+///
+/// # Errors
+/// If it is damaged or too large.
+pub(super) fn decode(
+    bytes: &[u8],
+    format: ImageFormat,
+    room: Room,
+) -> Result<(Decoded, Vec<u8>), ImageFlaw> {
+    let mut reader = ImageReader::with_format(Cursor::new(bytes), format);
+    let mut limits = Limits::no_limits();
+    limits.max_alloc = Some(room.most() as u64 * PER_PIXEL + (1 << 20));
+    reader.limits(limits);
+    let mut decoder = reader.into_decoder().map_err(damaged)?;
+    let (columns, height) = decoder.dimensions();
+    let (height, columns) = (height as usize, columns as usize);
+    room.check(height, columns, 1)?;
+    let exif = decoder.exif_metadata().ok().flatten().unwrap_or_default();
+    let image = DynamicImage::from_decoder(decoder).map_err(damaged)?;
+    let (channels, pixels) = match (image.color().has_color(), image.color().has_alpha()) {
+        (false, false) => (1, image.into_luma8().into_raw()),
+        (true, false) => (3, image.into_rgb8().into_raw()),
+        (_, true) => (3, on_white(&image.into_rgba8().into_raw(), 3)),
+    };
+    let frame = room.check(height, columns, channels)?;
+    Ok((Decoded { frame, grain: 1, pixels }, exif))
+}

@@ -1,0 +1,159 @@
+//! Images of any size as squares of one size.
+//!
+//! Rule: a pixel is the mean of the area that it covers, in whole numbers and rounded once, so that it is
+//! the same on every machine. The square is centred to half a pixel: turning an image and cutting it are the
+//! same in either order.
+
+use super::raster::Decoded;
+use crate::limits::Frame;
+
+/// A part of a row or of a column that becomes one pixel.
+#[derive(Clone, Copy, Debug)]
+struct Span {
+    /// Its first and its last pixel.
+    first: usize,
+    last: usize,
+    /// How much of these two it covers, in parts of which a pixel has `whole`.
+    weights: [usize; 2],
+}
+
+/// The `side` spans of the middle `short` of `length` pixels, of which each stored one stands for `grain`. A
+/// stored pixel has `2 * side * grain` parts, a span `2 * short`.
+fn spans(length: usize, short: usize, side: usize, grain: usize) -> Vec<Span> {
+    let (whole, start) = (2 * side * grain, side * (length - short));
+    let span = |i: usize| {
+        let (from, to) = (start + 2 * short * i, start + 2 * short * (i + 1));
+        let (first, last) = (from / whole, (to - 1) / whole);
+        let weights = match first == last {
+            true => [to - from, 0],
+            false => [whole * (first + 1) - from, to - whole * last],
+        };
+        Span { first, last, weights }
+    };
+    (0..side).map(span).collect()
+}
+
+impl Span {
+    /// The pixels of the span with their weights.
+    fn weighted(self, whole: usize) -> impl Iterator<Item = (usize, usize)> {
+        (self.first..=self.last).map(move |at| match at {
+            _ if at == self.first => (at, self.weights[0]),
+            _ if at == self.last => (at, self.weights[1]),
+            _ => (at, whole),
+        })
+    }
+}
+
+/// The centred square of an image, resized to `side` x `side` pixels; the channels lie side by side before
+/// and after.
+pub(super) fn square(image: &Decoded, side: usize) -> (Frame, Vec<u8>) {
+    let channels = image.frame.channels;
+    let pixels = match channels {
+        1 => resized::<1>(image, side),
+        _ => resized::<3>(image, side),
+    };
+    (Frame { height: side, columns: side, channels }, pixels)
+}
+
+fn resized<const C: usize>(image: &Decoded, side: usize) -> Vec<u8> {
+    let Decoded { frame: Frame { height, columns, .. }, grain, ref pixels } = *image;
+    let short = height.min(columns);
+    let [across, down] = [columns, height].map(|length| spans(length, short, side, grain));
+    let (columns, whole) = (columns.div_ceil(grain), 2 * side * grain);
+    let total = (2 * short as u64).pow(2);
+    let (mut all, mut sums) = (Vec::with_capacity(side * side * C), vec![[0_u64; C]; side]);
+    for span in down {
+        sums.fill([0; C]);
+        for (row, weight) in span.weighted(whole) {
+            let row = pixels[row * columns * C..][..columns * C].as_chunks::<C>().0;
+            for (sum, span) in sums.iter_mut().zip(&across) {
+                let own = covered(row, *span, whole as u32);
+                (0..C).for_each(|c| sum[c] += u64::from(own[c]) * weight as u64);
+            }
+        }
+        all.extend(sums.as_flattened().iter().map(|sum| ((sum + total / 2) / total) as u8));
+    }
+    all
+}
+
+/// The weighted sum of a span of a row: at most 255 times twice the shorter side, which is below 2^16.
+fn covered<const C: usize>(row: &[[u8; C]], span: Span, whole: u32) -> [u32; C] {
+    let Span { first, last, weights: [head, tail] } = span;
+    let mut sum = [0_u32; C];
+    for pixel in row.get(first + 1..last).unwrap_or_default() {
+        (0..C).for_each(|c| sum[c] += u32::from(pixel[c]));
+    }
+    let (head, tail) = (head as u32, tail as u32);
+    std::array::from_fn(|c| {
+        sum[c] * whole + u32::from(row[first][c]) * head + u32::from(row[last][c]) * tail
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::picture::exif::Orientation;
+
+    fn square(frame: Frame, pixels: &[u8], side: usize) -> (Frame, Vec<u8>) {
+        super::square(&Decoded { frame, grain: 1, pixels: pixels.to_vec() }, side)
+    }
+
+    fn noise(columns: usize, height: usize, channels: usize) -> (Frame, Vec<u8>) {
+        let frame = Frame { height, columns, channels };
+        let mut random = crate::digits::random::Stream::new(5, 0, 0);
+        (frame, (0..frame.width()).map(|_| random.below(256) as u8).collect())
+    }
+
+    #[test]
+    fn a_pixel_is_the_mean_of_its_area() {
+        let frame = Frame { height: 2, columns: 4, channels: 1 };
+        let pixels = [9, 10, 20, 9, 9, 30, 41, 9];
+        assert_eq!(square(frame, &pixels, 1).1, [25], "25.25 of the middle");
+        assert_eq!(square(frame, &pixels, 2).1, [10, 20, 30, 41]);
+        let three = Frame { height: 3, columns: 3, channels: 1 };
+        // (4 a + 2 b + 2 d + e) / 9 in the corner.
+        let corners = square(three, &[9, 0, 0, 0, 0, 0, 0, 0, 90], 2).1;
+        assert_eq!(corners, [4, 0, 0, 40]);
+        assert_eq!(square(Frame { height: 1, columns: 1, channels: 3 }, &[1, 2, 3], 2).1.len(), 12);
+    }
+
+    #[test]
+    fn a_stored_pixel_may_stand_for_several() {
+        for (columns, height, side) in [(30, 21, 4), (21, 32, 5), (24, 24, 3)] {
+            let frame = Frame { height, columns, channels: 3 };
+            let (small, coarse) = noise(columns.div_ceil(8), height.div_ceil(8), 3);
+            let pixel = |i: usize| {
+                let at = i / columns / 8 * small.columns + i % columns / 8;
+                &coarse[3 * at..][..3]
+            };
+            let fine: Vec<u8> = (0..height * columns).flat_map(pixel).copied().collect();
+            let expected = square(frame, &fine, side);
+            assert_eq!(super::square(&Decoded { frame, grain: 8, pixels: coarse }, side), expected);
+        }
+    }
+
+    #[test]
+    fn an_image_that_fits_stays_as_it_is() {
+        for channels in [1, 3] {
+            let (frame, pixels) = noise(17, 17, channels);
+            assert_eq!(square(frame, &pixels, 17), (frame, pixels));
+        }
+    }
+
+    #[test]
+    fn turning_and_cutting_may_change_places() {
+        for (columns, height) in [(30, 21), (21, 30), (7, 50)] {
+            let (frame, pixels) = noise(columns, height, 1);
+            for side in [5, 16, 40] {
+                let (small, cut) = square(frame, &pixels, side);
+                for number in 2..=8 {
+                    let block = crate::picture::exif::tests::block(true, number);
+                    let turn = Orientation::of(&block);
+                    let turned = turn.turn(frame, &pixels);
+                    let (_, expected) = square(turn.frame(frame), &turned, side);
+                    assert_eq!(turn.turn(small, &cut), expected, "{columns} {side} {number}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! The first page of a TIFF file, from one bit a pixel to floating point.
+
+use std::io::Cursor;
+
+use tiff::{
+    ColorType, TiffError,
+    decoder::{Decoder, DecodingResult},
+    tags::Tag,
+};
+
+use super::{
+    depth::Depth,
+    flaw::ImageFlaw,
+    raster::{Decoded, Room, damaged, on_white},
+};
+
+const RARE: ImageFlaw = ImageFlaw::Format("a TIFF with JPEG compression or another rare coding");
+
+pub(super) fn is_tiff(bytes: &[u8]) -> bool {
+    matches!(bytes, [b'I', b'I', 42 | 43, 0, ..] | [b'M', b'M', 0, 42 | 43, ..])
+}
+
+/// The decoder's default limits bound its memory.
+pub(super) fn decode(bytes: &[u8], room: Room, depth: &mut Depth) -> Result<Decoded, ImageFlaw> {
+    // A panic of the library on one damaged file must not end the reading of a set.
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| page(bytes, room, depth)))
+        .unwrap_or_else(|_| Err(damaged("the decoder failed")))
+}
+
+fn page(bytes: &[u8], room: Room, depth: &mut Depth) -> Result<Decoded, ImageFlaw> {
+    let flaw =
+        |error| if matches!(error, TiffError::UnsupportedError(_)) { RARE } else { damaged(error) };
+    let mut decoder = Decoder::new(Cursor::new(bytes)).map_err(flaw)?;
+    let palette = decoder.get_tag_u16_vec(Tag::ColorMap).ok().filter(|it| it.len() >= 3);
+    let as_grey = palette.as_ref().and_then(|_| without_palette(bytes));
+    if let Some(bytes) = &as_grey {
+        decoder = Decoder::new(Cursor::new(&bytes[..])).map_err(flaw)?;
+    }
+    let (columns, height) = decoder.dimensions().map_err(flaw)?;
+    let colour = decoder.colortype().map_err(flaw)?;
+    let samples = usize::from(colour.num_samples());
+    if matches!(colour, ColorType::YCbCr(_) | ColorType::Lab(_) | ColorType::Palette(_))
+        || !(1..=4).contains(&samples)
+    {
+        return Err(RARE);
+    }
+    let frame = room.check(height as usize, columns as usize, if samples < 3 { 1 } else { 3 })?;
+    let mut values = DecodingResult::U8(Vec::new());
+    let is_planar = decoder.read_image_to_buffer(&mut values).map_err(flaw)?.planes > 1;
+    let mut pixels = match (values, colour.bit_depth()) {
+        (DecodingResult::U8(bytes), 8) => bytes,
+        (DecodingResult::U8(bytes), bits @ (1 | 2 | 4)) => {
+            unpacked(&bytes, bits, frame.columns * samples)
+        }
+        (values, 16 | 32 | 64) => depth.narrow(wide(values)?.into_iter(), frame.channels, samples),
+        _ => return Err(RARE),
+    };
+    let area = frame.height * frame.columns;
+    if pixels.len() != area * samples {
+        return Err(RARE);
+    }
+    if let Some(palette) = palette.filter(|_| as_grey.is_some() && samples == 1) {
+        let (frame, count) = (room.check(frame.height, frame.columns, 3)?, palette.len() / 3);
+        let colour = |grey: u8| {
+            [0, 1, 2]
+                .map(|it| (palette[it * count + usize::from(grey) * (count - 1) / 255] >> 8) as u8)
+        };
+        return Ok(Decoded {
+            frame,
+            grain: 1,
+            pixels: pixels.into_iter().flat_map(colour).collect(),
+        });
+    }
+    if is_planar {
+        pixels = (0..pixels.len()).map(|at| pixels[at % samples * area + at / samples]).collect();
+    }
+    if matches!(colour, ColorType::CMYK(_)) {
+        let light = |ink: u8, black: u8| (u16::from(!ink) * u16::from(!black) / 255) as u8;
+        pixels = pixels
+            .chunks_exact(4)
+            .flat_map(|it| [0, 1, 2].map(|at| light(it[at], it[3])))
+            .collect();
+    } else if samples > frame.channels {
+        pixels = on_white(&pixels, frame.channels);
+    }
+    Ok(Decoded { frame, grain: 1, pixels })
+}
+
+/// The same file, declared grey: the decoder refuses palettes, but then gives the indices.
+fn without_palette(bytes: &[u8]) -> Option<Vec<u8>> {
+    let (entry, value) = match bytes.first()? {
+        b'I' => ([6, 1, 3, 0, 1, 0, 0, 0, 3, 0], 8),
+        _ => ([1, 6, 0, 3, 0, 0, 0, 1, 0, 3], 9),
+    };
+    let mut changed = bytes.to_vec();
+    changed[memchr::memmem::find(bytes, &entry)? + value] = 1;
+    Some(changed)
+}
+
+/// Rows of `count` samples of a few bits as bytes; each row begins with a new byte.
+fn unpacked(bytes: &[u8], bits: u8, count: usize) -> Vec<u8> {
+    let (most, bits) = ((1 << bits) - 1, usize::from(bits));
+    let sample =
+        move |row: &[u8], at: usize| (row[at / 8] >> (8 - bits - at % 8) & most) * (255 / most);
+    let rows = bytes.chunks_exact((count * bits).div_ceil(8));
+    rows.flat_map(|row| (0..count).map(move |at| sample(row, at * bits))).collect()
+}
+
+/// Samples as 16 bits. Fractions run from 0 to 1, unless the image has clearly larger ones.
+fn wide(values: DecodingResult) -> Result<Vec<u16>, ImageFlaw> {
+    fn whole<T: Into<i64>>(values: Vec<T>) -> Result<Vec<u16>, ImageFlaw> {
+        values.into_iter().map(|it| u16::try_from(it.into().max(0)).map_err(|_| RARE)).collect()
+    }
+    fn fractions<T: Into<f64> + Copy>(values: &[T]) -> Vec<u16> {
+        let scale = if values.iter().any(|it| (*it).into() > 2.0) { 1.0 } else { 65_535.0 };
+        values.iter().map(|it| ((*it).into() * scale) as u16).collect()
+    }
+    match values {
+        DecodingResult::U16(values) => Ok(values),
+        DecodingResult::I16(values) => whole(values),
+        DecodingResult::U32(values) => whole(values),
+        DecodingResult::I32(values) => whole(values),
+        DecodingResult::F16(values) => Ok(fractions(&values)),
+        DecodingResult::F32(values) => Ok(fractions(&values)),
+        DecodingResult::F64(values) => Ok(fractions(&values)),
+        DecodingResult::U8(_)
+        | DecodingResult::I8(_)
+        | DecodingResult::U64(_)
+        | DecodingResult::I64(_) => Err(RARE),
+    }
+}

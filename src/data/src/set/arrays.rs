@@ -1,0 +1,137 @@
+//! Data sets from arrays in a program's memory.
+//!
+//! Rule: they keep the bounds of sets from files, so that peers can fetch them.
+
+use super::{Data, Half};
+use crate::{
+    column::Column,
+    images::Images,
+    limits::{Frame, MOST_BYTES, MOST_PIXELS, MOST_SAMPLES},
+};
+
+/// The kind of set that holds plain arrays.
+const KIND: &str = "npz";
+
+/// The reason why arrays are no data set.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ArrayError {
+    /// A sample is empty or too large, or has neither one nor three channels.
+    #[error("give samples of 1 to {MOST_PIXELS} values; images have 1 or 3 channels")]
+    Shape,
+    /// The values do not make one sample for each label.
+    #[error("{labels} labels and {values} values: give {width} values for each label")]
+    Length {
+        /// The number of labels.
+        labels: usize,
+        /// The number of values.
+        values: usize,
+        /// The values of one sample.
+        width: usize,
+    },
+    /// The training or the test part is empty or too large.
+    #[error("give 1 to {0} samples each to train and to test on")]
+    Count(usize),
+    /// All training samples have the same label.
+    #[error("all training samples have one label: give at least two classes")]
+    OneClass,
+}
+
+impl Data {
+    /// A set of images of `[channels, height, width]`. `train` and `test` are pixels and labels. The pixels
+    /// come image by image, channel by channel and row by row. Labels count from 0.
+    ///
+    /// # Errors
+    /// If the lengths do not fit the shape, or there is only one class.
+    pub fn from_images(
+        shape: [usize; 3],
+        train: (&[u8], &[u8]),
+        test: (&[u8], &[u8]),
+    ) -> Result<Self, ArrayError> {
+        let [channels, height, width] = shape;
+        let frame = Frame::new(height, width, channels).filter(|_| [1, 3].contains(&channels));
+        let frame = frame.ok_or(ArrayError::Shape)?;
+        let classes = count_classes(frame.width(), train, test)?;
+        let halves = [train, test].map(|(pixels, labels)| {
+            Half::read(Images::new(frame.width(), pixels.to_vec()), labels.to_vec())
+        });
+        Ok(Self::of_files(KIND, frame, Vec::new(), classes, halves, Vec::new()))
+    }
+
+    /// A table of numbers with these columns. `train` and `test` are numbers, row by row, and labels. NaN is a
+    /// missing number. Each column is scaled by its training rows, and the model keeps that scale.
+    ///
+    /// # Errors
+    /// As [`Data::from_images`].
+    pub fn from_rows(
+        columns: &[&str],
+        train: (&[f64], &[u8]),
+        test: (&[f64], &[u8]),
+    ) -> Result<Self, ArrayError> {
+        let width = Frame::new(1, columns.len(), 1).ok_or(ArrayError::Shape)?.width();
+        let classes = count_classes(width, train, test)?;
+        let column = |(at, &name): (usize, &&str)| {
+            let cells = train.0.iter().skip(at).step_by(width).copied();
+            let numbers: Vec<f64> = cells.filter(|it| it.is_finite()).collect();
+            // A constant column stays, so that the model takes rows of the same width.
+            let mean = numbers.first().copied().unwrap_or_default();
+            let constant = || Column { name: name.to_owned(), mean, deviation: 1.0, text: None };
+            Column::of(name, None, &numbers).unwrap_or_else(constant)
+        };
+        let table: Vec<Column> = columns.iter().enumerate().map(column).collect();
+        let halves = [train, test].map(|(numbers, labels)| {
+            Half::read(Images::new(width, Column::scaled(&table, numbers)), labels.to_vec())
+        });
+        Ok(Self::of_table(KIND, table, (Vec::new(), classes), halves, Vec::new()))
+    }
+}
+
+/// The number of classes, if both parts have the right lengths.
+fn count_classes<T>(
+    width: usize,
+    train: (&[T], &[u8]),
+    test: (&[T], &[u8]),
+) -> Result<usize, ArrayError> {
+    let most = MOST_SAMPLES.min(MOST_BYTES / width);
+    for (values, labels) in [train, test].map(|(values, labels)| (values.len(), labels.len())) {
+        if !(1..=most).contains(&labels) {
+            return Err(ArrayError::Count(most));
+        }
+        if values != labels * width {
+            return Err(ArrayError::Length { labels, values, width });
+        }
+    }
+    if train.1.iter().min() == train.1.iter().max() {
+        return Err(ArrayError::OneClass);
+    }
+    Ok(train.1.iter().chain(test.1).max().map_or(0, |label| usize::from(*label) + 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arrays_that_do_not_fit_are_refused() {
+        let of = |shape, pixels: &[u8], labels: &[u8]| {
+            Data::from_images(shape, (pixels, labels), (&[0; 4], &[2])).map(|it| it.shape().classes)
+        };
+        assert_eq!(of([1, 2, 2], &[0; 8], &[0, 1]), Ok(3));
+        assert_eq!(of([2, 2, 1], &[0; 8], &[0, 1]), Err(ArrayError::Shape));
+        assert_eq!(of([1, 2, 2], &[0; 8], &[1, 1]), Err(ArrayError::OneClass));
+        assert!(matches!(of([1, 2, 2], &[0; 7], &[0, 1]), Err(ArrayError::Length { .. })));
+        assert!(matches!(of([1, 2, 2], &[], &[]), Err(ArrayError::Count(_))));
+    }
+
+    #[test]
+    fn missing_numbers_and_constant_columns_count_as_the_mean() {
+        let data = Data::from_rows(
+            &["a", "b"],
+            (&[1.0, 7.0, 3.0, 7.0], &[0, 1]),
+            (&[f64::NAN, 7.0], &[0]),
+        )
+        .unwrap();
+        assert_eq!(data.train(1).row(1), [160, 128]);
+        assert_eq!(data.test(1).0.row(0), [128, 128]);
+    }
+}

@@ -1,0 +1,60 @@
+//! The ids that sets of files had in format 2, by which its models and stores still name them.
+
+use super::Data;
+use crate::shape::kind_of;
+
+impl Data {
+    /// Whether this is the set's id, now or in format 2.
+    #[doc(hidden)]
+    pub fn has_id(&self, id: &str) -> bool {
+        let may_be_earlier = self.manifest().is_some() && kind_of(id) == kind_of(self.id());
+        self.id() == id || may_be_earlier && self.earlier_id() == id
+    }
+
+    fn earlier_id(&self) -> String {
+        let (kind, shape, mut hasher) = (kind_of(self.id()), self.shape(), blake3::Hasher::new());
+        let halves = [(self.train(1), self.train_labels()), self.test(1)];
+        if kind == "mnist" {
+            // The four IDX files, with their headers.
+            for (images, labels) in halves {
+                let [count, side] =
+                    [labels.len(), shape.height].map(|it| (it as u32).to_be_bytes());
+                hasher
+                    .update([[0, 0, 8, 3], count, side, side].as_flattened())
+                    .update(&images.pixels);
+                hasher.update([[0, 0, 8, 1], count].as_flattened()).update(labels);
+            }
+        } else {
+            let measures = [shape.height, shape.columns(), shape.channels, shape.classes];
+            hasher.update(measures.map(|it| (it as u64).to_le_bytes()).as_flattened());
+            for (images, labels) in halves {
+                hasher.update(&(labels.len() as u64).to_le_bytes());
+                hasher.update(labels).update(&images.pixels);
+            }
+        }
+        format!("{kind}:{}", hasher.finalize().to_hex())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{images::Images, limits::Frame, set::Half};
+
+    #[test]
+    fn a_run_of_format_2_finds_its_files() {
+        let idx =
+            b"\0\0\x08\x03\0\0\0\x01\0\0\0\x02\0\0\0\x02abcd\0\0\x08\x01\0\0\0\x01\x01".repeat(2);
+        let measures = [2u64, 2, 1, 2].map(u64::to_le_bytes).concat();
+        let others = [measures, b"\x01\0\0\0\0\0\0\0\x01abcd".repeat(2)].concat();
+        for (kind, hashed) in [("mnist", idx), ("npz", others)] {
+            let data = |pixels: &[u8]| {
+                let halves = [(); 2].map(|()| Half::read(Images::new(4, pixels.to_vec()), vec![1]));
+                let frame = Frame { height: 2, columns: 2, channels: 1 };
+                Data::of_files(kind, frame, Vec::new(), 2, halves, Vec::new())
+            };
+            let id = format!("{kind}:{}", blake3::hash(&hashed));
+            assert!(data(b"abcd").has_id(&id) && !data(b"abce").has_id(&id));
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! The order of the samples, and the choice of those that are held out.
+//!
+//! Rule: the samples are the first image of each class, then the second of each, and so on. So neither the
+//! file system nor an archive has a say, and any first part of a half shows all classes.
+
+/// An image that has a place among the samples.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Placed<'a> {
+    pub(crate) label: u8,
+    /// What decides about its place in its class: its name, or its content.
+    pub(crate) key: &'a [u8],
+    /// Its row among the pixels.
+    pub(crate) row: usize,
+}
+
+/// The images in the order of the samples.
+pub(crate) fn ordered(mut images: Vec<Placed<'_>>) -> Vec<Placed<'_>> {
+    images.sort_unstable_by(|a, b| (a.label, a.key, a.row).cmp(&(b.label, b.key, b.row)));
+    let mut last = None;
+    // (place in the class, image); the labels are in order, and stay so within a place.
+    let ranked = images.into_iter().map(|image| {
+        let rank = match last {
+            Some((label, rank)) if label == image.label => rank + 1,
+            _ => 0_usize,
+        };
+        last = Some((image.label, rank));
+        (rank, image)
+    });
+    let mut ranked: Vec<_> = ranked.collect();
+    ranked.sort_by_key(|&(rank, _)| rank);
+    ranked.into_iter().map(|(_, image)| image).collect()
+}
+
+/// Parts the images into those to learn from and those to be scored on: a `share` of each class by the order
+/// of the keys, at equal distances. Equal images stay together.
+pub(crate) fn held_out(mut images: Vec<Placed<'_>>, share: f64) -> [Vec<Placed<'_>>; 2] {
+    images.sort_unstable_by(|a, b| (a.label, a.key).cmp(&(b.label, b.key)));
+    let mut halves = [Vec::new(), Vec::new()];
+    let mut last: Option<(Placed<'_>, f64)> = None;
+    for image in images {
+        let rank = match last {
+            Some((other, rank)) if (other.label, other.key) == (image.label, image.key) => rank,
+            Some((other, rank)) if other.label == image.label => rank + 1.0,
+            _ => 0.0,
+        };
+        last = Some((image, rank));
+        let count = |images: f64| (images * share + 0.5).floor();
+        halves[usize::from(count(rank + 1.0) > count(rank))].push(image);
+    }
+    halves
+}
+
+/// Puts row `order[i]` of a matrix at `i`, for each i; the other rows come behind, in some order.
+pub(crate) fn arrange(pixels: &mut [u8], width: usize, order: &[usize]) {
+    let count = pixels.len() / width.max(1);
+    let mut is_used = vec![false; count];
+    order.iter().for_each(|&row| is_used[row] = true);
+    let others = (0..count).filter(|&row| !is_used[row]);
+    let order: Vec<usize> = order.iter().copied().chain(others).collect();
+    let (mut is_done, mut kept) = (vec![false; count], vec![0; width]);
+    for start in 0..count {
+        if is_done[start] {
+            continue;
+        }
+        // Round a circle of rows, each of which takes the place of the one before.
+        kept.copy_from_slice(&pixels[start * width..][..width]);
+        let mut at = start;
+        while order[at] != start {
+            let from = order[at] * width;
+            pixels.copy_within(from..from + width, at * width);
+            is_done[at] = true;
+            at = order[at];
+        }
+        pixels[at * width..][..width].copy_from_slice(&kept);
+        is_done[at] = true;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_go_to_their_places() {
+        let mut random = crate::digits::random::Stream::new(4, 0, 0);
+        for count in [1, 2, 9, 30] {
+            let rows: Vec<u8> = (0..count).flat_map(|row| [row, row + 100]).collect();
+            let mut order: Vec<usize> = (0..usize::from(count)).collect();
+            (0..order.len()).for_each(|i| order.swap(i, random.below(usize::from(count))));
+            order.truncate(usize::from(count) * 2 / 3 + 1);
+            let mut pixels = rows.clone();
+            arrange(&mut pixels, 2, &order);
+            let found: Vec<usize> = pixels.chunks(2).map(|row| usize::from(row[0])).collect();
+            assert_eq!(found[..order.len()], order);
+            assert!(pixels.chunks(2).all(|row| row[1] == row[0] + 100));
+            let mut all = found;
+            all.sort_unstable();
+            assert!(all.into_iter().eq(0..usize::from(count)));
+        }
+    }
+
+    #[test]
+    fn a_share_of_each_class_is_held_out() {
+        let keys: Vec<[u8; 1]> = (0..60).map(|key| [key]).collect();
+        let images = |count: usize, label| {
+            keys[..count].iter().map(move |key| Placed { label, key, row: 0 })
+        };
+        for (share, counts) in [(0.1, [6, 1]), (0.25, [15, 2]), (0.5, [30, 4]), (1.0, [60, 7])] {
+            let [train, test] = held_out(images(60, 0).chain(images(7, 1)).collect(), share);
+            let count = |label| test.iter().filter(|image| image.label == label).count();
+            assert_eq!([count(0), count(1)], counts, "{share}");
+            assert_eq!(train.len() + test.len(), 67);
+        }
+        let twice = images(60, 0).chain(images(60, 0)).collect();
+        let [_, test] = held_out(twice, 0.1);
+        assert_eq!(test.len(), 12, "equal images stay together");
+    }
+}
