@@ -6,7 +6,7 @@
 //! Rule: a decoder gets what decides about the pixels and nothing else, so that what libpng and
 //! libjpeg pass over is passed over here as well, and cannot do harm.
 
-use memchr::memchr;
+use ffp2p_jpeg_dc::{Segment, segment};
 
 use super::flaw::ImageFlaw;
 
@@ -100,36 +100,6 @@ fn sum(bytes: &[u8]) -> [u8; 4] {
 /// The block behind the word that JPEG puts before it.
 pub(super) fn exif(content: &[u8]) -> &[u8] {
     content.strip_prefix(b"Exif\0\0").unwrap_or(content)
-}
-
-/// A segment of a JPEG.
-#[derive(Debug)]
-pub(super) struct Segment<'a> {
-    /// What it is.
-    pub(super) marker: u8,
-    pub(super) content: &'a [u8],
-    /// Where it ends.
-    pub(super) next: usize,
-}
-
-/// The segment that comes next from `at` on, behind pixels or whatever lies there; `None` if the file is
-/// cut. The end marker has no content.
-pub(super) fn segment(bytes: &[u8], mut at: usize) -> Option<Segment<'_>> {
-    loop {
-        at += memchr(0xff, bytes.get(at..)?)?;
-        at += bytes[at..].iter().position(|&byte| byte != 0xff)? + 1;
-        match bytes[at - 1] {
-            // A byte of pixels, or a marker without a segment.
-            0x00 | 0x01 | 0xd0..=0xd8 => {}
-            marker @ 0xd9 => return Some(Segment { marker, content: &[], next: at }),
-            marker => {
-                let length =
-                    usize::from(u16::from_be_bytes(*bytes.get(at..)?.first_chunk()?)).max(2);
-                let content = bytes.get(at + 2..at + length)?;
-                return Some(Segment { marker, content, next: at + length });
-            }
-        }
-    }
 }
 
 /// Marks a frame of a film, for which the decoder supplies the standard Huffman tables where they are missing.

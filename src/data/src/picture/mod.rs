@@ -9,7 +9,6 @@
 
 mod container;
 mod depth;
-mod eighth;
 pub(crate) mod exif;
 mod flaw;
 mod model_input;
@@ -20,6 +19,7 @@ mod tiff_page;
 
 use std::io::Cursor;
 
+use ffp2p_jpeg_dc::{BLOCK_SIDE, BlockMeans};
 use zune_core::{colorspace::ColorSpace, options::DecoderOptions};
 use zune_jpeg::JpegDecoder;
 
@@ -148,9 +148,14 @@ fn decode_jpeg(bytes: &[u8], room: Room) -> Result<Decoded, ImageFlaw> {
     if let Room::Resized(side) = room
         && height.min(columns) >= side * PLENTY
         && matches!(stored, Some(ColorSpace::Luma | ColorSpace::YCbCr))
-        && let Some(small) = eighth::decode(bytes)
+        && let Some(BlockMeans { shape, pixels }) = ffp2p_jpeg_dc::decode(bytes, room.most())
     {
-        return Ok(small);
+        let [channels, height, columns] = shape;
+        return Ok(Decoded {
+            frame: Frame { height, columns, channels },
+            grain: BLOCK_SIDE,
+            pixels,
+        });
     }
     decoder.set_options(options.jpeg_set_out_colorspace(space));
     let mut pixels = vec![0; frame.width()];

@@ -194,10 +194,11 @@ mod tests {
     #[test]
     fn several_coefficients_at_a_time_are_the_same_as_one_by_one() {
         let skips = Skips::new(Codes::new(&DEFINITION).unwrap());
-        let mut random = crate::digits::random::Stream::new(8, 0, 0);
+        let mut random = blake3::Hasher::new().finalize_xof();
         let (mut ends, mut full) = (0, 0);
         for _ in 0..20_000 {
-            let bytes: Vec<u8> = (0..200).map(|_| random.below(256) as u8).collect();
+            let mut bytes = [0; 200];
+            random.fill(&mut bytes);
             let mut slow = Bits::new(&bytes);
             let mut place = 1;
             let expected = loop {

@@ -6,21 +6,27 @@
 //! Rule: the pixels are the exact means, in whole numbers and rounded once. Whatever is unusual or wrong
 //! gives `None`: then the whole image is decoded, and that decides.
 
-mod codes;
-mod plane;
+mod component;
+mod huffman;
 mod scan;
+mod segment;
 
-use super::{
-    container::{self, JPEG, Segment},
-    raster::Decoded,
-};
-use crate::limits::Frame;
-use codes::{Codes, Skips};
-use plane::Planes;
+use component::Planes;
+use huffman::{Codes, Skips};
 use scan::{Scan, Turn, Words};
+pub use segment::{Segment, segment};
 
-/// Pixels, each way, that one is the mean of.
-const GRAIN: usize = plane::SIDE;
+/// The side of a block, in pixels.
+pub const BLOCK_SIDE: usize = component::SIDE;
+
+/// A JPEG at an eighth of its size.
+#[derive(Debug)]
+pub struct BlockMeans {
+    /// The channels (1 or 3), height and width of the full-size image.
+    pub shape: [usize; 3],
+    /// One grey or RGB pixel for each block, row by row.
+    pub pixels: Vec<u8>,
+}
 
 /// Tables of a kind that a file may define.
 const TABLES: usize = 4;
@@ -37,13 +43,15 @@ struct Tables<'a> {
 }
 
 /// The image, in grey or in RGB; `None` if it has to be decoded whole.
-pub(super) fn decode(bytes: &[u8]) -> Option<Decoded> {
-    let (mut tables, mut planes, mut at) = (Tables::default(), None, JPEG.len());
+pub fn decode(bytes: &[u8], max_area: usize) -> Option<BlockMeans> {
+    let (mut tables, mut planes, mut at) = (Tables::default(), None, b"\xff\xd8".len());
     loop {
-        let Segment { marker, content, next } = container::segment(bytes, at)?;
+        let Segment { marker, content, next } = segment(bytes, at)?;
         at = next;
         match marker {
-            0xc0..=0xc2 if planes.is_none() => planes = Some(Planes::read(content)?),
+            0xc0..=0xc2 if planes.is_none() => {
+                planes = Some(Planes::read(content).filter(|it| it.height * it.width <= max_area)?)
+            }
             0xc4 => tables.codes(content)?,
             // Another kind of frame, a second one, or a late word about its height.
             0xc0..=0xcf | 0xdc => return None,
@@ -60,9 +68,8 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Decoded> {
         }
     }
     let planes = planes?;
-    let Planes { height, width: columns, .. } = planes;
-    let frame = Frame { height, columns, channels: planes.all.len() };
-    Some(Decoded { frame, grain: GRAIN, pixels: planes.pixels()? })
+    let shape = [planes.all.len(), planes.height, planes.width];
+    Some(BlockMeans { shape, pixels: planes.pixels()? })
 }
 
 impl<'a> Tables<'a> {
@@ -126,6 +133,3 @@ impl<'a> Tables<'a> {
         is_usual.then_some(Some(Scan { turns, shift: shifts & 15, interval: self.interval }))
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -16,6 +16,10 @@ const FILES: [&[u8]; 4] = [
     include_bytes!("../../../../../tests/data/shades.jpg"),
 ];
 
+fn decode(bytes: &[u8]) -> Option<BlockMeans> {
+    ffp2p_jpeg_dc::decode(bytes, 1 << 20)
+}
+
 /// The means of `side` x `side` pixels of an image, plane by plane.
 fn means(pixels: &[u8], (height, columns): (usize, usize), side: usize) -> Vec<f64> {
     let (down, across) = (TALL / 16, WIDE / 16);
@@ -31,9 +35,9 @@ fn means(pixels: &[u8], (height, columns): (usize, usize), side: usize) -> Vec<f
 #[test]
 fn the_mean_of_an_area_is_that_of_the_whole_image() {
     for file in FILES {
-        let Decoded { frame, grain, pixels } = decode(file).unwrap();
-        assert_eq!((frame.height, frame.columns, grain), (TALL, WIDE, 8));
-        let small = Frame { height: TALL.div_ceil(8), columns: WIDE.div_ceil(8), ..frame };
+        let BlockMeans { shape: [channels, height, columns], pixels } = decode(file).unwrap();
+        assert_eq!((height, columns), (TALL, WIDE));
+        let small = Frame { height: TALL.div_ceil(8), columns: WIDE.div_ceil(8), channels };
         let mut planes = Vec::new();
         small.planes(&pixels, &mut planes);
         let found = means(&planes, (small.height, small.columns), 2);
@@ -73,8 +77,9 @@ fn nothing_is_made_up_for_what_is_missing_or_wrong() {
                 let place = random.below(bytes.len());
                 bytes[place] = random.below(256) as u8;
             }
-            if let Some(Decoded { frame, pixels, .. }) = decode(&bytes) {
-                let count = frame.height.div_ceil(8) * frame.columns.div_ceil(8) * frame.channels;
+            if let Some(BlockMeans { shape: [channels, height, columns], pixels }) = decode(&bytes)
+            {
+                let count = height.div_ceil(8) * columns.div_ceil(8) * channels;
                 assert_eq!(pixels.len(), count);
             }
         }

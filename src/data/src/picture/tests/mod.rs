@@ -1,10 +1,12 @@
 //! Images whole, cut and damaged: what is decoded, and what is refused.
 
+mod block_means;
+
 use super::*;
 
-const COLOUR: &[u8] = include_bytes!("../../../../tests/data/colour.jpg");
-const PROGRESSIVE: &[u8] = include_bytes!("../../../../tests/data/progressive.jpg");
-const GREY: &[u8] = include_bytes!("../../../../tests/data/grey.jpg");
+const COLOUR: &[u8] = include_bytes!("../../../../../tests/data/colour.jpg");
+const PROGRESSIVE: &[u8] = include_bytes!("../../../../../tests/data/progressive.jpg");
+const GREY: &[u8] = include_bytes!("../../../../../tests/data/grey.jpg");
 
 #[test]
 fn jpegs_have_the_same_pixels_everywhere() {

@@ -5,8 +5,8 @@
 use memchr::memchr;
 
 use super::{
-    codes::{Bits, Codes, Skips},
-    plane::Planes,
+    component::Planes,
+    huffman::{Bits, Codes, Skips},
 };
 
 /// Planes of an image, at most.
