@@ -246,3 +246,7 @@ fn absent(path: &Path) -> String {
         None => "write the path of what is there".to_owned(),
     }
 }
+
+pub(crate) fn unreadable(file: &Path) -> impl Fn(std::io::Error) -> DataError {
+    |source| DataError::Unreadable { file: file.to_owned(), source }
+}

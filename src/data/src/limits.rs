@@ -19,6 +19,9 @@ pub(crate) const MOST_AREA: usize = 1 << 26;
 /// The most bytes of an image file.
 pub const MOST_FILE: u64 = 64 << 20;
 
+/// Folders of a set of images.
+pub(crate) const MOST_FOLDERS: usize = 100_000;
+
 /// The most classes: as many as a label's byte can tell apart.
 pub(crate) const MOST_CLASSES: usize = 256;
 

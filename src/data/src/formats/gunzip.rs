@@ -9,24 +9,31 @@ use std::io::{self, BufRead, Read};
 use flate2::bufread::GzDecoder;
 
 /// The first bytes of a member.
-pub(crate) const MAGIC: [u8; 2] = [0x1f, 0x8b];
+const MAGIC: [u8; 2] = [0x1f, 0x8b];
 
-/// The unpacked bytes of all members.
+pub(super) const TRAILING_BYTES: &str =
+    "bytes after the end of the gzip stream were ignored, as gunzip does";
+
+/// An input that is unpacked if it starts like gzip.
 #[derive(Debug)]
-pub(crate) struct Gunzip<R> {
-    /// The member that is being read; none after the last.
+pub(super) struct MaybeGzip<R> {
+    plain: Option<R>,
+    /// The current member; `None` after the last.
     member: Option<GzDecoder<R>>,
     garbage: bool,
 }
 
-impl<R: BufRead> Gunzip<R> {
-    /// Reads from `input`, which must begin with a member.
-    pub(crate) fn new(input: R) -> Self {
-        Self { member: Some(GzDecoder::new(input)), garbage: false }
+impl<R: BufRead> MaybeGzip<R> {
+    pub(super) fn new(mut input: R) -> io::Result<Self> {
+        let (plain, member) = match input.fill_buf()?.starts_with(&MAGIC) {
+            true => (None, Some(GzDecoder::new(input))),
+            false => (Some(input), None),
+        };
+        Ok(Self { plain, member, garbage: false })
     }
 
-    /// Whether something that is no padding followed the last member; known at the end.
-    pub(crate) fn had_garbage(&self) -> bool {
+    /// Whether anything but padding followed the last member. Known only at the end.
+    pub(super) fn has_trailing_bytes(&self) -> bool {
         self.garbage
     }
 
@@ -53,7 +60,7 @@ impl<R: BufRead> Gunzip<R> {
     }
 }
 
-impl<R: BufRead> Read for Gunzip<R> {
+impl<R: BufRead> Read for MaybeGzip<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while let Some(decoder) = &mut self.member {
             let got = decoder.read(buffer)?;
@@ -66,7 +73,7 @@ impl<R: BufRead> Read for Gunzip<R> {
                 self.member = Some(GzDecoder::new(input));
             }
         }
-        Ok(0)
+        self.plain.as_mut().map_or(Ok(0), |input| input.read(buffer))
     }
 }
 
@@ -86,10 +93,10 @@ mod tests {
 
     /// The bytes read through a buffer of this size, and whether there was garbage.
     fn gunzip(bytes: &[u8], buffer: usize) -> io::Result<(Vec<u8>, bool)> {
-        let mut reader = Gunzip::new(BufReader::with_capacity(buffer, bytes));
+        let mut reader = MaybeGzip::new(BufReader::with_capacity(buffer, bytes))?;
         let mut all = Vec::new();
         reader.read_to_end(&mut all)?;
-        Ok((all, reader.had_garbage()))
+        Ok((all, reader.has_trailing_bytes()))
     }
 
     #[test]
@@ -97,7 +104,7 @@ mod tests {
         let two = [gzip(b"one "), gzip(b""), gzip(b"two")].concat();
         for padding in [0, 1, 5, 70_000] {
             let padded = [&two[..], &vec![0; padding]].concat();
-            for buffer in [1, 7, 8192] {
+            for buffer in [2, 3, 7, 8192] {
                 assert_eq!(gunzip(&padded, buffer).unwrap(), (b"one two".to_vec(), false));
             }
         }

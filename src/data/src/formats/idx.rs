@@ -8,7 +8,7 @@
 
 use std::io::{BufRead, Read};
 
-use super::gunzip::{Gunzip, MAGIC};
+use super::gunzip::MaybeGzip;
 use crate::limits;
 
 /// The largest content accepted after the header, in bytes.
@@ -60,20 +60,10 @@ impl Flaw {
 /// # Errors
 /// A [`Flaw`] if the input cannot be read or unpacked, departs from `layout`, is longer or shorter
 /// than its header declares, or declares more than [`MOST_BYTES`] or than fits its length.
-pub(crate) fn read(mut input: impl BufRead, length: u64, layout: &Layout) -> Result<Idx, Flaw> {
+pub(crate) fn read(input: impl BufRead, length: u64, layout: &Layout) -> Result<Idx, Flaw> {
     let most = MOST_BYTES.min(limits::room(length));
-    let start = input
-        .fill_buf()
+    let input = &mut MaybeGzip::new(input)
         .map_err(|error| Flaw::new(0, "a readable file", format!("\"{error}\"")))?;
-    if !start.starts_with(&MAGIC) {
-        return read_plain(&mut input, layout, most);
-    }
-    let mut input = Gunzip::new(input);
-    let idx = read_plain(&mut input, layout, most)?;
-    Ok(Idx { garbage: input.had_garbage(), ..idx })
-}
-
-fn read_plain(input: &mut impl Read, layout: &Layout, most: u64) -> Result<Idx, Flaw> {
     let rank = 1 + layout.item.len();
     let header = pull(input, 0, 4 + 4 * rank as u64, "IDX header")?;
     let total = check_header(&header, layout, most)?;
@@ -87,7 +77,7 @@ fn read_plain(input: &mut impl Read, layout: &Layout, most: u64) -> Result<Idx, 
             return Err(Flaw::new(start + total, "the end of the file", found));
         }
     }
-    Ok(Idx { body, garbage: false })
+    Ok(Idx { body, garbage: input.has_trailing_bytes() })
 }
 
 /// Checks magic bytes and lengths; gives the number of content bytes, at most `most`.

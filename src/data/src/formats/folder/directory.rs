@@ -11,12 +11,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{
-    bounded::unreadable,
-    file_tree::{Each, Entry, Kind, Shelf},
-};
+use super::file_tree::{Each, Entry, Kind, Shelf};
 use crate::{
-    error::DataError,
+    error::{DataError, unreadable},
     limits::{MOST_BYTES, MOST_FILE, MOST_SAMPLES},
     picture::ImageFlaw,
     text::shown_path,
@@ -84,8 +81,8 @@ impl Shelf for Disk<'_> {
         Ok(entries)
     }
 
-    fn holds(&self, outer: &PathBuf, inner: &PathBuf) -> bool {
-        inner.starts_with(outer)
+    fn is_loop(&self, target: &PathBuf, folder: &PathBuf) -> bool {
+        folder.starts_with(target)
     }
 
     fn read(&self, files: &[&PathBuf], each: &mut Each<'_>) -> Result<(), DataError> {

@@ -13,6 +13,8 @@ pub(crate) enum Kind {
     File,
     /// A link that leads nowhere.
     Dangling,
+    /// A link in an archive that does not point directly at a file in it.
+    UnfollowedLink,
     /// A device, a pipe, a socket.
     Other,
 }
@@ -46,7 +48,7 @@ pub(crate) trait Shelf {
     fn list(&self, folder: &Self::Spot) -> Result<Vec<Entry<Self::Spot>>, DataError>;
 
     /// Whether a folder is the other one, or has it somewhere in it.
-    fn holds(&self, outer: &Self::Spot, inner: &Self::Spot) -> bool;
+    fn is_loop(&self, target: &Self::Spot, folder: &Self::Spot) -> bool;
 
     /// Hands the bytes of the given files to `each`, with their places in the list, in any order.
     ///

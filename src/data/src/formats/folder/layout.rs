@@ -5,13 +5,11 @@
 
 use std::cell::Cell;
 
-use super::{
-    archive_index::MOST_FOLDERS,
-    file_tree::{Entry, Kind, Shelf},
-};
+use super::file_tree::{Entry, Kind, Shelf};
 use crate::{
     error::DataError,
     formats::cifar10,
+    limits::MOST_FOLDERS,
     source::hints::Hints,
     split::{TEST_NAMES, TRAIN_NAMES},
     summary::{self, is_image},
@@ -62,6 +60,9 @@ pub(super) fn find<L: Shelf>(
         let names: Vec<_> = folders(&entries).map(|folder| folder.name.as_slice()).collect();
         let visible = entries.iter().filter(|entry| !summary::is_passed_over(&entry.name));
         let mut there = summary::contents(&names, visible.count() - names.len());
+        if entries.iter().any(|entry| entry.kind == Kind::UnfollowedLink) {
+            there.push_str("; links to folders are not followed, so pack them with tar -h");
+        }
         if let Some(way) = entries.iter().find_map(|entry| cifar10::way_with(&entry.name)) {
             there = format!("{there}; {way}");
         }

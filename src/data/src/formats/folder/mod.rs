@@ -6,7 +6,6 @@
 
 mod archive;
 mod archive_index;
-mod bounded;
 mod decode;
 mod directory;
 mod file_tree;

@@ -6,13 +6,12 @@
 use std::collections::BTreeSet;
 
 use super::{
-    archive_index::MOST_FOLDERS,
     file_tree::{Entry, Image, Kind, Shelf, Survey},
     layout::{self, Arrangement},
 };
 use crate::{
     error::DataError,
-    limits::{MOST_CLASSES, MOST_SAMPLES},
+    limits::{MOST_CLASSES, MOST_FOLDERS, MOST_SAMPLES},
     source::hints::Hints,
     summary::{self, LeftOut, is_image},
     text::{position, shown, shown_bytes},
@@ -151,6 +150,7 @@ impl<'a, L: Shelf> Walk<'a, L> {
             Kind::File => self.left.count_by_ending(name),
             Kind::Folder => self.others.extend([name.to_vec()]),
             Kind::Dangling => self.left.count("behind broken links"),
+            Kind::UnfollowedLink => self.left.count("behind links (pack them with tar -h)"),
             Kind::Other => self.left.count("neither file nor folder"),
         }
     }
@@ -227,7 +227,7 @@ impl<'a, L: Shelf> Walk<'a, L> {
                     }
                     images.push(Seen { class, name: [prefix, &name].concat(), spot });
                 }
-                Kind::Folder if above.iter().any(|inner| self.shelf.holds(&spot, inner)) => {
+                Kind::Folder if above.iter().any(|inner| self.shelf.is_loop(&spot, inner)) => {
                     self.left.count("behind links to a folder above");
                 }
                 Kind::Folder if above.len() == MOST_DEPTH => self.left.count("in folders too deep"),
@@ -237,7 +237,9 @@ impl<'a, L: Shelf> Walk<'a, L> {
                     self.folder(above, &prefix, class, images)?;
                     above.pop();
                 }
-                Kind::File | Kind::Dangling | Kind::Other => self.outside(&name, kind),
+                Kind::File | Kind::Dangling | Kind::UnfollowedLink | Kind::Other => {
+                    self.outside(&name, kind)
+                }
             }
         }
         Ok(())

@@ -3,14 +3,11 @@
 mod layouts;
 mod oddities;
 
-use std::{
-    fs,
-    io::{self, Read as _, Write},
-};
+use std::{fs, io::Write};
 
 use flate2::{Compression, write::GzEncoder};
 
-use super::{bounded::Bounded, *};
+use super::*;
 use crate::limits::MOST_FILE;
 
 /// Opens a set to train on.
@@ -321,11 +318,4 @@ fn two_sets_in_one_place_are_refused() {
     for path in [dir.path(), file.path()] {
         assert!(message(path).contains("more than one folder with a train/"), "{}", message(path));
     }
-}
-
-#[test]
-fn an_endless_archive_ends_at_the_bound() {
-    let mut input = Bounded::new(io::repeat(0), 10_000);
-    let error = input.read_to_end(&mut Vec::new()).unwrap_err();
-    assert!(error.to_string().contains("more than 10000 bytes"), "{error}");
 }

@@ -205,7 +205,7 @@ fn a_test_half_alone_can_be_evaluated() {
 
 #[cfg(unix)]
 #[test]
-fn links_are_followed() {
+fn links_are_followed_but_in_archives_only_to_files() {
     use std::os::unix::fs::symlink;
     let dir = small();
     let link = |to: &str, from: &str| symlink(to, dir.path().join(from)).unwrap();
@@ -218,11 +218,18 @@ fn links_are_followed() {
     link("nowhere", "train/a/8.png");
     link("self", "train/a/self");
     link("/nothing/there.png", "train/b/9.png");
-    let (_, found) = same(dir.path()).unwrap();
+    let (_, found) = answer(dir.path()).unwrap();
     let says = "found 5 images to train on and 4 to test on, 3 x 2 grey, 3 classes: a, b, c; 4 files \
                 left out: 3 behind broken links, 1 behind links to a folder above; not \
                 looked into: all/";
     assert_eq!(found, says);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(file.path(), tar(dir.path(), "")).unwrap();
+    let (_, found) = answer(file.path()).unwrap();
+    assert!(
+        found.starts_with("found 4 images") && found.contains("6 behind links (pack"),
+        "{found}"
+    );
 }
 
 /// An archive with these entries: path, kind, and the grey of an image or the target of a link.
@@ -272,10 +279,18 @@ fn archives_are_unpacked_as_tar_does() {
     assert_eq!(greys(&[("train/a", Directory, ""), one]), [1, 3]);
     let (_, found) = read(&[one, ("train/a/2.png", Char, "")]).unwrap();
     assert!(found.ends_with("1 file left out: 1 neither file nor folder"), "{found}");
+    for (kind, target) in [
+        (Link, "train/a/9.png"),
+        (Link, "train"),
+        (Symlink, "/1.png"),
+        (Symlink, "../../../train/a/1.png"),
+    ] {
+        let (_, found) = read(&[one, ("train/a/2.png", kind, target)]).unwrap();
+        assert!(found.contains("1 file left out: 1 behind links"), "{target}: {found}");
+    }
     for (entry, says) in [
-        (("train/a/2.png", Link, "train/a/9.png"), "is a hard link to what is not in the archive"),
         (("train/../2.png", Regular, "1"), "train/../2.png has .. in it"),
-        (("train/a/1.png/2.png", Regular, "1"), "lies in what is no folder"),
+        (("train/a/1.png/2.png", Regular, "1"), "is inside a file"),
         (("train/a", Regular, "1"), "train/a was a folder"),
     ] {
         let message = read(&[one, entry]).unwrap_err();
@@ -316,7 +331,6 @@ fn what_an_archive_demands_is_bounded() {
         fs::write(file.path(), bytes).unwrap();
         answer(file.path()).unwrap_err()
     };
-    // A name of the next entry, and records of it.
     // A size that is not the header's.
     let mut builder = tar::Builder::new(Vec::new());
     builder.append_pax_extensions([("size", &b"9000000000"[..])]).unwrap();
@@ -330,7 +344,7 @@ fn what_an_archive_demands_is_bounded() {
         header.set_size(size);
         header.set_cksum();
         builder.append(&header, io::repeat(b'x').take(size)).unwrap();
-        let bytes = [builder.into_inner().unwrap(), whole.clone()].concat();
+        let bytes = [builder.get_ref().clone(), whole.clone()].concat();
         assert!(message(&bytes).contains("too long"), "{}", message(&bytes));
     }
     // Far more than it has bytes.
