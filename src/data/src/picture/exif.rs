@@ -1,103 +1,50 @@
-//! The orientation of a camera, as an Exif block tells it.
-//!
-//! Cameras store the pixels as the sensor lies and write down how to turn them. Only this one tag
-//! of the first directory is looked for.
-//!
-//! Rule: a block that makes no sense turns nothing, and no number in it is believed before it is
-//! compared with the bytes that are there.
+//! The Exif orientation of a photo.
+
+use image::{DynamicImage, GrayImage, metadata::Orientation};
 
 use crate::limits::Frame;
 
 /// The tag of the orientation.
 const ORIENTATION: u16 = 0x0112;
 
-/// Bytes of an entry of a directory.
-const ENTRY: usize = 12;
-
-/// The turn that an image needs: 1 (none) to 8, as the Exif standard numbers it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Orientation(u8);
-
-/// Numbers in the byte order of a block.
-struct Numbers<'a> {
-    bytes: &'a [u8],
-    big_endian: bool,
+/// The transformation that an Exif block asks for, if any.
+///
+/// `Orientation::from_exif_chunk` would miss values stored as BYTE or LONG, and change the ids of such sets.
+pub(super) fn orientation(block: &[u8]) -> Option<Orientation> {
+    let number = |at: usize, length: usize| {
+        let bytes = block.get(at..)?.get(..length)?.iter();
+        let append = |number: usize, byte: &u8| number << 8 | usize::from(*byte);
+        match block.get(..4)? {
+            b"MM\0*" => Some(bytes.fold(0, append)),
+            b"II*\0" => Some(bytes.rfold(0, append)),
+            _ => None,
+        }
+    };
+    let directory = number(4, 4)?;
+    let mut entries = (0..number(directory, 2)?).map(|index| directory + 2 + 12 * index);
+    let entry = entries.find(|entry| number(*entry, 2) == Some(ORIENTATION.into()))?;
+    let length = match (number(entry + 2, 2)?, number(entry + 4, 4)?) {
+        (1, 1) => 1,
+        (3, 1) => 2,
+        (4, 1) => 4,
+        _ => return None,
+    };
+    let value = u8::try_from(number(entry + 8, length)?).ok()?;
+    Orientation::from_exif(value).filter(|it| *it != Orientation::NoTransforms)
 }
 
-impl Numbers<'_> {
-    fn short(&self, at: usize) -> Option<u16> {
-        let pair = self.bytes.get(at..at.checked_add(2)?)?.try_into().ok()?;
-        Some(if self.big_endian { u16::from_be_bytes(pair) } else { u16::from_le_bytes(pair) })
+/// Rotates or mirrors each plane in place, and returns the new dimensions.
+pub(super) fn apply(orientation: Orientation, frame: Frame, pixels: &mut [u8]) -> Frame {
+    let mut upright = frame;
+    for plane in pixels.chunks_exact_mut(frame.height * frame.columns) {
+        let mut image = GrayImage::new(frame.columns as u32, frame.height as u32);
+        image.copy_from_slice(plane);
+        let mut image = DynamicImage::from(image);
+        image.apply_orientation(orientation);
+        plane.copy_from_slice(image.as_bytes());
+        (upright.height, upright.columns) = (image.height() as usize, image.width() as usize);
     }
-
-    fn long(&self, at: usize) -> Option<u32> {
-        let four = self.bytes.get(at..at.checked_add(4)?)?.try_into().ok()?;
-        Some(if self.big_endian { u32::from_be_bytes(four) } else { u32::from_le_bytes(four) })
-    }
-}
-
-impl Orientation {
-    /// As the pixels lie.
-    pub(crate) const UPRIGHT: Self = Self(1);
-
-    /// The orientation in a block, which begins with its byte order (`II` or `MM`).
-    pub(crate) fn of(block: &[u8]) -> Self {
-        Self::told(block).unwrap_or(Self::UPRIGHT)
-    }
-
-    fn told(block: &[u8]) -> Option<Self> {
-        let big_endian = match block.get(..4)? {
-            b"II*\0" => false,
-            b"MM\0*" => true,
-            _ => return None,
-        };
-        let numbers = Numbers { bytes: block, big_endian };
-        let directory = numbers.long(4)? as usize;
-        let count = usize::from(numbers.short(directory)?);
-        for i in 0..count {
-            let entry = directory.checked_add(2 + i * ENTRY)?;
-            if numbers.short(entry)? != ORIENTATION {
-                continue;
-            }
-            let value = match (numbers.short(entry + 2)?, numbers.long(entry + 4)?) {
-                // A byte, a short or a long lies at the beginning of the field.
-                (1, 1) => u32::from(*block.get(entry + 8)?),
-                (3, 1) => u32::from(numbers.short(entry + 8)?),
-                (4, 1) => numbers.long(entry + 8)?,
-                _ => return None,
-            };
-            return u8::try_from(value).ok().filter(|value| (1..=8).contains(value)).map(Self);
-        }
-        None
-    }
-
-    /// The frame of an image of `frame` when it is turned.
-    pub(crate) fn frame(self, frame: Frame) -> Frame {
-        let Frame { height, columns, channels } = frame;
-        if self.0 < 5 { frame } else { Frame { height: columns, columns: height, channels } }
-    }
-
-    /// The planes of an image of `frame`, turned.
-    pub(crate) fn turn(self, frame: Frame, pixels: &[u8]) -> Vec<u8> {
-        let Frame { height, columns, .. } = frame;
-        let turned = self.frame(frame);
-        let mut all = Vec::with_capacity(pixels.len());
-        for plane in pixels.chunks_exact(height * columns) {
-            for row in 0..turned.height {
-                for column in 0..turned.columns {
-                    let (mut y, mut x) = if self.0 < 5 { (row, column) } else { (column, row) };
-                    if matches!(self.0, 3 | 4 | 6 | 7) {
-                        y = height - 1 - y;
-                    }
-                    if matches!(self.0, 2 | 3 | 7 | 8) {
-                        x = columns - 1 - x;
-                    }
-                    all.push(plane[y * columns + x]);
-                }
-            }
-        }
-        all
-    }
+    upright
 }
 
 #[cfg(test)]
@@ -119,31 +66,18 @@ pub(crate) mod tests {
         bytes
     }
 
-    #[test]
-    fn the_orientation_is_found_in_both_byte_orders() {
-        for value in 1..=8 {
-            for big_endian in [false, true] {
-                assert_eq!(Orientation::of(&block(big_endian, value)), Orientation(value as u8));
-            }
-        }
-        for value in [0, 9, 300] {
-            assert_eq!(Orientation::of(&block(true, value)), Orientation::UPRIGHT);
-        }
+    pub(crate) fn oriented(value: u16, frame: Frame, pixels: &[u8]) -> (Frame, Vec<u8>) {
+        let mut pixels = pixels.to_vec();
+        let found = orientation(&block(value > 4, value));
+        (found.map_or(frame, |it| apply(it, frame, &mut pixels)), pixels)
     }
 
     #[test]
-    fn a_block_that_is_cut_or_damaged_turns_nothing_and_ends() {
-        let whole = block(true, 6);
-        for length in 0..whole.len() - 4 {
-            assert_eq!(Orientation::of(&whole[..length]), Orientation::UPRIGHT, "{length}");
-        }
-        for place in 0..whole.len() {
-            for value in [0, 1, 0x7f, 0xff] {
-                let mut damaged = whole.clone();
-                damaged[place] = value;
-                assert!((1..=8).contains(&Orientation::of(&damaged).0));
-            }
-        }
+    fn a_long_value_is_read_and_a_truncated_or_invalid_one_is_not() {
+        let long = b"MM\0*\0\0\0\x08\0\x01\x01\x12\0\x04\0\0\0\x01\0\0\0\x06";
+        assert_eq!(orientation(long), Some(Orientation::Rotate90));
+        assert!((0..long.len()).all(|end| orientation(&long[..end]).is_none()));
+        assert_eq!([0, 9, 262].map(|value| orientation(&block(true, value))), [None; 3]);
     }
 
     #[test]
@@ -162,10 +96,9 @@ pub(crate) mod tests {
             (7, [6, 3, 5, 2, 4, 1]),
             (8, [3, 6, 2, 5, 1, 4]),
         ] {
-            let orientation = Orientation(number);
+            let (Frame { height, columns, .. }, found) = oriented(number, frame, &pixels);
             let second = turned.map(|pixel| pixel + 10);
-            assert_eq!(orientation.turn(frame, &pixels), [turned, second].concat(), "{number}");
-            let Frame { height, columns, .. } = orientation.frame(frame);
+            assert_eq!(found, [turned, second].concat(), "{number}");
             assert_eq!((height, columns), if number < 5 { (2, 3) } else { (3, 2) });
         }
     }

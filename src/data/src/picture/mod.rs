@@ -9,7 +9,7 @@
 
 mod container;
 mod depth;
-pub(crate) mod exif;
+mod exif;
 mod flaw;
 mod model_input;
 mod other_formats;
@@ -29,7 +29,7 @@ use crate::{
 };
 use container::{JPEG, MOST_SCANS, Outline, PNG};
 use depth::Depth;
-use exif::Orientation;
+
 pub use flaw::ImageFlaw;
 pub use model_input::picture;
 use raster::{Decoded, Room, damaged, on_white};
@@ -87,12 +87,9 @@ pub(crate) fn decode(
     };
     let mut pixels = Vec::with_capacity(frame.width());
     frame.planes(&interleaved, &mut pixels);
-    let orientation = Orientation::of(container::exif(&exif));
-    if orientation == Orientation::UPRIGHT {
-        return Ok(Picture { frame, pixels, turned: false, bits: depth.needed() });
-    }
-    let pixels = orientation.turn(frame, &pixels);
-    Ok(Picture { frame: orientation.frame(frame), pixels, turned: true, bits: depth.needed() })
+    let orientation = exif::orientation(container::exif(&exif));
+    let frame = orientation.map_or(frame, |it| exif::apply(it, frame, &mut pixels));
+    Ok(Picture { frame, pixels, turned: orientation.is_some(), bits: depth.needed() })
 }
 
 fn decode_png(bytes: &[u8], room: Room, depth: &mut Depth) -> Result<Decoded, ImageFlaw> {

@@ -92,7 +92,7 @@ fn covered<const C: usize>(row: &[[u8; C]], span: Span, whole: u32) -> [u32; C] 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::picture::exif::Orientation;
+    use crate::picture::exif::tests::oriented;
 
     fn square(frame: Frame, pixels: &[u8], side: usize) -> (Frame, Vec<u8>) {
         super::square(&Decoded { frame, grain: 1, pixels: pixels.to_vec() }, side)
@@ -147,11 +147,13 @@ mod tests {
             for side in [5, 16, 40] {
                 let (small, cut) = square(frame, &pixels, side);
                 for number in 2..=8 {
-                    let block = crate::picture::exif::tests::block(true, number);
-                    let turn = Orientation::of(&block);
-                    let turned = turn.turn(frame, &pixels);
-                    let (_, expected) = square(turn.frame(frame), &turned, side);
-                    assert_eq!(turn.turn(small, &cut), expected, "{columns} {side} {number}");
+                    let (upright, turned) = oriented(number, frame, &pixels);
+                    let expected = square(upright, &turned, side);
+                    assert_eq!(
+                        oriented(number, small, &cut),
+                        expected,
+                        "{columns} {side} {number}"
+                    );
                 }
             }
         }

@@ -161,12 +161,12 @@ fn a_damaged_png_is_refused() {
 
 #[test]
 fn images_are_turned_as_their_exif_block_says() {
-    use crate::picture::exif::tests::block;
+    use crate::picture::exif::tests::{block, oriented};
     let Picture { frame, pixels, turned, .. } = decode(&png(2, &[])).unwrap();
     assert!(!turned);
     for orientation in 2..=8 {
         let exif = block(orientation % 2 == 0, orientation);
-        let expected = Orientation::of(&exif).turn(frame, &pixels);
+        let expected = oriented(orientation, frame, &pixels).1;
         let found = decode(&png(2, &[chunk(b"eXIf", &exif)])).unwrap();
         assert_eq!((found.pixels, found.turned), (expected, true), "{orientation}");
         let swapped = (found.frame.height, found.frame.columns) == (3, 2);
@@ -175,7 +175,7 @@ fn images_are_turned_as_their_exif_block_says() {
         let length = (segment.len() as u16 + 2).to_be_bytes();
         let jpeg = [&COLOUR[..2], &[0xff, 0xe1], &length, &segment, &COLOUR[2..]].concat();
         let plain = decode(COLOUR).unwrap();
-        let expected = Orientation::of(&exif).turn(plain.frame, &plain.pixels);
+        let expected = oriented(orientation, plain.frame, &plain.pixels).1;
         assert_eq!(decode(&jpeg).unwrap().pixels, expected, "{orientation}");
     }
 }
