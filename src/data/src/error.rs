@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::{
     file_type::{self, Form},
     picture::ImageFlaw,
-    source::{FORMS, MOST_DIGITS},
+    source::{MOST_DIGITS, Source},
     summary::counted,
     text::{shown, shown_path},
 };
@@ -26,7 +26,7 @@ fn start_of(text: &str) -> String {
 #[derive(Debug, thiserror::Error)]
 pub enum DataError {
     /// The text does not begin with a data set this program knows.
-    #[error("unknown data set `{}`: write one of {}", shown(given), FORMS.join(", "))]
+    #[error("unknown data set `{}`: write one of {}", shown(given), Source::FORMS.join(", "))]
     Unknown {
         /// The text as it was written.
         given: String,

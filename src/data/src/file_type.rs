@@ -21,7 +21,7 @@ const ANY: &str = "write folder:PATH of images in train/<class>/ and test/<class
                    arrays that numpy.savez_compressed wrote, or csv:FILE of a table";
 
 /// What a name says: no first bytes tell a table.
-const TABLE: &str = "a table";
+pub(crate) const TABLE: &str = "a table";
 const TABLES: [&str; 2] = [".csv", ".tsv"];
 
 pub(crate) const ZIP: &str = "a zip archive";
@@ -118,39 +118,14 @@ pub(crate) fn of_file(path: &Path) -> Form {
     read.ok().and_then(|_| of(&start)).unwrap_or(other(UNKNOWN))
 }
 
-/// How the set at `path` is written, if it is one: by the first bytes of a file, or by the names
-/// in a folder.
-pub(crate) fn kind(path: &Path) -> Option<&'static str> {
-    let holds = |name: &str| path.join(name).exists();
-    if path.is_dir() {
-        let cifar10 = ["data_batch_1.bin", "data_batch_1", "cifar-10-batches-bin"];
-        if cifar10.into_iter().any(holds) {
-            return Some("cifar10");
-        }
-        let mnist = ["train-images-idx3-ubyte", "train-images.idx3-ubyte"];
-        let is_mnist = mnist.iter().any(|name| holds(name) || holds(&format!("{name}.gz")));
-        let other = if holds("train.csv") { "csv" } else { "folder" };
-        return Some(if is_mnist { "mnist" } else { other });
-    }
-    match of_file(path).is {
-        TABLE => Some("csv"),
-        ZIP if is_named(path, &[".npz"]) => Some("npz"),
-        TAR => Some("folder"),
-        GZIP if is_named(path, &[".tar.gz", ".tgz"]) => Some("folder"),
-        _ => None,
-    }
-}
-
 /// Whether a name ends so, in any case.
-fn is_named(path: &Path, endings: &[&str]) -> bool {
+pub(crate) fn is_named(path: &Path, endings: &[&str]) -> bool {
     let name = path.as_os_str().to_string_lossy().to_ascii_lowercase();
     endings.iter().any(|ending| name.ends_with(ending))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
     #[test]
@@ -173,20 +148,5 @@ mod tests {
             assert!(form.way.contains(way), "{}", form.way);
         }
         assert_eq!(of(b"anything else"), None);
-    }
-
-    #[test]
-    fn sets_are_known_by_what_is_there() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path();
-        assert_eq!(kind(path), Some("folder"));
-        fs::write(path.join("train-images-idx3-ubyte.gz"), b"?").unwrap();
-        assert_eq!(kind(path), Some("mnist"));
-        fs::write(path.join("data_batch_1.bin"), b"?").unwrap();
-        assert_eq!(kind(path), Some("cifar10"));
-        fs::write(path.join("a.NPZ"), b"PK\x03\x04").unwrap();
-        assert_eq!(kind(&path.join("a.NPZ")), Some("npz"));
-        assert_eq!(kind(&path.join("train-images-idx3-ubyte.gz")), None);
-        assert_eq!(of_file(path).is, "a folder");
     }
 }

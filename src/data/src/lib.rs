@@ -37,8 +37,7 @@ pub use set::{
 };
 pub use shape::Shape;
 pub use source::{
-    MOST_DIGITS,
-    parse::Source,
+    MOST_DIGITS, Source,
     reading::{Reading, Watch},
 };
 
@@ -55,7 +54,6 @@ pub use crate::{
     picture::picture,
     probes::Cues,
     set::{assembly, manifest},
-    shape::{PRIVATE, UNKNOWN, kind_of},
-    source::hints::Hints,
+    source::{PRIVATE, UNKNOWN, hints::Hints, kind_of},
     summary::listed_names,
 };

@@ -4,21 +4,6 @@
 
 use crate::limits::Frame;
 
-/// Prefix of the id of private data.
-pub const PRIVATE: &str = "private:";
-
-/// Prefixes of the ids of sets, each as its kind is typed.
-const KINDS: [&str; 7] = ["digits", "mnist", "cifar10", "folder", "npz", "csv", "private"];
-
-/// The kind of a set whose kind this program does not know.
-pub const UNKNOWN: &str = "unknown";
-
-/// The kind of the set that has this id, which may come from a stranger.
-pub fn kind_of(id: &str) -> &'static str {
-    let kind = id.split(':').next().unwrap_or_default();
-    KINDS.into_iter().find(|known| *known == kind).unwrap_or(UNKNOWN)
-}
-
 /// The measures of a data set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {

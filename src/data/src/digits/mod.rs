@@ -25,25 +25,16 @@ pub(crate) const VERSION: &str = "v1";
 /// Threads that may draw at once, whatever a caller asks for.
 const MOST_THREADS: usize = 64;
 
-/// The half of the data set that a sample belongs to; the halves share no random number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Split {
-    /// Samples to learn from.
-    Train,
-    /// Samples to be scored on.
-    Test,
-}
-
 /// The generated digits of one seed and split.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Digits {
     pub(crate) seed: u64,
-    pub(crate) split: Split,
+    pub(crate) is_test: bool,
 }
 
 impl Digits {
     fn stream(self, index: u32) -> Stream {
-        Stream::new(self.seed, self.split as u8, index)
+        Stream::new(self.seed, self.is_test.into(), index)
     }
 
     /// The label of sample `index`; costs one hash and draws nothing.
@@ -228,8 +219,8 @@ mod tests {
     use super::*;
     use crate::images::gather;
 
-    const TRAIN: Digits = Digits { seed: 0, split: Split::Train };
-    const TEST: Digits = Digits { seed: 0, split: Split::Test };
+    const TRAIN: Digits = Digits { seed: 0, is_test: false };
+    const TEST: Digits = Digits { seed: 0, is_test: true };
 
     #[test]
     fn the_first_images_are_pinned() {

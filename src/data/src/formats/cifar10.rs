@@ -97,7 +97,7 @@ pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
     let dir = if inner.is_dir() { inner } else { dir.to_owned() };
     let train = half(&dir, &TRAIN)?;
     let test = half(&dir, &TEST)?;
-    Ok(Data::of_files("cifar10", FRAME, Vec::new(), CLASSES, [train, test], Vec::new()))
+    Ok(Data::of_images("cifar10", FRAME, &[], CLASSES, [train, test]))
 }
 
 fn half(dir: &Path, names: &[&str]) -> Result<Half, DataError> {

@@ -65,7 +65,7 @@ pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
     }
     let frame = Frame { height: SIDE, columns: SIDE, channels: 1 };
     let remarks = [train.remarks, test.remarks].concat();
-    Ok(Data::of_files("mnist", frame, Vec::new(), classes, [train.half, test.half], remarks))
+    Ok(Data::of_images("mnist", frame, &[], classes, [train.half, test.half]).with_remarks(remarks))
 }
 
 /// Images and labels of one half.

@@ -1,9 +1,96 @@
 //! The readers of data sets in files.
 
-pub(crate) mod cifar10;
+mod cifar10;
 pub(crate) mod csv;
 pub(crate) mod folder;
 mod gunzip;
 mod idx;
-pub(crate) mod mnist;
-pub(crate) mod npz;
+mod mnist;
+mod npz;
+
+use crate::{
+    error::DataError,
+    set::Data,
+    source::{
+        MOST_DIGITS, Source,
+        hints::Hints,
+        reading::{Reading, Watch},
+    },
+};
+
+impl Source {
+    /// How its files are read so that images become `height` x `columns` pixels in `channels` planes, as
+    /// far as that can be.
+    #[doc(hidden)]
+    pub fn fitting(&self, channels: usize, height: usize, columns: usize) -> Reading {
+        let is_square = matches!(self, Self::Folder { .. }) && height == columns;
+        let image_size = is_square.then_some(height);
+        Reading { image_size, colour: channels == 3, ..Reading::default() }
+    }
+
+    /// Names the files of a folder or an archive of images, and how they are read, without opening them;
+    /// `None` for other sets, and where something is wrong.
+    #[doc(hidden)]
+    pub fn stamp(&self, reading: &Reading, hints: &Hints) -> Option<String> {
+        let Self::Folder { path } = self else { return None };
+        folder::stamp(path, reading, hints)
+    }
+
+    /// Checks the set, reads or works out its labels, and makes it ready for use. Files are read
+    /// whole; generated images are left for [`Data::train`] and [`Data::test`].
+    ///
+    /// # Errors
+    /// [`DataError::Sizes`] for sizes out of bounds; for files whatever is wrong with the first
+    /// bad one.
+    pub fn open(&self) -> Result<Data, DataError> {
+        self.read(&Reading::default(), &mut |_, _| {})
+    }
+
+    /// As [`Source::open`], as `reading` says where the files leave that open; `watch` hears how far it
+    /// is. A folder or an archive that is only tested on may lack `train/`: then the training half is
+    /// empty, and the classes are the folders of `test/` with images.
+    ///
+    /// # Errors
+    /// As [`Source::open`], and if `reading` is out of bounds.
+    pub fn read(&self, reading: &Reading, watch: &mut Watch<'_>) -> Result<Data, DataError> {
+        self.read_with(reading, &Hints::default(), watch)
+    }
+
+    /// As [`Source::read`], for a model or a run that exists.
+    #[doc(hidden)]
+    pub fn read_with(
+        &self,
+        reading: &Reading,
+        hints: &Hints,
+        watch: &mut Watch<'_>,
+    ) -> Result<Data, DataError> {
+        reading.check()?;
+        if reading.image_size.is_some() && !matches!(self, Self::Folder { .. }) {
+            return Err(DataError::Resized);
+        }
+        match self {
+            Self::Digits { train, test, seed } => {
+                if ![train, test].iter().all(|size| (1..=MOST_DIGITS).contains(*size)) {
+                    return Err(DataError::Sizes { given: self.to_string() });
+                }
+                Ok(Data::generated(*train, *test, *seed))
+            }
+            Self::Mnist { dir } => mnist::open(dir),
+            Self::Cifar10 { dir } => cifar10::open(dir),
+            Self::Folder { path } => folder::open(path, reading, hints, watch),
+            Self::Npz { file } => npz::open(file, reading),
+            Self::Csv { path, label } => csv::open(path, label.as_deref(), reading, hints),
+        }
+        .map_err(DataError::or_pointer)
+    }
+}
+
+impl Data {
+    /// Opens the set of this name, as `--data` takes it: `digits`, `digits:TRAIN+TEST`, `mnist:DIR`, ...
+    ///
+    /// # Errors
+    /// If the name is unknown, or the set cannot be used.
+    pub fn open(name: &str) -> Result<Self, DataError> {
+        name.parse::<Source>()?.open()
+    }
+}

@@ -55,7 +55,7 @@ impl Data {
         let halves = [train, test].map(|(pixels, labels)| {
             Half::read(Images::new(frame.width(), pixels.to_vec()), labels.to_vec())
         });
-        Ok(Self::of_files(KIND, frame, Vec::new(), classes, halves, Vec::new()))
+        Ok(Self::of_images(KIND, frame, &[], classes, halves))
     }
 
     /// A table of numbers with these columns. `train` and `test` are numbers, row by row, and labels. NaN is a
@@ -82,7 +82,7 @@ impl Data {
         let halves = [train, test].map(|(numbers, labels)| {
             Half::read(Images::new(width, Column::scaled(&table, numbers)), labels.to_vec())
         });
-        Ok(Self::of_table(KIND, table, (Vec::new(), classes), halves, Vec::new()))
+        Ok(Self::of_table(KIND, table, &[], classes, halves))
     }
 }
 

@@ -58,7 +58,7 @@ impl Assembly {
         let is_sound = count == hashes.len() && train.0.iter().chain(&test.0).all(is_label);
         let half = |labels: Vec<u8>, pixels| Half::read(Images { width, pixels }, labels);
         let halves = [half(train.0, train_pixels.0), half(test.0, test_pixels.0)];
-        is_sound.then(|| Data::of_manifest(kind, manifest, halves, Vec::new()))
+        is_sound.then(|| Data::of_manifest(kind, manifest, halves))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The ids that sets of files had in format 2, by which its models and stores still name them.
 
 use super::Data;
-use crate::shape::kind_of;
+use crate::source::kind_of;
 
 impl Data {
     /// Whether this is the set's id, now or in format 2.
@@ -51,7 +51,7 @@ mod tests {
             let data = |pixels: &[u8]| {
                 let halves = [(); 2].map(|()| Half::read(Images::new(4, pixels.to_vec()), vec![1]));
                 let frame = Frame { height: 2, columns: 2, channels: 1 };
-                Data::of_files(kind, frame, Vec::new(), 2, halves, Vec::new())
+                Data::of_images(kind, frame, &[], 2, halves)
             };
             let id = format!("{kind}:{}", blake3::hash(&hashed));
             assert!(data(b"abcd").has_id(&id) && !data(b"abce").has_id(&id));

@@ -17,11 +17,15 @@ use std::{
 use crate::{
     column::Column,
     conventions::{Background, Conventions},
-    digits::Digits,
+    digits::{
+        CLASSES, Digits, VERSION,
+        pen::{PIXELS, SIDE},
+    },
     images::Images,
     limits::Frame,
     probes::{Cues, examples},
-    shape::{PRIVATE, Shape},
+    shape::Shape,
+    source::PRIVATE,
     summary,
 };
 use manifest::{Content as Pieces, Manifest};
@@ -31,6 +35,7 @@ use manifest::{Content as Pieces, Manifest};
 pub struct Data {
     content: Arc<Content>,
     conventions: Conventions,
+    remarks: Arc<[String]>,
 }
 
 struct Content {
@@ -40,78 +45,60 @@ struct Content {
     shape: Shape,
     train: Half,
     test: Half,
-    /// Remarks on the files.
-    remarks: Vec<String>,
     /// The manifest of a set of files.
     manifest: Option<Manifest>,
     cues: OnceLock<Cues>,
 }
 
 impl Data {
-    /// A set with names of classes, or with classes that go by their numbers.
-    pub(crate) fn new(
-        id: String,
-        names: Vec<String>,
-        shape: Shape,
-        [train, test]: [Half; 2],
-        remarks: Vec<String>,
-    ) -> Self {
-        let names = named(names, shape.classes);
-        let content = Content {
-            id,
-            names,
-            shape,
-            train,
-            test,
-            remarks,
-            manifest: None,
-            cues: OnceLock::new(),
+    fn new(id: String, shape: Shape, manifest: Option<Manifest>, [train, test]: [Half; 2]) -> Self {
+        let names = match manifest.as_ref().map(Manifest::names) {
+            None | Some([]) => (0..shape.classes).map(|class| class.to_string()).collect(),
+            Some(names) => names.to_vec(),
         };
-        Self { content: Arc::new(content), conventions: Conventions::default() }
+        let content = Content { id, names, shape, train, test, manifest, cues: OnceLock::new() };
+        Self {
+            content: Arc::new(content),
+            conventions: Conventions::default(),
+            remarks: Arc::default(),
+        }
     }
 
-    /// A set of two halves whose images all lie as `frame` says. Its id is the hash of its manifest: of
-    /// what a run depends on, its measures, classes, labels and pixels, in the order of the samples.
-    /// Paths, file names and packing differ between machines; the id does not.
-    pub(crate) fn of_files(
+    pub(crate) fn generated(train: u32, test: u32, seed: u64) -> Self {
+        let shape =
+            Shape { width: PIXELS, height: SIDE, channels: 1, classes: CLASSES, train, test };
+        let half = |is_test, count| Half::drawn(Digits { seed, is_test }, count);
+        let id = format!("digits:{VERSION}:{train}+{test}:{seed}");
+        Self::new(id, shape, None, [half(false, train), half(true, test)])
+    }
+
+    /// A set of images. Without `names`, the classes are numbered.
+    pub(crate) fn of_images(
         kind: &str,
         frame: Frame,
-        names: Vec<String>,
+        names: &[String],
         classes: usize,
         halves: [Half; 2],
-        remarks: Vec<String>,
     ) -> Self {
-        let manifest = manifest(frame, &names, classes, &halves);
-        Self::of_manifest(kind, manifest, halves, remarks)
+        Self::of_manifest(kind, manifest(frame, names, classes, &halves), halves)
     }
 
-    /// As [`Data::of_files`], for samples that are rows of a table with these inputs.
+    /// As [`Data::of_images`], for the rows of a table with these inputs.
     pub(crate) fn of_table(
         kind: &str,
         table: Vec<Column>,
-        (names, classes): (Vec<String>, usize),
+        names: &[String],
+        classes: usize,
         halves: [Half; 2],
-        remarks: Vec<String>,
     ) -> Self {
         let frame = Frame { height: 1, columns: table.len(), channels: 1 };
-        let manifest = manifest(frame, &names, classes, &halves).with_table(table);
-        Self::of_manifest(kind, manifest, halves, remarks)
+        Self::of_manifest(kind, manifest(frame, names, classes, &halves).with_table(table), halves)
     }
 
-    /// The set of a manifest, of which the halves are the content.
-    pub(crate) fn of_manifest(
-        kind: &str,
-        manifest: Manifest,
-        [train, test]: [Half; 2],
-        remarks: Vec<String>,
-    ) -> Self {
+    /// The id hashes the manifest, so it does not depend on paths, file names or compression.
+    fn of_manifest(kind: &str, manifest: Manifest, halves: [Half; 2]) -> Self {
         let id = format!("{kind}:{}", blake3::hash(&manifest.to_bytes()).to_hex());
-        let shape = manifest.shape();
-        let names = named(manifest.names().to_vec(), shape.classes);
-        let manifest = Some(manifest);
-        let content =
-            Content { id, names, shape, train, test, remarks, manifest, cues: OnceLock::new() };
-        Self { content: Arc::new(content), conventions: Conventions::default() }
+        Self::new(id, manifest.shape(), Some(manifest), halves)
     }
 
     /// The manifest of a set of files; `None` for one that is generated.
@@ -152,23 +139,20 @@ impl Data {
 
     /// The used and the left-out files, in a line; `None` for a generated set.
     pub fn found(&self) -> Option<String> {
-        let Content { names, shape, remarks, .. } = &*self.content;
-        (!self.is_drawn()).then(|| summary::in_words(shape, self.table(), names, remarks))
+        let Content { names, shape, .. } = &*self.content;
+        (!self.is_drawn()).then(|| summary::in_words(shape, self.table(), names, &self.remarks))
     }
 
     /// The remarks on its files.
     #[doc(hidden)]
     pub fn remarks(&self) -> &[String] {
-        &self.content.remarks
+        &self.remarks
     }
 
     /// The same set with these remarks on its files; clones that are there already keep theirs.
     #[doc(hidden)]
-    pub fn with_remarks(mut self, remarks: Vec<String>) -> Self {
-        if let Some(content) = Arc::get_mut(&mut self.content) {
-            content.remarks = remarks;
-        }
-        self
+    pub fn with_remarks(self, remarks: Vec<String>) -> Self {
+        Self { remarks: remarks.into(), ..self }
     }
 
     /// How its files were understood; unknown for a set that was fetched.
@@ -235,8 +219,7 @@ impl Data {
         let (frame, classes) = (self.shape().frame(), self.shape().classes);
         let halves = [train, test];
         let manifest = manifest(frame, names, classes, &halves).with_table(self.table().to_vec());
-        Self::of_manifest("part", manifest, halves, Vec::new())
-            .with_conventions(self.conventions.clone())
+        Self::of_manifest("part", manifest, halves).with_conventions(self.conventions.clone())
     }
 
     /// The labels to learn from, one for each sample.
@@ -278,14 +261,6 @@ fn manifest(frame: Frame, names: &[String], classes: usize, [train, test]: &[Hal
         test: count(test),
     };
     Manifest::of(&shape, names, &pieces(train, test))
-}
-
-/// The names of `classes` classes, which go by their numbers where they have none.
-fn named(names: Vec<String>, classes: usize) -> Vec<String> {
-    match names.is_empty() {
-        true => (0..classes).map(|class| class.to_string()).collect(),
-        false => names,
-    }
 }
 
 /// The content of two halves that are read.
@@ -341,7 +316,7 @@ impl Half {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::parse::Source;
+    use crate::source::Source;
 
     #[test]
     fn images_are_drawn_when_asked_for_and_shared_by_clones() {

@@ -1,22 +1,184 @@
-//! The names of data sets, as they are written on the command line.
-//!
-//! Rule: a name that is not understood is answered with these.
+//! Where a data set comes from, and the table of file formats.
 
 pub(crate) mod hints;
-pub(crate) mod parse;
+mod parse;
 pub(crate) mod reading;
 
-/// The most samples of a generated half: 500,000 images take 392 MB.
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+};
+
+use crate::file_type::{GZIP, TABLE, TAR, ZIP, is_named, of_file};
+
+/// The largest generated split: 500,000 images take 392 MB.
 pub const MOST_DIGITS: u32 = 500_000;
 
-/// The forms in which a source can be written.
-pub(crate) const FORMS: [&str; 8] = [
-    "digits",
-    "digits:TRAIN+TEST",
-    "digits:TRAIN+TEST:SEED",
-    "mnist:DIR",
-    "cifar10:DIR",
-    "folder:PATH",
-    "npz:FILE",
-    "csv:FILE[:LABEL]",
+/// The prefix of the id of private data.
+pub const PRIVATE: &str = "private:";
+
+/// The kind of a set that this version does not know.
+pub const UNKNOWN: &str = "unknown";
+
+/// The source of samples.
+///
+/// Written as [`Source::FORMS`] say.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// Digits drawn by this program.
+    Digits {
+        /// Samples to learn from, 1 to [`MOST_DIGITS`].
+        train: u32,
+        /// Samples to be judged by, 1 to [`MOST_DIGITS`].
+        test: u32,
+        /// Another seed, other samples.
+        seed: u64,
+    },
+    /// The four files of MNIST, or of a set in its form, packed or not.
+    Mnist {
+        /// The folder they lie in.
+        dir: PathBuf,
+    },
+    /// The six binary files of CIFAR-10.
+    Cifar10 {
+        /// The folder they lie in, or the one around `cifar-10-batches-bin`.
+        dir: PathBuf,
+    },
+    /// Image files by half and class.
+    Folder {
+        /// The folder, .tar or .tar.gz that `train/` and `test/` are in.
+        path: PathBuf,
+    },
+    /// Arrays of NumPy.
+    Npz {
+        /// The .npz file.
+        file: PathBuf,
+    },
+    /// A table in text.
+    Csv {
+        /// The file, or the folder of `train.csv` and `test.csv`.
+        path: PathBuf,
+        /// The column of the labels; found by its name or place by default.
+        label: Option<String>,
+    },
+}
+
+/// A file format. Parsing, the kinds in ids, and the suggestions in messages follow from its row.
+struct Format {
+    /// How `--data` names it: the kind, a colon and the arguments.
+    syntax: &'static str,
+    /// Makes the source from a path, and a label column if the syntax has one.
+    source: fn(PathBuf, Option<String>) -> Source,
+    /// Recognises a path that was given without its kind.
+    detect: fn(&Path) -> bool,
+}
+
+const FORMATS: &[Format] = &[
+    Format {
+        syntax: "mnist:DIR",
+        source: |dir, _| Source::Mnist { dir },
+        detect: |path| {
+            contains(path, &["train-images-idx3-ubyte", "train-images.idx3-ubyte"])
+                || contains(path, &["train-images-idx3-ubyte.gz", "train-images.idx3-ubyte.gz"])
+        },
+    },
+    Format {
+        syntax: "cifar10:DIR",
+        source: |dir, _| Source::Cifar10 { dir },
+        detect: |path| {
+            contains(path, &["data_batch_1.bin", "data_batch_1", "cifar-10-batches-bin"])
+        },
+    },
+    Format {
+        syntax: "folder:PATH",
+        source: |path, _| Source::Folder { path },
+        detect: |path| {
+            of_file(path).is == TAR
+                || of_file(path).is == GZIP && is_named(path, &[".tar.gz", ".tgz"])
+        },
+    },
+    Format {
+        syntax: "npz:FILE",
+        source: |file, _| Source::Npz { file },
+        detect: |path| of_file(path).is == ZIP && is_named(path, &[".npz"]),
+    },
+    Format {
+        syntax: "csv:FILE[:LABEL]",
+        source: |path, label| Source::Csv { path, label },
+        detect: |path| of_file(path).is == TABLE || contains(path, &["train.csv"]),
+    },
 ];
+
+const DIGITS_SYNTAX: [&str; 3] = ["digits", "digits:TRAIN+TEST", "digits:TRAIN+TEST:SEED"];
+
+impl Format {
+    fn kind(&self) -> &'static str {
+        self.syntax.split(':').next().unwrap_or_default()
+    }
+
+    fn takes_label(&self) -> bool {
+        self.syntax.ends_with("[:LABEL]")
+    }
+}
+
+fn contains(folder: &Path, names: &[&str]) -> bool {
+    names.iter().any(|name| folder.join(name).exists())
+}
+
+/// The kind of the set at `path`. A folder that no format claims is assumed to hold images.
+fn detect(path: &Path) -> Option<&'static str> {
+    let format = FORMATS.iter().find(|format| (format.detect)(path));
+    format.map(Format::kind).or(path.is_dir().then_some("folder"))
+}
+
+/// The kind that an id starts with. The id may come from an untrusted peer.
+pub fn kind_of(id: &str) -> &'static str {
+    let mut kinds = FORMATS.iter().map(Format::kind).chain(["digits", "private"]);
+    kinds.find(|kind| id.split(':').next() == Some(kind)).unwrap_or(UNKNOWN)
+}
+
+impl Source {
+    /// The source that plain `digits` names: as many samples as MNIST has.
+    pub const DIGITS: Self = Self::Digits { train: 60_000, test: 10_000, seed: 0 };
+
+    /// The syntax of every source.
+    pub const FORMS: [&'static str; DIGITS_SYNTAX.len() + FORMATS.len()] = {
+        let mut all = [""; _];
+        let mut at = 0;
+        while at < all.len() {
+            all[at] = match at.checked_sub(DIGITS_SYNTAX.len()) {
+                Some(row) => FORMATS[row].syntax,
+                None => DIGITS_SYNTAX[at],
+            };
+            at += 1;
+        }
+        all
+    };
+
+    /// The same source with an absolute path; `None` if it has no files.
+    #[doc(hidden)]
+    pub fn anywhere(mut self) -> Option<Self> {
+        let path = match &mut self {
+            Self::Digits { .. } => return None,
+            Self::Mnist { dir } | Self::Cifar10 { dir } => dir,
+            Self::Folder { path } | Self::Csv { path, .. } => path,
+            Self::Npz { file } => file,
+        };
+        *path = std::path::absolute(&path).ok()?;
+        Some(self)
+    }
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Digits { train, test, seed } => write!(f, "digits:{train}+{test}:{seed}"),
+            Self::Mnist { dir } => write!(f, "mnist:{}", dir.display()),
+            Self::Cifar10 { dir } => write!(f, "cifar10:{}", dir.display()),
+            Self::Folder { path } => write!(f, "folder:{}", path.display()),
+            Self::Npz { file } => write!(f, "npz:{}", file.display()),
+            Self::Csv { path, label: None } => write!(f, "csv:{}", path.display()),
+            Self::Csv { path, label: Some(label) } => write!(f, "csv:{}:{label}", path.display()),
+        }
+    }
+}

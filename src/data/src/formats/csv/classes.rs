@@ -93,11 +93,10 @@ impl Classes {
     }
 
     /// Their names, none where those are the numbers of the labels, and how many they are.
-    pub(super) fn of_set(self) -> (Vec<String>, usize) {
-        let count = self.names.len();
+    pub(super) fn manifest_names(&self) -> &[String] {
         let is_numbered =
             self.names.iter().zip(0..).all(|(name, n): (_, u32)| *name == n.to_string());
-        (if is_numbered { Vec::new() } else { self.names }, count)
+        if is_numbered { &[] } else { &self.names }
     }
 
     /// The label of a row.

@@ -95,7 +95,8 @@ pub(crate) fn open(
         remarks.push("the test rows are held out of each class (--test-share)".to_owned());
     }
     remarks.extend(split::rows_on_both_sides(&halves));
-    let data = Data::of_table("csv", inputs, classes.of_set(), halves, remarks);
+    let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), halves)
+        .with_remarks(remarks);
     let label = Some(sheet.names()[*column].clone());
     Ok(data.with_conventions(Conventions { label, ..Conventions::default() }))
 }

@@ -188,6 +188,6 @@ impl Wall {
         let halves = [(pixels, train_labels), (test, test_labels)].map(half);
         remarks.extend(split::images_on_both_sides(&halves, frame));
         let count = self.classes.len();
-        Ok(Data::of_files("folder", frame, self.classes, count, halves, remarks))
+        Ok(Data::of_images("folder", frame, &self.classes, count, halves).with_remarks(remarks))
     }
 }

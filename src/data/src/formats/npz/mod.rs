@@ -103,7 +103,7 @@ fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Named> {
         return Err(("x_test", Flaw::new(format!("images of {frame} like x_train"), other)));
     }
     let classes = classes(&train, &test)?;
-    Ok(Data::of_files("npz", frame, Vec::new(), classes, [train, test], Vec::new()))
+    Ok(Data::of_images("npz", frame, &[], classes, [train, test]))
 }
 
 /// One more than the largest label to learn from, which no other one may exceed.

@@ -68,7 +68,7 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Name
     let remark = (left > 0 && reading.table.is_empty())
         .then(|| format!("{} left out: always the same", counted(left, "column")));
     let remarks = remark.into_iter().collect();
-    Ok(Data::of_table("npz", columns, (Vec::new(), classes), [first, second], remarks))
+    Ok(Data::of_table("npz", columns, &[], classes, [first, second]).with_remarks(remarks))
 }
 
 /// The width of an array, and its numbers row by row.
