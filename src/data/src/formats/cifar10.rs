@@ -15,8 +15,8 @@ use std::{
 use crate::{
     error::DataError,
     images::Images,
-    limits::Frame,
     set::{Data, Half},
+    shape::Frame,
 };
 
 /// The order of its pixels.

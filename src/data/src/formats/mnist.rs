@@ -19,8 +19,8 @@ use crate::{
     },
     error::DataError,
     images::Images,
-    limits::Frame,
     set::{Data, Half},
+    shape::Frame,
     text::shown_path,
 };
 

@@ -2,7 +2,7 @@
 
 use image::{DynamicImage, GrayImage, metadata::Orientation};
 
-use crate::limits::Frame;
+use crate::shape::Frame;
 
 /// The tag of the orientation.
 const ORIENTATION: u16 = 0x0112;

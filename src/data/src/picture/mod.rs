@@ -23,10 +23,7 @@ use ffp2p_jpeg_dc::{BLOCK_SIDE, BlockMeans};
 use zune_core::{colorspace::ColorSpace, options::DecoderOptions};
 use zune_jpeg::JpegDecoder;
 
-use crate::{
-    file_type,
-    limits::{Frame, MOST_PIXELS},
-};
+use crate::{file_type, limits::MOST_PIXELS, shape::Frame};
 use container::{JPEG, MOST_SCANS, Outline, PNG};
 use depth::Depth;
 

@@ -3,7 +3,7 @@
 //! Rule: a file becomes the pixels that it would become in a data set of the model's form.
 
 use super::{ImageFlaw, decode};
-use crate::limits::{Frame, MOST_FILE};
+use crate::{limits::MOST_FILE, shape::Frame};
 
 /// Weights of red, green and blue in the brightness of a pixel, in thousandths (ITU-R BT.601).
 const BRIGHTNESS: [u32; 3] = [299, 587, 114];

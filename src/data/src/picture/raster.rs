@@ -3,7 +3,10 @@
 //! Rule: measures are compared with their bounds before there is room for the pixels.
 
 use super::flaw::ImageFlaw;
-use crate::limits::{Frame, MOST_AREA, MOST_PIXELS};
+use crate::{
+    limits::{MOST_AREA, MOST_PIXELS},
+    shape::Frame,
+};
 
 /// An image as its decoder gives it.
 #[derive(Debug)]

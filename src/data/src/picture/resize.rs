@@ -5,7 +5,7 @@
 //! same in either order.
 
 use super::raster::Decoded;
-use crate::limits::Frame;
+use crate::shape::Frame;
 
 /// A part of a row or of a column that becomes one pixel.
 #[derive(Clone, Copy, Debug)]

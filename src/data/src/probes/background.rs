@@ -3,7 +3,7 @@
 //! Rule: an image is inverted only if the training images are colourless drawings that agree on their background
 //! in every class, and the image has the other one.
 
-use crate::{conventions::Background, limits::Frame};
+use crate::{conventions::Background, shape::Frame};
 
 /// In smaller images most pixels are at the edge.
 const LEAST_SIDE: usize = 10;

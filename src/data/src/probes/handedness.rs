@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use crate::limits::{Frame, spans};
+use crate::shape::{Frame, spans};
 
 /// Sides at which local patterns are counted. They find a shape wherever it lies.
 const SCALES: [usize; 4] = [64, 32, 16, 8];

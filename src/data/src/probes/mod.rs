@@ -10,7 +10,7 @@ mod position;
 #[cfg(test)]
 mod tests;
 
-use crate::{images::Images, limits::Frame};
+use crate::{images::Images, shape::Frame};
 
 /// Images that are examined: of a class, and in all.
 const MOST_OF_CLASS: usize = 100;

@@ -1,6 +1,6 @@
 //! Whether one class is another one moved by a few pixels: a level in a gauge, a part in or out of place.
 
-use crate::limits::Frame;
+use crate::shape::Frame;
 
 /// Pixels by which two images can approach each other when both are shifted.
 const REACH: isize = 4;

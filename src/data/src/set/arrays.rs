@@ -6,7 +6,8 @@ use super::{Data, Half};
 use crate::{
     column::Column,
     images::Images,
-    limits::{Frame, MOST_BYTES, MOST_PIXELS, MOST_SAMPLES},
+    limits::{MOST_BYTES, MOST_PIXELS, MOST_SAMPLES},
+    shape::Frame,
 };
 
 /// The kind of set that holds plain arrays.

@@ -39,7 +39,7 @@ impl Data {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{images::Images, limits::Frame, set::Half};
+    use crate::{images::Images, set::Half, shape::Frame};
 
     #[test]
     fn a_run_of_format_2_finds_its_files() {

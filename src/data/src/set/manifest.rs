@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     column::Column,
-    limits::{Frame, MOST_BYTES, MOST_CLASSES, MOST_SAMPLES},
-    shape::Shape,
+    limits::{MOST_BYTES, MOST_CLASSES, MOST_SAMPLES},
+    shape::{Frame, Shape},
 };
 
 /// Bytes of a piece of the content; the last one may be shorter.

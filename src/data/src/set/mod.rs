@@ -22,9 +22,8 @@ use crate::{
         pen::{PIXELS, SIDE},
     },
     images::Images,
-    limits::Frame,
     probes::{Cues, examples},
-    shape::Shape,
+    shape::{Frame, Shape},
     source::PRIVATE,
     summary,
 };

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::thumbnail::{Thumbnail, UNRELATED};
-use crate::{limits::Frame, set::Half};
+use crate::{set::Half, shape::Frame};
 
 /// Test samples that are examined: at most, and at least.
 const MOST_EXAMINED: usize = 100;

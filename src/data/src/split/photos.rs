@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{order::Placed, thumbnail::Thumbnail};
-use crate::limits::Frame;
+use crate::shape::Frame;
 
 /// Pairs of images that are compared, at most. In larger sets only neighbours by name are.
 const MOST_PAIRS: usize = 30_000_000;

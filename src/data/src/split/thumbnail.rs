@@ -1,6 +1,6 @@
 //! Small grey versions of images, which are alike if the images show the same view.
 
-use crate::limits::Frame;
+use crate::shape::Frame;
 
 /// Pixels of a side.
 const SIDE: usize = 12;

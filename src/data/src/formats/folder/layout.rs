@@ -5,14 +5,16 @@
 
 use std::cell::Cell;
 
-use super::file_tree::{Entry, Kind, Shelf};
+use super::{
+    file_names::{contents, is_image, is_passed_over, other_image},
+    file_tree::{Entry, Kind, Shelf},
+};
 use crate::{
     error::DataError,
     formats::cifar10,
     limits::MOST_FOLDERS,
     source::hints::Hints,
     split::{TEST_NAMES, TRAIN_NAMES},
-    summary::{self, is_image},
     text::{folded, shown_bytes},
 };
 
@@ -58,8 +60,8 @@ pub(super) fn find<L: Shelf>(
     let entries = shelf.list(&shelf.root())?;
     finder.within(&entries, MOST_NESTED)?.ok_or_else(|| {
         let names: Vec<_> = folders(&entries).map(|folder| folder.name.as_slice()).collect();
-        let visible = entries.iter().filter(|entry| !summary::is_passed_over(&entry.name));
-        let mut there = summary::contents(&names, visible.count() - names.len());
+        let visible = entries.iter().filter(|entry| !is_passed_over(&entry.name));
+        let mut there = contents(&names, visible.count() - names.len());
         if entries.iter().any(|entry| entry.kind == Kind::UnfollowedLink) {
             there.push_str("; links to folders are not followed, so pack them with tar -h");
         }
@@ -196,8 +198,8 @@ impl<L: Shelf> Finder<'_, L> {
     fn has_images(&self, folder: &Entry<L::Spot>, depth: usize) -> bool {
         let inner = self.list(folder);
         let mut files =
-            inner.iter().filter(|it| it.kind == Kind::File && !summary::is_passed_over(&it.name));
-        files.any(|it| is_image(&it.name) || summary::other_image(&it.name).is_some())
+            inner.iter().filter(|it| it.kind == Kind::File && !is_passed_over(&it.name));
+        files.any(|it| is_image(&it.name) || other_image(&it.name).is_some())
             || depth > 0 && folders(&inner).any(|it| self.has_images(it, depth - 1))
     }
 
@@ -210,9 +212,7 @@ impl<L: Shelf> Finder<'_, L> {
 }
 
 fn folders<S>(entries: &[Entry<S>]) -> impl Iterator<Item = &Entry<S>> {
-    entries
-        .iter()
-        .filter(|entry| entry.kind == Kind::Folder && !summary::is_passed_over(&entry.name))
+    entries.iter().filter(|entry| entry.kind == Kind::Folder && !is_passed_over(&entry.name))
 }
 
 fn without<S: Clone>(entries: &[Entry<S>], taken: &[Option<&Entry<S>>]) -> Vec<Entry<S>> {

@@ -8,6 +8,7 @@ mod archive;
 mod archive_index;
 mod decode;
 mod directory;
+mod file_names;
 mod file_tree;
 mod layout;
 mod pixel_buffer;

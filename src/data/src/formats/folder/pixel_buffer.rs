@@ -4,8 +4,9 @@
 //! take is compared with the bounds before there is room for it.
 
 use crate::{
-    limits::{Frame, MOST_BYTES},
+    limits::MOST_BYTES,
     picture::{ImageFlaw, Picture},
+    shape::Frame,
 };
 
 /// The images so far.

@@ -18,8 +18,9 @@ use crate::{
     conventions::Conventions,
     error::{DataError, more_like_it},
     images::Images,
-    limits::{Frame, MOST_BYTES},
+    limits::MOST_BYTES,
     set::{Data, Half},
+    shape::Frame,
     source::{
         hints::Hints,
         reading::{Reading, SIDE, Watch},

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::{
+    file_names::{LeftOut, is_image, is_legacy_image, is_passed_over},
     file_tree::{Entry, Image, Kind, Shelf, Survey},
     layout::{self, Arrangement},
 };
@@ -13,7 +14,7 @@ use crate::{
     error::DataError,
     limits::{MOST_CLASSES, MOST_FOLDERS, MOST_SAMPLES},
     source::hints::Hints,
-    summary::{self, LeftOut, is_image},
+    summary::{counted, listed},
     text::{position, shown, shown_bytes},
 };
 
@@ -71,7 +72,7 @@ pub(crate) fn survey<L: Shelf>(
     // One class can be told from those that a model knows, but not be learned alone.
     let least = if test_only { 1 } else { 2 };
     if !(least..=MOST_CLASSES).contains(&classes.len()) {
-        let found = summary::counted(classes.len(), "class");
+        let found = counted(classes.len(), "class");
         let top = if tops[first].is_empty() { "the folder" } else { &tops[first] };
         return Err(
             shelf.layout(format!("{found} in {top}, where {least} to {MOST_CLASSES} are needed"))
@@ -102,7 +103,7 @@ fn lacking<S>(classes: &[String], images: &[Seen<S>]) -> Option<String> {
     let empty = classes.iter().enumerate().filter(|(i, _)| !used.contains(i));
     let names: Vec<_> = empty.map(|(_, name)| shown(name).into_owned()).collect();
     (!names.is_empty())
-        .then(|| format!("classes without an image here: {}", summary::listed(names.into_iter())))
+        .then(|| format!("classes without an image here: {}", listed(names.into_iter())))
 }
 
 /// The images with their classes' places among all.
@@ -133,7 +134,7 @@ impl<'a, L: Shelf> Walk<'a, L> {
     /// Everything besides the set: files that are left out, and other folders than its halves.
     fn there(&self) -> Option<String> {
         let names = self.others.iter().map(|name| format!("{}/", shown_bytes(name)));
-        let folders = format!("not looked into: {}", summary::listed(names));
+        let folders = format!("not looked into: {}", listed(names));
         let folders = (!self.others.is_empty()).then_some(folders);
         let parts = [self.left.in_words(), self.left.way().map(str::to_owned), folders];
         let parts: Vec<_> = parts.into_iter().flatten().collect();
@@ -143,7 +144,7 @@ impl<'a, L: Shelf> Walk<'a, L> {
     /// A file or a folder that is in no class.
     fn outside(&mut self, name: &[u8], kind: Kind) {
         match kind {
-            _ if summary::is_passed_over(name) => {}
+            _ if is_passed_over(name) => {}
             Kind::File if is_image(name) => {
                 self.left.count("outside of the classes");
             }
@@ -163,8 +164,7 @@ impl<'a, L: Shelf> Walk<'a, L> {
         entries: Vec<Entry<L::Spot>>,
     ) -> Result<Half<L::Spot>, DataError> {
         let (mut classes, mut images) = (Vec::new(), Vec::new());
-        let is_class =
-            |it: &Entry<_>| it.kind == Kind::Folder && !summary::is_passed_over(&it.name);
+        let is_class = |it: &Entry<_>| it.kind == Kind::Folder && !is_passed_over(&it.name);
         let (folders, strays): (Vec<_>, Vec<_>) = entries.into_iter().partition(is_class);
         strays.iter().for_each(|entry| self.outside(&entry.name, entry.kind));
         for parts in folders.chunk_by(|a, b| a.name == b.name) {
@@ -210,13 +210,13 @@ impl<'a, L: Shelf> Walk<'a, L> {
         }
         let Some(folder) = above.last() else { return Ok(()) };
         let entries = self.shelf.list(folder)?;
-        let is_read = if self.is_legacy { summary::is_legacy_image } else { is_image };
+        let is_read = if self.is_legacy { is_legacy_image } else { is_image };
         // Sets for segmentation have masks/ beside images/.
         let has_masks =
             !self.is_legacy && entries.iter().any(|it| it.name.eq_ignore_ascii_case(b"images"));
         for Entry { name, spot, kind } in entries {
             match kind {
-                _ if summary::is_passed_over(&name) => {}
+                _ if is_passed_over(&name) => {}
                 Kind::Folder if has_masks && name.eq_ignore_ascii_case(b"masks") => {
                     self.outside(&name, kind)
                 }

@@ -1,0 +1,173 @@
+//! Which files are read, ignored or left out, judged by their names.
+//!
+//! Rule: only hidden and system files are dropped silently. Every other unused file is counted, with the reason.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    file_type::HEIC,
+    summary::{counted, listed},
+    text::{shown_bytes, thousands},
+};
+
+/// The most kinds of files that are told apart.
+const MOST_KINDS: usize = 5;
+
+/// Endings of images that are read; version 0.1.0 read the first [`LEGACY_IMAGES`].
+const IMAGES: [&str; 15] = [
+    "png", "jpg", "jpeg", "jpe", "jfif", "webp", "gif", "bmp", "tif", "tiff", "pbm", "pgm", "ppm",
+    "pnm", "mpo",
+];
+const LEGACY_IMAGES: usize = 8;
+
+/// Endings of images that are not read.
+const OTHER_IMAGES: [&str; 23] = [
+    "apng", "arw", "avif", "cr2", "cr3", "dcm", "dng", "exr", "hdr", "heic", "heif", "hif", "ico",
+    "j2k", "jp2", "jxl", "nef", "orf", "psd", "raf", "rw2", "svg", "tga",
+];
+
+/// Folders and files that systems and storage devices make: never part of a set.
+const SYSTEM: [&str; 16] = [
+    "icon\r",
+    "ehthumbs.db",
+    "@__thumb",
+    "@eadir",
+    "@recycle",
+    "@sharebin",
+    "@tmp",
+    "#recycle",
+    "#snapshot",
+    "$recycle.bin",
+    "system volume information",
+    "lost+found",
+    "__macosx",
+    "__pycache__",
+    "thumbs.db",
+    "desktop.ini",
+];
+
+/// Whether a folder or file is passed over: hidden ones, which `ls` does not show either, and what
+/// a system made.
+pub(super) fn is_passed_over(name: &[u8]) -> bool {
+    let lower = name.to_ascii_lowercase();
+    name.starts_with(b".")
+        || lower.ends_with(b"zone.identifier")
+        || SYSTEM.iter().any(|system| system.as_bytes() == lower)
+}
+
+/// The ending of an image that is not read; `None` for other files.
+pub(super) fn other_image(name: &[u8]) -> Option<&'static str> {
+    ending(name, &OTHER_IMAGES)
+}
+
+/// Whether a file of this name is read as an image.
+pub(super) fn is_image(name: &[u8]) -> bool {
+    ending(name, &IMAGES).is_some()
+}
+
+/// Whether version 0.1.0 read it.
+pub(super) fn is_legacy_image(name: &[u8]) -> bool {
+    ending(name, &IMAGES[..LEGACY_IMAGES]).is_some()
+}
+
+fn ending(name: &[u8], endings: &[&'static str]) -> Option<&'static str> {
+    let lower = name.to_ascii_lowercase();
+    let dot = lower.iter().rposition(|&byte| byte == b'.')?;
+    endings.iter().copied().find(|known| lower[dot + 1..] == *known.as_bytes())
+}
+
+/// Files that are left out, counted by the reason.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct LeftOut {
+    reasons: BTreeMap<String, usize>,
+}
+
+impl LeftOut {
+    /// One more file, for this reason.
+    pub(super) fn count(&mut self, reason: &str) {
+        // No reason is a name from outside, so there are only a few.
+        *self.reasons.entry(reason.to_owned()).or_default() += 1;
+    }
+
+    /// One more file, which is no image that can be read, by the ending of its name.
+    pub(super) fn count_by_ending(&mut self, name: &[u8]) {
+        match other_image(name) {
+            Some(known) => self.count(&format!(".{known}")),
+            None => self.count("not images"),
+        }
+    }
+
+    /// The number of files.
+    pub(super) fn total(&self) -> usize {
+        self.reasons.values().sum()
+    }
+
+    /// The number of images in formats that are not read.
+    pub(super) fn images(&self) -> usize {
+        self.reasons.iter().filter(|(reason, _)| reason.starts_with('.')).map(|(_, n)| n).sum()
+    }
+
+    /// What to do about such images, if there are any.
+    pub(super) fn way(&self) -> Option<&'static str> {
+        let has_heic =
+            [".heic", ".heif", ".hif", ".avif"].iter().any(|it| self.reasons.contains_key(*it));
+        (self.images() > 0).then_some(if has_heic {
+            HEIC.way
+        } else {
+            "convert such images to JPEG or PNG"
+        })
+    }
+
+    /// As in "14 files left out: 9 .webp, 5 not images"; `None` if there are none.
+    pub(super) fn in_words(&self) -> Option<String> {
+        let total = self.total();
+        let mut reasons: Vec<_> = self.reasons.iter().map(|(reason, n)| (*n, reason)).collect();
+        // The most frequent first; equal ones by name.
+        reasons.sort_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(b.1)));
+        let named = reasons.iter().take(MOST_KINDS);
+        let mut parts: Vec<_> =
+            named.map(|(n, reason)| format!("{} {reason}", thousands(*n as u64))).collect();
+        let others: usize = reasons.iter().skip(MOST_KINDS).map(|(n, _)| n).sum();
+        if others > 0 {
+            parts.push(format!("{} others", thousands(others as u64)));
+        }
+        (total > 0).then(|| format!("{} left out: {}", counted(total, "file"), parts.join(", ")))
+    }
+}
+
+/// The content of a folder: its folders by name, its files by number.
+pub(super) fn contents(folders: &[&[u8]], files: usize) -> String {
+    let names = folders.iter().map(|name| format!("{}/", shown_bytes(name)));
+    match (folders.is_empty(), files) {
+        (true, 0) => "it is empty".to_owned(),
+        (true, files) => format!("there is no folder, but {}", counted(files, "file")),
+        (false, 0) => format!("there is {}", listed(names)),
+        (false, files) => format!("there is {} and {}", listed(names), counted(files, "file")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_left_out_is_counted_by_reason() {
+        let mut left = LeftOut::default();
+        assert_eq!(left.in_words(), None);
+        for name in ["a.heic", "b.HEIC", "notes.txt", "x.psd", "heic", "c.heic"] {
+            left.count_by_ending(name.as_bytes());
+        }
+        let text = "6 files left out: 3 .heic, 2 not images, 1 .psd";
+        assert_eq!(left.in_words().as_deref(), Some(text));
+    }
+
+    #[test]
+    fn what_systems_leave_in_folders_is_passed_over() {
+        for name in [".git", "._a.png", "@eaDir", "Thumbs.db", "$RECYCLE.BIN", "__MACOSX"] {
+            assert!(is_passed_over(name.as_bytes()), "{name}");
+        }
+        for name in ["cat", "-rf", "@home", "lost", "a.png", "\u{e9}"] {
+            assert!(!is_passed_over(name.as_bytes()), "{name}");
+        }
+    }
+}
