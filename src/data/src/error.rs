@@ -250,3 +250,12 @@ fn absent(path: &Path) -> String {
 pub(crate) fn unreadable(file: &Path) -> impl Fn(std::io::Error) -> DataError {
     |source| DataError::Unreadable { file: file.to_owned(), source }
 }
+
+/// Fails if the file is missing, or recognisably of another type than these.
+pub(crate) fn expect_type(file: &Path, types: &[&str]) -> Result<(), DataError> {
+    match file_type::of_file(file) {
+        _ if !file.exists() => Err(DataError::Absent { path: file.to_owned() }),
+        form if form.is == file_type::UNKNOWN || types.contains(&form.is) => Ok(()),
+        form => Err(DataError::Form { path: file.to_owned(), form }),
+    }
+}

@@ -6,12 +6,9 @@
 //! Rule: a file is a whole number of records with labels 0 to 9, within bounds, or it is refused at
 //! the byte where it is not.
 
-use std::{
-    fs::File,
-    io::Read,
-    path::{Path, PathBuf},
-};
+use std::path::Path;
 
+use super::input::{Flaw, read_file};
 use crate::{
     error::DataError,
     images::Images,
@@ -117,39 +114,20 @@ fn half(dir: &Path, names: &[&str]) -> Result<Half, DataError> {
     Ok(Half::read(Images { width: PIXELS, pixels }, labels))
 }
 
-/// The bytes of a file: a whole number of records, at least one. Memory grows with what is there.
+/// Reads a file and checks that it consists of whole records with valid labels.
 fn read(file: &Path) -> Result<Vec<u8>, DataError> {
-    let unreadable = |source| DataError::Unreadable { file: file.to_owned(), source };
-    let mut bytes = Vec::new();
-    // One byte more than may be there, to see that it is not.
-    let most = (MOST_RECORDS * RECORD) as u64 + 1;
-    File::open(file)
-        .and_then(|input| input.take(most).read_to_end(&mut bytes))
-        .map_err(unreadable)?;
-    check(&bytes).map_err(|(at, expected, found)| DataError::Malformed {
-        file: PathBuf::from(file),
-        at: at as u64,
-        expected,
-        found,
-    })?;
-    Ok(bytes)
-}
-
-/// The place where the bytes are no records, what should be there and what is.
-fn check(bytes: &[u8]) -> Result<(), (usize, String, String)> {
-    let whole = bytes.len() - bytes.len() % RECORD;
-    if bytes.len() > MOST_RECORDS * RECORD {
-        return Err((whole, format!("at most {MOST_RECORDS} records"), "more".to_owned()));
+    let limit = (MOST_RECORDS * RECORD) as u64;
+    let too_long = || Flaw::at(limit, format!("at most {MOST_RECORDS} records"), "more");
+    let bytes = read_file(file, limit)?.ok_or_else(|| too_long().in_file(file))?;
+    let rest = bytes.len() % RECORD;
+    if bytes.is_empty() || rest > 0 {
+        let (at, expected) = (bytes.len() - rest, format!("a record of {RECORD} bytes"));
+        return Err(Flaw::at(at as u64, expected, format!("{rest} bytes")).in_file(file));
     }
-    if bytes.is_empty() || whole != bytes.len() {
-        let found = format!("{} bytes", bytes.len() - whole);
-        return Err((whole, format!("a record of {RECORD} bytes"), found));
+    match (0..bytes.len()).step_by(RECORD).find(|at| usize::from(bytes[*at]) >= CLASSES) {
+        Some(at) => Err(Flaw::at(at as u64, "a label from 0 to 9", bytes[at]).in_file(file)),
+        None => Ok(bytes),
     }
-    let wrong = bytes.iter().step_by(RECORD).position(|&label| usize::from(label) >= CLASSES);
-    wrong.map_or(Ok(()), |record| {
-        let at = record * RECORD;
-        Err((at, format!("a label from 0 to {}", CLASSES - 1), bytes[at].to_string()))
-    })
 }
 
 #[cfg(test)]
@@ -249,7 +227,7 @@ mod tests {
     fn a_file_of_any_length_is_read_no_further_than_the_bound() {
         let dir = tempfile::tempdir().unwrap();
         fill(dir.path());
-        let file = File::create(dir.path().join("data_batch_1.bin")).unwrap();
+        let file = fs::File::create(dir.path().join("data_batch_1.bin")).unwrap();
         file.set_len((MOST_RECORDS * RECORD) as u64 + 9).unwrap();
         assert!(message(dir.path()).contains("at most 50000 records, found more"));
     }

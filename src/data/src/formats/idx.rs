@@ -8,11 +8,11 @@
 
 use std::io::{BufRead, Read};
 
-use super::gunzip::MaybeGzip;
-use crate::limits;
-
-/// The largest content accepted after the header, in bytes.
-pub(crate) const MOST_BYTES: u64 = limits::MOST_BYTES as u64;
+use super::{
+    gunzip::MaybeGzip,
+    input::{Flaw, read_exactly},
+};
+use crate::limits::{self, MOST_BYTES};
 
 /// The layout of a file.
 #[derive(Debug)]
@@ -38,46 +38,26 @@ pub(crate) struct Idx {
     pub(crate) garbage: bool,
 }
 
-/// The place where a file departs from its layout.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Flaw {
-    /// Byte position in the unpacked file.
-    pub(crate) at: u64,
-    /// The content expected.
-    pub(crate) expected: String,
-    /// The content found.
-    pub(crate) found: String,
-}
-
-impl Flaw {
-    fn new(at: u64, expected: impl Into<String>, found: impl Into<String>) -> Self {
-        Self { at, expected: expected.into(), found: found.into() }
-    }
-}
-
 /// Reads one IDX file of `length` bytes, plain or packed with gzip, which its first bytes tell.
 ///
 /// # Errors
 /// A [`Flaw`] if the input cannot be read or unpacked, departs from `layout`, is longer or shorter
 /// than its header declares, or declares more than [`MOST_BYTES`] or than fits its length.
 pub(crate) fn read(input: impl BufRead, length: u64, layout: &Layout) -> Result<Idx, Flaw> {
-    let most = MOST_BYTES.min(limits::room(length));
+    let most = limits::room(length).min(MOST_BYTES as u64);
     let input = &mut MaybeGzip::new(input)
-        .map_err(|error| Flaw::new(0, "a readable file", format!("\"{error}\"")))?;
+        .map_err(|error| Flaw::at(0, "a readable file", format!("\"{error}\"")))?;
     let rank = 1 + layout.item.len();
-    let header = pull(input, 0, 4 + 4 * rank as u64, "IDX header")?;
+    let header = read_exactly(input, 0, 4 + 4 * rank as u64, "IDX header")?;
     let total = check_header(&header, layout, most)?;
     let start = header.len() as u64;
-    let body = pull(input, start, total, layout.noun)?;
-    match input.read(&mut [0]) {
-        Ok(0) => {}
-        Ok(_) => return Err(Flaw::new(start + total, "the end of the file", "more bytes")),
-        Err(error) => {
-            let found = format!("\"{error}\"");
-            return Err(Flaw::new(start + total, "the end of the file", found));
-        }
-    }
-    Ok(Idx { body, garbage: input.has_trailing_bytes() })
+    let body = read_exactly(input, start, total, layout.noun)?;
+    let found = match input.read(&mut [0]) {
+        Ok(0) => return Ok(Idx { body, garbage: input.has_trailing_bytes() }),
+        Ok(_) => "more bytes".to_owned(),
+        Err(error) => format!("\"{error}\""),
+    };
+    Err(Flaw::at(start + total, "the end of the file", found))
 }
 
 /// Checks magic bytes and lengths; gives the number of content bytes, at most `most`.
@@ -85,7 +65,7 @@ fn check_header(header: &[u8], layout: &Layout, most: u64) -> Result<u64, Flaw> 
     let magic = [0, 0, 8, 1 + layout.item.len() as u8];
     if header[..4] != magic {
         let expected = format!("the magic bytes {} of {}", hex(&magic), layout.noun);
-        return Err(Flaw::new(0, expected, hex(&header[..4])));
+        return Err(Flaw::at(0, expected, hex(&header[..4])));
     }
     let number = |at: usize| {
         let bytes = &header[at..at + 4];
@@ -95,7 +75,7 @@ fn check_header(header: &[u8], layout: &Layout, most: u64) -> Result<u64, Flaw> 
         let at = 8 + 4 * axis;
         if number(at) != length {
             let expected = format!("a side of {length} pixels");
-            return Err(Flaw::new(at as u64, expected, number(at).to_string()));
+            return Err(Flaw::at(at as u64, expected, number(at).to_string()));
         }
     }
     let size: u64 = layout.item.iter().map(|&length| u64::from(length)).product();
@@ -103,21 +83,7 @@ fn check_header(header: &[u8], layout: &Layout, most: u64) -> Result<u64, Flaw> 
     if (1..=most).contains(&count) {
         return Ok(count * size);
     }
-    Err(Flaw::new(4, format!("a count from 1 to {most}"), count.to_string()))
-}
-
-/// Exactly `wanted` bytes of `noun`; memory grows only with the bytes that arrive.
-fn pull(input: &mut impl Read, at: u64, wanted: u64, noun: &str) -> Result<Vec<u8>, Flaw> {
-    let mut bytes = Vec::new();
-    let expected = || format!("{wanted} bytes of {noun}");
-    match input.take(wanted).read_to_end(&mut bytes) {
-        Ok(_) if bytes.len() as u64 == wanted => Ok(bytes),
-        Ok(_) => Err(Flaw::new(at, expected(), bytes.len().to_string())),
-        Err(error) => {
-            let found = format!("{} and then \"{error}\"", bytes.len());
-            Err(Flaw::new(at, expected(), found))
-        }
-    }
+    Err(Flaw::at(4, format!("a count from 1 to {most}"), count.to_string()))
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -11,15 +11,20 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::idx::{self, Idx, Layout};
+use super::{
+    gunzip::TRAILING_BYTES,
+    idx::{self, Layout},
+    input::Flaw,
+};
 use crate::{
     digits::{
         CLASSES,
         pen::{PIXELS, SIDE},
     },
-    error::DataError,
+    error::{DataError, unreadable},
     images::Images,
-    set::{Data, Half},
+    limits::MOST_CLASSES,
+    set::{Data, Half, class_count},
     shape::Frame,
     text::shown_path,
 };
@@ -36,13 +41,6 @@ const WAY: &str = "put the file there under such a name (of EMNIST, rename the f
 const FOLDER: &str = "unpack it if it is an archive, and write mnist:DIR of the folder with the four \
                       files train-images-idx3-ubyte and so on, each packed with gzip or not";
 
-/// A half as it was read.
-struct Files {
-    half: Half,
-    labels_file: PathBuf,
-    remarks: Vec<String>,
-}
-
 /// Opens and checks the four files under `dir`.
 ///
 /// # Errors
@@ -51,43 +49,37 @@ pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
     if !dir.is_dir() {
         return Err(DataError::no_folder(dir, FOLDER));
     }
-    let train = half(dir, "train")?;
-    let test = half(dir, "t10k")?;
-    let most = train.half.labels().iter().max().copied().unwrap_or_default();
-    let classes = CLASSES.max(usize::from(most) + 1);
-    if let Some(i) = test.half.labels().iter().position(|&label| usize::from(label) >= classes) {
-        return Err(DataError::Malformed {
-            file: test.labels_file,
-            at: (LABELS_START + i) as u64,
-            expected: format!("a label from 0 to {}, as those to train on", classes - 1),
-            found: test.half.labels()[i].to_string(),
-        });
-    }
+    let mut remarks = Vec::new();
+    let train = half(dir, "train", MOST_CLASSES, &mut remarks)?;
+    let classes = CLASSES.max(class_count(train.labels()));
+    let test = half(dir, "t10k", classes, &mut remarks)?;
     let frame = Frame { height: SIDE, columns: SIDE, channels: 1 };
-    let remarks = [train.remarks, test.remarks].concat();
-    Ok(Data::of_images("mnist", frame, &[], classes, [train.half, test.half]).with_remarks(remarks))
+    Ok(Data::of_images("mnist", frame, &[], classes, [train, test]).with_remarks(remarks))
 }
 
-/// Images and labels of one half.
-fn half(dir: &Path, stem: &str) -> Result<Files, DataError> {
+fn half(
+    dir: &Path,
+    stem: &str,
+    classes: usize,
+    remarks: &mut Vec<String>,
+) -> Result<Half, DataError> {
     let images_file = find(dir, &format!("{stem}-images"), 3)?;
     let labels_file = find(dir, &format!("{stem}-labels"), 1)?;
-    let images = load(&images_file, &idx::IMAGES)?;
-    let labels = load(&labels_file, &idx::LABELS)?;
-    let garbage = [(&images_file, images.garbage), (&labels_file, labels.garbage)];
-    let garbage = garbage.into_iter().filter(|(_, garbage)| *garbage);
-    let ignored = "bytes after the end of its gzip stream were ignored, as gunzip does";
-    let remarks = garbage.map(|(file, _)| format!("{}: {ignored}", shown_path(file))).collect();
-    let images = Images { width: PIXELS, pixels: images.body };
-    if images.count() != labels.body.len() {
+    let images = Images::new(PIXELS, load(&images_file, &idx::IMAGES, remarks)?);
+    let labels = load(&labels_file, &idx::LABELS, remarks)?;
+    if images.count() != labels.len() {
         return Err(DataError::Uneven {
             images: images_file,
             image_count: images.count(),
             labels: labels_file,
-            label_count: labels.body.len(),
+            label_count: labels.len(),
         });
     }
-    Ok(Files { half: Half::read(images, labels.body), labels_file, remarks })
+    if let Some(i) = labels.iter().position(|&label| usize::from(label) >= classes) {
+        let expected = format!("a label from 0 to {}, as those to train on", classes - 1);
+        return Err(Flaw::at((LABELS_START + i) as u64, expected, labels[i]).in_file(&labels_file));
+    }
+    Ok(Half::read(images, labels))
 }
 
 /// The file of the given stem and number of axes, under whichever known name it has.
@@ -102,16 +94,12 @@ fn find(dir: &Path, stem: &str, axes: u8) -> Result<PathBuf, DataError> {
     })
 }
 
-fn load(file: &Path, layout: &Layout) -> Result<Idx, DataError> {
-    let unreadable = |source| DataError::Unreadable { file: file.to_owned(), source };
-    let input = File::open(file).map_err(unreadable)?;
-    let length = input.metadata().map_err(unreadable)?.len();
-    idx::read(BufReader::new(input), length, layout).map_err(|flaw| DataError::Malformed {
-        file: file.to_owned(),
-        at: flaw.at,
-        expected: flaw.expected,
-        found: flaw.found,
-    })
+fn load(file: &Path, layout: &Layout, remarks: &mut Vec<String>) -> Result<Vec<u8>, DataError> {
+    let input = File::open(file).map_err(unreadable(file))?;
+    let length = input.metadata().map_err(unreadable(file))?.len();
+    let idx = idx::read(BufReader::new(input), length, layout).map_err(|it| it.in_file(file))?;
+    remarks.extend(idx.garbage.then(|| format!("{}: {TRAILING_BYTES}", shown_path(file))));
+    Ok(idx.body)
 }
 
 #[cfg(test)]

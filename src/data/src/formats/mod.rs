@@ -5,6 +5,7 @@ pub(crate) mod csv;
 pub(crate) mod folder;
 mod gunzip;
 mod idx;
+mod input;
 mod mnist;
 mod npz;
 

@@ -2,7 +2,7 @@
 //!
 //! Rule: they keep the bounds of sets from files, so that peers can fetch them.
 
-use super::{Data, Half};
+use super::{Data, Half, class_count};
 use crate::{
     column::Column,
     images::Images,
@@ -105,7 +105,7 @@ fn count_classes<T>(
     if train.1.iter().min() == train.1.iter().max() {
         return Err(ArrayError::OneClass);
     }
-    Ok(train.1.iter().chain(test.1).max().map_or(0, |label| usize::from(*label) + 1))
+    Ok(class_count(train.1).max(class_count(test.1)))
 }
 
 #[cfg(test)]

@@ -65,15 +65,15 @@ impl Assembly {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::set::manifest::Content;
+    use crate::{set::manifest::Content, shape::Frame};
 
-    const SHAPE: Shape = Shape { width: 6, height: 2, channels: 3, classes: 2, train: 3, test: 1 };
+    const FRAME: Frame = Frame { height: 2, columns: 1, channels: 3 };
 
     #[test]
     fn a_set_is_put_together_from_the_right_pieces_only() {
         let parts = [vec![0, 1, 1], vec![1], vec![7; 18], vec![9; 6]];
         let content = Content(parts.each_ref().map(Vec::as_slice));
-        let manifest = Manifest::of(&SHAPE, &[], &content);
+        let manifest = Manifest::of(FRAME, &[], 2, &content);
         let mut assembly = Assembly::new(&manifest);
         let mut piece = parts.concat();
         piece[5] ^= 1;
@@ -87,7 +87,7 @@ mod tests {
         assert!(Assembly::new(&manifest).finish("npz").is_none());
         let wrong = [vec![0, 1, 2], vec![1], vec![7; 18], vec![9; 6]];
         let content = Content(wrong.each_ref().map(Vec::as_slice));
-        let manifest = Manifest::of(&SHAPE, &[], &content);
+        let manifest = Manifest::of(FRAME, &[], 2, &content);
         let mut assembly = Assembly::new(&manifest);
         assert!(assembly.push(&wrong.concat()) && assembly.finish("npz").is_none());
     }

@@ -48,7 +48,12 @@ pub struct Manifest {
 
 impl Manifest {
     /// The manifest of a set with this content.
-    pub(crate) fn of(shape: &Shape, names: &[String], content: &Content<'_>) -> Self {
+    pub(crate) fn of(
+        frame: Frame,
+        names: &[String],
+        classes: usize,
+        content: &Content<'_>,
+    ) -> Self {
         let mut pieces = Vec::new();
         for number in 0..content.len().div_ceil(PIECE) {
             let mut hasher = blake3::Hasher::new();
@@ -59,13 +64,13 @@ impl Manifest {
         }
         Self {
             format: FORMAT,
-            channels: shape.channels,
-            height: shape.height,
-            columns: shape.columns(),
-            classes: shape.classes,
+            channels: frame.channels,
+            height: frame.height,
+            columns: frame.columns,
+            classes,
             names: names.to_vec(),
-            train: shape.train,
-            test: shape.test,
+            train: content.0[0].len() as u32,
+            test: content.0[1].len() as u32,
             table: Vec::new(),
             pieces,
         }
@@ -166,10 +171,6 @@ impl<'a> Content<'a> {
 mod tests {
     use super::*;
 
-    fn shape(train: u32, test: u32) -> Shape {
-        Shape { width: 6, height: 2, channels: 3, classes: 2, train, test }
-    }
-
     fn manifest(train: usize, test: usize) -> (Manifest, Vec<u8>) {
         let part = |bytes: usize, seed: usize| -> Vec<u8> {
             (0..bytes).map(|n| ((n * 7 + seed) % 251) as u8).collect()
@@ -177,7 +178,7 @@ mod tests {
         let parts = [part(train, 1), part(test, 2), part(train * 6, 3), part(test * 6, 4)];
         let content = Content(parts.each_ref().map(Vec::as_slice));
         let names = ["cat".to_owned(), "dog".to_owned()];
-        (Manifest::of(&shape(train as u32, test as u32), &names, &content), parts.concat())
+        (Manifest::of(Frame::new(2, 1, 3).unwrap(), &names, 2, &content), parts.concat())
     }
 
     #[test]

@@ -42,20 +42,20 @@ struct Content {
     /// The classes' names, by label.
     names: Vec<String>,
     shape: Shape,
-    train: Half,
-    test: Half,
+    /// Training, then test.
+    halves: [Half; 2],
     /// The manifest of a set of files.
     manifest: Option<Manifest>,
     cues: OnceLock<Cues>,
 }
 
 impl Data {
-    fn new(id: String, shape: Shape, manifest: Option<Manifest>, [train, test]: [Half; 2]) -> Self {
+    fn new(id: String, shape: Shape, manifest: Option<Manifest>, halves: [Half; 2]) -> Self {
         let names = match manifest.as_ref().map(Manifest::names) {
             None | Some([]) => (0..shape.classes).map(|class| class.to_string()).collect(),
             Some(names) => names.to_vec(),
         };
-        let content = Content { id, names, shape, train, test, manifest, cues: OnceLock::new() };
+        let content = Content { id, names, shape, halves, manifest, cues: OnceLock::new() };
         Self {
             content: Arc::new(content),
             conventions: Conventions::default(),
@@ -79,7 +79,7 @@ impl Data {
         classes: usize,
         halves: [Half; 2],
     ) -> Self {
-        Self::of_manifest(kind, manifest(frame, names, classes, &halves), halves)
+        Self::of_manifest(kind, Manifest::of(frame, names, classes, &pieces(&halves)), halves)
     }
 
     /// As [`Data::of_images`], for the rows of a table with these inputs.
@@ -91,7 +91,11 @@ impl Data {
         halves: [Half; 2],
     ) -> Self {
         let frame = Frame { height: 1, columns: table.len(), channels: 1 };
-        Self::of_manifest(kind, manifest(frame, names, classes, &halves).with_table(table), halves)
+        Self::of_manifest(
+            kind,
+            Manifest::of(frame, names, classes, &pieces(&halves)).with_table(table),
+            halves,
+        )
     }
 
     /// The id hashes the manifest, so it does not depend on paths, file names or compression.
@@ -109,7 +113,7 @@ impl Data {
     /// `len` bytes of piece `number` of the content, from `offset` on; `None` where there are fewer.
     #[doc(hidden)]
     pub fn piece(&self, number: usize, offset: usize, len: usize) -> Option<Vec<u8>> {
-        let mut piece = pieces(&self.content.train, &self.content.test).piece(number).concat();
+        let mut piece = pieces(&self.content.halves).piece(number).concat();
         let end = offset.checked_add(len).filter(|end| *end <= piece.len())?;
         piece.truncate(end);
         piece.drain(..offset);
@@ -204,7 +208,7 @@ impl Data {
     /// # Panics
     /// If there is no such sample.
     pub fn part(&self, samples: &[u32], threads: usize) -> Self {
-        let Content { names, test, .. } = &*self.content;
+        let Content { names, halves: [_, test], .. } = &*self.content;
         let images = self.train(threads);
         let of = |images: &Images, samples: &[u32]| {
             let rows = samples.iter().flat_map(|&sample| images.row(sample as usize));
@@ -217,53 +221,45 @@ impl Data {
         let test = Half::read(of(test.images(threads), &all), test.labels().to_vec());
         let (frame, classes) = (self.shape().frame(), self.shape().classes);
         let halves = [train, test];
-        let manifest = manifest(frame, names, classes, &halves).with_table(self.table().to_vec());
+        let manifest =
+            Manifest::of(frame, names, classes, &pieces(&halves)).with_table(self.table().to_vec());
         Self::of_manifest("part", manifest, halves).with_conventions(self.conventions.clone())
     }
 
     /// The labels to learn from, one for each sample.
     pub fn train_labels(&self) -> &[u8] {
-        self.content.train.labels()
+        self.content.halves[0].labels()
     }
 
     /// The images to learn from; the first call draws generated ones on `threads` threads.
     pub fn train(&self, threads: usize) -> &Images {
-        self.content.train.images(threads)
+        self.content.halves[0].images(threads)
     }
 
     /// Whether the images are generated, which takes a node some time when it begins.
     pub fn is_drawn(&self) -> bool {
-        matches!(self.content.train.pixels, Pixels::Drawn { .. })
+        matches!(self.content.halves[0].pixels, Pixels::Drawn { .. })
     }
 
     /// The labels to be scored on, one for each sample.
     pub fn test_labels(&self) -> &[u8] {
-        self.content.test.labels()
+        self.content.halves[1].labels()
     }
 
     /// The images and labels to be scored on; the first call draws generated images on `threads`
     /// threads.
     pub fn test(&self, threads: usize) -> (&Images, &[u8]) {
-        (self.content.test.images(threads), self.content.test.labels())
+        (self.content.halves[1].images(threads), self.content.halves[1].labels())
     }
 }
 
-/// The manifest of a set of two halves that are read.
-fn manifest(frame: Frame, names: &[String], classes: usize, [train, test]: &[Half; 2]) -> Manifest {
-    let count = |half: &Half| half.labels().len() as u32;
-    let shape = Shape {
-        width: frame.width(),
-        height: frame.height,
-        channels: frame.channels,
-        classes,
-        train: count(train),
-        test: count(test),
-    };
-    Manifest::of(&shape, names, &pieces(train, test))
+/// One more than the largest label.
+pub(crate) fn class_count(labels: &[u8]) -> usize {
+    labels.iter().max().map_or(0, |label| usize::from(*label) + 1)
 }
 
 /// The content of two halves that are read.
-fn pieces<'a>(train: &'a Half, test: &'a Half) -> Pieces<'a> {
+fn pieces<'a>([train, test]: &'a [Half; 2]) -> Pieces<'a> {
     // Read halves are there already: no thread is needed to draw them.
     let pixels = |half: &'a Half| half.images(1).pixels.as_slice();
     Pieces([train.labels(), test.labels(), pixels(train), pixels(test)])
@@ -325,10 +321,10 @@ mod tests {
             Pixels::Read(_) => false,
         };
         assert_eq!((data.train_labels().len(), data.test_labels().len()), (30, 20));
-        assert!(undrawn(&data.content.train) && undrawn(&data.content.test));
+        assert!(undrawn(&data.content.halves[0]) && undrawn(&data.content.halves[1]));
         let clone = data.clone();
         assert_eq!(clone.train(2).count(), 30);
-        assert!(!undrawn(&data.content.train) && undrawn(&data.content.test));
+        assert!(!undrawn(&data.content.halves[0]) && undrawn(&data.content.halves[1]));
         assert!(std::ptr::eq(data.train(1), clone.train(1)));
         assert_eq!(data.test(1).0.count(), data.test(1).1.len());
     }

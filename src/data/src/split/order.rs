@@ -16,17 +16,9 @@ pub(crate) struct Placed<'a> {
 /// The images in the order of the samples.
 pub(crate) fn ordered(mut images: Vec<Placed<'_>>) -> Vec<Placed<'_>> {
     images.sort_unstable_by(|a, b| (a.label, a.key, a.row).cmp(&(b.label, b.key, b.row)));
-    let mut last = None;
-    // (place in the class, image); the labels are in order, and stay so within a place.
-    let ranked = images.into_iter().map(|image| {
-        let rank = match last {
-            Some((label, rank)) if label == image.label => rank + 1,
-            _ => 0_usize,
-        };
-        last = Some((image.label, rank));
-        (rank, image)
-    });
-    let mut ranked: Vec<_> = ranked.collect();
+    let classes = images.chunk_by(|a, b| a.label == b.label);
+    let mut ranked: Vec<_> = classes.flat_map(|class| class.iter().copied().enumerate()).collect();
+    // A stable sort keeps the labels in order within a rank.
     ranked.sort_by_key(|&(rank, _)| rank);
     ranked.into_iter().map(|(_, image)| image).collect()
 }
@@ -36,16 +28,11 @@ pub(crate) fn ordered(mut images: Vec<Placed<'_>>) -> Vec<Placed<'_>> {
 pub(crate) fn held_out(mut images: Vec<Placed<'_>>, share: f64) -> [Vec<Placed<'_>>; 2] {
     images.sort_unstable_by(|a, b| (a.label, a.key).cmp(&(b.label, b.key)));
     let mut halves = [Vec::new(), Vec::new()];
-    let mut last: Option<(Placed<'_>, f64)> = None;
-    for image in images {
-        let rank = match last {
-            Some((other, rank)) if (other.label, other.key) == (image.label, image.key) => rank,
-            Some((other, rank)) if other.label == image.label => rank + 1.0,
-            _ => 0.0,
-        };
-        last = Some((image, rank));
-        let count = |images: f64| (images * share + 0.5).floor();
-        halves[usize::from(count(rank + 1.0) > count(rank))].push(image);
+    let count = |images: usize| (images as f64 * share + 0.5).floor();
+    for class in images.chunk_by(|a, b| a.label == b.label) {
+        for (rank, copies) in class.chunk_by(|a, b| a.key == b.key).enumerate() {
+            halves[usize::from(count(rank + 1) > count(rank))].extend_from_slice(copies);
+        }
     }
     halves
 }

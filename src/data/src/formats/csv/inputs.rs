@@ -38,7 +38,8 @@ const CONSTANT: &str = "always the same";
 /// If no input remains.
 pub(super) fn learnt(
     sheet: &Sheet,
-    (label, group): (usize, Option<usize>),
+    label: usize,
+    group: Option<usize>,
     rows: &[usize],
 ) -> Result<(Vec<Column>, Option<String>), DataError> {
     let (mut inputs, mut left) = (Vec::new(), BTreeMap::<&str, Vec<String>>::new());

@@ -82,7 +82,7 @@ pub(crate) fn open(
         let half = if train.is_empty() { &tested } else { &train };
         let rows: Vec<usize> = half.iter().map(|row| row.row).collect();
         let left;
-        (inputs, left) = inputs::learnt(sheet, (*column, group), &rows)?;
+        (inputs, left) = inputs::learnt(sheet, *column, group, &rows)?;
         remarks.extend(left);
     }
     inputs::check_size(sheet, &inputs, train.len().max(tested.len()))?;

@@ -6,14 +6,14 @@
 use std::{
     cell::RefCell,
     collections::BTreeMap,
-    fs::{self, File},
-    io::{self, Read},
+    fs, io,
     path::{Path, PathBuf},
 };
 
 use super::file_tree::{Each, Entry, Kind, Shelf};
 use crate::{
     error::{DataError, unreadable},
+    formats::input::read_file,
     limits::{MOST_BYTES, MOST_FILE, MOST_SAMPLES},
     picture::ImageFlaw,
     text::shown_path,
@@ -86,14 +86,8 @@ impl Shelf for Disk<'_> {
     }
 
     fn read(&self, files: &[&PathBuf], each: &mut Each<'_>) -> Result<(), DataError> {
-        let mut bytes = Vec::new();
         for (i, file) in files.iter().enumerate() {
-            bytes.clear();
-            let read = File::open(file)
-                .and_then(|input| input.take(MOST_FILE + 1).read_to_end(&mut bytes));
-            read.map_err(unreadable(file))?;
-            let heavy = bytes.len() as u64 > MOST_FILE;
-            if !each(i, if heavy { Err(ImageFlaw::Heavy) } else { Ok(&bytes) }) {
+            if !each(i, read_file(file, MOST_FILE)?.as_deref().ok_or(ImageFlaw::Heavy)) {
                 return Ok(());
             }
         }

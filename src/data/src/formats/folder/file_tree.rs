@@ -8,7 +8,7 @@ use crate::{error::DataError, picture::ImageFlaw};
 
 /// The kinds of things under a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(super) enum Kind {
     Folder,
     File,
     /// A link that leads nowhere.
@@ -21,17 +21,17 @@ pub(crate) enum Kind {
 
 /// An entry of a folder.
 #[derive(Clone, Debug)]
-pub(crate) struct Entry<S> {
-    pub(crate) name: Vec<u8>,
+pub(super) struct Entry<S> {
+    pub(super) name: Vec<u8>,
     pub(super) spot: S,
     pub(super) kind: Kind,
 }
 
 /// The use of each image's bytes, which are missing where there are too many of them. Whether it wants more.
-pub(crate) type Each<'a> = dyn FnMut(usize, Result<&[u8], ImageFlaw>) -> bool + 'a;
+pub(super) type Each<'a> = dyn FnMut(usize, Result<&[u8], ImageFlaw>) -> bool + 'a;
 
 /// A folder or an archive.
-pub(crate) trait Shelf {
+pub(super) trait Shelf {
     /// The place of a file or a folder, links followed.
     type Spot: Clone;
 
@@ -66,28 +66,4 @@ pub(crate) trait Shelf {
     fn layout(&self, reason: String) -> DataError {
         DataError::Layout { set: self.path().to_owned(), reason }
     }
-}
-
-/// An image that is used.
-#[derive(Debug)]
-pub(crate) struct Image<S> {
-    pub(crate) label: u8,
-    /// Its name, below the folder of its class.
-    pub(crate) name: Vec<u8>,
-    pub(crate) spot: S,
-}
-
-/// The used images of a set, and what is left out.
-#[derive(Debug)]
-pub(crate) struct Survey<S> {
-    /// The names of the classes, sorted; the labels are the places in it.
-    pub(crate) classes: Vec<String>,
-    /// The images of the halves, in no order.
-    pub(crate) halves: [Vec<Image<S>>; 2],
-    /// What the path of an image in each half begins with, before its class.
-    pub(crate) tops: [String; 2],
-    /// Whether there is a test half; otherwise all images are in the first one.
-    pub(crate) is_whole: bool,
-    /// Remarks on the set.
-    pub(crate) remarks: Vec<String>,
 }

@@ -18,7 +18,7 @@ mod walk;
 use std::{path::Path, time::UNIX_EPOCH};
 
 use crate::{
-    error::DataError,
+    error::{DataError, expect_type},
     file_type,
     picture::ImageFlaw,
     set::Data,
@@ -38,26 +38,17 @@ use walk::survey;
 ///
 /// # Errors
 /// The first thing that is wrong, with the image or the folder it is wrong with.
-pub(crate) fn open(
+pub(super) fn open(
     path: &Path,
     reading: &Reading,
     hints: &Hints,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    let test_only = reading.test_only;
     if path.is_dir() {
-        let disk = Disk::open(path)?;
-        return samples::hang(&disk, survey(&disk, test_only, hints)?, (reading, hints), watch);
+        return samples::load(&Disk::open(path)?, reading, hints, watch);
     }
-    if !path.exists() {
-        return Err(DataError::Absent { path: path.to_owned() });
-    }
-    let form = file_type::of_file(path);
-    if !matches!(form.is, file_type::GZIP | file_type::TAR | file_type::UNKNOWN) {
-        return Err(DataError::Form { path: path.to_owned(), form });
-    }
-    let tape = Tape::open(path)?;
-    samples::hang(&tape, survey(&tape, test_only, hints)?, (reading, hints), watch)
+    expect_type(path, &[file_type::GZIP, file_type::TAR])?;
+    samples::load(&Tape::open(path)?, reading, hints, watch)
 }
 
 /// Gets the path and the bytes of an image.
@@ -84,7 +75,7 @@ fn read_all<L: Shelf>(
 ) -> Result<Option<String>, DataError> {
     let (images, remark) = walk::all_images(shelf)?;
     let top = shown_path(&shelf.path().join(""));
-    let read = |images: &[walk::Seen<L::Spot>]| {
+    let read = |images: &[walk::Image<L::Spot>]| {
         let spots: Vec<_> = images.iter().map(|image| &image.spot).collect();
         shelf.read(&spots, &mut |at, bytes| {
             each(format!("{top}{}", shown_bytes(&images[at].name)), bytes);
@@ -98,7 +89,7 @@ fn read_all<L: Shelf>(
 const PIXELS: u32 = 3;
 
 /// Names the images at `path` by what the system says of their files: places, sizes, times of change.
-pub(crate) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<String> {
+pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<String> {
     let mut all = blake3::Hasher::new();
     all.update(format!("{PIXELS} {reading:?}").as_bytes());
     let mut add = |path: &Path| {

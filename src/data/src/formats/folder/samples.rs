@@ -11,8 +11,9 @@ use std::collections::BTreeSet;
 
 use super::{
     decode::paint,
-    file_tree::{Image, Shelf, Survey},
+    file_tree::Shelf,
     pixel_buffer::{Canvas, End},
+    walk::{Image, Survey, survey},
 };
 use crate::{
     conventions::Conventions,
@@ -33,50 +34,55 @@ use crate::{
     text::{shown, shown_bytes},
 };
 
+const RELATED: &str = "are near copies or frames of a series, and are held out only as groups";
+const TOO_FEW: &str = "too few images to hold some out: give --test-share 0.5, or a folder test/";
+
 /// The images of a survey as a set.
 ///
 /// # Errors
 /// If a class has no image that can be used, or there are too many of them.
-pub(crate) fn hang<L: Shelf>(
+pub(super) fn load<L: Shelf>(
     shelf: &L,
-    found: Survey<L::Spot>,
-    (reading, hints): (&Reading, &Hints),
+
+    reading: &Reading,
+    hints: &Hints,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    let Survey { classes, halves: [train, test], tops, is_whole, mut remarks } = found;
-    let wall = Wall { classes, tops, trained: train.len() };
+    let Survey { classes, halves: [train, test], tops, is_whole, mut remarks } =
+        survey(shelf, reading.test_only, hints)?;
+    let train_count = train.len();
     let images: Vec<Image<L::Spot>> = train.into_iter().chain(test).collect();
     let spots: Vec<_> = images.iter().map(|image| &image.spot).collect();
-    let (mut canvas, bits) = decoded(shelf, &spots, (reading, hints), &mut remarks, watch)?;
+    let (mut canvas, bits) = decoded(shelf, &spots, reading, hints, &mut remarks, watch)?;
     let hashes = std::mem::take(&mut canvas.hashes);
     let place = |row: usize| {
-        let Image { label, name, .. } = &images[row];
+        let Image { class, name, .. } = &images[row];
         let key = if is_whole { name.as_slice() } else { hashes[row].as_ref()?.as_slice() };
-        hashes[row].map(|_| Placed { label: *label, key, row })
+        hashes[row].map(|_| Placed { label: *class as u8, key, row })
     };
     let placed: Vec<_> = (0..images.len()).filter_map(place).collect();
+    let labels: BTreeSet<usize> = placed.iter().map(|image| image.label.into()).collect();
     let halves = match canvas.frame {
-        _ if is_whole => {
-            let (train, test) = placed.into_iter().partition(|image| image.row < wall.trained);
-            [train, test]
-        }
+        _ if is_whole => placed.into_iter().partition(|image| image.row < train_count).into(),
         Some(frame) if !hints.is_legacy && reading.share() < 1.0 => {
             let names: Vec<&[u8]> = images.iter().map(|image| &image.name[..]).collect();
             let (groups, related) = split::groups_of_photos(&placed, &names, frame, &canvas.pixels);
-            remarks.extend((related > 0).then(|| {
-                format!(
-                    "{} are near copies or frames of a series, and are held out only as groups",
-                    counted(related, "image")
-                )
-            }));
+            remarks
+                .extend((related > 0).then(|| format!("{} {RELATED}", counted(related, "image"))));
             split::by_group(placed, &groups, reading.share())
         }
         _ => held_out(placed, reading.share()),
     };
-    wall.check(shelf, &images, &halves, &canvas)?;
-    if let Some((row, flaw)) = &canvas.first {
-        let (count, name) = (counted(canvas.flawed, "image"), wall.path(&images[*row], *row));
-        remarks.push(format!("{count} left out: {name} {flaw}{}", more_like_it(canvas.flawed - 1)));
+    if let Some((row, flaw)) = canvas.first.take() {
+        let (top, image) = (&tops[usize::from(row >= train_count)], &images[row]);
+        let name = format!("{top}{}/{}", shown(&classes[image.class]), shown_bytes(&image.name));
+        let more = canvas.flawed - 1;
+        // Unusable images are an error only if they empty a class or the test split.
+        if halves[1].is_empty() || images.iter().any(|image| !labels.contains(&image.class)) {
+            return Err(DataError::Image { set: shelf.path().to_owned(), name, flaw, more });
+        }
+        let count = counted(canvas.flawed, "image");
+        remarks.push(format!("{count} left out: {name} {flaw}{}", more_like_it(more)));
     }
     if canvas.turned > 0 {
         let turned = counted(canvas.turned, "image");
@@ -85,7 +91,11 @@ pub(crate) fn hang<L: Shelf>(
     if !is_whole && !halves[0].is_empty() {
         remarks.push("the test images are held out of each class (--test-share)".to_owned());
     }
-    let data = wall.set(shelf, canvas, halves.map(ordered), remarks)?;
+    let (frame, halves) =
+        into_splits(canvas, halves.map(ordered)).map_err(|it| shelf.layout(it))?;
+    remarks.extend(split::images_on_both_sides(&halves, frame));
+    let data =
+        Data::of_images("folder", frame, &classes, classes.len(), halves).with_remarks(remarks);
     Ok(data.with_conventions(Conventions { bits, ..Conventions::default() }))
 }
 
@@ -93,7 +103,8 @@ pub(crate) fn hang<L: Shelf>(
 fn decoded<L: Shelf>(
     shelf: &L,
     spots: &[&L::Spot],
-    (reading, hints): (&Reading, &Hints),
+    reading: &Reading,
+    hints: &Hints,
     remarks: &mut Vec<String>,
     watch: &mut Watch<'_>,
 ) -> Result<(Canvas, Option<u8>), DataError> {
@@ -121,74 +132,24 @@ fn decoded<L: Shelf>(
     }
 }
 
-/// What is known of the images besides their pixels.
-struct Wall {
-    classes: Vec<String>,
-    /// What a path in each half begins with.
-    tops: [String; 2],
-    /// Images in the training half.
-    trained: usize,
-}
-
-impl Wall {
-    /// The path of an image in its set.
-    fn path<S>(&self, image: &Image<S>, row: usize) -> String {
-        let top = &self.tops[usize::from(row >= self.trained)];
-        let class = shown(&self.classes[usize::from(image.label)]);
-        format!("{top}{class}/{}", shown_bytes(&image.name))
+/// Sorts the pixels into sample order, in place, and divides them.
+fn into_splits(
+    canvas: Canvas,
+    [train, test]: [Vec<Placed<'_>>; 2],
+) -> Result<(Frame, [Half; 2]), String> {
+    let Canvas { frame, mut pixels, .. } = canvas;
+    let frame = frame.filter(|_| !test.is_empty()).ok_or(TOO_FEW)?;
+    let width = frame.width();
+    let most = MOST_BYTES / width;
+    if train.len().max(test.len()) > most {
+        return Err(format!("more than {most} images of {frame} in a split"));
     }
-
-    /// Whether each class that has images has one that can be used, and there is something to test on.
-    fn check<L: Shelf>(
-        &self,
-        shelf: &L,
-        images: &[Image<L::Spot>],
-        [train, test]: &[Vec<Placed<'_>>; 2],
-        canvas: &Canvas,
-    ) -> Result<(), DataError> {
-        let labels: BTreeSet<u8> = train.iter().chain(test).map(|image| image.label).collect();
-        let is_bare = images.iter().any(|image| !labels.contains(&image.label));
-        match &canvas.first {
-            Some((row, flaw)) if is_bare || test.is_empty() => Err(DataError::Image {
-                set: shelf.path().to_owned(),
-                name: self.path(&images[*row], *row),
-                flaw: flaw.clone(),
-                more: canvas.flawed - 1,
-            }),
-            _ if test.is_empty() => {
-                let few =
-                    "too few images to hold some out: give --test-share 0.5, or a folder test/";
-                Err(shelf.layout(few.to_owned()))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// The set of these halves.
-    fn set<L: Shelf>(
-        self,
-        shelf: &L,
-        canvas: Canvas,
-        halves: [Vec<Placed<'_>>; 2],
-        mut remarks: Vec<String>,
-    ) -> Result<Data, DataError> {
-        let Canvas { frame, mut pixels, .. } = canvas;
-        let frame = frame.ok_or_else(|| shelf.layout("no image".to_owned()))?;
-        let width = frame.width();
-        let most = MOST_BYTES / width;
-        if halves.iter().any(|half| half.len() > most) {
-            return Err(shelf.layout(format!("more than {most} images of {frame} in a half")));
-        }
-        let rows: Vec<usize> = halves.iter().flatten().map(|image| image.row).collect();
-        arrange(&mut pixels, width, &rows);
-        pixels.truncate(rows.len() * width);
-        let test = pixels.split_off(halves[0].len() * width);
-        let labels = halves.map(|half| half.iter().map(|image| image.label).collect::<Vec<u8>>());
-        let half = |(pixels, labels)| Half::read(Images { width, pixels }, labels);
-        let [train_labels, test_labels] = labels;
-        let halves = [(pixels, train_labels), (test, test_labels)].map(half);
-        remarks.extend(split::images_on_both_sides(&halves, frame));
-        let count = self.classes.len();
-        Ok(Data::of_images("folder", frame, &self.classes, count, halves).with_remarks(remarks))
-    }
+    let rows: Vec<usize> = train.iter().chain(&test).map(|image| image.row).collect();
+    arrange(&mut pixels, width, &rows);
+    pixels.truncate(rows.len() * width);
+    let test_pixels = pixels.split_off(train.len() * width);
+    let halves = [(train, pixels), (test, test_pixels)].map(|(samples, pixels)| {
+        Half::read(Images { width, pixels }, samples.iter().map(|it| it.label).collect())
+    });
+    Ok((frame, halves))
 }

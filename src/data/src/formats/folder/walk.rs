@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::{
     file_names::{LeftOut, is_image, is_legacy_image, is_passed_over},
-    file_tree::{Entry, Image, Kind, Shelf, Survey},
+    file_tree::{Entry, Kind, Shelf},
     layout::{self, Arrangement},
 };
 use crate::{
@@ -22,10 +22,24 @@ use crate::{
 const MOST_DEPTH: usize = 32;
 
 /// An image before the classes are known.
-pub(super) struct Seen<S> {
-    class: usize,
+pub(super) struct Image<S> {
+    pub(super) class: usize,
     pub(super) name: Vec<u8>,
     pub(super) spot: S,
+}
+
+/// The used images of a set, and what is left out.
+pub(super) struct Survey<S> {
+    /// The names of the classes, sorted; the labels are the places in it.
+    pub(super) classes: Vec<String>,
+    /// The images of the halves, in no order.
+    pub(super) halves: [Vec<Image<S>>; 2],
+    /// What the path of an image in each half begins with, before its class.
+    pub(super) tops: [String; 2],
+    /// Whether there is a test half; otherwise all images are in the first one.
+    pub(super) is_whole: bool,
+    /// Remarks on the set.
+    pub(super) remarks: Vec<String>,
 }
 
 struct Walk<'a, L: Shelf> {
@@ -38,16 +52,16 @@ struct Walk<'a, L: Shelf> {
 }
 
 /// The names of a half's classes, sorted, and its images.
-type Half<S> = (Vec<String>, Vec<Seen<S>>);
+type Half<S> = (Vec<String>, Vec<Image<S>>);
 
 /// Images, and a remark on the other files.
-type Listing<S> = (Vec<Seen<S>>, Option<String>);
+type Listing<S> = (Vec<Image<S>>, Option<String>);
 
 /// Looks through a set. With `test_only` it may lack `train/`, and the classes are those of `test/`.
 ///
 /// # Errors
 /// If it is not arranged as a set is.
-pub(crate) fn survey<L: Shelf>(
+pub(super) fn survey<L: Shelf>(
     shelf: &L,
     test_only: bool,
     hints: &Hints,
@@ -98,7 +112,7 @@ pub(super) fn all_images<L: Shelf>(shelf: &L) -> Result<Listing<L::Spot>, DataEr
 }
 
 /// The classes without an image, in words.
-fn lacking<S>(classes: &[String], images: &[Seen<S>]) -> Option<String> {
+fn lacking<S>(classes: &[String], images: &[Image<S>]) -> Option<String> {
     let used: BTreeSet<usize> = images.iter().map(|image| image.class).collect();
     let empty = classes.iter().enumerate().filter(|(i, _)| !used.contains(i));
     let names: Vec<_> = empty.map(|(_, name)| shown(name).into_owned()).collect();
@@ -116,8 +130,8 @@ fn label<L: Shelf>(
     let places: Vec<_> = names.iter().map(|name| position(classes, name)).collect();
     images
         .into_iter()
-        .map(|Seen { class, name, spot }| match places[class] {
-            Some(label) => Ok(Image { label: label as u8, name, spot }),
+        .map(|Image { class, name, spot }| match places[class] {
+            Some(class) => Ok(Image { class, name, spot }),
             None => {
                 let class = shown(&names[class]);
                 Err(shelf.layout(format!("the class {class} is only in {test}")))
@@ -201,7 +215,7 @@ impl<'a, L: Shelf> Walk<'a, L> {
         above: &mut Vec<L::Spot>,
         prefix: &[u8],
         class: usize,
-        images: &mut Vec<Seen<L::Spot>>,
+        images: &mut Vec<Image<L::Spot>>,
     ) -> Result<(), DataError> {
         // Links can make few folders look like many.
         self.folders += 1;
@@ -225,7 +239,7 @@ impl<'a, L: Shelf> Walk<'a, L> {
                         let reason = format!("more than {MOST_SAMPLES} images of a half");
                         return Err(self.shelf.layout(reason));
                     }
-                    images.push(Seen { class, name: [prefix, &name].concat(), spot });
+                    images.push(Image { class, name: [prefix, &name].concat(), spot });
                 }
                 Kind::Folder if above.iter().any(|inner| self.shelf.is_loop(&spot, inner)) => {
                     self.left.count("behind links to a folder above");

@@ -18,18 +18,19 @@ use std::{
 
 use zip::ZipArchive;
 
+use super::input::Flaw;
 use crate::{
-    error::DataError,
+    error::{DataError, expect_type, unreadable},
     file_type,
     images::Images,
     limits::{self, MOST_BYTES, MOST_PIXELS, MOST_SAMPLES},
-    set::{Data, Half},
+    set::{Data, Half, class_count},
     shape::Frame,
     source::reading::Reading,
     summary,
     text::shown,
 };
-use npy::{Array, Flaw};
+use npy::Array;
 
 /// An array's name, and what is wrong with it.
 type Named = (&'static str, Flaw);
@@ -48,21 +49,14 @@ const LABELS: u64 = 8 * MOST_SAMPLES as u64;
 /// # Errors
 /// The first array that is missing or does not fit.
 pub(crate) fn open(file: &Path, reading: &Reading) -> Result<Data, DataError> {
-    if !file.exists() {
-        return Err(DataError::Absent { path: file.to_owned() });
-    }
-    let form = file_type::of_file(file);
-    if !matches!(form.is, file_type::ZIP | file_type::UNKNOWN) {
-        return Err(DataError::Form { path: file.to_owned(), form });
-    }
-    let unreadable = |source| DataError::Unreadable { file: file.to_owned(), source };
+    expect_type(file, &[file_type::ZIP])?;
     let refused = |reason| DataError::Npz { file: file.to_owned(), reason };
-    let input = File::open(file).map_err(unreadable)?;
-    let length = input.metadata().map_err(unreadable)?.len();
+    let input = File::open(file).map_err(unreadable(file))?;
+    let length = input.metadata().map_err(unreadable(file))?.len();
     let mut archive = ZipArchive::new(BufReader::new(input))
         .map_err(|error| refused(format!("it is no .npz ({error})")))?;
     sizes(&mut archive, length).map_err(refused)?;
-    set(&mut archive, reading).map_err(|(name, Flaw { expected, found })| {
+    set(&mut archive, reading).map_err(|(name, Flaw { expected, found, .. })| {
         refused(format!("{name}: expected {expected}, found {found}"))
     })
 }
@@ -109,8 +103,7 @@ fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Named> {
 
 /// One more than the largest label to learn from, which no other one may exceed.
 fn classes(train: &Half, test: &Half) -> Result<usize, Named> {
-    let [classes, others] = [train, test]
-        .map(|half| half.labels().iter().max().map_or(0, |&label| usize::from(label) + 1));
+    let [classes, others] = [train, test].map(|half| class_count(half.labels()));
     if classes < 2 {
         return Err(("y_train", Flaw::new("2 classes or more", "only label 0")));
     }
@@ -123,7 +116,7 @@ fn classes(train: &Half, test: &Half) -> Result<usize, Named> {
 
 fn half(archive: &mut Archive, [x, y]: [&'static str; 2]) -> Result<(Frame, Half), Named> {
     let (frame, images) = array(archive, x).and_then(images).map_err(|flaw| (x, flaw))?;
-    let labels = labels_for(archive, [x, y], (images.count(), "image"))?;
+    let labels = labels_for(archive, [x, y], images.count(), "image")?;
     Ok((frame, Half::read(images, labels)))
 }
 
@@ -131,7 +124,8 @@ fn half(archive: &mut Archive, [x, y]: [&'static str; 2]) -> Result<(Frame, Half
 fn labels_for(
     archive: &mut Archive,
     [x, y]: [&'static str; 2],
-    (count, noun): (usize, &str),
+    count: usize,
+    noun: &str,
 ) -> Result<Vec<u8>, Named> {
     let labels = array(archive, y).and_then(labels).map_err(|flaw| (y, flaw))?;
     if labels.len() == count {
@@ -184,7 +178,7 @@ fn images(array: Array<impl Read>) -> Result<(Frame, Images), Flaw> {
     })?;
     // The sizes are checked; what is not written to takes no memory.
     let mut pixels = Vec::with_capacity(array.shape[0] * frame.width());
-    array.bytes(|image| frame.planes(image, &mut pixels))?;
+    array.rows(1, |image| frame.planes(image, &mut pixels))?;
     Ok((frame, Images { width: frame.width(), pixels }))
 }
 
@@ -206,7 +200,11 @@ fn labels(array: Array<impl Read>) -> Result<Vec<u8>, Flaw> {
         let expected = format!("labels in whole numbers ({})", labels_of(&array.descr));
         return Err(Flaw::new(expected, format!("'{}'", shown(&array.descr))));
     }
-    array.small()
+    let label = |(i, number)| {
+        let outside = |_| Flaw::new("labels from 0 to 255", format!("another at index {i}"));
+        u8::try_from(number as i64).map_err(outside)
+    };
+    array.numbers()?.into_iter().enumerate().map(label).collect()
 }
 
 #[cfg(test)]

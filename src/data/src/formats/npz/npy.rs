@@ -8,26 +8,16 @@
 
 use std::io::Read;
 
-use crate::limits::{MOST_BYTES, MOST_SAMPLES};
+use crate::{
+    formats::input::{Flaw, read_exactly},
+    limits::{MOST_BYTES, MOST_SAMPLES},
+};
 
 /// The most bytes of a header; NumPy writes 128 for plain arrays.
 const MOST_HEADER: usize = 4096;
 
 /// The most axes of an array.
 const MOST_AXES: usize = 4;
-
-/// The content expected, and the content found.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Flaw {
-    pub(crate) expected: String,
-    pub(crate) found: String,
-}
-
-impl Flaw {
-    pub(crate) fn new(expected: impl Into<String>, found: impl ToString) -> Self {
-        Self { expected: expected.into(), found: found.to_string() }
-    }
-}
 
 /// What numbers are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,20 +36,11 @@ struct Kind {
 }
 
 impl Kind {
-    /// Plain bytes, as pixels are.
-    const U8: Self = Self { big_endian: false, sort: Sort::Unsigned, bytes: 1 };
-
     /// The kind that NumPy calls `name`, as in `|u1` or `<i8`.
     fn named(name: &str) -> Option<Self> {
         let mut letters = name.chars();
         let (order, sign) = (letters.next()?, letters.next()?);
-        let bytes = match letters.as_str() {
-            "1" => 1,
-            "2" => 2,
-            "4" => 4,
-            "8" => 8,
-            _ => return None,
-        };
+        let bytes = letters.as_str().parse().ok().filter(|it| [1, 2, 4, 8].contains(it))?;
         let sort = match sign {
             'u' => Sort::Unsigned,
             'i' => Sort::Signed,
@@ -68,19 +49,6 @@ impl Kind {
         };
         let known = matches!(order, '<' | '>' | '|');
         known.then_some(Self { big_endian: order == '>' && bytes > 1, sort, bytes })
-    }
-
-    /// The number in `bytes`, as many as one takes, if it is from 0 to 255.
-    fn small(self, bytes: &[u8]) -> Option<u8> {
-        // A negative number has its highest bit set, so only 127 fits into a signed byte.
-        let (low, high) = if self.big_endian {
-            let (high, low) = bytes.split_at(bytes.len() - 1);
-            (low[0], high)
-        } else {
-            (bytes[0], &bytes[1..])
-        };
-        let negative = self.sort == Sort::Signed && self.bytes == 1 && low > 127;
-        (!negative && high.iter().all(|&byte| byte == 0)).then_some(low)
     }
 
     /// The number in `bytes`, as many as one takes.
@@ -106,11 +74,11 @@ impl Kind {
 
 /// An array whose header is read and whose content is still to come.
 #[derive(Debug)]
-pub(crate) struct Array<R> {
+pub(super) struct Array<R> {
     /// NumPy's name for the type of its numbers, such as `|u1` or `<f4`.
-    pub(crate) descr: String,
+    pub(super) descr: String,
     /// The lengths of its axes, 1 to [`MOST_AXES`] of them, none of them 0.
-    pub(crate) shape: Vec<usize>,
+    pub(super) shape: Vec<usize>,
     fortran: bool,
     input: R,
 }
@@ -120,7 +88,7 @@ impl<R: Read> Array<R> {
     ///
     /// # Errors
     /// A [`Flaw`] if the input cannot be read, is of another form, too large, or cut.
-    pub(crate) fn open(mut input: R, size: u64) -> Result<Self, Flaw> {
+    pub(super) fn open(mut input: R, size: u64) -> Result<Self, Flaw> {
         let header = header(&mut input)?;
         let form = || Flaw::new("an array's descr, fortran_order and shape", header.trim());
         let descr = value(&header, "descr").ok_or_else(form)?.trim_matches('\'').to_owned();
@@ -147,12 +115,12 @@ impl<R: Read> Array<R> {
     }
 
     /// Whether its numbers are whole.
-    pub(crate) fn is_whole(&self) -> bool {
+    pub(super) fn is_whole(&self) -> bool {
         Kind::named(&self.descr).is_some_and(|kind| kind.sort != Sort::Float)
     }
 
     /// Whether it holds numbers that can be read.
-    pub(crate) fn is_of_numbers(&self) -> bool {
+    pub(super) fn is_of_numbers(&self) -> bool {
         Kind::named(&self.descr).is_some()
     }
 
@@ -160,51 +128,21 @@ impl<R: Read> Array<R> {
     ///
     /// # Errors
     /// As [`Array::bytes`].
-    pub(crate) fn numbers(self) -> Result<Vec<f64>, Flaw> {
+    pub(super) fn numbers(self) -> Result<Vec<f64>, Flaw> {
         let kind = Kind::named(&self.descr)
             .ok_or_else(|| Flaw::new("numbers", format!("'{}'", self.descr)))?;
         let mut numbers = Vec::new();
-        self.rows(kind, |_, row| {
-            numbers.extend(row.chunks_exact(kind.bytes).map(|bytes| kind.number(bytes)));
-            Ok(())
+        self.rows(kind.bytes, |row| {
+            numbers.extend(row.chunks(kind.bytes).map(|it| kind.number(it)))
         })?;
         Ok(numbers)
     }
 
-    /// Hands each row of its plain bytes to `each`: the numbers of one sample.
-    ///
-    /// # Errors
-    /// A [`Flaw`] if the array is of another kind, cannot be read, or is longer or shorter than its
-    /// header says.
-    pub(crate) fn bytes(self, mut each: impl FnMut(&[u8])) -> Result<(), Flaw> {
-        self.rows(Kind::U8, |_, row| {
-            each(row);
-            Ok(())
-        })
-    }
-
-    /// Its numbers, if all are from 0 to 255.
-    ///
-    /// # Errors
-    /// As [`Array::bytes`], and a [`Flaw`] that says where a number is not.
-    pub(crate) fn small(self) -> Result<Vec<u8>, Flaw> {
-        let kind = Kind::named(&self.descr)
-            .ok_or_else(|| Flaw::new("whole numbers", format!("'{}'", self.descr)))?;
-        let mut numbers = Vec::new();
-        self.rows(kind, |i, row| {
-            let outside = || Flaw::new("labels from 0 to 255", format!("another at index {i}"));
-            for bytes in row.chunks_exact(kind.bytes) {
-                numbers.push(kind.small(bytes).ok_or_else(outside)?);
-            }
-            Ok(())
-        })?;
-        Ok(numbers)
-    }
-
-    fn rows(
+    /// Passes the bytes of each sample to `each`, and checks that the array ends after the last.
+    pub(super) fn rows(
         mut self,
-        kind: Kind,
-        mut each: impl FnMut(usize, &[u8]) -> Result<(), Flaw>,
+        item_size: usize,
+        mut each: impl FnMut(&[u8]),
     ) -> Result<(), Flaw> {
         // An array of one axis lies the same in both orders.
         if self.fortran && self.shape.len() > 1 {
@@ -213,13 +151,13 @@ impl<R: Read> Array<R> {
         }
         let (count, width) = (self.shape[0], self.shape[1..].iter().product::<usize>());
         // No product is larger than the one that was checked, times a number's eight bytes.
-        let mut row = vec![0; width * kind.bytes];
+        let mut row = vec![0; width * item_size];
         for i in 0..count {
             if let Err(error) = self.input.read_exact(&mut row) {
                 let expected = format!("{count} samples of {} bytes", row.len());
                 return Err(Flaw::new(expected, format!("{i} and then: {error}")));
             }
-            each(i, &row)?;
+            each(&row);
         }
         // At its end a packed array's sum is checked, too.
         match self.input.read(&mut [0]) {
@@ -232,17 +170,18 @@ impl<R: Read> Array<R> {
 
 /// The text of the header.
 fn header(input: &mut impl Read) -> Result<String, Flaw> {
-    let start = pull(input, 8)?;
+    let mut next = |count: usize| read_exactly(input, 0, count as u64, "header");
+    let start = next(8)?;
     let length = match start[..] {
-        [0x93, b'N', b'U', b'M', b'P', b'Y', 1, _] => pull(input, 2)?,
-        [0x93, b'N', b'U', b'M', b'P', b'Y', 2 | 3, _] => pull(input, 4)?,
+        [0x93, b'N', b'U', b'M', b'P', b'Y', 1, _] => next(2)?,
+        [0x93, b'N', b'U', b'M', b'P', b'Y', 2 | 3, _] => next(4)?,
         _ => return Err(Flaw::new("an array in the .npy form 1 to 3", "other bytes")),
     };
     let length = length.iter().rev().fold(0_usize, |sum, &byte| sum << 8 | usize::from(byte));
     if length > MOST_HEADER {
         return Err(Flaw::new(format!("a header of up to {MOST_HEADER} bytes"), length));
     }
-    String::from_utf8(pull(input, length)?).map_err(|_| Flaw::new("a header in text", "no text"))
+    String::from_utf8(next(length)?).map_err(|_| Flaw::new("a header in text", "no text"))
 }
 
 /// The header's value of `key`: a string in quotes, a word, or a list in brackets.
@@ -251,16 +190,4 @@ fn value<'a>(header: &'a str, key: &str) -> Option<&'a str> {
     let rest = rest.trim_start();
     let end = if rest.starts_with('(') { rest.find(')')? + 1 } else { rest.find([',', '}'])? };
     Some(rest[..end].trim_end())
-}
-
-/// Exactly `wanted` bytes; memory grows only with the bytes that arrive.
-fn pull(input: &mut impl Read, wanted: usize) -> Result<Vec<u8>, Flaw> {
-    let mut bytes = Vec::new();
-    let read = input.take(wanted as u64).read_to_end(&mut bytes);
-    let expected = || format!("{wanted} more bytes");
-    match read {
-        Ok(got) if got == wanted => Ok(bytes),
-        Ok(got) => Err(Flaw::new(expected(), got)),
-        Err(error) => Err(Flaw::new(expected(), format!("{} and then {error}", bytes.len()))),
-    }
 }

@@ -5,12 +5,10 @@
 
 use std::io::Read;
 
-use super::{
-    Archive, Named, array, classes, labels_for,
-    npy::{Array, Flaw},
-};
+use super::{Archive, Named, array, classes, labels_for, npy::Array};
 use crate::{
     column::Column,
+    formats::input::Flaw,
     images::Images,
     limits::MOST_PIXELS,
     set::{Data, Half},
@@ -54,7 +52,7 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Name
         }
         Half::read(Images { width: places.len(), pixels }, labels)
     };
-    let train_labels = labels_for(archive, [x_train, y_train], (train.len() / width, "row"))?;
+    let train_labels = labels_for(archive, [x_train, y_train], train.len() / width, "row")?;
     let first = half(&train, train_labels);
     drop(train);
     let (other, test) = rows(archive, x_test)?;
@@ -62,7 +60,7 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Name
         let expected = format!("{} like x_train", counted(width, "column"));
         return Err((x_test, Flaw::new(expected, other)));
     }
-    let second = half(&test, labels_for(archive, [x_test, y_test], (test.len() / width, "row"))?);
+    let second = half(&test, labels_for(archive, [x_test, y_test], test.len() / width, "row")?);
     let classes = classes(&first, &second)?;
     let left = width - columns.len();
     let remark = (left > 0 && reading.table.is_empty())

@@ -7,11 +7,12 @@ mod header;
 mod records;
 mod separator;
 
-use std::{collections::BTreeSet, fs::File, io::Read as _, path::Path};
+use std::{collections::BTreeSet, path::Path};
 
 use crate::{
     error::DataError,
     file_type::{self, Form},
+    formats::input::read_file,
     limits::{MOST_PIXELS, MOST_SAMPLES},
     summary::counted,
 };
@@ -93,14 +94,7 @@ fn content(file: &Path) -> Result<Vec<u8>, DataError> {
     if !file.exists() {
         return Err(DataError::Absent { path: file.to_owned() });
     }
-    let mut bytes = Vec::new();
-    File::open(file)
-        .and_then(|input| input.take(MOST_TEXT + 1).read_to_end(&mut bytes))
-        .map_err(|source| DataError::Unreadable { file: file.to_owned(), source })?;
-    match bytes.len() as u64 > MOST_TEXT {
-        true => Err(too_large(file, &format!("{MOST_TEXT} bytes"))),
-        false => Ok(bytes),
-    }
+    read_file(file, MOST_TEXT)?.ok_or_else(|| too_large(file, &format!("{MOST_TEXT} bytes")))
 }
 
 fn too_large(file: &Path, most: &str) -> DataError {
