@@ -11,6 +11,8 @@ mod conventions;
 mod digits;
 mod error;
 mod file_type;
+#[cfg(test)]
+mod fixtures;
 mod formats;
 mod images;
 mod limits;

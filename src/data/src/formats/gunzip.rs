@@ -79,17 +79,10 @@ impl<R: BufRead> Read for MaybeGzip<R> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{BufReader, Write};
-
-    use flate2::{Compression, write::GzEncoder};
+    use std::io::BufReader;
 
     use super::*;
-
-    fn gzip(bytes: &[u8]) -> Vec<u8> {
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        encoder.write_all(bytes).unwrap();
-        encoder.finish().unwrap()
-    }
+    use crate::fixtures::gzip;
 
     /// The bytes read through a buffer of this size, and whether there was garbage.
     fn gunzip(bytes: &[u8], buffer: usize) -> io::Result<(Vec<u8>, bool)> {

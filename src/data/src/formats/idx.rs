@@ -92,11 +92,9 @@ fn hex(bytes: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write;
-
-    use flate2::{Compression, write::GzEncoder};
 
     use super::*;
+    use crate::fixtures::gzip;
 
     fn images(count: u32, body: usize) -> Vec<u8> {
         let mut bytes = vec![0, 0, 8, 3];
@@ -112,12 +110,6 @@ mod tests {
         bytes.extend((values.len() as u32).to_be_bytes());
         bytes.extend(values);
         bytes
-    }
-
-    fn gzip(bytes: &[u8]) -> Vec<u8> {
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        encoder.write_all(bytes).unwrap();
-        encoder.finish().unwrap()
     }
 
     /// Reads a file of whose length nothing is concluded.

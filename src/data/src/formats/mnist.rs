@@ -104,12 +104,10 @@ fn load(file: &Path, layout: &Layout, remarks: &mut Vec<String>) -> Result<Vec<u
 
 #[cfg(test)]
 mod tests {
-    use std::{fs, io::Write};
-
-    use flate2::{Compression, write::GzEncoder};
+    use std::fs;
 
     use super::*;
-    use crate::shape::Shape;
+    use crate::{fixtures::gzip, shape::Shape};
 
     fn header(rank: u8, sizes: &[u32]) -> Vec<u8> {
         let mut bytes = vec![0, 0, 8, rank];
@@ -127,12 +125,6 @@ mod tests {
         let mut bytes = header(1, &[count]);
         bytes.extend((0..count).map(|i| (i % 10) as u8));
         bytes
-    }
-
-    fn pack(bytes: &[u8]) -> Vec<u8> {
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        encoder.write_all(bytes).unwrap();
-        encoder.finish().unwrap()
     }
 
     /// A folder of a tiny set: five training samples, two to test.
@@ -169,7 +161,7 @@ mod tests {
             ["train-images.idx3", "train-labels.idx1", "t10k-images.idx3", "t10k-labels.idx1"]
         {
             let from = plain.path().join(format!("{}-ubyte", name.replace('.', "-")));
-            let bytes = pack(&fs::read(from).unwrap());
+            let bytes = gzip(&fs::read(from).unwrap());
             fs::write(packed.path().join(format!("{name}-ubyte")), bytes).unwrap();
         }
         let id = open(plain.path()).unwrap().id().to_owned();

@@ -46,20 +46,11 @@ fn grey(planes: &[u8]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// A PNG of one colour.
-    fn png(width: u32, height: u32, colour: [u8; 3]) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        let mut encoder = png::Encoder::new(&mut bytes, width, height);
-        encoder.set_color(png::ColorType::Rgb);
-        let pixels = colour.repeat((width * height) as usize);
-        encoder.write_header().unwrap().write_image_data(&pixels).unwrap();
-        bytes
-    }
+    use crate::fixtures::png;
 
     #[test]
     fn images_of_any_size_become_what_the_model_sees() {
-        let red = png(30, 20, [255, 0, 0]);
+        let red = png(30, 20, &[255, 0, 0]);
         assert_eq!(picture(&red, [1, 4, 4], None).unwrap(), [76; 16]);
         let planes = picture(&red, [3, 4, 4], None).unwrap();
         assert_eq!(planes, [[255; 16], [0; 16], [0; 16]].concat());

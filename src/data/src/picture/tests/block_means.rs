@@ -1,7 +1,6 @@
 //! The means of blocks, against the image that is decoded whole.
 
 use super::*;
-use crate::digits::random::Stream;
 
 /// The size of the images, pixels.
 const WIDE: usize = 90;
@@ -66,17 +65,11 @@ fn photographs_have_the_same_pixels_everywhere() {
 
 #[test]
 fn nothing_is_made_up_for_what_is_missing_or_wrong() {
-    let mut random = Stream::new(7, 0, 0);
     for file in FILES {
         for end in 0..file.len() {
             assert!(decode(&file[..end]).is_none(), "{end} of {}", file.len());
         }
-        for _ in 0..20_000 {
-            let mut bytes = file.to_vec();
-            for _ in 0..=random.below(3) {
-                let place = random.below(bytes.len());
-                bytes[place] = random.below(256) as u8;
-            }
+        for bytes in corrupted(file).take(20_000) {
             if let Some(BlockMeans { shape: [channels, height, columns], pixels }) = decode(&bytes)
             {
                 let count = height.div_ceil(8) * columns.div_ceil(8) * channels;

@@ -3,6 +3,7 @@
 mod block_means;
 
 use super::*;
+use crate::fixtures::corrupted;
 
 const COLOUR: &[u8] = include_bytes!("../../../../../tests/data/colour.jpg");
 const PROGRESSIVE: &[u8] = include_bytes!("../../../../../tests/data/progressive.jpg");
@@ -41,18 +42,8 @@ fn a_cut_jpeg_is_refused_wherever_it_is_cut() {
 
 #[test]
 fn no_damage_makes_a_decoder_panic() {
-    let mut png = Vec::new();
-    let mut writer = png::Encoder::new(&mut png, 9, 7).write_header().unwrap();
-    writer.write_image_data(&[5; 63]).unwrap();
-    writer.finish().unwrap();
-    let mut random = crate::digits::random::Stream::new(1, 0, 0);
-    for whole in [COLOUR, PROGRESSIVE, GREY, &png] {
-        for _ in 0..20_000 {
-            let mut bytes = whole.to_vec();
-            for _ in 0..=random.below(3) {
-                let place = random.below(bytes.len());
-                bytes[place] = random.below(256) as u8;
-            }
+    for whole in [COLOUR, PROGRESSIVE, GREY, &crate::fixtures::png(9, 7, &[5])] {
+        for bytes in corrupted(whole).take(20_000) {
             if let Ok(Picture { frame, pixels, .. }) = decode(&bytes) {
                 assert_eq!(pixels.len(), frame.width());
             }
@@ -261,12 +252,7 @@ fn other_formats_have_the_pixels_that_were_written() {
         assert_eq!((pixels[0], pixels[1], pixels[6], pixels[17]), (0, 42, 14, 238), "{format:?}");
         assert_eq!(super::decode(&bytes, Some(1), None).unwrap().pixels.len(), 3);
         let mut random = crate::digits::random::Stream::new(6, 0, 0);
-        for _ in 0..5000 {
-            let mut damaged = bytes.clone();
-            for _ in 0..=random.below(3) {
-                let place = random.below(damaged.len());
-                damaged[place] = random.below(256) as u8;
-            }
+        for mut damaged in corrupted(&bytes).take(5000) {
             damaged.truncate(damaged.len() - random.below(2) * random.below(20));
             if let Ok(Picture { frame, pixels, .. }) = decode(&damaged) {
                 assert_eq!(pixels.len(), frame.width());

@@ -3,32 +3,17 @@
 mod layouts;
 mod oddities;
 
-use std::{fs, io::Write};
-
-use flate2::{Compression, write::GzEncoder};
+use std::fs;
 
 use super::*;
-use crate::limits::MOST_FILE;
+use crate::{
+    fixtures::{gzip, png},
+    limits::MOST_FILE,
+};
 
 /// Opens a set to train on.
 fn open(path: &Path) -> Result<Data, DataError> {
     super::open(path, &Reading::default(), &Hints::default(), &mut |_, _| {})
-}
-
-/// A PNG of `columns` x `rows` pixels, all of this colour: one number for grey, three for RGB.
-pub(super) fn png(columns: u32, rows: u32, colour: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut encoder = png::Encoder::new(&mut bytes, columns, rows);
-    encoder.set_color(match colour.len() {
-        1 => png::ColorType::Grayscale,
-        3 => png::ColorType::Rgb,
-        _ => png::ColorType::Rgba,
-    });
-    let pixels = colour.repeat((columns * rows) as usize);
-    let mut writer = encoder.write_header().unwrap();
-    writer.write_image_data(&pixels).unwrap();
-    writer.finish().unwrap();
-    bytes
 }
 
 pub(super) fn put(dir: &Path, name: &str, bytes: &[u8]) {
@@ -64,12 +49,6 @@ pub(super) fn tar(dir: &Path, top: &str) -> Vec<u8> {
     builder.follow_symlinks(false);
     builder.append_dir_all(top, dir).unwrap();
     builder.into_inner().unwrap()
-}
-
-pub(super) fn gzip(bytes: &[u8]) -> Vec<u8> {
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-    encoder.write_all(bytes).unwrap();
-    encoder.finish().unwrap()
 }
 
 fn message(path: &Path) -> String {

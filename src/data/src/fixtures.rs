@@ -1,0 +1,41 @@
+//! Small files for the tests, intact and corrupted.
+
+use std::io::Write;
+
+use flate2::{Compression, write::GzEncoder};
+
+use crate::digits::random::Stream;
+
+/// A PNG of `columns` x `rows` pixels, all of this colour: one number for grey, three for RGB.
+pub(crate) fn png(columns: u32, rows: u32, colour: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let mut encoder = png::Encoder::new(&mut bytes, columns, rows);
+    encoder.set_color(match colour.len() {
+        1 => png::ColorType::Grayscale,
+        3 => png::ColorType::Rgb,
+        _ => png::ColorType::Rgba,
+    });
+    let pixels = colour.repeat((columns * rows) as usize);
+    let mut writer = encoder.write_header().unwrap();
+    writer.write_image_data(&pixels).unwrap();
+    writer.finish().unwrap();
+    bytes
+}
+
+pub(crate) fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(bytes).unwrap();
+    encoder.finish().unwrap()
+}
+
+/// Endless copies of a file, each with one to three random bytes changed.
+pub(crate) fn corrupted(file: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    let mut random = Stream::new(1, 0, 0);
+    std::iter::repeat_with(move || {
+        let mut bytes = file.to_vec();
+        for _ in 0..=random.below(3) {
+            bytes[random.below(file.len())] = random.below(256) as u8;
+        }
+        bytes
+    })
+}
