@@ -13,9 +13,9 @@ const MEAN: f64 = 128.0;
 const STEPS: f64 = 32.0;
 
 /// Deviations from the mean that a byte reaches; what is further out counts as that far.
-const REACH: f64 = 4.0;
+const CLIP: f64 = 4.0;
 
-/// Times that a column is measured, each time with what is far out drawn in to [`REACH`]. Otherwise a single
+/// Times that a column is measured, each time with what is far out drawn in to [`CLIP`]. Otherwise a single
 /// huge number would make all others equal.
 const ROUNDS: usize = 8;
 
@@ -23,7 +23,7 @@ const ROUNDS: usize = 8;
 const DIGITS: i32 = 4;
 
 /// Numbers beyond count as this one, so that no sum of squares is infinite.
-const MOST: f64 = 1e100;
+const MAX_MAGNITUDE: f64 = 1e100;
 
 /// An input of a table: a column of numbers, or whether a column has a certain text.
 ///
@@ -59,7 +59,7 @@ impl From<Column> for Fields {
 impl Column {
     /// The input for these numbers of the training half; `None` if they are all the same.
     pub(crate) fn of(name: &str, text: Option<&str>, numbers: &[f64]) -> Option<Self> {
-        let (mean, deviation) = measured(numbers)?;
+        let (mean, deviation) = mean_and_deviation(numbers)?;
         let text = text.map(str::to_owned);
         Some(Self { name: name.to_owned(), mean, deviation, text })
     }
@@ -67,9 +67,9 @@ impl Column {
     /// A number as a byte, in steps of 1/32 deviation around 128; a missing one is the mean.
     #[doc(hidden)]
     pub fn byte(&self, number: Option<f64>) -> u8 {
-        let far = number.map_or(0.0, |number| (number - self.mean) / self.deviation);
+        let z_score = number.map_or(0.0, |number| (number - self.mean) / self.deviation);
         // A cast ends at 0 and 255.
-        (MEAN + far * STEPS).round() as u8
+        (MEAN + z_score * STEPS).round() as u8
     }
 
     /// Rows of numbers as bytes; NaN is a missing number.
@@ -82,11 +82,11 @@ impl Column {
     /// The cell that a byte stands for, roughly; `None` for a category that the row does not have.
     #[doc(hidden)]
     pub fn in_words(&self, byte: u8) -> Option<String> {
-        let far = (f64::from(byte) - MEAN) / STEPS;
+        let z_score = (f64::from(byte) - MEAN) / STEPS;
         let places = (-libm::log10(self.deviation / STEPS)).round().clamp(0.0, 12.0) as usize;
         match &self.text {
-            Some(text) => (far > 0.0).then(|| text.clone()),
-            None => Some(format!("{:.places$}", self.mean + far * self.deviation)),
+            Some(text) => (z_score > 0.0).then(|| text.clone()),
+            None => Some(format!("{:.places$}", self.mean + z_score * self.deviation)),
         }
     }
 
@@ -104,18 +104,18 @@ impl Column {
 }
 
 /// Mean and standard deviation of numbers that are not all the same.
-fn measured(numbers: &[f64]) -> Option<(f64, f64)> {
+fn mean_and_deviation(numbers: &[f64]) -> Option<(f64, f64)> {
     let first = numbers.first()?;
     if numbers.iter().all(|number| number == first) {
         return None;
     }
     let (count, mut mean, mut deviation) = (numbers.len() as f64, 0.0, f64::INFINITY);
     for _ in 0..ROUNDS {
-        let reach = (REACH * deviation).min(MOST);
+        let reach = (CLIP * deviation).min(MAX_MAGNITUDE);
         let (low, high) = (mean - reach, mean + reach);
-        let near = || numbers.iter().map(|number| number.clamp(low, high));
-        mean = near().sum::<f64>() / count;
-        deviation = (near().map(|x| (x - mean) * (x - mean)).sum::<f64>() / count).sqrt();
+        let clipped = || numbers.iter().map(|number| number.clamp(low, high));
+        mean = clipped().sum::<f64>() / count;
+        deviation = (clipped().map(|x| (x - mean) * (x - mean)).sum::<f64>() / count).sqrt();
     }
     // As a decimal, so that it is short where it is written and exact where it is read.
     let power = format!("{deviation:e}").split_once('e')?.1.parse::<i32>().ok()? + 1 - DIGITS;

@@ -14,12 +14,12 @@ use crate::{
 };
 
 /// Characters of what a library says of a file, at most: some say the file itself.
-const MOST_SAID: usize = 120;
+const MAX_QUOTED: usize = 120;
 
 /// A library's error about a file, in one line.
 fn start_of(text: &str) -> String {
     let text = text.split("when getting").next().unwrap_or_default();
-    shown(text.trim_end()).chars().take(MOST_SAID).collect()
+    shown(text.trim_end()).chars().take(MAX_QUOTED).collect()
 }
 
 /// The reason why a data set cannot be named or opened.
@@ -134,7 +134,7 @@ pub enum DataError {
         reason: String,
     },
     /// An image cannot be used.
-    #[error("{}: {name} {flaw}{}", shown_path(set), more_like_it(*more))]
+    #[error("{}: {name} {flaw}{}", shown_path(set), also_unusable(*more))]
     Image {
         /// The folder or the archive.
         set: PathBuf,
@@ -226,7 +226,7 @@ impl DataError {
 }
 
 /// The number of other images with such a problem, in brackets.
-pub(crate) fn more_like_it(more: usize) -> String {
+pub(crate) fn also_unusable(more: usize) -> String {
     match more {
         0 => String::new(),
         more => format!(" ({} cannot be used either)", counted(more, "other image")),

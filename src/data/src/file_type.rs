@@ -55,7 +55,7 @@ pub fn lfs_pointer(start: &[u8]) -> Option<Form> {
 }
 
 /// First bytes, what they are of, and what to do with it.
-const FORMS: [(&[u8], &str, &str); 21] = [
+const SIGNATURES: [(&[u8], &str, &str); 21] = [
     (b"\x89PNG\r\n\x1a\n", "a PNG image", IMAGE),
     (b"\xff\xd8\xff", "a JPEG image", IMAGE),
     (b"GIF8", "a GIF image", IMAGE),
@@ -82,7 +82,7 @@ const FORMS: [(&[u8], &str, &str); 21] = [
 /// The kind of a file with these first bytes, if it is known.
 pub(crate) fn of(start: &[u8]) -> Option<Form> {
     let form = |is, way| Some(Form { is, way });
-    if let Some(&(_, is, way)) = FORMS.iter().find(|(magic, ..)| start.starts_with(magic)) {
+    if let Some(&(_, is, way)) = SIGNATURES.iter().find(|(magic, ..)| start.starts_with(magic)) {
         return form(is, way);
     }
     match start {
@@ -100,7 +100,7 @@ pub(crate) fn of(start: &[u8]) -> Option<Form> {
 /// The kind of the file at `path`.
 pub(crate) fn of_file(path: &Path) -> Form {
     let other = |is| Form { is, way: ANY };
-    if is_named(path, &TABLES) && path.is_file() {
+    if has_ending(path, &TABLES) && path.is_file() {
         return Form {
             is: TABLE,
             way: "write csv:FILE, or csv:FILE:COLUMN with that of the labels",
@@ -119,7 +119,7 @@ pub(crate) fn of_file(path: &Path) -> Form {
 }
 
 /// Whether a name ends so, in any case.
-pub(crate) fn is_named(path: &Path, endings: &[&str]) -> bool {
+pub(crate) fn has_ending(path: &Path, endings: &[&str]) -> bool {
     let name = path.as_os_str().to_string_lossy().to_ascii_lowercase();
     endings.iter().any(|ending| name.ends_with(ending))
 }

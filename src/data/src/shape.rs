@@ -4,7 +4,7 @@
 
 use std::{fmt, ops::Range};
 
-use crate::limits::MOST_PIXELS;
+use crate::limits::MAX_PIXELS;
 
 /// The measures of a data set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,8 +30,8 @@ impl Shape {
     }
 
     /// The order of an image's pixels.
-    pub(crate) fn frame(&self) -> Frame {
-        Frame { height: self.height, columns: self.columns(), channels: self.channels }
+    pub(crate) fn dims(&self) -> Dims {
+        Dims { height: self.height, columns: self.columns(), channels: self.channels }
     }
 }
 
@@ -42,18 +42,18 @@ pub(crate) fn spans(side: usize, count: usize) -> impl Iterator<Item = Range<usi
 
 /// The order of an image's pixels: plane by plane, each row by row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Frame {
+pub(crate) struct Dims {
     pub(crate) height: usize,
     pub(crate) columns: usize,
     /// 1 for grey, 3 for red, green and blue, in this order.
     pub(crate) channels: usize,
 }
 
-impl Frame {
-    /// A frame of 1 to [`MOST_PIXELS`] pixels; `None` if it has less or more.
+impl Dims {
+    /// A frame of 1 to [`MAX_PIXELS`] pixels; `None` if it has less or more.
     pub(crate) fn new(height: usize, columns: usize, channels: usize) -> Option<Self> {
         let width = height.checked_mul(columns)?.checked_mul(channels)?;
-        (1..=MOST_PIXELS).contains(&width).then_some(Self { height, columns, channels })
+        (1..=MAX_PIXELS).contains(&width).then_some(Self { height, columns, channels })
     }
 
     /// Appends the planes of an image whose pixels come with their channels side by side.
@@ -87,12 +87,12 @@ impl Frame {
     }
 
     /// Pixels of all planes.
-    pub(crate) fn width(self) -> usize {
+    pub(crate) fn values(self) -> usize {
         self.height * self.columns * self.channels
     }
 }
 
-impl fmt::Display for Frame {
+impl fmt::Display for Dims {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = if self.channels == 1 { "grey" } else { "RGB" };
         write!(f, "{} x {} {kind}", self.columns, self.height)

@@ -11,17 +11,17 @@ use crate::{
 };
 
 /// The most names that are listed.
-const MOST_LISTED: usize = 10;
+const MAX_LISTED: usize = 10;
 
 /// The content of a set, and the remarks on it.
-pub(crate) fn in_words(
+pub(crate) fn describe(
     shape: &Shape,
     table: &[Column],
     names: &[String],
     remarks: &[String],
 ) -> String {
     let (noun, form) = match table.len() {
-        0 => ("image", shape.frame().to_string()),
+        0 => ("image", shape.dims().to_string()),
         inputs => ("row", format!("{} each", counted(inputs, "number"))),
     };
     let samples = match (shape.train, shape.test) {
@@ -50,8 +50,8 @@ pub fn listed_names(names: &[String]) -> String {
 
 /// The first names of a list, and how many more there are.
 pub(crate) fn listed(names: impl ExactSizeIterator<Item = String>) -> String {
-    let more = names.len().saturating_sub(MOST_LISTED);
-    let mut text = names.take(MOST_LISTED).collect::<Vec<_>>().join(", ");
+    let more = names.len().saturating_sub(MAX_LISTED);
+    let mut text = names.take(MAX_LISTED).collect::<Vec<_>>().join(", ");
     if more > 0 {
         text.push_str(&format!(" and {} more", thousands(more as u64)));
     }
@@ -73,22 +73,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_set_is_told_in_a_line() {
+    fn a_set_is_described_in_one_line() {
         let shape =
             |train, classes| Shape { width: 12, height: 2, channels: 3, classes, train, test: 1 };
         let names = ["cat", "d\x1bog", "owl"].map(str::to_owned);
         assert_eq!(
-            in_words(&shape(1_234_567, 3), &[], &names, &["1 file left out: 1 .webp".to_owned()]),
+            describe(&shape(1_234_567, 3), &[], &names, &["1 file left out: 1 .webp".to_owned()]),
             "found 1,234,567 images to train on and 1 to test on, 2 x 2 RGB, 3 classes: cat, \
              d\\u{1b}og, owl; 1 file left out: 1 .webp"
         );
         let numbers: Vec<_> = (0..12).map(|i| i.to_string()).collect();
         assert_eq!(
-            in_words(&shape(0, 12), &[], &numbers, &[]),
+            describe(&shape(0, 12), &[], &numbers, &[]),
             "found 1 image to test on, none to train on, 2 x 2 RGB, 12 classes"
         );
         let many: Vec<_> = (0..1200).map(|i| format!("c{i}")).collect();
-        let text = in_words(&shape(1, 1200), &[], &many, &[]);
+        let text = describe(&shape(1, 1200), &[], &many, &[]);
         assert!(
             text.ends_with("1,200 classes: c0, c1, c2, c3, c4, c5, c6, c7, c8, c9 and 1,190 more")
         );

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_acts_on_a_terminal_is_escaped_and_the_rest_stays() {
+    fn only_control_characters_are_escaped() {
         for (name, says) in [
             ("\x1b[31mred\x07", r"\u{1b}[31mred\u{7}"),
             ("two\nlines\r\t", r"two\nlines\r\t"),
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_text_are_shown_as_bytes() {
+    fn invalid_utf8_is_shown_as_bytes() {
         assert_eq!(shown_bytes(b"caf\xe9/\xff\n\xc3\xa9"), "caf\\xe9/\\xff\\n\u{e9}");
     }
 }

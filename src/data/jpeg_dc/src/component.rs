@@ -6,11 +6,11 @@
 pub(super) const SIDE: usize = 8;
 
 /// The most blocks of a plane that share a part of a scan, each way.
-const MOST_FACTOR: usize = 4;
+const MAX_FACTOR: usize = 4;
 
 /// A plane: the brightness, or one of the two differences of colour.
 #[derive(Debug)]
-pub(super) struct Plane {
+pub(super) struct Component {
     pub(super) id: u8,
     /// Blocks in the smallest part of the image that has whole blocks of all planes.
     pub(super) across: usize,
@@ -33,23 +33,25 @@ pub(super) struct Plane {
 
 /// The planes of an image.
 #[derive(Debug)]
-pub(super) struct Planes {
+pub(super) struct Components {
     /// Pixels.
     pub(super) height: usize,
     pub(super) width: usize,
     /// Parts that have whole blocks of all planes.
     pub(super) columns: usize,
     pub(super) rows: usize,
-    pub(super) all: Vec<Plane>,
+    pub(super) all: Vec<Component>,
 }
 
-impl Planes {
+impl Components {
     /// The planes that the header of a frame describes; `None` if they are not the usual ones.
     pub(super) fn read(header: &[u8]) -> Option<Self> {
-        let (&[8, a, b, c, d, count], planes) = header.split_first_chunk()? else { return None };
+        let (&[8, a, b, c, d, count], components) = header.split_first_chunk()? else {
+            return None;
+        };
         let [height, width] = [[a, b], [c, d]].map(|pair| usize::from(u16::from_be_bytes(pair)));
-        let (planes, []) = planes.as_chunks::<3>() else { return None };
-        if planes.len() != usize::from(count) || !matches!(count, 1 | 3) {
+        let (components, []) = components.as_chunks::<3>() else { return None };
+        if components.len() != usize::from(count) || !matches!(count, 1 | 3) {
             return None;
         }
         let factors = |&[_, factors, _]: &[u8; 3]| match count {
@@ -57,22 +59,22 @@ impl Planes {
             1 => [1, 1],
             _ => [factors >> 4, factors & 15].map(usize::from),
         };
-        let most = |way: usize| planes.iter().map(|plane| factors(plane)[way]).max();
+        let most = |way: usize| components.iter().map(|component| factors(component)[way]).max();
         let (across, down) = (most(0)?, most(1)?);
-        if !(1..=MOST_FACTOR).contains(&across) || !(1..=MOST_FACTOR).contains(&down) {
+        if !(1..=MAX_FACTOR).contains(&across) || !(1..=MAX_FACTOR).contains(&down) {
             return None;
         }
         let columns = width.div_ceil(SIDE * across);
         let rows = height.div_ceil(SIDE * down);
-        let plane = |plane: &[u8; 3]| {
-            let own = factors(plane);
-            Some(Plane {
-                id: plane[0],
+        let component = |component: &[u8; 3]| {
+            let own = factors(component);
+            Some(Component {
+                id: component[0],
                 across: own[0],
                 down: own[1],
                 wide: power(across, own[0])?,
                 tall: power(down, own[1])?,
-                table: usize::from(plane[2]),
+                table: usize::from(component[2]),
                 columns: (width * own[0]).div_ceil(SIDE * across),
                 rows: (height * own[1]).div_ceil(SIDE * down),
                 stride: columns * own[0],
@@ -80,25 +82,25 @@ impl Planes {
                 step: 0,
             })
         };
-        let all = planes.iter().map(plane).collect::<Option<_>>()?;
+        let all = components.iter().map(component).collect::<Option<_>>()?;
         Some(Self { height, width, columns, rows, all })
     }
 
     /// The mean colour of each block of the image, the channels side by side.
     pub(super) fn pixels(&self) -> Option<Vec<u8>> {
-        if self.all.iter().any(|plane| plane.means.is_empty()) {
+        if self.all.iter().any(|component| component.means.is_empty()) {
             return None;
         }
         let (height, width) = (self.height.div_ceil(SIDE), self.width.div_ceil(SIDE));
         let mut pixels = Vec::with_capacity(height * width * self.all.len());
         for y in 0..height {
-            let row = |plane: &Plane| (y >> plane.tall) * plane.stride;
+            let row = |component: &Component| (y >> component.tall) * component.stride;
             let starts: Vec<usize> = self.all.iter().map(row).collect();
             let mean = |number: usize, x: usize| {
-                let plane = &self.all[number];
+                let component = &self.all[number];
                 // Eighths, from black or from no colour to the full one.
-                let mean = plane.means[starts[number] + (x >> plane.wide)];
-                mean.saturating_mul(plane.step).clamp(-1024, 1016)
+                let mean = component.means[starts[number] + (x >> component.wide)];
+                mean.saturating_mul(component.step).clamp(-1024, 1016)
             };
             match self.all.len() {
                 1 => pixels.extend((0..width).map(|x| byte(mean(0, x) << 16))),
@@ -116,10 +118,10 @@ fn power(most: usize, own: usize) -> Option<u32> {
 }
 
 /// A colour from eighths, as JFIF defines it.
-fn rgb([light, blue, red]: [i32; 3]) -> [u8; 3] {
+fn rgb([luma, blue, red]: [i32; 3]) -> [u8; 3] {
     // 1.402, 0.344136, 0.714136 and 1.772 in parts of 65,536.
-    let light = light << 16;
-    [light + 91_881 * red, light - 22_554 * blue - 46_802 * red, light + 116_130 * blue].map(byte)
+    let luma = luma << 16;
+    [luma + 91_881 * red, luma - 22_554 * blue - 46_802 * red, luma + 116_130 * blue].map(byte)
 }
 
 /// A pixel from its difference to grey, in parts of 8 x 65,536.

@@ -7,7 +7,7 @@
 const LONGEST: u32 = 16;
 
 /// Bits by which coefficients are passed over.
-const LOOK: u32 = 12;
+const LOOKAHEAD: u32 = 12;
 
 /// Bits that can be seen at once, at least.
 const WINDOW: u32 = 57;
@@ -25,7 +25,7 @@ pub(super) struct Bits<'a> {
 
 impl<'a> Bits<'a> {
     /// Bytes that are looked at, but not read, behind the last one.
-    pub(super) const BEHIND: usize = 8;
+    pub(super) const PADDING: usize = 8;
 
     pub(super) fn new(bytes: &'a [u8]) -> Self {
         Self { bytes, at: 0 }
@@ -46,20 +46,20 @@ impl<'a> Bits<'a> {
 
     /// Whether all was read but what fills the last byte.
     pub(super) fn is_at_end(&self) -> bool {
-        self.at.div_ceil(8) + Self::BEHIND == self.bytes.len()
+        self.at.div_ceil(8) + Self::PADDING == self.bytes.len()
     }
 }
 
 /// A code: for all bits of a longest word the value of the word that they begin with, and above it the
 /// word's length; 0 if there is none.
 #[derive(Debug)]
-pub(super) struct Codes {
+pub(super) struct Huffman {
     words: Vec<u16>,
     /// Bits of a longest word.
     longest: u32,
 }
 
-impl Codes {
+impl Huffman {
     /// The code with this definition: how many words have 1 to 16 bits, and the values of all.
     pub(super) fn new(definition: &[u8]) -> Option<Self> {
         let (counts, mut values) = definition.split_at_checked(LONGEST as usize)?;
@@ -108,21 +108,22 @@ struct Step {
     /// Bits that they take, those behind the known ones as well.
     bits: u8,
     /// Coefficients that they tell of.
-    places: u8,
+    coefficients: u8,
     /// Whether the block ends with them.
     is_end: bool,
 }
 
 /// A code of coefficients that nobody needs.
 #[derive(Debug)]
-pub(super) struct Skips {
-    codes: Codes,
+pub(super) struct AcSkipper {
+    codes: Huffman,
     steps: Vec<Step>,
 }
 
-impl Skips {
-    pub(super) fn new(codes: Codes) -> Self {
-        let steps = (0..1_u64 << LOOK).map(|bits| steps(&codes, bits << (64 - LOOK))).collect();
+impl AcSkipper {
+    pub(super) fn new(codes: Huffman) -> Self {
+        let steps =
+            (0..1_u64 << LOOKAHEAD).map(|bits| steps(&codes, bits << (64 - LOOKAHEAD))).collect();
         Self { codes, steps }
     }
 
@@ -130,13 +131,15 @@ impl Skips {
     pub(super) fn skip(&self, bits: &mut Bits<'_>) -> Option<()> {
         let (mut place, mut window, mut used) = (1, bits.window()?, 0);
         loop {
-            let mut step = self.steps[(window >> (64 - LOOK)) as usize];
+            let mut step = self.steps[(window >> (64 - LOOKAHEAD)) as usize];
             // A full block has no end of its own: what follows belongs to the next one.
-            if step.bits == 0 || place + u32::from(step.places) + u32::from(step.is_end) > BLOCK {
+            if step.bits == 0
+                || place + u32::from(step.coefficients) + u32::from(step.is_end) > BLOCK
+            {
                 step = one(&self.codes, window)?;
             }
             used += u32::from(step.bits);
-            place += u32::from(step.places);
+            place += u32::from(step.coefficients);
             if step.is_end || place >= BLOCK {
                 bits.at += used as usize;
                 return (place <= BLOCK).then_some(());
@@ -151,7 +154,7 @@ impl Skips {
 }
 
 /// The coefficient that a window begins with, and the zeros before it.
-fn one(codes: &Codes, window: u64) -> Option<Step> {
+fn one(codes: &Huffman, window: u64) -> Option<Step> {
     let (value, length) = codes.first(window)?;
     let (zeros, size) = (value >> 4, value & 15);
     let is_end = value == 0;
@@ -159,24 +162,25 @@ fn one(codes: &Codes, window: u64) -> Option<Step> {
     if size == 0 && !is_end && zeros != 15 {
         return None;
     }
-    let places = if is_end { 0 } else { zeros + 1 };
-    Some(Step { bits: (length + size) as u8, places: places as u8, is_end })
+    let coefficients = if is_end { 0 } else { zeros + 1 };
+    Some(Step { bits: (length + size) as u8, coefficients: coefficients as u8, is_end })
 }
 
-/// The coefficients whose code words lie in the upper [`LOOK`] bits of a window.
-fn steps(codes: &Codes, window: u64) -> Step {
+/// The coefficients whose code words lie in the upper [`LOOKAHEAD`] bits of a window.
+fn steps(codes: &Huffman, window: u64) -> Step {
     let mut all = Step::default();
-    while u32::from(all.bits) < LOOK && !all.is_end {
+    while u32::from(all.bits) < LOOKAHEAD && !all.is_end {
         let rest = window << all.bits;
         let word = codes.first(rest).map_or(LONGEST, |(_, length)| length);
-        let Some(next) = one(codes, rest).filter(|_| u32::from(all.bits) + word <= LOOK) else {
+        let Some(next) = one(codes, rest).filter(|_| u32::from(all.bits) + word <= LOOKAHEAD)
+        else {
             break;
         };
-        let places = all.places + next.places;
-        if u32::from(places) >= BLOCK {
+        let coefficients = all.coefficients + next.coefficients;
+        if u32::from(coefficients) >= BLOCK {
             break;
         }
-        all = Step { bits: all.bits + next.bits, places, is_end: next.is_end };
+        all = Step { bits: all.bits + next.bits, coefficients, is_end: next.is_end };
     }
     all
 }
@@ -193,7 +197,7 @@ mod tests {
 
     #[test]
     fn several_coefficients_at_a_time_are_the_same_as_one_by_one() {
-        let skips = Skips::new(Codes::new(&DEFINITION).unwrap());
+        let skips = AcSkipper::new(Huffman::new(&DEFINITION).unwrap());
         let mut random = blake3::Hasher::new().finalize_xof();
         let (mut ends, mut full) = (0, 0);
         for _ in 0..20_000 {
@@ -206,7 +210,7 @@ mod tests {
                     break None;
                 };
                 slow.at += usize::from(step.bits);
-                place += u32::from(step.places);
+                place += u32::from(step.coefficients);
                 if step.is_end || place >= BLOCK {
                     ends += u32::from(step.is_end);
                     full += u32::from(place == BLOCK);
@@ -220,17 +224,17 @@ mod tests {
     }
 
     #[test]
-    fn a_code_with_too_many_words_is_none() {
+    fn an_overfull_table_is_refused() {
         let definition = |counts: [u8; 3]| [&counts[..], &[0; 13], &[1, 2, 3, 4]].concat();
-        assert!(Codes::new(&definition([1, 1, 2])).is_some());
-        assert!(Codes::new(&definition([2, 1, 0])).is_none(), "two words of a bit leave no room");
-        assert!(Codes::new(&definition([0, 0, 5])).is_none(), "a value is missing");
-        assert!(Codes::new(&definition([0, 0, 0])).is_none());
+        assert!(Huffman::new(&definition([1, 1, 2])).is_some());
+        assert!(Huffman::new(&definition([2, 1, 0])).is_none(), "two words of a bit leave no room");
+        assert!(Huffman::new(&definition([0, 0, 5])).is_none(), "a value is missing");
+        assert!(Huffman::new(&definition([0, 0, 0])).is_none());
     }
 
     #[test]
     fn a_difference_has_its_sign_in_the_first_bit() {
-        let codes = Codes::new(&DEFINITION).unwrap();
+        let codes = Huffman::new(&DEFINITION).unwrap();
         // The word 0 says one bit, 110 two, and 10 makes no sense here.
         for (byte, expected) in [
             (0b0000_0000, Some(-1)),

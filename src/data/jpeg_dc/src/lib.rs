@@ -11,9 +11,9 @@ mod huffman;
 mod scan;
 mod segment;
 
-use component::Planes;
-use huffman::{Codes, Skips};
-use scan::{Scan, Turn, Words};
+use component::Components;
+use huffman::{AcSkipper, Huffman};
+use scan::{Coding, Scan, ScanComponent};
 pub use segment::{Segment, segment};
 
 /// The side of a block, in pixels.
@@ -44,21 +44,22 @@ struct Tables<'a> {
 
 /// The image, in grey or in RGB; `None` if it has to be decoded whole.
 pub fn decode(bytes: &[u8], max_area: usize) -> Option<BlockMeans> {
-    let (mut tables, mut planes, mut at) = (Tables::default(), None, b"\xff\xd8".len());
+    let (mut tables, mut components, mut at) = (Tables::default(), None, b"\xff\xd8".len());
     loop {
         let Segment { marker, content, next } = segment(bytes, at)?;
         at = next;
         match marker {
-            0xc0..=0xc2 if planes.is_none() => {
-                planes = Some(Planes::read(content).filter(|it| it.height * it.width <= max_area)?)
+            0xc0..=0xc2 if components.is_none() => {
+                components =
+                    Some(Components::read(content).filter(|it| it.height * it.width <= max_area)?)
             }
             0xc4 => tables.codes(content)?,
             // Another kind of frame, a second one, or a late word about its height.
             0xc0..=0xcf | 0xdc => return None,
             0xda => {
-                let planes = planes.as_mut()?;
-                if let Some(scan) = tables.scan(planes, content)? {
-                    at = scan.read(planes, bytes, at)?;
+                let components = components.as_mut()?;
+                if let Some(scan) = tables.scan(components, content)? {
+                    at = scan.read(components, bytes, at)?;
                 }
             }
             0xdb => tables.steps(content)?,
@@ -67,21 +68,21 @@ pub fn decode(bytes: &[u8], max_area: usize) -> Option<BlockMeans> {
             _ => {}
         }
     }
-    let planes = planes?;
-    let shape = [planes.all.len(), planes.height, planes.width];
-    Some(BlockMeans { shape, pixels: planes.pixels()? })
+    let components = components?;
+    let shape = [components.all.len(), components.height, components.width];
+    Some(BlockMeans { shape, pixels: components.pixels()? })
 }
 
 impl<'a> Tables<'a> {
     /// Takes note of the first step of each table in a segment.
     fn steps(&mut self, mut content: &[u8]) -> Option<()> {
-        while let Some((&about, rest)) = content.split_first() {
-            let (step, length) = match about >> 4 {
+        while let Some((&selector, rest)) = content.split_first() {
+            let (step, length) = match selector >> 4 {
                 0 => (i32::from(*rest.first()?), 64),
                 1 => (i32::from(u16::from_be_bytes(*rest.first_chunk()?)), 128),
                 _ => return None,
             };
-            *self.steps.get_mut(usize::from(about & 15))? = Some(step);
+            *self.steps.get_mut(usize::from(selector & 15))? = Some(step);
             content = rest.get(length..)?;
         }
         Some(())
@@ -89,18 +90,18 @@ impl<'a> Tables<'a> {
 
     /// Takes note of the codes in a segment.
     fn codes(&mut self, mut content: &'a [u8]) -> Option<()> {
-        while let Some((&about, rest)) = content.split_first() {
+        while let Some((&selector, rest)) = content.split_first() {
             let values: usize = rest.get(..16)?.iter().map(|&count| usize::from(count)).sum();
             let (definition, behind) = rest.split_at_checked(16 + values)?;
-            let kind = self.codes.get_mut(usize::from(about >> 4))?;
-            *kind.get_mut(usize::from(about & 15))? = Some(definition);
+            let kind = self.codes.get_mut(usize::from(selector >> 4))?;
+            *kind.get_mut(usize::from(selector & 15))? = Some(definition);
             content = behind;
         }
         Some(())
     }
 
     /// The scan with this header, if it has means. Makes room for those.
-    fn scan(&self, planes: &mut Planes, header: &[u8]) -> Option<Option<Scan>> {
+    fn scan(&self, components: &mut Components, header: &[u8]) -> Option<Option<Scan>> {
         let (&count, rest) = header.split_first()?;
         let (own, rest) = rest.split_at_checked(2 * usize::from(count))?;
         let &[first, last, shifts] = rest else { return None };
@@ -109,27 +110,28 @@ impl<'a> Tables<'a> {
         }
         let [means, others] = &self.codes;
         let codes = |kind: &[Option<&[u8]>; TABLES], table: u8| {
-            Codes::new((*kind.get(usize::from(table))?)?)
+            Huffman::new((*kind.get(usize::from(table))?)?)
         };
-        let turn = |&[id, tables]: &[u8; 2]| {
-            let number = planes.all.iter().position(|plane| plane.id == id)?;
-            let words = match (shifts >> 4, last) {
-                (0, 63) => {
-                    Words::All(codes(means, tables >> 4)?, Skips::new(codes(others, tables & 15)?))
-                }
-                (0, 0) => Words::Mean(codes(means, tables >> 4)?),
-                (_, 0) => Words::Bit,
+        let member = |&[id, tables]: &[u8; 2]| {
+            let number = components.all.iter().position(|component| component.id == id)?;
+            let coding = match (shifts >> 4, last) {
+                (0, 63) => Coding::All(
+                    codes(means, tables >> 4)?,
+                    AcSkipper::new(codes(others, tables & 15)?),
+                ),
+                (0, 0) => Coding::Mean(codes(means, tables >> 4)?),
+                (_, 0) => Coding::Bit,
                 _ => return None,
             };
-            let plane = &mut planes.all[number];
-            if !matches!(words, Words::Bit) {
-                plane.step = (*self.steps.get(plane.table)?)?;
-                plane.means.resize(plane.stride * planes.rows * plane.down, 0);
+            let component = &mut components.all[number];
+            if !matches!(coding, Coding::Bit) {
+                component.step = (*self.steps.get(component.table)?)?;
+                component.means.resize(component.stride * components.rows * component.down, 0);
             }
-            (!plane.means.is_empty()).then_some(Turn { plane: number, words })
+            (!component.means.is_empty()).then_some(ScanComponent { component: number, coding })
         };
-        let turns = own.as_chunks::<2>().0.iter().map(turn).collect::<Option<Vec<_>>>()?;
-        let is_usual = !turns.is_empty() && turns.len() <= planes.all.len();
-        is_usual.then_some(Some(Scan { turns, shift: shifts & 15, interval: self.interval }))
+        let members = own.as_chunks::<2>().0.iter().map(member).collect::<Option<Vec<_>>>()?;
+        let is_usual = !members.is_empty() && members.len() <= components.all.len();
+        is_usual.then_some(Some(Scan { members, shift: shifts & 15, interval: self.interval }))
     }
 }

@@ -5,36 +5,36 @@
 use memchr::memchr;
 
 use super::{
-    component::Planes,
-    huffman::{Bits, Codes, Skips},
+    component::Components,
+    huffman::{AcSkipper, Bits, Huffman},
 };
 
 /// Planes of an image, at most.
-const MOST_PLANES: usize = 3;
+const MAX_COMPONENTS: usize = 3;
 
 /// What a scan has of a block.
 #[derive(Debug)]
-pub(super) enum Words {
+pub(super) enum Coding {
     /// All of it.
-    All(Codes, Skips),
+    All(Huffman, AcSkipper),
     /// Its mean, or the upper bits of that.
-    Mean(Codes),
+    Mean(Huffman),
     /// A lower bit of its mean.
     Bit,
 }
 
 /// A plane in a scan.
 #[derive(Debug)]
-pub(super) struct Turn {
+pub(super) struct ScanComponent {
     /// Its number among the planes.
-    pub(super) plane: usize,
-    pub(super) words: Words,
+    pub(super) component: usize,
+    pub(super) coding: Coding,
 }
 
 /// A scan that has means.
 #[derive(Debug)]
 pub(super) struct Scan {
-    pub(super) turns: Vec<Turn>,
+    pub(super) members: Vec<ScanComponent>,
     /// Bits of the means that are left for later scans.
     pub(super) shift: u8,
     /// Parts of the image between two restarts; 0 if there are none.
@@ -43,33 +43,39 @@ pub(super) struct Scan {
 
 impl Scan {
     /// Reads the means from `at` on; returns where the next marker is.
-    pub(super) fn read(&self, planes: &mut Planes, bytes: &[u8], mut at: usize) -> Option<usize> {
+    pub(super) fn read(
+        &self,
+        components: &mut Components,
+        bytes: &[u8],
+        mut at: usize,
+    ) -> Option<usize> {
         // A plane that is alone comes block by block, without those that fill up the image.
-        let alone = match self.turns.as_slice() {
-            [turn] => Some(&planes.all[turn.plane]),
+        let alone = match self.members.as_slice() {
+            [member] => Some(&components.all[member.component]),
             _ => None,
         };
-        let columns = alone.map_or(planes.columns, |plane| plane.columns);
-        let count = columns * alone.map_or(planes.rows, |plane| plane.rows);
+        let columns = alone.map_or(components.columns, |component| component.columns);
+        let count = columns * alone.map_or(components.rows, |component| component.rows);
         let is_alone = alone.is_some();
         let interval = if self.interval == 0 { count } else { self.interval };
-        let mut own = Vec::new();
+        let mut payload = Vec::new();
         for (number, first) in (0..count).step_by(interval.max(1)).enumerate() {
             if number > 0 {
                 let restart = [0xff, 0xd0 + ((number - 1) % 8) as u8];
                 at += bytes.get(at..)?.starts_with(&restart).then_some(restart.len())?;
             }
-            at = unstuffed(bytes, at, &mut own)?;
-            let (mut bits, mut before) = (Bits::new(&own), [0; MOST_PLANES]);
-            for part in first..(first + interval).min(count) {
-                let (row, column) = (part / columns, part % columns);
-                for (turn, before) in self.turns.iter().zip(&mut before) {
-                    let plane = &mut planes.all[turn.plane];
-                    let (across, down) = if is_alone { (1, 1) } else { (plane.across, plane.down) };
+            at = unstuffed(bytes, at, &mut payload)?;
+            let (mut bits, mut predictor) = (Bits::new(&payload), [0; MAX_COMPONENTS]);
+            for mcu in first..(first + interval).min(count) {
+                let (row, column) = (mcu / columns, mcu % columns);
+                for (member, predictor) in self.members.iter().zip(&mut predictor) {
+                    let component = &mut components.all[member.component];
+                    let (across, down) =
+                        if is_alone { (1, 1) } else { (component.across, component.down) };
                     for row in row * down..(row + 1) * down {
-                        let start = row * plane.stride + column * across;
-                        for mean in &mut plane.means[start..start + across] {
-                            self.block(&turn.words, &mut bits, before, mean)?;
+                        let start = row * component.stride + column * across;
+                        for mean in &mut component.means[start..start + across] {
+                            self.block(&member.coding, &mut bits, predictor, mean)?;
                         }
                     }
                 }
@@ -81,38 +87,38 @@ impl Scan {
         Some(at)
     }
 
-    /// Reads what the scan has of a block; `before` is the mean of the one before it.
+    /// Reads what the scan has of a block; `predictor` is the mean of the one before it.
     fn block(
         &self,
-        words: &Words,
+        coding: &Coding,
         bits: &mut Bits<'_>,
-        before: &mut i32,
+        predictor: &mut i32,
         mean: &mut i32,
     ) -> Option<()> {
-        let (Words::All(codes, _) | Words::Mean(codes)) = words else {
+        let (Coding::All(codes, _) | Coding::Mean(codes)) = coding else {
             *mean |= i32::from(bits.bit()?) << self.shift;
             return Some(());
         };
-        *before = before.wrapping_add(codes.difference(bits)?);
-        *mean = *before << self.shift;
-        if let Words::All(_, others) = words { others.skip(bits) } else { Some(()) }
+        *predictor = predictor.wrapping_add(codes.difference(bits)?);
+        *mean = *predictor << self.shift;
+        if let Coding::All(_, others) = coding { others.skip(bits) } else { Some(()) }
     }
 }
 
-/// Puts the bytes from `at` up to the next marker into `own`, without what is stuffed between them; returns
+/// Puts the bytes from `at` up to the next marker into `payload`, without what is stuffed between them; returns
 /// where the marker is.
-fn unstuffed(bytes: &[u8], mut at: usize, own: &mut Vec<u8>) -> Option<usize> {
-    own.clear();
+fn unstuffed(bytes: &[u8], mut at: usize, payload: &mut Vec<u8>) -> Option<usize> {
+    payload.clear();
     loop {
         let rest = bytes.get(at..)?;
         let length = memchr(0xff, rest)?;
-        own.extend_from_slice(&rest[..length]);
+        payload.extend_from_slice(&rest[..length]);
         at += length;
         if *rest.get(length + 1)? != 0 {
-            own.extend([0; Bits::BEHIND]);
+            payload.extend([0; Bits::PADDING]);
             return Some(at);
         }
-        own.push(0xff);
+        payload.push(0xff);
         at += 2;
     }
 }

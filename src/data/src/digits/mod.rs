@@ -23,7 +23,7 @@ pub(crate) const CLASSES: usize = 10;
 pub(crate) const VERSION: &str = "v1";
 
 /// Threads that may draw at once, whatever a caller asks for.
-const MOST_THREADS: usize = 64;
+const MAX_THREADS: usize = 64;
 
 /// The generated digits of one seed and split.
 #[derive(Clone, Copy, Debug)]
@@ -49,9 +49,9 @@ impl Digits {
         let choices = styles(digit);
         let style = choices[random.below(choices.len())];
         let strokes = write(style, &mut random);
-        let mut ink = paint(&strokes, &mut random);
+        let mut ink = rasterise(&strokes, &mut random);
         blur(&mut ink, random.unit() * 0.5);
-        develop(&ink, &mut random)
+        quantise(&ink, &mut random)
     }
 
     /// The labels of samples `0..count`.
@@ -59,10 +59,10 @@ impl Digits {
         (0..count).map(|index| self.label(index)).collect()
     }
 
-    /// The images of samples `0..count`, drawn by `threads` threads (1 to [`MOST_THREADS`]).
+    /// The images of samples `0..count`, drawn by `threads` threads (1 to [`MAX_THREADS`]).
     pub(crate) fn images(self, count: u32, threads: usize) -> Images {
         let mut pixels = vec![0; count as usize * PIXELS];
-        let share = (count as usize).div_ceil(threads.clamp(1, MOST_THREADS)).max(1);
+        let share = (count as usize).div_ceil(threads.clamp(1, MAX_THREADS)).max(1);
         std::thread::scope(|scope| {
             for (part, rows) in pixels.chunks_mut(share * PIXELS).enumerate() {
                 scope.spawn(move || {
@@ -108,7 +108,7 @@ struct Hand {
     height: f32,
     slant: f32,
     turn: (f32, f32),
-    tremble: f32,
+    jitter: f32,
 }
 
 impl Hand {
@@ -121,7 +121,7 @@ impl Hand {
             height: 18.5 + random.around(3.0),
             slant: 0.12 + random.around(0.4),
             turn: (libm::cosf(angle), libm::sinf(angle)),
-            tremble: random.between(0.01, 0.055),
+            jitter: random.between(0.01, 0.055),
         }
     }
 
@@ -131,8 +131,8 @@ impl Hand {
         let y = f32::from(point.1) / 100.0 - 0.5;
         let bent_x = x + self.waves_x[0].at(x, y) + self.waves_x[1].at(x, y);
         let bent_y = y + self.waves_y[0].at(x, y) + self.waves_y[1].at(x, y);
-        let across = (bent_x + random.around(self.tremble)) * self.width;
-        let down = (bent_y + random.around(self.tremble)) * self.height;
+        let across = (bent_x + random.around(self.jitter)) * self.width;
+        let down = (bent_y + random.around(self.jitter)) * self.height;
         let slanted = across - self.slant * down;
         let (cos, sin) = self.turn;
         Point { x: slanted * cos - down * sin, y: slanted * sin + down * cos }
@@ -153,7 +153,7 @@ fn write(style: Style, random: &mut Stream) -> Vec<Vec<Point>> {
         }
         strokes.push(points);
     }
-    settle(&mut strokes, random);
+    centre(&mut strokes, random);
     strokes
 }
 
@@ -161,7 +161,7 @@ fn write(style: Style, random: &mut Stream) -> Vec<Vec<Point>> {
 const MARGIN: f32 = 2.5;
 
 /// Centres the strokes' bounding box, then shifts it a little where there is room.
-fn settle(strokes: &mut [Vec<Point>], random: &mut Stream) {
+fn centre(strokes: &mut [Vec<Point>], random: &mut Stream) {
     let (mut low, mut high) = (Point { x: 1e3, y: 1e3 }, Point { x: -1e3, y: -1e3 });
     for point in strokes.iter().flatten() {
         low = Point { x: low.x.min(point.x), y: low.y.min(point.y) };
@@ -182,7 +182,7 @@ fn settle(strokes: &mut [Vec<Point>], random: &mut Stream) {
 const SPECKS_IN: usize = 16;
 
 /// Inks the strokes, and now and then a stray speck.
-fn paint(strokes: &[Vec<Point>], random: &mut Stream) -> [f32; PIXELS] {
+fn rasterise(strokes: &[Vec<Point>], random: &mut Stream) -> [f32; PIXELS] {
     let mut canvas = Canvas::new(random.between(0.5, 0.9));
     let radius = 1.35 + random.around(0.65);
     for points in strokes {
@@ -200,7 +200,7 @@ fn paint(strokes: &[Vec<Point>], random: &mut Stream) -> [f32; PIXELS] {
 }
 
 /// Turns ink into bytes: the pen's darkness, and the grain of the paper on every pixel.
-fn develop(ink: &[f32; PIXELS], random: &mut Stream) -> [u8; PIXELS] {
+fn quantise(ink: &[f32; PIXELS], random: &mut Stream) -> [u8; PIXELS] {
     let darkness = 255.0 * random.between(0.8, 1.1);
     let grain = 255.0 * random.between(0.0, 0.12);
     let mut bytes = [0; PIXELS];
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn seeds_and_halves_share_no_sample() {
+    fn seeds_and_splits_share_no_sample() {
         assert_ne!(TRAIN.draw(0), TEST.draw(0));
         assert_ne!(TRAIN.draw(0), Digits { seed: 1, ..TRAIN }.draw(0));
         assert_ne!(TRAIN.labels(50), TEST.labels(50));

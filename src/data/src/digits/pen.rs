@@ -40,7 +40,7 @@ const FAR: f32 = -1.0e3;
 const PIECE: f32 = 1.5;
 
 /// ... but never of more than this many pieces between two of its points.
-const MOST_PIECES: usize = 12;
+const MAX_PIECES: usize = 12;
 
 /// The depth of every pixel inside the strokes: positive inside, negative outside, in pixels.
 pub(crate) struct Canvas {
@@ -73,7 +73,7 @@ impl Canvas {
     /// One Catmull-Rom span, from the second to the third of `p`.
     fn span(&mut self, p: [Point; 4], first: f32, last: f32) {
         let length = p[1].distance(p[2]);
-        let pieces = ((length / PIECE) as usize + 1).min(MOST_PIECES);
+        let pieces = ((length / PIECE) as usize + 1).min(MAX_PIECES);
         let mut from = p[1];
         for piece in 1..=pieces {
             let t = piece as f32 / pieces as f32;

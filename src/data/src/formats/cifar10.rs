@@ -8,16 +8,16 @@
 
 use std::path::Path;
 
-use super::input::{Flaw, read_file};
+use super::input::{Mismatch, read_file};
 use crate::{
     error::DataError,
     images::Images,
-    set::{Data, Half},
-    shape::Frame,
+    set::{Data, Split},
+    shape::Dims,
 };
 
 /// The order of its pixels.
-const FRAME: Frame = Frame { height: 32, columns: 32, channels: 3 };
+const DIMS: Dims = Dims { height: 32, columns: 32, channels: 3 };
 
 /// Pixels of an image.
 const PIXELS: usize = 3072;
@@ -29,7 +29,7 @@ const RECORD: usize = 1 + PIXELS;
 const CLASSES: usize = 10;
 
 /// The most records of one file: five times what the official ones hold.
-const MOST_RECORDS: usize = 50_000;
+const MAX_RECORDS: usize = 50_000;
 
 /// The folder that the official archive unpacks to.
 const FOLDER: &str = "cifar-10-batches-bin";
@@ -47,7 +47,7 @@ const TRAIN: [&str; 5] = [
 const TEST: [&str; 1] = ["test_batch.bin"];
 
 /// Advice where a file is missing.
-const WAY: &str = "put the six files of the binary version (cifar-10-binary.tar.gz) there, or use \
+const MISSING_ADVICE: &str = "put the six files of the binary version (cifar-10-binary.tar.gz) there, or use \
                    `digits`, which needs no files";
 
 /// Advice for other versions.
@@ -75,7 +75,7 @@ const OTHERS: [(&str, &str); 7] = [
 ];
 
 /// Advice for a file or a folder of this name, if it is one of CIFAR's.
-pub(crate) fn way_with(name: &[u8]) -> Option<&'static str> {
+pub(crate) fn advice_for(name: &[u8]) -> Option<&'static str> {
     let known = OTHERS.iter().find(|(other, _)| other.as_bytes() == name);
     let way = "this is CIFAR-10: unpack it, and write cifar10:DIR of the folder";
     known.map(|(_, way)| *way).or((name == FOLDER.as_bytes()).then_some(way))
@@ -92,18 +92,18 @@ pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
     }
     let inner = dir.join(FOLDER);
     let dir = if inner.is_dir() { inner } else { dir.to_owned() };
-    let train = half(&dir, &TRAIN)?;
-    let test = half(&dir, &TEST)?;
-    Ok(Data::of_images("cifar10", FRAME, &[], CLASSES, [train, test]))
+    let train = split(&dir, &TRAIN)?;
+    let test = split(&dir, &TEST)?;
+    Ok(Data::of_images("cifar10", DIMS, &[], CLASSES, [train, test]))
 }
 
-fn half(dir: &Path, names: &[&str]) -> Result<Half, DataError> {
+fn split(dir: &Path, names: &[&str]) -> Result<Split, DataError> {
     let (mut labels, mut pixels) = (Vec::new(), Vec::new());
     for name in names {
         let file = dir.join(name);
         if !file.is_file() {
             let other = OTHERS.iter().find(|(other, _)| dir.join(other).exists());
-            let way = other.map_or(WAY, |(_, way)| way);
+            let way = other.map_or(MISSING_ADVICE, |(_, way)| way);
             return Err(DataError::Missing { dir: dir.to_owned(), names: (*name).to_owned(), way });
         }
         for record in read(&file)?.chunks_exact(RECORD) {
@@ -111,21 +111,21 @@ fn half(dir: &Path, names: &[&str]) -> Result<Half, DataError> {
             pixels.extend_from_slice(&record[1..]);
         }
     }
-    Ok(Half::read(Images { width: PIXELS, pixels }, labels))
+    Ok(Split::new(Images { width: PIXELS, pixels }, labels))
 }
 
 /// Reads a file and checks that it consists of whole records with valid labels.
 fn read(file: &Path) -> Result<Vec<u8>, DataError> {
-    let limit = (MOST_RECORDS * RECORD) as u64;
-    let too_long = || Flaw::at(limit, format!("at most {MOST_RECORDS} records"), "more");
+    let limit = (MAX_RECORDS * RECORD) as u64;
+    let too_long = || Mismatch::at(limit, format!("at most {MAX_RECORDS} records"), "more");
     let bytes = read_file(file, limit)?.ok_or_else(|| too_long().in_file(file))?;
     let rest = bytes.len() % RECORD;
     if bytes.is_empty() || rest > 0 {
         let (at, expected) = (bytes.len() - rest, format!("a record of {RECORD} bytes"));
-        return Err(Flaw::at(at as u64, expected, format!("{rest} bytes")).in_file(file));
+        return Err(Mismatch::at(at as u64, expected, format!("{rest} bytes")).in_file(file));
     }
     match (0..bytes.len()).step_by(RECORD).find(|at| usize::from(bytes[*at]) >= CLASSES) {
-        Some(at) => Err(Flaw::at(at as u64, "a label from 0 to 9", bytes[at]).in_file(file)),
+        Some(at) => Err(Mismatch::at(at as u64, "a label from 0 to 9", bytes[at]).in_file(file)),
         None => Ok(bytes),
     }
 }
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_cut_or_out_of_range_is_named() {
+    fn missing_truncated_and_invalid_files_are_named() {
         let dir = tempfile::tempdir().unwrap();
         fill(dir.path());
         let file = dir.path().join("data_batch_4.bin");
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn other_versions_are_told_with_the_way_out() {
+    fn other_versions_get_advice() {
         for (name, says) in [
             ("data_batch_1", "Python's pickles"),
             ("cifar-10-batches-py", "cifar-10-binary.tar.gz"),
@@ -228,7 +228,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fill(dir.path());
         let file = fs::File::create(dir.path().join("data_batch_1.bin")).unwrap();
-        file.set_len((MOST_RECORDS * RECORD) as u64 + 9).unwrap();
+        file.set_len((MAX_RECORDS * RECORD) as u64 + 9).unwrap();
         assert!(message(dir.path()).contains("at most 50000 records, found more"));
     }
 }

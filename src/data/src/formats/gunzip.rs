@@ -20,7 +20,7 @@ pub(super) struct MaybeGzip<R> {
     plain: Option<R>,
     /// The current member; `None` after the last.
     member: Option<GzDecoder<R>>,
-    garbage: bool,
+    has_trailing_bytes: bool,
 }
 
 impl<R: BufRead> MaybeGzip<R> {
@@ -29,12 +29,12 @@ impl<R: BufRead> MaybeGzip<R> {
             true => (None, Some(GzDecoder::new(input))),
             false => (Some(input), None),
         };
-        Ok(Self { plain, member, garbage: false })
+        Ok(Self { plain, member, has_trailing_bytes: false })
     }
 
     /// Whether anything but padding followed the last member. Known only at the end.
     pub(super) fn has_trailing_bytes(&self) -> bool {
-        self.garbage
+        self.has_trailing_bytes
     }
 
     /// Whether another member follows.
@@ -54,8 +54,8 @@ impl<R: BufRead> MaybeGzip<R> {
             // Where the input gives a single byte at first, the decoder looks at the second one.
             let rest = &bytes[place..];
             let member = rest.starts_with(&MAGIC) || rest == &MAGIC[..1];
-            self.garbage = padded || place > 0 || !member;
-            return Ok(!self.garbage);
+            self.has_trailing_bytes = padded || place > 0 || !member;
+            return Ok(!self.has_trailing_bytes);
         }
     }
 }
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn members_follow_each_other_and_padding_is_nothing() {
+    fn members_are_joined_and_padding_is_ignored() {
         let two = [gzip(b"one "), gzip(b""), gzip(b"two")].concat();
         for padding in [0, 1, 5, 70_000] {
             let padded = [&two[..], &vec![0; padding]].concat();
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_member_is_not_read_and_told() {
+    fn trailing_bytes_are_ignored_and_reported() {
         let one = gzip(b"one");
         for rest in [&b"xx"[..], b"\0\0x", b"\x1fx", &[&[0][..], &one].concat()] {
             let long = [&one[..], rest].concat();

@@ -10,9 +10,9 @@ use std::io::{BufRead, Read};
 
 use super::{
     gunzip::MaybeGzip,
-    input::{Flaw, read_exactly},
+    input::{Mismatch, read_exactly},
 };
-use crate::limits::{self, MOST_BYTES};
+use crate::limits::{self, MAX_BYTES};
 
 /// The layout of a file.
 #[derive(Debug)]
@@ -35,37 +35,37 @@ pub(crate) struct Idx {
     /// The content: a whole number of items, at least one.
     pub(crate) body: Vec<u8>,
     /// Whether something followed the gzip stream.
-    pub(crate) garbage: bool,
+    pub(crate) has_trailing_bytes: bool,
 }
 
 /// Reads one IDX file of `length` bytes, plain or packed with gzip, which its first bytes tell.
 ///
 /// # Errors
-/// A [`Flaw`] if the input cannot be read or unpacked, departs from `layout`, is longer or shorter
-/// than its header declares, or declares more than [`MOST_BYTES`] or than fits its length.
-pub(crate) fn read(input: impl BufRead, length: u64, layout: &Layout) -> Result<Idx, Flaw> {
-    let most = limits::room(length).min(MOST_BYTES as u64);
+/// A [`Mismatch`] if the input cannot be read or unpacked, departs from `layout`, is longer or shorter
+/// than its header declares, or declares more than [`MAX_BYTES`] or than fits its length.
+pub(crate) fn read(input: impl BufRead, length: u64, layout: &Layout) -> Result<Idx, Mismatch> {
+    let most = limits::max_unpacked(length).min(MAX_BYTES as u64);
     let input = &mut MaybeGzip::new(input)
-        .map_err(|error| Flaw::at(0, "a readable file", format!("\"{error}\"")))?;
+        .map_err(|error| Mismatch::at(0, "a readable file", format!("\"{error}\"")))?;
     let rank = 1 + layout.item.len();
     let header = read_exactly(input, 0, 4 + 4 * rank as u64, "IDX header")?;
     let total = check_header(&header, layout, most)?;
     let start = header.len() as u64;
     let body = read_exactly(input, start, total, layout.noun)?;
     let found = match input.read(&mut [0]) {
-        Ok(0) => return Ok(Idx { body, garbage: input.has_trailing_bytes() }),
+        Ok(0) => return Ok(Idx { body, has_trailing_bytes: input.has_trailing_bytes() }),
         Ok(_) => "more bytes".to_owned(),
         Err(error) => format!("\"{error}\""),
     };
-    Err(Flaw::at(start + total, "the end of the file", found))
+    Err(Mismatch::at(start + total, "the end of the file", found))
 }
 
 /// Checks magic bytes and lengths; gives the number of content bytes, at most `most`.
-fn check_header(header: &[u8], layout: &Layout, most: u64) -> Result<u64, Flaw> {
+fn check_header(header: &[u8], layout: &Layout, most: u64) -> Result<u64, Mismatch> {
     let magic = [0, 0, 8, 1 + layout.item.len() as u8];
     if header[..4] != magic {
         let expected = format!("the magic bytes {} of {}", hex(&magic), layout.noun);
-        return Err(Flaw::at(0, expected, hex(&header[..4])));
+        return Err(Mismatch::at(0, expected, hex(&header[..4])));
     }
     let number = |at: usize| {
         let bytes = &header[at..at + 4];
@@ -75,7 +75,7 @@ fn check_header(header: &[u8], layout: &Layout, most: u64) -> Result<u64, Flaw> 
         let at = 8 + 4 * axis;
         if number(at) != length {
             let expected = format!("a side of {length} pixels");
-            return Err(Flaw::at(at as u64, expected, number(at).to_string()));
+            return Err(Mismatch::at(at as u64, expected, number(at).to_string()));
         }
     }
     let size: u64 = layout.item.iter().map(|&length| u64::from(length)).product();
@@ -83,7 +83,7 @@ fn check_header(header: &[u8], layout: &Layout, most: u64) -> Result<u64, Flaw> 
     if (1..=most).contains(&count) {
         return Ok(count * size);
     }
-    Err(Flaw::at(4, format!("a count from 1 to {most}"), count.to_string()))
+    Err(Mismatch::at(4, format!("a count from 1 to {most}"), count.to_string()))
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -113,12 +113,12 @@ mod tests {
     }
 
     /// Reads a file of whose length nothing is concluded.
-    fn read(bytes: &[u8], layout: &Layout) -> Result<Idx, Flaw> {
+    fn read(bytes: &[u8], layout: &Layout) -> Result<Idx, Mismatch> {
         super::read(bytes, u64::MAX, layout)
     }
 
-    fn flaw(bytes: &[u8], layout: &Layout) -> (u64, String, String) {
-        let Flaw { at, expected, found } = read(bytes, layout).unwrap_err();
+    fn mismatch(bytes: &[u8], layout: &Layout) -> (u64, String, String) {
+        let Mismatch { at, expected, found } = read(bytes, layout).unwrap_err();
         (at, expected, found)
     }
 
@@ -138,12 +138,12 @@ mod tests {
     }
 
     #[test]
-    fn cut_files_name_what_is_missing() {
+    fn truncated_files_report_the_missing_bytes() {
         let cut = images(60_000, 1000);
-        assert_eq!(flaw(&cut, &IMAGES), says(16, "47040000 bytes of pixels", "1000"));
-        assert_eq!(flaw(&gzip(&cut), &IMAGES), says(16, "47040000 bytes of pixels", "1000"));
-        assert_eq!(flaw(&cut[..7], &IMAGES), says(0, "16 bytes of IDX header", "7"));
-        assert_eq!(flaw(&[], &LABELS), says(0, "8 bytes of IDX header", "0"));
+        assert_eq!(mismatch(&cut, &IMAGES), says(16, "47040000 bytes of pixels", "1000"));
+        assert_eq!(mismatch(&gzip(&cut), &IMAGES), says(16, "47040000 bytes of pixels", "1000"));
+        assert_eq!(mismatch(&cut[..7], &IMAGES), says(0, "16 bytes of IDX header", "7"));
+        assert_eq!(mismatch(&[], &LABELS), says(0, "8 bytes of IDX header", "0"));
     }
 
     #[test]
@@ -155,7 +155,7 @@ mod tests {
         let mut damaged = packed.clone();
         let checksum = packed.len() - 8;
         damaged[checksum] ^= 1;
-        let (at, expected, found) = flaw(&damaged, &IMAGES);
+        let (at, expected, found) = mismatch(&damaged, &IMAGES);
         assert_eq!((at, expected.as_str()), (16 + 2 * 784, "the end of the file"));
         assert!(found.contains("checksum"), "{found}");
     }
@@ -164,37 +164,37 @@ mod tests {
     fn wrong_headers_are_refused_at_their_byte() {
         let one = images(1, 784);
         assert_eq!(
-            flaw(&one, &LABELS),
+            mismatch(&one, &LABELS),
             says(0, "the magic bytes 00 00 08 01 of labels", "00 00 08 03")
         );
         let mut wide = one.clone();
         wide[15] = 32;
-        assert_eq!(flaw(&wide, &IMAGES), says(12, "a side of 28 pixels", "32"));
-        assert_eq!(flaw(&images(0, 0), &IMAGES), says(4, "a count from 1 to 8217411", "0"));
+        assert_eq!(mismatch(&wide, &IMAGES), says(12, "a side of 28 pixels", "32"));
+        assert_eq!(mismatch(&images(0, 0), &IMAGES), says(4, "a count from 1 to 8217411", "0"));
     }
 
     #[test]
     fn a_huge_declared_count_is_refused_before_any_content_is_read() {
         let huge = images(u32::MAX, 10);
-        assert_eq!(flaw(&huge, &IMAGES), says(4, "a count from 1 to 8217411", "4294967295"));
-        assert_eq!(flaw(&gzip(&huge), &IMAGES).0, 4);
+        assert_eq!(mismatch(&huge, &IMAGES), says(4, "a count from 1 to 8217411", "4294967295"));
+        assert_eq!(mismatch(&gzip(&huge), &IMAGES).0, 4);
         // As many as EMNIST ByClass has.
         let largest = images(697_932, 10);
-        assert_eq!(flaw(&largest, &IMAGES), says(16, "547178688 bytes of pixels", "10"));
+        assert_eq!(mismatch(&largest, &IMAGES), says(16, "547178688 bytes of pixels", "10"));
     }
 
     #[test]
     fn a_small_file_may_declare_no_more_than_fits_its_length() {
         let packed = gzip(&images(90_000, 10));
-        let flaw = super::read(packed.as_slice(), packed.len() as u64, &IMAGES).unwrap_err();
-        assert_eq!((flaw.at, flaw.found.as_str()), (4, "90000"));
+        let mismatch = super::read(packed.as_slice(), packed.len() as u64, &IMAGES).unwrap_err();
+        assert_eq!((mismatch.at, mismatch.found.as_str()), (4, "90000"));
     }
 
     #[test]
     fn bytes_after_the_content_are_refused() {
         let long = images(1, 785);
-        assert_eq!(flaw(&long, &IMAGES), says(800, "the end of the file", "more bytes"));
-        assert_eq!(flaw(&gzip(&long), &IMAGES).0, 800);
+        assert_eq!(mismatch(&long, &IMAGES), says(800, "the end of the file", "more bytes"));
+        assert_eq!(mismatch(&gzip(&long), &IMAGES).0, 800);
     }
 
     #[test]
@@ -202,12 +202,15 @@ mod tests {
         let plain = images(2, 2 * 784);
         let members = [gzip(&plain[..100]), gzip(&plain[100..]), vec![0; 9]].concat();
         let idx = read(members.as_slice(), &IMAGES).unwrap();
-        assert!(!idx.garbage);
+        assert!(!idx.has_trailing_bytes);
         assert_eq!(idx.body, plain[16..]);
         let garbage = [&members[..], b"garbage"].concat();
-        assert!(read(garbage.as_slice(), &IMAGES).unwrap().garbage);
+        assert!(read(garbage.as_slice(), &IMAGES).unwrap().has_trailing_bytes);
         let more = [gzip(&plain), gzip(b"more")].concat();
-        assert_eq!(flaw(&more, &IMAGES), says(16 + 2 * 784, "the end of the file", "more bytes"));
+        assert_eq!(
+            mismatch(&more, &IMAGES),
+            says(16 + 2 * 784, "the end of the file", "more bytes")
+        );
     }
 
     #[test]
@@ -232,9 +235,9 @@ mod tests {
     }
 
     #[test]
-    fn a_packed_flood_is_cut_at_the_declared_length() {
+    fn a_gzip_bomb_is_read_only_to_the_declared_length() {
         let flood = gzip(&images(1, 50_000_000));
         assert!(flood.len() < 1_000_000);
-        assert_eq!(flaw(&flood, &IMAGES), says(800, "the end of the file", "more bytes"));
+        assert_eq!(mismatch(&flood, &IMAGES), says(800, "the end of the file", "more bytes"));
     }
 }

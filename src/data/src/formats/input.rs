@@ -6,14 +6,14 @@ use crate::error::{DataError, unreadable};
 
 /// A difference between a file and its format.
 #[derive(Debug)]
-pub(super) struct Flaw {
+pub(super) struct Mismatch {
     /// The byte offset in the unpacked file, for formats that report one.
     pub(super) at: u64,
     pub(super) expected: String,
     pub(super) found: String,
 }
 
-impl Flaw {
+impl Mismatch {
     pub(super) fn new(expected: impl Into<String>, found: impl ToString) -> Self {
         Self::at(0, expected, found)
     }
@@ -43,12 +43,12 @@ pub(super) fn read_exactly(
     at: u64,
     count: u64,
     noun: &str,
-) -> Result<Vec<u8>, Flaw> {
+) -> Result<Vec<u8>, Mismatch> {
     let mut bytes = Vec::new();
     let found = match input.take(count).read_to_end(&mut bytes) {
         Ok(length) if length as u64 == count => return Ok(bytes),
         Ok(length) => length.to_string(),
         Err(error) => format!("{} and then \"{error}\"", bytes.len()),
     };
-    Err(Flaw::at(at, format!("{count} bytes of {noun}"), found))
+    Err(Mismatch::at(at, format!("{count} bytes of {noun}"), found))
 }

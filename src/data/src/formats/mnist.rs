@@ -14,7 +14,7 @@ use std::{
 use super::{
     gunzip::TRAILING_BYTES,
     idx::{self, Layout},
-    input::Flaw,
+    input::Mismatch,
 };
 use crate::{
     digits::{
@@ -23,9 +23,9 @@ use crate::{
     },
     error::{DataError, unreadable},
     images::Images,
-    limits::MOST_CLASSES,
-    set::{Data, Half, class_count},
-    shape::Frame,
+    limits::MAX_CLASSES,
+    set::{Data, Split, class_count},
+    shape::Dims,
     text::shown_path,
 };
 
@@ -33,7 +33,7 @@ use crate::{
 const LABELS_START: usize = 8;
 
 /// Advice where a file is missing.
-const WAY: &str = "put the file there under such a name (of EMNIST, rename the four files of one \
+const MISSING_ADVICE: &str = "put the file there under such a name (of EMNIST, rename the four files of one \
                    split: ...-train-images... to train-images..., ...-test-images... to \
                    t10k-images..., and so on), or use `digits`, which needs no files";
 
@@ -50,19 +50,19 @@ pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
         return Err(DataError::no_folder(dir, FOLDER));
     }
     let mut remarks = Vec::new();
-    let train = half(dir, "train", MOST_CLASSES, &mut remarks)?;
+    let train = split(dir, "train", MAX_CLASSES, &mut remarks)?;
     let classes = CLASSES.max(class_count(train.labels()));
-    let test = half(dir, "t10k", classes, &mut remarks)?;
-    let frame = Frame { height: SIDE, columns: SIDE, channels: 1 };
-    Ok(Data::of_images("mnist", frame, &[], classes, [train, test]).with_remarks(remarks))
+    let test = split(dir, "t10k", classes, &mut remarks)?;
+    let dims = Dims { height: SIDE, columns: SIDE, channels: 1 };
+    Ok(Data::of_images("mnist", dims, &[], classes, [train, test]).with_remarks(remarks))
 }
 
-fn half(
+fn split(
     dir: &Path,
     stem: &str,
     classes: usize,
     remarks: &mut Vec<String>,
-) -> Result<Half, DataError> {
+) -> Result<Split, DataError> {
     let images_file = find(dir, &format!("{stem}-images"), 3)?;
     let labels_file = find(dir, &format!("{stem}-labels"), 1)?;
     let images = Images::new(PIXELS, load(&images_file, &idx::IMAGES, remarks)?);
@@ -77,9 +77,11 @@ fn half(
     }
     if let Some(i) = labels.iter().position(|&label| usize::from(label) >= classes) {
         let expected = format!("a label from 0 to {}, as those to train on", classes - 1);
-        return Err(Flaw::at((LABELS_START + i) as u64, expected, labels[i]).in_file(&labels_file));
+        return Err(
+            Mismatch::at((LABELS_START + i) as u64, expected, labels[i]).in_file(&labels_file)
+        );
     }
-    Ok(Half::read(images, labels))
+    Ok(Split::new(images, labels))
 }
 
 /// The file of the given stem and number of axes, under whichever known name it has.
@@ -90,7 +92,7 @@ fn find(dir: &Path, stem: &str, axes: u8) -> Result<PathBuf, DataError> {
     found.ok_or_else(|| DataError::Missing {
         dir: dir.to_owned(),
         names: names.join(", "),
-        way: WAY,
+        way: MISSING_ADVICE,
     })
 }
 
@@ -98,7 +100,8 @@ fn load(file: &Path, layout: &Layout, remarks: &mut Vec<String>) -> Result<Vec<u
     let input = File::open(file).map_err(unreadable(file))?;
     let length = input.metadata().map_err(unreadable(file))?.len();
     let idx = idx::read(BufReader::new(input), length, layout).map_err(|it| it.in_file(file))?;
-    remarks.extend(idx.garbage.then(|| format!("{}: {TRAILING_BYTES}", shown_path(file))));
+    remarks
+        .extend(idx.has_trailing_bytes.then(|| format!("{}: {TRAILING_BYTES}", shown_path(file))));
     Ok(idx.body)
 }
 
@@ -220,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_folder_is_told() {
+    fn a_file_instead_of_a_folder_gets_advice() {
         let dir = folder();
         let file = dir.path().join("train-images-idx3-ubyte");
         for says in ["a file of another kind", "unpack it", "mnist:DIR"] {

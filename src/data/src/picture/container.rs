@@ -27,11 +27,11 @@ const INDEXED: u8 = 3;
 
 /// The most passes over a JPEG: each takes as long as decoding a plain one. libjpeg-turbo
 /// suggests this number as well.
-pub(super) const MOST_SCANS: usize = 500;
+pub(super) const MAX_SCANS: usize = 500;
 
 /// An image without what surrounds it.
 #[derive(Debug)]
-pub(super) struct Outline {
+pub(super) struct Stripped {
     /// The bytes that decide about the pixels.
     pub(super) image: Vec<u8>,
     /// The Exif block, if there is one.
@@ -46,8 +46,8 @@ fn damaged<T>(reason: &str) -> Result<T, ImageFlaw> {
 ///
 /// # Errors
 /// If the palette is none: the decoder would panic.
-pub(super) fn png(bytes: &[u8]) -> Result<Outline, ImageFlaw> {
-    let mut found = Outline { image: PNG.to_vec(), exif: Vec::new() };
+pub(super) fn png(bytes: &[u8]) -> Result<Stripped, ImageFlaw> {
+    let mut found = Stripped { image: PNG.to_vec(), exif: Vec::new() };
     let (mut rest, mut colour, mut pixels, mut behind) = (&bytes[PNG.len()..], 0, false, false);
     while let Some((length, kind)) = chunk(rest)
         && let Some((whole, after)) = rest.split_at_checked(CHUNK + length)
@@ -109,8 +109,8 @@ const MOTION_JPEG: &[u8] = b"\xff\xe0\0\x07AVI1\0";
 ///
 /// # Errors
 /// If there is no end marker (the decoder would make up for a few lost bytes), or there are more
-/// than [`MOST_SCANS`] scans.
-pub(super) fn jpeg(bytes: &[u8]) -> Result<Outline, ImageFlaw> {
+/// than [`MAX_SCANS`] scans.
+pub(super) fn jpeg(bytes: &[u8]) -> Result<Stripped, ImageFlaw> {
     let (mut block, mut at, mut scans) = (None, JPEG.len(), 0);
     let (mut image, mut is_in_scan) = ([JPEG, MOTION_JPEG].concat(), false);
     while let Some(Segment { marker, content, next }) = segment(bytes, at) {
@@ -124,15 +124,15 @@ pub(super) fn jpeg(bytes: &[u8]) -> Result<Outline, ImageFlaw> {
         }
         (at, is_in_scan) = (next, marker == 0xda);
         match marker {
-            0xd9 => return Ok(Outline { image, exif: block.unwrap_or_default() }),
+            0xd9 => return Ok(Stripped { image, exif: block.unwrap_or_default() }),
             0xda => scans += 1,
             0xe1 if content.starts_with(b"Exif\0\0") && block.is_none() => {
                 block = Some(exif(content).to_vec());
             }
             _ => {}
         }
-        if scans > MOST_SCANS {
-            return damaged(&format!("more than {MOST_SCANS} scans"));
+        if scans > MAX_SCANS {
+            return damaged(&format!("more than {MAX_SCANS} scans"));
         }
     }
     damaged("no end marker")

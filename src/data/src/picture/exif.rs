@@ -2,7 +2,7 @@
 
 use image::{DynamicImage, GrayImage, metadata::Orientation};
 
-use crate::shape::Frame;
+use crate::shape::Dims;
 
 /// The tag of the orientation.
 const ORIENTATION: u16 = 0x0112;
@@ -34,10 +34,10 @@ pub(super) fn orientation(block: &[u8]) -> Option<Orientation> {
 }
 
 /// Rotates or mirrors each plane in place, and returns the new dimensions.
-pub(super) fn apply(orientation: Orientation, frame: Frame, pixels: &mut [u8]) -> Frame {
-    let mut upright = frame;
-    for plane in pixels.chunks_exact_mut(frame.height * frame.columns) {
-        let mut image = GrayImage::new(frame.columns as u32, frame.height as u32);
+pub(super) fn apply(orientation: Orientation, dims: Dims, pixels: &mut [u8]) -> Dims {
+    let mut upright = dims;
+    for plane in pixels.chunks_exact_mut(dims.height * dims.columns) {
+        let mut image = GrayImage::new(dims.columns as u32, dims.height as u32);
         image.copy_from_slice(plane);
         let mut image = DynamicImage::from(image);
         image.apply_orientation(orientation);
@@ -66,10 +66,10 @@ pub(crate) mod tests {
         bytes
     }
 
-    pub(crate) fn oriented(value: u16, frame: Frame, pixels: &[u8]) -> (Frame, Vec<u8>) {
+    pub(crate) fn oriented(value: u16, dims: Dims, pixels: &[u8]) -> (Dims, Vec<u8>) {
         let mut pixels = pixels.to_vec();
         let found = orientation(&block(value > 4, value));
-        (found.map_or(frame, |it| apply(it, frame, &mut pixels)), pixels)
+        (found.map_or(dims, |it| apply(it, dims, &mut pixels)), pixels)
     }
 
     #[test]
@@ -84,9 +84,9 @@ pub(crate) mod tests {
     fn pixels_turn_as_the_standard_says() {
         // 1 2 3
         // 4 5 6, as an image of two planes.
-        let frame = Frame { height: 2, columns: 3, channels: 2 };
+        let dims = Dims { height: 2, columns: 3, channels: 2 };
         let pixels = [1, 2, 3, 4, 5, 6, 11, 12, 13, 14, 15, 16];
-        for (number, turned) in [
+        for (number, rotated) in [
             (1, [1, 2, 3, 4, 5, 6]),
             (2, [3, 2, 1, 6, 5, 4]),
             (3, [6, 5, 4, 3, 2, 1]),
@@ -96,9 +96,9 @@ pub(crate) mod tests {
             (7, [6, 3, 5, 2, 4, 1]),
             (8, [3, 6, 2, 5, 1, 4]),
         ] {
-            let (Frame { height, columns, .. }, found) = oriented(number, frame, &pixels);
-            let second = turned.map(|pixel| pixel + 10);
-            assert_eq!(found, [turned, second].concat(), "{number}");
+            let (Dims { height, columns, .. }, found) = oriented(number, dims, &pixels);
+            let second = rotated.map(|pixel| pixel + 10);
+            assert_eq!(found, [rotated, second].concat(), "{number}");
             assert_eq!((height, columns), if number < 5 { (2, 3) } else { (3, 2) });
         }
     }

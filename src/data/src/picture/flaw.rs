@@ -4,21 +4,21 @@
 
 use crate::{
     file_type::{HEIC, LFS},
-    limits::{MOST_AREA, MOST_FILE},
+    limits::{MAX_AREA, MOST_FILE},
 };
 
 /// The reason why an image cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImageFlaw {
     /// Its first bytes are of another format.
-    #[error("is {0}{way}", way = way_from(.0))]
+    #[error("is {0}{way}", way = advice_for(.0))]
     Format(&'static str),
     /// Its colours cannot be converted.
     #[error("is {0}, neither grey nor RGB; save it as grey or RGB")]
     Colours(&'static str),
     /// It is empty or too large.
     #[error(
-        "is {columns} x {height} pixels, where width x height may be 1 to {MOST_AREA}; scale it down"
+        "is {columns} x {height} pixels, where width x height may be 1 to {MAX_AREA}; scale it down"
     )]
     Large {
         /// Pixels of a row.
@@ -43,7 +43,7 @@ pub enum ImageFlaw {
 }
 
 /// The rest of the sentence about a file of this kind.
-fn way_from(kind: &str) -> String {
+fn advice_for(kind: &str) -> String {
     match [HEIC, LFS].iter().find(|form| form.is == kind) {
         Some(form) => format!("; {}", form.way),
         None => ", no PNG, JPEG, WebP, GIF or BMP; convert it to one of these".to_owned(),

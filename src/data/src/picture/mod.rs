@@ -23,30 +23,30 @@ use ffp2p_jpeg_dc::{BLOCK_SIDE, BlockMeans};
 use zune_core::{colorspace::ColorSpace, options::DecoderOptions};
 use zune_jpeg::JpegDecoder;
 
-use crate::{file_type, limits::MOST_PIXELS, shape::Frame};
-use container::{JPEG, MOST_SCANS, Outline, PNG};
+use crate::{file_type, limits::MAX_PIXELS, shape::Dims};
+use container::{JPEG, MAX_SCANS, PNG, Stripped};
 use depth::Depth;
 
 pub use flaw::ImageFlaw;
 pub use model_input::picture;
-use raster::{Decoded, Room, damaged, on_white};
+use raster::{Raster, Target, damaged, on_white};
 
 /// Memory that the PNG decoder may allocate besides the pixels, bytes.
 const PNG_MEMORY: usize = 4 << 20;
 
 /// Pixels of a JPEG, each way, for one of the square that it becomes, from which on the means of its blocks
 /// are enough: two and a half of them.
-const PLENTY: usize = 20;
+const MIN_REDUCTION: usize = 20;
 
 /// An image.
 #[derive(Debug)]
 pub(crate) struct Picture {
     /// The order of its pixels.
-    pub(crate) frame: Frame,
+    pub(crate) dims: Dims,
     /// The pixels, plane by plane.
     pub(crate) pixels: Vec<u8>,
     /// Whether it was stored otherwise, and turned.
-    pub(crate) turned: bool,
+    pub(crate) rotated: bool,
     /// The bits that its samples need, if they are stored in 16.
     pub(crate) bits: Option<u8>,
 }
@@ -54,42 +54,42 @@ pub(crate) struct Picture {
 /// Decodes an image, and makes it a square of `side` pixels if there is one. 16-bit samples use so many `bits`.
 ///
 /// # Errors
-/// If it is of no format that is known, damaged, or larger than its [`Room`].
+/// If it is of no format that is known, damaged, or larger than its [`Target`].
 pub(crate) fn decode(
     bytes: &[u8],
     side: Option<usize>,
     bits: Option<u8>,
 ) -> Result<Picture, ImageFlaw> {
     let mut depth = Depth::new(bits);
-    let room = side.map_or(Room::AsIs, Room::Resized);
+    let target = side.map_or(Target::AsIs, Target::Resized);
     let (image, exif) = if bytes.starts_with(PNG) {
-        let Outline { image, exif } = container::png(bytes)?;
-        (decode_png(&image, room, &mut depth)?, exif)
+        let Stripped { image, exif } = container::png(bytes)?;
+        (decode_png(&image, target, &mut depth)?, exif)
     } else if bytes.starts_with(JPEG) {
-        let Outline { image, exif } = container::jpeg(bytes)?;
-        (decode_jpeg(&image, room)?, exif)
+        let Stripped { image, exif } = container::jpeg(bytes)?;
+        (decode_jpeg(&image, target)?, exif)
     } else if tiff_page::is_tiff(bytes) {
         // An Exif block has the form of a TIFF file.
-        (tiff_page::decode(bytes, room, &mut depth)?, bytes.to_vec())
+        (tiff_page::decode(bytes, target, &mut depth)?, bytes.to_vec())
     } else if let Some(format) = other_formats::format(bytes) {
-        other_formats::decode(bytes, format, room)?
+        other_formats::decode(bytes, format, target)?
     } else {
         return Err(ImageFlaw::Format(
             file_type::of(bytes).map_or("of another kind", |form| form.is),
         ));
     };
-    let (frame, interleaved) = match side {
+    let (dims, interleaved) = match side {
         Some(side) => resize::square(&image, side),
-        None => (image.frame, image.pixels),
+        None => (image.dims, image.pixels),
     };
-    let mut pixels = Vec::with_capacity(frame.width());
-    frame.planes(&interleaved, &mut pixels);
+    let mut pixels = Vec::with_capacity(dims.values());
+    dims.planes(&interleaved, &mut pixels);
     let orientation = exif::orientation(container::exif(&exif));
-    let frame = orientation.map_or(frame, |it| exif::apply(it, frame, &mut pixels));
-    Ok(Picture { frame, pixels, turned: orientation.is_some(), bits: depth.needed() })
+    let dims = orientation.map_or(dims, |it| exif::apply(it, dims, &mut pixels));
+    Ok(Picture { dims, pixels, rotated: orientation.is_some(), bits: depth.needed() })
 }
 
-fn decode_png(bytes: &[u8], room: Room, depth: &mut Depth) -> Result<Decoded, ImageFlaw> {
+fn decode_png(bytes: &[u8], target: Target, depth: &mut Depth) -> Result<Raster, ImageFlaw> {
     let limits = png::Limits { bytes: PNG_MEMORY };
     let mut decoder = png::Decoder::new_with_limits(Cursor::new(bytes), limits);
     // The decoder alone would not look at the sum of the unpacked pixels.
@@ -97,7 +97,7 @@ fn decode_png(bytes: &[u8], room: Room, depth: &mut Depth) -> Result<Decoded, Im
     // Palettes and small depths become bytes.
     decoder.set_transformations(png::Transformations::EXPAND);
     let (columns, height) = decoder.read_header_info().map_err(damaged)?.size();
-    room.check(height as usize, columns as usize, 1)?;
+    target.check(height as usize, columns as usize, 1)?;
     let mut reader = decoder.read_info().map_err(damaged)?;
     let (channels, alpha) = match reader.output_color_type().0 {
         png::ColorType::Grayscale => (1, 0),
@@ -107,10 +107,10 @@ fn decode_png(bytes: &[u8], room: Room, depth: &mut Depth) -> Result<Decoded, Im
         // The transformations leave none.
         png::ColorType::Indexed => return Err(ImageFlaw::Colours("of a palette")),
     };
-    let frame = room.check(height as usize, columns as usize, channels)?;
+    let dims = target.check(height as usize, columns as usize, channels)?;
     let is_wide = reader.output_color_type().1 == png::BitDepth::Sixteen;
     let mut pixels =
-        vec![0; frame.width() / channels * (channels + alpha) * (1 + usize::from(is_wide))];
+        vec![0; dims.values() / channels * (channels + alpha) * (1 + usize::from(is_wide))];
     reader.next_frame(&mut pixels).map_err(damaged)?;
     reader.finish().map_err(damaged)?;
     if is_wide {
@@ -118,15 +118,15 @@ fn decode_png(bytes: &[u8], room: Room, depth: &mut Depth) -> Result<Decoded, Im
         pixels = depth.narrow(values, channels, channels + alpha);
     }
     let pixels = if alpha == 0 { pixels } else { on_white(&pixels, channels) };
-    Ok(Decoded { frame, grain: 1, pixels })
+    Ok(Raster { dims, scale: 1, pixels })
 }
 
-fn decode_jpeg(bytes: &[u8], room: Room) -> Result<Decoded, ImageFlaw> {
+fn decode_jpeg(bytes: &[u8], target: Target) -> Result<Raster, ImageFlaw> {
     let options = DecoderOptions::new_safe()
         .set_strict_mode(true)
-        .set_max_width(MOST_PIXELS)
-        .set_max_height(MOST_PIXELS)
-        .jpeg_set_max_scans(MOST_SCANS);
+        .set_max_width(MAX_PIXELS)
+        .set_max_height(MAX_PIXELS)
+        .jpeg_set_max_scans(MAX_SCANS);
     let mut decoder = JpegDecoder::new_with_options(Cursor::new(bytes), options);
     decoder.decode_headers().map_err(damaged)?;
     let (columns, height) = decoder.dimensions().unwrap_or((0, 0));
@@ -138,23 +138,19 @@ fn decode_jpeg(bytes: &[u8], room: Room) -> Result<Decoded, ImageFlaw> {
         }
         _ => return Err(ImageFlaw::Colours("in an unknown colour space")),
     };
-    let frame = room.check(height, columns, channels)?;
-    if let Room::Resized(side) = room
-        && height.min(columns) >= side * PLENTY
+    let dims = target.check(height, columns, channels)?;
+    if let Target::Resized(side) = target
+        && height.min(columns) >= side * MIN_REDUCTION
         && matches!(stored, Some(ColorSpace::Luma | ColorSpace::YCbCr))
-        && let Some(BlockMeans { shape, pixels }) = ffp2p_jpeg_dc::decode(bytes, room.most())
+        && let Some(BlockMeans { shape, pixels }) = ffp2p_jpeg_dc::decode(bytes, target.most())
     {
         let [channels, height, columns] = shape;
-        return Ok(Decoded {
-            frame: Frame { height, columns, channels },
-            grain: BLOCK_SIDE,
-            pixels,
-        });
+        return Ok(Raster { dims: Dims { height, columns, channels }, scale: BLOCK_SIDE, pixels });
     }
     decoder.set_options(options.jpeg_set_out_colorspace(space));
-    let mut pixels = vec![0; frame.width()];
+    let mut pixels = vec![0; dims.values()];
     decoder.decode_into(&mut pixels).map_err(damaged)?;
-    Ok(Decoded { frame, grain: 1, pixels })
+    Ok(Raster { dims, scale: 1, pixels })
 }
 
 #[cfg(test)]

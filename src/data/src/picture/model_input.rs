@@ -3,7 +3,7 @@
 //! Rule: a file becomes the pixels that it would become in a data set of the model's form.
 
 use super::{ImageFlaw, decode};
-use crate::{limits::MOST_FILE, shape::Frame};
+use crate::{limits::MOST_FILE, shape::Dims};
 
 /// Weights of red, green and blue in the brightness of a pixel, in thousandths (ITU-R BT.601).
 const BRIGHTNESS: [u32; 3] = [299, 587, 114];
@@ -22,9 +22,9 @@ pub fn picture(
         return Err(ImageFlaw::Heavy);
     }
     let found = decode(bytes, (height == columns).then_some(height), bits)?;
-    let Frame { height: rows, columns: width, channels: planes } = found.frame;
+    let Dims { height: rows, columns: width, channels: planes } = found.dims;
     if (rows, width) != (height, columns) {
-        return Err(ImageFlaw::Size { found: found.frame.to_string(), wanted: (columns, height) });
+        return Err(ImageFlaw::Size { found: found.dims.to_string(), wanted: (columns, height) });
     }
     Ok(match (planes, channels) {
         (3, 1) => grey(&found.pixels),
@@ -49,7 +49,7 @@ mod tests {
     use crate::fixtures::png;
 
     #[test]
-    fn images_of_any_size_become_what_the_model_sees() {
+    fn images_of_any_size_are_fitted_to_the_model() {
         let red = png(30, 20, &[255, 0, 0]);
         assert_eq!(picture(&red, [1, 4, 4], None).unwrap(), [76; 16]);
         let planes = picture(&red, [3, 4, 4], None).unwrap();

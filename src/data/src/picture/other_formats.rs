@@ -9,7 +9,7 @@ use image::{DynamicImage, ImageDecoder as _, ImageFormat, ImageReader, Limits};
 
 use super::{
     flaw::ImageFlaw,
-    raster::{Decoded, Room, damaged, on_white},
+    raster::{Raster, Target, damaged, on_white},
 };
 
 /// Bytes that a decoder may allocate for a pixel of the largest image.
@@ -33,16 +33,16 @@ pub(super) fn format(bytes: &[u8]) -> Option<ImageFormat> {
 pub(super) fn decode(
     bytes: &[u8],
     format: ImageFormat,
-    room: Room,
-) -> Result<(Decoded, Vec<u8>), ImageFlaw> {
+    target: Target,
+) -> Result<(Raster, Vec<u8>), ImageFlaw> {
     let mut reader = ImageReader::with_format(Cursor::new(bytes), format);
     let mut limits = Limits::no_limits();
-    limits.max_alloc = Some(room.most() as u64 * PER_PIXEL + (1 << 20));
+    limits.max_alloc = Some(target.most() as u64 * PER_PIXEL + (1 << 20));
     reader.limits(limits);
     let mut decoder = reader.into_decoder().map_err(damaged)?;
     let (columns, height) = decoder.dimensions();
     let (height, columns) = (height as usize, columns as usize);
-    room.check(height, columns, 1)?;
+    target.check(height, columns, 1)?;
     let exif = decoder.exif_metadata().ok().flatten().unwrap_or_default();
     let image = DynamicImage::from_decoder(decoder).map_err(damaged)?;
     let (channels, pixels) = match (image.color().has_color(), image.color().has_alpha()) {
@@ -50,6 +50,6 @@ pub(super) fn decode(
         (true, false) => (3, image.into_rgb8().into_raw()),
         (_, true) => (3, on_white(&image.into_rgba8().into_raw(), 3)),
     };
-    let frame = room.check(height, columns, channels)?;
-    Ok((Decoded { frame, grain: 1, pixels }, exif))
+    let dims = target.check(height, columns, channels)?;
+    Ok((Raster { dims, scale: 1, pixels }, exif))
 }

@@ -4,35 +4,35 @@
 
 use super::flaw::ImageFlaw;
 use crate::{
-    limits::{MOST_AREA, MOST_PIXELS},
-    shape::Frame,
+    limits::{MAX_AREA, MAX_PIXELS},
+    shape::Dims,
 };
 
 /// An image as its decoder gives it.
 #[derive(Debug)]
-pub(super) struct Decoded {
-    pub(super) frame: Frame,
+pub(super) struct Raster {
+    pub(super) dims: Dims,
     /// Pixels, each way, that a stored one is the mean of; there may be fewer at the right and the lower edge.
-    pub(super) grain: usize,
+    pub(super) scale: usize,
     /// The stored pixels, their channels side by side.
     pub(super) pixels: Vec<u8>,
 }
 
 /// The size that an image may have.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Room {
+pub(super) enum Target {
     /// It is used as it is.
     AsIs,
     /// It becomes a square of this side, pixels.
     Resized(usize),
 }
 
-impl Room {
+impl Target {
     /// The most pixels, planes together where it is used as it is.
     pub(super) fn most(self) -> usize {
         match self {
-            Self::AsIs => MOST_PIXELS,
-            Self::Resized(_) => MOST_AREA,
+            Self::AsIs => MAX_PIXELS,
+            Self::Resized(_) => MAX_AREA,
         }
     }
 
@@ -42,13 +42,13 @@ impl Room {
         height: usize,
         columns: usize,
         channels: usize,
-    ) -> Result<Frame, ImageFlaw> {
+    ) -> Result<Dims, ImageFlaw> {
         let large = || ImageFlaw::Large { columns, height };
         let area = height.checked_mul(columns).ok_or_else(large)?;
         match self {
-            Self::AsIs => Frame::new(height, columns, channels).ok_or_else(large),
-            Self::Resized(_) if (1..=MOST_AREA).contains(&area) => {
-                Ok(Frame { height, columns, channels })
+            Self::AsIs => Dims::new(height, columns, channels).ok_or_else(large),
+            Self::Resized(_) if (1..=MAX_AREA).contains(&area) => {
+                Ok(Dims { height, columns, channels })
             }
             Self::Resized(_) => Err(large()),
         }

@@ -4,8 +4,8 @@
 //! the same on every machine. The square is centred to half a pixel: turning an image and cutting it are the
 //! same in either order.
 
-use super::raster::Decoded;
-use crate::shape::Frame;
+use super::raster::Raster;
+use crate::shape::Dims;
 
 /// A part of a row or of a column that becomes one pixel.
 #[derive(Clone, Copy, Debug)]
@@ -17,10 +17,10 @@ struct Span {
     weights: [usize; 2],
 }
 
-/// The `side` spans of the middle `short` of `length` pixels, of which each stored one stands for `grain`. A
+/// The `side` spans of the middle `short` of `length` pixels, of which each stored one stands for `scale`. A
 /// stored pixel has `2 * side * grain` parts, a span `2 * short`.
-fn spans(length: usize, short: usize, side: usize, grain: usize) -> Vec<Span> {
-    let (whole, start) = (2 * side * grain, side * (length - short));
+fn spans(length: usize, short: usize, side: usize, scale: usize) -> Vec<Span> {
+    let (whole, start) = (2 * side * scale, side * (length - short));
     let span = |i: usize| {
         let (from, to) = (start + 2 * short * i, start + 2 * short * (i + 1));
         let (first, last) = (from / whole, (to - 1) / whole);
@@ -46,20 +46,20 @@ impl Span {
 
 /// The centred square of an image, resized to `side` x `side` pixels; the channels lie side by side before
 /// and after.
-pub(super) fn square(image: &Decoded, side: usize) -> (Frame, Vec<u8>) {
-    let channels = image.frame.channels;
+pub(super) fn square(image: &Raster, side: usize) -> (Dims, Vec<u8>) {
+    let channels = image.dims.channels;
     let pixels = match channels {
         1 => resized::<1>(image, side),
         _ => resized::<3>(image, side),
     };
-    (Frame { height: side, columns: side, channels }, pixels)
+    (Dims { height: side, columns: side, channels }, pixels)
 }
 
-fn resized<const C: usize>(image: &Decoded, side: usize) -> Vec<u8> {
-    let Decoded { frame: Frame { height, columns, .. }, grain, ref pixels } = *image;
+fn resized<const C: usize>(image: &Raster, side: usize) -> Vec<u8> {
+    let Raster { dims: Dims { height, columns, .. }, scale, ref pixels } = *image;
     let short = height.min(columns);
-    let [across, down] = [columns, height].map(|length| spans(length, short, side, grain));
-    let (columns, whole) = (columns.div_ceil(grain), 2 * side * grain);
+    let [across, down] = [columns, height].map(|length| spans(length, short, side, scale));
+    let (columns, whole) = (columns.div_ceil(scale), 2 * side * scale);
     let total = (2 * short as u64).pow(2);
     let (mut all, mut sums) = (Vec::with_capacity(side * side * C), vec![[0_u64; C]; side]);
     for span in down {
@@ -94,61 +94,61 @@ mod tests {
     use super::*;
     use crate::picture::exif::tests::oriented;
 
-    fn square(frame: Frame, pixels: &[u8], side: usize) -> (Frame, Vec<u8>) {
-        super::square(&Decoded { frame, grain: 1, pixels: pixels.to_vec() }, side)
+    fn square(dims: Dims, pixels: &[u8], side: usize) -> (Dims, Vec<u8>) {
+        super::square(&Raster { dims, scale: 1, pixels: pixels.to_vec() }, side)
     }
 
-    fn noise(columns: usize, height: usize, channels: usize) -> (Frame, Vec<u8>) {
-        let frame = Frame { height, columns, channels };
+    fn noise(columns: usize, height: usize, channels: usize) -> (Dims, Vec<u8>) {
+        let dims = Dims { height, columns, channels };
         let mut random = crate::digits::random::Stream::new(5, 0, 0);
-        (frame, (0..frame.width()).map(|_| random.below(256) as u8).collect())
+        (dims, (0..dims.values()).map(|_| random.below(256) as u8).collect())
     }
 
     #[test]
     fn a_pixel_is_the_mean_of_its_area() {
-        let frame = Frame { height: 2, columns: 4, channels: 1 };
+        let dims = Dims { height: 2, columns: 4, channels: 1 };
         let pixels = [9, 10, 20, 9, 9, 30, 41, 9];
-        assert_eq!(square(frame, &pixels, 1).1, [25], "25.25 of the middle");
-        assert_eq!(square(frame, &pixels, 2).1, [10, 20, 30, 41]);
-        let three = Frame { height: 3, columns: 3, channels: 1 };
+        assert_eq!(square(dims, &pixels, 1).1, [25], "25.25 of the middle");
+        assert_eq!(square(dims, &pixels, 2).1, [10, 20, 30, 41]);
+        let three = Dims { height: 3, columns: 3, channels: 1 };
         // (4 a + 2 b + 2 d + e) / 9 in the corner.
         let corners = square(three, &[9, 0, 0, 0, 0, 0, 0, 0, 90], 2).1;
         assert_eq!(corners, [4, 0, 0, 40]);
-        assert_eq!(square(Frame { height: 1, columns: 1, channels: 3 }, &[1, 2, 3], 2).1.len(), 12);
+        assert_eq!(square(Dims { height: 1, columns: 1, channels: 3 }, &[1, 2, 3], 2).1.len(), 12);
     }
 
     #[test]
     fn a_stored_pixel_may_stand_for_several() {
         for (columns, height, side) in [(30, 21, 4), (21, 32, 5), (24, 24, 3)] {
-            let frame = Frame { height, columns, channels: 3 };
+            let dims = Dims { height, columns, channels: 3 };
             let (small, coarse) = noise(columns.div_ceil(8), height.div_ceil(8), 3);
             let pixel = |i: usize| {
                 let at = i / columns / 8 * small.columns + i % columns / 8;
                 &coarse[3 * at..][..3]
             };
             let fine: Vec<u8> = (0..height * columns).flat_map(pixel).copied().collect();
-            let expected = square(frame, &fine, side);
-            assert_eq!(super::square(&Decoded { frame, grain: 8, pixels: coarse }, side), expected);
+            let expected = square(dims, &fine, side);
+            assert_eq!(super::square(&Raster { dims, scale: 8, pixels: coarse }, side), expected);
         }
     }
 
     #[test]
     fn an_image_that_fits_stays_as_it_is() {
         for channels in [1, 3] {
-            let (frame, pixels) = noise(17, 17, channels);
-            assert_eq!(square(frame, &pixels, 17), (frame, pixels));
+            let (dims, pixels) = noise(17, 17, channels);
+            assert_eq!(square(dims, &pixels, 17), (dims, pixels));
         }
     }
 
     #[test]
-    fn turning_and_cutting_may_change_places() {
+    fn rotating_and_cropping_commute() {
         for (columns, height) in [(30, 21), (21, 30), (7, 50)] {
-            let (frame, pixels) = noise(columns, height, 1);
+            let (dims, pixels) = noise(columns, height, 1);
             for side in [5, 16, 40] {
-                let (small, cut) = square(frame, &pixels, side);
+                let (small, cut) = square(dims, &pixels, side);
                 for number in 2..=8 {
-                    let (upright, turned) = oriented(number, frame, &pixels);
-                    let expected = square(upright, &turned, side);
+                    let (upright, rotated) = oriented(number, dims, &pixels);
+                    let expected = square(upright, &rotated, side);
                     assert_eq!(
                         oriented(number, small, &cut),
                         expected,

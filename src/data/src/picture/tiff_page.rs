@@ -11,25 +11,27 @@ use tiff::{
 use super::{
     depth::Depth,
     flaw::ImageFlaw,
-    raster::{Decoded, Room, damaged, on_white},
+    raster::{Raster, Target, damaged, on_white},
 };
 
-const RARE: ImageFlaw = ImageFlaw::Format("a TIFF with JPEG compression or another rare coding");
+const UNSUPPORTED: ImageFlaw =
+    ImageFlaw::Format("a TIFF with JPEG compression or another rare coding");
 
 pub(super) fn is_tiff(bytes: &[u8]) -> bool {
     matches!(bytes, [b'I', b'I', 42 | 43, 0, ..] | [b'M', b'M', 0, 42 | 43, ..])
 }
 
 /// The decoder's default limits bound its memory.
-pub(super) fn decode(bytes: &[u8], room: Room, depth: &mut Depth) -> Result<Decoded, ImageFlaw> {
+pub(super) fn decode(bytes: &[u8], target: Target, depth: &mut Depth) -> Result<Raster, ImageFlaw> {
     // A panic of the library on one damaged file must not end the reading of a set.
-    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| page(bytes, room, depth)))
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| page(bytes, target, depth)))
         .unwrap_or_else(|_| Err(damaged("the decoder failed")))
 }
 
-fn page(bytes: &[u8], room: Room, depth: &mut Depth) -> Result<Decoded, ImageFlaw> {
-    let flaw =
-        |error| if matches!(error, TiffError::UnsupportedError(_)) { RARE } else { damaged(error) };
+fn page(bytes: &[u8], target: Target, depth: &mut Depth) -> Result<Raster, ImageFlaw> {
+    let flaw = |error| {
+        if matches!(error, TiffError::UnsupportedError(_)) { UNSUPPORTED } else { damaged(error) }
+    };
     let mut decoder = Decoder::new(Cursor::new(bytes)).map_err(flaw)?;
     let palette = decoder.get_tag_u16_vec(Tag::ColorMap).ok().filter(|it| it.len() >= 3);
     let as_grey = palette.as_ref().and_then(|_| without_palette(bytes));
@@ -42,32 +44,32 @@ fn page(bytes: &[u8], room: Room, depth: &mut Depth) -> Result<Decoded, ImageFla
     if matches!(colour, ColorType::YCbCr(_) | ColorType::Lab(_) | ColorType::Palette(_))
         || !(1..=4).contains(&samples)
     {
-        return Err(RARE);
+        return Err(UNSUPPORTED);
     }
-    let frame = room.check(height as usize, columns as usize, if samples < 3 { 1 } else { 3 })?;
+    let dims = target.check(height as usize, columns as usize, if samples < 3 { 1 } else { 3 })?;
     let mut values = DecodingResult::U8(Vec::new());
     let is_planar = decoder.read_image_to_buffer(&mut values).map_err(flaw)?.planes > 1;
     let mut pixels = match (values, colour.bit_depth()) {
         (DecodingResult::U8(bytes), 8) => bytes,
         (DecodingResult::U8(bytes), bits @ (1 | 2 | 4)) => {
-            unpacked(&bytes, bits, frame.columns * samples)
+            unpacked(&bytes, bits, dims.columns * samples)
         }
-        (values, 16 | 32 | 64) => depth.narrow(wide(values)?.into_iter(), frame.channels, samples),
-        _ => return Err(RARE),
+        (values, 16 | 32 | 64) => depth.narrow(wide(values)?.into_iter(), dims.channels, samples),
+        _ => return Err(UNSUPPORTED),
     };
-    let area = frame.height * frame.columns;
+    let area = dims.height * dims.columns;
     if pixels.len() != area * samples {
-        return Err(RARE);
+        return Err(UNSUPPORTED);
     }
     if let Some(palette) = palette.filter(|_| as_grey.is_some() && samples == 1) {
-        let (frame, count) = (room.check(frame.height, frame.columns, 3)?, palette.len() / 3);
+        let (dims, count) = (target.check(dims.height, dims.columns, 3)?, palette.len() / 3);
         let colour = |grey: u8| {
             [0, 1, 2]
                 .map(|it| (palette[it * count + usize::from(grey) * (count - 1) / 255] >> 8) as u8)
         };
-        return Ok(Decoded {
-            frame,
-            grain: 1,
+        return Ok(Raster {
+            dims,
+            scale: 1,
             pixels: pixels.into_iter().flat_map(colour).collect(),
         });
     }
@@ -80,10 +82,10 @@ fn page(bytes: &[u8], room: Room, depth: &mut Depth) -> Result<Decoded, ImageFla
             .chunks_exact(4)
             .flat_map(|it| [0, 1, 2].map(|at| light(it[at], it[3])))
             .collect();
-    } else if samples > frame.channels {
-        pixels = on_white(&pixels, frame.channels);
+    } else if samples > dims.channels {
+        pixels = on_white(&pixels, dims.channels);
     }
-    Ok(Decoded { frame, grain: 1, pixels })
+    Ok(Raster { dims, scale: 1, pixels })
 }
 
 /// The same file, declared grey: the decoder refuses palettes, but then gives the indices.
@@ -109,7 +111,10 @@ fn unpacked(bytes: &[u8], bits: u8, count: usize) -> Vec<u8> {
 /// Samples as 16 bits. Fractions run from 0 to 1, unless the image has clearly larger ones.
 fn wide(values: DecodingResult) -> Result<Vec<u16>, ImageFlaw> {
     fn whole<T: Into<i64>>(values: Vec<T>) -> Result<Vec<u16>, ImageFlaw> {
-        values.into_iter().map(|it| u16::try_from(it.into().max(0)).map_err(|_| RARE)).collect()
+        values
+            .into_iter()
+            .map(|it| u16::try_from(it.into().max(0)).map_err(|_| UNSUPPORTED))
+            .collect()
     }
     fn fractions<T: Into<f64> + Copy>(values: &[T]) -> Vec<u16> {
         let scale = if values.iter().any(|it| (*it).into() > 2.0) { 1.0 } else { 65_535.0 };
@@ -126,6 +131,6 @@ fn wide(values: DecodingResult) -> Result<Vec<u16>, ImageFlaw> {
         DecodingResult::U8(_)
         | DecodingResult::I8(_)
         | DecodingResult::U64(_)
-        | DecodingResult::I64(_) => Err(RARE),
+        | DecodingResult::I64(_) => Err(UNSUPPORTED),
     }
 }

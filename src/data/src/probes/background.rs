@@ -3,13 +3,13 @@
 //! Rule: an image is inverted only if the training images are colourless drawings that agree on their background
 //! in every class, and the image has the other one.
 
-use crate::{conventions::Background, shape::Frame};
+use crate::{conventions::Background, shape::Dims};
 
 /// In smaller images most pixels are at the edge.
-const LEAST_SIDE: usize = 10;
+const MIN_SIDE: usize = 10;
 
 /// Difference in brightness between ink and paper, at least.
-const LEAST_CONTRAST: u8 = 48;
+const MIN_CONTRAST: u8 = 48;
 
 /// Difference between the planes of a pixel from which on it has a colour.
 const COLOURED: u8 = 64;
@@ -23,10 +23,10 @@ struct Levels {
 }
 
 impl Levels {
-    fn of(frame: Frame, pixels: &[u8]) -> Self {
-        let Frame { height, columns, .. } = frame;
+    fn of(dims: Dims, pixels: &[u8]) -> Self {
+        let Dims { height, columns, .. } = dims;
         let grey: Vec<u8> =
-            frame.grey(pixels, height, columns).into_iter().map(|it| it as u8).collect();
+            dims.grey(pixels, height, columns).into_iter().map(|it| it as u8).collect();
         let is_edge = |at: &usize| {
             [0, height - 1].contains(&(at / columns)) || [0, columns - 1].contains(&(at % columns))
         };
@@ -45,16 +45,16 @@ impl Levels {
     }
 
     fn is_blank(&self) -> bool {
-        self.lightest - self.darkest < LEAST_CONTRAST
+        self.lightest - self.darkest < MIN_CONTRAST
     }
 }
 
 impl Background {
-    pub(crate) fn of_set(frame: Frame, classes: &[Vec<&[u8]>]) -> Self {
-        if frame.height.min(frame.columns) < LEAST_SIDE || have_colours(frame, classes) {
+    pub(crate) fn of_set(dims: Dims, classes: &[Vec<&[u8]>]) -> Self {
+        if dims.height.min(dims.columns) < MIN_SIDE || have_colours(dims, classes) {
             return Self::Varied;
         }
-        let levels = |class: &Vec<&[u8]>| class.iter().map(|it| Levels::of(frame, it)).collect();
+        let levels = |class: &Vec<&[u8]>| class.iter().map(|it| Levels::of(dims, it)).collect();
         let classes: Vec<Vec<Levels>> = classes.iter().map(levels).collect();
         let mut papers: Vec<u8> = classes.iter().flatten().map(|it| it.edge[1]).collect();
         papers.sort_unstable();
@@ -77,14 +77,14 @@ impl Background {
     /// Inverts an image that has the opposite background, and tells whether it had. Its paper gets the brightness of
     /// this background and its strongest ink full contrast: plain inversion would leave grey paper grey.
     pub fn adapt(self, pixels: &mut [u8], [channels, height, columns]: [usize; 3]) -> bool {
-        let levels = Levels::of(Frame { height, columns, channels }, pixels);
+        let levels = Levels::of(Dims { height, columns, channels }, pixels);
         let (from, to) = match (self, levels.is_on_light()) {
             (Self::Dark(paper), Some(true)) => ([levels.edge[0], levels.darkest], [paper, u8::MAX]),
             (Self::Light(paper), Some(false)) => ([levels.edge[2], levels.lightest], [paper, 0]),
             _ => return false,
         };
         // A speck on the usual paper is no drawing on the other one.
-        if from[0].abs_diff(to[0]) < LEAST_CONTRAST {
+        if from[0].abs_diff(to[0]) < MIN_CONTRAST {
             return false;
         }
         let ([paper, ink], [new_paper, new_ink]) = (from.map(i32::from), to.map(i32::from));
@@ -97,8 +97,8 @@ impl Background {
 }
 
 /// Whether a tenth of the images have colours, which inverting would falsify.
-fn have_colours(frame: Frame, classes: &[Vec<&[u8]>]) -> bool {
-    let area = frame.height * frame.columns;
+fn have_colours(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
+    let area = dims.height * dims.columns;
     let is_coloured = |image: &[u8]| {
         let differs = |at: &usize| {
             image[*at..].iter().step_by(area).any(|it| it.abs_diff(image[*at]) > COLOURED)

@@ -1,11 +1,11 @@
 //! Whether two classes differ in the brightness or the contrast of whole images: lamp on and lamp off, fog and sun.
 
 /// Images of a class from which on such a difference is no accident.
-const LEAST_IMAGES: usize = 5;
+const MIN_IMAGES: usize = 5;
 
 pub(super) fn matter(classes: &[Vec<&[u8]>]) -> bool {
     [brightness, contrast].into_iter().any(|measure| {
-        let classes = classes.iter().filter(|class| class.len() >= LEAST_IMAGES);
+        let classes = classes.iter().filter(|class| class.len() >= MIN_IMAGES);
         let ranges: Vec<_> = classes
             .map(|class| usual_range(class.iter().map(|it| measure(it)).collect()))
             .collect();

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use crate::shape::{Frame, spans};
+use crate::shape::{Dims, spans};
 
 /// Sides at which local patterns are counted. They find a shape wherever it lies.
 const SCALES: [usize; 4] = [64, 32, 16, 8];
@@ -17,38 +17,38 @@ const GRIDS: [(usize, usize); 3] = [(1, 2), (1, 6), (6, 6)];
 const EDGE_GRID: usize = 10;
 const EDGE_REACH: usize = 3;
 
-pub(super) fn matters(frame: Frame, classes: &[Vec<&[u8]>]) -> bool {
+pub(super) fn matters(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
     // Among many classes, two may look handed by chance.
     let least = if classes.len() > 20 { 90 } else { 75 };
     // Each kind of feature is judged alone, or the noise of one would drown another.
-    [by_place, by_patterns, by_edges].into_iter().any(|leaning| {
-        let leanings =
-            |class: &[&[u8]]| class.iter().map(|it| leaning(frame, it)).collect::<Vec<_>>();
-        classes.iter().filter(|class| is_handed(&leanings(class), least)).take(2).count() == 2
+    [by_position, by_patterns, by_edges].into_iter().any(|asymmetry| {
+        let asymmetries =
+            |class: &[&[u8]]| class.iter().map(|it| asymmetry(dims, it)).collect::<Vec<_>>();
+        classes.iter().filter(|class| is_handed(&asymmetries(class), least)).take(2).count() == 2
     })
 }
 
 /// Whether `least` percent of the images, and more than by chance, lean the way that the others do.
-fn is_handed(leanings: &[Leaning], least: usize) -> bool {
+fn is_handed(asymmetries: &[Asymmetry], least: usize) -> bool {
     let totals: Vec<i64> =
-        (0..leanings[0].len()).map(|at| leanings.iter().map(|it| it[at]).sum()).collect();
+        (0..asymmetries[0].len()).map(|at| asymmetries.iter().map(|it| it[at]).sum()).collect();
     // A high power lets a few features on which the class agrees outweigh thousands of noisy ones.
     let agreement = |own: &[i64]| -> i64 {
         own.iter().zip(&totals).map(|(own, all)| own * (all - own).pow(5)).sum()
     };
     let (count, agreeing) =
-        (leanings.len(), leanings.iter().filter(|own| agreement(own) > 0).count());
+        (asymmetries.len(), asymmetries.iter().filter(|own| agreement(own) > 0).count());
     100 * agreeing >= least * count && (2 * agreeing - count).pow(2) >= 8 * count
 }
 
 /// For each feature, whether the image (1) or its mirror image (-1) has more of it.
-type Leaning = Vec<i64>;
+type Asymmetry = Vec<i64>;
 
-fn by_place(frame: Frame, image: &[u8]) -> Leaning {
+fn by_position(dims: Dims, image: &[u8]) -> Asymmetry {
     let mut signs = Vec::new();
-    for plane in image.chunks(frame.height * frame.columns) {
+    for plane in image.chunks(dims.height * dims.columns) {
         for (rows, columns) in GRIDS {
-            for row in (Frame { channels: 1, ..frame }).grey(plane, rows, columns).chunks(columns) {
+            for row in (Dims { channels: 1, ..dims }).grey(plane, rows, columns).chunks(columns) {
                 signs.extend(
                     row.iter().zip(row.iter().rev()).map(|(a, b)| i64::from((a - b).signum())),
                 );
@@ -58,27 +58,27 @@ fn by_place(frame: Frame, image: &[u8]) -> Leaning {
     signs
 }
 
-fn by_patterns(frame: Frame, image: &[u8]) -> Leaning {
+fn by_patterns(dims: Dims, image: &[u8]) -> Asymmetry {
     let mut signs = Vec::new();
-    for side in SCALES.into_iter().filter(|side| *side < 2 * frame.columns) {
-        let (rows, columns) = (side.min(frame.height), side.min(frame.columns));
-        let counts = patterns(&frame.grey(image, rows, columns), rows, columns);
+    for side in SCALES.into_iter().filter(|side| *side < 2 * dims.columns) {
+        let (rows, columns) = (side.min(dims.height), side.min(dims.columns));
+        let counts = patterns(&dims.grey(image, rows, columns), rows, columns);
         let mirrored = |it: usize| it & 0o222 | (it & 0o111) << 2 | (it & 0o444) >> 2;
         signs.extend((0..counts.len()).map(|it| (counts[it] - counts[mirrored(it)]).signum()));
     }
     signs
 }
 
-fn by_edges(frame: Frame, image: &[u8]) -> Leaning {
+fn by_edges(dims: Dims, image: &[u8]) -> Asymmetry {
     let mirror: Vec<u8> =
-        image.chunks(frame.columns).flat_map(|row| row.iter().rev()).copied().collect();
-    let [own, mirrored] = [image, &mirror].map(|it| edge_pairs(&edges(frame, it)));
+        image.chunks(dims.columns).flat_map(|row| row.iter().rev()).copied().collect();
+    let [own, mirrored] = [image, &mirror].map(|it| edge_pairs(&edges(dims, it)));
     own.iter().zip(mirrored).map(|(own, mirrored)| (own - mirrored).signum()).collect()
 }
 
 /// The main edge in each cell of a grid: one of four directions, and its strength.
-fn edges(frame: Frame, image: &[u8]) -> Vec<(usize, i64)> {
-    let Frame { height, columns, .. } = frame;
+fn edges(dims: Dims, image: &[u8]) -> Vec<(usize, i64)> {
+    let Dims { height, columns, .. } = dims;
     let cell = |down: Range<usize>, across: Range<usize>| {
         let (mut straight, mut slanted) = (0, 0);
         for plane in image.chunks(height * columns) {

@@ -10,11 +10,11 @@ mod position;
 #[cfg(test)]
 mod tests;
 
-use crate::{images::Images, shape::Frame};
+use crate::{images::Images, shape::Dims};
 
 /// Images that are examined: of a class, and in all.
-const MOST_OF_CLASS: usize = 100;
-const MOST_IMAGES: usize = 4000;
+const MAX_OF_CLASS: usize = 100;
+const MAX_IMAGES: usize = 4000;
 
 /// The properties in which classes differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,11 +28,11 @@ pub struct Cues {
 }
 
 impl Cues {
-    pub(crate) fn of(frame: Frame, classes: &[Vec<&[u8]>]) -> Self {
+    pub(crate) fn of(dims: Dims, classes: &[Vec<&[u8]>]) -> Self {
         Self {
-            handedness: handedness::matters(frame, classes),
+            handedness: handedness::matters(dims, classes),
             brightness: brightness::matter(classes),
-            position: position::matters(frame, classes),
+            position: position::matters(dims, classes),
         }
     }
 }
@@ -44,7 +44,7 @@ pub(crate) fn examples<'a>(images: &'a Images, labels: &[u8]) -> Vec<Vec<&'a [u8
         classes[usize::from(*label)].push(images.row(row));
     }
     classes.retain(|class| !class.is_empty());
-    let most = MOST_OF_CLASS.min(MOST_IMAGES / classes.len().max(1));
+    let most = MAX_OF_CLASS.min(MAX_IMAGES / classes.len().max(1));
     for class in classes.iter_mut().filter(|class| class.len() > most) {
         *class = (0..most).map(|at| class[at * class.len() / most]).collect();
     }

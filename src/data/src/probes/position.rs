@@ -1,6 +1,6 @@
 //! Whether one class is another one moved by a few pixels: a level in a gauge, a part in or out of place.
 
-use crate::shape::Frame;
+use crate::shape::Dims;
 
 /// Pixels by which two images can approach each other when both are shifted.
 const REACH: isize = 4;
@@ -9,37 +9,37 @@ const REACH: isize = 4;
 const EXPLAINED: i64 = 3;
 
 /// Classes that are compared with each other, at most.
-const MOST_CLASSES: usize = 16;
+const MAX_CLASSES: usize = 16;
 
-pub(super) fn matters(frame: Frame, classes: &[Vec<&[u8]>]) -> bool {
-    let means: Vec<_> = classes.iter().take(MOST_CLASSES).map(|class| mean(frame, class)).collect();
+pub(super) fn matters(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
+    let means: Vec<_> = classes.iter().take(MAX_CLASSES).map(|class| mean(dims, class)).collect();
     means.iter().enumerate().any(|(at, one)| {
         means[..at].iter().any(|other| {
-            let apart = distance(frame, one, other, (0, 0));
+            let apart = distance(dims, one, other, (0, 0));
             let mut shifts = (-REACH..=REACH).flat_map(|y| (-REACH..=REACH).map(move |x| (y, x)));
-            shifts.any(|shift| EXPLAINED * distance(frame, one, other, shift) < apart)
+            shifts.any(|shift| EXPLAINED * distance(dims, one, other, shift) < apart)
         })
     })
 }
 
 /// The mean grey image.
-fn mean(frame: Frame, images: &[&[u8]]) -> Vec<i64> {
-    let mut sums = vec![0; frame.height * frame.columns];
-    for plane in images.iter().flat_map(|image| image.chunks(frame.height * frame.columns)) {
+fn mean(dims: Dims, images: &[&[u8]]) -> Vec<i64> {
+    let mut sums = vec![0; dims.height * dims.columns];
+    for plane in images.iter().flat_map(|image| image.chunks(dims.height * dims.columns)) {
         sums.iter_mut().zip(plane).for_each(|(sum, pixel)| *sum += i64::from(*pixel));
     }
     sums.into_iter().map(|sum| 16 * sum / images.len() as i64).collect()
 }
 
 /// The squared distance after shifting one image; its edge is repeated.
-fn distance(frame: Frame, one: &[i64], other: &[i64], (down, right): (isize, isize)) -> i64 {
+fn distance(dims: Dims, one: &[i64], other: &[i64], (down, right): (isize, isize)) -> i64 {
     let moved = |at: usize, by, size: usize| at.saturating_add_signed(by).min(size - 1);
     let row = |(y, row): (usize, &[i64])| -> i64 {
-        let from = &one[moved(y, down, frame.height) * frame.columns..];
+        let from = &one[moved(y, down, dims.height) * dims.columns..];
         row.iter()
             .enumerate()
-            .map(|(x, it)| (it - from[moved(x, right, frame.columns)]).pow(2))
+            .map(|(x, it)| (it - from[moved(x, right, dims.columns)]).pow(2))
             .sum()
     };
-    other.chunks(frame.columns).enumerate().map(row).sum()
+    other.chunks(dims.columns).enumerate().map(row).sum()
 }

@@ -4,7 +4,7 @@ use super::*;
 use crate::{conventions::Background, digits::random::Stream};
 
 const SIDE: usize = 16;
-const FRAME: Frame = Frame { height: SIDE, columns: SIDE, channels: 1 };
+const DIMS: Dims = Dims { height: SIDE, columns: SIDE, channels: 1 };
 
 /// Looks at two classes of noisy images. `draw` gets the class and a pixel's place from a centre that moves by up
 /// to `jitter`.
@@ -20,7 +20,7 @@ fn probe(jitter: usize, draw: impl Fn(i32, i32, i32) -> u8) -> (Cues, Background
     }
     let images = Images::new(SIDE * SIDE, pixels);
     let classes = examples(&images, &labels);
-    (Cues::of(FRAME, &classes), Background::of_set(FRAME, &classes))
+    (Cues::of(DIMS, &classes), Background::of_set(DIMS, &classes))
 }
 
 fn arrow(class: i32, along: i32, across: i32) -> u8 {

@@ -2,12 +2,12 @@
 //!
 //! Rule: they keep the bounds of sets from files, so that peers can fetch them.
 
-use super::{Data, Half, class_count};
+use super::{Data, Split, class_count};
 use crate::{
     column::Column,
     images::Images,
-    limits::{MOST_BYTES, MOST_PIXELS, MOST_SAMPLES},
-    shape::Frame,
+    limits::{MAX_BYTES, MAX_PIXELS, MAX_SAMPLES},
+    shape::Dims,
 };
 
 /// The kind of set that holds plain arrays.
@@ -18,7 +18,7 @@ const KIND: &str = "npz";
 #[non_exhaustive]
 pub enum ArrayError {
     /// A sample is empty or too large, or has neither one nor three channels.
-    #[error("give samples of 1 to {MOST_PIXELS} values; images have 1 or 3 channels")]
+    #[error("give samples of 1 to {MAX_PIXELS} values; images have 1 or 3 channels")]
     Shape,
     /// The values do not make one sample for each label.
     #[error("{labels} labels and {values} values: give {width} values for each label")]
@@ -50,13 +50,13 @@ impl Data {
         test: (&[u8], &[u8]),
     ) -> Result<Self, ArrayError> {
         let [channels, height, width] = shape;
-        let frame = Frame::new(height, width, channels).filter(|_| [1, 3].contains(&channels));
-        let frame = frame.ok_or(ArrayError::Shape)?;
-        let classes = count_classes(frame.width(), train, test)?;
-        let halves = [train, test].map(|(pixels, labels)| {
-            Half::read(Images::new(frame.width(), pixels.to_vec()), labels.to_vec())
+        let dims = Dims::new(height, width, channels).filter(|_| [1, 3].contains(&channels));
+        let dims = dims.ok_or(ArrayError::Shape)?;
+        let classes = count_classes(dims.values(), train, test)?;
+        let splits = [train, test].map(|(pixels, labels)| {
+            Split::new(Images::new(dims.values(), pixels.to_vec()), labels.to_vec())
         });
-        Ok(Self::of_images(KIND, frame, &[], classes, halves))
+        Ok(Self::of_images(KIND, dims, &[], classes, splits))
     }
 
     /// A table of numbers with these columns. `train` and `test` are numbers, row by row, and labels. NaN is a
@@ -69,7 +69,7 @@ impl Data {
         train: (&[f64], &[u8]),
         test: (&[f64], &[u8]),
     ) -> Result<Self, ArrayError> {
-        let width = Frame::new(1, columns.len(), 1).ok_or(ArrayError::Shape)?.width();
+        let width = Dims::new(1, columns.len(), 1).ok_or(ArrayError::Shape)?.values();
         let classes = count_classes(width, train, test)?;
         let column = |(at, &name): (usize, &&str)| {
             let cells = train.0.iter().skip(at).step_by(width).copied();
@@ -80,10 +80,10 @@ impl Data {
             Column::of(name, None, &numbers).unwrap_or_else(constant)
         };
         let table: Vec<Column> = columns.iter().enumerate().map(column).collect();
-        let halves = [train, test].map(|(numbers, labels)| {
-            Half::read(Images::new(width, Column::scaled(&table, numbers)), labels.to_vec())
+        let splits = [train, test].map(|(numbers, labels)| {
+            Split::new(Images::new(width, Column::scaled(&table, numbers)), labels.to_vec())
         });
-        Ok(Self::of_table(KIND, table, &[], classes, halves))
+        Ok(Self::of_table(KIND, table, &[], classes, splits))
     }
 }
 
@@ -93,7 +93,7 @@ fn count_classes<T>(
     train: (&[T], &[u8]),
     test: (&[T], &[u8]),
 ) -> Result<usize, ArrayError> {
-    let most = MOST_SAMPLES.min(MOST_BYTES / width);
+    let most = MAX_SAMPLES.min(MAX_BYTES / width);
     for (values, labels) in [train, test].map(|(values, labels)| (values.len(), labels.len())) {
         if !(1..=most).contains(&labels) {
             return Err(ArrayError::Count(most));

@@ -3,7 +3,7 @@
 //! Rule: every piece is compared with the manifest, and a label without a class makes no set.
 
 use super::{
-    Data, Half,
+    Data, Split,
     manifest::{Manifest, PieceHash},
 };
 use crate::{images::Images, shape::Shape};
@@ -56,24 +56,24 @@ impl Assembly {
         let Shape { width, classes, .. } = manifest.shape();
         let is_label = |label: &u8| usize::from(*label) < classes;
         let is_sound = count == hashes.len() && train.0.iter().chain(&test.0).all(is_label);
-        let half = |labels: Vec<u8>, pixels| Half::read(Images { width, pixels }, labels);
-        let halves = [half(train.0, train_pixels.0), half(test.0, test_pixels.0)];
-        is_sound.then(|| Data::of_manifest(kind, manifest, halves))
+        let split = |labels: Vec<u8>, pixels| Split::new(Images { width, pixels }, labels);
+        let splits = [split(train.0, train_pixels.0), split(test.0, test_pixels.0)];
+        is_sound.then(|| Data::of_manifest(kind, manifest, splits))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{set::manifest::Content, shape::Frame};
+    use crate::{set::manifest::Content, shape::Dims};
 
-    const FRAME: Frame = Frame { height: 2, columns: 1, channels: 3 };
+    const DIMS: Dims = Dims { height: 2, columns: 1, channels: 3 };
 
     #[test]
     fn a_set_is_put_together_from_the_right_pieces_only() {
         let parts = [vec![0, 1, 1], vec![1], vec![7; 18], vec![9; 6]];
         let content = Content(parts.each_ref().map(Vec::as_slice));
-        let manifest = Manifest::of(FRAME, &[], 2, &content);
+        let manifest = Manifest::of(DIMS, &[], 2, &content);
         let mut assembly = Assembly::new(&manifest);
         let mut piece = parts.concat();
         piece[5] ^= 1;
@@ -87,7 +87,7 @@ mod tests {
         assert!(Assembly::new(&manifest).finish("npz").is_none());
         let wrong = [vec![0, 1, 2], vec![1], vec![7; 18], vec![9; 6]];
         let content = Content(wrong.each_ref().map(Vec::as_slice));
-        let manifest = Manifest::of(FRAME, &[], 2, &content);
+        let manifest = Manifest::of(DIMS, &[], 2, &content);
         let mut assembly = Assembly::new(&manifest);
         assert!(assembly.push(&wrong.concat()) && assembly.finish("npz").is_none());
     }

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_is_the_same_wherever_one_begins() {
+    fn a_step_does_not_depend_on_earlier_steps() {
         let walk: Vec<_> = {
             let mut batches = Batches::new(10, 3, turned).unwrap();
             (0..12).map(|step| batches.samples(step)).collect()

@@ -7,16 +7,16 @@ impl Data {
     /// Whether this is the set's id, now or in format 2.
     #[doc(hidden)]
     pub fn has_id(&self, id: &str) -> bool {
-        let may_be_earlier = self.manifest().is_some() && kind_of(id) == kind_of(self.id());
-        self.id() == id || may_be_earlier && self.earlier_id() == id
+        let may_be_legacy = self.manifest().is_some() && kind_of(id) == kind_of(self.id());
+        self.id() == id || may_be_legacy && self.legacy_id() == id
     }
 
-    fn earlier_id(&self) -> String {
+    fn legacy_id(&self) -> String {
         let (kind, shape, mut hasher) = (kind_of(self.id()), self.shape(), blake3::Hasher::new());
-        let halves = [(self.train(1), self.train_labels()), self.test(1)];
+        let splits = [(self.train(1), self.train_labels()), self.test(1)];
         if kind == "mnist" {
             // The four IDX files, with their headers.
-            for (images, labels) in halves {
+            for (images, labels) in splits {
                 let [count, side] =
                     [labels.len(), shape.height].map(|it| (it as u32).to_be_bytes());
                 hasher
@@ -27,7 +27,7 @@ impl Data {
         } else {
             let measures = [shape.height, shape.columns(), shape.channels, shape.classes];
             hasher.update(measures.map(|it| (it as u64).to_le_bytes()).as_flattened());
-            for (images, labels) in halves {
+            for (images, labels) in splits {
                 hasher.update(&(labels.len() as u64).to_le_bytes());
                 hasher.update(labels).update(&images.pixels);
             }
@@ -39,7 +39,7 @@ impl Data {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{images::Images, set::Half, shape::Frame};
+    use crate::{images::Images, set::Split, shape::Dims};
 
     #[test]
     fn a_run_of_format_2_finds_its_files() {
@@ -49,9 +49,9 @@ mod tests {
         let others = [measures, b"\x01\0\0\0\0\0\0\0\x01abcd".repeat(2)].concat();
         for (kind, hashed) in [("mnist", idx), ("npz", others)] {
             let data = |pixels: &[u8]| {
-                let halves = [(); 2].map(|()| Half::read(Images::new(4, pixels.to_vec()), vec![1]));
-                let frame = Frame { height: 2, columns: 2, channels: 1 };
-                Data::of_images(kind, frame, &[], 2, halves)
+                let splits = [(); 2].map(|()| Split::new(Images::new(4, pixels.to_vec()), vec![1]));
+                let dims = Dims { height: 2, columns: 2, channels: 1 };
+                Data::of_images(kind, dims, &[], 2, splits)
             };
             let id = format!("{kind}:{}", blake3::hash(&hashed));
             assert!(data(b"abcd").has_id(&id) && !data(b"abce").has_id(&id));

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     column::Column,
-    limits::{MOST_BYTES, MOST_CLASSES, MOST_SAMPLES},
-    shape::{Frame, Shape},
+    limits::{MAX_BYTES, MAX_CLASSES, MAX_SAMPLES},
+    shape::{Dims, Shape},
 };
 
 /// Bytes of a piece of the content; the last one may be shorter.
@@ -48,12 +48,7 @@ pub struct Manifest {
 
 impl Manifest {
     /// The manifest of a set with this content.
-    pub(crate) fn of(
-        frame: Frame,
-        names: &[String],
-        classes: usize,
-        content: &Content<'_>,
-    ) -> Self {
+    pub(crate) fn of(dims: Dims, names: &[String], classes: usize, content: &Content<'_>) -> Self {
         let mut pieces = Vec::new();
         for number in 0..content.len().div_ceil(PIECE) {
             let mut hasher = blake3::Hasher::new();
@@ -64,9 +59,9 @@ impl Manifest {
         }
         Self {
             format: FORMAT,
-            channels: frame.channels,
-            height: frame.height,
-            columns: frame.columns,
+            channels: dims.channels,
+            height: dims.height,
+            columns: dims.columns,
             classes,
             names: names.to_vec(),
             train: content.0[0].len() as u32,
@@ -87,19 +82,19 @@ impl Manifest {
             return None;
         }
         let read: Self = serde_json::from_slice(bytes).ok()?;
-        let frame = Frame::new(read.height, read.columns, read.channels)?;
-        let half = |samples: u32| {
+        let dims = Dims::new(read.height, read.columns, read.channels)?;
+        let split = |samples: u32| {
             let samples = samples as usize;
-            samples <= MOST_SAMPLES && samples * frame.width() <= MOST_BYTES
+            samples <= MAX_SAMPLES && samples * dims.values() <= MAX_BYTES
         };
         let sound = read.format == FORMAT
             && [1, 3].contains(&read.channels)
-            && (1..=MOST_CLASSES).contains(&read.classes)
+            && (1..=MAX_CLASSES).contains(&read.classes)
             && (read.names.is_empty() || read.names.len() == read.classes)
             && read.train > 0
-            && (read.table.is_empty() || read.table.len() == frame.width())
+            && (read.table.is_empty() || read.table.len() == dims.values())
             && read.table.iter().all(Column::is_sound)
-            && [read.train, read.test].into_iter().all(half)
+            && [read.train, read.test].into_iter().all(split)
             && read.pieces.len() == read.content_len().div_ceil(PIECE)
             && read.hashes().count() == read.pieces.len();
         sound.then_some(read)
@@ -178,7 +173,7 @@ mod tests {
         let parts = [part(train, 1), part(test, 2), part(train * 6, 3), part(test * 6, 4)];
         let content = Content(parts.each_ref().map(Vec::as_slice));
         let names = ["cat".to_owned(), "dog".to_owned()];
-        (Manifest::of(Frame::new(2, 1, 3).unwrap(), &names, 2, &content), parts.concat())
+        (Manifest::of(Dims::new(2, 1, 3).unwrap(), &names, 2, &content), parts.concat())
     }
 
     #[test]
@@ -197,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_strangers_manifest_is_within_bounds() {
+    fn a_manifest_out_of_bounds_is_refused() {
         let (good, _) = manifest(300_000, 10);
         let changed = |change: fn(&mut Manifest)| {
             let mut bad = good.clone();

@@ -23,7 +23,7 @@ use crate::{
     },
     images::Images,
     probes::{Cues, examples},
-    shape::{Frame, Shape},
+    shape::{Dims, Shape},
     source::PRIVATE,
     summary,
 };
@@ -43,19 +43,19 @@ struct Content {
     names: Vec<String>,
     shape: Shape,
     /// Training, then test.
-    halves: [Half; 2],
+    splits: [Split; 2],
     /// The manifest of a set of files.
     manifest: Option<Manifest>,
     cues: OnceLock<Cues>,
 }
 
 impl Data {
-    fn new(id: String, shape: Shape, manifest: Option<Manifest>, halves: [Half; 2]) -> Self {
+    fn new(id: String, shape: Shape, manifest: Option<Manifest>, splits: [Split; 2]) -> Self {
         let names = match manifest.as_ref().map(Manifest::names) {
             None | Some([]) => (0..shape.classes).map(|class| class.to_string()).collect(),
             Some(names) => names.to_vec(),
         };
-        let content = Content { id, names, shape, halves, manifest, cues: OnceLock::new() };
+        let content = Content { id, names, shape, splits, manifest, cues: OnceLock::new() };
         Self {
             content: Arc::new(content),
             conventions: Conventions::default(),
@@ -66,20 +66,20 @@ impl Data {
     pub(crate) fn generated(train: u32, test: u32, seed: u64) -> Self {
         let shape =
             Shape { width: PIXELS, height: SIDE, channels: 1, classes: CLASSES, train, test };
-        let half = |is_test, count| Half::drawn(Digits { seed, is_test }, count);
+        let split = |is_test, count| Split::generated(Digits { seed, is_test }, count);
         let id = format!("digits:{VERSION}:{train}+{test}:{seed}");
-        Self::new(id, shape, None, [half(false, train), half(true, test)])
+        Self::new(id, shape, None, [split(false, train), split(true, test)])
     }
 
     /// A set of images. Without `names`, the classes are numbered.
     pub(crate) fn of_images(
         kind: &str,
-        frame: Frame,
+        dims: Dims,
         names: &[String],
         classes: usize,
-        halves: [Half; 2],
+        splits: [Split; 2],
     ) -> Self {
-        Self::of_manifest(kind, Manifest::of(frame, names, classes, &pieces(&halves)), halves)
+        Self::of_manifest(kind, Manifest::of(dims, names, classes, &pieces(&splits)), splits)
     }
 
     /// As [`Data::of_images`], for the rows of a table with these inputs.
@@ -88,20 +88,20 @@ impl Data {
         table: Vec<Column>,
         names: &[String],
         classes: usize,
-        halves: [Half; 2],
+        splits: [Split; 2],
     ) -> Self {
-        let frame = Frame { height: 1, columns: table.len(), channels: 1 };
+        let dims = Dims { height: 1, columns: table.len(), channels: 1 };
         Self::of_manifest(
             kind,
-            Manifest::of(frame, names, classes, &pieces(&halves)).with_table(table),
-            halves,
+            Manifest::of(dims, names, classes, &pieces(&splits)).with_table(table),
+            splits,
         )
     }
 
     /// The id hashes the manifest, so it does not depend on paths, file names or compression.
-    fn of_manifest(kind: &str, manifest: Manifest, halves: [Half; 2]) -> Self {
+    fn of_manifest(kind: &str, manifest: Manifest, splits: [Split; 2]) -> Self {
         let id = format!("{kind}:{}", blake3::hash(&manifest.to_bytes()).to_hex());
-        Self::new(id, manifest.shape(), Some(manifest), halves)
+        Self::new(id, manifest.shape(), Some(manifest), splits)
     }
 
     /// The manifest of a set of files; `None` for one that is generated.
@@ -113,7 +113,7 @@ impl Data {
     /// `len` bytes of piece `number` of the content, from `offset` on; `None` where there are fewer.
     #[doc(hidden)]
     pub fn piece(&self, number: usize, offset: usize, len: usize) -> Option<Vec<u8>> {
-        let mut piece = pieces(&self.content.halves).piece(number).concat();
+        let mut piece = pieces(&self.content.splits).piece(number).concat();
         let end = offset.checked_add(len).filter(|end| *end <= piece.len())?;
         piece.truncate(end);
         piece.drain(..offset);
@@ -143,7 +143,7 @@ impl Data {
     /// The used and the left-out files, in a line; `None` for a generated set.
     pub fn found(&self) -> Option<String> {
         let Content { names, shape, .. } = &*self.content;
-        (!self.is_drawn()).then(|| summary::in_words(shape, self.table(), names, &self.remarks))
+        (!self.is_drawn()).then(|| summary::describe(shape, self.table(), names, &self.remarks))
     }
 
     /// The remarks on its files.
@@ -174,7 +174,7 @@ impl Data {
     pub fn cues(&self) -> Cues {
         *self.content.cues.get_or_init(|| match self.is_drawn() || !self.table().is_empty() {
             true => Cues::default(),
-            false => Cues::of(self.shape().frame(), &examples(self.train(1), self.train_labels())),
+            false => Cues::of(self.shape().dims(), &examples(self.train(1), self.train_labels())),
         })
     }
 
@@ -184,7 +184,7 @@ impl Data {
         match self.is_drawn() {
             true => Background::Dark(0),
             false => Background::of_set(
-                self.shape().frame(),
+                self.shape().dims(),
                 &examples(self.train(1), self.train_labels()),
             ),
         }
@@ -208,7 +208,7 @@ impl Data {
     /// # Panics
     /// If there is no such sample.
     pub fn part(&self, samples: &[u32], threads: usize) -> Self {
-        let Content { names, halves: [_, test], .. } = &*self.content;
+        let Content { names, splits: [_, test], .. } = &*self.content;
         let images = self.train(threads);
         let of = |images: &Images, samples: &[u32]| {
             let rows = samples.iter().flat_map(|&sample| images.row(sample as usize));
@@ -216,40 +216,40 @@ impl Data {
         };
         let labels = self.train_labels();
         let labels = samples.iter().map(|&sample| labels[sample as usize]).collect();
-        let train = Half::read(of(images, samples), labels);
+        let train = Split::new(of(images, samples), labels);
         let all: Vec<u32> = (0..self.shape().test).collect();
-        let test = Half::read(of(test.images(threads), &all), test.labels().to_vec());
-        let (frame, classes) = (self.shape().frame(), self.shape().classes);
-        let halves = [train, test];
+        let test = Split::new(of(test.images(threads), &all), test.labels().to_vec());
+        let (dims, classes) = (self.shape().dims(), self.shape().classes);
+        let splits = [train, test];
         let manifest =
-            Manifest::of(frame, names, classes, &pieces(&halves)).with_table(self.table().to_vec());
-        Self::of_manifest("part", manifest, halves).with_conventions(self.conventions.clone())
+            Manifest::of(dims, names, classes, &pieces(&splits)).with_table(self.table().to_vec());
+        Self::of_manifest("part", manifest, splits).with_conventions(self.conventions.clone())
     }
 
     /// The labels to learn from, one for each sample.
     pub fn train_labels(&self) -> &[u8] {
-        self.content.halves[0].labels()
+        self.content.splits[0].labels()
     }
 
     /// The images to learn from; the first call draws generated ones on `threads` threads.
     pub fn train(&self, threads: usize) -> &Images {
-        self.content.halves[0].images(threads)
+        self.content.splits[0].images(threads)
     }
 
     /// Whether the images are generated, which takes a node some time when it begins.
     pub fn is_drawn(&self) -> bool {
-        matches!(self.content.halves[0].pixels, Pixels::Drawn { .. })
+        matches!(self.content.splits[0].pixels, Pixels::Generated { .. })
     }
 
     /// The labels to be scored on, one for each sample.
     pub fn test_labels(&self) -> &[u8] {
-        self.content.halves[1].labels()
+        self.content.splits[1].labels()
     }
 
     /// The images and labels to be scored on; the first call draws generated images on `threads`
     /// threads.
     pub fn test(&self, threads: usize) -> (&Images, &[u8]) {
-        (self.content.halves[1].images(threads), self.content.halves[1].labels())
+        (self.content.splits[1].images(threads), self.content.splits[1].labels())
     }
 }
 
@@ -259,9 +259,9 @@ pub(crate) fn class_count(labels: &[u8]) -> usize {
 }
 
 /// The content of two halves that are read.
-fn pieces<'a>([train, test]: &'a [Half; 2]) -> Pieces<'a> {
+fn pieces<'a>([train, test]: &'a [Split; 2]) -> Pieces<'a> {
     // Read halves are there already: no thread is needed to draw them.
-    let pixels = |half: &'a Half| half.images(1).pixels.as_slice();
+    let pixels = |split: &'a Split| split.images(1).pixels.as_slice();
     Pieces([train.labels(), test.labels(), pixels(train), pixels(test)])
 }
 
@@ -272,25 +272,25 @@ impl fmt::Debug for Data {
 }
 
 /// The training or the test samples of a set.
-pub(crate) struct Half {
+pub(crate) struct Split {
     labels: Vec<u8>,
     pixels: Pixels,
 }
 
 enum Pixels {
-    Read(Images),
-    Drawn { digits: Digits, images: OnceLock<Images> },
+    Loaded(Images),
+    Generated { digits: Digits, images: OnceLock<Images> },
 }
 
-impl Half {
+impl Split {
     /// Samples read from files.
-    pub(crate) fn read(images: Images, labels: Vec<u8>) -> Self {
-        Self { labels, pixels: Pixels::Read(images) }
+    pub(crate) fn new(images: Images, labels: Vec<u8>) -> Self {
+        Self { labels, pixels: Pixels::Loaded(images) }
     }
 
     /// The first `count` generated digits, whose images are drawn when they are asked for.
-    pub(crate) fn drawn(digits: Digits, count: u32) -> Self {
-        let pixels = Pixels::Drawn { digits, images: OnceLock::new() };
+    pub(crate) fn generated(digits: Digits, count: u32) -> Self {
+        let pixels = Pixels::Generated { digits, images: OnceLock::new() };
         Self { labels: digits.labels(count), pixels }
     }
 
@@ -300,8 +300,8 @@ impl Half {
 
     pub(crate) fn images(&self, threads: usize) -> &Images {
         match &self.pixels {
-            Pixels::Read(images) => images,
-            Pixels::Drawn { digits, images } => {
+            Pixels::Loaded(images) => images,
+            Pixels::Generated { digits, images } => {
                 images.get_or_init(|| digits.images(self.labels.len() as u32, threads))
             }
         }
@@ -316,15 +316,15 @@ mod tests {
     #[test]
     fn images_are_drawn_when_asked_for_and_shared_by_clones() {
         let data = Source::Digits { train: 30, test: 20, seed: 3 }.open().unwrap();
-        let undrawn = |half: &Half| match &half.pixels {
-            Pixels::Drawn { images, .. } => images.get().is_none(),
-            Pixels::Read(_) => false,
+        let undrawn = |split: &Split| match &split.pixels {
+            Pixels::Generated { images, .. } => images.get().is_none(),
+            Pixels::Loaded(_) => false,
         };
         assert_eq!((data.train_labels().len(), data.test_labels().len()), (30, 20));
-        assert!(undrawn(&data.content.halves[0]) && undrawn(&data.content.halves[1]));
+        assert!(undrawn(&data.content.splits[0]) && undrawn(&data.content.splits[1]));
         let clone = data.clone();
         assert_eq!(clone.train(2).count(), 30);
-        assert!(!undrawn(&data.content.halves[0]) && undrawn(&data.content.halves[1]));
+        assert!(!undrawn(&data.content.splits[0]) && undrawn(&data.content.splits[1]));
         assert!(std::ptr::eq(data.train(1), clone.train(1)));
         assert_eq!(data.test(1).0.count(), data.test(1).1.len());
     }

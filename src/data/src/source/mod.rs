@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::file_type::{GZIP, TABLE, TAR, ZIP, is_named, of_file};
+use crate::file_type::{GZIP, TABLE, TAR, ZIP, has_ending, of_file};
 
 /// The largest generated split: 500,000 images take 392 MB.
 pub const MOST_DIGITS: u32 = 500_000;
@@ -94,13 +94,13 @@ const FORMATS: &[Format] = &[
         source: |path, _| Source::Folder { path },
         detect: |path| {
             of_file(path).is == TAR
-                || of_file(path).is == GZIP && is_named(path, &[".tar.gz", ".tgz"])
+                || of_file(path).is == GZIP && has_ending(path, &[".tar.gz", ".tgz"])
         },
     },
     Format {
         syntax: "npz:FILE",
         source: |file, _| Source::Npz { file },
-        detect: |path| of_file(path).is == ZIP && is_named(path, &[".npz"]),
+        detect: |path| of_file(path).is == ZIP && has_ending(path, &[".npz"]),
     },
     Format {
         syntax: "csv:FILE[:LABEL]",

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bare_path_is_answered_with_what_to_write() {
+    fn a_bare_path_gets_a_suggestion() {
         let dir = tempfile::tempdir().unwrap();
         let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
         for (name, bytes) in [

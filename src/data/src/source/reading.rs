@@ -3,7 +3,7 @@
 //! Rule: what is said here changes the bytes of the set, and so its id; what is not said follows from the
 //! files alone, so that equal files are equal sets on every machine.
 
-use crate::{column::Column, error::DataError, limits::MOST_PIXELS};
+use crate::{column::Column, error::DataError, limits::MAX_PIXELS};
 
 /// The side of images that have several sizes or are too large, where none is asked for, pixels.
 pub(crate) const SIDE: usize = 64;
@@ -69,7 +69,7 @@ impl Reading {
     /// # Errors
     /// If one is out of bounds.
     pub(crate) fn check(&self) -> Result<(), DataError> {
-        let most = (MOST_PIXELS / 3).isqrt();
+        let most = (MAX_PIXELS / 3).isqrt();
         if let Some(side) = self.image_size.filter(|side| !(1..=most).contains(side)) {
             return Err(DataError::Side { side, most });
         }

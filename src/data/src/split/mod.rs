@@ -9,50 +9,50 @@ mod thumbnail;
 
 use std::collections::BTreeMap;
 
-pub(crate) use leaks::{images_on_both_sides, rows_on_both_sides};
-use order::{Placed, held_out};
-pub(crate) use photos::groups_of_photos;
+pub(crate) use leaks::{image_leak_warning, row_leak_warning};
+use order::{Sample, hold_out};
+pub(crate) use photos::photo_groups;
 
 /// Names of a training half, and of a test half, the preferred ones first.
 pub(crate) const TRAIN_NAMES: [&str; 3] = ["train", "training", "trainset"];
 pub(crate) const TEST_NAMES: [&str; 8] =
     ["test", "testing", "testset", "val", "valid", "validation", "eval", "dev"];
 
-/// As [`held_out`], with whole groups: `groups` has a number for each row. A class that is one group stays in
+/// As [`hold_out`], with whole groups: `groups` has a number for each row. A class that is one group stays in
 /// the training half.
 pub(crate) fn by_group<'a>(
-    mut samples: Vec<Placed<'a>>,
+    mut samples: Vec<Sample<'a>>,
     groups: &[usize],
     share: f64,
-) -> [Vec<Placed<'a>>; 2] {
+) -> [Vec<Sample<'a>>; 2] {
     samples.sort_unstable_by_key(|it| (it.key, it.label));
-    let (mut members, mut sizes) = (BTreeMap::<usize, Vec<Placed<'_>>>::new(), [0_usize; 256]);
+    let (mut members, mut sizes) = (BTreeMap::<usize, Vec<Sample<'_>>>::new(), [0_usize; 256]);
     for sample in samples {
         sizes[usize::from(sample.label)] += 1;
         members.entry(groups[sample.row]).or_default().push(sample);
     }
     // A group with several labels counts for its rarest class.
-    let mut classes = BTreeMap::<Option<u8>, Vec<Vec<Placed<'_>>>>::new();
+    let mut classes = BTreeMap::<Option<u8>, Vec<Vec<Sample<'_>>>>::new();
     for group in members.into_values() {
         let rarest =
             group.iter().map(|it| it.label).min_by_key(|it| (sizes[usize::from(*it)], *it));
         classes.entry(rarest).or_default().push(group);
     }
-    let mut halves = [Vec::new(), Vec::new()];
+    let mut splits = [Vec::new(), Vec::new()];
     for groups in classes.into_values() {
         let are_single = groups.iter().all(|group| group.iter().all(|it| it.key == group[0].key));
         let parts = if are_single || share >= 1.0 {
-            held_out(groups.concat(), share)
+            hold_out(groups.concat(), share)
         } else {
-            whole(groups, share)
+            hold_out_groups(groups, share)
         };
-        halves.iter_mut().zip(parts).for_each(|(half, part)| half.extend(part));
+        splits.iter_mut().zip(parts).for_each(|(split, part)| split.extend(part));
     }
-    halves
+    splits
 }
 
 /// Holds out each group that brings the test half nearer to its share; the smallest if none does.
-fn whole(mut groups: Vec<Vec<Placed<'_>>>, share: f64) -> [Vec<Placed<'_>>; 2] {
+fn hold_out_groups(mut groups: Vec<Vec<Sample<'_>>>, share: f64) -> [Vec<Sample<'_>>; 2] {
     // The least hash of a large group is small; the hash of that is not.
     groups.sort_by_cached_key(|group| *blake3::hash(group[0].key).as_bytes());
     let total: usize = groups.iter().map(Vec::len).sum();

@@ -5,7 +5,7 @@
 
 /// An image that has a place among the samples.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Placed<'a> {
+pub(crate) struct Sample<'a> {
     pub(crate) label: u8,
     /// What decides about its place in its class: its name, or its content.
     pub(crate) key: &'a [u8],
@@ -14,7 +14,7 @@ pub(crate) struct Placed<'a> {
 }
 
 /// The images in the order of the samples.
-pub(crate) fn ordered(mut images: Vec<Placed<'_>>) -> Vec<Placed<'_>> {
+pub(crate) fn interleave(mut images: Vec<Sample<'_>>) -> Vec<Sample<'_>> {
     images.sort_unstable_by(|a, b| (a.label, a.key, a.row).cmp(&(b.label, b.key, b.row)));
     let classes = images.chunk_by(|a, b| a.label == b.label);
     let mut ranked: Vec<_> = classes.flat_map(|class| class.iter().copied().enumerate()).collect();
@@ -25,20 +25,20 @@ pub(crate) fn ordered(mut images: Vec<Placed<'_>>) -> Vec<Placed<'_>> {
 
 /// Parts the images into those to learn from and those to be scored on: a `share` of each class by the order
 /// of the keys, at equal distances. Equal images stay together.
-pub(crate) fn held_out(mut images: Vec<Placed<'_>>, share: f64) -> [Vec<Placed<'_>>; 2] {
+pub(crate) fn hold_out(mut images: Vec<Sample<'_>>, share: f64) -> [Vec<Sample<'_>>; 2] {
     images.sort_unstable_by(|a, b| (a.label, a.key).cmp(&(b.label, b.key)));
-    let mut halves = [Vec::new(), Vec::new()];
+    let mut splits = [Vec::new(), Vec::new()];
     let count = |images: usize| (images as f64 * share + 0.5).floor();
     for class in images.chunk_by(|a, b| a.label == b.label) {
         for (rank, copies) in class.chunk_by(|a, b| a.key == b.key).enumerate() {
-            halves[usize::from(count(rank + 1) > count(rank))].extend_from_slice(copies);
+            splits[usize::from(count(rank + 1) > count(rank))].extend_from_slice(copies);
         }
     }
-    halves
+    splits
 }
 
 /// Puts row `order[i]` of a matrix at `i`, for each i; the other rows come behind, in some order.
-pub(crate) fn arrange(pixels: &mut [u8], width: usize, order: &[usize]) {
+pub(crate) fn permute_rows(pixels: &mut [u8], width: usize, order: &[usize]) {
     let count = pixels.len() / width.max(1);
     let mut is_used = vec![false; count];
     order.iter().for_each(|&row| is_used[row] = true);
@@ -76,7 +76,7 @@ mod tests {
             (0..order.len()).for_each(|i| order.swap(i, random.below(usize::from(count))));
             order.truncate(usize::from(count) * 2 / 3 + 1);
             let mut pixels = rows.clone();
-            arrange(&mut pixels, 2, &order);
+            permute_rows(&mut pixels, 2, &order);
             let found: Vec<usize> = pixels.chunks(2).map(|row| usize::from(row[0])).collect();
             assert_eq!(found[..order.len()], order);
             assert!(pixels.chunks(2).all(|row| row[1] == row[0] + 100));
@@ -90,16 +90,16 @@ mod tests {
     fn a_share_of_each_class_is_held_out() {
         let keys: Vec<[u8; 1]> = (0..60).map(|key| [key]).collect();
         let images = |count: usize, label| {
-            keys[..count].iter().map(move |key| Placed { label, key, row: 0 })
+            keys[..count].iter().map(move |key| Sample { label, key, row: 0 })
         };
         for (share, counts) in [(0.1, [6, 1]), (0.25, [15, 2]), (0.5, [30, 4]), (1.0, [60, 7])] {
-            let [train, test] = held_out(images(60, 0).chain(images(7, 1)).collect(), share);
+            let [train, test] = hold_out(images(60, 0).chain(images(7, 1)).collect(), share);
             let count = |label| test.iter().filter(|image| image.label == label).count();
             assert_eq!([count(0), count(1)], counts, "{share}");
             assert_eq!(train.len() + test.len(), 67);
         }
         let twice = images(60, 0).chain(images(60, 0)).collect();
-        let [_, test] = held_out(twice, 0.1);
+        let [_, test] = hold_out(twice, 0.1);
         assert_eq!(test.len(), 12, "equal images stay together");
     }
 }

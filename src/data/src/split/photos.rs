@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{order::Placed, thumbnail::Thumbnail};
-use crate::shape::Frame;
+use super::{order::Sample, thumbnail::Thumbnail};
+use crate::shape::Dims;
 
 /// Pairs of images that are compared, at most. In larger sets only neighbours by name are.
-const MOST_PAIRS: usize = 30_000_000;
+const MAX_PAIRS: usize = 30_000_000;
 
 /// Near copies are this many times nearer to each other than the images of their class usually are.
 const NEARER: u64 = 10;
@@ -16,7 +16,7 @@ const NEARER_IN_SERIES: u64 = 3;
 const SERIES_REACH: usize = 4;
 
 /// Groups that a class needs: with fewer, holding one out takes away too much of it.
-const LEAST_GROUPS: usize = 4;
+const MIN_GROUPS: usize = 4;
 
 /// Words that programs add to the name of a copy or a frame.
 const MARKERS: &str = "rf aug augmented augment flip flipped hflip vflip mirror mirrored rot rotate rotated \
@@ -24,26 +24,26 @@ const MARKERS: &str = "rf aug augmented augment flip flipped hflip vflip mirror 
 
 /// A number for each row that related images share, and the number of images with a relative that is no exact
 /// copy. `names` has the name of each row.
-pub(crate) fn groups_of_photos(
-    images: &[Placed<'_>],
+pub(crate) fn photo_groups(
+    images: &[Sample<'_>],
     names: &[&[u8]],
-    frame: Frame,
+    dims: Dims,
     pixels: &[u8],
 ) -> (Vec<usize>, usize) {
     let mut images = images.to_vec();
     images.sort_unstable_by_key(|it| (it.label, names[it.row].len(), names[it.row]));
     let (mut groups, mut related) = ((0..names.len()).collect::<Vec<_>>(), 0);
     for class in images.chunk_by(|a, b| a.label == b.label) {
-        let mut sets = Sets((0..class.len()).collect());
+        let mut sets = UnionFind((0..class.len()).collect());
         sets.join_equal(class.iter().map(|it| it.key));
-        sets.attempt(|sets| sets.join_equal(class.iter().map(|it| origin(names[it.row]))));
-        let small = |it: &Placed<'_>| Thumbnail::of(frame, &pixels[it.row * frame.width()..]);
+        sets.try_join(|sets| sets.join_equal(class.iter().map(|it| origin(names[it.row]))));
+        let small = |it: &Sample<'_>| Thumbnail::of(dims, &pixels[it.row * dims.values()..]);
         let thumbnails: Vec<_> = class.iter().map(small).collect();
-        let usual = usual_distance(class, &thumbnails);
-        let near = usual / NEARER;
-        sets.attempt(|sets| {
+        let median = median_distance(class, &thumbnails);
+        let near = median / NEARER;
+        sets.try_join(|sets| {
             for (at, one) in thumbnails.iter().enumerate() {
-                let others = (at + 1..class.len()).take(2 * MOST_PAIRS / images.len());
+                let others = (at + 1..class.len()).take(2 * MAX_PAIRS / images.len());
                 others
                     .filter(|it| one.distance(&thumbnails[*it]) < near)
                     .for_each(|it| sets.join(at, it));
@@ -51,11 +51,11 @@ pub(crate) fn groups_of_photos(
         });
         // A camera in the hand moves, but then most images still resemble the one before.
         let resembles = |(at, back): &(usize, usize)| {
-            thumbnails[*at].distance(&thumbnails[at - back]) < usual / NEARER_IN_SERIES
+            thumbnails[*at].distance(&thumbnails[at - back]) < median / NEARER_IN_SERIES
         };
         let pairs = |back| (back..class.len()).map(move |at| (at, back)).filter(resembles);
         if pairs(1).count() * 2 > class.len() {
-            sets.attempt(|sets| {
+            sets.try_join(|sets| {
                 (1..=SERIES_REACH).flat_map(pairs).for_each(|(at, back)| sets.join(at, at - back))
             });
         }
@@ -71,7 +71,7 @@ pub(crate) fn groups_of_photos(
 }
 
 /// The median distance of neighbours in the order of the hashes, which is a random one.
-fn usual_distance(class: &[Placed<'_>], thumbnails: &[Thumbnail]) -> u64 {
+fn median_distance(class: &[Sample<'_>], thumbnails: &[Thumbnail]) -> u64 {
     let mut shuffled: Vec<_> = class.iter().map(|it| it.key).zip(thumbnails).collect();
     shuffled.sort_unstable_by_key(|(key, _)| *key);
     let mut distances: Vec<u64> = shuffled.windows(2).map(|it| it[0].1.distance(it[1].1)).collect();
@@ -97,9 +97,9 @@ fn origin(name: &[u8]) -> String {
 
 /// Disjoint sets: each item has a parent, and the root names the set.
 #[derive(Clone)]
-struct Sets(Vec<usize>);
+struct UnionFind(Vec<usize>);
 
-impl Sets {
+impl UnionFind {
     fn root(&mut self, mut item: usize) -> usize {
         while self.0[item] != item {
             self.0[item] = self.0[self.0[item]];
@@ -123,13 +123,13 @@ impl Sets {
     }
 
     /// Joins sets, unless too few remain or one takes more than half of the items.
-    fn attempt(&mut self, join: impl FnOnce(&mut Self)) {
+    fn try_join(&mut self, join: impl FnOnce(&mut Self)) {
         let mut joined = self.clone();
         join(&mut joined);
         let mut roots = joined.roots();
         roots.sort_unstable();
         let mut sets = roots.chunk_by(usize::eq);
-        if sets.clone().count() >= LEAST_GROUPS && sets.all(|set| set.len() * 2 <= roots.len()) {
+        if sets.clone().count() >= MIN_GROUPS && sets.all(|set| set.len() * 2 <= roots.len()) {
             *self = joined;
         }
     }

@@ -1,6 +1,6 @@
 //! Small grey versions of images, which are alike if the images show the same view.
 
-use crate::shape::Frame;
+use crate::shape::Dims;
 
 /// Pixels of a side.
 const SIDE: usize = 12;
@@ -18,8 +18,8 @@ pub(super) struct Thumbnail {
 }
 
 impl Thumbnail {
-    pub(super) fn of(frame: Frame, pixels: &[u8]) -> Self {
-        let grey = frame.grey(pixels, SIDE, SIDE);
+    pub(super) fn of(dims: Dims, pixels: &[u8]) -> Self {
+        let grey = dims.grey(pixels, SIDE, SIDE);
         let sum: i32 = grey.iter().sum();
         let centred = grey.iter().map(|it| i64::from(it * grey.len() as i32 - sum));
         let length = centred.clone().map(|it| it * it).sum::<i64>().isqrt().max(1);

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{number::Written, sheet::Sheet, vocabulary::is_missing};
+use super::{number::Numeral, sheet::Sheet, vocabulary::is_missing};
 use crate::{
     error::DataError,
-    limits::MOST_CLASSES,
+    limits::MAX_CLASSES,
     text::{composed, folded, shown, thousands},
 };
 
@@ -41,7 +41,7 @@ impl Classes {
             let found = || plain_number(sheet, row, column);
             texts.entry(sheet.cell(row, column)).or_insert_with(found);
         }
-        let wrong = |row, reason| Err(sheet.wrong(row, Some(column), reason));
+        let error_at = |row, reason| Err(sheet.error_at(row, Some(column), reason));
         let are_numbers = texts.iter().all(|(text, number)| number.is_some() || is_missing(text));
         let quantity = "a quantity cannot be learnt (regression), only classes: names or whole \
                         numbers; choose another label column with csv:FILE:COLUMN";
@@ -51,7 +51,7 @@ impl Classes {
             |row: &&usize| sheet.number(**row, column).is_some_and(|it| it.fract() != 0.0);
         if let Some(&row) = rows.iter().find(has_fraction).filter(|_| are_numbers || is_varied) {
             let text = shown(sheet.cell(row, column));
-            return wrong(Some(row), format!("{text} is a fraction; {quantity}"));
+            return error_at(Some(row), format!("{text} is a fraction; {quantity}"));
         }
         let mut names: Vec<(f64, String)> = texts
             .iter()
@@ -64,17 +64,20 @@ impl Classes {
         let mut seen = BTreeSet::new();
         names.retain(|name| seen.insert(composed(name)));
         let count = names.len();
-        if count > MOST_CLASSES {
+        if count > MAX_CLASSES {
             let found =
-                format!("{} different labels, at most {MOST_CLASSES}", thousands(count as u64));
-            return wrong(None, format!("{found}; {quantity}"));
+                format!("{} different labels, at most {MAX_CLASSES}", thousands(count as u64));
+            return error_at(None, format!("{found}; {quantity}"));
         }
         if is_varied && are_numbers && least > 1 {
-            return wrong(None, format!("most of its numbers are different; {quantity}"));
+            return error_at(None, format!("most of its numbers are different; {quantity}"));
         }
         if count < least {
             let found = names.first().map_or("nothing".to_owned(), |name| shown(name).into_owned());
-            return wrong(None, format!("{least} classes or more are needed, and it has {found}"));
+            return error_at(
+                None,
+                format!("{least} classes or more are needed, and it has {found}"),
+            );
         }
         let labels = names.iter().map(|name| composed(name)).zip(0..=u8::MAX).collect();
         Ok(Self { names, are_numbers, labels })
@@ -108,7 +111,7 @@ impl Classes {
         let name = name(text, plain_number(sheet, row, column), self.are_numbers);
         let unknown = || {
             let reason = format!("the class `{}` is not in train.csv", shown(text));
-            sheet.wrong(Some(row), Some(column), reason)
+            sheet.error_at(Some(row), Some(column), reason)
         };
         self.labels.get(&composed(&name)).copied().ok_or_else(unknown)
     }
@@ -126,6 +129,6 @@ fn name(text: &str, number: Option<f64>, are_numbers: bool) -> String {
 /// The number in a label without a unit: `3rd` and `5 stars` are names.
 fn plain_number(sheet: &Sheet, row: usize, column: usize) -> Option<f64> {
     let cell = sheet.cell(row, column);
-    let is_plain = Written::of(cell)?.unit.is_empty() && !cell.ends_with(['-', ')', '\'']);
+    let is_plain = Numeral::of(cell)?.unit.is_empty() && !cell.ends_with(['-', ')', '\'']);
     sheet.number(row, column).filter(|_| is_plain)
 }

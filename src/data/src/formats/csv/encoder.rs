@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Characters of a cell that a message quotes.
-const MOST_QUOTED: usize = 40;
+const MAX_QUOTED: usize = 40;
 
 /// A sheet, and the columns that the inputs come from.
 pub(super) struct Encoder<'a> {
@@ -20,17 +20,17 @@ pub(super) struct Encoder<'a> {
 
 /// A cell that could not be read.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Odd {
+pub(super) struct BadCell {
     pub(super) row: usize,
     column: usize,
     /// Whether it should be a number; otherwise it is an unknown category.
-    pub(super) is_in_numbers: bool,
+    pub(super) is_numeric: bool,
 }
 
-impl Odd {
+impl BadCell {
     pub(super) fn in_words(self, sheet: &Sheet) -> String {
-        let cell: String = sheet.cell(self.row, self.column).chars().take(MOST_QUOTED).collect();
-        let flaw = if self.is_in_numbers { "is not a number" } else { "was not seen in training" };
+        let cell: String = sheet.cell(self.row, self.column).chars().take(MAX_QUOTED).collect();
+        let flaw = if self.is_numeric { "is not a number" } else { "was not seen in training" };
         format!("`{}` in `{}` {flaw}", shown(&cell), shown(&sheet.names()[self.column]))
     }
 }
@@ -59,10 +59,10 @@ impl<'a> Encoder<'a> {
     }
 
     /// Appends the inputs of a row, a byte each.
-    pub(super) fn encode(&self, row: usize, bytes: &mut Vec<u8>, mut report: impl FnMut(Odd)) {
+    pub(super) fn encode(&self, row: usize, bytes: &mut Vec<u8>, mut report: impl FnMut(BadCell)) {
         for &(column, inputs) in &self.columns {
-            let is_in_numbers = inputs[0].text.is_none();
-            let is_read = if is_in_numbers {
+            let is_numeric = inputs[0].text.is_none();
+            let is_read = if is_numeric {
                 let number = self.sheet.number(row, column);
                 bytes.push(inputs[0].byte(number));
                 number.is_some()
@@ -73,7 +73,7 @@ impl<'a> Encoder<'a> {
                 found.is_some()
             };
             if !is_read && !self.sheet.text(row, column).is_empty() {
-                report(Odd { row, column, is_in_numbers });
+                report(BadCell { row, column, is_numeric });
             }
         }
     }

@@ -10,20 +10,20 @@ use super::{
 };
 
 /// Rows from which on a column can be known to number them.
-const LEAST_NUMBERED: usize = 20;
+const MIN_NUMBERED: usize = 20;
 
 /// Values from which on a column may name groups; fewer are categories.
-const LEAST_GROUPS: usize = 8;
+const MIN_GROUPS: usize = 8;
 
 /// Whole numbers are no measurements if chance would give this many equal pairs, and there is none.
 const EXPECTED_PAIRS: f64 = 7.0;
 
 /// Whether a column of numbers counts or identifies the rows.
-pub(super) fn numbers_rows(sheet: &Sheet, column: usize) -> bool {
+pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
     let numbers = (0..sheet.rows()).filter_map(|row| sheet.number(row, column));
     // The first rows rule most columns out.
-    let first: BTreeSet<u64> = numbers.clone().take(2 * LEAST_NUMBERED).map(f64::to_bits).collect();
-    if first.len() < LEAST_NUMBERED || numbers.clone().any(|number| number.fract() != 0.0) {
+    let first: BTreeSet<u64> = numbers.clone().take(2 * MIN_NUMBERED).map(f64::to_bits).collect();
+    if first.len() < MIN_NUMBERED || numbers.clone().any(|number| number.fract() != 0.0) {
         return false;
     }
     let mut numbers: Vec<f64> = numbers.collect();
@@ -81,5 +81,5 @@ fn groups(sheet: &Sheet, column: usize, label: usize) -> Option<usize> {
         true => settles_label || is_numbered,
         false => settles_label && (is_id(name) || changes < labels.len()),
     };
-    (names_groups && (LEAST_GROUPS..sheet.rows()).contains(&labels.len())).then_some(labels.len())
+    (names_groups && (MIN_GROUPS..sheet.rows()).contains(&labels.len())).then_some(labels.len())
 }

@@ -5,17 +5,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{identifiers::numbers_rows, sheet::Sheet};
+use super::{identifiers::is_row_id, sheet::Sheet};
 use crate::{
     column::Column,
     error::DataError,
-    limits::{MOST_BYTES, MOST_PIXELS, MOST_SAMPLES},
+    limits::{MAX_BYTES, MAX_PIXELS, MAX_SAMPLES},
     summary::counted,
     text::shown,
 };
 
 /// The most texts of a column that become an input each.
-const MOST_TEXTS: usize = 64;
+const MAX_TEXTS: usize = 64;
 
 /// Different numbers that may still be categories, as in 0, 1, 2, `3+`.
 const FEW_NUMBERS: usize = 10;
@@ -24,10 +24,10 @@ const FEW_NUMBERS: usize = 10;
 const RARE_TEXTS: usize = 20;
 
 /// Names of columns that are listed for one reason.
-const MOST_LISTED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// A column's inputs, or why it has none.
-type Found = Result<Vec<Column>, &'static str>;
+type ColumnInputs = Result<Vec<Column>, &'static str>;
 
 const EMPTY: &str = "empty";
 const CONSTANT: &str = "always the same";
@@ -36,7 +36,7 @@ const CONSTANT: &str = "always the same";
 ///
 /// # Errors
 /// If no input remains.
-pub(super) fn learnt(
+pub(super) fn fit(
     sheet: &Sheet,
     label: usize,
     group: Option<usize>,
@@ -57,34 +57,34 @@ pub(super) fn learnt(
     }
     let count = left.values().map(Vec::len).sum();
     let reasons = left.iter().map(|(reason, names)| {
-        let more = names.len().saturating_sub(MOST_LISTED);
+        let more = names.len().saturating_sub(MAX_LISTED);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        format!("{}{more} ({reason})", names[..names.len().min(MOST_LISTED)].join(", "))
+        format!("{}{more} ({reason})", names[..names.len().min(MAX_LISTED)].join(", "))
     });
     let reasons: Vec<_> = reasons.collect();
-    let said = format!("{} left out: {}", counted(count, "column"), reasons.join(", "));
+    let remark = format!("{} left out: {}", counted(count, "column"), reasons.join(", "));
     if inputs.is_empty() {
         let reason =
-            format!("nothing to learn from ({said}); add a column of numbers or categories");
-        return Err(sheet.wrong(None, None, reason));
+            format!("nothing to learn from ({remark}); add a column of numbers or categories");
+        return Err(sheet.error_at(None, None, reason));
     }
-    Ok((inputs, Some(said).filter(|_| count > 0)))
+    Ok((inputs, Some(remark).filter(|_| count > 0)))
 }
 
-fn of_column(sheet: &Sheet, column: usize, rows: &[usize]) -> Found {
+fn of_column(sheet: &Sheet, column: usize, rows: &[usize]) -> ColumnInputs {
     let name = &sheet.names()[column];
     if sheet.cells(column).all(str::is_empty) {
         return Err(EMPTY);
     }
     if holds_numbers(sheet, column) {
-        if numbers_rows(sheet, column) {
+        if is_row_id(sheet, column) {
             return Err("it only numbers the rows");
         }
         let numbers: Vec<f64> = rows.iter().filter_map(|&row| sheet.number(row, column)).collect();
         return Column::of(name, None, &numbers).map(|column| vec![column]).ok_or(CONSTANT);
     }
     let texts: BTreeSet<&str> = rows.iter().map(|&row| sheet.text(row, column)).collect();
-    if texts.len() > MOST_TEXTS || texts.len() * 2 > rows.len() {
+    if texts.len() > MAX_TEXTS || texts.len() * 2 > rows.len() {
         return Err("too many different texts");
     }
     let input = |text: &&str| {
@@ -115,11 +115,11 @@ fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
 /// # Errors
 /// If it is not.
 pub(super) fn check_size(sheet: &Sheet, inputs: &[Column], rows: usize) -> Result<(), DataError> {
-    let most = (MOST_BYTES / inputs.len().max(1)).min(MOST_SAMPLES);
-    if inputs.len() <= MOST_PIXELS && rows <= most {
+    let most = (MAX_BYTES / inputs.len().max(1)).min(MAX_SAMPLES);
+    if inputs.len() <= MAX_PIXELS && rows <= most {
         return Ok(());
     }
     let (inputs, rows) = (counted(inputs.len(), "input"), counted(sheet.rows(), "row"));
-    let reason = format!("{inputs} in {rows}; choose at most {MOST_PIXELS} inputs and {most} rows");
-    Err(sheet.wrong(None, None, reason))
+    let reason = format!("{inputs} in {rows}; choose at most {MAX_PIXELS} inputs and {most} rows");
+    Err(sheet.error_at(None, None, reason))
 }

@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 
 use super::{
     sheet::Sheet,
-    vocabulary::{label_rank, loosely, most_frequent},
+    vocabulary::{label_rank, loose_name, most_frequent},
 };
 use crate::{
-    column::Column, error::DataError, limits::MOST_CLASSES, source::hints::Hints, text::shown,
+    column::Column, error::DataError, limits::MAX_CLASSES, source::hints::Hints, text::shown,
 };
 
 /// Columns from which on a table may hold images.
-const LEAST_PIXELS: usize = 64;
+const MIN_PIXELS: usize = 64;
 
 /// A column, and why it is the label.
 type Choice = (usize, &'static str);
@@ -28,25 +28,25 @@ pub(super) fn choose(
     inputs: &[Column],
     hints: &Hints,
 ) -> Result<(usize, String), DataError> {
-    let said = |column: usize| format!("label: `{}`", shown(&sheet.names()[column]));
+    let remark = |column: usize| format!("label: `{}`", shown(&sheet.names()[column]));
     if let Some(name) = named {
         let position =
             name.parse::<usize>().ok().filter(|it| (1..=sheet.names().len()).contains(it));
         let column = sheet.column(name).or_else(|error| position.map(|it| it - 1).ok_or(error))?;
-        return Ok((column, said(column)));
+        return Ok((column, remark(column)));
     }
     let taken: BTreeSet<usize> = inputs.iter().filter_map(|it| sheet.find(&it.name)).collect();
     let is_free = |it: &usize| !taken.contains(it) && sheet.cells(*it).any(|cell| !cell.is_empty());
     let free: Vec<usize> = (0..sheet.names().len()).filter(is_free).collect();
     let choice = of_model(sheet, &free, hints).or_else(|| by_name(sheet, &free));
-    let (column, reason) = choice.or_else(|| by_place(sheet, &free)).ok_or_else(|| {
+    let (column, reason) = choice.or_else(|| by_position(sheet, &free)).ok_or_else(|| {
         let reason = match sheet.rows() {
             0 => "it has no rows",
             _ => "it has no label column; `ffp2p predict` answers rows without labels",
         };
-        sheet.wrong(None, None, reason.to_owned())
+        sheet.error_at(None, None, reason.to_owned())
     })?;
-    Ok((column, format!("{}, {reason} (csv:FILE:COLUMN chooses another)", said(column))))
+    Ok((column, format!("{}, {reason} (csv:FILE:COLUMN chooses another)", remark(column))))
 }
 
 /// The column with the name of a model's label, or with its classes.
@@ -62,7 +62,7 @@ fn of_model(sheet: &Sheet, free: &[usize], hints: &Hints) -> Option<Choice> {
 fn by_name(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
     // Next to `x`, numbers in `y` are coordinates, unless nothing else could be the label.
     let is_coordinate = |column: usize| {
-        loosely(&sheet.names()[column]) == "y"
+        loose_name(&sheet.names()[column]) == "y"
             && sheet.find("x").is_some()
             && (0..sheet.rows()).any(|row| sheet.number(row, column).is_some())
             && free.last().is_some_and(|last| holds_classes(sheet, *last))
@@ -78,11 +78,11 @@ fn by_name(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
 }
 
 /// The last column; or the first, where that alone can be a label and no header says that a quantity is meant.
-fn by_place(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
+fn by_position(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
     let (&first, &last) = (free.first()?, free.last()?);
     // In a table of images the last column is a corner, which is nearly always blank.
     let is_corner = |column| {
-        free.len() > LEAST_PIXELS
+        free.len() > MIN_PIXELS
             && most_frequent(sheet.cells(column))
                 .is_some_and(|(_, count)| count * 10 > sheet.rows() * 9)
     };
@@ -94,6 +94,6 @@ fn by_place(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
 /// Whether a column has a few texts or whole numbers that repeat.
 fn holds_classes(sheet: &Sheet, column: usize) -> bool {
     let texts: BTreeSet<&str> = sheet.cells(column).filter(|cell| !cell.is_empty()).collect();
-    (2..=MOST_CLASSES.min(sheet.rows() / 2)).contains(&texts.len())
+    (2..=MAX_CLASSES.min(sheet.rows() / 2)).contains(&texts.len())
         && (0..sheet.rows()).all(|row| sheet.number(row, column).is_none_or(|it| it.fract() == 0.0))
 }

@@ -23,26 +23,26 @@ use crate::{
     conventions::Conventions,
     error::DataError,
     images::Images,
-    set::{Data, Half},
+    set::{Data, Split},
     source::{hints::Hints, reading::Reading},
     split::{
         self, TEST_NAMES, TRAIN_NAMES,
-        order::{Placed, held_out, ordered},
+        order::{Sample, hold_out, interleave},
     },
     summary::counted,
     text::{shown, shown_path},
 };
 use classes::Classes;
-use encoder::{Encoder, Odd};
+use encoder::{BadCell, Encoder};
 pub use prediction::Questions;
-use rows::Labelled;
+use rows::LabelledRows;
 use sheet::Sheet;
 pub use spreadsheet::Spreadsheet;
 
 /// The table to learn from, and the one to test on if there is one.
 struct Tables {
-    first: Labelled,
-    test: Option<Labelled>,
+    first: LabelledRows,
+    test: Option<LabelledRows>,
     /// Whether the first table is only tested on.
     is_test: bool,
     remarks: Vec<String>,
@@ -59,43 +59,43 @@ pub(crate) fn open(
     hints: &Hints,
 ) -> Result<Data, DataError> {
     let Tables { first, test, is_test, mut remarks } = tables(path, label, reading, hints)?;
-    let Labelled { sheet, column, rows, .. } = &first;
+    let LabelledRows { sheet, column, rows, .. } = &first;
     let classes = Classes::of(sheet, *column, rows, if reading.test_only { 1 } else { 2 })?;
     remarks.extend(classes.remark());
     remarks.extend([&first].into_iter().chain(&test).flat_map(|it| it.remarks.clone()));
     let group = identifiers::group_column(sheet, *column).filter(|_| !hints.is_legacy);
-    let placed = first.placed(&classes)?;
-    let halves = match (&test, group) {
-        (Some(test), _) => [placed, test.placed(&classes)?],
-        (None, _) if is_test => [Vec::new(), placed],
-        (None, Some(group)) => split::by_group(placed, &first.groups(group), reading.share()),
-        (None, None) => held_out(placed, reading.share()),
+    let samples = first.samples(&classes)?;
+    let splits = match (&test, group) {
+        (Some(test), _) => [samples, test.samples(&classes)?],
+        (None, _) if is_test => [Vec::new(), samples],
+        (None, Some(group)) => split::by_group(samples, &first.groups(group), reading.share()),
+        (None, None) => hold_out(samples, reading.share()),
     };
-    let [train, tested] = halves.map(ordered);
+    let [train, tested] = splits.map(interleave);
     if tested.is_empty() {
         let few = "too few rows to hold some out: give --test-share 0.5, or a folder with train.csv and test.csv";
-        return Err(sheet.wrong(None, None, few.to_owned()));
+        return Err(sheet.error_at(None, None, few.to_owned()));
     }
     let mut inputs = reading.table.clone();
     if inputs.is_empty() {
         // A set that is only tested on has its own scale: there is no other one.
-        let half = if train.is_empty() { &tested } else { &train };
-        let rows: Vec<usize> = half.iter().map(|row| row.row).collect();
+        let split = if train.is_empty() { &tested } else { &train };
+        let rows: Vec<usize> = split.iter().map(|row| row.row).collect();
         let left;
-        (inputs, left) = inputs::learnt(sheet, *column, group, &rows)?;
+        (inputs, left) = inputs::fit(sheet, *column, group, &rows)?;
         remarks.extend(left);
     }
     inputs::check_size(sheet, &inputs, train.len().max(tested.len()))?;
     let parts = [(sheet, &train[..]), (&test.as_ref().unwrap_or(&first).sheet, &tested[..])];
-    let halves = encode(parts, &inputs, &mut remarks)?;
+    let splits = encode(parts, &inputs, &mut remarks)?;
     if test.is_none() && !train.is_empty() {
         remarks.extend(group.map(|group| {
             format!("rows with the same `{}` are held out as a group", shown(&sheet.names()[group]))
         }));
         remarks.push("the test rows are held out of each class (--test-share)".to_owned());
     }
-    remarks.extend(split::rows_on_both_sides(&halves));
-    let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), halves)
+    remarks.extend(split::row_leak_warning(&splits));
+    let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), splits)
         .with_remarks(remarks);
     let label = Some(sheet.names()[*column].clone());
     Ok(data.with_conventions(Conventions { label, ..Conventions::default() }))
@@ -131,7 +131,7 @@ fn tables(
     let sheet = open(&file)?;
     if sheet.names().len() < 2 {
         let reason = "it has only one column; separate the cells with commas, semicolons or tabs";
-        return Err(sheet.wrong(None, None, reason.to_owned()));
+        return Err(sheet.error_at(None, None, reason.to_owned()));
     }
     let others = others.iter().filter(|_| !is_test).map(|file| Ok((file, open(file)?)));
     let others: Vec<_> = others.collect::<Result<_, DataError>>()?;
@@ -140,43 +140,43 @@ fn tables(
         let mut lacking = sheet.names().iter().filter(|name| other.find(name).is_none());
         lacking.next().filter(|_| lacking.next().is_none()).map(String::as_str)
     });
-    let (column, said) = label_column::choose(&sheet, named.or(lacking), &reading.table, hints)?;
-    let (mut remarks, mut test) = (vec![said], None);
+    let (column, remark) = label_column::choose(&sheet, named.or(lacking), &reading.table, hints)?;
+    let (mut remarks, mut test) = (vec![remark], None);
     for (file, other) in others {
         let has_labels = |it: &usize| other.cells(*it).any(|cell| !["", "?"].contains(&cell));
         if let Some(column) = other.find(&sheet.names()[column]).filter(has_labels) {
-            test = Some(Labelled::of(other, column, hints)?);
+            test = Some(LabelledRows::of(other, column, hints)?);
             break;
         }
         remarks.push(format!("{} has no labels (`ffp2p predict` answers it)", shown_path(file)));
     }
     Ok(match test {
         Some(first) if reading.test_only => Tables { first, test: None, is_test: true, remarks },
-        _ => Tables { first: Labelled::of(sheet, column, hints)?, test, is_test, remarks },
+        _ => Tables { first: LabelledRows::of(sheet, column, hints)?, test, is_test, remarks },
     })
 }
 
 /// The samples of both halves; odd cells and short rows are added to the remarks.
 fn encode(
-    halves: [(&Sheet, &[Placed<'_>]); 2],
+    splits: [(&Sheet, &[Sample<'_>]); 2],
     inputs: &[Column],
     remarks: &mut Vec<String>,
-) -> Result<[Half; 2], DataError> {
-    let (mut count, mut first, mut short) = (0, None::<(Odd, &Sheet)>, Vec::new());
-    let [train, test] = halves.map(|(sheet, rows)| {
+) -> Result<[Split; 2], DataError> {
+    let (mut count, mut first, mut short) = (0, None::<(BadCell, &Sheet)>, Vec::new());
+    let [train, test] = splits.map(|(sheet, rows)| {
         let encoder = Encoder::new(sheet, inputs)?;
         let mut pixels = Vec::with_capacity(rows.len() * inputs.len());
-        for &Placed { row, .. } in rows {
+        for &Sample { row, .. } in rows {
             short.extend(encoder.is_short(row).then(|| sheet.line(row)));
             encoder.encode(row, &mut pixels, |odd| {
-                count += usize::from(odd.is_in_numbers);
-                if odd.is_in_numbers && first.is_none_or(|(first, _)| odd.row < first.row) {
+                count += usize::from(odd.is_numeric);
+                if odd.is_numeric && first.is_none_or(|(first, _)| odd.row < first.row) {
                     first = Some((odd, sheet));
                 }
             });
         }
         let labels = rows.iter().map(|row| row.label).collect();
-        Ok::<_, DataError>(Half::read(Images { width: inputs.len(), pixels }, labels))
+        Ok::<_, DataError>(Split::new(Images { width: inputs.len(), pixels }, labels))
     });
     remarks.extend(first.map(|(odd, sheet)| {
         let (cells, line) = (counted(count, "odd cell"), sheet.line(odd.row));

@@ -4,14 +4,14 @@ use std::path::Path;
 
 use super::{
     encoder::Encoder,
-    number::{Mark, Written},
+    number::{Mark, Numeral},
     sheet::Sheet,
     spreadsheet::Spreadsheet,
 };
 use crate::{column::Column, error::DataError, images::Images};
 
 /// Cells of a row that its note names.
-const MOST_NOTED: usize = 3;
+const MAX_NOTED: usize = 3;
 
 /// The rows of a file as samples.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl Questions {
                 ));
             }
             encoder.encode(row, &mut bytes, |odd| {
-                if flaws.len() < MOST_NOTED {
+                if flaws.len() < MAX_NOTED {
                     flaws.push(format!("{} and was ignored", odd.in_words(&sheet)));
                 }
             });
@@ -73,7 +73,7 @@ impl Questions {
     pub fn answered<'a>(&self, answers: impl Iterator<Item = (&'a str, f32)>) -> Vec<u8> {
         let sheet = &self.sheet;
         let columns = 0..sheet.names().len();
-        let mut numbers = columns.clone().flat_map(|it| sheet.cells(it)).filter_map(Written::of);
+        let mut numbers = columns.clone().flat_map(|it| sheet.cells(it)).filter_map(Numeral::of);
         let has_commas =
             numbers.any(|it| it.value(Mark::Point).is_none() && it.value(Mark::Comma).is_some());
         let mut table = Spreadsheet::new(sheet.separator().unwrap_or(b','));

@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 
 use super::{classes::Classes, sheet::Sheet};
-use crate::{error::DataError, source::hints::Hints, split::order::Placed, summary::counted};
+use crate::{error::DataError, source::hints::Hints, split::order::Sample, summary::counted};
 
 /// A table is refused if more than one row in this many is too long: its separator also stands within cells.
 const LONG_ROWS: usize = 10;
 
 /// A sheet with its label column.
-pub(super) struct Labelled {
+pub(super) struct LabelledRows {
     pub(super) sheet: Sheet,
     pub(super) column: usize,
     /// The rows that are used, and the hash of each.
@@ -20,7 +20,7 @@ pub(super) struct Labelled {
     pub(super) remarks: Vec<String>,
 }
 
-impl Labelled {
+impl LabelledRows {
     /// Leaves out the rows without a label, and those whose cells cannot be assigned to columns.
     ///
     /// # Errors
@@ -36,7 +36,7 @@ impl Labelled {
                 "{cells} cells for {columns} columns, as in {}; put quotes around cells that contain the separator",
                 counted(long.len() - 1, "other row")
             );
-            return Err(sheet.wrong(Some(long[0]), None, reason));
+            return Err(sheet.error_at(Some(long[0]), None, reason));
         }
         let (bare, rows): (Vec<_>, Vec<_>) =
             rows.into_iter().partition(|row| label(*row).is_empty());
@@ -62,10 +62,10 @@ impl Labelled {
     ///
     /// # Errors
     /// If a label is none of the classes.
-    pub(super) fn placed(&self, classes: &Classes) -> Result<Vec<Placed<'_>>, DataError> {
+    pub(super) fn samples(&self, classes: &Classes) -> Result<Vec<Sample<'_>>, DataError> {
         let rows = self.rows.iter().zip(&self.hashes);
         rows.map(|(&row, hash)| {
-            Ok(Placed {
+            Ok(Sample {
                 label: classes.label(&self.sheet, row, self.column)?,
                 key: hash.as_bytes(),
                 row,

@@ -8,7 +8,7 @@ use std::{
 use super::{
     dialect::{self, Expected, Parsed},
     number::notation::Notation,
-    vocabulary::{is_missing, loosely},
+    vocabulary::{is_missing, loose_name},
 };
 use crate::{column::Column, error::DataError, summary::listed_names, text::shown};
 
@@ -52,7 +52,10 @@ impl Sheet {
                 name = format!("column {name}");
             }
             by_name.entry(name.clone()).or_insert(column);
-            by_loose_name.entry(loosely(&name)).and_modify(|it| *it = None).or_insert(Some(column));
+            by_loose_name
+                .entry(loose_name(&name))
+                .and_modify(|it| *it = None)
+                .or_insert(Some(column));
             names.push(name);
         }
         let sheet = Self {
@@ -65,7 +68,7 @@ impl Sheet {
         };
         let columns = 0..sheet.names.len();
         let mut notations: Vec<_> = columns.map(|it| Notation::of(sheet.cells(it))).collect();
-        Notation::settle(&mut notations, sheet.separator());
+        Notation::resolve(&mut notations, sheet.separator());
         for input in inputs.iter().filter(|input| input.text.is_none()) {
             if let Some(column) = sheet.find(&input.name) {
                 notations[column].fit(sheet.cells(column), input.mean.abs().max(input.deviation));
@@ -134,7 +137,7 @@ impl Sheet {
 
     /// The column of this name, or the only one that differs from it in case and punctuation alone.
     pub(super) fn find(&self, name: &str) -> Option<usize> {
-        self.by_name.get(name).copied().or_else(|| *self.by_loose_name.get(&loosely(name))?)
+        self.by_name.get(name).copied().or_else(|| *self.by_loose_name.get(&loose_name(name))?)
     }
 
     /// As [`Sheet::find`].
@@ -144,12 +147,16 @@ impl Sheet {
     pub(super) fn column(&self, name: &str) -> Result<usize, DataError> {
         self.find(name).ok_or_else(|| {
             let (name, names) = (shown(name), listed_names(&self.names));
-            self.wrong(None, None, format!("there is no column `{name}`; the columns are {names}"))
+            self.error_at(
+                None,
+                None,
+                format!("there is no column `{name}`; the columns are {names}"),
+            )
         })
     }
 
     /// The error about a place in the table.
-    pub(super) fn wrong(
+    pub(super) fn error_at(
         &self,
         row: Option<usize>,
         column: Option<usize>,

@@ -44,14 +44,14 @@ pub(super) fn is_missing(cell: &str) -> bool {
 }
 
 /// A name without case, spaces and punctuation; unchanged if it has nothing else.
-pub(super) fn loosely(name: &str) -> String {
+pub(super) fn loose_name(name: &str) -> String {
     let letters = folded(name).replace(|it: char| !it.is_alphanumeric(), "");
     if letters.is_empty() { name.to_owned() } else { letters }
 }
 
 /// How surely this is the name of a label; 0 is the surest.
 pub(super) fn label_rank(name: &str) -> Option<usize> {
-    let name = loosely(name);
+    let name = loose_name(name);
     LABELS.iter().position(|list| has(list, &name))
 }
 
@@ -63,18 +63,18 @@ pub(super) fn is_id(name: &str) -> bool {
     words.clone().next().is_none_or(|first| first == "id")
         || words.next_back().is_some_and(|last| has(IDS, last))
         || stem.is_some_and(|stem| stem.ends_with(char::is_lowercase))
-        || has(ROW_NUMBERS, &loosely(name))
+        || has(ROW_NUMBERS, &loose_name(name))
 }
 
 /// Whether this is a name such as `patient`, `subject_id` or `Speaker name`.
 pub(super) fn is_subject(name: &str) -> bool {
-    let name = loosely(name);
+    let name = loose_name(name);
     let endings = IDS.split(' ').chain(["", "name", "code", "number"]);
     endings.filter_map(|ending| name.strip_suffix(ending)).any(|stem| has(SUBJECTS, stem))
 }
 
 pub(super) fn is_total(cell: &str) -> bool {
-    has(TOTALS, &loosely(cell))
+    has(TOTALS, &loose_name(cell))
 }
 
 /// Whether a cell names a unit or a type, or rules a line.

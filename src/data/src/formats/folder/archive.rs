@@ -9,7 +9,7 @@ use std::{
 
 use super::{
     archive_index::{Index, Node},
-    file_tree::{Each, Entry, Shelf},
+    file_tree::{Entry, FileTree, OnFile},
 };
 use crate::{
     error::{DataError, unreadable},
@@ -20,18 +20,18 @@ use crate::{
 };
 
 /// Twenty times the size of CIFAR-10 as small files.
-const MOST_UNPACKED: u64 = 2 << 30;
+const MAX_UNPACKED: u64 = 2 << 30;
 
-const MOST_ENTRIES: usize = 3_000_000;
+const MAX_ENTRIES: usize = 3_000_000;
 
 /// In bytes, as on Linux.
-const MOST_PATH: usize = 4096;
+const MAX_PATH: usize = 4096;
 
 /// Bytes of one entry's long names and pax records, which the `tar` crate reads into memory without a limit.
-const MOST_HEADER: u64 = 1 << 20;
+const MAX_HEADER: u64 = 1 << 20;
 
 #[derive(Debug)]
-pub(super) struct Tape<'a> {
+pub(super) struct Archive<'a> {
     path: &'a Path,
     index: Index,
     max_unpacked: u64,
@@ -61,10 +61,10 @@ impl Read for Input<'_> {
     }
 }
 
-impl<'a> Tape<'a> {
+impl<'a> Archive<'a> {
     pub(super) fn open(path: &'a Path) -> Result<Self, DataError> {
         let length = path.metadata().map_err(unreadable(path))?.len();
-        let max_unpacked = limits::room(length).min(MOST_UNPACKED);
+        let max_unpacked = limits::max_unpacked(length).min(MAX_UNPACKED);
         let mut index = Index::new();
         let has_trailing_bytes = scan(path, max_unpacked, |position, entry| {
             add_entry(&mut index, position, entry).map(|()| true)
@@ -82,12 +82,12 @@ fn scan(
     let damaged = |source| DataError::Archive { file: path.to_owned(), source };
     let file = File::open(path).map(BufReader::new);
     let inner = file.and_then(MaybeGzip::new).map_err(unreadable(path))?;
-    let header_limit = &Cell::new(MOST_HEADER);
+    let header_limit = &Cell::new(MAX_HEADER);
     let mut archive = tar::Archive::new(Input { inner, position: 0, max_unpacked, header_limit });
     for (position, entry) in archive.entries().map_err(damaged)?.enumerate() {
         let mut entry = entry.map_err(damaged)?;
         let size = stored_size(&mut entry).map_err(damaged)?;
-        header_limit.set(size.saturating_add(entry.raw_file_position() + MOST_HEADER));
+        header_limit.set(size.saturating_add(entry.raw_file_position() + MAX_HEADER));
         if !visit(position, &mut entry).map_err(damaged)? {
             return Ok(false);
         }
@@ -121,14 +121,14 @@ fn add_entry(
     entry: &tar::Entry<'_, Input<'_>>,
 ) -> io::Result<()> {
     let (path, target) = (entry.path_bytes(), entry.link_name_bytes().unwrap_or_default());
-    if path.len().max(target.len()) > MOST_PATH {
+    if path.len().max(target.len()) > MAX_PATH {
         return refuse("a path is too long");
     }
     let kind = entry.header().entry_type();
     let is_folder = kind.is_dir() || kind.as_byte() == b'D' || path.ends_with(b"/");
     let is_file = kind.is_file() || kind.is_contiguous() || kind.is_gnu_sparse();
     let added = match () {
-        () if position >= MOST_ENTRIES => Err("is one file too many"),
+        () if position >= MAX_ENTRIES => Err("is one file too many"),
         // Global records and volume labels describe the archive itself.
         () if kind.is_pax_global_extensions() || kind.as_byte() == b'V' => Ok(()),
         () if kind.is_symlink() => index.add_symlink(&path, &target),
@@ -144,8 +144,8 @@ fn refuse<T>(reason: impl Into<String>) -> io::Result<T> {
     Err(io::Error::other(reason.into()))
 }
 
-impl Shelf for Tape<'_> {
-    type Spot = usize;
+impl FileTree for Archive<'_> {
+    type Location = usize;
 
     fn path(&self) -> &Path {
         self.path
@@ -163,7 +163,7 @@ impl Shelf for Tape<'_> {
         false
     }
 
-    fn read(&self, files: &[&usize], each: &mut Each<'_>) -> Result<(), DataError> {
+    fn read(&self, files: &[&usize], each: &mut OnFile<'_>) -> Result<(), DataError> {
         // Through links, one entry can be several images.
         let mut pending: Vec<(usize, usize)> = files.iter().map(|it| **it).zip(0..).collect();
         pending.sort_unstable_by(|a, b| b.cmp(a));
@@ -188,7 +188,7 @@ impl Shelf for Tape<'_> {
         Err(DataError::Archive { file: self.path.to_owned(), source })
     }
 
-    fn room(&self) -> u64 {
+    fn max_bytes(&self) -> u64 {
         self.max_unpacked
     }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::file_tree::{Entry, Kind};
-use crate::limits::MOST_FOLDERS;
+use crate::limits::MAX_FOLDERS;
 
 #[derive(Debug)]
 pub(super) enum Node {
@@ -39,7 +39,7 @@ impl Index {
             let next = self.folders.len();
             folder = match self.folders[folder].entry(name.to_vec()).or_insert(Node::Folder(next)) {
                 _ if name == b".." => return Err("has .. in it"),
-                Node::Folder(MOST_FOLDERS) => return Err("is one folder too many"),
+                Node::Folder(MAX_FOLDERS) => return Err("is one folder too many"),
                 Node::Folder(inner) => *inner,
                 Node::File(_) | Node::Link(_) | Node::Other => {
                     return Err("is inside a file or a link");
@@ -78,7 +78,7 @@ impl Index {
 
     pub(super) fn list(&self, folder: usize) -> Vec<Entry<usize>> {
         let entry = |(name, node): (&Vec<u8>, &Node)| {
-            let (kind, spot) = match node {
+            let (kind, location) = match node {
                 Node::Folder(inner) => (Kind::Folder, *inner),
                 Node::File(position) => (Kind::File, *position),
                 Node::Link(target) => {
@@ -86,7 +86,7 @@ impl Index {
                 }
                 Node::Other => (Kind::Other, 0),
             };
-            Entry { name: name.clone(), spot, kind }
+            Entry { name: name.clone(), location, kind }
         };
         self.folders[folder].iter().map(entry).collect()
     }

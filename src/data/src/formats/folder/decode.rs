@@ -9,11 +9,11 @@ use std::{
     thread,
 };
 
-use super::{file_tree::Shelf, pixel_buffer::Canvas};
+use super::{file_tree::FileTree, pixel_buffer::PixelBuffer};
 use crate::{error::DataError, picture, source::reading::Watch};
 
 /// Threads that decode, at most: each may hold a photograph of 64 megapixels.
-const MOST_THREADS: usize = 8;
+const MAX_THREADS: usize = 8;
 
 /// The place of a file among the images, and its bytes.
 type File = (usize, Vec<u8>);
@@ -22,19 +22,19 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Decodes the files at `spots`, as squares of `side` pixels if that is given.
+/// Decodes the files at `locations`, as squares of `side` pixels if that is given.
 ///
 /// # Errors
 /// If a file cannot be read.
-pub(super) fn paint<L: Shelf>(
-    shelf: &L,
-    spots: &[&L::Spot],
+pub(super) fn decode_all<T: FileTree>(
+    tree: &T,
+    locations: &[&T::Location],
     side: Option<usize>,
     bits: Option<u8>,
     watch: &mut Watch<'_>,
-) -> Result<Canvas, DataError> {
-    let canvas = Mutex::new(Canvas::new(spots.len(), shelf.room()));
-    let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get).min(MOST_THREADS);
+) -> Result<PixelBuffer, DataError> {
+    let buffer = Mutex::new(PixelBuffer::new(locations.len(), tree.max_bytes()));
+    let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get).min(MAX_THREADS);
     let (sender, receiver) = mpsc::sync_channel::<File>(threads);
     let receiver = Arc::new(Mutex::new(receiver));
     let decode = |receiver: Arc<Mutex<mpsc::Receiver<File>>>| {
@@ -44,7 +44,7 @@ pub(super) fn paint<L: Shelf>(
             let Ok((row, bytes)) = next else { return };
             let image = picture::decode(&bytes, side, bits);
             let image = image.map(|image| (image, *blake3::hash(&bytes).as_bytes()));
-            locked(&canvas).put(row, image, side.is_some());
+            locked(&buffer).put(row, image, side.is_some());
         }
     };
     thread::scope(|scope| {
@@ -55,20 +55,20 @@ pub(super) fn paint<L: Shelf>(
         // Without a decoder there is nobody to wait for.
         drop(receiver);
         let mut done = 0;
-        let read = shelf.read(spots, &mut |row, bytes| {
-            watch(done, spots.len());
+        let read = tree.read(locations, &mut |row, bytes| {
+            watch(done, locations.len());
             done += 1;
             let sent = match bytes {
                 Ok(bytes) => sender.send((row, bytes.to_vec())).is_ok(),
                 Err(flaw) => {
-                    locked(&canvas).put(row, Err(flaw), side.is_some());
+                    locked(&buffer).put(row, Err(flaw), side.is_some());
                     true
                 }
             };
-            sent && locked(&canvas).end.is_none()
+            sent && locked(&buffer).abort.is_none()
         });
         drop(sender);
         read
     })?;
-    Ok(canvas.into_inner().unwrap_or_else(PoisonError::into_inner))
+    Ok(buffer.into_inner().unwrap_or_else(PoisonError::into_inner))
 }

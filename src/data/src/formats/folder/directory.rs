@@ -10,32 +10,32 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::file_tree::{Each, Entry, Kind, Shelf};
+use super::file_tree::{Entry, FileTree, Kind, OnFile};
 use crate::{
     error::{DataError, unreadable},
     formats::input::read_file,
-    limits::{MOST_BYTES, MOST_FILE, MOST_SAMPLES},
+    limits::{MAX_BYTES, MAX_SAMPLES, MOST_FILE},
     picture::ImageFlaw,
     text::shown_path,
 };
 
 /// A folder.
 #[derive(Debug)]
-pub(super) struct Disk<'a> {
+pub(super) struct Directory<'a> {
     path: &'a Path,
     root: PathBuf,
-    listed: RefCell<Listed>,
+    listed: RefCell<ListingCache>,
 }
 
 /// The folders that were listed: finding a set's arrangement looks into each several times.
 #[derive(Debug, Default)]
-struct Listed {
+struct ListingCache {
     folders: BTreeMap<PathBuf, Vec<Entry<PathBuf>>>,
-    /// Folders and their entries; none is added beyond [`MOST_SAMPLES`].
+    /// Folders and their entries; none is added beyond [`MAX_SAMPLES`].
     count: usize,
 }
 
-impl<'a> Disk<'a> {
+impl<'a> Directory<'a> {
     /// The folder at `path`.
     ///
     /// # Errors
@@ -46,8 +46,8 @@ impl<'a> Disk<'a> {
     }
 }
 
-impl Shelf for Disk<'_> {
-    type Spot = PathBuf;
+impl FileTree for Directory<'_> {
+    type Location = PathBuf;
 
     fn path(&self) -> &Path {
         self.path
@@ -66,16 +66,16 @@ impl Shelf for Disk<'_> {
         for found in fs::read_dir(folder).map_err(unreadable(folder))? {
             let found = found.map_err(unreadable(folder))?;
             let name = found.file_name().as_encoded_bytes().to_vec();
-            let (spot, kind) = kind(&found).map_err(unreadable(&found.path()))?;
-            entries.push(Entry { name, spot, kind });
-            if entries.len() > MOST_SAMPLES {
+            let (location, kind) = kind(&found).map_err(unreadable(&found.path()))?;
+            entries.push(Entry { name, location, kind });
+            if entries.len() > MAX_SAMPLES {
                 let folder = shown_path(folder);
-                return Err(self.layout(format!("more than {MOST_SAMPLES} files in {folder}")));
+                return Err(self.layout_error(format!("more than {MAX_SAMPLES} files in {folder}")));
             }
         }
         entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         listed.count += 1 + entries.len();
-        if listed.count <= MOST_SAMPLES {
+        if listed.count <= MAX_SAMPLES {
             listed.folders.insert(folder.clone(), entries.clone());
         }
         Ok(entries)
@@ -85,7 +85,7 @@ impl Shelf for Disk<'_> {
         folder.starts_with(target)
     }
 
-    fn read(&self, files: &[&PathBuf], each: &mut Each<'_>) -> Result<(), DataError> {
+    fn read(&self, files: &[&PathBuf], each: &mut OnFile<'_>) -> Result<(), DataError> {
         for (i, file) in files.iter().enumerate() {
             if !each(i, read_file(file, MOST_FILE)?.as_deref().ok_or(ImageFlaw::Heavy)) {
                 return Ok(());
@@ -94,8 +94,8 @@ impl Shelf for Disk<'_> {
         Ok(())
     }
 
-    fn room(&self) -> u64 {
-        2 * MOST_BYTES as u64
+    fn max_bytes(&self) -> u64 {
+        2 * MAX_BYTES as u64
     }
 
     fn remark(&self) -> Option<String> {
@@ -105,21 +105,21 @@ impl Shelf for Disk<'_> {
 
 /// The kind and the place of a name in a folder, links followed.
 fn kind(found: &fs::DirEntry) -> io::Result<(PathBuf, Kind)> {
-    let (mut spot, mut kind) = (found.path(), found.file_type()?);
+    let (mut location, mut kind) = (found.path(), found.file_type()?);
     if kind.is_symlink() {
         // A link to nothing, to itself, or to where nobody may look.
-        let Ok((path, target)) = fs::canonicalize(&spot).and_then(|path| {
+        let Ok((path, target)) = fs::canonicalize(&location).and_then(|path| {
             let target = fs::metadata(&path)?;
             Ok((path, target))
         }) else {
-            return Ok((spot, Kind::Dangling));
+            return Ok((location, Kind::Dangling));
         };
-        (spot, kind) = (path, target.file_type());
+        (location, kind) = (path, target.file_type());
     }
     let kind = match (kind.is_dir(), kind.is_file()) {
         (true, _) => Kind::Folder,
         (_, true) => Kind::File,
         _ => Kind::Other,
     };
-    Ok((spot, kind))
+    Ok((location, kind))
 }

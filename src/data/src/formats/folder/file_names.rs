@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The most kinds of files that are told apart.
-const MOST_KINDS: usize = 5;
+const MAX_KINDS: usize = 5;
 
 /// Endings of images that are read; version 0.1.0 read the first [`LEGACY_IMAGES`].
 const IMAGES: [&str; 15] = [
@@ -21,7 +21,7 @@ const IMAGES: [&str; 15] = [
 const LEGACY_IMAGES: usize = 8;
 
 /// Endings of images that are not read.
-const OTHER_IMAGES: [&str; 23] = [
+const UNSUPPORTED_IMAGES: [&str; 23] = [
     "apng", "arw", "avif", "cr2", "cr3", "dcm", "dng", "exr", "hdr", "heic", "heif", "hif", "ico",
     "j2k", "jp2", "jxl", "nef", "orf", "psd", "raf", "rw2", "svg", "tga",
 ];
@@ -48,7 +48,7 @@ const SYSTEM: [&str; 16] = [
 
 /// Whether a folder or file is passed over: hidden ones, which `ls` does not show either, and what
 /// a system made.
-pub(super) fn is_passed_over(name: &[u8]) -> bool {
+pub(super) fn is_ignored(name: &[u8]) -> bool {
     let lower = name.to_ascii_lowercase();
     name.starts_with(b".")
         || lower.ends_with(b"zone.identifier")
@@ -56,8 +56,8 @@ pub(super) fn is_passed_over(name: &[u8]) -> bool {
 }
 
 /// The ending of an image that is not read; `None` for other files.
-pub(super) fn other_image(name: &[u8]) -> Option<&'static str> {
-    ending(name, &OTHER_IMAGES)
+pub(super) fn unsupported_image(name: &[u8]) -> Option<&'static str> {
+    ending(name, &UNSUPPORTED_IMAGES)
 }
 
 /// Whether a file of this name is read as an image.
@@ -91,7 +91,7 @@ impl LeftOut {
 
     /// One more file, which is no image that can be read, by the ending of its name.
     pub(super) fn count_by_ending(&mut self, name: &[u8]) {
-        match other_image(name) {
+        match unsupported_image(name) {
             Some(known) => self.count(&format!(".{known}")),
             None => self.count("not images"),
         }
@@ -108,7 +108,7 @@ impl LeftOut {
     }
 
     /// What to do about such images, if there are any.
-    pub(super) fn way(&self) -> Option<&'static str> {
+    pub(super) fn advice(&self) -> Option<&'static str> {
         let has_heic =
             [".heic", ".heif", ".hif", ".avif"].iter().any(|it| self.reasons.contains_key(*it));
         (self.images() > 0).then_some(if has_heic {
@@ -124,10 +124,10 @@ impl LeftOut {
         let mut reasons: Vec<_> = self.reasons.iter().map(|(reason, n)| (*n, reason)).collect();
         // The most frequent first; equal ones by name.
         reasons.sort_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(b.1)));
-        let named = reasons.iter().take(MOST_KINDS);
+        let named = reasons.iter().take(MAX_KINDS);
         let mut parts: Vec<_> =
             named.map(|(n, reason)| format!("{} {reason}", thousands(*n as u64))).collect();
-        let others: usize = reasons.iter().skip(MOST_KINDS).map(|(n, _)| n).sum();
+        let others: usize = reasons.iter().skip(MAX_KINDS).map(|(n, _)| n).sum();
         if others > 0 {
             parts.push(format!("{} others", thousands(others as u64)));
         }
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_out_is_counted_by_reason() {
+    fn unused_files_are_counted_by_reason() {
         let mut left = LeftOut::default();
         assert_eq!(left.in_words(), None);
         for name in ["a.heic", "b.HEIC", "notes.txt", "x.psd", "heic", "c.heic"] {
@@ -162,12 +162,12 @@ mod tests {
     }
 
     #[test]
-    fn what_systems_leave_in_folders_is_passed_over() {
+    fn system_files_are_ignored() {
         for name in [".git", "._a.png", "@eaDir", "Thumbs.db", "$RECYCLE.BIN", "__MACOSX"] {
-            assert!(is_passed_over(name.as_bytes()), "{name}");
+            assert!(is_ignored(name.as_bytes()), "{name}");
         }
         for name in ["cat", "-rf", "@home", "lost", "a.png", "\u{e9}"] {
-            assert!(!is_passed_over(name.as_bytes()), "{name}");
+            assert!(!is_ignored(name.as_bytes()), "{name}");
         }
     }
 }

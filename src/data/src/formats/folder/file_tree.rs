@@ -23,47 +23,47 @@ pub(super) enum Kind {
 #[derive(Clone, Debug)]
 pub(super) struct Entry<S> {
     pub(super) name: Vec<u8>,
-    pub(super) spot: S,
+    pub(super) location: S,
     pub(super) kind: Kind,
 }
 
 /// The use of each image's bytes, which are missing where there are too many of them. Whether it wants more.
-pub(super) type Each<'a> = dyn FnMut(usize, Result<&[u8], ImageFlaw>) -> bool + 'a;
+pub(super) type OnFile<'a> = dyn FnMut(usize, Result<&[u8], ImageFlaw>) -> bool + 'a;
 
 /// A folder or an archive.
-pub(super) trait Shelf {
+pub(super) trait FileTree {
     /// The place of a file or a folder, links followed.
-    type Spot: Clone;
+    type Location: Clone;
 
     /// The folder or the archive, as it was named.
     fn path(&self) -> &Path;
 
     /// Its outermost folder.
-    fn root(&self) -> Self::Spot;
+    fn root(&self) -> Self::Location;
 
     /// The entries of a folder, sorted by name.
     ///
     /// # Errors
     /// If it cannot be read, or holds too much.
-    fn list(&self, folder: &Self::Spot) -> Result<Vec<Entry<Self::Spot>>, DataError>;
+    fn list(&self, folder: &Self::Location) -> Result<Vec<Entry<Self::Location>>, DataError>;
 
     /// Whether a folder is the other one, or has it somewhere in it.
-    fn is_loop(&self, target: &Self::Spot, folder: &Self::Spot) -> bool;
+    fn is_loop(&self, target: &Self::Location, folder: &Self::Location) -> bool;
 
     /// Hands the bytes of the given files to `each`, with their places in the list, in any order.
     ///
     /// # Errors
     /// If a file cannot be read.
-    fn read(&self, files: &[&Self::Spot], each: &mut Each<'_>) -> Result<(), DataError>;
+    fn read(&self, files: &[&Self::Location], each: &mut OnFile<'_>) -> Result<(), DataError>;
 
     /// The most bytes that the images may take.
-    fn room(&self) -> u64;
+    fn max_bytes(&self) -> u64;
 
     /// Remarks on the archive.
     fn remark(&self) -> Option<String>;
 
     /// An error about the arrangement of the set.
-    fn layout(&self, reason: String) -> DataError {
+    fn layout_error(&self, reason: String) -> DataError {
         DataError::Layout { set: self.path().to_owned(), reason }
     }
 }

@@ -6,20 +6,20 @@
 use std::cell::Cell;
 
 use super::{
-    file_names::{contents, is_image, is_passed_over, other_image},
-    file_tree::{Entry, Kind, Shelf},
+    file_names::{contents, is_ignored, is_image, unsupported_image},
+    file_tree::{Entry, FileTree, Kind},
 };
 use crate::{
     error::DataError,
     formats::cifar10,
-    limits::MOST_FOLDERS,
+    limits::MAX_FOLDERS,
     source::hints::Hints,
     split::{TEST_NAMES, TRAIN_NAMES},
     text::{folded, shown_bytes},
 };
 
 /// Folders around a set, and folders between a class and its first image, at most.
-const MOST_NESTED: usize = 6;
+const MAX_NESTED: usize = 6;
 
 /// Beginnings of the names of folders that lie beside `train/` and are no classes.
 const EXTRAS: &str =
@@ -29,18 +29,18 @@ const MONTHS: &str =
     "january february march april may june july august september october november december";
 
 /// The parts of a set.
-pub(super) struct Arrangement<S> {
+pub(super) struct Layout<S> {
     /// The entries of each half: its classes, and stray files. A class may have several folders.
-    pub(super) halves: [Option<Vec<Entry<S>>>; 2],
+    pub(super) splits: [Option<Vec<Entry<S>>>; 2],
     /// The folder of each half, as paths begin.
-    pub(super) tops: [String; 2],
+    pub(super) prefixes: [String; 2],
     /// Entries that belong to neither half.
     pub(super) others: Vec<Entry<S>>,
     pub(super) remark: Option<String>,
 }
 
-struct Finder<'a, L> {
-    shelf: &'a L,
+struct Finder<'a, T> {
+    tree: &'a T,
     test_only: bool,
     hints: &'a Hints,
     /// Folders that may still be listed: links can make few look like many.
@@ -51,42 +51,45 @@ struct Finder<'a, L> {
 ///
 /// # Errors
 /// If there is no set, or more than one.
-pub(super) fn find<L: Shelf>(
-    shelf: &L,
+pub(super) fn find<T: FileTree>(
+    tree: &T,
     test_only: bool,
     hints: &Hints,
-) -> Result<Arrangement<L::Spot>, DataError> {
-    let finder = Finder { shelf, test_only, hints, budget: Cell::new(MOST_FOLDERS) };
-    let entries = shelf.list(&shelf.root())?;
-    finder.within(&entries, MOST_NESTED)?.ok_or_else(|| {
+) -> Result<Layout<T::Location>, DataError> {
+    let finder = Finder { tree, test_only, hints, budget: Cell::new(MAX_FOLDERS) };
+    let entries = tree.list(&tree.root())?;
+    finder.within(&entries, MAX_NESTED)?.ok_or_else(|| {
         let names: Vec<_> = folders(&entries).map(|folder| folder.name.as_slice()).collect();
-        let visible = entries.iter().filter(|entry| !is_passed_over(&entry.name));
+        let visible = entries.iter().filter(|entry| !is_ignored(&entry.name));
         let mut there = contents(&names, visible.count() - names.len());
         if entries.iter().any(|entry| entry.kind == Kind::UnfollowedLink) {
             there.push_str("; links to folders are not followed, so pack them with tar -h");
         }
-        if let Some(way) = entries.iter().find_map(|entry| cifar10::way_with(&entry.name)) {
-            there = format!("{there}; {way}");
+        if let Some(advice) = entries.iter().find_map(|entry| cifar10::advice_for(&entry.name)) {
+            there = format!("{there}; {advice}");
         }
-        shelf.layout(format!("no folder train/, and too few folders with images; {there}"))
+        tree.layout_error(format!("no folder train/, and too few folders with images; {there}"))
     })
 }
 
-impl<L: Shelf> Finder<'_, L> {
+impl<T: FileTree> Finder<'_, T> {
     fn within(
         &self,
-        entries: &[Entry<L::Spot>],
+        entries: &[Entry<T::Location>],
         depth: usize,
-    ) -> Result<Option<Arrangement<L::Spot>>, DataError> {
-        if let Some(found) = self.halves(entries) {
+    ) -> Result<Option<Layout<T::Location>>, DataError> {
+        if let Some(found) = self.splits(entries) {
             return Ok(Some(found));
         }
-        let filled: Vec<_> =
-            folders(entries).filter(|it| self.has_images(it, MOST_NESTED)).collect();
-        let mut sets = filled.iter().filter_map(|it| Some((*it, self.halves(&self.list(it))?)));
-        let inner = match (sets.next(), &filled[..]) {
+        let with_images: Vec<_> =
+            folders(entries).filter(|it| self.has_images(it, MAX_NESTED)).collect();
+        let mut sets =
+            with_images.iter().filter_map(|it| Some((*it, self.splits(&self.list(it))?)));
+        let inner = match (sets.next(), &with_images[..]) {
             (Some(_), _) if sets.next().is_some() => {
-                return Err(self.shelf.layout("more than one folder with a train/".to_owned()));
+                return Err(self
+                    .tree
+                    .layout_error("more than one folder with a train/".to_owned()));
             }
             (Some(set), _) => Some(set),
             (None, []) => None,
@@ -94,7 +97,7 @@ impl<L: Shelf> Finder<'_, L> {
                 return Ok(Some(self.flat(entries)));
             }
             (None, [only]) if rank(only, &TEST_NAMES).is_some() => {
-                return Ok(self.test_only.then(|| self.of_halves(entries, [None, Some(only)])));
+                return Ok(self.test_only.then(|| self.of_splits(entries, [None, Some(only)])));
             }
             (None, [_]) if depth == 0 => None,
             (None, [only]) => self.within(&self.list(only), depth - 1)?.map(|set| (*only, set)),
@@ -107,11 +110,11 @@ impl<L: Shelf> Finder<'_, L> {
     }
 
     /// The set, if one of the entries is its training half.
-    fn halves(&self, entries: &[Entry<L::Spot>]) -> Option<Arrangement<L::Spot>> {
+    fn splits(&self, entries: &[Entry<T::Location>]) -> Option<Layout<T::Location>> {
         let train = *named(entries, &TRAIN_NAMES).first()?;
         let inner = self.list(train);
         let classes = folders(&inner).count();
-        let test = self.test_half(entries, &inner);
+        let test = self.test_split(entries, &inner);
         let is_extra = |it: &Entry<_>| {
             rank(it, &TEST_NAMES).is_some()
                 || EXTRAS.split(' ').any(|start| name(it).starts_with(start))
@@ -120,7 +123,7 @@ impl<L: Shelf> Finder<'_, L> {
         let is_rival = |it: &&Entry<_>| {
             it.name != train.name
                 && !is_extra(it)
-                && self.has_images(it, MOST_NESTED)
+                && self.has_images(it, MAX_NESTED)
                 && (are_dates || !share_folders(&self.list(it), &inner))
         };
         let is_certain = self.hints.is_legacy || test.is_some() && !are_dates;
@@ -129,65 +132,65 @@ impl<L: Shelf> Finder<'_, L> {
             return None;
         }
         let remark = (rivals == 1).then(|| {
-            format!("{} is taken as the training half (rename it if it is a class)", top(train))
+            format!("{} is taken as the training split (rename it if it is a class)", prefix(train))
         });
-        Some(Arrangement { remark, ..self.of_halves(entries, [Some(train), test]) })
+        Some(Layout { remark, ..self.of_splits(entries, [Some(train), test]) })
     }
 
-    fn of_halves(
+    fn of_splits(
         &self,
-        entries: &[Entry<L::Spot>],
-        halves: [Option<&Entry<L::Spot>>; 2],
-    ) -> Arrangement<L::Spot> {
-        Arrangement {
-            halves: halves.map(|half| half.map(|it| self.list(it))),
-            tops: halves.map(|half| half.map(top).unwrap_or_default()),
-            others: without(entries, &halves),
+        entries: &[Entry<T::Location>],
+        splits: [Option<&Entry<T::Location>>; 2],
+    ) -> Layout<T::Location> {
+        Layout {
+            splits: splits.map(|split| split.map(|it| self.list(it))),
+            prefixes: splits.map(|split| split.map(prefix).unwrap_or_default()),
+            others: without(entries, &splits),
             remark: None,
         }
     }
 
     /// The entry that is named like a test half and has images of these classes.
-    fn test_half<'e>(
+    fn test_split<'e>(
         &self,
-        entries: &'e [Entry<L::Spot>],
-        classes: &[Entry<L::Spot>],
-    ) -> Option<&'e Entry<L::Spot>> {
+        entries: &'e [Entry<T::Location>],
+        classes: &[Entry<T::Location>],
+    ) -> Option<&'e Entry<T::Location>> {
         let names = if self.hints.is_legacy { &TEST_NAMES[..1] } else { &TEST_NAMES[..] };
         let has_classes = |it: &&Entry<_>| {
-            share_folders(&self.list(it), classes) && self.has_images(it, MOST_NESTED)
+            share_folders(&self.list(it), classes) && self.has_images(it, MAX_NESTED)
         };
         named(entries, names).into_iter().find(has_classes)
     }
 
     /// The set whose classes are the entries themselves, or lie in a folder for each month.
-    fn flat(&self, entries: &[Entry<L::Spot>]) -> Arrangement<L::Spot> {
-        let test = self.test_half(entries, entries).filter(|_| !self.hints.is_legacy);
-        let mut set = self.of_halves(entries, [None, test]);
+    fn flat(&self, entries: &[Entry<T::Location>]) -> Layout<T::Location> {
+        let test = self.test_split(entries, entries).filter(|_| !self.hints.is_legacy);
+        let mut set = self.of_splits(entries, [None, test]);
         let mut classes = std::mem::take(&mut set.others);
-        let filled: Vec<_> =
-            folders(&classes).filter(|it| self.has_images(it, MOST_NESTED)).cloned().collect();
-        let inner: Vec<_> = filled.iter().take(2).map(|it| self.list(it)).collect();
+        let with_images: Vec<_> =
+            folders(&classes).filter(|it| self.has_images(it, MAX_NESTED)).cloned().collect();
+        let inner: Vec<_> = with_images.iter().take(2).map(|it| self.list(it)).collect();
         let repeat = matches!(&inner[..], [one, two] if share_folders(one, two) && !folders(one).all(is_date));
-        if repeat && filled.iter().all(is_date) {
-            set.others = without(&classes, &filled.iter().map(Some).collect::<Vec<_>>());
-            classes = filled.iter().flat_map(|it| self.list(it)).collect();
+        if repeat && with_images.iter().all(is_date) {
+            set.others = without(&classes, &with_images.iter().map(Some).collect::<Vec<_>>());
+            classes = with_images.iter().flat_map(|it| self.list(it)).collect();
             classes.sort_by(|a, b| a.name.cmp(&b.name));
             set.remark = Some("the classes are the folders within those named by date".to_owned());
         } else if let Some(class) =
             named(&classes, &[&TRAIN_NAMES[..], &TEST_NAMES].concat()).first()
         {
-            set.remark = Some(format!("{} is taken as a class", top(class)));
+            set.remark = Some(format!("{} is taken as a class", prefix(class)));
         } else if repeat {
             set.remark =
                 Some("the outer folders are the classes, not those within them".to_owned());
         }
-        set.halves[0] = Some(classes);
+        set.splits[0] = Some(classes);
         set
     }
 
     /// Whether a folder that stands alone is a class, rather than a wrapper of classes.
-    fn is_class(&self, folder: &Entry<L::Spot>) -> bool {
+    fn is_class(&self, folder: &Entry<T::Location>) -> bool {
         let is_known =
             |it: &Entry<_>| self.hints.classes.iter().any(|class| folded(class) == name(it));
         let inner = self.list(folder);
@@ -195,24 +198,23 @@ impl<L: Shelf> Finder<'_, L> {
     }
 
     /// Images that cannot be read count, too: the user is told to convert them.
-    fn has_images(&self, folder: &Entry<L::Spot>, depth: usize) -> bool {
+    fn has_images(&self, folder: &Entry<T::Location>, depth: usize) -> bool {
         let inner = self.list(folder);
-        let mut files =
-            inner.iter().filter(|it| it.kind == Kind::File && !is_passed_over(&it.name));
-        files.any(|it| is_image(&it.name) || other_image(&it.name).is_some())
+        let mut files = inner.iter().filter(|it| it.kind == Kind::File && !is_ignored(&it.name));
+        files.any(|it| is_image(&it.name) || unsupported_image(&it.name).is_some())
             || depth > 0 && folders(&inner).any(|it| self.has_images(it, depth - 1))
     }
 
     /// A folder that cannot be read is no part of the set.
-    fn list(&self, folder: &Entry<L::Spot>) -> Vec<Entry<L::Spot>> {
+    fn list(&self, folder: &Entry<T::Location>) -> Vec<Entry<T::Location>> {
         let Some(left) = self.budget.get().checked_sub(1) else { return Vec::new() };
         self.budget.set(left);
-        self.shelf.list(&folder.spot).unwrap_or_default()
+        self.tree.list(&folder.location).unwrap_or_default()
     }
 }
 
 fn folders<S>(entries: &[Entry<S>]) -> impl Iterator<Item = &Entry<S>> {
-    entries.iter().filter(|entry| entry.kind == Kind::Folder && !is_passed_over(&entry.name))
+    entries.iter().filter(|entry| entry.kind == Kind::Folder && !is_ignored(&entry.name))
 }
 
 fn without<S: Clone>(entries: &[Entry<S>], taken: &[Option<&Entry<S>>]) -> Vec<Entry<S>> {
@@ -227,7 +229,7 @@ fn name<S>(entry: &Entry<S>) -> String {
     folded(&String::from_utf8_lossy(&entry.name))
 }
 
-fn top<S>(entry: &Entry<S>) -> String {
+fn prefix<S>(entry: &Entry<S>) -> String {
     format!("{}/", shown_bytes(&entry.name))
 }
 

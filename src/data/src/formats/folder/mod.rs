@@ -28,10 +28,10 @@ use crate::{
     },
     text::{shown_bytes, shown_path},
 };
-use archive::Tape;
-use directory::Disk;
-use file_tree::Shelf;
-use walk::survey;
+use archive::Archive;
+use directory::Directory;
+use file_tree::FileTree;
+use walk::inventory;
 
 /// Opens the folder or the archive at `path`. To be tested on only it may lack `train/`; then there is
 /// nothing to train on, and the classes are those of `test/`.
@@ -45,53 +45,53 @@ pub(super) fn open(
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
     if path.is_dir() {
-        return samples::load(&Disk::open(path)?, reading, hints, watch);
+        return samples::load(&Directory::open(path)?, reading, hints, watch);
     }
     expect_type(path, &[file_type::GZIP, file_type::TAR])?;
-    samples::load(&Tape::open(path)?, reading, hints, watch)
+    samples::load(&Archive::open(path)?, reading, hints, watch)
 }
 
 /// Gets the path and the bytes of an image.
-type EachImage<'a> = dyn FnMut(String, Result<&[u8], ImageFlaw>) + 'a;
+type OnImage<'a> = dyn FnMut(String, Result<&[u8], ImageFlaw>) + 'a;
 
 /// Hands over the images in a folder or an archive, chosen as those of a class are, and returns a remark on the
 /// other files. `None` if `path` is neither.
 pub fn images_below(
     path: &Path,
-    each: &mut EachImage<'_>,
+    each: &mut OnImage<'_>,
 ) -> Option<Result<Option<String>, DataError>> {
     if path.is_dir() {
-        return Some(Disk::open(path).and_then(|disk| read_all(&disk, 1, each)));
+        return Some(Directory::open(path).and_then(|directory| read_all(&directory, 1, each)));
     }
     let is_archive = matches!(file_type::of_file(path).is, file_type::GZIP | file_type::TAR);
-    is_archive.then(|| read_all(&Tape::open(path)?, usize::MAX, each))
+    is_archive.then(|| read_all(&Archive::open(path)?, usize::MAX, each))
 }
 
-/// Reads so many files `together`: an archive in one pass, a folder one by one, so that one file costs no other.
-fn read_all<L: Shelf>(
-    shelf: &L,
-    together: usize,
-    each: &mut EachImage<'_>,
+/// Reads so many files `batch_size`: an archive in one pass, a folder one by one, so that one file costs no other.
+fn read_all<T: FileTree>(
+    tree: &T,
+    batch_size: usize,
+    each: &mut OnImage<'_>,
 ) -> Result<Option<String>, DataError> {
-    let (images, remark) = walk::all_images(shelf)?;
-    let top = shown_path(&shelf.path().join(""));
-    let read = |images: &[walk::Image<L::Spot>]| {
-        let spots: Vec<_> = images.iter().map(|image| &image.spot).collect();
-        shelf.read(&spots, &mut |at, bytes| {
-            each(format!("{top}{}", shown_bytes(&images[at].name)), bytes);
+    let (images, remark) = walk::all_images(tree)?;
+    let prefix = shown_path(&tree.path().join(""));
+    let read = |images: &[walk::Image<T::Location>]| {
+        let locations: Vec<_> = images.iter().map(|image| &image.location).collect();
+        tree.read(&locations, &mut |at, bytes| {
+            each(format!("{prefix}{}", shown_bytes(&images[at].name)), bytes);
             true
         })
     };
-    images.chunks(together).map(read).reduce(Result::and).transpose().map(|_| remark)
+    images.chunks(batch_size).map(read).reduce(Result::and).transpose().map(|_| remark)
 }
 
 /// The version of the samples that image files become.
-const PIXELS: u32 = 3;
+const PIXEL_VERSION: u32 = 3;
 
 /// Names the images at `path` by what the system says of their files: places, sizes, times of change.
 pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<String> {
     let mut all = blake3::Hasher::new();
-    all.update(format!("{PIXELS} {reading:?}").as_bytes());
+    all.update(format!("{PIXEL_VERSION} {reading:?}").as_bytes());
     let mut add = |path: &Path| {
         let file = path.metadata().ok()?;
         let changed = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_nanos();
@@ -99,9 +99,9 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
         Some(())
     };
     if path.is_dir() {
-        let found = survey(&Disk::open(path).ok()?, reading.test_only, hints).ok()?;
-        found.halves.iter().flatten().try_for_each(|image| add(&image.spot))?;
-        let rest = (found.classes, found.tops, found.is_whole, found.remarks);
+        let found = inventory(&Directory::open(path).ok()?, reading.test_only, hints).ok()?;
+        found.splits.iter().flatten().try_for_each(|image| add(&image.location))?;
+        let rest = (found.classes, found.prefixes, found.has_test_split, found.remarks);
         all.update(format!("{rest:?}").as_bytes());
     } else {
         add(&path.canonicalize().ok()?)?;

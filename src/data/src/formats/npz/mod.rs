@@ -18,14 +18,14 @@ use std::{
 
 use zip::ZipArchive;
 
-use super::input::Flaw;
+use super::input::Mismatch;
 use crate::{
     error::{DataError, expect_type, unreadable},
     file_type,
     images::Images,
-    limits::{self, MOST_BYTES, MOST_PIXELS, MOST_SAMPLES},
-    set::{Data, Half, class_count},
-    shape::Frame,
+    limits::{self, MAX_BYTES, MAX_PIXELS, MAX_SAMPLES},
+    set::{Data, Split, class_count},
+    shape::Dims,
     source::reading::Reading,
     summary,
     text::shown,
@@ -33,7 +33,7 @@ use crate::{
 use npy::Array;
 
 /// An array's name, and what is wrong with it.
-type Named = (&'static str, Flaw);
+type ArrayMismatch = (&'static str, Mismatch);
 
 /// An open file.
 type Archive = ZipArchive<BufReader<File>>;
@@ -42,7 +42,7 @@ type Archive = ZipArchive<BufReader<File>>;
 const ARRAYS: [[&str; 2]; 2] = [["x_train", "y_train"], ["x_test", "y_test"]];
 
 /// The bytes of labels that may lie besides the pixels: eight for each of the most samples.
-const LABELS: u64 = 8 * MOST_SAMPLES as u64;
+const LABELS: u64 = 8 * MAX_SAMPLES as u64;
 
 /// Opens and checks the four arrays of `file`.
 ///
@@ -55,15 +55,15 @@ pub(crate) fn open(file: &Path, reading: &Reading) -> Result<Data, DataError> {
     let length = input.metadata().map_err(unreadable(file))?.len();
     let mut archive = ZipArchive::new(BufReader::new(input))
         .map_err(|error| refused(format!("it is no .npz ({error})")))?;
-    sizes(&mut archive, length).map_err(refused)?;
-    set(&mut archive, reading).map_err(|(name, Flaw { expected, found, .. })| {
+    check_sizes(&mut archive, length).map_err(refused)?;
+    set(&mut archive, reading).map_err(|(name, Mismatch { expected, found, .. })| {
         refused(format!("{name}: expected {expected}, found {found}"))
     })
 }
 
 /// Checks that the arrays are there, and that they do not unpack to more than fits a file of
 /// `length` bytes.
-fn sizes(archive: &mut Archive, length: u64) -> Result<(), String> {
+fn check_sizes(archive: &mut Archive, length: u64) -> Result<(), String> {
     let mut total = 0_u64;
     for name in ARRAYS.concat() {
         let Some(index) = archive.index_for_name(&format!("{name}.npy")) else {
@@ -78,7 +78,7 @@ fn sizes(archive: &mut Archive, length: u64) -> Result<(), String> {
         let member = archive.by_index(index).map_err(|error| format!("{name}: {error}"))?;
         total = total.saturating_add(member.size());
     }
-    let most = limits::room(length).min(2 * (MOST_BYTES as u64 + LABELS));
+    let most = limits::max_unpacked(length).min(2 * (MAX_BYTES as u64 + LABELS));
     match total > most {
         true => Err(format!(
             "its arrays would take {total} bytes, more than the {most} that fit its packed size"
@@ -87,37 +87,37 @@ fn sizes(archive: &mut Archive, length: u64) -> Result<(), String> {
     }
 }
 
-fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Named> {
+fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMismatch> {
     let [[first, _], _] = ARRAYS;
-    if table::is_table(&array(archive, first).map_err(|flaw| (first, flaw))?) {
+    if table::is_table(&array(archive, first).map_err(|mismatch| (first, mismatch))?) {
         return table::set(archive, reading);
     }
-    let (frame, train) = half(archive, ARRAYS[0])?;
-    let (other, test) = half(archive, ARRAYS[1])?;
-    if other != frame {
-        return Err(("x_test", Flaw::new(format!("images of {frame} like x_train"), other)));
+    let (dims, train) = split(archive, ARRAYS[0])?;
+    let (other, test) = split(archive, ARRAYS[1])?;
+    if other != dims {
+        return Err(("x_test", Mismatch::new(format!("images of {dims} like x_train"), other)));
     }
     let classes = classes(&train, &test)?;
-    Ok(Data::of_images("npz", frame, &[], classes, [train, test]))
+    Ok(Data::of_images("npz", dims, &[], classes, [train, test]))
 }
 
 /// One more than the largest label to learn from, which no other one may exceed.
-fn classes(train: &Half, test: &Half) -> Result<usize, Named> {
-    let [classes, others] = [train, test].map(|half| class_count(half.labels()));
+fn classes(train: &Split, test: &Split) -> Result<usize, ArrayMismatch> {
+    let [classes, others] = [train, test].map(|split| class_count(split.labels()));
     if classes < 2 {
-        return Err(("y_train", Flaw::new("2 classes or more", "only label 0")));
+        return Err(("y_train", Mismatch::new("2 classes or more", "only label 0")));
     }
     if classes < others {
         let expected = format!("labels from 0 to {} like y_train", classes - 1);
-        return Err(("y_test", Flaw::new(expected, others - 1)));
+        return Err(("y_test", Mismatch::new(expected, others - 1)));
     }
     Ok(classes)
 }
 
-fn half(archive: &mut Archive, [x, y]: [&'static str; 2]) -> Result<(Frame, Half), Named> {
-    let (frame, images) = array(archive, x).and_then(images).map_err(|flaw| (x, flaw))?;
+fn split(archive: &mut Archive, [x, y]: [&'static str; 2]) -> Result<(Dims, Split), ArrayMismatch> {
+    let (dims, images) = array(archive, x).and_then(images).map_err(|mismatch| (x, mismatch))?;
     let labels = labels_for(archive, [x, y], images.count(), "image")?;
-    Ok((frame, Half::read(images, labels)))
+    Ok((dims, Split::new(images, labels)))
 }
 
 /// The labels in `y`, one for each of the `count` samples in `x`; `noun` is what a sample is called.
@@ -126,26 +126,26 @@ fn labels_for(
     [x, y]: [&'static str; 2],
     count: usize,
     noun: &str,
-) -> Result<Vec<u8>, Named> {
-    let labels = array(archive, y).and_then(labels).map_err(|flaw| (y, flaw))?;
+) -> Result<Vec<u8>, ArrayMismatch> {
+    let labels = array(archive, y).and_then(labels).map_err(|mismatch| (y, mismatch))?;
     if labels.len() == count {
         return Ok(labels);
     }
-    Err((y, Flaw::new(format!("{count} labels, one for each {noun} of {x}"), labels.len())))
+    Err((y, Mismatch::new(format!("{count} labels, one for each {noun} of {x}"), labels.len())))
 }
 
-fn array<'a>(archive: &'a mut Archive, name: &str) -> Result<Array<impl Read + 'a>, Flaw> {
+fn array<'a>(archive: &'a mut Archive, name: &str) -> Result<Array<impl Read + 'a>, Mismatch> {
     match archive.by_name(&format!("{name}.npy")) {
         Ok(member) => {
             let size = member.size();
             Array::open(member, size)
         }
-        Err(error) => Err(Flaw::new("an array", error)),
+        Err(error) => Err(Mismatch::new("an array", error)),
     }
 }
 
 /// The conversion of numbers of a type to pixels.
-fn pixels_of(descr: &str) -> &'static str {
+fn pixel_advice(descr: &str) -> &'static str {
     match descr.trim_start_matches(['<', '>', '|', '=']).as_bytes() {
         [b'f', ..] => "(x * 255).round().astype('uint8') makes them of numbers from 0 to 1",
         b"u2" => "(x // 257).astype('uint8') makes them of 16 bits",
@@ -154,54 +154,54 @@ fn pixels_of(descr: &str) -> &'static str {
     }
 }
 
-fn images(array: Array<impl Read>) -> Result<(Frame, Images), Flaw> {
+fn images(array: Array<impl Read>) -> Result<(Dims, Images), Mismatch> {
     if array.descr != "|u1" {
-        let expected = format!("pixels of type uint8 ({})", pixels_of(&array.descr));
-        return Err(Flaw::new(expected, format!("'{}'", shown(&array.descr))));
+        let expected = format!("pixels of type uint8 ({})", pixel_advice(&array.descr));
+        return Err(Mismatch::new(expected, format!("'{}'", shown(&array.descr))));
     }
-    let frame = match array.shape[1..] {
-        [pixels] => Frame::new(1, pixels, 1),
-        [height, columns] => Frame::new(height, columns, 1),
-        [height, columns, channels @ (1 | 3)] => Frame::new(height, columns, channels),
+    let dims = match array.shape[1..] {
+        [pixels] => Dims::new(1, pixels, 1),
+        [height, columns] => Dims::new(height, columns, 1),
+        [height, columns, channels @ (1 | 3)] => Dims::new(height, columns, channels),
         _ => None,
     };
-    let frame = frame.ok_or_else(|| {
+    let dims = dims.ok_or_else(|| {
         let turn = match array.shape[1..] {
             [1 | 3, _, _] => "; x.transpose(0, 2, 3, 1) puts the channels last",
             _ => "",
         };
         let expected = format!(
-            "(n, height, width), (n, height, width, 1 or 3) or (n, pixels), at most {MOST_PIXELS} \
+            "(n, height, width), (n, height, width, 1 or 3) or (n, pixels), at most {MAX_PIXELS} \
              pixels each{turn}"
         );
-        Flaw::new(expected, format!("the shape {:?}", array.shape))
+        Mismatch::new(expected, format!("the shape {:?}", array.shape))
     })?;
     // The sizes are checked; what is not written to takes no memory.
-    let mut pixels = Vec::with_capacity(array.shape[0] * frame.width());
-    array.rows(1, |image| frame.planes(image, &mut pixels))?;
-    Ok((frame, Images { width: frame.width(), pixels }))
+    let mut pixels = Vec::with_capacity(array.shape[0] * dims.values());
+    array.rows(1, |image| dims.planes(image, &mut pixels))?;
+    Ok((dims, Images { width: dims.values(), pixels }))
 }
 
 /// The conversion of an array to labels.
-fn labels_of(descr: &str) -> &'static str {
+fn label_advice(descr: &str) -> &'static str {
     match descr.trim_start_matches(['<', '>', '|', '=']).as_bytes() {
         [b'U' | b'S', ..] => "numpy.unique(y, return_inverse=True)[1] numbers names",
         _ => "y.astype('int64') makes them",
     }
 }
 
-fn labels(array: Array<impl Read>) -> Result<Vec<u8>, Flaw> {
+fn labels(array: Array<impl Read>) -> Result<Vec<u8>, Mismatch> {
     if !matches!(array.shape[1..], [] | [1]) {
         let found = format!("the shape {:?}", array.shape);
         let expected = "one label a sample: (n) or (n, 1); y.argmax(1) makes them of one-hot rows";
-        return Err(Flaw::new(expected, found));
+        return Err(Mismatch::new(expected, found));
     }
-    if !array.is_whole() {
-        let expected = format!("labels in whole numbers ({})", labels_of(&array.descr));
-        return Err(Flaw::new(expected, format!("'{}'", shown(&array.descr))));
+    if !array.is_integer() {
+        let expected = format!("labels in whole numbers ({})", label_advice(&array.descr));
+        return Err(Mismatch::new(expected, format!("'{}'", shown(&array.descr))));
     }
     let label = |(i, number)| {
-        let outside = |_| Flaw::new("labels from 0 to 255", format!("another at index {i}"));
+        let outside = |_| Mismatch::new("labels from 0 to 255", format!("another at index {i}"));
         u8::try_from(number as i64).map_err(outside)
     };
     array.numbers()?.into_iter().enumerate().map(label).collect()

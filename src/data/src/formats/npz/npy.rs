@@ -9,19 +9,19 @@
 use std::io::Read;
 
 use crate::{
-    formats::input::{Flaw, read_exactly},
-    limits::{MOST_BYTES, MOST_SAMPLES},
+    formats::input::{Mismatch, read_exactly},
+    limits::{MAX_BYTES, MAX_SAMPLES},
 };
 
 /// The most bytes of a header; NumPy writes 128 for plain arrays.
-const MOST_HEADER: usize = 4096;
+const MAX_HEADER: usize = 4096;
 
 /// The most axes of an array.
-const MOST_AXES: usize = 4;
+const MAX_AXES: usize = 4;
 
 /// What numbers are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sort {
+enum Category {
     Unsigned,
     Signed,
     Float,
@@ -29,26 +29,26 @@ enum Sort {
 
 /// The numbers of an array, of 1, 2, 4 or 8 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Kind {
+struct Dtype {
     big_endian: bool,
-    sort: Sort,
+    category: Category,
     bytes: usize,
 }
 
-impl Kind {
+impl Dtype {
     /// The kind that NumPy calls `name`, as in `|u1` or `<i8`.
     fn named(name: &str) -> Option<Self> {
         let mut letters = name.chars();
         let (order, sign) = (letters.next()?, letters.next()?);
         let bytes = letters.as_str().parse().ok().filter(|it| [1, 2, 4, 8].contains(it))?;
-        let sort = match sign {
-            'u' => Sort::Unsigned,
-            'i' => Sort::Signed,
-            'f' if bytes >= 4 => Sort::Float,
+        let category = match sign {
+            'u' => Category::Unsigned,
+            'i' => Category::Signed,
+            'f' if bytes >= 4 => Category::Float,
             _ => return None,
         };
         let known = matches!(order, '<' | '>' | '|');
-        known.then_some(Self { big_endian: order == '>' && bytes > 1, sort, bytes })
+        known.then_some(Self { big_endian: order == '>' && bytes > 1, category, bytes })
     }
 
     /// The number in `bytes`, as many as one takes.
@@ -59,15 +59,15 @@ impl Kind {
         } else {
             bytes.iter().rev().fold(0, bits)
         };
-        match self.sort {
-            Sort::Unsigned => bits as f64,
-            Sort::Signed => {
+        match self.category {
+            Category::Unsigned => bits as f64,
+            Category::Signed => {
                 // The sign goes to the top, and comes back with its copies.
                 let above = 64 - 8 * self.bytes as u32;
                 ((bits << above) as i64 >> above) as f64
             }
-            Sort::Float if self.bytes == 4 => f32::from_bits(bits as u32).into(),
-            Sort::Float => f64::from_bits(bits),
+            Category::Float if self.bytes == 4 => f32::from_bits(bits as u32).into(),
+            Category::Float => f64::from_bits(bits),
         }
     }
 }
@@ -77,7 +77,7 @@ impl Kind {
 pub(super) struct Array<R> {
     /// NumPy's name for the type of its numbers, such as `|u1` or `<f4`.
     pub(super) descr: String,
-    /// The lengths of its axes, 1 to [`MOST_AXES`] of them, none of them 0.
+    /// The lengths of its axes, 1 to [`MAX_AXES`] of them, none of them 0.
     pub(super) shape: Vec<usize>,
     fortran: bool,
     input: R,
@@ -87,10 +87,10 @@ impl<R: Read> Array<R> {
     /// Reads the header of an array that takes `size` bytes with it.
     ///
     /// # Errors
-    /// A [`Flaw`] if the input cannot be read, is of another form, too large, or cut.
-    pub(super) fn open(mut input: R, size: u64) -> Result<Self, Flaw> {
+    /// A [`Mismatch`] if the input cannot be read, is of another form, too large, or cut.
+    pub(super) fn open(mut input: R, size: u64) -> Result<Self, Mismatch> {
         let header = header(&mut input)?;
-        let form = || Flaw::new("an array's descr, fortran_order and shape", header.trim());
+        let form = || Mismatch::new("an array's descr, fortran_order and shape", header.trim());
         let descr = value(&header, "descr").ok_or_else(form)?.trim_matches('\'').to_owned();
         let fortran = value(&header, "fortran_order").ok_or_else(form)? != "False";
         let shape: Vec<usize> = value(&header, "shape")
@@ -98,42 +98,42 @@ impl<R: Read> Array<R> {
             .and_then(|axes| axes.filter(|axis| !axis.is_empty()).map(|a| a.parse().ok()).collect())
             .ok_or_else(form)?;
         let total = shape.iter().try_fold(1_usize, |sum, &axis| sum.checked_mul(axis));
-        let fits = (1..=MOST_AXES).contains(&shape.len())
-            && shape[0] <= MOST_SAMPLES
-            && total.is_some_and(|total| (1..=MOST_BYTES).contains(&total));
+        let fits = (1..=MAX_AXES).contains(&shape.len())
+            && shape[0] <= MAX_SAMPLES
+            && total.is_some_and(|total| (1..=MAX_BYTES).contains(&total));
         let (true, Some(total)) = (fits, total) else {
             let expected = format!(
-                "1 to {MOST_SAMPLES} samples, 1 to {MOST_AXES} axes, 1 to {MOST_BYTES} numbers"
+                "1 to {MAX_SAMPLES} samples, 1 to {MAX_AXES} axes, 1 to {MAX_BYTES} numbers"
             );
-            return Err(Flaw::new(expected, format!("the shape {shape:?}")));
+            return Err(Mismatch::new(expected, format!("the shape {shape:?}")));
         };
         // A number has a byte at least.
         if total as u64 > size {
-            return Err(Flaw::new(format!("{total} numbers"), format!("{size} bytes in all")));
+            return Err(Mismatch::new(format!("{total} numbers"), format!("{size} bytes in all")));
         }
         Ok(Self { descr, shape, fortran, input })
     }
 
     /// Whether its numbers are whole.
-    pub(super) fn is_whole(&self) -> bool {
-        Kind::named(&self.descr).is_some_and(|kind| kind.sort != Sort::Float)
+    pub(super) fn is_integer(&self) -> bool {
+        Dtype::named(&self.descr).is_some_and(|dtype| dtype.category != Category::Float)
     }
 
     /// Whether it holds numbers that can be read.
-    pub(super) fn is_of_numbers(&self) -> bool {
-        Kind::named(&self.descr).is_some()
+    pub(super) fn is_numeric(&self) -> bool {
+        Dtype::named(&self.descr).is_some()
     }
 
     /// Its numbers, whatever they are.
     ///
     /// # Errors
     /// As [`Array::bytes`].
-    pub(super) fn numbers(self) -> Result<Vec<f64>, Flaw> {
-        let kind = Kind::named(&self.descr)
-            .ok_or_else(|| Flaw::new("numbers", format!("'{}'", self.descr)))?;
+    pub(super) fn numbers(self) -> Result<Vec<f64>, Mismatch> {
+        let dtype = Dtype::named(&self.descr)
+            .ok_or_else(|| Mismatch::new("numbers", format!("'{}'", self.descr)))?;
         let mut numbers = Vec::new();
-        self.rows(kind.bytes, |row| {
-            numbers.extend(row.chunks(kind.bytes).map(|it| kind.number(it)))
+        self.rows(dtype.bytes, |row| {
+            numbers.extend(row.chunks(dtype.bytes).map(|it| dtype.number(it)))
         })?;
         Ok(numbers)
     }
@@ -143,11 +143,11 @@ impl<R: Read> Array<R> {
         mut self,
         item_size: usize,
         mut each: impl FnMut(&[u8]),
-    ) -> Result<(), Flaw> {
+    ) -> Result<(), Mismatch> {
         // An array of one axis lies the same in both orders.
         if self.fortran && self.shape.len() > 1 {
             let expected = "rows in C order (numpy.ascontiguousarray)";
-            return Err(Flaw::new(expected, "Fortran order"));
+            return Err(Mismatch::new(expected, "Fortran order"));
         }
         let (count, width) = (self.shape[0], self.shape[1..].iter().product::<usize>());
         // No product is larger than the one that was checked, times a number's eight bytes.
@@ -155,33 +155,33 @@ impl<R: Read> Array<R> {
         for i in 0..count {
             if let Err(error) = self.input.read_exact(&mut row) {
                 let expected = format!("{count} samples of {} bytes", row.len());
-                return Err(Flaw::new(expected, format!("{i} and then: {error}")));
+                return Err(Mismatch::new(expected, format!("{i} and then: {error}")));
             }
             each(&row);
         }
         // At its end a packed array's sum is checked, too.
         match self.input.read(&mut [0]) {
             Ok(0) => Ok(()),
-            Ok(_) => Err(Flaw::new(format!("{count} samples of {} bytes", row.len()), "more")),
-            Err(error) => Err(Flaw::new("undamaged bytes", error)),
+            Ok(_) => Err(Mismatch::new(format!("{count} samples of {} bytes", row.len()), "more")),
+            Err(error) => Err(Mismatch::new("undamaged bytes", error)),
         }
     }
 }
 
 /// The text of the header.
-fn header(input: &mut impl Read) -> Result<String, Flaw> {
+fn header(input: &mut impl Read) -> Result<String, Mismatch> {
     let mut next = |count: usize| read_exactly(input, 0, count as u64, "header");
     let start = next(8)?;
     let length = match start[..] {
         [0x93, b'N', b'U', b'M', b'P', b'Y', 1, _] => next(2)?,
         [0x93, b'N', b'U', b'M', b'P', b'Y', 2 | 3, _] => next(4)?,
-        _ => return Err(Flaw::new("an array in the .npy form 1 to 3", "other bytes")),
+        _ => return Err(Mismatch::new("an array in the .npy form 1 to 3", "other bytes")),
     };
     let length = length.iter().rev().fold(0_usize, |sum, &byte| sum << 8 | usize::from(byte));
-    if length > MOST_HEADER {
-        return Err(Flaw::new(format!("a header of up to {MOST_HEADER} bytes"), length));
+    if length > MAX_HEADER {
+        return Err(Mismatch::new(format!("a header of up to {MAX_HEADER} bytes"), length));
     }
-    String::from_utf8(next(length)?).map_err(|_| Flaw::new("a header in text", "no text"))
+    String::from_utf8(next(length)?).map_err(|_| Mismatch::new("a header in text", "no text"))
 }
 
 /// The header's value of `key`: a string in quotes, a word, or a list in brackets.

@@ -5,34 +5,34 @@
 
 use std::io::Read;
 
-use super::{Archive, Named, array, classes, labels_for, npy::Array};
+use super::{Archive, ArrayMismatch, array, classes, labels_for, npy::Array};
 use crate::{
     column::Column,
-    formats::input::Flaw,
+    formats::input::Mismatch,
     images::Images,
-    limits::MOST_PIXELS,
-    set::{Data, Half},
+    limits::MAX_PIXELS,
+    set::{Data, Split},
     source::reading::Reading,
     summary::counted,
 };
 
 /// The most numbers of an array: they take 1 GiB.
-const MOST_NUMBERS: usize = 1 << 27;
+const MAX_NUMBERS: usize = 1 << 27;
 
 /// Whether an array holds the rows of a table.
 pub(super) fn is_table(array: &Array<impl Read>) -> bool {
-    array.descr != "|u1" && array.is_of_numbers() && array.shape.len() == 2
+    array.descr != "|u1" && array.is_numeric() && array.shape.len() == 2
 }
 
 /// Reads the four arrays.
 ///
 /// # Errors
 /// The first one that does not fit.
-pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Named> {
+pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMismatch> {
     let [[x_train, y_train], [x_test, y_test]] = super::ARRAYS;
     let (width, train) = rows(archive, x_train)?;
     let columns = match reading.table.is_empty() {
-        true => learnt(&train, width),
+        true => fit_columns(&train, width),
         false => reading.table.clone(),
     };
     let place = |column: &Column| column.name.parse().ok().filter(|&at| (1..=width).contains(&at));
@@ -42,25 +42,25 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Name
             true => "a column whose numbers differ".to_owned(),
             false => format!("{}, as the model was trained on", counted(columns.len(), "column")),
         };
-        (x_train, Flaw::new(expected, counted(width, "column")))
+        (x_train, Mismatch::new(expected, counted(width, "column")))
     })?;
-    let half = |numbers: &[f64], labels: Vec<u8>| {
+    let split = |numbers: &[f64], labels: Vec<u8>| {
         let mut pixels = Vec::with_capacity(numbers.len() / width * places.len());
         for row in numbers.chunks_exact(width) {
             let number = |at: usize| Some(row[at - 1]).filter(|number| !number.is_nan());
             pixels.extend(places.iter().zip(&columns).map(|(&at, it)| it.byte(number(at))));
         }
-        Half::read(Images { width: places.len(), pixels }, labels)
+        Split::new(Images { width: places.len(), pixels }, labels)
     };
     let train_labels = labels_for(archive, [x_train, y_train], train.len() / width, "row")?;
-    let first = half(&train, train_labels);
+    let first = split(&train, train_labels);
     drop(train);
     let (other, test) = rows(archive, x_test)?;
     if other != width {
         let expected = format!("{} like x_train", counted(width, "column"));
-        return Err((x_test, Flaw::new(expected, other)));
+        return Err((x_test, Mismatch::new(expected, other)));
     }
-    let second = half(&test, labels_for(archive, [x_test, y_test], test.len() / width, "row")?);
+    let second = split(&test, labels_for(archive, [x_test, y_test], test.len() / width, "row")?);
     let classes = classes(&first, &second)?;
     let left = width - columns.len();
     let remark = (left > 0 && reading.table.is_empty())
@@ -70,21 +70,24 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Name
 }
 
 /// The width of an array, and its numbers row by row.
-fn rows(archive: &mut Archive, name: &'static str) -> Result<(usize, Vec<f64>), Named> {
-    let named = |flaw| (name, flaw);
+fn rows(archive: &mut Archive, name: &'static str) -> Result<(usize, Vec<f64>), ArrayMismatch> {
+    let named = |mismatch| (name, mismatch);
     let array = array(archive, name).map_err(named)?;
     let [count, width] = array.shape[..] else {
-        return Err(named(Flaw::new("rows of numbers like x_train", format!("{:?}", array.shape))));
+        return Err(named(Mismatch::new(
+            "rows of numbers like x_train",
+            format!("{:?}", array.shape),
+        )));
     };
-    if width > MOST_PIXELS || count * width > MOST_NUMBERS {
-        let expected = format!("at most {MOST_PIXELS} columns and {MOST_NUMBERS} numbers");
-        return Err(named(Flaw::new(expected, format!("the shape {:?}", array.shape))));
+    if width > MAX_PIXELS || count * width > MAX_NUMBERS {
+        let expected = format!("at most {MAX_PIXELS} columns and {MAX_NUMBERS} numbers");
+        return Err(named(Mismatch::new(expected, format!("the shape {:?}", array.shape))));
     }
     Ok((width, array.numbers().map_err(named)?))
 }
 
 /// The columns whose numbers differ.
-fn learnt(numbers: &[f64], width: usize) -> Vec<Column> {
+fn fit_columns(numbers: &[f64], width: usize) -> Vec<Column> {
     let column = |at: usize| {
         let own = numbers.iter().skip(at).step_by(width).copied();
         Column::of(&(at + 1).to_string(), None, &own.filter(|it| !it.is_nan()).collect::<Vec<_>>())

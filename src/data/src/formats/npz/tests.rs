@@ -8,8 +8,8 @@ use super::*;
 use crate::column::Column;
 
 /// An array in the .npy form.
-fn array(kind: &str, shape: &str, bytes: &[u8]) -> Vec<u8> {
-    let header = format!("{{'descr': '{kind}', 'fortran_order': False, 'shape': {shape}, }}\n");
+fn array(dtype: &str, shape: &str, bytes: &[u8]) -> Vec<u8> {
+    let header = format!("{{'descr': '{dtype}', 'fortran_order': False, 'shape': {shape}, }}\n");
     [b"\x93NUMPY\x01\x00", &(header.len() as u16).to_le_bytes()[..], header.as_bytes(), bytes]
         .concat()
 }
@@ -59,8 +59,8 @@ fn samples_keep_their_order() {
     assert_eq!((data.train_labels(), data.train(1).row(1)), (&[0, 2, 1][..], &[3, 4][..]));
     assert_eq!((data.test(1).1, data.test(1).0.row(1)), (&[1, 1][..], &[9, 10][..]));
     // Another type of labels is the same content.
-    for (kind, bytes) in [("|u1", vec![0, 2, 1]), (">i2", vec![0, 0, 0, 2, 0, 1])] {
-        let other = with("y_train", array(kind, "(3, 1)", &bytes));
+    for (dtype, bytes) in [("|u1", vec![0, 2, 1]), (">i2", vec![0, 0, 0, 2, 0, 1])] {
+        let other = with("y_train", array(dtype, "(3, 1)", &bytes));
         assert_eq!(open(other.path(), &Reading::default()).unwrap().id(), data.id());
     }
     let flat = with("x_train", array("|u1", "(3, 2)", &[1, 2, 3, 4, 5, 6]));
@@ -117,7 +117,7 @@ fn an_array_that_does_not_fit_is_named() {
 }
 
 #[test]
-fn a_huge_declared_shape_is_refused_before_there_is_room_for_it() {
+fn a_huge_declared_shape_is_refused_before_allocating() {
     for shape in ["(18446744073709551615, 2)", "(1000000, 65536)", "(1000001, 1)", "(0, 1, 2)"] {
         refused("x_train", array("|u1", shape, &[]), "1 to 1000000 samples");
     }
@@ -145,7 +145,7 @@ fn a_file_that_is_no_archive_or_lacks_an_array_is_refused() {
 }
 
 #[test]
-fn what_is_no_npz_is_told_with_the_way_out() {
+fn other_file_types_get_advice() {
     let dir = tempfile::tempdir().unwrap();
     let message = |name: &str, bytes: &[u8]| {
         let file = dir.path().join(name);
@@ -166,7 +166,7 @@ fn what_is_no_npz_is_told_with_the_way_out() {
 }
 
 #[test]
-fn a_small_file_that_unpacks_to_much_is_refused_before_there_is_room_for_it() {
+fn a_zip_bomb_is_refused_before_allocating() {
     let count = 100 << 20;
     let mut arrays = small();
     arrays[0].1 = array("|u1", &format!("({}, 1024)", count / 1024), &[]);

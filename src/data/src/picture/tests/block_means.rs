@@ -36,7 +36,7 @@ fn the_mean_of_an_area_is_that_of_the_whole_image() {
     for file in FILES {
         let BlockMeans { shape: [channels, height, columns], pixels } = decode(file).unwrap();
         assert_eq!((height, columns), (TALL, WIDE));
-        let small = Frame { height: TALL.div_ceil(8), columns: WIDE.div_ceil(8), channels };
+        let small = Dims { height: TALL.div_ceil(8), columns: WIDE.div_ceil(8), channels };
         let mut planes = Vec::new();
         small.planes(&pixels, &mut planes);
         let found = means(&planes, (small.height, small.columns), 2);
@@ -64,7 +64,7 @@ fn photographs_have_the_same_pixels_everywhere() {
 }
 
 #[test]
-fn nothing_is_made_up_for_what_is_missing_or_wrong() {
+fn truncated_files_are_refused_and_corrupt_ones_do_not_panic() {
     for file in FILES {
         for end in 0..file.len() {
             assert!(decode(&file[..end]).is_none(), "{end} of {}", file.len());

@@ -16,8 +16,8 @@ fn jpegs_have_the_same_pixels_everywhere() {
         (PROGRESSIVE, 3, "3db37e573a2b8ef3"),
         (GREY, 1, "ae35f00fe799ed15"),
     ] {
-        let Picture { frame, pixels, .. } = decode(bytes).unwrap();
-        assert_eq!(frame, Frame { height: 16, columns: 16, channels });
+        let Picture { dims, pixels, .. } = decode(bytes).unwrap();
+        assert_eq!(dims, Dims { height: 16, columns: 16, channels });
         assert_eq!(&blake3::hash(&pixels).to_hex().as_str()[..16], pin);
     }
 }
@@ -44,8 +44,8 @@ fn a_cut_jpeg_is_refused_wherever_it_is_cut() {
 fn no_damage_makes_a_decoder_panic() {
     for whole in [COLOUR, PROGRESSIVE, GREY, &crate::fixtures::png(9, 7, &[5])] {
         for bytes in corrupted(whole).take(20_000) {
-            if let Ok(Picture { frame, pixels, .. }) = decode(&bytes) {
-                assert_eq!(pixels.len(), frame.width());
+            if let Ok(Picture { dims, pixels, .. }) = decode(&bytes) {
+                assert_eq!(pixels.len(), dims.values());
             }
         }
     }
@@ -106,11 +106,11 @@ fn a_palette_that_ends_within_a_colour_is_refused() {
 }
 
 #[test]
-fn what_surrounds_the_pixels_is_passed_over() {
+fn metadata_and_trailing_bytes_are_ignored() {
     let plain = decode(&png(2, &[])).unwrap();
     let same = |bytes: &[u8]| {
         let found = decode(bytes).unwrap();
-        assert_eq!((found.frame, &found.pixels), (plain.frame, &plain.pixels));
+        assert_eq!((found.dims, &found.pixels), (plain.dims, &plain.pixels));
     };
     let whole = png(2, &[]);
     same(&[&whole[..], b"trailing bytes"].concat());
@@ -153,26 +153,26 @@ fn a_damaged_png_is_refused() {
 #[test]
 fn images_are_turned_as_their_exif_block_says() {
     use crate::picture::exif::tests::{block, oriented};
-    let Picture { frame, pixels, turned, .. } = decode(&png(2, &[])).unwrap();
-    assert!(!turned);
+    let Picture { dims, pixels, rotated, .. } = decode(&png(2, &[])).unwrap();
+    assert!(!rotated);
     for orientation in 2..=8 {
         let exif = block(orientation % 2 == 0, orientation);
-        let expected = oriented(orientation, frame, &pixels).1;
+        let expected = oriented(orientation, dims, &pixels).1;
         let found = decode(&png(2, &[chunk(b"eXIf", &exif)])).unwrap();
-        assert_eq!((found.pixels, found.turned), (expected, true), "{orientation}");
-        let swapped = (found.frame.height, found.frame.columns) == (3, 2);
+        assert_eq!((found.pixels, found.rotated), (expected, true), "{orientation}");
+        let swapped = (found.dims.height, found.dims.columns) == (3, 2);
         assert_eq!(swapped, orientation > 4);
         let segment = [&b"Exif\0\0"[..], &exif].concat();
         let length = (segment.len() as u16 + 2).to_be_bytes();
         let jpeg = [&COLOUR[..2], &[0xff, 0xe1], &length, &segment, &COLOUR[2..]].concat();
         let plain = decode(COLOUR).unwrap();
-        let expected = oriented(orientation, plain.frame, &plain.pixels).1;
+        let expected = oriented(orientation, plain.dims, &plain.pixels).1;
         assert_eq!(decode(&jpeg).unwrap().pixels, expected, "{orientation}");
     }
 }
 
 #[test]
-fn no_png_with_right_sums_makes_the_decoder_panic() {
+fn no_png_with_valid_checksums_makes_the_decoder_panic() {
     let mut random = crate::digits::random::Stream::new(2, 0, 0);
     let more = [chunk(b"PLTE", &[7; 30]), chunk(b"tRNS", &[1, 2, 3])];
     for colour in [0, 2, 3] {
@@ -181,8 +181,8 @@ fn no_png_with_right_sums_makes_the_decoder_panic() {
             for _ in 0..3000 {
                 let mut bytes = damaged_png(&whole, &mut random);
                 bytes.truncate(bytes.len().saturating_sub(random.below(2) * random.below(20)));
-                if let Ok(Picture { frame, pixels, .. }) = decode(&bytes) {
-                    assert_eq!(pixels.len(), frame.width());
+                if let Ok(Picture { dims, pixels, .. }) = decode(&bytes) {
+                    assert_eq!(pixels.len(), dims.values());
                 }
             }
         }
@@ -221,12 +221,12 @@ fn an_alpha_channel_that_hides_nothing_is_left_out() {
         encoder.write_header().unwrap().write_image_data(pixels).unwrap();
         decode(&bytes)
     };
-    let Picture { frame, pixels, .. } =
+    let Picture { dims, pixels, .. } =
         image(png::ColorType::Rgba, &[1, 2, 3, 255, 4, 5, 6, 255]).unwrap();
-    assert_eq!((frame.channels, pixels), (3, vec![1, 4, 2, 5, 3, 6]));
-    let Picture { frame, pixels, .. } =
+    assert_eq!((dims.channels, pixels), (3, vec![1, 4, 2, 5, 3, 6]));
+    let Picture { dims, pixels, .. } =
         image(png::ColorType::GrayscaleAlpha, &[7, 255, 8, 255]).unwrap();
-    assert_eq!((frame.channels, pixels), (1, vec![7, 8]));
+    assert_eq!((dims.channels, pixels), (1, vec![7, 8]));
     let rgba = image(png::ColorType::Rgba, &[10, 20, 30, 255, 10, 20, 30, 51]).unwrap();
     assert_eq!(rgba.pixels, [10, 206, 20, 208, 30, 210], "a fifth of the ink on white");
     let grey = image(png::ColorType::GrayscaleAlpha, &[7, 0, 8, 255]).unwrap();
@@ -247,22 +247,22 @@ fn other_formats_have_the_pixels_that_were_written() {
     use image::ImageFormat::{Bmp, Gif, WebP};
     for format in [Bmp, WebP, Gif] {
         let bytes = written(format);
-        let Picture { frame, pixels, .. } = decode(&bytes).unwrap();
-        assert_eq!(frame, Frame { height: 2, columns: 3, channels: 3 });
+        let Picture { dims, pixels, .. } = decode(&bytes).unwrap();
+        assert_eq!(dims, Dims { height: 2, columns: 3, channels: 3 });
         assert_eq!((pixels[0], pixels[1], pixels[6], pixels[17]), (0, 42, 14, 238), "{format:?}");
         assert_eq!(super::decode(&bytes, Some(1), None).unwrap().pixels.len(), 3);
         let mut random = crate::digits::random::Stream::new(6, 0, 0);
         for mut damaged in corrupted(&bytes).take(5000) {
             damaged.truncate(damaged.len() - random.below(2) * random.below(20));
-            if let Ok(Picture { frame, pixels, .. }) = decode(&damaged) {
-                assert_eq!(pixels.len(), frame.width());
+            if let Ok(Picture { dims, pixels, .. }) = decode(&damaged) {
+                assert_eq!(pixels.len(), dims.values());
             }
         }
     }
 }
 
 #[test]
-fn a_frame_of_a_film_needs_no_huffman_tables() {
+fn motion_jpeg_needs_no_huffman_tables() {
     let steps = [&b"\xff\xd8\xff\xdb\0\x43\0"[..], &[8; 64]].concat();
     let headers = b"\xff\xc0\0\x0b\x08\0\x08\0\x08\x01\x01\x11\0\xff\xda\0\x08\x01\x01\0\0\x3f\0";
     // A mean of 40 in the standard code, and the end of the block.
@@ -280,6 +280,6 @@ fn a_tiff_is_read_and_survives_damage() {
     for (place, byte) in (0..whole.len()).flat_map(|at| [0, 1, 4, 0xff].map(|it| (at, it))) {
         let mut bytes = whole.clone();
         bytes[place] = byte;
-        assert!(decode(&bytes).ok().is_none_or(|it| it.pixels.len() == it.frame.width()));
+        assert!(decode(&bytes).ok().is_none_or(|it| it.pixels.len() == it.dims.values()));
     }
 }

@@ -11,10 +11,10 @@ use encoding_rs::{
 };
 
 /// Words with bytes beyond ASCII that a guess is based on, at most.
-const MOST_WORDS: usize = 20_000;
+const MAX_WORDS: usize = 20_000;
 
 /// Bytes of these words, at most.
-const MOST_SAMPLE: usize = 1 << 16;
+const MAX_SAMPLE: usize = 1 << 16;
 
 /// The detector is unreliable with fewer bytes.
 const FEW_BYTES: usize = 24;
@@ -44,7 +44,7 @@ pub(super) fn decode<'a>(bytes: &'a [u8], known: &[&str]) -> (Cow<'a, str>, Opti
         return (Cow::Borrowed(text), None);
     }
     let is_break = |byte: &u8| b",;\t\r\n\"".contains(byte);
-    let words = bytes.split(is_break).filter(|word| !word.is_ascii()).take(MOST_WORDS);
+    let words = bytes.split(is_break).filter(|word| !word.is_ascii()).take(MAX_WORDS);
     let (valid, invalid): (BTreeSet<&[u8]>, BTreeSet<&[u8]>) =
         words.partition(|word| std::str::from_utf8(word).is_ok());
     let is_mixed = !valid.is_empty() && valid.iter().all(|word| is_mostly_ascii(word));
@@ -57,7 +57,7 @@ pub(super) fn decode<'a>(bytes: &'a [u8], known: &[&str]) -> (Cow<'a, str>, Opti
 
 /// UTF-16 without a mark: every second byte of digits and separators is zero.
 fn utf16(bytes: &[u8]) -> Option<&'static Encoding> {
-    let pairs = bytes[..bytes.len().min(MOST_SAMPLE)].as_chunks::<2>().0;
+    let pairs = bytes[..bytes.len().min(MAX_SAMPLE)].as_chunks::<2>().0;
     let is_zero = |at: usize| {
         pairs.iter().filter(|pair| pair[at] == 0 && pair[1 - at] != 0).count() * 2 > pairs.len()
     };
@@ -76,7 +76,7 @@ fn mixed(bytes: &[u8]) -> String {
 
 fn guess(words: &[&[u8]], known: &[&str]) -> &'static Encoding {
     let spaced = words.iter().flat_map(|word| word.iter().chain(b" "));
-    let sample: Vec<u8> = spaced.copied().take(MOST_SAMPLE).collect();
+    let sample: Vec<u8> = spaced.copied().take(MAX_SAMPLE).collect();
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
     detector.feed(&sample, false);
     let detected = match detector.guess(None, Utf8Detection::Deny) {

@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::records::Records;
 use crate::formats::csv::{
-    number::Written,
-    vocabulary::{is_missing, is_total, is_unit, loosely, most_frequent},
+    number::Numeral,
+    vocabulary::{is_missing, is_total, is_unit, loose_name, most_frequent},
 };
 
 /// Rows in which the header is looked for.
-const MOST_PREAMBLE: usize = 200;
+const MAX_PREAMBLE: usize = 200;
 
 /// Rows at the end that may be totals or notes.
-const MOST_FOOTER: usize = 10;
+const MAX_FOOTER: usize = 10;
 
 /// Cells from which the kinds of the columns are judged, besides those of the first rows.
 const SAMPLE_CELLS: usize = 200_000;
@@ -59,15 +59,15 @@ impl Layout {
     /// `names` are columns that the table should have, and `texts` are cells.
     pub(super) fn of(records: &Records, width: usize, names: &[&str], texts: &[&str]) -> Self {
         let table = Table::of(records, width, texts);
-        let first_rows = 0..records.count().min(MOST_PREAMBLE);
+        let first_rows = 0..records.count().min(MAX_PREAMBLE);
         let first_sample = first_rows.clone().find(|row| table.is_sample(*row));
         let preamble = 0..first_sample.unwrap_or(first_rows.end.min(1));
         let up_to_sample = 0..first_sample.map_or(first_rows.end, |row| row + 1);
         let header = table.row_with(names, up_to_sample).or_else(|| {
             let candidates = preamble.clone().filter(|row| table.may_be_header(*row));
-            candidates.max_by_key(|row| table.merit(*row))
+            candidates.max_by_key(|row| table.header_score(*row))
         });
-        let last_rows = records.count().saturating_sub(MOST_FOOTER).max(preamble.end + 1);
+        let last_rows = records.count().saturating_sub(MAX_FOOTER).max(preamble.end + 1);
         let footer = (last_rows..records.count()).rev().take_while(|row| table.is_footer(*row));
         let end = footer.last().unwrap_or(records.count());
         let is_skipped = |row: usize| {
@@ -90,7 +90,7 @@ impl Layout {
 impl<'a> Table<'a> {
     fn of(records: &'a Records, width: usize, texts: &[&'a str]) -> Self {
         let stride = (records.count() * width / SAMPLE_CELLS) | 1;
-        let rows = (0..records.count()).filter(|row| *row < MOST_PREAMBLE || row % stride == 0);
+        let rows = (0..records.count()).filter(|row| *row < MAX_PREAMBLE || row % stride == 0);
         // A header is repeated where files were joined, and must not look like a row of categories.
         let is_copy = |row: usize| row > 0 && records.cells(row).eq(records.cells(0));
         let rows: Vec<usize> = rows.filter(|row| !is_copy(*row)).collect();
@@ -113,7 +113,7 @@ impl<'a> Table<'a> {
             let repeats = |texts: &BTreeMap<&str, usize>| texts.get(cell).is_some_and(|n| *n > 1);
             match kind {
                 _ if cell.is_empty() => {}
-                Kind::Numbers(_) if Written::is_number(cell) => votes.numbers += 1,
+                Kind::Numbers(_) if Numeral::is_number(cell) => votes.numbers += 1,
                 _ if self.known.contains(cell) => votes.categories += 1,
                 Kind::Categories(texts) if repeats(texts) => votes.categories += 1,
                 _ if is_missing(cell) => {}
@@ -137,7 +137,7 @@ impl<'a> Table<'a> {
 
     /// Whether a row counts the columns, as pandas does where they have no names.
     fn is_numbered(&self, row: usize) -> bool {
-        let numbers = self.records.cells(row).filter(|cell| Written::is_number(cell));
+        let numbers = self.records.cells(row).filter(|cell| Numeral::is_number(cell));
         let counts_from =
             |from: usize| numbers.clone().zip(from..).all(|(it, n)| it.parse() == Ok(n));
         let count = numbers.clone().count();
@@ -150,7 +150,7 @@ impl<'a> Table<'a> {
     }
 
     /// Ranks the rows above the samples: the header has a different name for each column.
-    fn merit(&self, row: usize) -> (bool, bool, bool, usize) {
+    fn header_score(&self, row: usize) -> (bool, bool, bool, usize) {
         let names: BTreeSet<&str> = self.records.cells(row).take(self.kinds.len()).collect();
         let is_remark = self.records.cell(row, 0).starts_with("# ");
         (
@@ -177,9 +177,9 @@ impl<'a> Table<'a> {
                 is_telling && self.records.cells(*row).take(names.len()).eq(names.iter().copied())
             });
         }
-        let names: BTreeSet<String> = names.iter().map(|name| loosely(name)).collect();
+        let names: BTreeSet<String> = names.iter().map(|name| loose_name(name)).collect();
         rows.find(|row| {
-            let cells: BTreeSet<String> = self.records.cells(*row).map(loosely).collect();
+            let cells: BTreeSet<String> = self.records.cells(*row).map(loose_name).collect();
             !self.is_sparse(*row) && cells.intersection(&names).count() * 2 > names.len()
         })
     }
@@ -197,7 +197,7 @@ impl<'a> Table<'a> {
                     first.starts_with("# ")
                 }
                 Some(Kind::Numbers(_)) => {
-                    !Written::is_number(first) && (is_odd || Written::is_number(text))
+                    !Numeral::is_number(first) && (is_odd || Numeral::is_number(text))
                 }
                 _ => is_odd,
             }
@@ -217,7 +217,7 @@ impl<'a> Kind<'a> {
     fn of(cells: impl Iterator<Item = &'a str>) -> Self {
         let (mut texts, mut numbers) = (BTreeMap::<&str, usize>::new(), 0);
         for cell in cells.filter(|cell| !cell.is_empty()) {
-            match Written::is_number(cell) {
+            match Numeral::is_number(cell) {
                 true => numbers += 1,
                 false => *texts.entry(cell).or_default() += 1,
             }

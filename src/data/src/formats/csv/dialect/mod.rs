@@ -13,18 +13,18 @@ use crate::{
     error::DataError,
     file_type::{self, Form},
     formats::input::read_file,
-    limits::{MOST_PIXELS, MOST_SAMPLES},
+    limits::{MAX_PIXELS, MAX_SAMPLES},
     summary::counted,
 };
 use header::Layout;
 pub(super) use records::Records;
-use records::{MOST_CELLS, NO_SEPARATOR};
+use records::{MAX_CELLS, NO_SEPARATOR};
 
 /// The most bytes of a file.
-const MOST_TEXT: u64 = 1 << 30;
+const MAX_TEXT: u64 = 1 << 30;
 
 /// The most rows of a file.
-const MOST_ROWS: usize = 2 * MOST_SAMPLES;
+const MAX_ROWS: usize = 2 * MAX_SAMPLES;
 
 /// Bytes that tell whether a file is text.
 const START: usize = 1 << 16;
@@ -67,9 +67,9 @@ pub(super) fn parse(file: &Path, expected: &Expected<'_>) -> Result<Parsed, Data
     check_text(file, &bytes, &text)?;
     // DOS marks the end of a file.
     let (syntax, text) = separator::detect(text.trim_end_matches('\u{1a}'), &expected.names);
-    let records = Records::of(text, syntax, MOST_ROWS);
-    if records.is_cut() || records.count() * syntax.width > MOST_CELLS {
-        let most = format!("{MOST_ROWS} rows, {MOST_PIXELS} columns or {MOST_CELLS} cells");
+    let records = Records::of(text, syntax, MAX_ROWS);
+    if records.is_truncated() || records.count() * syntax.width > MAX_CELLS {
+        let most = format!("{MAX_ROWS} rows, {MAX_PIXELS} columns or {MAX_CELLS} cells");
         return Err(too_large(file, &most));
     }
     let layout = Layout::of(&records, syntax.width, &expected.names, &expected.texts);
@@ -94,7 +94,7 @@ fn content(file: &Path) -> Result<Vec<u8>, DataError> {
     if !file.exists() {
         return Err(DataError::Absent { path: file.to_owned() });
     }
-    read_file(file, MOST_TEXT)?.ok_or_else(|| too_large(file, &format!("{MOST_TEXT} bytes")))
+    read_file(file, MAX_TEXT)?.ok_or_else(|| too_large(file, &format!("{MAX_TEXT} bytes")))
 }
 
 fn too_large(file: &Path, most: &str) -> DataError {
@@ -131,7 +131,7 @@ fn header(records: &Records, layout: &Layout) -> Vec<String> {
         cells.insert(0, String::new());
     }
     let named = cells.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1);
-    let most = MOST_CELLS / layout.samples.len().max(1);
+    let most = MAX_CELLS / layout.samples.len().max(1);
     cells.resize(layout.width.max(named.min(most)), String::new());
     cells
 }

@@ -7,10 +7,10 @@ use std::ops::Range;
 
 use memchr::{memchr, memchr3};
 
-use crate::limits::MOST_PIXELS;
+use crate::limits::MAX_PIXELS;
 
 /// The most cells: their places take 1 GiB.
-pub(super) const MOST_CELLS: usize = 1 << 28;
+pub(super) const MAX_CELLS: usize = 1 << 28;
 
 /// The separator of a table with one column.
 pub(super) const NO_SEPARATOR: u8 = b'\n';
@@ -34,7 +34,7 @@ pub(crate) struct Records {
     /// The line and the cells of each row.
     rows: Vec<(usize, Range<usize>)>,
     stray_quote: Option<usize>,
-    is_cut: bool,
+    is_truncated: bool,
 }
 
 impl Records {
@@ -42,13 +42,14 @@ impl Records {
     pub(super) fn of(text: &str, syntax: Syntax, most: usize) -> Self {
         let mut all = Self::default();
         let mut cursor = Cursor { rest: text, syntax, line: 1, stray_quote: None };
-        while !cursor.rest.is_empty() && !all.is_cut {
+        while !cursor.rest.is_empty() && !all.is_truncated {
             let (line, first, length) = (cursor.line, all.ends.len(), all.text.len());
             loop {
                 cursor.cell(&mut all.text, all.ends.len() - first);
                 all.ends.push(u32::try_from(all.text.len()).unwrap_or(u32::MAX));
-                all.is_cut = all.ends.len() - first > MOST_PIXELS || all.ends.len() > MOST_CELLS;
-                if !cursor.has_next_cell() || all.is_cut {
+                all.is_truncated =
+                    all.ends.len() - first > MAX_PIXELS || all.ends.len() > MAX_CELLS;
+                if !cursor.has_next_cell() || all.is_truncated {
                     break;
                 }
             }
@@ -57,7 +58,7 @@ impl Records {
             } else {
                 all.rows.push((line, first..all.ends.len()));
             }
-            all.is_cut |= all.rows.len() > most;
+            all.is_truncated |= all.rows.len() > most;
         }
         Self { stray_quote: cursor.stray_quote, ..all }
     }
@@ -67,8 +68,8 @@ impl Records {
     }
 
     /// Whether a bound was reached before the end of the text.
-    pub(super) fn is_cut(&self) -> bool {
-        self.is_cut
+    pub(super) fn is_truncated(&self) -> bool {
+        self.is_truncated
     }
 
     /// The first line with a quote that is not closed.

@@ -1,7 +1,7 @@
 //! The separator and the quotes of a table: those that give rows of equal length and clean cells.
 
 use super::records::{NO_SEPARATOR, Records, Syntax};
-use crate::formats::csv::{number::Written, vocabulary::most_frequent};
+use crate::formats::csv::{number::Numeral, vocabulary::most_frequent};
 
 /// Separators, each with a weight: colons and spaces also stand in times and texts. The first of equals wins.
 const SEPARATORS: [(u8, f64); 6] =
@@ -60,7 +60,7 @@ fn score(records: &Records) -> (f64, usize) {
     let uniformity = (equal + split.clone().count()) as f64 / (2 * rows.clone().count()) as f64;
     let cleanness = |cell: &str| match cell {
         _ if cell.contains(['\t', ';', '|']) => 0.0,
-        _ if cell.contains(',') && !Written::is_number(cell) => 0.5,
+        _ if cell.contains(',') && !Numeral::is_number(cell) => 0.5,
         _ => 1.0,
     };
     let cells = split.flat_map(|row| records.cells(row));

@@ -15,7 +15,7 @@ const PREFIXES: &str =
 const ZEROS: [char; 5] = ['0', '０', '٠', '۰', '०'];
 
 /// Bytes of a unit, at most.
-const MOST_UNIT: usize = 16;
+const MAX_UNIT: usize = 16;
 
 /// The decimal mark. The other of the two signs separates thousands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +36,7 @@ impl Mark {
 
 /// The parts of a cell that may be a number.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Written<'a> {
+pub(super) struct Numeral<'a> {
     is_negative: bool,
     /// The digits with the signs between them.
     pub(super) digits: &'a str,
@@ -46,7 +46,7 @@ pub(super) struct Written<'a> {
     pub(super) unit: &'a str,
 }
 
-impl<'a> Written<'a> {
+impl<'a> Numeral<'a> {
     pub(super) fn of(cell: &'a str) -> Option<Self> {
         let digits = cell.strip_prefix('-').unwrap_or(cell);
         // Most cells are plain, and a table may have millions.
@@ -158,7 +158,7 @@ fn is_suffix(text: &str) -> bool {
         .filter(|it| it.ends_with(char::is_alphabetic))
         .unwrap_or(text);
     text.is_empty()
-        || text.len() <= MOST_UNIT
+        || text.len() <= MAX_UNIT
             && text.starts_with(begins_unit)
             && !letters.contains(|it: char| it.is_ascii_digit() || ",;".contains(it))
 }
@@ -184,7 +184,7 @@ mod tests {
             ("70 m2", Mark::Comma, 70.0, "m2"),
             ("5EUR", Mark::Comma, 5.0, "EUR"),
         ] {
-            let written = Written::of(cell).unwrap();
+            let written = Numeral::of(cell).unwrap();
             assert_eq!((written.value(mark), written.unit), (Some(value), unit), "{cell}");
         }
     }
@@ -194,7 +194,7 @@ mod tests {
         let cells =
             "01.02.2024 2024-01-02 1/2 12:30 10.0.0.1 P017 <0.1 65+ 10-20 inf 1e999 1,2,3 - .";
         for cell in cells.split(' ') {
-            assert!(!Written::is_number(cell), "{cell}");
+            assert!(!Numeral::is_number(cell), "{cell}");
         }
     }
 }

@@ -3,7 +3,7 @@
 //! Rule: this is decided from all cells of the column. `1,234` alone can mean two things; then the sizes of the
 //! other cells decide, then the other columns, then the separator.
 
-use super::{Mark, Written};
+use super::{Mark, Numeral};
 use crate::formats::csv::vocabulary::most_frequent;
 
 /// The notation of a column.
@@ -21,8 +21,8 @@ pub(crate) struct Notation {
 impl Notation {
     pub(crate) fn of<'a>(cells: impl Iterator<Item = &'a str>) -> Self {
         let (mut proofs, mut units) = (Vec::new(), Vec::new());
-        let (mut whole, mut twofold, mut example) = (Vec::new(), Vec::new(), None);
-        for written in cells.filter_map(Written::of) {
+        let (mut whole, mut two_readings, mut example) = (Vec::new(), Vec::new(), None);
+        for written in cells.filter_map(Numeral::of) {
             let point = written.value(Mark::Point);
             let has_mark = written.digits.bytes().any(|it| matches!(it, b'.' | b','));
             match (point, if has_mark { written.value(Mark::Comma) } else { point }) {
@@ -31,7 +31,7 @@ impl Notation {
                 (None, Some(_)) => proofs.push(Mark::Comma),
                 (Some(point), Some(comma)) if point == comma => whole.push(point.abs()),
                 (Some(point), Some(comma)) => {
-                    twofold.push(point.abs().min(comma.abs()));
+                    two_readings.push(point.abs().min(comma.abs()));
                     example.get_or_insert(written.digits);
                 }
             }
@@ -43,14 +43,14 @@ impl Notation {
         let unit = unit.map(|(unit, _)| (*unit).to_owned()).unwrap_or_default();
         let proven = most_frequent(proofs.into_iter()).map(|(mark, _)| mark);
         let by_size =
-            example.filter(|_| are_thousands(whole, twofold)).map(|it| mark_in(it).other());
+            example.filter(|_| are_thousands(whole, two_readings)).map(|it| mark_in(it).other());
         let mark = proven.or(by_size);
         let ambiguous = example.filter(|_| mark.is_none()).map(str::to_owned);
         Self { mark: mark.unwrap_or(Mark::Point), unit, is_proven: proven.is_some(), ambiguous }
     }
 
     /// Decides the ambiguous columns of a file by its other columns, or else by its separator.
-    pub(crate) fn settle(columns: &mut [Self], separator: Option<u8>) {
+    pub(crate) fn resolve(columns: &mut [Self], separator: Option<u8>) {
         let proven = most_frequent(columns.iter().filter(|it| it.is_proven).map(|it| it.mark));
         for column in columns {
             let Some(example) = &column.ambiguous else { continue };
@@ -62,7 +62,7 @@ impl Notation {
     /// Decides by the size that the column's numbers had in training, unless a cell proves the mark.
     pub(crate) fn fit<'a>(&mut self, cells: impl Iterator<Item = &'a str> + Clone, size: f64) {
         let error = |mark: Mark| -> f64 {
-            let values = cells.clone().filter_map(|cell| Written::of(cell)?.value(mark));
+            let values = cells.clone().filter_map(|cell| Numeral::of(cell)?.value(mark));
             values.filter(|it| *it != 0.0).map(|it| libm::log(it.abs() / size).abs()).sum()
         };
         if self.ambiguous.is_some() && error(self.mark.other()) < error(self.mark) {
@@ -73,7 +73,7 @@ impl Notation {
     /// The number in a cell. One that makes sense only with the other mark is read so.
     pub(crate) fn read(&self, cell: &str) -> Option<f64> {
         let fits = |unit: &str| unit.is_empty() || singular(unit).eq_ignore_ascii_case(&self.unit);
-        let written = Written::of(cell).filter(|it| fits(it.unit))?;
+        let written = Numeral::of(cell).filter(|it| fits(it.unit))?;
         written.value(self.mark).or_else(|| written.value(self.mark.other()))
     }
 
@@ -94,13 +94,13 @@ fn mark_in(digits: &str) -> Mark {
 }
 
 /// Whether cells such as `1,234` continue whole numbers such as `850`.
-fn are_thousands(mut whole: Vec<f64>, mut twofold: Vec<f64>) -> bool {
+fn are_thousands(mut whole: Vec<f64>, mut two_readings: Vec<f64>) -> bool {
     whole.retain(|it| *it != 0.0);
     whole.sort_unstable_by(f64::total_cmp);
     // A single whole number may be a code for a missing value, such as 999.
     whole.dedup();
-    twofold.sort_unstable_by(f64::total_cmp);
-    let medians = whole.get(whole.len() / 2).zip(twofold.get(twofold.len() / 2));
+    two_readings.sort_unstable_by(f64::total_cmp);
+    let medians = whole.get(whole.len() / 2).zip(two_readings.get(two_readings.len() / 2));
     whole.len() > 1
         && whole.last().is_some_and(|most| *most < 1000.0)
         && medians.is_some_and(|(whole, fraction)| *whole > 10.0 * fraction)

@@ -148,7 +148,7 @@ fn the_rows_of_a_patient_stay_together_or_are_noticed() {
     let patients = |rows: &Images| (0..rows.count()).map(|at| rows.row(at)[1]).collect::<Vec<_>>();
     assert!(patients(data.test(1).0).iter().all(|it| !patients(data.train(1)).contains(it)));
     assert_eq!((data.table().len(), data.shape().test), (3, 18));
-    says(&table("d,a,b,c,kind", row), "near copies in the training half");
+    says(&table("d,a,b,c,kind", row), "near copies in the training split");
 }
 
 #[test]

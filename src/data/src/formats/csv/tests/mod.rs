@@ -68,7 +68,7 @@ fn decimal_commas_stand_between_semicolons() {
 }
 
 #[test]
-fn what_does_not_help_is_left_out_and_said() {
+fn useless_columns_are_left_out_and_reported() {
     let rows = (0..40).map(|i| format!("{i},7,{},w{i},{}\n", i * i % 11, ["a", "b"][i % 2]));
     let data = open(&format!("id,same,x,text,kind\n{}", rows.collect::<String>()), None).unwrap();
     assert_eq!(inputs(&data), [("x", None)]);
@@ -97,7 +97,7 @@ fn errors_name_the_line_and_the_column() {
 }
 
 #[test]
-fn a_folder_has_both_halves_and_the_scale_of_the_first() {
+fn test_csv_is_scaled_like_train_csv() {
     let place = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| fs::write(place.path().join(name), text).unwrap();
     write("train.csv", "x,kind\n1,a\n3,b\n1,a\n3,b\n");

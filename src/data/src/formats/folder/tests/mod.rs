@@ -43,11 +43,11 @@ fn small() -> tempfile::TempDir {
     dir
 }
 
-/// The folder as an archive, below `top` if that is not empty.
-pub(super) fn tar(dir: &Path, top: &str) -> Vec<u8> {
+/// The folder as an archive, below `prefix` if that is not empty.
+pub(super) fn tar(dir: &Path, prefix: &str) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
     builder.follow_symlinks(false);
-    builder.append_dir_all(top, dir).unwrap();
+    builder.append_dir_all(prefix, dir).unwrap();
     builder.into_inner().unwrap()
 }
 
@@ -165,7 +165,7 @@ fn an_image_that_cannot_be_used_is_left_out_and_named() {
 }
 
 #[test]
-fn a_huge_declared_size_is_refused_before_there_is_room_for_it() {
+fn a_huge_declared_size_is_refused_before_allocating() {
     let mut huge = png(3, 2, &[7]);
     huge[16..24].copy_from_slice(&[0x7f, 0xff, 0xff, 0xff, 0x7f, 0xff, 0xff, 0xff]);
     // The header's own sum, or the decoder would stop at it.
@@ -224,7 +224,7 @@ fn flat(name: impl Fn(u8) -> String) -> tempfile::TempDir {
 }
 
 #[test]
-fn without_a_test_half_a_share_of_each_class_is_held_out() {
+fn without_a_test_split_a_share_of_each_class_is_held_out() {
     let dir = flat(|i| format!("{i}.png"));
     let data = open(dir.path()).unwrap();
     assert_eq!((data.names().join(" ").as_str(), data.shape().train), ("cats dogs", 36));
@@ -247,8 +247,8 @@ fn without_a_test_half_a_share_of_each_class_is_held_out() {
     fs::write(&packed, gzip(&tar(other.path(), "animals"))).unwrap();
     assert_eq!(open(other.path()).unwrap().id(), data.id());
     assert_eq!(open(&packed).unwrap().id(), data.id());
-    let half = Reading { test_share: Some(0.5), ..Reading::default() };
-    let data = super::open(dir.path(), &half, &Hints::default(), &mut |_, _| {}).unwrap();
+    let split = Reading { test_share: Some(0.5), ..Reading::default() };
+    let data = super::open(dir.path(), &split, &Hints::default(), &mut |_, _| {}).unwrap();
     assert_eq!((data.shape().train, data.shape().test), (20, 20));
     let all = Reading { test_share: Some(1.0), ..Reading::TO_TEST };
     let data = super::open(dir.path(), &all, &Hints::default(), &mut |_, _| {}).unwrap();
@@ -256,7 +256,7 @@ fn without_a_test_half_a_share_of_each_class_is_held_out() {
 }
 
 #[test]
-fn a_set_that_is_not_arranged_as_it_should_is_refused() {
+fn an_invalid_layout_is_refused() {
     refused("test/bird/1.png", &png(3, 2, &[7]), &["the class bird is only in test/"]);
     let dir = small();
     fs::remove_dir_all(dir.path().join("test")).unwrap();
@@ -274,7 +274,7 @@ fn a_set_that_is_not_arranged_as_it_should_is_refused() {
 }
 
 #[test]
-fn an_archive_that_is_none_or_cut_is_refused() {
+fn an_invalid_or_truncated_archive_is_refused() {
     let dir = small();
     let file = dir.path().join("set.tar.gz");
     let plain = tar(dir.path(), "");
@@ -290,8 +290,8 @@ fn an_archive_that_is_none_or_cut_is_refused() {
 #[test]
 fn two_sets_in_one_place_are_refused() {
     let (dir, file) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
-    for top in ["x", "y"] {
-        put(dir.path(), &format!("{top}/train/a/1.png"), &png(3, 2, &[7]));
+    for prefix in ["x", "y"] {
+        put(dir.path(), &format!("{prefix}/train/a/1.png"), &png(3, 2, &[7]));
     }
     fs::write(file.path(), tar(dir.path(), "")).unwrap();
     for path in [dir.path(), file.path()] {

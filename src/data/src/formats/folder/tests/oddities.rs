@@ -42,9 +42,9 @@ fn same(dir: &Path) -> Result<(String, String), String> {
 /// Two classes with two images each.
 fn small() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
-    for half in ["train", "test"] {
+    for split in ["train", "test"] {
         for (name, grey) in [("a/1.png", 1), ("a/2.png", 2), ("b/1.png", 3)] {
-            put(dir.path(), &format!("{half}/{name}"), &png(3, 2, &[grey]));
+            put(dir.path(), &format!("{split}/{name}"), &png(3, 2, &[grey]));
         }
     }
     dir
@@ -88,7 +88,7 @@ fn a_class_has_a_name_in_text() {
 }
 
 #[test]
-fn stray_files_are_counted_and_hidden_ones_passed_over() {
+fn stray_files_are_counted_and_hidden_ones_ignored() {
     let dir = small();
     let (id, found) = same(dir.path()).unwrap();
     assert_eq!(found, "found 3 images to train on and 3 to test on, 3 x 2 grey, 2 classes: a, b");
@@ -146,7 +146,7 @@ fn nested_images_belong_to_the_class() {
 }
 
 #[test]
-fn a_folder_becomes_no_class_by_accident() {
+fn a_folder_is_not_a_class_by_accident() {
     let dir = small();
     fs::create_dir(dir.path().join("train/c")).unwrap();
     put(dir.path(), "train/c/.gitkeep", b"");
@@ -165,7 +165,7 @@ fn a_folder_becomes_no_class_by_accident() {
 }
 
 #[test]
-fn what_is_there_is_told_where_no_set_is() {
+fn a_folder_without_a_set_is_described() {
     let dir = tempfile::tempdir().unwrap();
     assert!(same(dir.path()).unwrap_err().contains("too few folders with images; it is empty"));
     for name in ["Train/1.txt", "Test/a/1.txt", "x.csv", ".hidden/x"] {
@@ -187,7 +187,7 @@ fn what_is_there_is_told_where_no_set_is() {
 }
 
 #[test]
-fn a_test_half_alone_can_be_evaluated() {
+fn a_test_split_alone_can_be_evaluated() {
     let dir = small();
     let whole = open(dir.path(), true).unwrap();
     assert_eq!(whole.id(), open(dir.path(), false).unwrap().id());
@@ -299,7 +299,7 @@ fn archives_are_unpacked_as_tar_does() {
 }
 
 #[test]
-fn what_frames_an_archive_changes_nothing() {
+fn padding_and_trailing_bytes_change_nothing() {
     let dir = small();
     let (id, _) = answer(dir.path()).unwrap();
     let whole = tar(dir.path(), "");
@@ -324,7 +324,7 @@ fn what_frames_an_archive_changes_nothing() {
 }
 
 #[test]
-fn what_an_archive_demands_is_bounded() {
+fn headers_and_unpacked_size_are_bounded() {
     let dir = small();
     let (file, whole) = (tempfile::NamedTempFile::new().unwrap(), tar(dir.path(), ""));
     let message = |bytes: &[u8]| {
