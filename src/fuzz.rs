@@ -1,6 +1,6 @@
-//! Bytes that come from anyone, given to everything that reads them.
+//! Fuzz targets for the parsers of untrusted bytes.
 //!
-//! Rule: what a reader takes is what was written, or it says no; it never panics.
+//! A target panics if its parser does, or if an accepted input fails a round trip or a check of the result.
 
 use std::{io::Write as _, path::Path, sync::LazyLock};
 
@@ -14,7 +14,7 @@ use crate::{
 
 const SHARD: Shard = Shard { layer: 0, index: 0 };
 
-/// A small network, and what its first shard is before the first step.
+/// A small network, and a valid checkpoint of its first shard.
 static CHECKPOINT: LazyLock<(NetworkSpec, Vec<u8>)> = LazyLock::new(|| {
     let spec = NetworkSpec::default_for(Objective::Softmax, Optimizer::Adam, vec![6, 4], 3);
     let spec = NetworkSpec { delta: Delta::F32, branches: 2, steps: 30, batch_size: 2, ..spec };
@@ -23,7 +23,7 @@ static CHECKPOINT: LazyLock<(NetworkSpec, Vec<u8>)> = LazyLock::new(|| {
     (spec, bytes)
 });
 
-/// `valid` with what the changes say: the first is added to its length, the others to its bytes.
+/// Adds the first byte of `changes` to the length of `valid`, and the others to its bytes.
 fn altered(valid: &[u8], changes: &[u8]) -> Vec<u8> {
     let (first, rest) = changes.split_first().unwrap_or((&0, &[]));
     let mut bytes = valid.to_vec();
@@ -32,10 +32,7 @@ fn altered(valid: &[u8], changes: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// A checkpoint, a table and a change of a branch.
-///
-/// # Panics
-/// If a reader does, or another state was read than was written.
+/// A checkpoint, a table and a branch's change.
 pub fn checkpoint(changes: &[u8]) {
     let (spec, valid) = &*CHECKPOINT;
     let bytes = altered(valid, changes);
@@ -49,10 +46,7 @@ pub fn checkpoint(changes: &[u8]) {
     let _ = decode_change(changes, spec, SHARD, 6, 12);
 }
 
-/// What a shard hands on, in each encoding.
-///
-/// # Panics
-/// If a reader does.
+/// An activation batch, in each encoding.
 pub fn activations(changes: &[u8]) {
     for encoding in [Encoding::U8, Encoding::U4, Encoding::F32] {
         let spec = NetworkSpec { encoding, ..CHECKPOINT.0.clone() };
@@ -63,10 +57,7 @@ pub fn activations(changes: &[u8]) {
     }
 }
 
-/// The settings of a run.
-///
-/// # Panics
-/// If the reader does, or other settings were read than were written.
+/// The spec of a run.
 pub fn spec(bytes: &[u8]) {
     if let Ok(spec) = Spec::from_canonical(bytes) {
         assert_eq!(spec.canonical(), bytes);
@@ -74,18 +65,12 @@ pub fn spec(bytes: &[u8]) {
     }
 }
 
-/// A model's file.
-///
-/// # Panics
-/// If the reader does.
+/// A model file.
 pub fn model(bytes: &[u8]) {
     let _ = Model::read(Path::new("model"), bytes);
 }
 
 /// An image in any format.
-///
-/// # Panics
-/// If the reader does, or gives another number of pixels than it was asked for.
 pub fn image(bytes: &[u8]) {
     for shape in [[1, 8, 8], [3, 5, 5]] {
         if let Ok(pixels) = data::picture(bytes, shape, None) {
@@ -94,10 +79,7 @@ pub fn image(bytes: &[u8]) {
     }
 }
 
-/// A data set in one file, of the kind that the first byte says, or the list of its pieces.
-///
-/// # Panics
-/// If a reader does, or another list was read than was written.
+/// A data set in one file, or a manifest; the first byte selects the format.
 pub fn set(bytes: &[u8]) {
     let (kind, bytes) = bytes.split_first().unwrap_or((&0, &[]));
     let (kind, ending) = match kind % 4 {
@@ -119,7 +101,7 @@ pub fn set(bytes: &[u8]) {
 
 #[cfg(test)]
 #[path = "../tests/fuzz/replay.rs"]
-mod kept;
+mod corpus;
 
 #[cfg(test)]
 mod tests {
@@ -127,7 +109,7 @@ mod tests {
 
     fn replay(name: &str, reader: fn(&[u8])) {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fuzz/corpus").join(name);
-        kept::replay(&folder, reader);
+        corpus::replay(&folder, reader);
     }
 
     #[test]

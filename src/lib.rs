@@ -5,16 +5,15 @@
 //! nothing else, so the model of a run is the same bytes whether one peer trained it or eight, and
 //! whether or not some of them left meanwhile. Peers only decide where cells are computed.
 //!
-//! Rule: the library decides nothing by flags, files or the environment; the command line is one of its
-//! users.
+//! Rule: only the command line reads flags, settings files and the environment to configure a run.
 //!
 //! - [`spec`] determines a run, [`data`] has its samples, [`ff`] is the mathematics.
-//! - [`train`] trains a run alone, [`node`] together with others; what happens are [`events`].
+//! - [`train`] trains a run alone, [`node`] together with others; both report [`events`].
 //! - [`net`] and [`proto`] have the types of the network and of the decisions, such as secrets and hashes.
 //! - [`sharing`] gives data sets to peers and fetches them.
 //! - [`export`] has the trained model, [`store`] the runs that are kept on disk.
-//! - [`sim`] rehearses a run in virtual time, [`mod@bench`] times a step of it.
-//! - [`schedule`], [`sequential`], [`checkpoint`] and [`diverged`] are the parts of a training.
+//! - [`sim`] simulates a run in virtual time, [`mod@bench`] times a step of it.
+//! - [`schedule`], [`sequential`], [`checkpoint`] and [`diverged`] are the building blocks of training.
 //! - [`view`] shows events, [`config`], [`cli`] and [`commands`] are the command line.
 //!
 //! ```

@@ -1,44 +1,39 @@
-//! How the cells of a table become the inputs of a network: numbers in units of their column's deviation.
+//! Standardisation of a table's columns into one byte per input.
 //!
-//! Rule: what an input stands for and its scale are learnt from the training half, and travel with the set
-//! and with the model, so that a number means the same wherever it is read. Sums have a written order and
-//! the scale is a short decimal, so that it has the same bytes on every machine.
+//! Rule: the scale is fitted on the training split and stored with the set and the model. Sums have a fixed
+//! order and the scale is a short decimal, so its bytes are the same on every machine.
 
 use serde::{Deserialize, Serialize};
 
 /// The byte of a column's mean.
 const MEAN: f64 = 128.0;
 
-/// Steps of a byte in a deviation.
+/// Byte values per standard deviation.
 const STEPS: f64 = 32.0;
 
-/// Deviations from the mean that a byte reaches; what is further out counts as that far.
+/// Values are clipped at this many standard deviations.
 const CLIP: f64 = 4.0;
 
-/// Times that a column is measured, each time with what is far out drawn in to [`CLIP`]. Otherwise a single
-/// huge number would make all others equal.
+/// Rounds of clipping outliers and measuring again. Without them, one huge value would flatten all others.
 const ROUNDS: usize = 8;
 
-/// Digits of a deviation; the mean has as many places.
+/// Significant digits of the deviation. The mean is rounded to the same place.
 const DIGITS: i32 = 4;
 
-/// Numbers beyond count as this one, so that no sum of squares is infinite.
+/// Keeps the sum of squares finite.
 const MAX_MAGNITUDE: f64 = 1e100;
 
-/// An input of a table: a column of numbers, or whether a column has a certain text.
-///
-/// In JSON a list of its fields.
+/// One input from a table: a numeric column, or the indicator of one category. Serialised as a JSON array.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Fields", into = "Fields")]
 pub struct Column {
     /// The name in the first row, or the column's number, from 1.
     pub name: String,
-    /// The mean of the training half.
+    /// The mean of the training split.
     pub mean: f64,
-    /// The standard deviation of the training half, above 0.
+    /// The standard deviation of the training split, above 0.
     pub deviation: f64,
-    /// The text that counts as 1, and every other one as 0; empty for missing cells. `None` for a column of
-    /// numbers.
+    /// The category that this input indicates, empty for missing cells. `None` for a numeric column.
     pub text: Option<String>,
 }
 
@@ -57,7 +52,7 @@ impl From<Column> for Fields {
 }
 
 impl Column {
-    /// The input for these numbers of the training half; `None` if they are all the same.
+    /// Fits the scale to training values; `None` if they are constant.
     pub(crate) fn of(name: &str, text: Option<&str>, numbers: &[f64]) -> Option<Self> {
         let (mean, deviation) = mean_and_deviation(numbers)?;
         let text = text.map(str::to_owned);
@@ -68,7 +63,7 @@ impl Column {
     #[doc(hidden)]
     pub fn byte(&self, number: Option<f64>) -> u8 {
         let z_score = number.map_or(0.0, |number| (number - self.mean) / self.deviation);
-        // A cast ends at 0 and 255.
+        // The cast saturates.
         (MEAN + z_score * STEPS).round() as u8
     }
 
@@ -96,14 +91,13 @@ impl Column {
         inputs.chunk_by(|a, b| a.name == b.name && a.text.is_some())
     }
 
-    /// Whether its numbers can be used, wherever it comes from.
+    /// Whether the scale is valid. It may come from a peer or a model file.
     #[doc(hidden)]
     pub fn is_sound(&self) -> bool {
         self.mean.is_finite() && self.deviation.is_finite() && self.deviation > 0.0
     }
 }
 
-/// Mean and standard deviation of numbers that are not all the same.
 fn mean_and_deviation(numbers: &[f64]) -> Option<(f64, f64)> {
     let first = numbers.first()?;
     if numbers.iter().all(|number| number == first) {
@@ -117,7 +111,7 @@ fn mean_and_deviation(numbers: &[f64]) -> Option<(f64, f64)> {
         mean = clipped().sum::<f64>() / count;
         deviation = (clipped().map(|x| (x - mean) * (x - mean)).sum::<f64>() / count).sqrt();
     }
-    // As a decimal, so that it is short where it is written and exact where it is read.
+    // A short decimal survives JSON exactly.
     let power = format!("{deviation:e}").split_once('e')?.1.parse::<i32>().ok()? + 1 - DIGITS;
     let unit: f64 = format!("1e{power}").parse().ok()?;
     let short = |number: f64| format!("{}e{power}", (number / unit).round()).parse::<f64>().ok();

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What the images of a set are drawn on.
+/// The background of a set's images.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Background {
@@ -15,7 +15,7 @@ pub enum Background {
 }
 
 impl Background {
-    /// What such images are called, and their opposite.
+    /// Descriptions of this background and of its opposite.
     pub fn in_words(self) -> Option<[&'static str; 2]> {
         match self {
             Self::Dark(_) => Some(["light on dark", "dark on light"]),

@@ -1,7 +1,4 @@
-//! The errors of data sets, in words that say what to do next.
-//!
-//! Rule: a message names the file and the place in it, what was expected and what was found, and
-//! ends with the way out.
+//! The errors of data sets. Each message names the file and says what to do next.
 
 use std::path::{Path, PathBuf};
 
@@ -13,7 +10,7 @@ use crate::{
     text::{shown, shown_path},
 };
 
-/// Characters of what a library says of a file, at most: some say the file itself.
+/// Characters quoted from a library's error, which may contain the file's content.
 const MAX_QUOTED: usize = 120;
 
 /// A library's error about a file, in one line.
@@ -31,14 +28,14 @@ pub enum DataError {
         /// The text as it was written.
         given: String,
     },
-    /// The text is the path of something, without the kind of set before it.
+    /// The text is a path without a kind such as `folder:`.
     #[error("`{}` is {}: {way}", shown(given), form.is)]
     Bare {
         /// The text as it was written.
         given: String,
-        /// The content found.
+        /// The type of the file.
         form: Form,
-        /// The name to write.
+        /// The suggested fix.
         way: String,
     },
     /// There is nothing at the path.
@@ -47,12 +44,12 @@ pub enum DataError {
         /// The path.
         path: PathBuf,
     },
-    /// The path leads to no set of the kind that was asked for.
+    /// The file has the wrong type for this kind of set.
     #[error("{}: it is {}; {}", shown_path(path), form.is, form.way)]
     Form {
         /// The path.
         path: PathBuf,
-        /// The content found, and the way out.
+        /// Its type, and advice.
         form: Form,
     },
     /// The sizes or the seed of a generated set are not numbers, or out of bounds.
@@ -65,10 +62,10 @@ pub enum DataError {
         /// The text as it was written.
         given: String,
     },
-    /// A set of files without a place.
+    /// A kind of set without a path.
     #[error("`{kind}:` does not say where its files are: write the path, as in {kind}:data/{kind}")]
     NoPath {
-        /// The set.
+        /// The kind.
         kind: &'static str,
     },
     /// A file of the set is not in the folder under any of its known names.
@@ -78,7 +75,7 @@ pub enum DataError {
         dir: PathBuf,
         /// The names that were tried.
         names: String,
-        /// The way out.
+        /// The suggested fix.
         way: &'static str,
     },
     /// The system refused to open a file.
@@ -89,7 +86,7 @@ pub enum DataError {
         /// The system's error.
         source: std::io::Error,
     },
-    /// A file does not hold what its format demands.
+    /// A file violates its format.
     #[error(
         "{}: at byte {at}: expected {expected}, found {found}; replace the file with a fresh copy",
         shown_path(file)
@@ -97,14 +94,14 @@ pub enum DataError {
     Malformed {
         /// The file.
         file: PathBuf,
-        /// The place, counted in unpacked bytes.
+        /// The offset in the unpacked file.
         at: u64,
         /// The content expected.
         expected: String,
         /// The content found.
         found: String,
     },
-    /// The images and the labels of one half differ in number.
+    /// A split has different numbers of images and labels.
     #[error(
         "{} holds {image_count} images but {} holds {label_count} labels; take both files from \
          one copy of the data set",
@@ -121,7 +118,7 @@ pub enum DataError {
         /// The number of labels in it.
         label_count: usize,
     },
-    /// The images of a set do not lie as they should.
+    /// The folders are not arranged as a set of images.
     #[error(
         "{}: {reason}; a set of images is a folder for each class, or train/<class>/ and test/<class>/, \
          in a folder, a .tar or a .tar.gz",
@@ -140,7 +137,7 @@ pub enum DataError {
         set: PathBuf,
         /// The image's name in it.
         name: String,
-        /// The problem, and the way out.
+        /// The problem.
         flaw: ImageFlaw,
         /// The number of others that cannot be used either.
         more: usize,
@@ -163,10 +160,10 @@ pub enum DataError {
         /// The largest one.
         most: f64,
     },
-    /// A size is asked for where the images have theirs.
+    /// An image size was given for a format that is not resized.
     #[error("--image-size is for images in files, as in --data folder:PATH; leave it out")]
     Resized,
-    /// An archive is cut, damaged, too large, or none.
+    /// An archive is truncated, damaged or too large.
     #[error(
         "{}: it is not an archive that can be read ({}); pack train/ and test/ again as a .tar or a \
          .tar.gz",
@@ -183,12 +180,12 @@ pub enum DataError {
     Table {
         /// The file.
         file: PathBuf,
-        /// The line and the column, as far as there is one.
+        /// The line and the column, if known.
         place: String,
-        /// The problem, and the way out.
+        /// The problem and its fix.
         reason: String,
     },
-    /// A file of arrays does not hold what it should.
+    /// An array of a .npz file is missing or invalid.
     #[error(
         "{}: {reason}; save it with numpy.savez_compressed(FILE, x_train=..., y_train=..., \
          x_test=..., y_test=...)",
@@ -214,7 +211,7 @@ impl DataError {
         self
     }
 
-    /// There should be a folder at `path`; what to do otherwise.
+    /// The error for a path that should be a folder.
     pub(crate) fn no_folder(path: &Path, way: &'static str) -> Self {
         let path = path.to_owned();
         if !path.exists() {
@@ -225,7 +222,6 @@ impl DataError {
     }
 }
 
-/// The number of other images with such a problem, in brackets.
 pub(crate) fn also_unusable(more: usize) -> String {
     match more {
         0 => String::new(),

@@ -1,11 +1,8 @@
-//! The kind of a file that is not what was asked for.
-//!
-//! Rule: a user who gives the wrong file or folder is told what it is and what to do with it. Only the
-//! first bytes and the names in a folder are read.
+//! File types by their signatures, with advice for a user who gave the wrong file.
 
 use std::{fs::File, io::Read, path::Path};
 
-/// The bytes that are looked at: up to the magic word of a tar.
+/// Bytes that are read: up to the end of tar's signature.
 const START: u64 = 262;
 
 const IMAGE: &str = "write folder:PATH of the folder above train/ and test/, not a single image";
@@ -20,26 +17,26 @@ const ARRAYS: &str = "write npz:FILE of a file with four arrays: numpy.savez_com
 const ANY: &str = "write folder:PATH of images in train/<class>/ and test/<class>/, or npz:FILE of \
                    arrays that numpy.savez_compressed wrote, or csv:FILE of a table";
 
-/// What a name says: no first bytes tell a table.
+/// Tables have no signature, and are recognised by their extension.
 pub(crate) const TABLE: &str = "a table";
 const TABLES: [&str; 2] = [".csv", ".tsv"];
 
 pub(crate) const ZIP: &str = "a zip archive";
 pub(crate) const GZIP: &str = "packed with gzip";
 pub(crate) const TAR: &str = "a tar archive";
-/// The kind of a file without telling first bytes, such as an old tar.
+/// A file without a known signature, such as an old tar.
 pub(crate) const UNKNOWN: &str = "a file of another kind";
 
-/// The kind of a file, and the way from there to a set.
+/// The type of a file, and how to make a data set of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Form {
-    /// As the end of "it is ...".
+    /// Completes the sentence "it is ...".
     pub is: &'static str,
-    /// The way out.
+    /// The advice.
     pub way: &'static str,
 }
 
-/// What a repository has in place of a large file when it is cloned without Git LFS.
+/// The placeholder for a large file in a repository that was cloned without Git LFS.
 pub(crate) const LFS: Form =
     Form { is: "only a Git LFS pointer", way: "fetch the real files with `git lfs pull`" };
 
@@ -49,12 +46,12 @@ pub(crate) const HEIC: Form = Form {
           an iPhone takes JPEGs with Settings > Camera > Formats > Most Compatible",
 };
 
-/// What to say if a file begins like a Git LFS pointer.
+/// Recognises a Git LFS pointer.
 pub fn lfs_pointer(start: &[u8]) -> Option<Form> {
     start.starts_with(b"version https://git-lfs").then_some(LFS)
 }
 
-/// First bytes, what they are of, and what to do with it.
+/// Signature, type and advice.
 const SIGNATURES: [(&[u8], &str, &str); 21] = [
     (b"\x89PNG\r\n\x1a\n", "a PNG image", IMAGE),
     (b"\xff\xd8\xff", "a JPEG image", IMAGE),
@@ -97,7 +94,6 @@ pub(crate) fn of(start: &[u8]) -> Option<Form> {
     }
 }
 
-/// The kind of the file at `path`.
 pub(crate) fn of_file(path: &Path) -> Form {
     let other = |is| Form { is, way: ANY };
     if has_ending(path, &TABLES) && path.is_file() {
@@ -109,7 +105,7 @@ pub(crate) fn of_file(path: &Path) -> Form {
     if path.is_dir() {
         return other("a folder");
     }
-    // A pipe or a device might keep its reader waiting.
+    // Reading a pipe or a device could block.
     if !path.is_file() {
         return other("neither a file nor a folder");
     }
@@ -118,7 +114,6 @@ pub(crate) fn of_file(path: &Path) -> Form {
     read.ok().and_then(|_| of(&start)).unwrap_or(other(UNKNOWN))
 }
 
-/// Whether a name ends so, in any case.
 pub(crate) fn has_ending(path: &Path, endings: &[&str]) -> bool {
     let name = path.as_os_str().to_string_lossy().to_ascii_lowercase();
     endings.iter().any(|ending| name.ends_with(ending))

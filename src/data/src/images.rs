@@ -1,6 +1,4 @@
-//! Images as bytes, and as rows of a batch.
-//!
-//! Rule: pixels stay bytes; only a batch becomes floating point.
+//! Images as bytes, and batches of them as floating-point matrices.
 
 use std::fmt;
 
@@ -13,7 +11,7 @@ pub struct Images {
 }
 
 impl Images {
-    /// Images of `width` pixels, one after the other; a rest that makes none is left out.
+    /// Consecutive images of `width` values. An incomplete last one is dropped.
     #[doc(hidden)]
     pub fn new(width: usize, mut pixels: Vec<u8>) -> Self {
         pixels.truncate(pixels.len() / width * width);
@@ -25,7 +23,7 @@ impl Images {
         self.pixels.len() / self.width
     }
 
-    /// Pixels of an image.
+    /// Values per image, over all channels.
     pub fn width(&self) -> usize {
         self.width
     }

@@ -1,10 +1,8 @@
-//! Data sets: the samples that a run learns from, and those that it is scored on.
+//! Data sets: the samples that a run is trained and scored on.
 //!
-//! A set has an id that names its content, not its place: peers whose sets have the same id see the
-//! same bytes.
+//! A set's id is derived from its content, so peers with the same id have the same bytes.
 //!
-//! Rule: this folder knows nothing of the rest of the program but how text is written. No length or
-//! count in a file is believed before it is compared with a bound.
+//! Rule: every length or count from a file or a peer is checked against a limit before memory is allocated.
 
 mod column;
 mod conventions;

@@ -1,15 +1,13 @@
-//! The measures of a data set, and the kind that its id tells.
-//!
-//! Rule: an id begins with its kind, as that is typed.
+//! The dimensions of a data set and of an image.
 
 use std::{fmt, ops::Range};
 
 use crate::limits::MAX_PIXELS;
 
-/// The measures of a data set.
+/// The dimensions and sizes of a data set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {
-    /// Pixels of a sample: the planes of an image one after the other, each row by row.
+    /// Values per sample: channels x height x columns. The width of an image is [`Shape::columns`].
     pub width: usize,
     /// Rows of an image.
     pub height: usize,
@@ -29,18 +27,17 @@ impl Shape {
         self.width / (self.height * self.channels)
     }
 
-    /// The order of an image's pixels.
     pub(crate) fn dims(&self) -> Dims {
         Dims { height: self.height, columns: self.columns(), channels: self.channels }
     }
 }
 
-/// `count` nearly equal parts of a side, which lie symmetrically.
+/// Divides a side into `count` nearly equal, symmetric ranges.
 pub(crate) fn spans(side: usize, count: usize) -> impl Iterator<Item = Range<usize>> {
     (0..count).map(move |at| at * side / count..((at + 1) * side).div_ceil(count))
 }
 
-/// The order of an image's pixels: plane by plane, each row by row.
+/// The dimensions of an image that is stored plane by plane, each row by row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Dims {
     pub(crate) height: usize,
@@ -50,13 +47,13 @@ pub(crate) struct Dims {
 }
 
 impl Dims {
-    /// A frame of 1 to [`MAX_PIXELS`] pixels; `None` if it has less or more.
+    /// `None` unless the image has 1 to [`MAX_PIXELS`] values.
     pub(crate) fn new(height: usize, columns: usize, channels: usize) -> Option<Self> {
         let width = height.checked_mul(columns)?.checked_mul(channels)?;
         (1..=MAX_PIXELS).contains(&width).then_some(Self { height, columns, channels })
     }
 
-    /// Appends the planes of an image whose pixels come with their channels side by side.
+    /// Appends an interleaved image as planes.
     pub(crate) fn planes(self, interleaved: &[u8], planes: &mut Vec<u8>) {
         for channel in 0..self.channels {
             planes.extend(interleaved.iter().skip(channel).step_by(self.channels));
@@ -86,7 +83,6 @@ impl Dims {
         cells
     }
 
-    /// Pixels of all planes.
     pub(crate) fn values(self) -> usize {
         self.height * self.columns * self.channels
     }

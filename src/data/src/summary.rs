@@ -1,8 +1,4 @@
-//! The used and the left-out files of a set, in words.
-//!
-//! Rule: no file that a user may take for part of the set vanishes silently. It is counted by the
-//! reason why it is left out. Only what systems and programs put into folders without being asked
-//! is passed over.
+//! The `found` line that summarises a set, and lists and counts for messages.
 
 use crate::{
     column::Column,
@@ -10,10 +6,8 @@ use crate::{
     text::{shown, thousands},
 };
 
-/// The most names that are listed.
 const MAX_LISTED: usize = 10;
 
-/// The content of a set, and the remarks on it.
 pub(crate) fn describe(
     shape: &Shape,
     table: &[Column],
@@ -43,7 +37,7 @@ pub(crate) fn describe(
     text
 }
 
-/// Names of classes, not all of too many, fit to be read.
+/// The first few names, escaped for display.
 pub fn listed_names(names: &[String]) -> String {
     listed(names.iter().map(|name| shown(name).into_owned()))
 }

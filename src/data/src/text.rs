@@ -1,35 +1,33 @@
-//! Numbers and names as people read them, and text without control characters.
+//! Formats numbers and names for display.
 //!
-//! Rule: shown text has no character that moves a cursor, colours, turns or hides text, or begins another
-//! line. Such a character is written as its escape, bytes that are not UTF-8 as `\xff`; everything else
-//! stays as it is.
+//! Rule: untrusted text passes through [`shown`], which escapes everything that could control a terminal.
 
 use std::{borrow::Cow, path::Path};
 
 use unicode_normalization::UnicodeNormalization as _;
 
-/// A name with its accents composed, which macOS stores apart.
+/// A name in NFC; macOS stores names decomposed.
 pub fn composed(name: &str) -> String {
     name.nfc().collect()
 }
 
-/// A name for comparison: in lower case, and in one Unicode form.
+/// A name for comparison: NFKC, in lower case.
 pub fn folded(name: &str) -> String {
     name.nfkc().flat_map(char::to_lowercase).collect()
 }
 
-/// The place of a name among others; failing that, of one that differs only in case or in its Unicode form.
+/// The index of a name. Without an exact match, case and Unicode form are ignored.
 pub fn position(names: &[String], name: &str) -> Option<usize> {
     let exact = names.iter().position(|it| it == name);
     exact.or_else(|| names.iter().position(|it| folded(it) == folded(name)))
 }
 
-/// The place of a shard in words: its layer, and its index where layers have several shards.
+/// A shard's label: its layer, and its index if layers are sharded.
 pub fn place(layer: usize, index: usize, is_sharded: bool) -> String {
     if is_sharded { format!("{layer}.{index}") } else { layer.to_string() }
 }
 
-/// A whole number with its thousands apart.
+/// A number with thousands separators.
 pub fn thousands(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
@@ -59,7 +57,7 @@ pub fn duration(seconds: f64) -> String {
     }
 }
 
-/// The text without characters that act on a terminal.
+/// Escapes the characters that act on a terminal.
 pub fn shown(text: &str) -> Cow<'_, str> {
     if text.chars().any(acts) { Cow::Owned(escaped(text)) } else { Cow::Borrowed(text) }
 }

@@ -1,50 +1,46 @@
-//! The planes of a JPEG, of which only the mean of each block is kept.
-//!
-//! Rule: a block of any plane covers whole blocks of the image, so the mean of an area is exact.
+//! The colour components of a JPEG, with one DC coefficient per block.
 
-/// Pixels of a block's side.
 pub(super) const SIDE: usize = 8;
 
-/// The most blocks of a plane that share a part of a scan, each way.
+/// The largest sampling factor.
 const MAX_FACTOR: usize = 4;
 
-/// A plane: the brightness, or one of the two differences of colour.
+/// Y, Cb or Cr.
 #[derive(Debug)]
 pub(super) struct Component {
     pub(super) id: u8,
-    /// Blocks in the smallest part of the image that has whole blocks of all planes.
+    /// Sampling factors: blocks per minimum coded unit (MCU).
     pub(super) across: usize,
     pub(super) down: usize,
-    /// Blocks of the image that one covers each way, as powers of two.
+    /// The base-2 logarithm of the subsampling.
     wide: u32,
     tall: u32,
-    /// The number of its table of steps.
+    /// The index of its quantisation table.
     pub(super) table: usize,
-    /// Blocks of the image alone.
+    /// In blocks, without padding.
     pub(super) columns: usize,
     pub(super) rows: usize,
-    /// Blocks of a row, those that fill it up as well.
+    /// Blocks per row, with padding.
     pub(super) stride: usize,
-    /// Eight times the mean of each block, less that of grey, in steps; nothing before its first scan.
+    /// Quantised DC coefficients; empty before the first scan.
     pub(super) means: Vec<i32>,
-    /// The size of a step.
+    /// The DC quantisation step.
     pub(super) step: i32,
 }
 
-/// The planes of an image.
 #[derive(Debug)]
 pub(super) struct Components {
-    /// Pixels.
+    /// In pixels.
     pub(super) height: usize,
     pub(super) width: usize,
-    /// Parts that have whole blocks of all planes.
+    /// In MCUs.
     pub(super) columns: usize,
     pub(super) rows: usize,
     pub(super) all: Vec<Component>,
 }
 
 impl Components {
-    /// The planes that the header of a frame describes; `None` if they are not the usual ones.
+    /// Parses a frame header; `None` unless it has one or three 8-bit components.
     pub(super) fn read(header: &[u8]) -> Option<Self> {
         let (&[8, a, b, c, d, count], components) = header.split_first_chunk()? else {
             return None;
@@ -55,7 +51,7 @@ impl Components {
             return None;
         }
         let factors = |&[_, factors, _]: &[u8; 3]| match count {
-            // A plane that is alone has nothing to share.
+            // Sampling factors do not apply to a single component.
             1 => [1, 1],
             _ => [factors >> 4, factors & 15].map(usize::from),
         };
@@ -86,7 +82,7 @@ impl Components {
         Some(Self { height, width, columns, rows, all })
     }
 
-    /// The mean colour of each block of the image, the channels side by side.
+    /// The mean colour of each block, with interleaved channels.
     pub(super) fn pixels(&self) -> Option<Vec<u8>> {
         if self.all.iter().any(|component| component.means.is_empty()) {
             return None;
@@ -98,7 +94,7 @@ impl Components {
             let starts: Vec<usize> = self.all.iter().map(row).collect();
             let mean = |number: usize, x: usize| {
                 let component = &self.all[number];
-                // Eighths, from black or from no colour to the full one.
+                // A DC coefficient is 8 x (mean - 128).
                 let mean = component.means[starts[number] + (x >> component.wide)];
                 mean.saturating_mul(component.step).clamp(-1024, 1016)
             };
@@ -111,20 +107,20 @@ impl Components {
     }
 }
 
-/// How many times `own` goes into `most`, as a power of two, if it is one.
+/// The base-2 logarithm of `most / own`, if it is an integer.
 fn power(most: usize, own: usize) -> Option<u32> {
     let times = most.checked_div(own)?;
     (times * own == most && times.is_power_of_two()).then(|| times.trailing_zeros())
 }
 
-/// A colour from eighths, as JFIF defines it.
+/// JFIF's conversion from YCbCr, applied to DC coefficients.
 fn rgb([luma, blue, red]: [i32; 3]) -> [u8; 3] {
-    // 1.402, 0.344136, 0.714136 and 1.772 in parts of 65,536.
+    // 1.402, 0.344136, 0.714136 and 1.772, with 16 fractional bits.
     let luma = luma << 16;
     [luma + 91_881 * red, luma - 22_554 * blue - 46_802 * red, luma + 116_130 * blue].map(byte)
 }
 
-/// A pixel from its difference to grey, in parts of 8 x 65,536.
+/// Rounds a value with 19 fractional bits, and undoes the level shift.
 fn byte(value: i32) -> u8 {
     (((value + (1 << 18)) >> 19) + 128).clamp(0, 255) as u8
 }

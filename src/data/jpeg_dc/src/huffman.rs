@@ -1,21 +1,18 @@
-//! The Huffman codes of a JPEG, and the bits that they are read from (ITU-T T.81, annexes C and F).
-//!
-//! Rule: bits that are no code, and reading on behind the last one, give `None`; nothing is made up.
-//! What is not needed is passed over, several coefficients at a time.
+//! Huffman decoding (ITU-T T.81, annexes C and F). Invalid or missing bits give `None`.
 
 /// Bits of the longest code.
 const LONGEST: u32 = 16;
 
-/// Bits by which coefficients are passed over.
+/// Index bits of the table that skips AC coefficients.
 const LOOKAHEAD: u32 = 12;
 
-/// Bits that can be seen at once, at least.
+/// Valid bits in a window, at least.
 const WINDOW: u32 = 57;
 
 /// Coefficients of a block.
 const BLOCK: u32 = 64;
 
-/// The bits of an interval: its bytes without stuffing, and [`Bits::BEHIND`] zeros behind them.
+/// A restart interval: its unstuffed bytes, followed by [`Bits::PADDING`] zeros.
 #[derive(Debug)]
 pub(super) struct Bits<'a> {
     bytes: &'a [u8],
@@ -24,43 +21,42 @@ pub(super) struct Bits<'a> {
 }
 
 impl<'a> Bits<'a> {
-    /// Bytes that are looked at, but not read, behind the last one.
+    /// Bytes that a window may extend beyond the data.
     pub(super) const PADDING: usize = 8;
 
     pub(super) fn new(bytes: &'a [u8]) -> Self {
         Self { bytes, at: 0 }
     }
 
-    /// The next [`WINDOW`] bits, the first one on top.
+    /// The next [`WINDOW`] bits, most significant first.
     fn window(&self) -> Option<u64> {
         let next = self.bytes.get(self.at / 8..)?.first_chunk()?;
         Some(u64::from_be_bytes(*next) << (self.at % 8))
     }
 
-    /// A bit.
     pub(super) fn bit(&mut self) -> Option<bool> {
         let window = self.window()?;
         self.at += 1;
         Some(window >> 63 == 1)
     }
 
-    /// Whether all was read but what fills the last byte.
+    /// Whether only the fill bits of the last byte are left.
     pub(super) fn is_at_end(&self) -> bool {
         self.at.div_ceil(8) + Self::PADDING == self.bytes.len()
     }
 }
 
-/// A code: for all bits of a longest word the value of the word that they begin with, and above it the
-/// word's length; 0 if there is none.
+/// A lookup table from the next `longest` bits to `length << 8
+///
+/// symbol`; 0 marks an invalid code.
 #[derive(Debug)]
 pub(super) struct Huffman {
     words: Vec<u16>,
-    /// Bits of a longest word.
     longest: u32,
 }
 
 impl Huffman {
-    /// The code with this definition: how many words have 1 to 16 bits, and the values of all.
+    /// Builds the table from a DHT entry: the number of codes of each length, then the symbols.
     pub(super) fn new(definition: &[u8]) -> Option<Self> {
         let (counts, mut values) = definition.split_at_checked(LONGEST as usize)?;
         let longest = counts.iter().rposition(|&count| count > 0)? as u32 + 1;
@@ -69,7 +65,7 @@ impl Huffman {
             let own;
             (own, values) = values.split_at_checked(usize::from(count))?;
             for &value in own {
-                // Words follow each other as numbers do.
+                // Canonical codes are consecutive.
                 let end = words.len() + (1 << (longest - length));
                 if end > 1 << longest {
                     return None;
@@ -81,13 +77,13 @@ impl Huffman {
         Some(Self { words, longest })
     }
 
-    /// The value of the word that a window begins with, and its length.
+    /// The first symbol in a window, and its code length.
     fn first(&self, window: u64) -> Option<(u32, u32)> {
         let found = u32::from(self.words[(window >> (64 - self.longest)) as usize]);
         (found != 0).then_some((found & 0xff, found >> 8))
     }
 
-    /// The difference between the means of two blocks.
+    /// Decodes a DC difference.
     pub(super) fn difference(&self, bits: &mut Bits<'_>) -> Option<i32> {
         let window = bits.window()?;
         let (size, length) = self.first(window)?;
@@ -96,24 +92,23 @@ impl Huffman {
         }
         bits.at += (length + size) as usize;
         let number = (window << length >> 32 >> (32 - size)) as i32;
-        // Without the sign on top it is negative.
+        // A leading 0 bit means negative.
         let is_negative = size > 0 && number >> (size - 1) == 0;
         Some(if is_negative { number + 1 - (1 << size) } else { number })
     }
 }
 
-/// What some bits begin with: whole coefficients, or nothing.
+/// A run of AC coefficients to skip.
 #[derive(Clone, Copy, Debug, Default)]
 struct Step {
-    /// Bits that they take, those behind the known ones as well.
+    /// Its length, which may exceed the lookahead.
     bits: u8,
-    /// Coefficients that they tell of.
     coefficients: u8,
-    /// Whether the block ends with them.
+    /// Whether it includes the end-of-block code.
     is_end: bool,
 }
 
-/// A code of coefficients that nobody needs.
+/// Skips AC coefficients, several per lookup.
 #[derive(Debug)]
 pub(super) struct AcSkipper {
     codes: Huffman,
@@ -127,12 +122,12 @@ impl AcSkipper {
         Self { codes, steps }
     }
 
-    /// Passes over the coefficients of a block behind the first one.
+    /// Skips the rest of a block.
     pub(super) fn skip(&self, bits: &mut Bits<'_>) -> Option<()> {
         let (mut place, mut window, mut used) = (1, bits.window()?, 0);
         loop {
             let mut step = self.steps[(window >> (64 - LOOKAHEAD)) as usize];
-            // A full block has no end of its own: what follows belongs to the next one.
+            // A full block has no end-of-block code, so the run may reach into the next block.
             if step.bits == 0
                 || place + u32::from(step.coefficients) + u32::from(step.is_end) > BLOCK
             {
@@ -158,7 +153,7 @@ fn one(codes: &Huffman, window: u64) -> Option<Step> {
     let (value, length) = codes.first(window)?;
     let (zeros, size) = (value >> 4, value & 15);
     let is_end = value == 0;
-    // Without a size there are 16 zeros, or only zeros.
+    // Only ZRL and EOB have size 0.
     if size == 0 && !is_end && zeros != 15 {
         return None;
     }
@@ -189,7 +184,7 @@ fn steps(codes: &Huffman, window: u64) -> Step {
 mod tests {
     use super::*;
 
-    /// Words of 1 to 16 bits for coefficients after 0 to 15 zeros, for the end of a block and for 16 zeros.
+    /// Codes of 1 to 16 bits, including EOB and ZRL.
     const DEFINITION: [u8; 16 + 10] = [
         1, 1, 1, 1, 1, 1, 1, 0, 1, 0, 0, 1, 0, 0, 0, 1, // how many
         0x01, 0x11, 0x02, 0x31, 0x41, 0x00, 0xf0, 0x2a, 0xe3, 0xff,
@@ -235,7 +230,7 @@ mod tests {
     #[test]
     fn a_difference_has_its_sign_in_the_first_bit() {
         let codes = Huffman::new(&DEFINITION).unwrap();
-        // The word 0 says one bit, 110 two, and 10 makes no sense here.
+        // Code 0 means size 1, 110 size 2, and 10 an invalid size.
         for (byte, expected) in [
             (0b0000_0000, Some(-1)),
             (0b0100_0000, Some(1)),

@@ -1,10 +1,8 @@
-//! JPEGs at an eighth of their size: a pixel for each block of 8 x 8.
+//! Decodes a JPEG at an eighth of its size: one pixel per block of 8 x 8.
 //!
-//! A JPEG stores the mean of each block apart from everything else about it. Who wants a small image of a
-//! photograph needs nothing but these means, and is spared most of the work.
+//! A block's DC coefficient is its mean, so no inverse DCT is needed.
 //!
-//! Rule: the pixels are the exact means, in whole numbers and rounded once. Whatever is unusual or wrong
-//! gives `None`: then the whole image is decoded, and that decides.
+//! Rule: the output determines the ids of data sets, and must not change.
 
 mod component;
 mod huffman;
@@ -31,18 +29,19 @@ pub struct BlockMeans {
 /// Tables of a kind that a file may define.
 const TABLES: usize = 4;
 
-/// What the segments before a scan say.
+/// The state that the segments before a scan define.
 #[derive(Debug, Default)]
 struct Tables<'a> {
-    /// The step of the mean, by table.
+    /// The DC step of each quantisation table.
     steps: [Option<i32>; TABLES],
-    /// The definitions of the codes for means, and for other coefficients.
+    /// The DC and AC Huffman tables.
     codes: [[Option<&'a [u8]>; TABLES]; 2],
-    /// Parts between two restarts; 0 if there are none.
+    /// MCUs per restart interval; 0 for no restarts.
     interval: usize,
 }
 
-/// The image, in grey or in RGB; `None` if it has to be decoded whole.
+/// Decodes a baseline or progressive JPEG in grey or YCbCr. `None` if it is unusual or damaged, or has more
+/// than `max_area` pixels.
 pub fn decode(bytes: &[u8], max_area: usize) -> Option<BlockMeans> {
     let (mut tables, mut components, mut at) = (Tables::default(), None, b"\xff\xd8".len());
     loop {
@@ -54,7 +53,7 @@ pub fn decode(bytes: &[u8], max_area: usize) -> Option<BlockMeans> {
                     Some(Components::read(content).filter(|it| it.height * it.width <= max_area)?)
             }
             0xc4 => tables.codes(content)?,
-            // Another kind of frame, a second one, or a late word about its height.
+            // An unsupported or second frame, or a DNL segment.
             0xc0..=0xcf | 0xdc => return None,
             0xda => {
                 let components = components.as_mut()?;
@@ -74,7 +73,7 @@ pub fn decode(bytes: &[u8], max_area: usize) -> Option<BlockMeans> {
 }
 
 impl<'a> Tables<'a> {
-    /// Takes note of the first step of each table in a segment.
+    /// Reads a DQT segment.
     fn steps(&mut self, mut content: &[u8]) -> Option<()> {
         while let Some((&selector, rest)) = content.split_first() {
             let (step, length) = match selector >> 4 {
@@ -88,7 +87,7 @@ impl<'a> Tables<'a> {
         Some(())
     }
 
-    /// Takes note of the codes in a segment.
+    /// Reads a DHT segment.
     fn codes(&mut self, mut content: &'a [u8]) -> Option<()> {
         while let Some((&selector, rest)) = content.split_first() {
             let values: usize = rest.get(..16)?.iter().map(|&count| usize::from(count)).sum();
@@ -100,7 +99,7 @@ impl<'a> Tables<'a> {
         Some(())
     }
 
-    /// The scan with this header, if it has means. Makes room for those.
+    /// Reads a scan header and allocates its components. `Some(None)` for a scan without DC coefficients.
     fn scan(&self, components: &mut Components, header: &[u8]) -> Option<Option<Scan>> {
         let (&count, rest) = header.split_first()?;
         let (own, rest) = rest.split_at_checked(2 * usize::from(count))?;

@@ -1,6 +1,4 @@
-//! A pass over the blocks of a JPEG.
-//!
-//! Rule: a scan counts if it ends with its last block, and every interval of it with its own.
+//! Reads the DC coefficients of a scan. Each restart interval must end exactly with its last block.
 
 use memchr::memchr;
 
@@ -9,47 +7,43 @@ use super::{
     huffman::{AcSkipper, Bits, Huffman},
 };
 
-/// Planes of an image, at most.
 const MAX_COMPONENTS: usize = 3;
 
-/// What a scan has of a block.
+/// The part of each block that a scan holds.
 #[derive(Debug)]
 pub(super) enum Coding {
-    /// All of it.
+    /// All coefficients.
     All(Huffman, AcSkipper),
-    /// Its mean, or the upper bits of that.
+    /// The DC coefficient, or its upper bits.
     Mean(Huffman),
-    /// A lower bit of its mean.
+    /// A refinement bit of the DC coefficient.
     Bit,
 }
 
-/// A plane in a scan.
 #[derive(Debug)]
 pub(super) struct ScanComponent {
-    /// Its number among the planes.
     pub(super) component: usize,
     pub(super) coding: Coding,
 }
 
-/// A scan that has means.
 #[derive(Debug)]
 pub(super) struct Scan {
     pub(super) members: Vec<ScanComponent>,
     /// Bits of the means that are left for later scans.
     pub(super) shift: u8,
-    /// Parts of the image between two restarts; 0 if there are none.
+    /// MCUs per restart interval; 0 for no restarts.
     pub(super) interval: usize,
 }
 
 impl Scan {
-    /// Reads the means from `at` on; returns where the next marker is.
+    /// Reads the scan that starts at `at`, and returns the offset of the next marker.
     pub(super) fn read(
         &self,
         components: &mut Components,
         bytes: &[u8],
         mut at: usize,
     ) -> Option<usize> {
-        // A plane that is alone comes block by block, without those that fill up the image.
+        // A non-interleaved scan has no padding blocks.
         let alone = match self.members.as_slice() {
             [member] => Some(&components.all[member.component]),
             _ => None,
@@ -87,7 +81,6 @@ impl Scan {
         Some(at)
     }
 
-    /// Reads what the scan has of a block; `predictor` is the mean of the one before it.
     fn block(
         &self,
         coding: &Coding,
@@ -105,8 +98,7 @@ impl Scan {
     }
 }
 
-/// Puts the bytes from `at` up to the next marker into `payload`, without what is stuffed between them; returns
-/// where the marker is.
+/// Copies the data up to the next marker without stuffed zeros, and returns the marker's offset.
 fn unstuffed(bytes: &[u8], mut at: usize, payload: &mut Vec<u8>) -> Option<usize> {
     payload.clear();
     loop {

@@ -1,11 +1,9 @@
-//! Handwritten-looking digits, made on the spot: a data set that needs no download.
+//! Generated digits that look handwritten: a data set that needs no download.
 //!
-//! A sample takes a skeleton, bends it with a smooth random field and a trembling hand, stretches,
-//! slants and turns it, and inks it with a pen of random width.
+//! Each sample is a skeleton that is warped, jittered, scaled, slanted, rotated and drawn with a random pen.
 //!
-//! Rule: a sample's bytes are a function of (seed, split, index) alone, equal on every machine, and
-//! its label can be had without drawing it. Changing any number below changes the data set: raise
-//! `VERSION`.
+//! Rule: a sample depends only on (seed, split, index). Changing any number in this folder changes the data
+//! set: raise `VERSION`.
 
 pub(crate) mod pen;
 pub(crate) mod random;
@@ -16,13 +14,11 @@ use pen::{Canvas, Nib, PIXELS, Point, SIDE, blur};
 use random::Stream;
 use strokes::{Style, styles};
 
-/// The labels are 0 to 9.
 pub(crate) const CLASSES: usize = 10;
 
 /// Names the exact way digits are drawn; part of the data set's id.
 pub(crate) const VERSION: &str = "v1";
 
-/// Threads that may draw at once, whatever a caller asks for.
 const MAX_THREADS: usize = 64;
 
 /// The generated digits of one seed and split.
@@ -54,12 +50,10 @@ impl Digits {
         quantise(&ink, &mut random)
     }
 
-    /// The labels of samples `0..count`.
     pub(crate) fn labels(self, count: u32) -> Vec<u8> {
         (0..count).map(|index| self.label(index)).collect()
     }
 
-    /// The images of samples `0..count`, drawn by `threads` threads (1 to [`MAX_THREADS`]).
     pub(crate) fn images(self, count: u32, threads: usize) -> Images {
         let mut pixels = vec![0; count as usize * PIXELS];
         let share = (count as usize).div_ceil(threads.clamp(1, MAX_THREADS)).max(1);
@@ -76,7 +70,7 @@ impl Digits {
     }
 }
 
-/// A smooth wave that pushes points aside: a low-frequency displacement.
+/// A low-frequency displacement.
 struct Wave {
     across: f32,
     down: f32,
@@ -100,7 +94,7 @@ impl Wave {
     }
 }
 
-/// One writer's hand: how it bends, sizes, slants and turns a skeleton.
+/// One writer's distortions of a skeleton.
 struct Hand {
     waves_x: [Wave; 2],
     waves_y: [Wave; 2],
@@ -125,7 +119,7 @@ impl Hand {
         }
     }
 
-    /// The place of a skeleton point (percent of the box), in pixels around the box's centre.
+    /// Maps a skeleton point (percent of the box) to pixels from the box's centre.
     fn place(&self, point: (i8, i8), random: &mut Stream) -> Point {
         let x = f32::from(point.0) / 100.0 - 0.5;
         let y = f32::from(point.1) / 100.0 - 0.5;

@@ -1,18 +1,14 @@
-//! The pen: smooth curves through points, drawn as soft round strokes on a grey canvas.
+//! Smooth strokes with soft edges on a grey canvas.
 //!
-//! A pixel keeps how deep it lies inside the nearest stroke, so strokes that cross do not add up
-//! and drawing order is irrelevant.
+//! The canvas is a signed distance field, so crossing strokes do not add up.
 //!
-//! Rule: plain IEEE single precision in a written order (add, multiply, divide, square root), so
-//! every machine draws the same canvas.
+//! Rule: only basic IEEE operations, in a fixed order, so that every machine draws the same pixels.
 
-/// Pixels along each side of an image.
 pub(crate) const SIDE: usize = 28;
 
-/// Pixels of an image.
 pub(crate) const PIXELS: usize = SIDE * SIDE;
 
-/// A place on the canvas in pixels; the centre of the top left pixel is (0, 0).
+/// In pixels; the centre of the top left pixel is (0, 0).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Point {
     pub(crate) x: f32,
@@ -26,7 +22,7 @@ impl Point {
     }
 }
 
-/// Half of the pen's width in pixels, where a stroke begins and where it ends.
+/// The pen's radius at the start and at the end of a stroke.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Nib {
     pub(crate) first: f32,

@@ -1,17 +1,10 @@
-//! Random numbers for one generated sample.
-//!
-//! Every sample has a stream of its own, a keyed BLAKE3 output whose input is (seed, split, index).
-//!
-//! Rule: no sample's numbers depend on another sample, a clock or a machine, so any sample can be
-//! made alone, in any order and on any number of threads.
+//! A random stream for each generated sample, so that samples can be drawn in any order and on any thread.
 
 /// Separates these streams from every other use of BLAKE3; a new version is a new data set.
 const KEY: &[u8; 32] = b"ffp2p generated digits version 1";
 
-/// One BLAKE3 output block, the unit in which the stream is read.
 const BLOCK: usize = 64;
 
-/// The random numbers of one sample, in the order they are asked for.
 pub(crate) struct Stream {
     reader: blake3::OutputReader,
     block: [u8; BLOCK],
@@ -19,7 +12,6 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
-    /// The stream of sample `index` of the given split.
     pub(crate) fn new(seed: u64, split: u8, index: u32) -> Self {
         let mut name = [0; 13];
         name[..8].copy_from_slice(&seed.to_le_bytes());
@@ -41,29 +33,27 @@ impl Stream {
         u32::from_le_bytes(bytes)
     }
 
-    /// A whole number in `0..n`, each equally likely to within 2^-32.
+    /// Uniform in `0..n`, to within 2^-32.
     pub(crate) fn below(&mut self, n: usize) -> usize {
         ((u64::from(self.word()) * n as u64) >> 32) as usize
     }
 
-    /// A number in [0, 1), of 24 bits.
+    /// Uniform in [0, 1), with 24 bits.
     pub(crate) fn unit(&mut self) -> f32 {
         (self.word() >> 8) as f32 / 16_777_216.0
     }
 
-    /// A number in [low, high), each equally likely.
     pub(crate) fn between(&mut self, low: f32, high: f32) -> f32 {
         low + (high - low) * self.unit()
     }
 
-    /// A number in (-reach, reach), most likely near 0 (the difference of two uniform ones).
+    /// Triangular in (-reach, reach).
     pub(crate) fn around(&mut self, reach: f32) -> f32 {
         let first = self.unit();
         let second = self.unit();
         reach * (first - second)
     }
 
-    /// Fills `bytes` with uniform bytes.
     pub(crate) fn bytes(&mut self, bytes: &mut [u8]) {
         self.reader.fill(bytes);
     }

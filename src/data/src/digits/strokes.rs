@@ -1,18 +1,13 @@
-//! The skeletons of the ten digits: how people move a pen.
+//! The skeletons of the ten digits.
 //!
-//! A digit has several styles, a style is a few strokes, and a stroke is a list of points a smooth
-//! curve runs through. A point written twice is a corner: the curve stops there and begins again.
-//!
-//! Rule: only shape, in percent of the digit's box (x to the right, y down); size, slant, wobble
-//! and ink are decided elsewhere.
+//! A stroke is a smooth curve through its points. A repeated point is a corner.
 
-/// A pen movement: points in percent of the box.
+/// Points in percent of the digit's box, x to the right and y down.
 pub(crate) type Stroke = &'static [(i8, i8)];
 
 /// One way to write a digit.
 pub(crate) type Style = &'static [Stroke];
 
-/// The ways to write `digit` (0 to 9), each as likely as the others.
 pub(crate) fn styles(digit: u8) -> &'static [Style] {
     STYLES[usize::from(digit)]
 }

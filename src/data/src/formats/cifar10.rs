@@ -1,10 +1,4 @@
-//! CIFAR-10 in its official binary form: records of one label byte and 3072 pixels.
-//!
-//! A record's pixels are the red plane, the green plane and the blue plane, each 32 rows of 32;
-//! they are kept in this order.
-//!
-//! Rule: a file is a whole number of records with labels 0 to 9, within bounds, or it is refused at
-//! the byte where it is not.
+//! The binary version of CIFAR-10: records of a label byte and three planes of 32 x 32 pixels.
 
 use std::path::Path;
 
@@ -16,25 +10,21 @@ use crate::{
     shape::Dims,
 };
 
-/// The order of its pixels.
 const DIMS: Dims = Dims { height: 32, columns: 32, channels: 3 };
 
-/// Pixels of an image.
 const PIXELS: usize = 3072;
 
 /// Bytes of a record: the label and the pixels.
 const RECORD: usize = 1 + PIXELS;
 
-/// The labels are 0 to 9.
 const CLASSES: usize = 10;
 
-/// The most records of one file: five times what the official ones hold.
+/// Five times the records of an official file.
 const MAX_RECORDS: usize = 50_000;
 
 /// The folder that the official archive unpacks to.
 const FOLDER: &str = "cifar-10-batches-bin";
 
-/// The files to learn from, in the order of the samples.
 const TRAIN: [&str; 5] = [
     "data_batch_1.bin",
     "data_batch_2.bin",
@@ -43,10 +33,8 @@ const TRAIN: [&str; 5] = [
     "data_batch_5.bin",
 ];
 
-/// The file to be judged by.
 const TEST: [&str; 1] = ["test_batch.bin"];
 
-/// Advice where a file is missing.
 const MISSING_ADVICE: &str = "put the six files of the binary version (cifar-10-binary.tar.gz) there, or use \
                    `digits`, which needs no files";
 
@@ -63,7 +51,7 @@ const CIFAR100: &str = "this is CIFAR-100: save its arrays with \
 const UNPACK: &str = "unpack it (tar xf FILE) if it is cifar-10-binary.tar.gz, and write cifar10:DIR \
                       of the folder that it made";
 
-/// Files and folders that tell another version, and what to do with it.
+/// Names that indicate another version of CIFAR, each with advice.
 const OTHERS: [(&str, &str); 7] = [
     ("data_batch_1", PICKLES),
     ("cifar-10-batches-py", PICKLES),
@@ -74,17 +62,13 @@ const OTHERS: [(&str, &str); 7] = [
     ("cifar-10-binary.tar.gz", "unpack it first: tar xf cifar-10-binary.tar.gz"),
 ];
 
-/// Advice for a file or a folder of this name, if it is one of CIFAR's.
 pub(crate) fn advice_for(name: &[u8]) -> Option<&'static str> {
     let known = OTHERS.iter().find(|(other, _)| other.as_bytes() == name);
     let way = "this is CIFAR-10: unpack it, and write cifar10:DIR of the folder";
     known.map(|(_, way)| *way).or((name == FOLDER.as_bytes()).then_some(way))
 }
 
-/// Opens and checks the six files under `dir`, or under the official folder in it.
-///
-/// # Errors
-/// The first file that is missing, unreadable or malformed.
+/// Opens the six files in `dir`, or in the official folder inside it.
 pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
     if !dir.is_dir() {
         let python = dir.file_name().is_some_and(|name| name == "cifar-10-python.tar.gz");

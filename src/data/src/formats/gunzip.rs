@@ -1,14 +1,9 @@
-//! Gzip streams as gunzip takes them.
-//!
-//! Rule: what follows one member is another one; zeros after the last are padding; anything else
-//! there is not read, and the reader can say that it was there. A member that is cut or damaged is
-//! an error.
+//! Reads gzip as `gunzip` does: members are concatenated, and padding and other trailing bytes are ignored.
 
 use std::io::{self, BufRead, Read};
 
 use flate2::bufread::GzDecoder;
 
-/// The first bytes of a member.
 const MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 pub(super) const TRAILING_BYTES: &str =
@@ -51,7 +46,7 @@ impl<R: BufRead> MaybeGzip<R> {
                 input.consume(count);
                 continue;
             };
-            // Where the input gives a single byte at first, the decoder looks at the second one.
+            // If only one byte is buffered, the decoder checks the second.
             let rest = &bytes[place..];
             let member = rest.starts_with(&MAGIC) || rest == &MAGIC[..1];
             self.has_trailing_bytes = padded || place > 0 || !member;

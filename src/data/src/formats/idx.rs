@@ -1,10 +1,4 @@
-//! The IDX format of MNIST and its kin: a header that declares counts, then plain bytes.
-//!
-//! The content comes from strangers.
-//!
-//! Rule: nothing is believed before it is checked. Memory grows with the bytes that really arrive
-//! and never beyond a fixed cap, the content ends exactly where the header says, and every refusal
-//! names the byte.
+//! The IDX format of MNIST: a header with the dimensions, then plain bytes.
 
 use std::io::{BufRead, Read};
 
@@ -14,19 +8,16 @@ use super::{
 };
 use crate::limits::{self, MAX_BYTES};
 
-/// The layout of a file.
 #[derive(Debug)]
 pub(crate) struct Layout {
-    /// The plural of what one byte of content is.
+    /// The name of the content in messages.
     noun: &'static str,
     /// The lengths of one item along each of its axes; empty for single bytes.
     item: &'static [u32],
 }
 
-/// Grey images of 28 x 28 pixels.
 pub(crate) const IMAGES: Layout = Layout { noun: "pixels", item: &[28, 28] };
 
-/// Labels.
 pub(crate) const LABELS: Layout = Layout { noun: "labels", item: &[] };
 
 /// A file's content, checked against its layout.
@@ -34,15 +25,10 @@ pub(crate) const LABELS: Layout = Layout { noun: "labels", item: &[] };
 pub(crate) struct Idx {
     /// The content: a whole number of items, at least one.
     pub(crate) body: Vec<u8>,
-    /// Whether something followed the gzip stream.
     pub(crate) has_trailing_bytes: bool,
 }
 
-/// Reads one IDX file of `length` bytes, plain or packed with gzip, which its first bytes tell.
-///
-/// # Errors
-/// A [`Mismatch`] if the input cannot be read or unpacked, departs from `layout`, is longer or shorter
-/// than its header declares, or declares more than [`MAX_BYTES`] or than fits its length.
+/// Reads a file, gzipped or not. Its `length` limits how much it may unpack to.
 pub(crate) fn read(input: impl BufRead, length: u64, layout: &Layout) -> Result<Idx, Mismatch> {
     let most = limits::max_unpacked(length).min(MAX_BYTES as u64);
     let input = &mut MaybeGzip::new(input)
@@ -112,7 +98,7 @@ mod tests {
         bytes
     }
 
-    /// Reads a file of whose length nothing is concluded.
+    /// Reads without the limit that follows from a file's length.
     fn read(bytes: &[u8], layout: &Layout) -> Result<Idx, Mismatch> {
         super::read(bytes, u64::MAX, layout)
     }

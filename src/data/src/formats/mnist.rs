@@ -1,9 +1,4 @@
-//! MNIST and data sets of its shape (Fashion-MNIST, KMNIST), read from a folder of four files.
-//!
-//! A set has ten classes, or more if there are labels above 9, as in EMNIST.
-//!
-//! Rule: a set is what its four decoded contents are. Folder, file names and packing differ between
-//! machines; the set does not.
+//! MNIST and sets in its format, such as Fashion-MNIST and EMNIST: a folder of four IDX files.
 
 use std::{
     fs::File,
@@ -32,7 +27,6 @@ use crate::{
 /// Offset of the labels in an unpacked file.
 const LABELS_START: usize = 8;
 
-/// Advice where a file is missing.
 const MISSING_ADVICE: &str = "put the file there under such a name (of EMNIST, rename the four files of one \
                    split: ...-train-images... to train-images..., ...-test-images... to \
                    t10k-images..., and so on), or use `digits`, which needs no files";
@@ -41,10 +35,6 @@ const MISSING_ADVICE: &str = "put the file there under such a name (of EMNIST, r
 const FOLDER: &str = "unpack it if it is an archive, and write mnist:DIR of the folder with the four \
                       files train-images-idx3-ubyte and so on, each packed with gzip or not";
 
-/// Opens and checks the four files under `dir`.
-///
-/// # Errors
-/// The first file that is missing, unreadable or malformed, or a half whose counts differ.
 pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
     if !dir.is_dir() {
         return Err(DataError::no_folder(dir, FOLDER));

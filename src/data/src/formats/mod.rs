@@ -1,4 +1,4 @@
-//! The readers of data sets in files.
+//! The reader of each file format, and the dispatch to them.
 
 mod cifar10;
 pub(crate) mod csv;
@@ -20,8 +20,7 @@ use crate::{
 };
 
 impl Source {
-    /// How its files are read so that images become `height` x `columns` pixels in `channels` planes, as
-    /// far as that can be.
+    /// The options that bring images to these dimensions, as far as the format allows.
     #[doc(hidden)]
     pub fn fitting(&self, channels: usize, height: usize, columns: usize) -> Reading {
         let is_square = matches!(self, Self::Folder { .. }) && height == columns;
@@ -29,27 +28,23 @@ impl Source {
         Reading { image_size, colour: channels == 3, ..Reading::default() }
     }
 
-    /// Names the files of a folder or an archive of images, and how they are read, without opening them;
-    /// `None` for other sets, and where something is wrong.
+    /// A cache key for a set of image files, computed without decoding them. `None` for other sets and on
+    /// errors.
     #[doc(hidden)]
     pub fn stamp(&self, reading: &Reading, hints: &Hints) -> Option<String> {
         let Self::Folder { path } = self else { return None };
         folder::stamp(path, reading, hints)
     }
 
-    /// Checks the set, reads or works out its labels, and makes it ready for use. Files are read
-    /// whole; generated images are left for [`Data::train`] and [`Data::test`].
+    /// Opens the set. Files are read completely; generated images are drawn on first use.
     ///
     /// # Errors
-    /// [`DataError::Sizes`] for sizes out of bounds; for files whatever is wrong with the first
-    /// bad one.
+    /// If a size is out of bounds, or a file is missing or invalid.
     pub fn open(&self) -> Result<Data, DataError> {
         self.read(&Reading::default(), &mut |_, _| {})
     }
 
-    /// As [`Source::open`], as `reading` says where the files leave that open; `watch` hears how far it
-    /// is. A folder or an archive that is only tested on may lack `train/`: then the training half is
-    /// empty, and the classes are the folders of `test/` with images.
+    /// As [`Source::open`], with options and a progress callback.
     ///
     /// # Errors
     /// As [`Source::open`], and if `reading` is out of bounds.

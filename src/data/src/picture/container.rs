@@ -1,40 +1,30 @@
-//! The bytes of a file that are the image.
+//! Strips metadata and trailing bytes from PNG and JPEG files.
 //!
-//! PNG and JPEG files carry more than pixels: texts, profiles, thumbnails, other images behind the
-//! end.
-//!
-//! Rule: a decoder gets what decides about the pixels and nothing else, so that what libpng and
-//! libjpeg pass over is passed over here as well, and cannot do harm.
+//! The decoders are strict, and would refuse damaged metadata that libpng and libjpeg ignore.
 
 use ffp2p_jpeg_dc::{Segment, segment};
 
 use super::flaw::ImageFlaw;
 
-/// The first bytes of a PNG.
 pub(super) const PNG: &[u8] = b"\x89PNG\r\n\x1a\n";
 
-/// The first bytes of a JPEG.
 pub(super) const JPEG: &[u8] = &[0xff, 0xd8];
 
-/// The chunk that ends a PNG.
 const END: &[u8] = b"\0\0\0\0IEND\xaeB`\x82";
 
-/// Bytes of a chunk besides its content: length, kind and sum.
+/// Bytes of a chunk's length, type and CRC.
 const CHUNK: usize = 12;
 
 /// The colour type of PNGs with a palette.
 const INDEXED: u8 = 3;
 
-/// The most passes over a JPEG: each takes as long as decoding a plain one. libjpeg-turbo
-/// suggests this number as well.
+/// Each scan costs a pass over the image. libjpeg-turbo suggests the same limit.
 pub(super) const MAX_SCANS: usize = 500;
 
-/// An image without what surrounds it.
 #[derive(Debug)]
 pub(super) struct Stripped {
-    /// The bytes that decide about the pixels.
     pub(super) image: Vec<u8>,
-    /// The Exif block, if there is one.
+    /// Empty if the file has no Exif block.
     pub(super) exif: Vec<u8>,
 }
 
@@ -42,10 +32,8 @@ fn damaged<T>(reason: &str) -> Result<T, ImageFlaw> {
     Err(ImageFlaw::Damaged(reason.to_owned()))
 }
 
-/// The chunks of a PNG up to its pixels' last one. What follows may be missing, as for Pillow.
-///
-/// # Errors
-/// If the palette is none: the decoder would panic.
+/// Keeps the chunks up to the last IDAT; as in Pillow, the rest may be missing. Refuses a malformed palette,
+/// on which the decoder would panic.
 pub(super) fn png(bytes: &[u8]) -> Result<Stripped, ImageFlaw> {
     let mut found = Stripped { image: PNG.to_vec(), exif: Vec::new() };
     let (mut rest, mut colour, mut pixels, mut behind) = (&bytes[PNG.len()..], 0, false, false);
@@ -67,8 +55,7 @@ pub(super) fn png(bytes: &[u8]) -> Result<Stripped, ImageFlaw> {
             b"PLTE" if length % 3 != 0 && colour == INDEXED => {
                 return damaged("its palette ends within a colour");
             }
-            // A capital letter: a reader that does not know the chunk must not go on. Without an index
-            // into it, a palette is only a proposal.
+            // A capital letter marks a critical chunk. A palette matters only in indexed images.
             [b'A'..=b'Z', ..] | b"tRNS" if kind != *b"PLTE" || colour == INDEXED => {
                 if kind == *b"IHDR" {
                     colour = content.get(9).copied().unwrap_or_default();
@@ -86,30 +73,25 @@ pub(super) fn png(bytes: &[u8]) -> Result<Stripped, ImageFlaw> {
 fn chunk(rest: &[u8]) -> Option<(usize, [u8; 4])> {
     let (length, kind) = (rest.get(..4)?, rest.get(4..8)?);
     let length = u32::from_be_bytes(length.try_into().ok()?);
-    // A length beyond the file is found out where the chunk is split off.
+    // The caller checks the length against the file.
     Some((usize::try_from(length).ok()?.min(usize::MAX / 2), kind.try_into().ok()?))
 }
 
-/// The sum of a chunk's kind and content, as it stands behind them.
+/// The CRC of a chunk's type and content.
 fn sum(bytes: &[u8]) -> [u8; 4] {
     let mut sum = flate2::Crc::new();
     sum.update(bytes);
     sum.sum().to_be_bytes()
 }
 
-/// The block behind the word that JPEG puts before it.
 pub(super) fn exif(content: &[u8]) -> &[u8] {
     content.strip_prefix(b"Exif\0\0").unwrap_or(content)
 }
 
-/// Marks a frame of a film, for which the decoder supplies the standard Huffman tables where they are missing.
+/// Marks a motion-JPEG frame, for which the decoder supplies missing Huffman tables.
 const MOTION_JPEG: &[u8] = b"\xff\xe0\0\x07AVI1\0";
 
-/// The tables and scans of a JPEG, without metadata and stray bytes, up to its end marker.
-///
-/// # Errors
-/// If there is no end marker (the decoder would make up for a few lost bytes), or there are more
-/// than [`MAX_SCANS`] scans.
+/// Keeps the tables and scans. Requires the end marker, because the decoder would fill in a few lost bytes.
 pub(super) fn jpeg(bytes: &[u8]) -> Result<Stripped, ImageFlaw> {
     let (mut block, mut at, mut scans) = (None, JPEG.len(), 0);
     let (mut image, mut is_in_scan) = ([JPEG, MOTION_JPEG].concat(), false);

@@ -1,6 +1,4 @@
 //! The reasons why an image cannot be used.
-//!
-//! Rule: each ends with the way out.
 
 use crate::{
     file_type::{HEIC, LFS},
@@ -10,7 +8,7 @@ use crate::{
 /// The reason why an image cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImageFlaw {
-    /// Its first bytes are of another format.
+    /// Its format is not supported.
     #[error("is {0}{way}", way = advice_for(.0))]
     Format(&'static str),
     /// Its colours cannot be converted.
@@ -21,20 +19,20 @@ pub enum ImageFlaw {
         "is {columns} x {height} pixels, where width x height may be 1 to {MAX_AREA}; scale it down"
     )]
     Large {
-        /// Pixels of a row.
+        /// Its width.
         columns: usize,
-        /// Rows.
+        /// Its height.
         height: usize,
     },
-    /// A model that sees no squares sees no other size than its own.
+    /// It differs in size from a model's input that is not square.
     #[error("is {found}, where the model sees {} x {}; scale it to that", wanted.0, wanted.1)]
     Size {
-        /// What it is.
+        /// Its dimensions.
         found: String,
-        /// Pixels of a row, and rows.
+        /// The model's width and height.
         wanted: (usize, usize),
     },
-    /// It has more bytes than a photo has.
+    /// The file is too large.
     #[error("has more than {MOST_FILE} bytes; scale it down")]
     Heavy,
     /// The decoder gave up.

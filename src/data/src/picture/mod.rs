@@ -1,11 +1,7 @@
-//! Images, decoded to planes of bytes.
+//! Decodes image files into planes of bytes, upright and on a white background.
 //!
-//! Rule: the first bytes tell what a file is, its measures are bounded before it is decoded, and a
-//! cut or damaged image is refused, never filled in. An image is turned as its Exif block says, and what
-//! is transparent lies on white.
-//! JPEG leaves the rounding to the decoder; this one is held to whole numbers and to no special
-//! instructions, so that the pixels are the same on every machine. Of a photograph that becomes a small
-//! square only the means of its blocks are read.
+//! Rule: pixels determine a set's id, so decoders use integers and no processor-specific instructions. A
+//! damaged image is refused, never filled in.
 
 mod container;
 mod depth;
@@ -34,27 +30,21 @@ use raster::{Raster, Target, damaged, on_white};
 /// Memory that the PNG decoder may allocate besides the pixels, bytes.
 const PNG_MEMORY: usize = 4 << 20;
 
-/// Pixels of a JPEG, each way, for one of the square that it becomes, from which on the means of its blocks
-/// are enough: two and a half of them.
+/// A JPEG that shrinks by this factor is decoded from its block means, 2.5 blocks to a pixel each way.
 const MIN_REDUCTION: usize = 20;
 
-/// An image.
 #[derive(Debug)]
 pub(crate) struct Picture {
-    /// The order of its pixels.
     pub(crate) dims: Dims,
     /// The pixels, plane by plane.
     pub(crate) pixels: Vec<u8>,
-    /// Whether it was stored otherwise, and turned.
+    /// Whether an Exif orientation was applied.
     pub(crate) rotated: bool,
     /// The bits that its samples need, if they are stored in 16.
     pub(crate) bits: Option<u8>,
 }
 
-/// Decodes an image, and makes it a square of `side` pixels if there is one. 16-bit samples use so many `bits`.
-///
-/// # Errors
-/// If it is of no format that is known, damaged, or larger than its [`Target`].
+/// Decodes an image, as a square of `side` pixels if given. `bits` is the depth in use in 16-bit images.
 pub(crate) fn decode(
     bytes: &[u8],
     side: Option<usize>,
@@ -92,7 +82,7 @@ pub(crate) fn decode(
 fn decode_png(bytes: &[u8], target: Target, depth: &mut Depth) -> Result<Raster, ImageFlaw> {
     let limits = png::Limits { bytes: PNG_MEMORY };
     let mut decoder = png::Decoder::new_with_limits(Cursor::new(bytes), limits);
-    // The decoder alone would not look at the sum of the unpacked pixels.
+    // By default the decoder skips the Adler-32 checksum.
     decoder.ignore_checksums(false);
     // Palettes and small depths become bytes.
     decoder.set_transformations(png::Transformations::EXPAND);
@@ -104,7 +94,7 @@ fn decode_png(bytes: &[u8], target: Target, depth: &mut Depth) -> Result<Raster,
         png::ColorType::GrayscaleAlpha => (1, 1),
         png::ColorType::Rgb => (3, 0),
         png::ColorType::Rgba => (3, 1),
-        // The transformations leave none.
+        // `EXPAND` has removed palettes.
         png::ColorType::Indexed => return Err(ImageFlaw::Colours("of a palette")),
     };
     let dims = target.check(height as usize, columns as usize, channels)?;

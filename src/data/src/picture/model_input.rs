@@ -1,6 +1,4 @@
-//! Samples without labels, as a trained model is asked about them.
-//!
-//! Rule: a file becomes the pixels that it would become in a data set of the model's form.
+//! Prepares an image file for prediction, with the pixels that it would have in the training set.
 
 use super::{ImageFlaw, decode};
 use crate::{limits::MOST_FILE, shape::Dims};
@@ -8,11 +6,10 @@ use crate::{limits::MOST_FILE, shape::Dims};
 /// Weights of red, green and blue in the brightness of a pixel, in thousandths (ITU-R BT.601).
 const BRIGHTNESS: [u32; 3] = [299, 587, 114];
 
-/// An image file as a sample of `channels` planes of `height` x `columns` pixels: cut to the centred square and
-/// resized, where that is a square.
+/// Decodes a file to the model's dimensions. For a square input it is cropped and resized.
 ///
 /// # Errors
-/// If it is no image, or has another size than a model has that does not see squares.
+/// If it is not an image, or differs in size from an input that is not square.
 pub fn picture(
     bytes: &[u8],
     [channels, height, columns]: [usize; 3],

@@ -1,7 +1,4 @@
 //! WebP, BMP, PNM, and the first frame of a GIF.
-//!
-//! Rule: the decoders compute in whole numbers, so the pixels are the same on every machine. Measures are
-//! bounded before anything is decoded.
 
 use std::io::Cursor;
 
@@ -15,7 +12,6 @@ use super::{
 /// Bytes that a decoder may allocate for a pixel of the largest image.
 const PER_PIXEL: u64 = 16;
 
-/// The format with these first bytes.
 pub(super) fn format(bytes: &[u8]) -> Option<ImageFormat> {
     match bytes {
         [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => Some(ImageFormat::WebP),
@@ -26,10 +22,7 @@ pub(super) fn format(bytes: &[u8]) -> Option<ImageFormat> {
     }
 }
 
-/// The image, on white where it is transparent, and its Exif block.
-///
-/// # Errors
-/// If it is damaged or too large.
+/// The image on a white background, and its Exif block.
 pub(super) fn decode(
     bytes: &[u8],
     format: ImageFormat,

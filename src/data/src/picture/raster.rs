@@ -1,6 +1,4 @@
-//! What every decoder gives, and what it may be given.
-//!
-//! Rule: measures are compared with their bounds before there is room for the pixels.
+//! The output of the decoders, and the limits on its size.
 
 use super::flaw::ImageFlaw;
 use crate::{
@@ -8,27 +6,25 @@ use crate::{
     shape::Dims,
 };
 
-/// An image as its decoder gives it.
 #[derive(Debug)]
 pub(super) struct Raster {
     pub(super) dims: Dims,
-    /// Pixels, each way, that a stored one is the mean of; there may be fewer at the right and the lower edge.
+    /// Each stored pixel is the mean of `scale` x `scale` pixels, fewer at the right and bottom edges.
     pub(super) scale: usize,
-    /// The stored pixels, their channels side by side.
+    /// With interleaved channels.
     pub(super) pixels: Vec<u8>,
 }
 
-/// The size that an image may have.
+/// The use of an image, which determines its size limit.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Target {
-    /// It is used as it is.
     AsIs,
-    /// It becomes a square of this side, pixels.
+    /// A square of this side.
     Resized(usize),
 }
 
 impl Target {
-    /// The most pixels, planes together where it is used as it is.
+    /// The limit on values for an unchanged image, and on pixels for a resized one.
     pub(super) fn most(self) -> usize {
         match self {
             Self::AsIs => MAX_PIXELS,
@@ -36,7 +32,6 @@ impl Target {
         }
     }
 
-    /// A frame within bounds.
     pub(super) fn check(
         self,
         height: usize,
@@ -55,7 +50,6 @@ impl Target {
     }
 }
 
-/// The decoder gave up.
 pub(super) fn damaged(error: impl std::fmt::Display) -> ImageFlaw {
     ImageFlaw::Damaged(error.to_string())
 }

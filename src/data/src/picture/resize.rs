@@ -1,8 +1,6 @@
-//! Images of any size as squares of one size.
+//! Crops an image to its central square and resizes it by area averaging.
 //!
-//! Rule: a pixel is the mean of the area that it covers, in whole numbers and rounded once, so that it is
-//! the same on every machine. The square is centred to half a pixel: turning an image and cutting it are the
-//! same in either order.
+//! Rule: the square is centred to half a pixel, so that resizing and Exif rotation commute.
 
 use super::raster::Raster;
 use crate::shape::Dims;
@@ -13,12 +11,12 @@ struct Span {
     /// Its first and its last pixel.
     first: usize,
     last: usize,
-    /// How much of these two it covers, in parts of which a pixel has `whole`.
+    /// Its coverage of these two, in the units of [`spans`].
     weights: [usize; 2],
 }
 
-/// The `side` spans of the middle `short` of `length` pixels, of which each stored one stands for `scale`. A
-/// stored pixel has `2 * side * grain` parts, a span `2 * short`.
+/// Divides the central `short` of `length` pixels into `side` spans. A stored pixel is `2 * side * scale`
+/// units long, and a span `2 * short`.
 fn spans(length: usize, short: usize, side: usize, scale: usize) -> Vec<Span> {
     let (whole, start) = (2 * side * scale, side * (length - short));
     let span = |i: usize| {
@@ -44,8 +42,7 @@ impl Span {
     }
 }
 
-/// The centred square of an image, resized to `side` x `side` pixels; the channels lie side by side before
-/// and after.
+/// Channels are interleaved in the input and the output.
 pub(super) fn square(image: &Raster, side: usize) -> (Dims, Vec<u8>) {
     let channels = image.dims.channels;
     let pixels = match channels {

@@ -1,7 +1,6 @@
-//! Dark on light or light on dark: what a set is drawn on, and turning an image into that.
+//! Detects whether drawings are dark on light or light on dark, and adapts new images to match.
 //!
-//! Rule: an image is inverted only if the training images are colourless drawings that agree on their background
-//! in every class, and the image has the other one.
+//! Only colourless drawings with the same background in every class count.
 
 use crate::{conventions::Background, shape::Dims};
 
@@ -11,7 +10,7 @@ const MIN_SIDE: usize = 10;
 /// Difference in brightness between ink and paper, at least.
 const MIN_CONTRAST: u8 = 48;
 
-/// Difference between the planes of a pixel from which on it has a colour.
+/// A pixel is coloured if its channels differ by more.
 const COLOURED: u8 = 64;
 
 /// The brightness of an image.
@@ -83,7 +82,7 @@ impl Background {
             (Self::Light(paper), Some(false)) => ([levels.edge[2], levels.lightest], [paper, 0]),
             _ => return false,
         };
-        // A speck on the usual paper is no drawing on the other one.
+        // A speck on the expected background is not an inverted drawing.
         if from[0].abs_diff(to[0]) < MIN_CONTRAST {
             return false;
         }

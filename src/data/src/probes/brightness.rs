@@ -1,6 +1,6 @@
 //! Whether two classes differ in the brightness or the contrast of whole images: lamp on and lamp off, fog and sun.
 
-/// Images of a class from which on such a difference is no accident.
+/// With fewer images in a class, a difference may be chance.
 const MIN_IMAGES: usize = 5;
 
 pub(super) fn matter(classes: &[Vec<&[u8]>]) -> bool {

@@ -1,19 +1,18 @@
-//! Whether classes have a left and a right.
+//! Whether mirroring could turn one class into another.
 //!
-//! A class is handed if its other images tell one of them from its mirror image. Mirroring can turn one class into
-//! another only if two are handed.
+//! That takes two handed classes. A class is handed if its images share an asymmetry.
 
 use std::ops::Range;
 
 use crate::shape::{Dims, spans};
 
-/// Sides at which local patterns are counted. They find a shape wherever it lies.
+/// Resolutions at which local patterns are counted, to find a shape at any position.
 const SCALES: [usize; 4] = [64, 32, 16, 8];
 
-/// Rows and columns of the grids whose brightness finds things that keep to one side.
+/// Rows and columns of the brightness grids, which find objects that stay on one side.
 const GRIDS: [(usize, usize); 3] = [(1, 2), (1, 6), (6, 6)];
 
-/// Side of the grid in which edges are found, and the cells by which two edges of a pair lie apart at most.
+/// The side of the edge grid, and the largest distance within a pair of edges.
 const EDGE_GRID: usize = 10;
 const EDGE_REACH: usize = 3;
 
@@ -28,7 +27,7 @@ pub(super) fn matters(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
     })
 }
 
-/// Whether `least` percent of the images, and more than by chance, lean the way that the others do.
+/// Whether `least` percent of the images, and more than by chance, share the asymmetry of the others.
 fn is_handed(asymmetries: &[Asymmetry], least: usize) -> bool {
     let totals: Vec<i64> =
         (0..asymmetries[0].len()).map(|at| asymmetries.iter().map(|it| it[at]).sum()).collect();

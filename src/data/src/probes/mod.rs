@@ -1,6 +1,6 @@
-//! What tells the classes of a set of images apart, as far as preprocessing could destroy it.
+//! Finds differences between classes that augmentation or normalisation would destroy.
 //!
-//! Rule: only training images are looked at, in whole numbers, so that every machine chooses the same settings.
+//! Rule: only training images and integer arithmetic, so that every machine chooses the same settings.
 
 mod background;
 mod brightness;

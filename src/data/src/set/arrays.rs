@@ -13,7 +13,7 @@ use crate::{
 /// The kind of set that holds plain arrays.
 const KIND: &str = "npz";
 
-/// The reason why arrays are no data set.
+/// The reason why arrays do not form a data set.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ArrayError {

@@ -1,6 +1,4 @@
-//! A set of files, put together from its pieces.
-//!
-//! Rule: every piece is compared with the manifest, and a label without a class makes no set.
+//! Reassembles a fetched set, verifying each piece against the manifest.
 
 use super::{
     Data, Split,
@@ -8,19 +6,19 @@ use super::{
 };
 use crate::{images::Images, shape::Shape};
 
-/// A set that is put together from its pieces, one after the other.
+/// A set whose pieces arrive in order.
 #[derive(Debug)]
 pub struct Assembly {
     manifest: Manifest,
     hashes: Vec<PieceHash>,
     /// Pieces so far.
     count: usize,
-    /// The parts of the content, and the length of each in the end.
+    /// The parts of the content, each with its final length.
     parts: [(Vec<u8>, usize); 4],
 }
 
 impl Assembly {
-    /// Nothing yet of the set of this manifest.
+    /// Starts with no pieces.
     pub fn new(manifest: &Manifest) -> Self {
         let Shape { width, train, test, .. } = manifest.shape();
         let (train, test) = (train as usize, test as usize);
@@ -33,7 +31,7 @@ impl Assembly {
         }
     }
 
-    /// The next piece. Whether it is the right one.
+    /// Adds the next piece, and returns whether it matches the manifest.
     pub fn push(&mut self, piece: &[u8]) -> bool {
         let hash = self.hashes.get(self.count).copied().map(blake3::Hash::from);
         if hash != Some(blake3::hash(piece)) {

@@ -24,7 +24,7 @@ pub struct Batches<F> {
 pub struct BatchSizeError {
     /// The size that was asked for.
     pub batch_size: u32,
-    /// The samples there are.
+    /// The number of samples.
     pub n: u32,
 }
 

@@ -1,8 +1,6 @@
-//! The manifest of a set of files: its measures, and the hash of each piece of its content.
+//! The manifest of a set of files: its dimensions, and the hash of each piece of its content.
 //!
-//! Rule: the hash of the manifest is in the set's id. Who knows the id can tell of every piece that a
-//! stranger gives whether it is a part of the set, before the others are there. A manifest from a
-//! stranger is within the bounds of [`files`](super::files) before anything is allocated for it.
+//! The set's id is the manifest's hash, so every piece from a peer can be verified on arrival.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,15 +16,14 @@ pub const PIECE: usize = 1 << 20;
 /// Bytes of a manifest, at most.
 pub const MOST_MANIFEST: usize = 1 << 20;
 
-/// The version of manifests.
 const FORMAT: u32 = 1;
 
 /// The hash of a piece.
 pub type PieceHash = [u8; 32];
 
-/// The measures and the pieces of a set. Its canonical bytes are its JSON in this order of fields.
+/// The dimensions and pieces of a set. Its canonical bytes are its JSON, in this field order.
 ///
-/// The content is the labels to learn from, those to be scored on, and then the pixels of both.
+/// The content is the training labels, the test labels, the training pixels and the test pixels.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
@@ -35,7 +32,7 @@ pub struct Manifest {
     height: usize,
     columns: usize,
     classes: usize,
-    /// Names of the classes; empty where they go by their numbers.
+    /// Class names; empty if the classes are numbered.
     names: Vec<String>,
     train: u32,
     test: u32,
@@ -47,7 +44,6 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    /// The manifest of a set with this content.
     pub(crate) fn of(dims: Dims, names: &[String], classes: usize, content: &Content<'_>) -> Self {
         let mut pieces = Vec::new();
         for number in 0..content.len().div_ceil(PIECE) {
@@ -71,12 +67,11 @@ impl Manifest {
         }
     }
 
-    /// The same for a table with these inputs.
     pub(crate) fn with_table(self, table: Vec<Column>) -> Self {
         Self { table, ..self }
     }
 
-    /// Reads a manifest, which may come from a stranger; `None` if it is none, or out of bounds.
+    /// Parses an untrusted manifest; `None` if it is invalid or exceeds a limit.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         if bytes.len() > MOST_MANIFEST {
             return None;
@@ -105,18 +100,15 @@ impl Manifest {
         serde_json::to_vec(self).unwrap_or_default()
     }
 
-    /// The measures of the set.
     pub(crate) fn shape(&self) -> Shape {
         let Self { channels, height, columns, classes, train, test, .. } = *self;
         Shape { width: channels * height * columns, height, channels, classes, train, test }
     }
 
-    /// The names of the classes, empty where they go by their numbers.
     pub(crate) fn names(&self) -> &[String] {
         &self.names
     }
 
-    /// The inputs of a table; empty for images.
     pub(crate) fn table(&self) -> &[Column] {
         &self.table
     }

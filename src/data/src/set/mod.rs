@@ -1,7 +1,6 @@
-//! An open data set: its labels, its images and its measures.
+//! An open data set.
 //!
-//! Rule: labels are at hand once a set is open, while generated images are drawn when they are first
-//! asked for, so a peer without the input layer never pays for them.
+//! Generated images are drawn on first use, so a peer without the input layer never pays for them.
 
 pub(crate) mod arrays;
 pub mod assembly;
@@ -125,7 +124,7 @@ impl Data {
         self.manifest().map_or(&[], Manifest::table)
     }
 
-    /// The measures of the set.
+    /// The dimensions and sizes of the set.
     pub fn shape(&self) -> Shape {
         self.content.shape
     }
@@ -140,7 +139,7 @@ impl Data {
         &self.content.names
     }
 
-    /// The used and the left-out files, in a line; `None` for a generated set.
+    /// A one-line summary of the files that were read and left out; `None` for a generated set.
     pub fn found(&self) -> Option<String> {
         let Content { names, shape, .. } = &*self.content;
         (!self.is_drawn()).then(|| summary::describe(shape, self.table(), names, &self.remarks))
@@ -152,7 +151,7 @@ impl Data {
         &self.remarks
     }
 
-    /// The same set with these remarks on its files; clones that are there already keep theirs.
+    /// Replaces the remarks.
     #[doc(hidden)]
     pub fn with_remarks(self, remarks: Vec<String>) -> Self {
         Self { remarks: remarks.into(), ..self }
@@ -178,7 +177,7 @@ impl Data {
         })
     }
 
-    /// What the training images are drawn on.
+    /// The background of the training images.
     #[doc(hidden)]
     pub fn background(&self) -> Background {
         match self.is_drawn() {
@@ -190,8 +189,8 @@ impl Data {
         }
     }
 
-    /// The form of this set with `classes` classes; a network can learn from sets of one form: the
-    /// measures of an image, the number of classes, and their names.
+    /// An id of the image dimensions, the class count and the class names. Sets with the same form can train
+    /// one network together.
     pub fn form(&self, classes: usize) -> String {
         let Shape { height, channels, .. } = self.shape();
         let columns = self.shape().columns();
@@ -258,9 +257,8 @@ pub(crate) fn class_count(labels: &[u8]) -> usize {
     labels.iter().max().map_or(0, |label| usize::from(*label) + 1)
 }
 
-/// The content of two halves that are read.
 fn pieces<'a>([train, test]: &'a [Split; 2]) -> Pieces<'a> {
-    // Read halves are there already: no thread is needed to draw them.
+    // Only sets of files have pieces, so nothing is drawn here.
     let pixels = |split: &'a Split| split.images(1).pixels.as_slice();
     Pieces([train.labels(), test.labels(), pixels(train), pixels(test)])
 }
@@ -283,7 +281,6 @@ enum Pixels {
 }
 
 impl Split {
-    /// Samples read from files.
     pub(crate) fn new(images: Images, labels: Vec<u8>) -> Self {
         Self { labels, pixels: Pixels::Loaded(images) }
     }

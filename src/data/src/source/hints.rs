@@ -1,6 +1,6 @@
-//! What a model or a run knows about the files that are read for it.
+//! Facts from an existing model or run that guide the reading of files.
 
-/// Knowledge that decides where files leave a choice. Empty for a new run.
+/// Resolves ambiguities in files as an earlier training did. Empty for a new run.
 #[derive(Clone, Debug, Default)]
 pub struct Hints {
     /// The name of a table's label column.

@@ -20,45 +20,43 @@ pub const PRIVATE: &str = "private:";
 /// The kind of a set that this version does not know.
 pub const UNKNOWN: &str = "unknown";
 
-/// The source of samples.
-///
-/// Written as [`Source::FORMS`] say.
+/// The source of samples. [`Source::FORMS`] lists the syntax.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
     /// Digits drawn by this program.
     Digits {
-        /// Samples to learn from, 1 to [`MOST_DIGITS`].
+        /// Training samples, 1 to [`MOST_DIGITS`].
         train: u32,
-        /// Samples to be judged by, 1 to [`MOST_DIGITS`].
+        /// Test samples, 1 to [`MOST_DIGITS`].
         test: u32,
-        /// Another seed, other samples.
+        /// The random seed.
         seed: u64,
     },
-    /// The four files of MNIST, or of a set in its form, packed or not.
+    /// The four files of MNIST or a set in its format, gzipped or not.
     Mnist {
-        /// The folder they lie in.
+        /// Their folder.
         dir: PathBuf,
     },
     /// The six binary files of CIFAR-10.
     Cifar10 {
-        /// The folder they lie in, or the one around `cifar-10-batches-bin`.
+        /// Their folder, or the parent of `cifar-10-batches-bin`.
         dir: PathBuf,
     },
-    /// Image files by half and class.
+    /// Image files in a folder for each class.
     Folder {
-        /// The folder, .tar or .tar.gz that `train/` and `test/` are in.
+        /// The folder, .tar or .tar.gz.
         path: PathBuf,
     },
-    /// Arrays of NumPy.
+    /// NumPy arrays.
     Npz {
         /// The .npz file.
         file: PathBuf,
     },
-    /// A table in text.
+    /// A CSV table.
     Csv {
         /// The file, or the folder of `train.csv` and `test.csv`.
         path: PathBuf,
-        /// The column of the labels; found by its name or place by default.
+        /// The label column; detected by default.
         label: Option<String>,
     },
 }

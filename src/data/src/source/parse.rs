@@ -1,7 +1,4 @@
-//! The names of data sets, as they are written on the command line and in a spec.
-//!
-//! Rule: what a name can demand is bounded before anything is made, and a name that is not
-//! understood is answered with the ones that are.
+//! Parses the value of `--data`, and suggests a correction if it is invalid.
 
 use std::{
     path::{Path, PathBuf},
@@ -12,7 +9,7 @@ use super::{FORMATS, MOST_DIGITS, Source, detect};
 use crate::{digits::VERSION, error::DataError, file_type, text::shown};
 
 impl Source {
-    /// The generated set that has this id; `None` for what lies in files, or is of another version.
+    /// The generated set with this id; `None` for sets of files and for other generator versions.
     #[doc(hidden)]
     pub fn of_id(id: &str) -> Option<Self> {
         parse_digits(id.strip_prefix("digits:")?.strip_prefix(VERSION)?.strip_prefix(':')?)
@@ -44,8 +41,8 @@ impl FromStr for Source {
     }
 }
 
-/// A table whose label column is named behind a colon, which a path may have as well: the longest path that
-/// is there counts, or else the last colon that no part of a path follows.
+/// Splits `PATH:LABEL`. Paths may contain colons, so the longest existing path wins; otherwise the last
+/// colon, if no slash follows it.
 fn split_label(path: &Path) -> Option<(PathBuf, Option<String>)> {
     let text = path.to_str().filter(|_| !path.exists())?;
     let mut places = text.rmatch_indices(':').map(|(at, _)| (&text[..at], &text[at + 1..]));
@@ -55,7 +52,7 @@ fn split_label(path: &Path) -> Option<(PathBuf, Option<String>)> {
     Some((path.into(), Some(label.to_owned())))
 }
 
-/// The path, with the home folder for a `~` at its beginning.
+/// Expands a leading `~`, which shells do not do after `kind:`.
 fn at_home(text: &str, home: Option<PathBuf>) -> PathBuf {
     match (text.strip_prefix('~'), home) {
         (Some(""), Some(home)) => home,
@@ -77,7 +74,7 @@ fn unknown(given: &str) -> DataError {
         };
         return DataError::Bare { given: given.to_owned(), form, way };
     }
-    // No kind of set has a name with these.
+    // No kind contains these characters.
     let is_path = given.starts_with(['.', '~']) || given.contains(['/', '\\']);
     match is_path && !given.contains(':') {
         true => DataError::Absent { path },

@@ -1,36 +1,33 @@
-//! What a user may say about how files become a set.
-//!
-//! Rule: what is said here changes the bytes of the set, and so its id; what is not said follows from the
-//! files alone, so that equal files are equal sets on every machine.
+//! Options for reading files. They change the set's content, and so its id.
 
 use crate::{column::Column, error::DataError, limits::MAX_PIXELS};
 
-/// The side of images that have several sizes or are too large, where none is asked for, pixels.
+/// The default side for images that differ in size or are too large.
 pub(crate) const SIDE: usize = 64;
 
-/// The share of samples that is held out where there is no test half, and none is asked for.
+/// The default test share.
 const SHARE: f64 = 0.1;
 
-/// How files become a set, where they leave that open.
+/// Options for reading a set from files.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Reading {
-    /// Cut images to a centred square, and resize them to this side, pixels.
+    /// Crop images to their central square, and resize them to this many pixels a side.
     pub image_size: Option<usize>,
-    /// The share of each class that is held out to test on, where there is no test half.
+    /// The share of each class to hold out if there is no test split.
     pub test_share: Option<f64>,
-    /// Whether images become colour ones, even if all are grey.
+    /// Convert images to RGB even if all are grey.
     pub colour: bool,
-    /// Whether the set is only tested on: then it may lack a training half.
+    /// The set is only for evaluation, and may lack a training split.
     pub test_only: bool,
-    /// The inputs that the columns of a table become; learnt from its training half where there are none.
+    /// The inputs of a table. If empty, they are fitted on its training split.
     pub table: Vec<Column>,
 }
 
-/// Who hears how many files are read, and of how many.
+/// A progress callback: files read, files in all.
 pub type Watch<'a> = dyn FnMut(usize, usize) + 'a;
 
 impl Reading {
-    /// To be tested on, and nothing else.
+    /// For evaluation only.
     pub const TO_TEST: Self = Self {
         image_size: None,
         test_share: None,
@@ -39,7 +36,7 @@ impl Reading {
         table: Vec::new(),
     };
 
-    /// These answers, and those of `other` where there is none.
+    /// Fills unset options from `other`.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         Self {
@@ -51,7 +48,7 @@ impl Reading {
         }
     }
 
-    /// The same as flags.
+    /// The equivalent command-line flags.
     #[must_use]
     pub fn to_flags(&self) -> Vec<String> {
         let side = self.image_size.map(|side| ["--image-size".to_owned(), side.to_string()]);
@@ -59,15 +56,10 @@ impl Reading {
         side.into_iter().chain(share).flatten().collect()
     }
 
-    /// The share that is held out.
     pub(crate) fn share(&self) -> f64 {
         self.test_share.unwrap_or(SHARE)
     }
 
-    /// Checks the numbers.
-    ///
-    /// # Errors
-    /// If one is out of bounds.
     pub(crate) fn check(&self) -> Result<(), DataError> {
         let most = (MAX_PIXELS / 3).isqrt();
         if let Some(side) = self.image_size.filter(|side| !(1..=most).contains(side)) {

@@ -1,4 +1,4 @@
-//! Test samples that have near copies in the training half.
+//! Warns of test samples that have near copies in the training split.
 //!
 //! A sample has near copies if a few of its class are much nearer to it than all the others.
 
@@ -11,16 +11,15 @@ use crate::{set::Split, shape::Dims};
 const MAX_EXAMINED: usize = 100;
 const MIN_EXAMINED: usize = 5;
 
-/// Bytes of the training half that they are compared with, at most.
+/// Bytes of the training split that they are compared with.
 const MAX_COMPARED: usize = 64 << 20;
 
 /// Near copies of one sample, at most.
 const MAX_COPIES: usize = 50;
 
-/// Different values of an input that is a measurement. Rows agree in categories by chance.
+/// Distinct values that make an input a measurement. Categories match by chance.
 const MIN_VALUES: usize = 16;
 
-/// A warning if many test rows have near copies.
 pub(crate) fn row_leak_warning(splits: &[Split; 2]) -> Option<String> {
     let train = splits[0].images(1);
     let is_measured = |input: &usize| {
@@ -44,7 +43,6 @@ pub(crate) fn row_leak_warning(splits: &[Split; 2]) -> Option<String> {
     (percent >= 40).then(|| warning(percent, "rows", advice))
 }
 
-/// A warning if many test images have near copies.
 pub(crate) fn image_leak_warning(splits: &[Split; 2], dims: Dims) -> Option<String> {
     let is_copied = |sorted: &[u64]| {
         sorted.first().is_some_and(|it| *it < UNRELATED / 50) || has_gap(sorted, 2)

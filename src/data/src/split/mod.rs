@@ -13,13 +13,13 @@ pub(crate) use leaks::{image_leak_warning, row_leak_warning};
 use order::{Sample, hold_out};
 pub(crate) use photos::photo_groups;
 
-/// Names of a training half, and of a test half, the preferred ones first.
+/// Names of the splits, in order of preference.
 pub(crate) const TRAIN_NAMES: [&str; 3] = ["train", "training", "trainset"];
 pub(crate) const TEST_NAMES: [&str; 8] =
     ["test", "testing", "testset", "val", "valid", "validation", "eval", "dev"];
 
-/// As [`hold_out`], with whole groups: `groups` has a number for each row. A class that is one group stays in
-/// the training half.
+/// As [`hold_out`], with whole groups: `groups` has an id for each row. A class that is a single group stays
+/// in the training split.
 pub(crate) fn by_group<'a>(
     mut samples: Vec<Sample<'a>>,
     groups: &[usize],
@@ -51,9 +51,9 @@ pub(crate) fn by_group<'a>(
     splits
 }
 
-/// Holds out each group that brings the test half nearer to its share; the smallest if none does.
+/// Holds out each group that brings the test split nearer to its share; the smallest if none does.
 fn hold_out_groups(mut groups: Vec<Vec<Sample<'_>>>, share: f64) -> [Vec<Sample<'_>>; 2] {
-    // The least hash of a large group is small; the hash of that is not.
+    // Hash again: the smallest key of a large group is biased low.
     groups.sort_by_cached_key(|group| *blake3::hash(group[0].key).as_bytes());
     let total: usize = groups.iter().map(Vec::len).sum();
     let smallest = groups.iter().map(Vec::len).min().unwrap_or(0);

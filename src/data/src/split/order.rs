@@ -1,19 +1,17 @@
-//! The order of the samples, and the choice of those that are held out.
+//! The order of the samples, and the stratified hold-out.
 //!
-//! Rule: the samples are the first image of each class, then the second of each, and so on. So neither the
-//! file system nor an archive has a say, and any first part of a half shows all classes.
+//! Rule: classes alternate, so that every prefix of a split is balanced. The order of files has no effect.
 
-/// An image that has a place among the samples.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sample<'a> {
     pub(crate) label: u8,
-    /// What decides about its place in its class: its name, or its content.
+    /// The sort key within its class: a name or a content hash.
     pub(crate) key: &'a [u8],
-    /// Its row among the pixels.
+    /// Its row in the pixel buffer or the table.
     pub(crate) row: usize,
 }
 
-/// The images in the order of the samples.
+/// The first sample of each class, then the second of each, and so on.
 pub(crate) fn interleave(mut images: Vec<Sample<'_>>) -> Vec<Sample<'_>> {
     images.sort_unstable_by(|a, b| (a.label, a.key, a.row).cmp(&(b.label, b.key, b.row)));
     let classes = images.chunk_by(|a, b| a.label == b.label);
@@ -23,8 +21,8 @@ pub(crate) fn interleave(mut images: Vec<Sample<'_>>) -> Vec<Sample<'_>> {
     ranked.into_iter().map(|(_, image)| image).collect()
 }
 
-/// Parts the images into those to learn from and those to be scored on: a `share` of each class by the order
-/// of the keys, at equal distances. Equal images stay together.
+/// Splits into training and test samples: a `share` of each class, evenly spaced by key. Duplicates stay
+/// together.
 pub(crate) fn hold_out(mut images: Vec<Sample<'_>>, share: f64) -> [Vec<Sample<'_>>; 2] {
     images.sort_unstable_by(|a, b| (a.label, a.key).cmp(&(b.label, b.key)));
     let mut splits = [Vec::new(), Vec::new()];
@@ -37,7 +35,7 @@ pub(crate) fn hold_out(mut images: Vec<Sample<'_>>, share: f64) -> [Vec<Sample<'
     splits
 }
 
-/// Puts row `order[i]` of a matrix at `i`, for each i; the other rows come behind, in some order.
+/// Moves row `order[i]` to `i`, in place. Unused rows end up last.
 pub(crate) fn permute_rows(pixels: &mut [u8], width: usize, order: &[usize]) {
     let count = pixels.len() / width.max(1);
     let mut is_used = vec![false; count];
@@ -49,7 +47,7 @@ pub(crate) fn permute_rows(pixels: &mut [u8], width: usize, order: &[usize]) {
         if is_done[start] {
             continue;
         }
-        // Round a circle of rows, each of which takes the place of the one before.
+        // Follow one cycle of the permutation.
         kept.copy_from_slice(&pixels[start * width..][..width]);
         let mut at = start;
         while order[at] != start {

@@ -11,7 +11,7 @@ const MAX_PAIRS: usize = 30_000_000;
 /// Near copies are this many times nearer to each other than the images of their class usually are.
 const NEARER: u64 = 10;
 
-/// The same for images that follow each other by name, up to so many places apart.
+/// The same factor for neighbours by name, and how far apart they may be.
 const NEARER_IN_SERIES: u64 = 3;
 const SERIES_REACH: usize = 4;
 
@@ -22,8 +22,7 @@ const MIN_GROUPS: usize = 4;
 const MARKERS: &str = "rf aug augmented augment flip flipped hflip vflip mirror mirrored rot rotate rotated \
                        crop cropped blur bright noise zoom shift orig original copy kopie edited burst frame";
 
-/// A number for each row that related images share, and the number of images with a relative that is no exact
-/// copy. `names` has the name of each row.
+/// A group id for each row, and the number of images in groups that are not just exact duplicates.
 pub(crate) fn photo_groups(
     images: &[Sample<'_>],
     names: &[&[u8]],
@@ -49,7 +48,7 @@ pub(crate) fn photo_groups(
                     .for_each(|it| sets.join(at, it));
             }
         });
-        // A camera in the hand moves, but then most images still resemble the one before.
+        // A handheld camera moves, but most frames still resemble the previous one.
         let resembles = |(at, back): &(usize, usize)| {
             thumbnails[*at].distance(&thumbnails[at - back]) < median / NEARER_IN_SERIES
         };
@@ -95,7 +94,7 @@ fn origin(name: &[u8]) -> String {
     if end == 0 { words.join("_") } else { words[..end].join("_") }
 }
 
-/// Disjoint sets: each item has a parent, and the root names the set.
+/// The parent of each item.
 #[derive(Clone)]
 struct UnionFind(Vec<usize>);
 

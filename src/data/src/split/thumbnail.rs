@@ -2,7 +2,6 @@
 
 use crate::shape::Dims;
 
-/// Pixels of a side.
 const SIDE: usize = 12;
 
 /// The length of a thumbnail as a vector.
@@ -11,7 +10,7 @@ const LENGTH: i32 = 4096;
 /// The distance of unrelated images: a distance is this times (1 - correlation).
 pub(super) const UNRELATED: u64 = (LENGTH * LENGTH) as u64;
 
-/// An image without its brightness and contrast. Whole numbers, so that all machines find the same groups.
+/// An image normalised in brightness and contrast. Integers, so that all machines find the same groups.
 pub(super) struct Thumbnail {
     upright: Vec<i16>,
     mirrored: Vec<i16>,

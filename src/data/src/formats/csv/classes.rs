@@ -1,7 +1,6 @@
-//! The classes of a table: what its label column says.
+//! The classes in a table's label column.
 //!
-//! Rule: classes are sorted, numbers by value, so that equal rows give equal classes in any order; a quantity
-//! is refused instead of being cut into classes.
+//! They are sorted, numbers by value, so that the order of the rows does not matter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,30 +11,24 @@ use crate::{
     text::{composed, folded, shown, thousands},
 };
 
-/// Different labels from which on a column may be a quantity.
+/// A column with more distinct labels may be a regression target.
 const MANY_LABELS: usize = 20;
 
-/// The classes, by label.
 #[derive(Debug)]
 pub(super) struct Classes {
     pub(super) names: Vec<String>,
-    /// Whether all are numbers.
     are_numbers: bool,
     labels: BTreeMap<String, u8>,
 }
 
 impl Classes {
-    /// The classes in a column, `least` of them at least.
-    ///
-    /// # Errors
-    /// If there are too few or too many, or it has fractions.
+    /// Fails if the column has fewer than `least` classes, too many, or a continuous quantity.
     pub(super) fn of(
         sheet: &Sheet,
         column: usize,
         rows: &[usize],
         least: usize,
     ) -> Result<Self, DataError> {
-        // Each text, with its number.
         let mut texts: BTreeMap<&str, Option<f64>> = BTreeMap::new();
         for &row in rows {
             let found = || plain_number(sheet, row, column);
@@ -95,17 +88,13 @@ impl Classes {
         })
     }
 
-    /// Their names, none where those are the numbers of the labels, and how many they are.
+    /// The names, or none if the classes are just numbered from 0.
     pub(super) fn manifest_names(&self) -> &[String] {
         let is_numbered =
             self.names.iter().zip(0..).all(|(name, n): (_, u32)| *name == n.to_string());
         if is_numbered { &[] } else { &self.names }
     }
 
-    /// The label of a row.
-    ///
-    /// # Errors
-    /// If it is none of the classes.
     pub(super) fn label(&self, sheet: &Sheet, row: usize, column: usize) -> Result<u8, DataError> {
         let text = sheet.cell(row, column);
         let name = name(text, plain_number(sheet, row, column), self.are_numbers);
@@ -117,10 +106,10 @@ impl Classes {
     }
 }
 
-/// The name of a class: of a number its value, so that 1 and 1.0 are one.
+/// Numbers are named by their value, so that 1 and 1.0 are one class.
 fn name(text: &str, number: Option<f64>, are_numbers: bool) -> String {
     match number.filter(|_| are_numbers) {
-        // And so are 0 and -0.
+        // Adding 0 turns -0 into 0.
         Some(number) => (number + 0.0).to_string(),
         None => text.to_owned(),
     }

@@ -1,6 +1,4 @@
-//! Rows of a table as the inputs of a network.
-//!
-//! Rule: every row can be encoded. A cell that cannot be read counts as missing, and is reported.
+//! Encodes rows as network inputs. An unreadable cell counts as missing, and is reported.
 
 use super::sheet::Sheet;
 use crate::{
@@ -36,10 +34,7 @@ impl BadCell {
 }
 
 impl<'a> Encoder<'a> {
-    /// Finds the columns by name. A table without a header that has just the inputs has them in order.
-    ///
-    /// # Errors
-    /// If a column is missing.
+    /// Finds the columns by name, or by position if the table has exactly the inputs and no header.
     pub(super) fn new(sheet: &'a Sheet, inputs: &'a [Column]) -> Result<Self, DataError> {
         let columns = Column::grouped(inputs);
         let is_in_order =
@@ -78,7 +73,7 @@ impl<'a> Encoder<'a> {
         }
     }
 
-    /// The category of a cell; failing that, one that differs only in case, or as 2.0 does from 2.
+    /// The category of a cell. Without an exact match, case is ignored and 2.0 equals 2.
     fn category(&self, row: usize, column: usize, inputs: &[Column]) -> Option<usize> {
         let text = self.sheet.text(row, column);
         let known = || inputs.iter().map(|input| input.text.as_deref().unwrap_or_default());

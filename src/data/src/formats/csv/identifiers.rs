@@ -9,13 +9,13 @@ use super::{
     vocabulary::{is_id, is_subject},
 };
 
-/// Rows from which on a column can be known to number them.
+/// Rows needed to recognise a column of row numbers.
 const MIN_NUMBERED: usize = 20;
 
-/// Values from which on a column may name groups; fewer are categories.
+/// A column with fewer distinct values holds categories, not groups.
 const MIN_GROUPS: usize = 8;
 
-/// Whole numbers are no measurements if chance would give this many equal pairs, and there is none.
+/// Distinct integers are ids if random measurements would collide this often.
 const EXPECTED_PAIRS: f64 = 7.0;
 
 /// Whether a column of numbers counts or identifies the rows.
@@ -37,7 +37,7 @@ pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
     let (least, most) = (numbers[0], numbers[numbers.len() - 1]);
     let distinct = numbers.len() as f64 / count;
     let name = sheet.header().map(|header| header[column].as_str());
-    // The index of joined tables begins anew in each part.
+    // The index of concatenated tables restarts in each part.
     let is_named = name
         .is_some_and(|name| is_id(name) && (column == 0 || !name.is_empty()) || is_subject(name));
     if is_named && (distinct >= 0.9 || counts_up) {
@@ -72,7 +72,8 @@ fn groups(sheet: &Sheet, column: usize, label: usize) -> Option<usize> {
     for (group, label) in sheet.cells(column).zip(sheet.cells(label)) {
         labels.entry(group).or_default().insert(label);
     }
-    // `store_id` is a category like any other unless it settles the label, and `subject` may be one of a school.
+    // `store_id` is an ordinary category unless it determines the label, and `subject` may be a school
+    // subject.
     let settles_label = labels.values().filter(|it| it.len() == 1).count() * 10 >= labels.len() * 9;
     let is_numbered = labels.keys().any(|group| has_digit(group));
     let changes =

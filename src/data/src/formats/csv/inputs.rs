@@ -1,7 +1,4 @@
-//! The inputs that a table has: which of its columns are numbers, which are categories, and which are of no
-//! use.
-//!
-//! Rule: what is left out is said, with the reason.
+//! Classifies columns as numeric, categorical or unusable.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,16 +11,15 @@ use crate::{
     text::shown,
 };
 
-/// The most texts of a column that become an input each.
+/// Categories of one column; each becomes an input.
 const MAX_TEXTS: usize = 64;
 
 /// Different numbers that may still be categories, as in 0, 1, 2, `3+`.
 const FEW_NUMBERS: usize = 10;
 
-/// Texts are exceptions in a column with this many numbers for each.
+/// A column is numeric if it has this many numbers per text cell.
 const RARE_TEXTS: usize = 20;
 
-/// Names of columns that are listed for one reason.
 const MAX_LISTED: usize = 5;
 
 /// A column's inputs, or why it has none.
@@ -32,10 +28,7 @@ type ColumnInputs = Result<Vec<Column>, &'static str>;
 const EMPTY: &str = "empty";
 const CONSTANT: &str = "always the same";
 
-/// The inputs of all columns but label and group, learnt from these rows; and what is left out, in words.
-///
-/// # Errors
-/// If no input remains.
+/// Fits the inputs on `rows`. Also returns a remark on the columns that are left out.
 pub(super) fn fit(
     sheet: &Sheet,
     label: usize,
@@ -47,7 +40,7 @@ pub(super) fn fit(
         let is_group = group == Some(column);
         match if is_group { Err("it names groups of rows") } else { of_column(sheet, column, rows) }
         {
-            // A separator at the end of each line makes no column.
+            // A trailing separator does not start a column.
             Err(EMPTY) if sheet.header().is_none_or(|header| header[column].is_empty()) => {}
             Ok(found) => inputs.extend(found),
             Err(reason) => {
@@ -110,10 +103,7 @@ fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
     numbers > FEW_NUMBERS.min(sheet.rows() / 2) && numbers > 3 * odd
 }
 
-/// Checks that a half of so many rows is within bounds.
-///
-/// # Errors
-/// If it is not.
+/// Checks that a split with this many rows is within the limits.
 pub(super) fn check_size(sheet: &Sheet, inputs: &[Column], rows: usize) -> Result<(), DataError> {
     let most = (MAX_BYTES / inputs.len().max(1)).min(MAX_SAMPLES);
     if inputs.len() <= MAX_PIXELS && rows <= most {

@@ -1,6 +1,4 @@
-//! The choice of the column that is learnt.
-//!
-//! Rule: the choice and its reason are always reported.
+//! Chooses the label column.
 
 use std::collections::BTreeSet;
 
@@ -12,16 +10,13 @@ use crate::{
     column::Column, error::DataError, limits::MAX_CLASSES, source::hints::Hints, text::shown,
 };
 
-/// Columns from which on a table may hold images.
+/// A wider table may hold images.
 const MIN_PIXELS: usize = 64;
 
 /// A column, and why it is the label.
 type Choice = (usize, &'static str);
 
-/// The label column, and a remark on it. `inputs` are those of a model, if the table is read for one.
-///
-/// # Errors
-/// If the column that the user named is missing, or the table is empty.
+/// The label column, and a remark with the reason. `inputs` are a model's, if the table is read for one.
 pub(super) fn choose(
     sheet: &Sheet,
     named: Option<&str>,
@@ -70,14 +65,14 @@ fn by_name(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
     let ranked = free.iter().rev().filter_map(|&column| {
         let name = &sheet.names()[column];
         let rank = label_rank(name).filter(|_| !is_coordinate(column))?;
-        // A `target` that is a quantity is refused, rather than something else being learnt.
+        // A continuous `target` is chosen and then refused, so that no other column is learnt by mistake.
         (rank == 0 || holds_classes(sheet, column)).then_some((rank, column))
     });
     let (_, column) = ranked.min_by_key(|(rank, _)| *rank)?;
     Some((column, if free.last() == Some(&column) { "the last column" } else { "by its name" }))
 }
 
-/// The last column; or the first, where that alone can be a label and no header says that a quantity is meant.
+/// The last column; without a header, the first if only that can be a label.
 fn by_position(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
     let (&first, &last) = (free.first()?, free.last()?);
     // In a table of images the last column is a corner, which is nearly always blank.

@@ -1,7 +1,7 @@
-//! Tables in text files: rows of numbers and categories, one column of which is the label.
+//! CSV tables: rows of numbers and categories, with a label column.
 //!
-//! Rule: the samples are in the order of their content, so that the same rows are the same set in any order
-//! and with any separator. Means, deviations and categories come from the training half alone.
+//! Rule: samples are ordered by their hashes, so that row order and separator do not change the set. Scales
+//! and categories come from the training split only.
 
 mod classes;
 mod dialect;
@@ -48,10 +48,7 @@ struct Tables {
     remarks: Vec<String>,
 }
 
-/// Opens a file, or a folder with `train.csv` and perhaps `test.csv`.
-///
-/// # Errors
-/// The first thing that is wrong, with its place.
+/// Opens a file, or a folder with `train.csv` and optionally `test.csv`.
 pub(crate) fn open(
     path: &Path,
     label: Option<&str>,
@@ -78,7 +75,7 @@ pub(crate) fn open(
     }
     let mut inputs = reading.table.clone();
     if inputs.is_empty() {
-        // A set that is only tested on has its own scale: there is no other one.
+        // Without training rows, the test rows give the scale.
         let split = if train.is_empty() { &tested } else { &train };
         let rows: Vec<usize> = split.iter().map(|row| row.row).collect();
         let left;
@@ -156,7 +153,7 @@ fn tables(
     })
 }
 
-/// The samples of both halves; odd cells and short rows are added to the remarks.
+/// Encodes both splits, and adds remarks on bad cells and short rows.
 fn encode(
     splits: [(&Sheet, &[Sample<'_>]); 2],
     inputs: &[Column],

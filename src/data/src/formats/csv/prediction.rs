@@ -1,4 +1,4 @@
-//! A table that a model is asked about, and the same table with the answers.
+//! Reads a table for prediction, and writes it back with the answers.
 
 use std::path::Path;
 
@@ -25,7 +25,7 @@ impl Questions {
     /// Reads a file, labelled or not, for a model with these inputs.
     ///
     /// # Errors
-    /// If it is no table, or lacks a column.
+    /// If it is not a table, or lacks a column.
     pub fn read(file: &Path, inputs: &[Column]) -> Result<Self, DataError> {
         let sheet = Sheet::open(file, None, inputs, &[])?;
         super::inputs::check_size(&sheet, inputs, sheet.rows().div_ceil(2))?;
@@ -50,11 +50,12 @@ impl Questions {
         Ok(Self { sheet, samples: Images::new(inputs.len(), bytes), notes })
     }
 
+    /// One sample for each row.
     pub fn samples(&self) -> &Images {
         &self.samples
     }
 
-    /// What was guessed or skipped in the file.
+    /// Remarks on guesses and skipped rows.
     pub fn remarks(&self) -> Vec<String> {
         self.sheet.remarks()
     }
@@ -64,7 +65,7 @@ impl Questions {
         self.sheet.line(row)
     }
 
-    /// What could not be read in a row.
+    /// A note on the unreadable cells of a row.
     pub fn note(&self, row: usize) -> Option<&str> {
         self.notes[row].as_deref()
     }

@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 use super::{classes::Classes, sheet::Sheet};
 use crate::{error::DataError, source::hints::Hints, split::order::Sample, summary::counted};
 
-/// A table is refused if more than one row in this many is too long: its separator also stands within cells.
+/// If more than one row in this many is too long, cells contain the separator and the table is refused.
 const LONG_ROWS: usize = 10;
 
-/// A sheet with its label column.
 pub(super) struct LabelledRows {
     pub(super) sheet: Sheet,
     pub(super) column: usize,
@@ -21,10 +20,7 @@ pub(super) struct LabelledRows {
 }
 
 impl LabelledRows {
-    /// Leaves out the rows without a label, and those whose cells cannot be assigned to columns.
-    ///
-    /// # Errors
-    /// If many rows are too long.
+    /// Leaves out rows without a label and rows with too many cells.
     pub(super) fn of(sheet: Sheet, column: usize, hints: &Hints) -> Result<Self, DataError> {
         let label =
             |row| if hints.is_legacy { sheet.text(row, column) } else { sheet.cell(row, column) };
@@ -58,10 +54,7 @@ impl LabelledRows {
         Ok(Self { sheet, column, rows, hashes, remarks })
     }
 
-    /// The rows with their classes.
-    ///
-    /// # Errors
-    /// If a label is none of the classes.
+    /// Fails if a label is not among the classes.
     pub(super) fn samples(&self, classes: &Classes) -> Result<Vec<Sample<'_>>, DataError> {
         let rows = self.rows.iter().zip(&self.hashes);
         rows.map(|(&row, hash)| {

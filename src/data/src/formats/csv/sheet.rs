@@ -12,12 +12,11 @@ use super::{
 };
 use crate::{column::Column, error::DataError, summary::listed_names, text::shown};
 
-/// The cells of a file.
 #[derive(Debug)]
 pub(super) struct Sheet {
     file: PathBuf,
     parsed: Parsed,
-    /// The names of the columns. One without a name, or with that of another, goes by its number.
+    /// Column names. An empty or duplicate name is replaced by the column's number.
     names: Vec<String>,
     by_name: BTreeMap<String, usize>,
     /// By name without case and punctuation; `None` where that fits several.
@@ -26,10 +25,7 @@ pub(super) struct Sheet {
 }
 
 impl Sheet {
-    /// Reads a file. The `label`, `inputs` and `classes` that are known already decide what is ambiguous.
-    ///
-    /// # Errors
-    /// If it is no table, or too large.
+    /// Reads a file. A known `label`, `inputs` and `classes` resolve ambiguities.
     pub(super) fn open(
         file: &Path,
         label: Option<&str>,
@@ -90,7 +86,7 @@ impl Sheet {
         self.parsed.separator
     }
 
-    /// What was guessed or skipped.
+    /// Remarks on guesses and skipped rows.
     pub(super) fn remarks(&self) -> Vec<String> {
         let guess = self.notations.iter().zip(&self.names).find_map(|(notation, name)| {
             let (cell, value) = notation.guess()?;
@@ -99,7 +95,6 @@ impl Sheet {
         self.parsed.remarks.iter().cloned().chain(guess).collect()
     }
 
-    /// The number of rows.
     pub(super) fn rows(&self) -> usize {
         self.parsed.samples.len()
     }
@@ -109,7 +104,6 @@ impl Sheet {
         self.parsed.records.cell(self.parsed.samples[row], column)
     }
 
-    /// The cells of a column.
     pub(super) fn cells(&self, column: usize) -> impl Iterator<Item = &str> + Clone {
         (0..self.rows()).map(move |row| self.cell(row, column))
     }
@@ -130,7 +124,6 @@ impl Sheet {
         Some(self.cell(row, column)).filter(|cell| !is_missing(cell)).unwrap_or_default()
     }
 
-    /// The number in a cell, if it is one.
     pub(super) fn number(&self, row: usize, column: usize) -> Option<f64> {
         self.notations[column].read(self.cell(row, column))
     }
@@ -140,10 +133,7 @@ impl Sheet {
         self.by_name.get(name).copied().or_else(|| *self.by_loose_name.get(&loose_name(name))?)
     }
 
-    /// As [`Sheet::find`].
-    ///
-    /// # Errors
-    /// If there is none.
+    /// As [`Sheet::find`], with an error that lists the columns.
     pub(super) fn column(&self, name: &str) -> Result<usize, DataError> {
         self.find(name).ok_or_else(|| {
             let (name, names) = (shown(name), listed_names(&self.names));
@@ -155,7 +145,6 @@ impl Sheet {
         })
     }
 
-    /// The error about a place in the table.
     pub(super) fn error_at(
         &self,
         row: Option<usize>,

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-/// Excel reads UTF-8 only behind this mark.
+/// Excel reads UTF-8 only after this mark.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 const IN_MEMORY: &str = "rows of any length can be written to memory";
@@ -15,12 +15,13 @@ impl Spreadsheet {
     /// The names of the columns of [`Spreadsheet::answer`].
     pub const ANSWER: [&str; 2] = ["prediction", "confidence"];
 
+    /// An empty table.
     pub fn new(separator: u8) -> Self {
         let mut options = csv::WriterBuilder::new();
         Self(options.delimiter(separator).flexible(true).from_writer(BYTE_ORDER_MARK.into()))
     }
 
-    /// A name as a cell that stays text. Names may come from a stranger, and must not run as formulas.
+    /// Escapes a name, which may be untrusted, so that it cannot run as a formula.
     pub fn text(name: &str) -> Cow<'_, str> {
         match name.trim_start().starts_with(['=', '+', '-', '@']) {
             true => Cow::Owned(format!("'{name}")),
@@ -35,11 +36,13 @@ impl Spreadsheet {
         [class.into_owned(), format!("{probability:.4}")]
     }
 
+    /// Appends a row.
     pub fn row(&mut self, cells: impl IntoIterator<Item = impl AsRef<str>>) {
         cells.into_iter().for_each(|cell| self.0.write_field(cell.as_ref()).expect(IN_MEMORY));
         self.0.write_record(None::<&[u8]>).expect(IN_MEMORY);
     }
 
+    /// The bytes of the file.
     pub fn finish(self) -> Vec<u8> {
         self.0.into_inner().expect(IN_MEMORY)
     }

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::text::folded;
 
-/// Cells that say that there is no value.
 const MISSING: [&str; 8] = ["", "na", "n/a", "nan", "null", "none", "?", "#n/a"];
 
-/// Names of label columns, the surest first: `class` may be that of a ticket, and `y` a coordinate.
+/// Names of label columns, the most reliable first: `class` may be a ticket's, and `y` a coordinate.
 const LABELS: [&str; 4] = [
     "label labels target classlabel groundtruth etiqueta étiquette ziel 标签 ラベル метка",
     "survived diagnosis outcome churn diagnose diagnóstico diagnostico",
@@ -38,7 +37,6 @@ fn has(list: &str, word: &str) -> bool {
     list.split(' ').any(|known| known == word)
 }
 
-/// Whether a cell of an input says that there is no value.
 pub(super) fn is_missing(cell: &str) -> bool {
     cell.len() <= 4 && MISSING.iter().any(|missing| cell.eq_ignore_ascii_case(missing))
 }
@@ -49,7 +47,7 @@ pub(super) fn loose_name(name: &str) -> String {
     if letters.is_empty() { name.to_owned() } else { letters }
 }
 
-/// How surely this is the name of a label; 0 is the surest.
+/// Ranks a name as that of a label column; 0 is the most likely.
 pub(super) fn label_rank(name: &str) -> Option<usize> {
     let name = loose_name(name);
     LABELS.iter().position(|list| has(list, &name))
@@ -77,7 +75,7 @@ pub(super) fn is_total(cell: &str) -> bool {
     has(TOTALS, &loose_name(cell))
 }
 
-/// Whether a cell names a unit or a type, or rules a line.
+/// Whether a cell is a unit, a type or a horizontal rule.
 pub(super) fn is_unit(cell: &str) -> bool {
     ["(", "[", "--", ":-", "=="].iter().any(|start| cell.starts_with(start))
         || has(UNITS, &cell.to_lowercase())

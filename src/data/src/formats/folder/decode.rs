@@ -1,7 +1,4 @@
-//! Image files decoded on all cores.
-//!
-//! Rule: one thread reads, the others decode, and the files between them are a few; so a set takes no more
-//! memory than its small images and some large ones. The threads change how long it takes, nothing else.
+//! Decodes image files in parallel. One thread reads, and a short queue bounds the memory.
 
 use std::{
     num::NonZeroUsize,
@@ -12,20 +9,17 @@ use std::{
 use super::{file_tree::FileTree, pixel_buffer::PixelBuffer};
 use crate::{error::DataError, picture, source::reading::Watch};
 
-/// Threads that decode, at most: each may hold a photograph of 64 megapixels.
+/// Each thread may hold a photo of 64 megapixels.
 const MAX_THREADS: usize = 8;
 
-/// The place of a file among the images, and its bytes.
+/// An image's row, and the bytes of its file.
 type File = (usize, Vec<u8>);
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Decodes the files at `locations`, as squares of `side` pixels if that is given.
-///
-/// # Errors
-/// If a file cannot be read.
+/// Decodes the files, as squares of `side` pixels if that is given.
 pub(super) fn decode_all<T: FileTree>(
     tree: &T,
     locations: &[&T::Location],
@@ -39,7 +33,7 @@ pub(super) fn decode_all<T: FileTree>(
     let receiver = Arc::new(Mutex::new(receiver));
     let decode = |receiver: Arc<Mutex<mpsc::Receiver<File>>>| {
         loop {
-            // The lock is free again before the image is decoded.
+            // A separate statement, to release the lock before decoding.
             let next = locked(&receiver).recv();
             let Ok((row, bytes)) = next else { return };
             let image = picture::decode(&bytes, side, bits);
@@ -52,7 +46,7 @@ pub(super) fn decode_all<T: FileTree>(
             let receiver = Arc::clone(&receiver);
             scope.spawn(|| decode(receiver));
         }
-        // Without a decoder there is nobody to wait for.
+        // If all decoders panic, sending must fail instead of blocking.
         drop(receiver);
         let mut done = 0;
         let read = tree.read(locations, &mut |row, bytes| {

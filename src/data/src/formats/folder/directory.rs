@@ -1,7 +1,4 @@
-//! A set in a folder of the file system.
-//!
-//! Rule: a spot is a path without links, so that a link back to a folder above is known as such.
-//! Reads are bounded, and only files are opened.
+//! A set in a folder of the file system. Locations are canonical paths, so that link loops can be detected.
 
 use std::{
     cell::RefCell,
@@ -19,7 +16,6 @@ use crate::{
     text::shown_path,
 };
 
-/// A folder.
 #[derive(Debug)]
 pub(super) struct Directory<'a> {
     path: &'a Path,
@@ -27,7 +23,7 @@ pub(super) struct Directory<'a> {
     listed: RefCell<ListingCache>,
 }
 
-/// The folders that were listed: finding a set's arrangement looks into each several times.
+/// Detecting the layout lists each folder several times.
 #[derive(Debug, Default)]
 struct ListingCache {
     folders: BTreeMap<PathBuf, Vec<Entry<PathBuf>>>,
@@ -36,10 +32,6 @@ struct ListingCache {
 }
 
 impl<'a> Directory<'a> {
-    /// The folder at `path`.
-    ///
-    /// # Errors
-    /// If it cannot be found.
     pub(super) fn open(path: &'a Path) -> Result<Self, DataError> {
         let root = fs::canonicalize(path).map_err(unreadable(path))?;
         Ok(Self { path, root, listed: RefCell::default() })
@@ -103,11 +95,11 @@ impl FileTree for Directory<'_> {
     }
 }
 
-/// The kind and the place of a name in a folder, links followed.
+/// The location and kind of an entry, after following links.
 fn kind(found: &fs::DirEntry) -> io::Result<(PathBuf, Kind)> {
     let (mut location, mut kind) = (found.path(), found.file_type()?);
     if kind.is_symlink() {
-        // A link to nothing, to itself, or to where nobody may look.
+        // The link may be dangling, circular or inaccessible.
         let Ok((path, target)) = fs::canonicalize(&location).and_then(|path| {
             let target = fs::metadata(&path)?;
             Ok((path, target))

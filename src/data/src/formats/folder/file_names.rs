@@ -10,17 +10,16 @@ use crate::{
     text::{shown_bytes, thousands},
 };
 
-/// The most kinds of files that are told apart.
+/// Reasons that a message lists.
 const MAX_KINDS: usize = 5;
 
-/// Endings of images that are read; version 0.1.0 read the first [`LEGACY_IMAGES`].
+/// Extensions that are read; version 0.1.0 read the first [`LEGACY_IMAGES`].
 const IMAGES: [&str; 15] = [
     "png", "jpg", "jpeg", "jpe", "jfif", "webp", "gif", "bmp", "tif", "tiff", "pbm", "pgm", "ppm",
     "pnm", "mpo",
 ];
 const LEGACY_IMAGES: usize = 8;
 
-/// Endings of images that are not read.
 const UNSUPPORTED_IMAGES: [&str; 23] = [
     "apng", "arw", "avif", "cr2", "cr3", "dcm", "dng", "exr", "hdr", "heic", "heif", "hif", "ico",
     "j2k", "jp2", "jxl", "nef", "orf", "psd", "raf", "rw2", "svg", "tga",
@@ -46,8 +45,7 @@ const SYSTEM: [&str; 16] = [
     "desktop.ini",
 ];
 
-/// Whether a folder or file is passed over: hidden ones, which `ls` does not show either, and what
-/// a system made.
+/// Whether this is a hidden or a system file.
 pub(super) fn is_ignored(name: &[u8]) -> bool {
     let lower = name.to_ascii_lowercase();
     name.starts_with(b".")
@@ -60,7 +58,6 @@ pub(super) fn unsupported_image(name: &[u8]) -> Option<&'static str> {
     ending(name, &UNSUPPORTED_IMAGES)
 }
 
-/// Whether a file of this name is read as an image.
 pub(super) fn is_image(name: &[u8]) -> bool {
     ending(name, &IMAGES).is_some()
 }
@@ -83,13 +80,11 @@ pub(super) struct LeftOut {
 }
 
 impl LeftOut {
-    /// One more file, for this reason.
     pub(super) fn count(&mut self, reason: &str) {
-        // No reason is a name from outside, so there are only a few.
+        // Reasons never contain file names, so the map stays small.
         *self.reasons.entry(reason.to_owned()).or_default() += 1;
     }
 
-    /// One more file, which is no image that can be read, by the ending of its name.
     pub(super) fn count_by_ending(&mut self, name: &[u8]) {
         match unsupported_image(name) {
             Some(known) => self.count(&format!(".{known}")),
@@ -97,7 +92,6 @@ impl LeftOut {
         }
     }
 
-    /// The number of files.
     pub(super) fn total(&self) -> usize {
         self.reasons.values().sum()
     }

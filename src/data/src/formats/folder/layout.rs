@@ -1,7 +1,8 @@
-//! Which folders are classes, which are halves, and which only wrap the set.
+//! Detects which folders are classes, which are splits, and which only wrap the set.
 //!
-//! Rule: a folder is a half by its content as well as its name, since `train` and `test` are also names of classes.
-//! Training and evaluation come to the same answer.
+//! Content counts as well as names, because `train` and `test` can also be classes.
+//!
+//! Rule: training and evaluation detect the same layout.
 
 use std::cell::Cell;
 
@@ -21,20 +22,19 @@ use crate::{
 /// Folders around a set, and folders between a class and its first image, at most.
 const MAX_NESTED: usize = 6;
 
-/// Beginnings of the names of folders that lie beside `train/` and are no classes.
+/// Prefixes of folders beside `train/` that are not classes.
 const EXTRAS: &str =
     "test val pred unlabel unsorted new sample example extra doc image img raw output result";
 
 const MONTHS: &str =
     "january february march april may june july august september october november december";
 
-/// The parts of a set.
 pub(super) struct Layout<S> {
-    /// The entries of each half: its classes, and stray files. A class may have several folders.
+    /// The entries of each split: its classes, and stray files. A class may have several folders.
     pub(super) splits: [Option<Vec<Entry<S>>>; 2],
-    /// The folder of each half, as paths begin.
+    /// The path prefix of each split.
     pub(super) prefixes: [String; 2],
-    /// Entries that belong to neither half.
+    /// Entries that belong to neither split.
     pub(super) others: Vec<Entry<S>>,
     pub(super) remark: Option<String>,
 }
@@ -47,10 +47,7 @@ struct Finder<'a, T> {
     budget: Cell<usize>,
 }
 
-/// Finds the parts of a set. With `test_only` one class is enough, and there may be no training half.
-///
-/// # Errors
-/// If there is no set, or more than one.
+/// Detects the layout. With `test_only`, one class is enough and the training split is optional.
 pub(super) fn find<T: FileTree>(
     tree: &T,
     test_only: bool,
@@ -109,7 +106,7 @@ impl<T: FileTree> Finder<'_, T> {
         }))
     }
 
-    /// The set, if one of the entries is its training half.
+    /// The layout, if one of the entries is a training split.
     fn splits(&self, entries: &[Entry<T::Location>]) -> Option<Layout<T::Location>> {
         let train = *named(entries, &TRAIN_NAMES).first()?;
         let inner = self.list(train);
@@ -150,7 +147,7 @@ impl<T: FileTree> Finder<'_, T> {
         }
     }
 
-    /// The entry that is named like a test half and has images of these classes.
+    /// The entry that is named like a test split and has images of these classes.
     fn test_split<'e>(
         &self,
         entries: &'e [Entry<T::Location>],
@@ -163,7 +160,7 @@ impl<T: FileTree> Finder<'_, T> {
         named(entries, names).into_iter().find(has_classes)
     }
 
-    /// The set whose classes are the entries themselves, or lie in a folder for each month.
+    /// The layout in which the entries are the classes, or dated folders that contain them.
     fn flat(&self, entries: &[Entry<T::Location>]) -> Layout<T::Location> {
         let test = self.test_split(entries, entries).filter(|_| !self.hints.is_legacy);
         let mut set = self.of_splits(entries, [None, test]);
@@ -197,7 +194,7 @@ impl<T: FileTree> Finder<'_, T> {
         folders(&inner).next().is_none() || is_known(folder) && !folders(&inner).any(is_known)
     }
 
-    /// Images that cannot be read count, too: the user is told to convert them.
+    /// Unsupported formats also count, so that the user is told to convert them.
     fn has_images(&self, folder: &Entry<T::Location>, depth: usize) -> bool {
         let inner = self.list(folder);
         let mut files = inner.iter().filter(|it| it.kind == Kind::File && !is_ignored(&it.name));
@@ -205,7 +202,7 @@ impl<T: FileTree> Finder<'_, T> {
             || depth > 0 && folders(&inner).any(|it| self.has_images(it, depth - 1))
     }
 
-    /// A folder that cannot be read is no part of the set.
+    /// An unreadable folder counts as empty.
     fn list(&self, folder: &Entry<T::Location>) -> Vec<Entry<T::Location>> {
         let Some(left) = self.budget.get().checked_sub(1) else { return Vec::new() };
         self.budget.set(left);
@@ -233,8 +230,8 @@ fn prefix<S>(entry: &Entry<S>) -> String {
     format!("{}/", shown_bytes(&entry.name))
 }
 
-/// The place in `names` of a word of the entry's name, as in `Train`, `seg_train` or `test set`. Whole names
-/// come first.
+/// The index in `names` of a word in the entry's name, as in `Train` or `seg_train`. Shorter names rank
+/// first.
 fn rank<S>(entry: &Entry<S>, names: &[&str]) -> Option<(usize, usize)> {
     let name = name(entry);
     let words = name.split(|it: char| !it.is_alphabetic());

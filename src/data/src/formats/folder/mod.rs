@@ -1,8 +1,4 @@
-//! Sets of image files: a folder for each class, or `train/CLASS/` and `test/CLASS/`, in a folder or in
-//! a .tar or .tar.gz.
-//!
-//! Rule: a folder and an archive of it are the same set. Folders around the set are allowed in both. Reads
-//! of a file, and of an archive, are bounded.
+//! Image files in a folder, a .tar or a .tar.gz: `CLASS/`, or `train/CLASS/` and `test/CLASS/`.
 
 mod archive;
 mod archive_index;
@@ -33,11 +29,6 @@ use directory::Directory;
 use file_tree::FileTree;
 use walk::inventory;
 
-/// Opens the folder or the archive at `path`. To be tested on only it may lack `train/`; then there is
-/// nothing to train on, and the classes are those of `test/`.
-///
-/// # Errors
-/// The first thing that is wrong, with the image or the folder it is wrong with.
 pub(super) fn open(
     path: &Path,
     reading: &Reading,
@@ -54,8 +45,8 @@ pub(super) fn open(
 /// Gets the path and the bytes of an image.
 type OnImage<'a> = dyn FnMut(String, Result<&[u8], ImageFlaw>) + 'a;
 
-/// Hands over the images in a folder or an archive, chosen as those of a class are, and returns a remark on the
-/// other files. `None` if `path` is neither.
+/// Visits all images in a folder or an archive, and returns a remark on the other files. `None` if `path` is
+/// neither.
 pub fn images_below(
     path: &Path,
     each: &mut OnImage<'_>,
@@ -67,7 +58,7 @@ pub fn images_below(
     is_archive.then(|| read_all(&Archive::open(path)?, usize::MAX, each))
 }
 
-/// Reads so many files `batch_size`: an archive in one pass, a folder one by one, so that one file costs no other.
+/// An archive is one batch. A folder is read file by file, so that an unreadable file does not stop the rest.
 fn read_all<T: FileTree>(
     tree: &T,
     batch_size: usize,
@@ -85,10 +76,10 @@ fn read_all<T: FileTree>(
     images.chunks(batch_size).map(read).reduce(Result::and).transpose().map(|_| remark)
 }
 
-/// The version of the samples that image files become.
+/// Raise this when decoding changes, to invalidate cached sets.
 const PIXEL_VERSION: u32 = 3;
 
-/// Names the images at `path` by what the system says of their files: places, sizes, times of change.
+/// A cache key from the paths, sizes and modification times of the files.
 pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<String> {
     let mut all = blake3::Hasher::new();
     all.update(format!("{PIXEL_VERSION} {reading:?}").as_bytes());

@@ -1,7 +1,4 @@
-//! The pixels of a set while its images come in, in any order.
-//!
-//! Rule: every image goes to its row as soon as it is decoded, so no pixel is kept twice. What it will
-//! take is compared with the bounds before there is room for it.
+//! Collects decoded images in any order, each directly in its row, so that no pixel is stored twice.
 
 use crate::{
     limits::MAX_BYTES,
@@ -9,45 +6,39 @@ use crate::{
     shape::Dims,
 };
 
-/// The images so far.
 #[derive(Debug, Default)]
 pub(super) struct PixelBuffer {
-    /// Images in all.
     count: usize,
-    /// The most bytes that they may take.
     max_bytes: u64,
-    /// The order of their pixels, once one is there.
+    /// Known after the first image.
     pub(super) dims: Option<Dims>,
     pub(super) pixels: Vec<u8>,
-    /// The hash of the bytes of each image that is there.
+    /// The file hash of each decoded image.
     pub(super) hashes: Vec<Option<[u8; 32]>>,
-    /// The images that were turned upright.
     pub(super) rotated: usize,
     /// The most bits that a 16-bit image needs.
     pub(super) bits: Option<u8>,
-    /// The images that cannot be used, and the first of them.
+    /// The number of unusable images, and the first of them.
     pub(super) unusable: usize,
     pub(super) first: Option<(usize, ImageFlaw)>,
-    /// Why no further image is needed.
     pub(super) abort: Option<Abort>,
 }
 
-/// Why a set cannot be read on.
+/// A reason to stop decoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Abort {
     /// The images have several sizes, or are too large.
     NeedsResizing,
-    /// They take too much room.
+    /// The set exceeds the memory limit.
     TooLarge,
 }
 
 impl PixelBuffer {
-    /// Nothing yet of `count` images, which may take `max_bytes` bytes.
     pub(super) fn new(count: usize, max_bytes: u64) -> Self {
         Self { count, max_bytes, hashes: vec![None; count], ..Self::default() }
     }
 
-    /// An image, or why it cannot be used; `is_resized` says whether all images are of one size in any case.
+    /// Stores an image, or counts its flaw.
     pub(super) fn put(
         &mut self,
         row: usize,
@@ -82,14 +73,14 @@ impl PixelBuffer {
         self.rotated += usize::from(rotated);
     }
 
-    /// Makes room for images of this frame, and colour ones of the grey ones that are there. Whether there
-    /// is room.
+    /// Allocates for images of these dimensions, and widens stored grey images to RGB. False if a limit is
+    /// exceeded.
     pub(super) fn allocate(&mut self, dims: Dims) -> bool {
         if self.dims == Some(dims) {
             return true;
         }
         let total = self.count.saturating_mul(dims.values());
-        // A half has so many at most; two have twice as many.
+        // The buffer holds both splits.
         if total > 2 * MAX_BYTES || total as u64 > self.max_bytes {
             self.abort = Some(Abort::TooLarge);
             return false;
@@ -98,7 +89,7 @@ impl PixelBuffer {
             self.abort = Some(Abort::NeedsResizing);
             return false;
         }
-        // Pages that nobody writes to take no memory.
+        // Zeroed pages take no memory until they are written.
         let grey = std::mem::replace(&mut self.pixels, vec![0; total]);
         let old = self.dims.replace(dims).map_or(dims.values(), Dims::values);
         for (row, plane) in grey.chunks_exact(old).enumerate() {

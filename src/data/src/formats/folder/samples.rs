@@ -1,11 +1,7 @@
-//! Images by class, put into an order that only their names decide, or only their content.
+//! Turns the image files of a set into ordered training and test samples.
 //!
-//! A class is the name of a folder, with images or without; its label is the name's rank among the sorted
-//! names.
-//!
-//! Rule: where there is a test half, an image's place in its class is its name's rank. Where there is none,
-//! it is the rank of its bytes' hash, which also decides whether it is held out: so equal files are equal
-//! sets, whatever their names are, unless the names mark copies or frames.
+//! Rule: with a test split, images are ordered by name. Otherwise file hashes decide the order and the split,
+//! and names matter only if they mark copies or frames.
 
 use std::collections::BTreeSet;
 
@@ -37,10 +33,6 @@ use crate::{
 const RELATED: &str = "are near copies or frames of a series, and are held out only as groups";
 const TOO_FEW: &str = "too few images to hold some out: give --test-share 0.5, or a folder test/";
 
-/// The images of a survey as a set.
-///
-/// # Errors
-/// If a class has no image that can be used, or there are too many of them.
 pub(super) fn load<T: FileTree>(
     tree: &T,
 

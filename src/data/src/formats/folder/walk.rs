@@ -1,7 +1,4 @@
-//! The places of a set's images, in a folder or in an archive, and the choice of those that are used.
-//!
-//! Rule: one walk looks through both. Links are followed; whatever is not used is counted; the walk ends,
-//! whatever links lead where.
+//! Walks a folder or an archive, collects the images of each class, and counts the unused files.
 
 use std::collections::BTreeSet;
 
@@ -18,27 +15,25 @@ use crate::{
     text::{position, shown, shown_bytes},
 };
 
-/// The most folders below a class, one in the other.
+/// Nesting of folders below a class.
 const MAX_DEPTH: usize = 32;
 
-/// An image before the classes are known.
+/// An image file; `name` is its path below the folder of its class.
 pub(super) struct Image<S> {
     pub(super) class: usize,
     pub(super) name: Vec<u8>,
     pub(super) location: S,
 }
 
-/// The used images of a set, and what is left out.
+/// The image files of a set.
 pub(super) struct Inventory<S> {
-    /// The names of the classes, sorted; the labels are the places in it.
+    /// Sorted names; a label is an index into them.
     pub(super) classes: Vec<String>,
-    /// The images of the halves, in no order.
     pub(super) splits: [Vec<Image<S>>; 2],
-    /// What the path of an image in each half begins with, before its class.
+    /// The path prefix of each split.
     pub(super) prefixes: [String; 2],
-    /// Whether there is a test half; otherwise all images are in the first one.
+    /// If not, all images are in the first split.
     pub(super) has_test_split: bool,
-    /// Remarks on the set.
     pub(super) remarks: Vec<String>,
 }
 
@@ -51,16 +46,13 @@ struct Walk<'a, T: FileTree> {
     folders: usize,
 }
 
-/// The names of a half's classes, sorted, and its images.
+/// The sorted class names of a split, and its images.
 type SplitFiles<S> = (Vec<String>, Vec<Image<S>>);
 
 /// Images, and a remark on the other files.
 type Listing<S> = (Vec<Image<S>>, Option<String>);
 
-/// Looks through a set. With `test_only` it may lack `train/`, and the classes are those of `test/`.
-///
-/// # Errors
-/// If it is not arranged as a set is.
+/// Lists a set. With `test_only` it may lack `train/`; then the classes are those of `test/`.
 pub(super) fn inventory<T: FileTree>(
     tree: &T,
     test_only: bool,
@@ -75,7 +67,7 @@ pub(super) fn inventory<T: FileTree>(
         walk.split(&prefixes[0], true, train.unwrap_or_default())?,
         walk.split(&prefixes[1], false, test.unwrap_or_default())?,
     ];
-    // A folder without images to train on can be evaluated as well.
+    // Evaluation needs no training images.
     for ((prefix, (_, images)), is_needed) in
         prefixes.iter().zip(&splits).zip([!test_only, has_test])
     {
@@ -85,7 +77,7 @@ pub(super) fn inventory<T: FileTree>(
         }
     }
     let classes = splits[first].0.clone();
-    // One class can be told from those that a model knows, but not be learned alone.
+    // One class is enough to evaluate on, but not to train on.
     let least = if test_only { 1 } else { 2 };
     if !(least..=MAX_CLASSES).contains(&classes.len()) {
         let found = counted(classes.len(), "class");
@@ -103,10 +95,7 @@ pub(super) fn inventory<T: FileTree>(
     Ok(Inventory { classes, splits: [train?, test?], prefixes, has_test_split: has_test, remarks })
 }
 
-/// All images, however they are arranged.
-///
-/// # Errors
-/// If a folder cannot be read, or there are too many.
+/// All images, regardless of the layout.
 pub(super) fn all_images<T: FileTree>(tree: &T) -> Result<Listing<T::Location>, DataError> {
     let (mut walk, mut images) = (Walk::new(tree, false), Vec::new());
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
@@ -122,7 +111,7 @@ fn empty_classes<S>(classes: &[String], images: &[Image<S>]) -> Option<String> {
         .then(|| format!("classes without an image here: {}", listed(names.into_iter())))
 }
 
-/// The images with their classes' places among all.
+/// Maps a split's own class indices to the labels of the set.
 fn label<T: FileTree>(
     tree: &T,
     classes: &[String],
@@ -147,7 +136,7 @@ impl<'a, T: FileTree> Walk<'a, T> {
         Self { tree, is_legacy, left: LeftOut::default(), others: BTreeSet::new(), folders: 0 }
     }
 
-    /// Everything besides the set: files that are left out, and other folders than its halves.
+    /// A remark on the files and folders that are left out.
     fn unused(&self) -> Option<String> {
         let names = self.others.iter().map(|name| format!("{}/", shown_bytes(name)));
         let folders = format!("not looked into: {}", listed(names));
@@ -172,7 +161,6 @@ impl<'a, T: FileTree> Walk<'a, T> {
         }
     }
 
-    /// The classes and the images of a half.
     fn split(
         &mut self,
         prefix: &str,
@@ -216,7 +204,7 @@ impl<'a, T: FileTree> Walk<'a, T> {
         Ok((classes, images))
     }
 
-    /// Adds the images of the last of the folders `ancestors`, whose names begin with `prefix`.
+    /// Adds the images below the last of `ancestors`, with `prefix` before their names.
     fn folder(
         &mut self,
         ancestors: &mut Vec<T::Location>,

@@ -1,11 +1,6 @@
-//! Sets in a .npz file of NumPy: `x_train`, `y_train`, `x_test` and `y_test`, as Keras names them.
+//! NumPy's .npz files with the arrays `x_train`, `y_train`, `x_test` and `y_test`, as Keras names them.
 //!
-//! Images are bytes, shaped `[n, height, columns]`, `[n, height, columns, channels]` or `[n,
-//! pixels]`; other numbers, shaped `[n, columns]`, are the rows of a table. Labels are whole numbers, `[n]`
-//! or `[n, 1]`.
-//!
-//! Rule: the samples keep the file's order, the classes are 0 to the largest training label, and
-//! what does not fit is told with its array.
+//! Arrays of bytes are images, and other two-dimensional arrays are tables. Samples keep their order.
 
 mod npy;
 mod table;
@@ -32,22 +27,16 @@ use crate::{
 };
 use npy::Array;
 
-/// An array's name, and what is wrong with it.
+/// A mismatch, with the name of its array.
 type ArrayMismatch = (&'static str, Mismatch);
 
-/// An open file.
 type Archive = ZipArchive<BufReader<File>>;
 
-/// The arrays of a set: images and labels of each half.
 const ARRAYS: [[&str; 2]; 2] = [["x_train", "y_train"], ["x_test", "y_test"]];
 
-/// The bytes of labels that may lie besides the pixels: eight for each of the most samples.
+/// The largest array of labels, in bytes.
 const LABELS: u64 = 8 * MAX_SAMPLES as u64;
 
-/// Opens and checks the four arrays of `file`.
-///
-/// # Errors
-/// The first array that is missing or does not fit.
 pub(crate) fn open(file: &Path, reading: &Reading) -> Result<Data, DataError> {
     expect_type(file, &[file_type::ZIP])?;
     let refused = |reason| DataError::Npz { file: file.to_owned(), reason };
@@ -61,8 +50,7 @@ pub(crate) fn open(file: &Path, reading: &Reading) -> Result<Data, DataError> {
     })
 }
 
-/// Checks that the arrays are there, and that they do not unpack to more than fits a file of
-/// `length` bytes.
+/// Checks that the arrays exist, and that their unpacked size is plausible for a file of `length` bytes.
 fn check_sizes(archive: &mut Archive, length: u64) -> Result<(), String> {
     let mut total = 0_u64;
     for name in ARRAYS.concat() {
@@ -101,7 +89,7 @@ fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMismatch> 
     Ok(Data::of_images("npz", dims, &[], classes, [train, test]))
 }
 
-/// One more than the largest label to learn from, which no other one may exceed.
+/// The number of classes in the training split, which the test split must not exceed.
 fn classes(train: &Split, test: &Split) -> Result<usize, ArrayMismatch> {
     let [classes, others] = [train, test].map(|split| class_count(split.labels()));
     if classes < 2 {
@@ -144,7 +132,6 @@ fn array<'a>(archive: &'a mut Archive, name: &str) -> Result<Array<impl Read + '
     }
 }
 
-/// The conversion of numbers of a type to pixels.
 fn pixel_advice(descr: &str) -> &'static str {
     match descr.trim_start_matches(['<', '>', '|', '=']).as_bytes() {
         [b'f', ..] => "(x * 255).round().astype('uint8') makes them of numbers from 0 to 1",
@@ -176,13 +163,12 @@ fn images(array: Array<impl Read>) -> Result<(Dims, Images), Mismatch> {
         );
         Mismatch::new(expected, format!("the shape {:?}", array.shape))
     })?;
-    // The sizes are checked; what is not written to takes no memory.
+    // The size was checked, and unwritten pages take no memory.
     let mut pixels = Vec::with_capacity(array.shape[0] * dims.values());
     array.rows(1, |image| dims.planes(image, &mut pixels))?;
     Ok((dims, Images { width: dims.values(), pixels }))
 }
 
-/// The conversion of an array to labels.
 fn label_advice(descr: &str) -> &'static str {
     match descr.trim_start_matches(['<', '>', '|', '=']).as_bytes() {
         [b'U' | b'S', ..] => "numpy.unique(y, return_inverse=True)[1] numbers names",

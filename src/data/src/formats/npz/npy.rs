@@ -1,10 +1,4 @@
-//! One array in NumPy's .npy form: a short header in text, then plain numbers.
-//!
-//! Read here rather than by a library, because those at hand believe the header's lengths before
-//! they see the bytes.
-//!
-//! Rule: the header is short, its shape is within bounds before anything is made room for, the
-//! content comes row by row, and it ends where the shape says.
+//! One array in NumPy's .npy format: a text header, then plain numbers.
 
 use std::io::Read;
 
@@ -13,13 +7,11 @@ use crate::{
     limits::{MAX_BYTES, MAX_SAMPLES},
 };
 
-/// The most bytes of a header; NumPy writes 128 for plain arrays.
+/// NumPy writes 128 bytes for plain arrays.
 const MAX_HEADER: usize = 4096;
 
-/// The most axes of an array.
 const MAX_AXES: usize = 4;
 
-/// What numbers are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Category {
     Unsigned,
@@ -27,7 +19,6 @@ enum Category {
     Float,
 }
 
-/// The numbers of an array, of 1, 2, 4 or 8 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Dtype {
     big_endian: bool,
@@ -36,7 +27,7 @@ struct Dtype {
 }
 
 impl Dtype {
-    /// The kind that NumPy calls `name`, as in `|u1` or `<i8`.
+    /// Parses a name such as `|u1` or `<i8`.
     fn named(name: &str) -> Option<Self> {
         let mut letters = name.chars();
         let (order, sign) = (letters.next()?, letters.next()?);
@@ -51,7 +42,6 @@ impl Dtype {
         known.then_some(Self { big_endian: order == '>' && bytes > 1, category, bytes })
     }
 
-    /// The number in `bytes`, as many as one takes.
     fn number(self, bytes: &[u8]) -> f64 {
         let bits = |bits: u64, &byte: &u8| bits << 8 | u64::from(byte);
         let bits = if self.big_endian {
@@ -62,7 +52,7 @@ impl Dtype {
         match self.category {
             Category::Unsigned => bits as f64,
             Category::Signed => {
-                // The sign goes to the top, and comes back with its copies.
+                // Sign extension.
                 let above = 64 - 8 * self.bytes as u32;
                 ((bits << above) as i64 >> above) as f64
             }
@@ -84,10 +74,7 @@ pub(super) struct Array<R> {
 }
 
 impl<R: Read> Array<R> {
-    /// Reads the header of an array that takes `size` bytes with it.
-    ///
-    /// # Errors
-    /// A [`Mismatch`] if the input cannot be read, is of another form, too large, or cut.
+    /// Reads and checks the header. `size` is the length of the whole input.
     pub(super) fn open(mut input: R, size: u64) -> Result<Self, Mismatch> {
         let header = header(&mut input)?;
         let form = || Mismatch::new("an array's descr, fortran_order and shape", header.trim());
@@ -107,27 +94,21 @@ impl<R: Read> Array<R> {
             );
             return Err(Mismatch::new(expected, format!("the shape {shape:?}")));
         };
-        // A number has a byte at least.
+        // A number takes at least a byte.
         if total as u64 > size {
             return Err(Mismatch::new(format!("{total} numbers"), format!("{size} bytes in all")));
         }
         Ok(Self { descr, shape, fortran, input })
     }
 
-    /// Whether its numbers are whole.
     pub(super) fn is_integer(&self) -> bool {
         Dtype::named(&self.descr).is_some_and(|dtype| dtype.category != Category::Float)
     }
 
-    /// Whether it holds numbers that can be read.
     pub(super) fn is_numeric(&self) -> bool {
         Dtype::named(&self.descr).is_some()
     }
 
-    /// Its numbers, whatever they are.
-    ///
-    /// # Errors
-    /// As [`Array::bytes`].
     pub(super) fn numbers(self) -> Result<Vec<f64>, Mismatch> {
         let dtype = Dtype::named(&self.descr)
             .ok_or_else(|| Mismatch::new("numbers", format!("'{}'", self.descr)))?;
@@ -144,13 +125,13 @@ impl<R: Read> Array<R> {
         item_size: usize,
         mut each: impl FnMut(&[u8]),
     ) -> Result<(), Mismatch> {
-        // An array of one axis lies the same in both orders.
+        // With one axis, both orders are the same.
         if self.fortran && self.shape.len() > 1 {
             let expected = "rows in C order (numpy.ascontiguousarray)";
             return Err(Mismatch::new(expected, "Fortran order"));
         }
         let (count, width) = (self.shape[0], self.shape[1..].iter().product::<usize>());
-        // No product is larger than the one that was checked, times a number's eight bytes.
+        // `open` has bounded this product.
         let mut row = vec![0; width * item_size];
         for i in 0..count {
             if let Err(error) = self.input.read_exact(&mut row) {
@@ -159,7 +140,7 @@ impl<R: Read> Array<R> {
             }
             each(&row);
         }
-        // At its end a packed array's sum is checked, too.
+        // Reading to the end also verifies the zip checksum.
         match self.input.read(&mut [0]) {
             Ok(0) => Ok(()),
             Ok(_) => Err(Mismatch::new(format!("{count} samples of {} bytes", row.len()), "more")),
@@ -168,7 +149,6 @@ impl<R: Read> Array<R> {
     }
 }
 
-/// The text of the header.
 fn header(input: &mut impl Read) -> Result<String, Mismatch> {
     let mut next = |count: usize| read_exactly(input, 0, count as u64, "header");
     let start = next(8)?;

@@ -1,7 +1,4 @@
-//! Arrays of numbers that are no pixels: the rows of a table whose columns go by their numbers.
-//!
-//! Rule: as in a text file, the scale of a column is learnt from the training half, and a column that is
-//! always the same is left out.
+//! Arrays of numbers as tables. Columns are numbered, and constant ones are left out.
 
 use std::io::Read;
 
@@ -16,18 +13,13 @@ use crate::{
     summary::counted,
 };
 
-/// The most numbers of an array: they take 1 GiB.
+/// This many numbers take 1 GiB.
 const MAX_NUMBERS: usize = 1 << 27;
 
-/// Whether an array holds the rows of a table.
 pub(super) fn is_table(array: &Array<impl Read>) -> bool {
     array.descr != "|u1" && array.is_numeric() && array.shape.len() == 2
 }
 
-/// Reads the four arrays.
-///
-/// # Errors
-/// The first one that does not fit.
 pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMismatch> {
     let [[x_train, y_train], [x_test, y_test]] = super::ARRAYS;
     let (width, train) = rows(archive, x_train)?;
@@ -86,7 +78,6 @@ fn rows(archive: &mut Archive, name: &'static str) -> Result<(usize, Vec<f64>), 
     Ok((width, array.numbers().map_err(named)?))
 }
 
-/// The columns whose numbers differ.
 fn fit_columns(numbers: &[f64], width: usize) -> Vec<Column> {
     let column = |at: usize| {
         let own = numbers.iter().skip(at).step_by(width).copied();

@@ -214,7 +214,7 @@ fn other_numbers_are_the_rows_of_a_table() {
         (&[128][..], &[128][..], &[10][..])
     );
     assert!(data.found().unwrap().contains("1 column left out: always the same"));
-    // Whoever has a model asks for its columns.
+    // A model supplies its own columns and scales.
     let own = Column { mean: 0.0, deviation: 1.0, ..column.clone() };
     let reading = Reading { table: vec![own], ..Reading::default() };
     assert_eq!(open(save(&arrays).path(), &reading).unwrap().train(1).row(1), [192]);

@@ -1,13 +1,11 @@
-//! The means of blocks, against the image that is decoded whole.
+//! Block means, compared with the fully decoded image.
 
 use super::*;
 
-/// The size of the images, pixels.
 const WIDE: usize = 90;
 const TALL: usize = 77;
 
-/// Colour planes of half the size both ways, with restarts; of half the width; the same in
-/// several scans; and grey.
+/// 4:2:0 with restart markers, 4:2:2, progressive, and grey.
 const FILES: [&[u8]; 4] = [
     include_bytes!("../../../../../tests/data/subsampled.jpg"),
     include_bytes!("../../../../../tests/data/wide.jpg"),

@@ -1,4 +1,4 @@
-//! Images whole, cut and damaged: what is decoded, and what is refused.
+//! Intact, truncated and corrupted images.
 
 mod block_means;
 
@@ -55,7 +55,7 @@ fn no_damage_makes_a_decoder_panic() {
 fn a_jpeg_of_a_huge_declared_size_is_refused() {
     let mut huge = GREY.to_vec();
     let start = huge.windows(2).position(|pair| pair == [0xff, 0xc0]).unwrap();
-    // At most 65,535 each way can be said.
+    // The largest size that a header can declare.
     huge[start + 5..start + 9].copy_from_slice(&[0xff, 0xff, 0xff, 0xff]);
     let large = ImageFlaw::Large { columns: 65_535, height: 65_535 };
     assert_eq!(decode(&huge).unwrap_err(), large);
@@ -66,7 +66,6 @@ fn decode(bytes: &[u8]) -> Result<Picture, ImageFlaw> {
     super::decode(bytes, None, None)
 }
 
-/// A chunk of a PNG.
 fn chunk(kind: &[u8; 4], content: &[u8]) -> Vec<u8> {
     let mut sum = flate2::Crc::new();
     sum.update(kind);
@@ -94,10 +93,10 @@ fn a_palette_that_ends_within_a_colour_is_refused() {
     for length in 1..=50_usize {
         let palette = [chunk(b"PLTE", &vec![7; length])];
         assert_eq!(decode(&png(3, &palette)).is_ok(), length % 3 == 0, "{length}");
-        // Of an RGB image it is only a proposal.
+        // An RGB image ignores its palette.
         decode(&png(2, &palette)).unwrap();
     }
-    // The one that made the decoder panic.
+    // The decoder alone panics on this file.
     let header = chunk(b"IHDR", &[0, 0, 0, 1, 0, 0, 0, 1, 8, 3, 0, 0, 0]);
     let palette = chunk(b"PLTE", &[1, 2, 3, 4, 5]);
     let pixels = chunk(b"IDAT", &[0x78, 1, 1, 2, 0, 0xfd, 0xff, 0, 0, 0, 2, 0, 1]);
@@ -131,7 +130,7 @@ fn metadata_and_trailing_bytes_are_ignored() {
     let mut text = chunk(b"tEXt", b"a\0text");
     text[10] ^= 1;
     same(&png(2, &[text]));
-    // An end marker in a comment is none.
+    // An end marker inside a comment does not count.
     let comment = [&COLOUR[..2], b"\xff\xfe\0\x06hi\xff\xd9", &COLOUR[2..]].concat();
     assert_eq!(decode(&comment).unwrap().pixels, jpeg);
 }
@@ -139,7 +138,7 @@ fn metadata_and_trailing_bytes_are_ignored() {
 #[test]
 fn a_damaged_png_is_refused() {
     let whole = png(2, &[]);
-    // All but the last chunk has a sum.
+    // Every chunk before IEND is verified.
     for place in 8..whole.len() - 12 {
         let mut bytes = whole.clone();
         bytes[place] ^= 1;
@@ -189,7 +188,7 @@ fn no_png_with_valid_checksums_makes_the_decoder_panic() {
     }
 }
 
-/// A PNG with changed, missing or doubled chunks, whose sums are right again.
+/// A PNG with changed, missing or doubled chunks, and valid checksums.
 fn damaged_png(whole: &[u8], random: &mut crate::digits::random::Stream) -> Vec<u8> {
     let mut bytes = PNG.to_vec();
     let mut rest = &whole[PNG.len()..];

@@ -10,7 +10,7 @@ use encoding_rs::{
     UTF_16LE, WINDOWS_1250, WINDOWS_1251, WINDOWS_1252, WINDOWS_1253, WINDOWS_1254,
 };
 
-/// Words with bytes beyond ASCII that a guess is based on, at most.
+/// Non-ASCII words that a guess is based on.
 const MAX_WORDS: usize = 20_000;
 
 /// Bytes of these words, at most.
@@ -81,7 +81,7 @@ fn guess(words: &[&[u8]], known: &[&str]) -> &'static Encoding {
     detector.feed(&sample, false);
     let detected = match detector.guess(None, Utf8Detection::Deny) {
         _ if is_mac_roman(words) => MACINTOSH,
-        // Two or three Asian letters pass for these, which spreadsheets do not write.
+        // The detector mistakes a few CJK characters for these, which spreadsheets do not write.
         rare if [IBM866, ISO_8859_5].contains(&rare) && sample.len() < FEW_BYTES => {
             let is_common = |encoding: &&'static Encoding| {
                 let text = encoding.decode_without_bom_handling(&sample).0;

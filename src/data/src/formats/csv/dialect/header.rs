@@ -1,6 +1,6 @@
-//! Which rows of a file are the header, which are samples, and which are titles, units, comments or totals.
+//! Tells the header and the samples from titles, units, comments and totals.
 //!
-//! A row is compared with its columns: a name stands above numbers, or is unique in a column whose texts repeat.
+//! A cell counts as a name if it is text above numbers, or unique in a column whose values repeat.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ pub(super) struct Layout {
     pub(super) width: usize,
 }
 
-/// What most cells of a column are.
+/// The type of most cells of a column.
 enum Kind<'a> {
     /// Numbers; the other cells are counted.
     Numbers(BTreeMap<&'a str, usize>),
@@ -51,7 +51,7 @@ struct Table<'a> {
     kinds: Vec<Kind<'a>>,
     /// The usual number of cells that are not empty.
     filled: usize,
-    /// Categories that a model knows: a few rows are too few to repeat them.
+    /// A model's categories, which may not repeat in a short table.
     known: BTreeSet<&'a str>,
 }
 
@@ -167,7 +167,7 @@ impl<'a> Table<'a> {
 
     /// The first of `rows` that has most of these names.
     fn row_with(&self, names: &[&str], mut rows: impl Iterator<Item = usize>) -> Option<usize> {
-        // Columns without a header go by their numbers, which may also be values.
+        // Columns without a header are named by their numbers, which may also be values.
         let is_position = |name: &&str| {
             name.parse().is_ok_and(|n: usize| (1..=self.kinds.len() + 1).contains(&n))
         };
@@ -189,7 +189,7 @@ impl<'a> Table<'a> {
         let Some(text) = ["#", "//", "%"].iter().find_map(|mark| first.strip_prefix(mark)) else {
             return false;
         };
-        // `#17` and `#ff0000` are values in a column of their like, and `#DIV/0!` is one anywhere.
+        // `#17` and `#ff0000` are values in a column of similar ones, and `#DIV/0!` is a value anywhere.
         let is_odd = text.starts_with(' ') || self.records.width(row) != self.kinds.len();
         self.is_sparse(row)
             || match self.kinds.first() {

@@ -1,6 +1,4 @@
-//! How a table's file is written: encoding, separator, quotes, header, and rows that are no samples.
-//!
-//! Rule: each is decided once for the whole file. Guesses and skipped rows are reported.
+//! The dialect of a CSV file: encoding, separator, quotes and header, each detected once for the whole file.
 
 mod encoding;
 mod header;
@@ -20,16 +18,14 @@ use header::Layout;
 pub(super) use records::Records;
 use records::{MAX_CELLS, NO_SEPARATOR};
 
-/// The most bytes of a file.
 const MAX_TEXT: u64 = 1 << 30;
 
-/// The most rows of a file.
 const MAX_ROWS: usize = 2 * MAX_SAMPLES;
 
 /// Bytes that tell whether a file is text.
 const START: usize = 1 << 16;
 
-/// Text has at most one control character in so many bytes; packed data have one in 32.
+/// Text has at most one control character in this many bytes; compressed data has one in 32.
 const RARE_CONTROLS: usize = 200;
 
 const SAVE_AS_CSV: &str = "save the table as CSV (UTF-8) and write csv:FILE";
@@ -43,7 +39,6 @@ pub(super) struct Expected<'a> {
     pub(super) texts: Vec<&'a str>,
 }
 
-/// A file, taken apart.
 #[derive(Debug)]
 pub(super) struct Parsed {
     pub(super) records: Records,
@@ -56,16 +51,12 @@ pub(super) struct Parsed {
     pub(super) remarks: Vec<String>,
 }
 
-/// Reads a file.
-///
-/// # Errors
-/// If it is no text, or too large.
 pub(super) fn parse(file: &Path, expected: &Expected<'_>) -> Result<Parsed, DataError> {
     let bytes = content(file)?;
     let (text, guessed) =
         encoding::decode(&bytes, &[&expected.names[..], &expected.texts].concat());
     check_text(file, &bytes, &text)?;
-    // DOS marks the end of a file.
+    // DOS ends a file with Ctrl-Z.
     let (syntax, text) = separator::detect(text.trim_end_matches('\u{1a}'), &expected.names);
     let records = Records::of(text, syntax, MAX_ROWS);
     if records.is_truncated() || records.count() * syntax.width > MAX_CELLS {

@@ -1,7 +1,7 @@
-//! Text split into rows and cells.
+//! Splits text into rows and cells.
 //!
-//! Rule: a stray quote costs no row. CSV libraries read on to the next quote, however many rows lie between; here
-//! a cell spans lines only if it is closed properly and those lines do not look like rows.
+//! CSV libraries let a stray quote swallow all rows up to the next quote. Here a cell spans lines only if it
+//! is closed properly and those lines do not look like rows.
 
 use std::ops::Range;
 
@@ -9,7 +9,7 @@ use memchr::{memchr, memchr3};
 
 use crate::limits::MAX_PIXELS;
 
-/// The most cells: their places take 1 GiB.
+/// The offsets of this many cells take 1 GiB.
 pub(super) const MAX_CELLS: usize = 1 << 28;
 
 /// The separator of a table with one column.
@@ -72,7 +72,6 @@ impl Records {
         self.is_truncated
     }
 
-    /// The first line with a quote that is not closed.
     pub(super) fn stray_quote(&self) -> Option<usize> {
         self.stray_quote
     }
@@ -137,7 +136,7 @@ impl Cursor<'_> {
         }
     }
 
-    /// The place of the quote that closes the cell, if there is a credible one.
+    /// The offset of the quote that closes the cell, if there is a plausible one.
     fn closing_quote(&self, column: usize) -> Option<usize> {
         let (Syntax { separator, quote, width }, bytes) = (self.syntax, self.rest.as_bytes());
         let ends_cell = |at: usize| {
@@ -167,7 +166,7 @@ impl Cursor<'_> {
         (ends_cell(at) && !swallows_rows).then_some(at)
     }
 
-    /// Passes the separator or the end of the line, and tells which it was.
+    /// Consumes a separator (true) or the end of the line (false).
     fn has_next_cell(&mut self) -> bool {
         let rest = self.rest.trim_start_matches(' ');
         let next_line = rest.strip_prefix("\r\n").or_else(|| rest.strip_prefix(['\n', '\r']));

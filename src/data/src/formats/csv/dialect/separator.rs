@@ -1,9 +1,10 @@
-//! The separator and the quotes of a table: those that give rows of equal length and clean cells.
+//! Detects the separator and the quote character: the pair that gives the most even rows and the cleanest
+//! cells.
 
 use super::records::{NO_SEPARATOR, Records, Syntax};
 use crate::formats::csv::{number::Numeral, vocabulary::most_frequent};
 
-/// Separators, each with a weight: colons and spaces also stand in times and texts. The first of equals wins.
+/// Candidates and their weights: colons and spaces also occur in times and text. The first wins a tie.
 const SEPARATORS: [(u8, f64); 6] =
     [(b'\t', 1.0), (b';', 1.0), (b',', 1.0), (b'|', 1.0), (b' ', 0.7), (b':', 0.7)];
 

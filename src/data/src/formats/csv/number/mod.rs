@@ -7,7 +7,7 @@ const GROUPING: [char; 7] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '’',
 
 const MINUS: [char; 4] = ['-', '－', '−', '–'];
 
-/// What may stand before a number, besides letters with a currency sign.
+/// Prefixes of numbers, besides currency signs.
 const PREFIXES: &str =
     "% EUR USD GBP CHF JPY CNY RMB INR AUD CAD SEK NOK DKK PLN BRL kr Fr Rs Rp RM";
 

@@ -1,12 +1,10 @@
-//! How the numbers of a column are written: their decimal mark and their unit.
+//! Detects the decimal mark and the unit of a column.
 //!
-//! Rule: this is decided from all cells of the column. `1,234` alone can mean two things; then the sizes of the
-//! other cells decide, then the other columns, then the separator.
+//! `1,234` is ambiguous. The other cells of its column decide, then the other columns, then the separator.
 
 use super::{Mark, Numeral};
 use crate::formats::csv::vocabulary::most_frequent;
 
-/// The notation of a column.
 #[derive(Clone, Debug)]
 pub(crate) struct Notation {
     mark: Mark,
@@ -70,14 +68,14 @@ impl Notation {
         }
     }
 
-    /// The number in a cell. One that makes sense only with the other mark is read so.
+    /// The number in a cell, with the other decimal mark as a fallback.
     pub(crate) fn read(&self, cell: &str) -> Option<f64> {
         let fits = |unit: &str| unit.is_empty() || singular(unit).eq_ignore_ascii_case(&self.unit);
         let written = Numeral::of(cell).filter(|it| fits(it.unit))?;
         written.value(self.mark).or_else(|| written.value(self.mark.other()))
     }
 
-    /// A cell whose meaning was guessed, and its value; nobody needs telling that `1.234` is 1.234.
+    /// A cell whose value was guessed, unless the guess is the obvious one.
     pub(crate) fn guess(&self) -> Option<(&str, f64)> {
         let cell = self.ambiguous.as_deref()?;
         Some((cell, self.read(cell)?)).filter(|(cell, value)| cell.parse() != Ok(*value))

@@ -172,7 +172,7 @@ fn every_row_is_answered_and_comes_back() {
         back,
         "\u{feff}Price;age;prediction;confidence\n1,234;old;'=1+1;0,5000\n2,468;2,5;-1;1,0000\n"
     );
-    // Columns without names go by their numbers, which may also be values.
+    // Unnamed columns are numbered, and the numbers may also be values.
     assert_eq!(ask("2,1\n1,2\n", &[column("1", 1.5), column("2", 1.5)]).samples().count(), 2);
 }
 

@@ -160,7 +160,7 @@ fn an_image_that_cannot_be_used_is_left_out_and_named() {
             assert_eq!(data.id(), id);
         });
     }
-    // A class of which nothing can be used is none.
+    // A class without a usable image is an error.
     refused("train/fox/c.png", &whole[..whole.len() - 20], &["train/fox/c.png", "cut or damaged"]);
 }
 
@@ -168,7 +168,7 @@ fn an_image_that_cannot_be_used_is_left_out_and_named() {
 fn a_huge_declared_size_is_refused_before_allocating() {
     let mut huge = png(3, 2, &[7]);
     huge[16..24].copy_from_slice(&[0x7f, 0xff, 0xff, 0xff, 0x7f, 0xff, 0xff, 0xff]);
-    // The header's own sum, or the decoder would stop at it.
+    // Repair the checksum, or the decoder would stop there.
     let mut sum = flate2::Crc::new();
     sum.update(&huge[12..29]);
     huge[29..33].copy_from_slice(&sum.sum().to_be_bytes());
@@ -213,7 +213,7 @@ fn grey_images_among_colour_ones_become_colour() {
     assert_eq!(data.test(1).0.row(1), [22; 18]);
 }
 
-/// Two classes of 20 images each, in a folder for each; `name` gives them theirs.
+/// Two class folders of 20 images each.
 fn flat(name: impl Fn(u8) -> String) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     for i in 0..40 {
@@ -234,7 +234,7 @@ fn without_a_test_split_a_share_of_each_class_is_held_out() {
     let mut all = [greys(data.train(1)), greys(data.test(1).0)].concat();
     all.sort_unstable();
     assert!(all.into_iter().eq(0..40));
-    // Names and places do not matter, content does.
+    // Only the content matters, not the paths.
     let other = flat(|i| format!("deep/{}.PNG", 99 - i));
     for class in ["cats", "dogs"] {
         put(other.path(), &format!("{class}/x.txt"), b"none");

@@ -1,4 +1,4 @@
-//! The same set in a folder and in archives, with all that people, systems and packers put there.
+//! Unusual names, stray files, links and damage, in folders and archives.
 
 use std::{
     collections::BTreeMap,
@@ -347,7 +347,7 @@ fn headers_and_unpacked_size_are_bounded() {
         let bytes = [builder.get_ref().clone(), whole.clone()].concat();
         assert!(message(&bytes).contains("too long"), "{}", message(&bytes));
     }
-    // Far more than it has bytes.
+    // A gzip bomb.
     let packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
     let mut builder = tar::Builder::new(packed);
     let mut header = tar::Header::new_gnu();
@@ -369,7 +369,7 @@ fn no_damage_makes_the_reader_panic_or_wait() {
     let mut answers = BTreeMap::new();
     for _ in 0..3000 {
         let mut bytes = whole.clone();
-        // A header somewhere, with the right sum.
+        // Corrupt a header, and repair its checksum.
         let block = random.below(bytes.len() / 512) * 512;
         for _ in 0..=random.below(3) {
             let places = [random.below(100), 100 + random.below(57), 157 + random.below(100), 156];
