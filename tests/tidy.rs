@@ -1,9 +1,6 @@
-//! The house rules that the compiler does not keep.
-//!
-//! Rule: they hold without exception. Which part may know which, the length of files and functions,
-//! imports that go one way, and a first line that says what a file is.
+//! Structural rules that the compiler does not check: dependencies, sizes, import cycles and doc links.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 #[path = "tidy/imports.rs"]
 mod imports;
@@ -14,22 +11,23 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Lines of a file, at most. Two ideas in one file are one too many.
+/// Lines of a file, at most.
 const MAX_LINES: usize = 400;
 
 /// Lines of a function, at most.
 const MAX_FUNCTION: usize = 60;
 
-/// Source files of a folder, at most, where files are sorted into folders.
+/// Source files of a folder, at most.
 const MAX_FILES: usize = 12;
 
-/// Folders whose files are sorted into folders. `net/proto/src` follows.
-const SORTED: &[&str] = &["src/ff/src", "net/proto/src", "net/src"];
+/// The trees in which [`MAX_FILES`] applies.
+const SORTED: &[&str] = &["src/data", "src/ff/src", "net/proto/src", "net/src"];
 
-/// Packages without import cycles and long functions.
-const UNTANGLED: &[&str] = &["src/ff/src", "net/proto/src", "net/src", "src"];
+/// The source folder of each package.
+const PACKAGES: &[&str] =
+    &["src/data/src", "src/data/jpeg_dc/src", "src/ff/src", "net/proto/src", "net/src", "src"];
 
-/// The pure packages, and all that they may depend on: nothing that knows an operating system.
+/// The pure packages, and their allowed dependencies, none of which uses the operating system.
 const PURE: [(&str, &[&str]); 2] = [
     ("src/ff", &["blake3", "libm", "ndarray", "pulp", "serde", "thiserror"]),
     ("net/proto", &["blake3", "serde"]),
@@ -66,7 +64,7 @@ fn code(path: &Path) -> String {
     text.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
 }
 
-/// What the lints of a pure package and its build for wasm32 cannot see: what it may be given.
+/// Lints and the wasm32 build do not notice an impure dependency.
 #[test]
 fn pure_packages_depend_on_pure_ones() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -85,22 +83,10 @@ fn pure_packages_depend_on_pure_ones() {
 }
 
 #[test]
-fn data_knows_only_itself() {
-    for path in files("src/data", ".rs") {
-        // How text is written is below everything, and knows nothing.
-        let code = code(&path).replace("crate::text", "").replace("crate::data", "");
-        for word in ["crate::", "ffp2p_ff", "ffp2p_proto", "ffp2p_net"] {
-            assert!(!code.contains(word), "{} knows {word}", path.display());
-        }
-    }
-}
-
-#[test]
-fn how_text_is_written_knows_nothing() {
-    let text = code(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src/text.rs"));
-    for word in ["crate::", "super::super", "ffp2p"] {
-        assert!(!text.contains(word), "src/text.rs knows {word}");
-    }
+fn data_depends_on_no_package_outside_its_folder() {
+    let manifest: toml::Table = include_str!("../src/data/Cargo.toml").parse().unwrap();
+    let names = manifest["dependencies"].as_table().unwrap().keys();
+    assert!(names.filter(|name| name.starts_with("ffp2p")).eq(["ffp2p-jpeg-dc"]));
 }
 
 #[test]
@@ -116,7 +102,7 @@ fn bincode_is_in_two_files() {
 }
 
 #[test]
-fn files_open_with_their_idea_and_stay_short() {
+fn files_open_with_their_purpose_and_stay_short() {
     for path in sources() {
         let text = fs::read_to_string(&path).unwrap();
         assert!(text.starts_with("//! "), "{} does not say what it is", path.display());
@@ -139,7 +125,7 @@ fn folders_are_small() {
 
 #[test]
 fn functions_are_short() {
-    for path in UNTANGLED.iter().flat_map(|folder| files(folder, ".rs")) {
+    for path in PACKAGES.iter().flat_map(|folder| files(folder, ".rs")) {
         let text = fs::read_to_string(&path).unwrap();
         let lines: Vec<&str> = text.lines().collect();
         for (at, line) in lines.iter().enumerate().filter(|(_, line)| opens_function(line)) {
@@ -161,7 +147,7 @@ fn opens_function(line: &str) -> bool {
 
 #[test]
 fn no_files_import_each_other() {
-    for folder in UNTANGLED {
+    for folder in PACKAGES {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
         let cycles = imports::Package::read(&root).cycles();
         assert!(cycles.is_empty(), "{folder} has import cycles: {cycles:#?}");
@@ -187,7 +173,7 @@ fn documents_link_to_what_exists() {
 
 /// A message may be written over several lines of a source, and has values where the document has `…`.
 #[test]
-fn messages_are_quoted_as_they_are_said() {
+fn messages_are_quoted_verbatim() {
     let sources: String = ["src", "net/src"]
         .iter()
         .flat_map(|folder| files(folder, ".rs"))

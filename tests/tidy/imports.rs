@@ -1,7 +1,7 @@
 //! The imports between the files of a package, and the cycles among them.
 //!
-//! Rule: an import is a path that begins with `crate::` or `super::`, followed through re-exports to
-//! the file of the item. Declarations, re-exports and tests are none, and a folder's own file may
+//! An import is a path that begins with `crate::` or `super::`, followed through re-exports to
+//! the file of the item. Declarations, re-exports and tests do not count, and a folder's own file may
 //! name what is in the folder.
 
 use std::{
@@ -13,7 +13,7 @@ use std::{
 /// The path of a module below the crate, such as `["view", "text"]`.
 type Module = Vec<String>;
 
-/// Re-exports that lead to each other, at most.
+/// The longest chain of re-exports that is followed.
 const MAX_STEPS: usize = 8;
 
 /// The files of a package, without their tests.
@@ -24,7 +24,7 @@ pub(crate) struct Package {
 }
 
 impl Package {
-    /// The package whose `lib.rs` is in `root`; packages in folders below are others.
+    /// The package whose `lib.rs` is in `root`; nested packages are skipped.
     pub(crate) fn read(root: &Path) -> Self {
         let (mut code, mut open) = (BTreeMap::new(), vec![(root.to_owned(), Module::new())]);
         while let Some((folder, above)) = open.pop() {
@@ -36,9 +36,9 @@ impl Package {
                         open.push((path, module));
                     }
                 } else if stem == "mod" || stem == "lib" {
-                    code.insert(above.clone(), untested(&path));
+                    code.insert(above.clone(), without_tests(&path));
                 } else if stem != "main" && stem != "tests" && !stem.ends_with("_tests") {
-                    code.insert(module, untested(&path));
+                    code.insert(module, without_tests(&path));
                 }
             }
         }
@@ -81,7 +81,7 @@ impl Package {
         edges.iter().filter(comes_back).map(shown).collect()
     }
 
-    /// A path that is written in a module, from the crate down; none for another crate's.
+    /// Resolves a path from the crate root; `None` for a path into another crate.
     fn absolute(&self, module: &Module, path: &str) -> Option<Module> {
         let parts: Module = path.split("::").map(|part| part.trim().to_owned()).collect();
         let supers = parts.iter().take_while(|part| *part == "super").count();
@@ -108,7 +108,7 @@ impl Package {
 }
 
 /// The code of a file without comments and without items that only tests have.
-fn untested(path: &Path) -> String {
+fn without_tests(path: &Path) -> String {
     let text = fs::read_to_string(path).unwrap();
     let mut kept = String::new();
     let mut lines = text.lines().filter(|line| !line.trim_start().starts_with("//"));
@@ -134,7 +134,7 @@ fn uses(code: &str) -> (Vec<String>, Vec<String>) {
     let (mut exports, mut imports, mut rest) = (Vec::new(), Vec::new(), String::new());
     for statement in code.split_inclusive([';', '\n']) {
         rest += statement;
-        // A `use` goes on to its semicolon, over several lines.
+        // A `use` extends to its semicolon, over several lines.
         let start = rest.trim_start();
         let opens = ["use ", "pub use ", "pub(crate) use ", "pub(super) use "];
         let Some(open) = opens.iter().find(|open| start.starts_with(**open)) else {
