@@ -62,6 +62,7 @@ fn photographs_have_the_same_pixels_everywhere() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn truncated_files_are_refused_and_corrupt_ones_do_not_panic() {
     for file in FILES {
         for end in 0..file.len() {

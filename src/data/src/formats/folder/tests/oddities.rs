@@ -358,6 +358,7 @@ fn headers_and_unpacked_size_are_bounded() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn no_damage_makes_the_reader_panic_or_wait() {
     let dir = small();
     put(dir.path(), &format!("train/a/{}.png", "x".repeat(150)), &png(3, 2, &[1]));
