@@ -13,7 +13,6 @@ use ffp2p_proto::Config;
 use tokio::{runtime::Runtime, sync::mpsc};
 
 use super::{
-    advised::{Advised, Asked},
     checks::{check_out, threads},
     decisions::decisions,
     door::keep_guarded,
@@ -165,9 +164,7 @@ impl Joining {
         } else if output.has_page() {
             remarks.replay(output, spec, store.is_none() && on_disk);
         }
-        let chose = self.given.settings.placement.is_some();
-        let run = Asked { checked: entry.checked.clone(), chose, threads: self.threads };
-        Box::new(Advised::new(Box::new(remarks), run))
+        Box::new(remarks)
     }
 }
 

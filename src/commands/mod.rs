@@ -3,7 +3,6 @@
 //! Rule: a command is an adapter: it turns flags into calls of the library, and what happens into
 //! output and an exit code.
 
-mod advised;
 mod bench;
 mod checks;
 mod data;

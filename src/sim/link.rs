@@ -31,7 +31,7 @@ const AGAIN_MS: u64 = 200;
 const LEAST_MS: f64 = 0.1;
 
 impl Link {
-    pub(super) const LAN: Self = Self { mbit: 1000.0, ms: LEAST_MS, loss: 0.0 };
+    const LAN: Self = Self { mbit: 1000.0, ms: LEAST_MS, loss: 0.0 };
     const WIFI: Self = Self { mbit: 100.0, ms: 3.0, loss: 0.1 };
 
     /// Bytes per millisecond of one connection: those of the cable, or those that TCP reaches with its

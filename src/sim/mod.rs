@@ -3,7 +3,6 @@
 //! Rule: the decisions are those of a real node, message for message ([`ffp2p_proto::sim`]); only the
 //! time of a step and the size of its results come from a model. Equal questions have equal answers.
 
-mod advice;
 mod ceiling;
 mod churn;
 mod cost_model;
@@ -26,7 +25,6 @@ use crate::{
     ff::{NetworkSpec, Shard, encoded_len},
     spec::{Checked, Spec},
 };
-pub(crate) use advice::advice;
 pub use ceiling::ceiling;
 pub use churn::{Churn, MAX_PER_HOUR};
 pub use cost_model::CostModel;

@@ -11,7 +11,6 @@ use std::path::Path;
 use tokio::sync::mpsc;
 
 use super::{
-    advised::{Advised, Asked},
     checks::{check_out, threads},
     decisions::decisions,
     door::machine,
@@ -79,8 +78,6 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     }
     report_duration(&mut *shown, &checked, Pool::default_threads(1));
     let runtime = runtime()?;
-    let threads = args.threads.unwrap_or(1);
-    let run = Asked { checked, chose: given.settings.placement.is_some(), threads };
     // --peer and private data ask for other machines.
     let is_apart = args.network.peer.is_empty() && spec.placement != Placement::Federated;
     if is_apart {
@@ -92,12 +89,11 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     if args.output.dashboard.is_none() || args.output.has_page() {
         remarks.replay(&args.output, &spec, args.store.is_none());
     }
-    let sink = Box::new(Advised::new(Box::new(remarks), run).on_one_host());
     let mut flags = given.to_flags();
     flags.push(format!("--chosen={}", spec.run_id()));
     flags.extend(is_apart.then(|| "--apart".to_owned()));
     let words = Words { args: &args, spec: flags, secret };
-    runtime.block_on(watch(&words, nodes, (&signals, sink)))
+    runtime.block_on(watch(&words, nodes, &signals, Box::new(remarks)))
 }
 
 /// Copies the default file aside, unless it holds this run's model.
@@ -117,7 +113,8 @@ fn keep_other_model(spec: &Spec, sink: &mut dyn EventSink) -> std::io::Result<()
 async fn watch(
     words: &Words<'_>,
     count: usize,
-    (signals, sink): (&Signals, Box<dyn EventSink>),
+    signals: &Signals,
+    sink: Box<dyn EventSink>,
 ) -> Result<(), CommandError> {
     let mut nodes = Nodes::start(words, count)?;
     let (control, mut controls) = mpsc::channel(CONTROLS);
