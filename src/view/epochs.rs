@@ -1,6 +1,4 @@
-//! The epochs of a run that get a line of text.
-//!
-//! Rule: pure. Long runs are thinned out, and the last epoch is always printed.
+//! Thins out the epoch lines of long runs. The last epoch is always printed.
 
 use super::sentences::sentence;
 use crate::events::Event;
@@ -8,10 +6,9 @@ use crate::events::Event;
 /// Every epoch up to this one gets a line; later only round ones do: 30, 40, ... 100, 200, ...
 const ALL_UNTIL: u64 = 20;
 
-/// After so many seconds without a line, any epoch gets one.
+/// After this many seconds without a line, any epoch gets one.
 const QUIET: f64 = 30.0;
 
-/// Chooses the lines.
 #[derive(Debug, Default)]
 pub(super) struct Epochs {
     latest: u64,
@@ -23,7 +20,7 @@ pub(super) struct Epochs {
 
 impl Epochs {
     /// The text about epochs to print for an event at `now` seconds.
-    pub(super) fn take(&mut self, event: &Event, now: f64) -> Option<String> {
+    pub(super) fn apply(&mut self, event: &Event, now: f64) -> Option<String> {
         if matches!(event, Event::Saved { .. } | Event::Done { .. } | Event::Stopped(_)) {
             return self.finish();
         }
@@ -71,8 +68,9 @@ mod tests {
             goodness_accuracy: None,
             last_layer_accuracy: None,
         };
-        let mut lines: Vec<_> =
-            (1..=count).filter_map(|at| epochs.take(&eval(at), at as f64 * seconds_each)).collect();
+        let mut lines: Vec<_> = (1..=count)
+            .filter_map(|at| epochs.apply(&eval(at), at as f64 * seconds_each))
+            .collect();
         lines.extend(epochs.finish());
         lines
     }

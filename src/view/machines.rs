@@ -1,25 +1,23 @@
-//! The machines of a run: what each does, and its share of the work.
+//! The machines on the board, each with its share of the work and its current task.
 //!
-//! Rule: pure. A machine is known by its key and shown by its name; tables are bounded, and those that are
-//! gone make room for others.
+//! Rule: both tables are bounded. Departed machines make room for new ones.
 
 use std::collections::BTreeMap;
 
-use ratatui::style::Color;
+use console::{Alignment, measure_text_width, pad_str, style, truncate_str};
 
-use super::{
-    layout::{GONE, MachineLine, PAUSED, ShardLine},
-    takeover, words,
-};
-use crate::events::Event;
+use super::{output::escaped, sentences::layers};
+use crate::{events::Event, text::place};
 
-/// Machines that are remembered.
 const MAX_MACHINES: usize = 256;
+const MAX_BRANCHES: usize = 1024;
 
-/// Chapters, or branches of one, whose owner is remembered.
-const MAX_TAKEN: usize = 1024;
+/// The maximum width of a name, in columns.
+const MAX_NAME: usize = 16;
 
-/// The state of a machine.
+/// Below this many columns, shares have no label.
+const NARROW: usize = 50;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
     /// Known only by its key, from work done before this node started.
@@ -37,19 +35,18 @@ impl State {
     }
 }
 
-/// A machine.
 #[derive(Clone, Debug, Default)]
 struct Machine {
     /// First digits of its key.
     peer: String,
     name: String,
     state: State,
-    /// Chapters of a shard that it trained, in parts where others had branches of them.
+    /// Cells trained; a branch counts as a fraction.
     trained: f64,
 }
 
 impl Machine {
-    /// Its name without the digits that tell namesakes apart.
+    /// The name without the key digits that distinguish duplicates.
     fn plain_name(&self) -> &str {
         if self.state == State::Earlier {
             return "earlier";
@@ -58,28 +55,38 @@ impl Machine {
     }
 }
 
-/// All that were heard of.
 #[derive(Debug, Default)]
 pub(super) struct Machines {
     all: Vec<Machine>,
     /// The owner of each chapter and branch, in placements where machines own chapters.
-    taken: BTreeMap<(u64, u16), String>,
+    branch_owners: BTreeMap<(u64, u16), String>,
+    shard_names: Vec<String>,
+    shard_owners: Vec<String>,
+    chapter_steps: u64,
+    /// The first unfinished chapter.
+    open: u64,
+    /// The key of the reporting node; empty for the merged events of `up`.
+    reporter: String,
 }
 
 impl Machines {
-    /// Takes in what an event says about machines.
-    pub(super) fn take(&mut self, event: &Event) {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a view ignores other events")]
+    pub(super) fn apply(&mut self, event: &Event) {
         match event {
-            Event::Ready { peer, name, .. } => {
-                if let Some(machine) = self.known(peer, name) {
+            Event::Ready { peer, name, shards, chapter_steps, .. } => {
+                let is_sharded = shards.iter().any(|(_, index)| *index > 0);
+                let named = |&(layer, index): &_| place(layer, index, is_sharded);
+                self.shard_names = shards.iter().map(named).collect();
+                self.chapter_steps = *chapter_steps;
+                if let Some(machine) = self.entry(peer, name) {
                     machine.state = State::Here;
                 }
             }
             Event::Owner { peer, name, .. } | Event::Takeover { peer, name, .. } => {
-                _ = self.known(peer, name)
+                _ = self.entry(peer, name)
             }
             Event::Peer { peer, name, state } => {
-                if let Some(machine) = self.known(peer, name) {
+                if let Some(machine) = self.entry(peer, name) {
                     machine.state = match state.as_str() {
                         "paused" => State::Paused,
                         "silent" => State::Silent,
@@ -88,35 +95,27 @@ impl Machines {
                     };
                 }
             }
-            Event::Progress { owners, names, .. } => {
-                owners.iter().zip(names).for_each(|(peer, name)| _ = self.known(peer, name));
+            Event::Progress { shards, peer, owners, names, .. } => {
+                let slowest = shards.iter().min().unwrap_or(&0);
+                self.open = slowest.checked_div(self.chapter_steps).unwrap_or(0);
+                self.reporter.clone_from(peer);
+                self.shard_owners.clone_from(owners);
+                owners.iter().zip(names).for_each(|(peer, name)| _ = self.entry(peer, name));
             }
             Event::ChapterOwner { chapter, branch, peer, name, .. } => {
-                self.known(peer, name);
-                self.taken.insert((*chapter, branch.unwrap_or(0)), peer.clone());
-                if self.taken.len() > MAX_TAKEN {
-                    self.taken.pop_first();
+                self.entry(peer, name);
+                self.branch_owners.insert((*chapter, branch.unwrap_or(0)), peer.clone());
+                if self.branch_owners.len() > MAX_BRANCHES {
+                    self.branch_owners.pop_first();
                 }
             }
-            Event::Chapter { chapter, peer, .. } => self.trained(*chapter, peer),
-            Event::Restored { .. }
-            | Event::Taken { .. }
-            | Event::Training { .. }
-            | Event::Eval { .. }
-            | Event::Confusion { .. }
-            | Event::Traffic { .. }
-            | Event::Audits { .. }
-            | Event::Fetching { .. }
-            | Event::Note { .. }
-            | Event::Stopped(_)
-            | Event::Saved { .. }
-            | Event::Done { .. } => {}
+            Event::Chapter { chapter, peer, .. } => self.credit(*chapter, peer),
+            _ => {}
         }
     }
 
-    /// The machine `peer`, which is new if it was never heard of; `None` where there is no such machine
-    /// or no room.
-    fn known(&mut self, peer: &str, name: &str) -> Option<&mut Machine> {
+    /// Finds or adds a machine; `None` if the key is empty or the table is full.
+    fn entry(&mut self, peer: &str, name: &str) -> Option<&mut Machine> {
         if peer.is_empty() {
             return None;
         }
@@ -140,47 +139,51 @@ impl Machines {
         Some(machine)
     }
 
-    /// A chapter of a shard is trained: by those who had its branches, else by `peer`.
-    fn trained(&mut self, chapter: u64, peer: &str) {
-        let branches = self.taken.range((chapter, 0)..=(chapter, u16::MAX));
+    /// Credits a finished cell to the owners of its branches, or else to `peer`.
+    fn credit(&mut self, chapter: u64, peer: &str) {
+        let branches = self.branch_owners.range((chapter, 0)..=(chapter, u16::MAX));
         let mut by: Vec<String> = branches.map(|(_, owner)| owner.clone()).collect();
         if by.len() < 2 {
             by = vec![peer.to_owned()];
         }
         let part = 1.0 / by.len() as f64;
         for peer in by {
-            if let Some(machine) = self.known(&peer, "") {
+            if let Some(machine) = self.entry(&peer, "") {
                 machine.trained += part;
             }
         }
     }
 
-    /// The machines, where there are several, those that are gone last. `me` reports, `shards` says who
-    /// owns what, and `open` is the first chapter that is not done.
-    pub(super) fn lines(&self, shards: &[ShardLine], me: &str, open: u64) -> Vec<MachineLine> {
+    /// One line for each machine, departed ones last; none for a single machine.
+    pub(super) fn lines(&self, columns: usize) -> Vec<String> {
         if self.all.len() < 2 {
             return Vec::new();
         }
-        let all: f64 = self.all.iter().map(|machine| machine.trained).sum();
-        let line = |machine: &Machine| MachineLine {
-            name: called(&machine.name, machine.peer == me),
-            share: if all > 0.0 { (100.0 * machine.trained / all).round() as u64 } else { 0 },
-            doing: self.doing(machine, shards, open),
-            colour: match machine.state {
-                State::Here => Color::Reset,
-                State::Paused => PAUSED,
-                State::Earlier | State::Silent | State::Left => GONE,
-            },
+        let machines = self.by_name();
+        let total: f64 = machines.iter().map(|it| it.trained).sum();
+        let width = machines.iter().map(|it| measure_text_width(&it.name)).max().unwrap_or(0);
+        let label = if columns < NARROW { "" } else { " of the work" };
+        let line = |machine: &Machine| {
+            let name = pad_str(&machine.name, width, Alignment::Left, None);
+            let share = if total > 0.0 { 100.0 * machine.trained / total } else { 0.0 };
+            let task = match machine.state {
+                State::Here => style(self.task(machine)),
+                State::Paused => style("paused".to_owned()).yellow(),
+                State::Silent => style("fell silent".to_owned()).dim(),
+                State::Left => style("left".to_owned()).dim(),
+                State::Earlier => style("before this node started".to_owned()).dim(),
+            };
+            format!("{name}  {share:3.0} %{label}  {task}")
         };
-        self.by_name(open).iter().map(line).collect()
+        machines.iter().map(line).collect()
     }
 
-    /// One entry a machine: a restart gives it a new key, so processes that are gone count for their namesake.
-    fn by_name(&self, open: u64) -> Vec<Machine> {
+    /// The machines with their display names. A restart changes the key, so departed processes are merged by name.
+    fn by_name(&self) -> Vec<Machine> {
         let mut all = self.all.clone();
         // The owner of an open chapter is here, even if its name has not arrived yet.
         for machine in all.iter_mut().filter(|it| it.state == State::Earlier) {
-            if self.taken.range((open, 0)..).any(|(_, owner)| *owner == machine.peer) {
+            if self.open_chapter(machine).is_some() {
                 machine.state = State::Here;
             }
         }
@@ -195,38 +198,39 @@ impl Machines {
             let plain = machine.plain_name();
             let is_unique = all.iter().filter(|it| it.plain_name() == plain).count() == 1;
             let name = if is_unique { plain } else { &machine.name };
-            Machine { name: name.to_owned(), ..machine.clone() }
+            let name = if machine.peer == self.reporter { "this node" } else { name };
+            Machine { name: shortened(&escaped(name)), ..machine.clone() }
         };
         all.iter().map(named).collect()
     }
 
-    /// What a machine does, in words.
-    fn doing(&self, machine: &Machine, shards: &[ShardLine], open: u64) -> String {
-        match machine.state {
-            State::Paused => return "paused".to_owned(),
-            State::Silent => return "fell silent".to_owned(),
-            State::Left => return "left".to_owned(),
-            State::Earlier => return "before this node started".to_owned(),
-            State::Here => {}
-        }
-        // Where machines own chapters.
-        let mut taken = self.taken.range((open, 0)..);
-        if let Some(((chapter, _), _)) = taken.find(|(_, owner)| **owner == machine.peer) {
+    /// The first unfinished chapter of which the machine owns a branch.
+    fn open_chapter(&self, machine: &Machine) -> Option<u64> {
+        let mut owners = self.branch_owners.range((self.open, 0)..);
+        owners.find(|(_, owner)| **owner == machine.peer).map(|((chapter, _), _)| *chapter)
+    }
+
+    fn task(&self, machine: &Machine) -> String {
+        if let Some(chapter) = self.open_chapter(machine) {
             return format!("chapter {chapter}");
         }
-        let owned = shards.iter().zip(0..).filter(|(shard, _)| shard.peer == machine.peer);
-        let (places, owned): (Vec<String>, Vec<u16>) =
-            owned.map(|(shard, number)| (shard.place.clone(), number)).unzip();
-        if owned.is_empty() {
-            return "waits for work".to_owned();
-        }
-        takeover::layers(&owned, &places)
+        let shards = (0..=u16::MAX).zip(self.shard_names.iter().cloned()).zip(&self.shard_owners);
+        let owned = shards.filter(|(_, owner)| **owner == machine.peer);
+        let (numbers, names): (Vec<_>, Vec<_>) = owned.map(|(shard, _)| shard).unzip();
+        if numbers.is_empty() { "waits for work".to_owned() } else { layers(&numbers, &names) }
     }
 }
 
-/// The name of a machine, as the board shows it.
-pub(super) fn called(name: &str, own: bool) -> String {
-    if own { "this node".to_owned() } else { words::escaped(name).into_owned() }
+/// Cuts the middle out of a long name, because names tend to differ at their ends.
+fn shortened(name: &str) -> String {
+    if measure_text_width(name) <= MAX_NAME {
+        return name.to_owned();
+    }
+    let letters: Vec<char> = name.chars().collect();
+    let (ahead, behind) = (MAX_NAME / 2, MAX_NAME - MAX_NAME / 2 - 1);
+    let tail: String = letters[letters.len().saturating_sub(behind)..].iter().collect();
+    let head: String = letters.iter().take(ahead).collect();
+    truncate_str(&format!("{head}~{tail}"), MAX_NAME, "").into_owned()
 }
 
 #[cfg(test)]
@@ -247,44 +251,47 @@ mod tests {
         Event::ChapterOwner { chapter, branch, peer, name, own: false, term: 1, from: None }
     }
 
-    fn lines(machines: &Machines) -> Vec<(String, u64, String)> {
-        let lines = machines.lines(&[], "", 2).into_iter();
-        lines.map(|line| (line.name, line.share, line.doing)).collect()
+    /// The lines without colours or padding.
+    fn lines(machines: &Machines) -> Vec<String> {
+        let plain = |line: &String| {
+            console::strip_ansi_codes(line).split_whitespace().collect::<Vec<_>>().join(" ")
+        };
+        machines.lines(0).iter().map(plain).collect()
     }
 
-    fn line(name: &str, share: u64, doing: &str) -> (String, u64, String) {
-        (name.to_owned(), share, doing.to_owned())
+    fn line(name: &str, share: u64, task: &str) -> String {
+        format!("{name} {share} % {task}")
     }
 
     #[test]
-    fn work_is_shared_among_those_who_did_it() {
+    fn work_is_credited_to_its_trainers() {
         let mut machines = Machines::default();
         let events = [peer("a", "joined"), peer("b", "joined"), chapter(0, "a"), chapter(1, "a")];
-        events.iter().for_each(|event| machines.take(event));
+        events.iter().for_each(|event| machines.apply(event));
         let waits = "waits for work";
         assert_eq!(lines(&machines), [line("a-name", 100, waits), line("b-name", 0, waits)]);
         let events = [took(2, 0, "b"), took(2, 1, "c"), chapter(2, "a"), chapter(2, "a")];
-        events.iter().for_each(|event| machines.take(event));
+        events.iter().for_each(|event| machines.apply(event));
         let others = [line("b-name", 25, "chapter 2"), line("c", 25, "chapter 2")];
         assert_eq!(lines(&machines), [&[line("a-name", 50, waits)], &others[..]].concat());
-        machines.take(&peer("a", "silent"));
+        machines.apply(&peer("a", "silent"));
         assert_eq!(lines(&machines), [&others[..], &[line("a-name", 50, "fell silent")]].concat());
-        machines.take(&peer("a", "joined"));
+        machines.apply(&peer("a", "joined"));
         assert_eq!(lines(&machines)[0], line("a-name", 50, waits));
     }
 
     #[test]
-    fn who_is_gone_makes_room() {
+    fn departed_machines_make_room() {
         let mut machines = Machines::default();
-        (0..300).for_each(|at| machines.take(&peer(&at.to_string(), "joined")));
+        (0..300).for_each(|at| machines.apply(&peer(&at.to_string(), "joined")));
         assert_eq!(machines.all.len(), MAX_MACHINES);
-        machines.take(&peer("7", "left"));
-        machines.take(&peer("x\x1b", "paused"));
+        machines.apply(&peer("7", "left"));
+        machines.apply(&peer("x\x1b", "paused"));
         assert_eq!(lines(&machines).pop(), Some(line("x\\u001b-name", 0, "paused")));
         assert_eq!(machines.all.len(), MAX_MACHINES);
-        (0..2000).for_each(|at| machines.take(&took(at, 0, "8")));
-        assert_eq!(machines.taken.len(), MAX_TAKEN);
-        machines.take(&chapter(0, ""));
+        (0..2000).for_each(|at| machines.apply(&took(at, 0, "8")));
+        assert_eq!(machines.branch_owners.len(), MAX_BRANCHES);
+        machines.apply(&chapter(0, ""));
         assert_eq!(machines.all.iter().map(|machine| machine.trained).sum::<f64>(), 0.0);
     }
 
@@ -294,15 +301,14 @@ mod tests {
         for (peer, name, state) in
             [("a", "attic", "joined"), ("b", "attic (b)", "joined"), ("a", "attic (a)", "silent")]
         {
-            machines.take(&Event::Peer {
+            machines.apply(&Event::Peer {
                 peer: peer.into(),
                 name: name.into(),
                 state: state.into(),
             });
         }
-        ["a", "b", "b", "x", "y"].iter().for_each(|peer| machines.trained(0, peer));
-        let lines = machines.lines(&[], "", 0);
-        let shown: Vec<_> = lines.iter().map(|it| (it.name.as_str(), it.share)).collect();
-        assert_eq!(shown, [("attic", 60), ("earlier", 40)]);
+        ["a", "b", "b", "x", "y"].iter().for_each(|peer| machines.credit(0, peer));
+        let expected = ["attic 60 % waits for work", "earlier 40 % before this node started"];
+        assert_eq!(lines(&machines), expected);
     }
 }

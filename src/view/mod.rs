@@ -1,27 +1,18 @@
-//! The views of a run: JSON lines for scripts, a board of bars for a terminal, plain lines for anything
-//! else.
-//!
-//! Rule: each is an [`EventSink`](crate::events::EventSink), and nothing in a run depends on which.
+//! A run on standard output: JSON lines for scripts, a live board for a terminal, plain lines otherwise.
 
 mod board;
-mod curve;
-mod draw;
 mod epochs;
-mod layout;
-mod log;
 mod machines;
 mod output;
-mod pace;
+mod printer;
 mod queue;
 mod sentences;
 mod sinks;
-mod takeover;
-mod text;
-mod words;
+mod speed;
+mod terminal;
 
-pub use log::Log;
 pub use output::complain;
 pub(crate) use output::line;
-pub(crate) use sentences::sentence;
+pub use queue::Log;
+pub(crate) use sentences::{sentence, speed};
 pub use sinks::{JsonLines, TextView, for_stdout};
-pub(crate) use words::speed;

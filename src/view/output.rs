@@ -1,18 +1,17 @@
-//! Text for the user's standard output and standard error.
+//! Writes to standard output and standard error.
 //!
-//! Rule: everything is made safe for a terminal here, and a reader that went away is no reason to
-//! stop.
+//! Rule: text from a file or a peer reaches a terminal only through [`escaped`]. A closed pipe is not an error.
 
-use std::io::Write;
+use std::{borrow::Cow, io::Write};
 
-use super::words::escaped;
+use crate::text::acts;
 
 /// Prints a line on standard output.
 pub(crate) fn line(text: &str) {
     print(&(escaped(text) + "\n"));
 }
 
-/// Prints text that is safe already.
+/// Prints text that is already escaped.
 pub(super) fn print(text: &str) {
     if text.is_empty() {
         return;
@@ -21,7 +20,49 @@ pub(super) fn print(text: &str) {
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
 }
 
-/// Says on standard error why the program ends.
+/// Prints an error or a warning on standard error.
 pub fn complain(text: &str) {
     let _ = writeln!(std::io::stderr(), "ffp2p: {}", escaped(text));
+}
+
+fn needs_escape(letter: char) -> bool {
+    letter != '\n' && acts(letter)
+}
+
+/// Escapes control characters other than newlines. It uses JSON's escapes, so JSON keeps its meaning.
+pub(super) fn escaped(text: &str) -> Cow<'_, str> {
+    if !text.contains(needs_escape) {
+        return Cow::Borrowed(text);
+    }
+    let mut safe = String::with_capacity(text.len() + 16);
+    for letter in text.chars() {
+        if needs_escape(letter) {
+            for unit in letter.encode_utf16(&mut [0; 2]) {
+                safe += &format!("\\u{unit:04x}");
+            }
+        } else {
+            safe.push(letter);
+        }
+    }
+    Cow::Owned(safe)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_terminal_gets_no_control_characters() {
+        assert_eq!(
+            escaped("model written to a/ä 猫.st\nmodel 00"),
+            "model written to a/ä 猫.st\nmodel 00"
+        );
+        let name = "\x1b]0;x\x07\r\t\u{7f}\u{9b}2J\u{202e}gpj.exe\u{e0041}";
+        let expected =
+            "\\u001b]0;x\\u0007\\u000d\\u0009\\u007f\\u009b2J\\u202egpj.exe\\udb40\\udc41";
+        assert_eq!(escaped(name), expected);
+        let json = serde_json::to_string(name).unwrap();
+        assert!(json.contains('\u{9b}') && !escaped(&json).contains('\u{9b}'));
+        assert_eq!(serde_json::from_str::<String>(&escaped(&json)).unwrap(), name);
+    }
 }

@@ -1,66 +1,92 @@
-//! The queue to the thread that writes bars or lines.
+//! The queue that carries events and log lines to the printer thread.
 //!
-//! Rule: nothing that has something to show waits for a terminal; items that the queue has no room for
-//! are counted and left out.
+//! Rule: senders never wait for a terminal. Lines that do not fit are dropped and counted.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
-    mpsc::{Receiver, SyncSender, TrySendError, sync_channel},
+use std::{
+    io::{self, IsTerminal, Write},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+        mpsc::{self, RecvTimeoutError, TrySendError},
+    },
+    time::Duration,
 };
 
 use super::sentences::sentence;
 use crate::events::Event;
 
-/// Events and log lines that wait for a terminal that does not take them; more are left out.
-const WAITING: usize = 1024;
+const CAPACITY: usize = 1024;
 
-/// An item of the queue.
+/// Receives the log while a board is shown.
+static LOG_QUEUE: Mutex<Option<Sender>> = Mutex::new(None);
+
 #[derive(Debug)]
-pub(super) enum Said {
+pub(super) enum Item {
     Event(Event),
-    /// Lines of the log, each with its end.
+    /// Whole lines.
     Log(String),
 }
 
-/// The sending half.
 #[derive(Clone, Debug)]
-pub(super) struct Say {
-    said: SyncSender<Said>,
+pub(super) struct Sender {
+    items: mpsc::SyncSender<Item>,
     lost: Arc<AtomicU64>,
 }
 
-/// The receiving half.
 #[derive(Debug)]
-pub(super) struct Saying {
-    pub(super) said: Receiver<Said>,
+pub(super) struct Receiver {
+    items: mpsc::Receiver<Item>,
     lost: Arc<AtomicU64>,
 }
 
-/// A new queue.
-pub(super) fn queue() -> (Say, Saying) {
-    let (sender, receiver) = sync_channel(WAITING);
+pub(super) fn queue() -> (Sender, Receiver) {
+    let (sender, receiver) = mpsc::sync_channel(CAPACITY);
     let lost = Arc::new(AtomicU64::new(0));
-    (Say { said: sender, lost: Arc::clone(&lost) }, Saying { said: receiver, lost })
+    (Sender { items: sender, lost: Arc::clone(&lost) }, Receiver { items: receiver, lost })
 }
 
-impl Say {
-    /// Queues an item, or leaves it out if there is no room.
-    pub(super) fn put(&self, said: Said) {
-        // Progress is shown again soon.
-        let is_missed = match &said {
-            Said::Event(event) => sentence(event).is_some(),
-            Said::Log(_) => true,
-        };
-        if matches!(self.said.try_send(said), Err(TrySendError::Full(_))) && is_missed {
+impl Sender {
+    pub(super) fn send(&self, item: Item) {
+        let Err(TrySendError::Full(item)) = self.items.try_send(item) else { return };
+        if !matches!(item, Item::Event(event) if sentence(&event).is_none()) {
             self.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
 
-impl Saying {
-    /// The number of items left out since the last call.
+impl Receiver {
+    pub(super) fn receive(&self, timeout: Duration) -> Result<Item, RecvTimeoutError> {
+        self.items.recv_timeout(timeout)
+    }
+
+    /// The number of lines dropped since the last call.
     pub(super) fn take_lost(&self) -> u64 {
         self.lost.swap(0, Ordering::Relaxed)
+    }
+}
+
+/// A writer for `tracing`. Whole lines go to standard error, or above the board if both are on a terminal.
+#[derive(Clone, Copy, Debug)]
+pub struct Log;
+
+impl Log {
+    /// `None` restores standard error.
+    pub(super) fn redirect(queue: Option<Sender>) {
+        *LOG_QUEUE.lock().unwrap_or_else(PoisonError::into_inner) = queue;
+    }
+}
+
+impl Write for Log {
+    fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
+        let queue = LOG_QUEUE.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        match queue.filter(|_| io::stderr().is_terminal()) {
+            Some(queue) => queue.send(Item::Log(String::from_utf8_lossy(lines).into_owned())),
+            None => io::stderr().write_all(lines)?,
+        }
+        Ok(lines.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }

@@ -1,18 +1,9 @@
-//! Events as sentences for people.
-//!
-//! Rule: pure; an event that is too small to mention has no sentence.
+//! The wording of events, shard lists and speeds.
 
-use super::takeover;
 use crate::{
-    events::{Event, Stopped},
-    text::megabytes,
+    events::{Event, Former, Stopped},
+    text::{megabytes, thousands},
 };
-
-/// Whether the board shows it, so that it is not said above the board as well.
-pub(super) fn is_on_board(event: &Event) -> bool {
-    // The owner of a chapter is shown at the shard that it is in.
-    matches!(event, Event::Owner { .. } | Event::ChapterOwner { from: None, .. })
-}
 
 /// The command line for another machine, if it can reach this one.
 fn invite(listen: &[String]) -> String {
@@ -24,7 +15,8 @@ fn invite(listen: &[String]) -> String {
     })
 }
 
-/// The event as a sentence; `None` for one too small to mention.
+/// `None` for an event that is not worth a line.
+#[expect(clippy::wildcard_enum_match_arm, reason = "a view ignores other events")]
 pub(crate) fn sentence(event: &Event) -> Option<String> {
     Some(match event {
         Event::Ready { peer, name, run, listen, .. } if !peer.is_empty() => {
@@ -37,13 +29,22 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
             state => format!("{name} {state}"),
         },
         Event::Takeover { shards, places, name, own, from, .. } => {
-            takeover::took(name, *own, &takeover::layers(shards, places), from.as_ref())
+            took(name, *own, &layers(shards, places), from.as_ref())
         }
         Event::ChapterOwner { chapter, branch, name, own, from, .. } => {
             let part = branch.map_or_else(String::new, |branch| format!("branch {branch} of "));
-            takeover::took(name, *own, &format!("{part}chapter {chapter}"), from.as_ref())
+            took(name, *own, &format!("{part}chapter {chapter}"), from.as_ref())
         }
-        Event::Eval { .. } => scored(event),
+        Event::Eval {
+            epoch,
+            samples,
+            softmax_accuracy,
+            goodness_accuracy,
+            last_layer_accuracy,
+        } => {
+            let scores = scores(*softmax_accuracy, *goodness_accuracy, *last_layer_accuracy);
+            format!("epoch {epoch}: {scores} of {samples} test samples")
+        }
         Event::Note { message } => message.clone(),
         Event::Fetching { data, bytes, of, bytes_per_second, peers } => {
             let (percent, from) =
@@ -57,56 +58,30 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
             "the store has {checkpoints} checkpoints of this run, up to step {}",
             shards.iter().max().unwrap_or(&0)
         ),
-        Event::Stopped(stopped) => how_far(stopped),
-        Event::Done { .. } => done(event),
-        // The owner of a shard is announced by its takeover, together with others.
-        Event::Owner { .. }
-        | Event::Training { .. }
-        | Event::Taken { .. }
-        | Event::Traffic { .. }
-        | Event::Audits { .. }
-        | Event::Confusion { .. }
-        | Event::Chapter { .. }
-        | Event::Progress { .. } => return None,
+        Event::Stopped(stopped) => stop_report(stopped),
+        Event::Done { model, seconds, bytes_in, bytes_out, store, .. } => {
+            let traffic = match (bytes_in, bytes_out) {
+                (0, 0) => String::new(),
+                _ => format!(", {} in, {} out", megabytes(*bytes_in), megabytes(*bytes_out)),
+            };
+            let kept = store.as_ref().map_or_else(String::new, |it| format!("\nkept in {it}"));
+            format!("done in {seconds:.1} s{traffic}\nmodel {model}{kept}")
+        }
+        _ => return None,
     })
 }
 
-/// The score of an epoch; nothing for another event.
-fn scored(event: &Event) -> String {
-    let Event::Eval { epoch, samples, softmax_accuracy, goodness_accuracy, last_layer_accuracy } =
-        event
-    else {
-        return String::new();
-    };
-    let named = [
-        ("softmax", Some(*softmax_accuracy)),
-        ("goodness", *goodness_accuracy),
-        ("last layer", *last_layer_accuracy),
-    ];
+fn scores(softmax: f64, goodness: Option<f64>, last_layer: Option<f64>) -> String {
+    let named = [("softmax", Some(softmax)), ("goodness", goodness), ("last layer", last_layer)];
     let figures: Vec<String> = named
         .into_iter()
         .filter_map(|(name, fraction)| Some(format!("{name} {:.2} %", fraction? * 100.0)))
         .collect();
-    format!("epoch {epoch}: {} of {samples} test samples", figures.join(", "))
+    figures.join(", ")
 }
 
-/// The end of a run, its traffic and its model; nothing for another event.
-fn done(event: &Event) -> String {
-    let Event::Done { model, seconds, bytes_in, bytes_out, store, .. } = event else {
-        return String::new();
-    };
-    let traffic = match (bytes_in, bytes_out) {
-        (0, 0) => String::new(),
-        _ => {
-            format!(", {} in, {} out", megabytes(*bytes_in), megabytes(*bytes_out))
-        }
-    };
-    let kept = store.as_deref().map_or_else(String::new, |store| format!("\nkept in {store}"));
-    format!("done in {seconds:.1} s{traffic}\nmodel {model}{kept}")
-}
-
-/// The progress of a stopped run, and its loss.
-fn how_far(stopped: &Stopped) -> String {
+/// Where a run stopped, and how much work is lost.
+fn stop_report(stopped: &Stopped) -> String {
     let least = |shards: &[u64]| shards.iter().copied().min().unwrap_or(0);
     let Stopped { shards, kept, steps, alone, store } = stopped;
     let lost = shards.iter().zip(kept).map(|(done, kept)| done.saturating_sub(*kept)).max();
@@ -129,23 +104,131 @@ fn how_far(stopped: &Stopped) -> String {
     }
 }
 
+fn marked(name: &str, own: bool) -> String {
+    format!("{name}{}", if own { " (this node)" } else { "" })
+}
+
+/// A takeover from another node, or the first time a node takes something.
+fn took(name: &str, own: bool, what: &str, from: Option<&Former>) -> String {
+    let name = marked(name, own);
+    let Some(former) = from else { return format!("{name} took {what}") };
+    let why = match former.reason.as_deref() {
+        Some("silent") => ", which fell silent",
+        Some("left") => ", which left",
+        Some("leaving") => ", which is leaving",
+        Some("paused") => ", which is paused",
+        _ => "",
+    };
+    format!("{name} took over {what} from {}{why}", marked(&former.name, former.own))
+}
+
+/// Lists shards by name, with three or more consecutive ones as a range.
+pub(super) fn layers(shards: &[u16], names: &[String]) -> String {
+    let named: Vec<_> = shards.iter().copied().zip(names).collect();
+    let parts: Vec<String> = named
+        .chunk_by(|a, b| a.0.checked_add(1) == Some(b.0))
+        .flat_map(|range| match range {
+            [(_, first), _, .., (_, last)] => vec![format!("{first} to {last}")],
+            few => few.iter().map(|(_, name)| (*name).clone()).collect(),
+        })
+        .collect();
+    let word = if shards.len() == 1 { "layer" } else { "layers" };
+    match parts.split_last() {
+        Some((last, rest)) if !rest.is_empty() => format!("{word} {} and {last}", rest.join(", ")),
+        _ => format!("{word} {}", parts.join("")),
+    }
+}
+
+/// Units of time in seconds, for a speed.
+const UNITS: [(f64, &str); 4] = [(1.0, "s"), (60.0, "min"), (3600.0, "h"), (86_400.0, "day")];
+
+/// A speed in the first unit that gives at least one step.
+pub(crate) fn speed(per_second: f64) -> String {
+    let unit = UNITS.iter().find(|(seconds, _)| per_second * seconds >= 1.0);
+    let (seconds, unit) = unit.unwrap_or(&UNITS[UNITS.len() - 1]);
+    let tenths = (per_second * seconds * 10.0).round() as u64;
+    if tenths == 10 {
+        format!("1 step/{unit}")
+    } else if tenths >= 100 || tenths.is_multiple_of(10) {
+        format!("{} steps/{unit}", thousands((tenths + 5) / 10))
+    } else {
+        format!("{}.{} steps/{unit}", tenths / 10, tenths % 10)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn the_user_who_stops_a_run_is_told_what_is_lost() {
-        let said = |shards: &[u64], kept: &[u64], alone, store: Option<&str>| {
+        let wording = |shards: &[u64], kept: &[u64], alone, store: Option<&str>| {
             let (shards, kept, store) = (shards.to_vec(), kept.to_vec(), store.map(str::to_owned));
-            how_far(&Stopped { shards, kept, steps: 400, alone, store })
+            stop_report(&Stopped { shards, kept, steps: 400, alone, store })
         };
-        let text = said(&[210, 205], &[200, 150], true, Some("DIR"));
+        let text = wording(&[210, 205], &[200, 150], true, Some("DIR"));
         for part in ["step 205 of 400", "up to step 150 in DIR", "55 steps", "same command"] {
             assert!(text.contains(part), "{text}");
         }
-        assert!(!said(&[200, 200], &[200, 200], true, Some("DIR")).contains("lost"));
-        assert!(said(&[9, 9], &[0, 0], true, None).contains("all of it is lost"));
-        assert!(said(&[9, 9], &[0, 0], false, None).contains("others continue"));
-        assert!(said(&[9, 9], &[5, 5], false, Some("DIR")).contains("in DIR"));
+        assert!(!wording(&[200, 200], &[200, 200], true, Some("DIR")).contains("lost"));
+        assert!(wording(&[9, 9], &[0, 0], true, None).contains("all of it is lost"));
+        assert!(wording(&[9, 9], &[0, 0], false, None).contains("others continue"));
+        assert!(wording(&[9, 9], &[5, 5], false, Some("DIR")).contains("in DIR"));
+    }
+
+    #[test]
+    fn speeds_have_a_unit_that_fits() {
+        for (per_second, wording) in [
+            (12_345.6, "12,346 steps/s"),
+            (310.2, "310 steps/s"),
+            (3.44, "3.4 steps/s"),
+            (1.0, "1 step/s"),
+            (9.99, "10 steps/s"),
+            (0.2, "12 steps/min"),
+            (0.98, "59 steps/min"),
+            (12.0 / 3600.0, "12 steps/h"),
+            (1.5 / 86_400.0, "1.5 steps/day"),
+            (0.0, "0 steps/day"),
+        ] {
+            assert_eq!(speed(per_second), wording);
+        }
+    }
+
+    #[test]
+    fn a_takeover_says_from_whom_and_why() {
+        let from = |own, reason: Option<&str>| Former {
+            peer: "ab".to_owned(),
+            name: "attic".to_owned(),
+            own,
+            reason: reason.map(str::to_owned),
+        };
+        let wording = |own, from: Option<Former>| took("kitchen", own, "layer 2", from.as_ref());
+        assert_eq!(wording(false, None), "kitchen took layer 2");
+        assert_eq!(wording(true, None), "kitchen (this node) took layer 2");
+        for (own, reason, words) in [
+            (false, Some("silent"), "attic, which fell silent"),
+            (false, Some("left"), "attic, which left"),
+            (true, Some("leaving"), "attic (this node), which is leaving"),
+            (true, None, "attic (this node)"),
+        ] {
+            let words = format!("kitchen took over layer 2 from {words}");
+            assert_eq!(wording(false, Some(from(own, reason))), words);
+        }
+    }
+
+    #[test]
+    fn shards_are_named_by_their_layers() {
+        let wording = |shards: &[u16]| {
+            let plain: Vec<String> = shards.iter().map(ToString::to_string).collect();
+            layers(shards, &plain)
+        };
+        assert_eq!(wording(&[2]), "layer 2");
+        assert_eq!(wording(&[0, 1]), "layers 0 and 1");
+        assert_eq!(wording(&[0, 2, 5]), "layers 0, 2 and 5");
+        assert_eq!(wording(&[0, 1, 2, 3]), "layers 0 to 3");
+        assert_eq!(wording(&[0, 4, 5, 6, 9, 10]), "layers 0, 4 to 6, 9 and 10");
+        assert_eq!(wording(&[65_535, 0]), "layers 65535 and 0");
+        let sharded: Vec<String> = ["0.0", "0.1", "1.0", "1.1"].map(str::to_owned).to_vec();
+        assert_eq!(layers(&[0, 1, 2, 3], &sharded), "layers 0.0 to 1.1");
     }
 }

@@ -1,4 +1,4 @@
-//! The binary as a terminal, a pipe and a system that sends signals meet it.
+//! The program's behaviour with terminals, pipes and signals.
 
 #![cfg(unix)]
 
@@ -22,7 +22,7 @@ fn ignoring(signal: &str, args: &[&str]) -> Command {
     shell
 }
 
-/// A node that ignored `ignored` from its start goes on after it and leaves at SIGTERM.
+/// A node that starts with a signal ignored survives it, and still leaves on SIGTERM.
 fn survives(ignored: &str) {
     let folder = tempfile::tempdir().unwrap();
     let meet = format!("--rendezvous={}", folder.path().display());
@@ -46,7 +46,7 @@ fn survives(ignored: &str) {
 
 #[test]
 fn a_signal_that_was_ignored_stays_ignored() {
-    // As `nohup` starts it, and as a script's shell starts what runs in the background.
+    // As under `nohup`, and as a script's background job.
     survives("HUP");
     survives("INT");
 }
@@ -110,7 +110,7 @@ fn on_a_terminal(term: &str, size: &str, args: &[&str]) -> String {
 #[test]
 fn bars_where_they_can_be_drawn_and_lines_elsewhere() {
     let bars = on_a_terminal("xterm", "rows 24 cols 80", &["train"]);
-    assert!(bars.contains("layer 0 ─") && bars.contains("\x1b[2A"), "{bars:?}");
+    assert!(bars.contains("─0 % of 4 steps") && bars.contains("\x1b[2K"), "{bars:?}");
     for (term, size) in [
         ("dumb", "rows 24 cols 80"),
         ("", "rows 24 cols 80"),
@@ -119,7 +119,7 @@ fn bars_where_they_can_be_drawn_and_lines_elsewhere() {
     ] {
         let lines = on_a_terminal(term, size, &["train"]);
         assert!(lines.contains("100 % of 4 steps\r\ndone in"), "{term} {size}: {lines:?}");
-        assert!(!lines.contains('\x1b') && !lines.contains("layer 0"), "{term} {size}: {lines:?}");
+        assert!(!lines.contains('\x1b') && !lines.contains('─'), "{term} {size}: {lines:?}");
     }
 }
 
@@ -131,11 +131,11 @@ fn log_lines_come_above_the_bars() {
     let (meet, out) = (path("meet"), path("m"));
     let up = ["up", "-n", "2", "--no-mdns", "--rendezvous", &meet, "--out", &out];
     let written = on_a_terminal("xterm", "rows 24 cols 80", &up);
-    // A bar that is drawn is the start of a line, and so is what is logged of two nodes that meet.
+    // The nodes log when they meet. No log line may share a row with the board.
     let mut logged = written.split("\r\n").filter(|line| line.contains("INFO")).peekable();
     assert!(logged.peek().is_some(), "{written:?}");
     for line in logged {
-        let bare = line.rsplit("\x1b[2K").next().unwrap();
+        let bare = console::strip_ansi_codes(line.rsplit("\x1b[2K").next().unwrap());
         assert!(bare.starts_with("20") && !bare.contains(" steps"), "{written:?}");
     }
 }

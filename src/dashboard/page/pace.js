@@ -1,4 +1,4 @@
-// The speed of a run, averaged as in the terminal (src/view/pace.rs).
+// The speed of a run, averaged as in the terminal (src/view/speed.rs).
 //
 // Rule: pure. Steps arrive in lumps, so a second without one changes nothing.
 

@@ -1,0 +1,191 @@
+//! The thread that prints events: sentences above the board, or plain lines with a summary every few seconds.
+
+use std::{
+    mem::take,
+    sync::mpsc::RecvTimeoutError,
+    time::{Duration, Instant},
+};
+
+use super::{
+    board::Board,
+    epochs::Epochs,
+    output::{escaped, print},
+    queue::{Item, Receiver},
+    sentences::sentence,
+    terminal::Terminal,
+};
+use crate::events::Event;
+
+/// The minimum time between two redraws.
+const TICK: Duration = Duration::from_millis(200);
+
+/// A tick this long means that the process was suspended (Ctrl-Z), and the shell has written to the terminal.
+const SUSPENDED: Duration = Duration::from_secs(3);
+
+/// Seconds from the first progress event to the first summary.
+const FIRST_SUMMARY: f64 = 1.0;
+
+/// Seconds between summaries.
+const SUMMARY_INTERVAL: f64 = 5.0;
+
+/// Prints until the queue is closed.
+pub(super) fn run(has_board: bool, queue: &Receiver) {
+    let mut printer = Printer { has_board, ..Printer::default() };
+    let (mut terminal, started) = (Terminal::default(), Instant::now());
+    let (mut next_draw, mut is_open) = (started, true);
+    while is_open {
+        let waiting = Instant::now();
+        let item = queue.receive(TICK);
+        if waiting.elapsed() > SUSPENDED {
+            terminal.detach();
+        }
+        let now = started.elapsed().as_secs_f64();
+        match item {
+            Ok(Item::Event(event)) => printer.apply(&event, now),
+            // Already escaped by the logger, and possibly coloured.
+            Ok(Item::Log(lines)) => printer.pending += &lines,
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => {
+                printer.finish(now);
+                is_open = false;
+            }
+        }
+        if let lost @ 1.. = queue.take_lost() {
+            printer.push(&format!("{lost} lines were left out, because the terminal was too slow"));
+        }
+        if !has_board {
+            print(&printer.take_lines(now));
+        } else if Instant::now() >= next_draw || !is_open {
+            terminal.draw(&printer.take_lines(now), &printer.board, now);
+            next_draw = Instant::now() + TICK;
+        }
+    }
+    terminal.detach();
+}
+
+/// Chooses the lines that scroll. Times are in seconds.
+#[derive(Debug, Default)]
+struct Printer {
+    has_board: bool,
+    board: Board,
+    epochs: Epochs,
+    pending: String,
+    next_summary: Option<f64>,
+    last_summary: String,
+}
+
+impl Printer {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other events only have a sentence")]
+    fn apply(&mut self, event: &Event, now: f64) {
+        self.board.apply(event, now);
+        self.epochs.apply(event, now).iter().for_each(|line| self.push(line));
+        match event {
+            Event::Eval { .. } => return,
+            Event::ChapterOwner { from: None, .. } if self.has_board => return,
+            Event::Progress { .. } => _ = self.next_summary.get_or_insert(now + FIRST_SUMMARY),
+            Event::Done { .. } => self.push_summary(now),
+            _ => {}
+        }
+        sentence(event).iter().for_each(|line| self.push(line));
+    }
+
+    fn push(&mut self, line: &str) {
+        self.pending += &escaped(line);
+        self.pending.push('\n');
+    }
+
+    fn push_summary(&mut self, now: f64) {
+        let is_needed = |summary: &String| !self.has_board && *summary != self.last_summary;
+        if let Some(summary) = self.board.summary(now).filter(is_needed) {
+            self.push(&summary);
+            self.last_summary = summary;
+        }
+    }
+
+    fn take_lines(&mut self, now: f64) -> String {
+        if self.next_summary.is_some_and(|next| now >= next) && !self.board.is_done() {
+            self.next_summary = Some(now + SUMMARY_INTERVAL);
+            self.push_summary(now);
+        }
+        take(&mut self.pending)
+    }
+
+    fn finish(&mut self, now: f64) {
+        self.epochs.finish().iter().for_each(|line| self.push(line));
+        self.next_summary = Some(now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::board::tests::{progress, ready},
+        *,
+    };
+
+    fn last(printer: &mut Printer, now: f64) -> String {
+        printer.finish(now);
+        printer.take_lines(now)
+    }
+
+    fn done() -> Event {
+        Event::Done {
+            model: "ab".into(),
+            seconds: 2.0,
+            bytes_in: 0,
+            bytes_out: 0,
+            gossip_in: 0,
+            trained: Vec::new(),
+            store: None,
+        }
+    }
+
+    #[test]
+    fn lines_come_soon_then_every_few_seconds_and_at_the_end() {
+        let mut printer = Printer::default();
+        printer.apply(&ready("", 1, 1000), 0.0);
+        printer.apply(&progress(&[0], 1), 0.0);
+        assert_eq!(printer.take_lines(0.0), "run 00 alone\n");
+        let mut printed = Vec::new();
+        for tenth in 1..=120 {
+            let now = f64::from(tenth) / 10.0;
+            printer.apply(&progress(&[tenth as u64 * 8], 1), now);
+            let due = printer.take_lines(now);
+            if !due.is_empty() {
+                printed.push((tenth, due));
+            }
+        }
+        let at: Vec<i32> = printed.iter().map(|(tenth, _)| *tenth).collect();
+        assert_eq!(at, [10, 60, 110]);
+        assert_eq!(printed[1].1, "48 % of 1,000 steps, 80 steps/s, about 7 s left\n");
+        printer.apply(&done(), 12.5);
+        let last = last(&mut printer, 13.0);
+        assert!(last.starts_with("100 % of 1,000 steps\ndone in 2.0 s"), "{last}");
+    }
+
+    #[test]
+    fn a_run_that_was_stopped_says_how_far_it_came() {
+        let mut printer = Printer::default();
+        printer.apply(&ready("", 1, 1000), 0.0);
+        printer.apply(&progress(&[0], 1), 0.0);
+        printer.apply(&progress(&[500], 1), 0.5);
+        let expected = "run 00 alone\n50 % of 1,000 steps, 1,000 steps/s, about 1 s left\n";
+        assert_eq!(last(&mut printer, 0.6), expected);
+        // An unchanged summary is not repeated.
+        assert_eq!(last(&mut printer, 0.7), "");
+        printer.apply(&progress(&[500], 1), 20.0);
+        assert_eq!(printer.take_lines(20.0), "");
+        assert_eq!(last(&mut Printer::default(), 0.0), "");
+    }
+
+    #[test]
+    fn the_board_replaces_summaries_and_ends_with_the_run() {
+        let mut printer = Printer { has_board: true, ..Printer::default() };
+        printer.apply(&ready("", 2, 10), 0.0);
+        printer.apply(&progress(&[5, 4], 2), 0.0);
+        printer.apply(&Event::Note { message: "a\x1b[2Jb".into() }, 0.1);
+        assert_eq!(printer.take_lines(9.0), "run 00 alone\na\\u001b[2Jb\n");
+        printer.apply(&done(), 9.0);
+        assert!(printer.board.lines(9.0, 80, 24).is_empty());
+    }
+}
