@@ -107,6 +107,7 @@ impl Observer {
         }
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "an observer does not train or store")]
     fn carry_out(&mut self, outputs: Vec<Output>) -> Option<Vec<Checkpoint>> {
         let mut complete = None;
         for output in outputs {
@@ -119,19 +120,7 @@ impl Observer {
                 Output::Notify(Notice::PeerJoined { peer, role: Role::Worker | Role::Paused }) => {
                     self.names.came(peer);
                 }
-                Output::Load { .. }
-                | Output::Train { .. }
-                | Output::Refresh { .. }
-                | Output::Merge { .. }
-                | Output::Unload { .. }
-                | Output::Keep(_)
-                | Output::Evaluate { .. }
-                | Output::HurryScore
-                | Output::Audit { .. }
-                | Output::Probe { .. }
-                | Output::Diverged
-                | Output::Notify(_)
-                | Output::Finished => {}
+                _ => {}
             }
         }
         complete
@@ -141,6 +130,7 @@ impl Observer {
     ///
     /// # Errors
     /// If one cannot be had from any of them: they forget what they need no more.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only fetches matter here")]
     pub(super) async fn gather(
         &mut self,
         all: Vec<(Checkpoint, Vec<NodeId>)>,
@@ -166,17 +156,7 @@ impl Observer {
                         self.net.fetch(it.blob, holders.pop().ok_or_else(lost)?);
                     }
                 }
-                Event::Connected(_)
-                | Event::Disconnected(_)
-                | Event::Received { .. }
-                | Event::Greeted { .. }
-                | Event::Listening(_)
-                | Event::OtherRun { .. }
-                | Event::NotReached { .. }
-                | Event::Refused { .. }
-                | Event::KeptOut { .. }
-                | Event::CopiedIdentity { .. }
-                | Event::Alone(_) => {}
+                _ => {}
             }
         }
         Ok(found)

@@ -23,7 +23,7 @@ pub(super) struct Metrics {
 }
 
 impl Metrics {
-    /// Takes in an event.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a view ignores other events")]
     pub(super) fn add(&mut self, event: &Event) {
         match event {
             Event::Ready { steps, .. } => self.steps = *steps,
@@ -53,19 +53,7 @@ impl Metrics {
                 self.speed = 0.0;
                 self.done.fill(self.steps);
             }
-            Event::Restored { .. }
-            | Event::Peer { .. }
-            | Event::Owner { .. }
-            | Event::Takeover { .. }
-            | Event::ChapterOwner { .. }
-            | Event::Training { .. }
-            | Event::Taken { .. }
-            | Event::Audits { .. }
-            | Event::Confusion { .. }
-            | Event::Fetching { .. }
-            | Event::Note { .. }
-            | Event::Saved { .. }
-            | Event::Stopped(_) => {}
+            _ => {}
         }
     }
 

@@ -48,6 +48,7 @@ impl<F: FnMut(&Event) + Send> EventSink for F {
 /// kebab-case, under `event`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
+#[non_exhaustive]
 pub enum Event {
     /// The node is up, or training without a network begins.
     Ready {
@@ -296,23 +297,6 @@ pub enum Event {
 }
 
 impl Event {
-    /// The event without what holds only for the node that reports it.
-    #[must_use]
-    pub(crate) fn for_all(mut self) -> Self {
-        if let Self::Owner { own, .. }
-        | Self::ChapterOwner { own, .. }
-        | Self::Takeover { own, .. } = &mut self
-        {
-            *own = false;
-        }
-        if let Self::ChapterOwner { from: Some(from), .. }
-        | Self::Takeover { from: Some(from), .. } = &mut self
-        {
-            from.own = false;
-        }
-        self
-    }
-
     /// The event as one line of JSON.
     #[must_use]
     pub fn to_json(&self) -> String {
@@ -330,8 +314,6 @@ mod tests {
             Event::Owner { shard: 1, peer: "ab".into(), name: "attic".into(), own: true, term: 2 };
         let text = r#"{"event":"owner","shard":1,"peer":"ab","name":"attic","own":true,"term":2}"#;
         assert_eq!(owner.to_json(), text);
-        let text = r#"{"event":"owner","shard":1,"peer":"ab","name":"attic","term":2}"#;
-        assert_eq!(owner.for_all().to_json(), text);
         let from = Former {
             peer: "cd".into(),
             name: "kitchen".into(),
@@ -349,7 +331,6 @@ mod tests {
         };
         let text = r#"{"event":"takeover","shards":[1],"places":["1"],"terms":[2],"peer":"ab","name":"attic","from":{"peer":"cd","name":"kitchen","own":true,"reason":"silent"}}"#;
         assert_eq!(takeover.to_json(), text);
-        assert!(!takeover.for_all().to_json().contains("own"));
         let eval = Event::Eval {
             epoch: 1,
             samples: 10,

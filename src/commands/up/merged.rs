@@ -19,6 +19,17 @@ fn opposite(state: &str) -> Option<&'static str> {
     }
 }
 
+/// In a merged view no node is "this node".
+fn clear_own(event: &mut Event) {
+    if let Event::Owner { own, .. } = event {
+        *own = false;
+    } else if let Event::ChapterOwner { own, from, .. } | Event::Takeover { own, from, .. } = event
+    {
+        *own = false;
+        from.iter_mut().for_each(|from| from.own = false);
+    }
+}
+
 /// Keeps the items that are marked.
 fn keep<T>(list: &mut Vec<T>, marked: &[bool]) {
     let mut marks = marked.iter();
@@ -93,8 +104,9 @@ impl Merged {
         }
     }
 
-    pub(super) fn show(&mut self, event: Event) {
-        let mut event = event.for_all();
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other events are compared as JSON")]
+    pub(super) fn show(&mut self, mut event: Event) {
+        clear_own(&mut event);
         if let Event::Takeover { shards, places, terms, .. } = &mut event {
             self.keep_new(shards, places, terms);
             if shards.is_empty() {
@@ -144,9 +156,7 @@ impl Merged {
             Event::ChapterOwner { chapter, branch, peer, term, .. } => {
                 Some(format!("chapter-owner {chapter} {branch:?} {peer} {term}"))
             }
-            Event::Note { .. } | Event::Audits { .. } | Event::Fetching { .. } => {
-                Some(event.to_json())
-            }
+            _ => Some(event.to_json()),
         };
         if key.is_none_or(|key| self.shown.insert(key)) {
             self.sink.on_event(&event);
@@ -249,6 +259,14 @@ impl Merged {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_node_is_marked_as_this_one() {
+        let text = r#"{"event":"chapter-owner","chapter":0,"peer":"a","own":true,"term":2,"from":{"peer":"b","name":"b","own":true}}"#;
+        let mut event = serde_json::from_str(text).unwrap();
+        clear_own(&mut event);
+        assert!(!event.to_json().contains(r#""own""#));
+    }
 
     #[test]
     fn only_the_latest_events_are_remembered() {
