@@ -114,9 +114,13 @@ fn assemble(spec: &Spec, stores: &[PathBuf], args: &ExportArgs) -> Result<Model,
         let mut copies = copies.get(&(step, shard))?.iter();
         copies.find_map(|(it, blobs)| read_blob(blobs, it.blob.hash, it.blob.size).ok()?)
     };
-    let is_whole = |step: &u64| plan.model_shards().all(|shard| at(shard, *step).is_some());
+    let read_all = |step: u64| {
+        let shards = plan.model_shards().map(|shard| Some((shard, at(shard, step)?)));
+        Some((step, shards.collect::<Option<BTreeMap<_, _>>>()?))
+    };
     let mut steps = copies.keys().rev().filter(|(_, shard)| shard.0 == 0).map(|(step, _)| *step);
-    let step = steps.find(is_whole).unwrap_or(spec.network.steps);
+    let (step, mut blobs) =
+        steps.find_map(read_all).unwrap_or((spec.network.steps, BTreeMap::new()));
     if step < spec.network.steps && !args.now {
         return Err(CommandError::NothingYet(unfinished(&[step], spec.network.steps)));
     }
@@ -129,7 +133,9 @@ fn assemble(spec: &Spec, stores: &[PathBuf], args: &ExportArgs) -> Result<Model,
         .collect();
     let span = |((shard, chapter), by)| Span { shard, first: chapter, last: chapter, by };
     let provenance = trained.into_iter().map(span).collect();
-    Ok(Model::assemble(spec, step, provenance, |shard| at(shard, step))?)
+    // If no step is complete, the error must name the shard that is really missing.
+    let get = |shard| blobs.remove(&shard).or_else(|| at(shard, step));
+    Ok(Model::assemble(spec, step, provenance, get)?)
 }
 
 /// From the LAN, or from what is kept on this machine where nobody is there.
