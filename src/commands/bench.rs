@@ -2,22 +2,16 @@
 //!
 //! Rule: times are those of the library; here they become text or JSON.
 
-use super::{checks::threads, error::CommandError};
+use super::{checks::thread_count, error::CommandError};
 use crate::{
     bench::{StepCost, peak_memory, step},
-    cli::{BenchArgs, BenchCommand, BenchStepArgs},
+    cli::{BenchArgs, BenchCommand},
     ff::Phase,
     pool::Pool,
     spec::Spec,
     train::TrainError,
     view::line,
 };
-
-pub(super) fn run(args: BenchArgs) -> Result<(), CommandError> {
-    match args.command {
-        BenchCommand::Step(args) => run_step(args),
-    }
-}
 
 /// Phases in the order of a step.
 const PHASES: [(Phase, &str); 7] = [
@@ -30,8 +24,9 @@ const PHASES: [(Phase, &str); 7] = [
     (Phase::Encoding, "encoding"),
 ];
 
-fn run_step(args: BenchStepArgs) -> Result<(), CommandError> {
-    let threads = threads(args.threads, Pool::default_threads(1))?;
+pub(super) fn run(args: BenchArgs) -> Result<(), CommandError> {
+    let BenchCommand::Step(args) = args.command;
+    let threads = thread_count(args.threads, 1)?;
     let checked = args.spec.check()?;
     let pool = Pool::new(threads);
     let rounds = usize::from(args.rounds);

@@ -7,7 +7,8 @@ use std::path::Path;
 use super::{error::CommandError, naming::parse_name};
 use crate::{
     atomic_file,
-    export::{Format, model_size},
+    export::{Format, Model, model_size},
+    pool::Pool,
     spec::Spec,
     text::{shown, shown_path},
 };
@@ -22,9 +23,9 @@ const LEAST_DIGITS: usize = 4;
 const ALL_DIGITS: usize = 64;
 
 /// Checks a number of threads.
-pub(super) fn threads(asked: Option<usize>, default: usize) -> Result<usize, CommandError> {
+pub(super) fn thread_count(asked: Option<usize>, nodes: usize) -> Result<usize, CommandError> {
     match asked {
-        None => Ok(default),
+        None => Ok(Pool::default_threads(nodes)),
         Some(threads) if (1..=MAX_THREADS).contains(&threads) => Ok(threads),
         Some(threads) => {
             Err(CommandError::Usage(format!("--threads {threads}: choose 1 to {MAX_THREADS}")))
@@ -46,14 +47,26 @@ pub(super) fn check_out(out: Option<&Path>, spec: &Spec) -> Result<(), CommandEr
     })
 }
 
+/// Refuses an output file that cannot be written.
+pub(super) fn check_writable(flag: &str, path: &Path) -> Result<(), CommandError> {
+    atomic_file::check(path, 0).map_err(|error| {
+        CommandError::Usage(format!("{flag} {}: {error}; name another file", shown_path(path)))
+    })
+}
+
+/// Loads a model that the user named, so a failure is a usage error.
+pub(super) fn load_model(path: &Path) -> Result<Model, CommandError> {
+    Model::load(path).map_err(|error| CommandError::Usage(error.to_string()))
+}
+
 /// Refuses what cannot be the first digits of a run id, typed after `flag`.
-pub(super) fn check_digits(flag: &str, asked: &str) -> Result<(), CommandError> {
+pub(super) fn check_digits(asked: &str) -> Result<(), CommandError> {
     let is_digit = |c: char| c.is_ascii_digit() || ('a'..='f').contains(&c);
     if (LEAST_DIGITS..=ALL_DIGITS).contains(&asked.len()) && asked.chars().all(is_digit) {
         return Ok(());
     }
     let text = format!(
-        "{flag}{}: write at least the first {LEAST_DIGITS} digits of the run's id, 0 to 9 and a to f",
+        "{}: write at least the first {LEAST_DIGITS} digits of the run's id, 0 to 9 and a to f",
         shown(asked)
     );
     Err(CommandError::Usage(text))
@@ -61,7 +74,7 @@ pub(super) fn check_digits(flag: &str, asked: &str) -> Result<(), CommandError> 
 
 /// Refuses what can be neither the name of a run nor the first digits of its id.
 pub(super) fn check_run(asked: &str) -> Result<(), CommandError> {
-    if parse_name(asked).is_ok() || check_digits("", asked).is_ok() {
+    if parse_name(asked).is_ok() || check_digits(asked).is_ok() {
         return Ok(());
     }
     let text = "write the run's name, or the first digits of its id, as `ffp2p runs` lists them";
@@ -83,7 +96,7 @@ pub(super) fn choose<T>(
     let known: Vec<String> = runs.iter().map(called).collect();
     if let Some(asked) = asked {
         check_run(asked)?;
-        let begins = check_digits("", asked).is_ok();
+        let begins = check_digits(asked).is_ok();
         runs.retain(|run| {
             let (id, name) = names(run);
             name.as_deref() == Some(asked) || (begins && id.starts_with(asked))
@@ -119,15 +132,15 @@ mod tests {
         assert_eq!(choose(vec!["x".to_owned()], names, None).unwrap(), "x");
         assert!(matches!(chosen(Some("my cats")), Err(CommandError::Usage(_))));
         for digits in ["", "abc", "ABCD", "abcg", &"0".repeat(65)] {
-            assert!(matches!(check_digits("", digits), Err(CommandError::Usage(_))), "{digits}");
+            assert!(matches!(check_digits(digits), Err(CommandError::Usage(_))), "{digits}");
         }
     }
 
     #[test]
     fn threads_are_bounded() {
-        assert_eq!((threads(None, 3).unwrap(), threads(Some(1), 3).unwrap()), (3, 1));
+        assert_eq!(thread_count(Some(5), 3).unwrap(), 5);
         for wrong in [0, MAX_THREADS + 1] {
-            assert!(threads(Some(wrong), 3).is_err());
+            assert!(thread_count(Some(wrong), 3).is_err());
         }
     }
 }

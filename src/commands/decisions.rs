@@ -16,7 +16,7 @@ const SILENCE: RangeInclusive<f64> = 1.0..=3600.0;
 const MIB: u64 = 1 << 20;
 
 /// The settings that the flags give.
-pub(super) fn decisions(args: &KeepArgs) -> Result<Config, CommandError> {
+pub(super) fn protocol_config(args: &KeepArgs) -> Result<Config, CommandError> {
     let default = Config::default();
     if !SILENCE.contains(&args.silence) {
         let (least, most) = (SILENCE.start(), SILENCE.end());
@@ -46,7 +46,7 @@ mod tests {
     #[test]
     fn nothing_given_is_the_default() {
         let Command::Join(args) = Cli::parse_from(["ffp2p", "join"]).command else { panic!() };
-        let given = decisions(&args.node.keep).unwrap();
+        let given = protocol_config(&args.node.keep).unwrap();
         assert_eq!(given.audit_percent, 5);
         assert_eq!(Config { audit_percent: 0, ..given }, Config::default());
     }

@@ -56,7 +56,7 @@ impl NetworkArgs {
             })
         };
         let allowed = self.allow.as_deref().map(list).transpose()?;
-        Ok(Config { secret, allowed, machine: machine()?, ..config })
+        Ok(Config { secret, allowed, machine: machine_identity()?, ..config })
     }
 }
 
@@ -119,7 +119,7 @@ pub(super) fn keep_guarded(
 }
 
 /// The problem with runs that are there and locked.
-pub(super) fn locked(network: &Config, locked: &[String]) -> CommandError {
+pub(super) fn locked_error(network: &Config, locked: &[String]) -> CommandError {
     let at = locked.join(", ");
     CommandError::Usage(match network.secret {
         Some(_) => {
@@ -150,7 +150,7 @@ fn ask(question: &str) -> Result<Option<String>, CommandError> {
 }
 
 /// The identity of this machine, kept next to the user's runs.
-pub(super) fn machine() -> Result<Machine, CommandError> {
+pub(super) fn machine_identity() -> Result<Machine, CommandError> {
     let Ok(path) = StateDir::of_user().map(|state| state.identity()) else {
         return Ok(Machine::new());
     };

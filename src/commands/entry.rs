@@ -6,27 +6,30 @@
 
 use std::{
     io::{BufRead, IsTerminal as _},
-    path::{Path, PathBuf},
+    path::Path,
     time::Duration,
 };
 
 use super::{
-    checks::{check_run, choose},
-    door::{self, Unlock, unlock},
+    checks::check_run,
+    door::{Unlock, locked_error, unlock},
     error::CommandError,
-    federating,
-    found::{Around, FoundRun, find, listen, look_closer},
-    keeping::{begun_here, data_at_hand, reading_files},
-    kept,
+    federating::find_federated_run,
+    found::{Around, FoundRun, discover_runs, find_run, look_closer},
+    keeping::{begun_here, data_at_hand, note, reading_files},
+    kept::{
+        as_found, resumable_runs, saved_by_id, saved_data, saved_test_shares, several_unfinished,
+    },
     outlook::report_recipe,
     resuming::{chosen_or, earlier_or},
-    runs::as_text,
+    runs::saved_as_text,
 };
 use crate::{
     about::{aim, run_info},
+    cli::{JoinArgs, NodeArgs},
     config::Given,
     data::{Data, PRIVATE, Reading, Source},
-    events::{Event, EventSink},
+    events::EventSink,
     export::begin_with,
     node::NodeError,
     sharing::{self, Cache, Wanted, fetch},
@@ -41,25 +44,6 @@ const REST: Duration = Duration::from_secs(5);
 /// Answers that are read when the user chooses a run.
 const MAX_ANSWERS: usize = 5;
 
-/// What the user said of the run.
-pub(super) struct Said {
-    pub(super) given: Given,
-    /// The run that is to be joined, by name or id.
-    pub(super) run: Option<String>,
-    /// Whether to wait for a run that others train.
-    pub(super) wait: bool,
-    /// Whether a new run is to be started in any case.
-    pub(super) new: bool,
-    /// The name of the run.
-    pub(super) name: Option<String>,
-    /// Whether the output is read by a program.
-    pub(super) json: bool,
-    /// The store that was named; without one, an unfinished run may be in the user's state directory.
-    pub(super) store: Option<PathBuf>,
-    /// The id of the run that `up` chose for these flags.
-    pub(super) chosen: Option<String>,
-}
-
 /// A run to train.
 pub(super) struct Entry {
     pub(super) checked: Checked,
@@ -71,17 +55,19 @@ pub(super) struct Entry {
 /// The run that is joined or started, and its name. The secret of one that is locked is asked for and
 /// given to `network`.
 pub(super) async fn enter(
-    said: Said,
+    args: &JoinArgs,
+    given: &Given,
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
 ) -> Result<Entry, CommandError> {
-    let Said { given, run, wait, new, name, json, store, chosen } = said;
+    let JoinArgs { ref node, ref run, ref chosen, wait, new, .. } = *args;
+    let (name, store) = (node.name.clone(), node.store.as_deref());
     let reads_as_usual =
         given.reading == Reading::default() || given.data.is_some() || run.is_some();
     let is_plain = reads_as_usual
         && given.settings == SpecBuilder::default()
         && (given.init.is_none() || run.is_some());
-    let found = match &run {
+    let found = match run {
         Some(run) => {
             if !is_plain {
                 let text = "--run: its settings come from the run; leave the other ones out";
@@ -96,29 +82,30 @@ pub(super) async fn enter(
         }
         None if wait => Some((awaited(network, sink).await?, None)),
         None if new || !is_plain || given.data.is_some() => None,
-        None => only(network, (json, store.is_none()), sink).await?,
+        None => only(network, node, sink).await?,
     };
     let Some((found, kept)) = found else {
         let checked = given.check_watched(&mut reading_files(sink))?;
         let checked = match chosen {
-            Some(id) => chosen_or(checked, &given, store.as_deref(), &id, sink),
-            None => earlier_or(checked, &given, store.as_deref(), sink),
+            Some(id) => chosen_or(checked, given, store, id, sink),
+            None => earlier_or(checked, given, store, sink),
         };
-        report_recipe(sink, &given, &checked);
-        let Some((found, checked)) = federating::look(&checked, &given, network).await? else {
+        report_recipe(sink, given, &checked);
+        let Some((found, checked)) = find_federated_run(&checked, given, network).await? else {
             return Ok(Entry { checked, name, is_new: true });
         };
         note(sink, format!("joining run {}", found.in_words()));
         return Ok(Entry { checked, name: name.or_else(|| found.name()), is_new: true });
     };
     let name = name.or_else(|| found.name());
-    Ok(Entry { checked: joined((found, kept), given, network, sink).await?, name, is_new: false })
+    Ok(Entry { checked: joined(found, kept, given, network, sink).await?, name, is_new: false })
 }
 
 /// A run that was found, with its data and the model that it begins with.
 async fn joined(
-    (found, kept): Entered,
-    given: Given,
+    found: FoundRun,
+    kept: Option<KeptRun>,
+    given: &Given,
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
 ) -> Result<Checked, CommandError> {
@@ -134,7 +121,7 @@ async fn joined(
     if !flags.is_empty() {
         note(sink, format!("its settings: {flags}"));
     }
-    let data = data_of(&found, (&given, kept), network, sink).await?;
+    let data = data_of(&found, given, kept, network, sink).await?;
     let checked = Checked::of(spec, data)
         .map_err(|error| CommandError::Usage(format!("run {}: {error}", found.called())))?;
     begun(checked, given.init.as_deref(), network).await
@@ -145,10 +132,10 @@ type Entered = (FoundRun, Option<KeptRun>);
 
 /// The run that is called so: one that is trained here, or one that is kept.
 async fn named(network: &mut ffp2p_net::Config, run: &str) -> Result<Entered, CommandError> {
-    match find(network, Some(run)).await {
+    match find_run(network, Some(run)).await {
         Err(CommandError::NothingYet(nobody)) => {
-            let kept = kept::named(run).ok_or(CommandError::NothingYet(nobody))?;
-            Ok((kept::as_found(&kept), Some(kept)))
+            let kept = saved_by_id(run).ok_or(CommandError::NothingYet(nobody))?;
+            Ok((as_found(&kept), Some(kept)))
         }
         found => Ok((found?, None)),
     }
@@ -160,9 +147,9 @@ async fn awaited(
     network: &ffp2p_net::Config,
     sink: &mut dyn EventSink,
 ) -> Result<FoundRun, CommandError> {
-    note(sink, "waiting until somebody trains here".to_owned());
+    note(sink, "waiting until somebody trains here");
     loop {
-        let found = listen(network).await?.runs.into_iter().filter(FoundRun::needs_help);
+        let found = discover_runs(network).await?.runs.into_iter().filter(FoundRun::needs_help);
         if let Some(run) = found.min_by_key(FoundRun::workers) {
             return Ok(run);
         }
@@ -177,9 +164,9 @@ fn unfinished(
     sink: &mut dyn EventSink,
 ) -> Result<Option<Entered>, CommandError> {
     if runs.len() > 1 && !is_asked {
-        return Err(kept::list(&runs));
+        return Err(several_unfinished(&runs));
     }
-    let run = if runs.len() > 1 { Some(ask(runs, as_text)?) } else { runs.pop() };
+    let run = if runs.len() > 1 { Some(ask(runs, saved_as_text)?) } else { runs.pop() };
     let text = match run {
         Some(_) => {
             "no run was found here: resuming the unfinished one on this machine; `ffp2p join --new` starts \
@@ -190,20 +177,20 @@ fn unfinished(
              `ffp2p join`"
         }
     };
-    note(sink, text.to_owned());
-    Ok(run.map(|run| (kept::as_found(&run), Some(run))))
+    note(sink, text);
+    Ok(run.map(|run| (as_found(&run), Some(run))))
 }
 
 /// The only run that is there, or the one that the user chooses.
 async fn only(
     network: &mut ffp2p_net::Config,
-    (json, keeps): (bool, bool),
+    node: &NodeArgs,
     sink: &mut dyn EventSink,
 ) -> Result<Option<Entered>, CommandError> {
-    let mut around = listen(network).await?;
+    let mut around = discover_runs(network).await?;
     if around.runs.is_empty() {
         match unlock(network, &around.locked, "starts a run of your own")? {
-            Unlock::Given => around = listen(network).await?,
+            Unlock::Given => around = discover_runs(network).await?,
             Unlock::Declined => return Ok(None),
             Unlock::NotAsked => {}
         }
@@ -214,12 +201,12 @@ async fn only(
     let Around { runs: found, locked } = around;
     if found.is_empty() && !locked.is_empty() {
         let text =
-            format!("{}, or start one of your own with --new", door::locked(network, &locked));
+            format!("{}, or start one of your own with --new", locked_error(network, &locked));
         return Err(CommandError::Usage(text));
     }
-    let is_asked = !json && std::io::stdin().is_terminal();
+    let is_asked = !node.output.json && std::io::stdin().is_terminal();
     if found.is_empty() {
-        let kept = if keeps { kept::unfinished() } else { Vec::new() };
+        let kept = if node.store.is_none() { resumable_runs() } else { Vec::new() };
         return unfinished(kept, is_asked, sink);
     }
     if found.len() > 1 && is_asked {
@@ -230,8 +217,7 @@ async fn only(
         let text = format!("there are several runs; choose one with --run:\n{}", list.join("\n"));
         return Err(CommandError::Usage(text));
     }
-    let run = choose(found, |run| (run.id.to_string(), run.name()), None)?;
-    Ok(Some((run, None)))
+    Ok(found.into_iter().next().map(|run| (run, None)))
 }
 
 /// Asks which one.
@@ -265,12 +251,13 @@ fn read_number(input: impl BufRead, count: usize) -> Option<usize> {
 /// that is kept, the one that it had.
 async fn data_of(
     found: &FoundRun,
-    (given, kept): (&Given, Option<KeptRun>),
+    given: &Given,
+    kept: Option<KeptRun>,
     network: &ffp2p_net::Config,
     sink: &mut dyn EventSink,
 ) -> Result<Data, CommandError> {
     let spec = found.spec()?;
-    let shares = kept.as_ref().map_or_else(|| found.test_shares(), kept::test_shares);
+    let shares = kept.as_ref().map_or_else(|| found.test_shares(), saved_test_shares);
     let mut read = |own: &str| {
         let source: Source = own.parse()?;
         let mut with = |test_share| {
@@ -292,7 +279,7 @@ async fn data_of(
         return Ok(read(own)?);
     }
     if let Some(kept) = kept {
-        return data_at_hand(&spec.data)?.map_or_else(|| kept::data_of(&kept, read), Ok);
+        return data_at_hand(&spec.data)?.map_or_else(|| saved_data(&kept, read), Ok);
     }
     if spec.data.starts_with(PRIVATE) {
         let text = "in this run each machine trains on data of its own, which stay there; name yours \
@@ -330,10 +317,6 @@ async fn begun(
         }
     };
     Ok(begin_with(checked, Path::new("the model that the run begins with"), file)?)
-}
-
-fn note(sink: &mut dyn EventSink, message: String) {
-    sink.on_event(&Event::Note { message });
 }
 
 #[cfg(test)]

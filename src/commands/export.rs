@@ -12,11 +12,13 @@ use ffp2p_net::BlobSource;
 use ffp2p_proto::{Checkpoint, NodeId, Role, ShardId, Snapshot, Span};
 
 use super::{
-    checks::{check_digits, check_out, check_run, choose},
+    checks::{check_digits, check_out, check_run, check_writable, choose, load_model},
     error::CommandError,
-    found::find,
+    found::find_run,
+    keeping::note,
+    kept::saved_runs,
     observer::Observer,
-    runs::as_text,
+    runs::saved_as_text,
     runtime::runtime,
     summary::Summary,
 };
@@ -27,7 +29,7 @@ use crate::{
     export::{Format, Model},
     sequential::NO_NODE,
     spec::Spec,
-    store::{Disk, KeptRun, StateDir, read_blob},
+    store::{Disk, KeptRun, read_blob},
     text::{shown_path, thousands},
     view,
 };
@@ -46,33 +48,24 @@ pub(super) fn run(args: ExportArgs) -> Result<(), CommandError> {
     check_places(&args)?;
     let mut sink = view::for_stdout(args.json);
     let model = match (&args.model, &args.store) {
-        (Some(file), _) => {
-            Model::load(file).map_err(|error| CommandError::Usage(error.to_string()))?
-        }
+        (Some(file), _) => load_model(file)?,
         (None, Some(dir)) => from_store(dir, &args, &mut *sink)?,
         (None, None) => from_anywhere(&args, &mut *sink)?,
     };
-    let save = || {
-        model.save_as(&args.out, args.format.unwrap_or_else(|| Format::of(&args.out)))?;
-        args.trained_by.as_deref().map_or(Ok(()), |path| model.save_trained_by(path))
-    };
-    save()?;
+    model.save_as(&args.out, args.format.unwrap_or_else(|| Format::of(&args.out)))?;
+    args.trained_by.iter().try_for_each(|path| model.save_trained_by(path))?;
     let (file, model) = (args.out.display().to_string(), model.hash().to_string());
     sink.on_event(&Event::Saved { file, model: model.clone() });
     if !args.json {
-        sink.on_event(&Event::Note { message: format!("model {model}") });
+        note(&mut *sink, format!("model {model}"));
     }
     Ok(())
 }
 
 /// Refuses files that cannot be written, whatever their size, before anything is looked for.
 fn check_places(args: &ExportArgs) -> Result<(), CommandError> {
-    let places = [("--out", Some(&args.out)), ("--trained-by", args.trained_by.as_ref())];
-    for (flag, path) in places.into_iter().filter_map(|(flag, path)| Some((flag, path?))) {
-        atomic_file::check(path, 0).map_err(|error| {
-            CommandError::Usage(format!("{flag} {}: {error}; name another file", shown_path(path)))
-        })?;
-    }
+    check_writable("--out", &args.out)?;
+    args.trained_by.iter().try_for_each(|path| check_writable("--trained-by", path))?;
     if args.trained_by.as_deref().is_some_and(|path| atomic_file::are_one(path, &args.out)) {
         let text = "--trained-by: this is the file of --out; name another";
         return Err(CommandError::Usage(text.to_owned()));
@@ -95,8 +88,7 @@ fn from_store(
     let model = assemble(&spec, &stores, args)?;
     // Scripts read a single object here.
     if !args.json {
-        let message = format!("run {} as kept in {}", id.short(), shown_path(dir));
-        sink.on_event(&Event::Note { message });
+        note(sink, format!("run {} as kept in {}", id.short(), shown_path(dir)));
     }
     Ok(model)
 }
@@ -142,12 +134,12 @@ fn assemble(spec: &Spec, stores: &[PathBuf], args: &ExportArgs) -> Result<Model,
 fn from_anywhere(args: &ExportArgs, sink: &mut dyn EventSink) -> Result<Model, CommandError> {
     let mut network = args.network.visitor()?;
     let (runtime, began) = (runtime()?, SystemTime::now());
-    let nobody = match runtime.block_on(find(&mut network, args.run.as_deref())) {
+    let nobody = match runtime.block_on(find_run(&mut network, args.run.as_deref())) {
         Ok(run) => return runtime.block_on(from_lan(run.spec()?, network, args, sink)),
         Err(CommandError::NothingYet(reason)) => reason,
         Err(error) => return Err(error),
     };
-    let kept = StateDir::of_user().map(|state| state.runs()).unwrap_or_default();
+    let kept = saved_runs();
     let nothing = |why: String| CommandError::NothingYet(format!("{nobody}\n{why}; {ELSEWHERE}"));
     let run = latest(kept, args.run.as_deref())?.ok_or_else(|| {
         nothing(match args.run.as_deref() {
@@ -165,7 +157,7 @@ fn from_anywhere(args: &ExportArgs, sink: &mut dyn EventSink) -> Result<Model, C
     } else {
         "the latest kept run (--run takes another)"
     };
-    sink.on_event(&Event::Note { message: format!("exporting {which}: {}", as_text(&run)) });
+    note(sink, format!("exporting {which}: {}", saved_as_text(&run)));
     assemble(&run.spec, &run.stores, args)
 }
 
@@ -175,7 +167,7 @@ fn latest(runs: Vec<KeptRun>, asked: Option<&str>) -> Result<Option<KeptRun>, Co
     let (named, mut others): (Vec<_>, Vec<_>) = runs
         .into_iter()
         .partition(|run| asked.is_none() || Summary::of(run).name.as_deref() == asked);
-    let digits = asked.filter(|asked| named.is_empty() && check_digits("", asked).is_ok());
+    let digits = asked.filter(|asked| named.is_empty() && check_digits(asked).is_ok());
     others.retain(|run| digits.is_some_and(|digits| run.id().to_string().starts_with(digits)));
     if others.is_empty() {
         return Ok(named.into_iter().min_by_key(|run| Reverse(run.last_used())));
@@ -216,7 +208,7 @@ async fn from_lan(
     sink: &mut dyn EventSink,
 ) -> Result<Model, CommandError> {
     check_out(Some(&args.out), spec)?;
-    sink.on_event(&Event::Note { message: format!("found run {}", spec.run_id().short()) });
+    note(sink, format!("found run {}", spec.run_id().short()));
     let mut observer = Observer::join(spec, Role::Observer, network).await?;
     let complete = loop {
         if let Some(complete) = observer.step().await? {
@@ -247,9 +239,7 @@ async fn as_it_is(
     sink: &mut dyn EventSink,
 ) -> Result<Model, CommandError> {
     let (step, steps) = (furthest.first().map_or(0, |(it, _)| it.step), spec.network.steps);
-    let message =
-        format!("this is the model after step {} of {}", thousands(step), thousands(steps));
-    sink.on_event(&Event::Note { message });
+    note(sink, format!("this is the model after step {} of {}", thousands(step), thousands(steps)));
     let (provenance, mut found) =
         (observer.snapshot().provenance, observer.gather(furthest).await?);
     observer.leave().await;

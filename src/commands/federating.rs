@@ -3,7 +3,7 @@
 
 use super::{
     error::CommandError,
-    found::{FoundRun, listen},
+    found::{FoundRun, discover_runs},
     resuming::on_given_data,
 };
 use crate::{
@@ -28,7 +28,7 @@ pub(super) fn adopt(spec: &Spec, own: &Checked, given: &Given) -> Option<Checked
 }
 
 /// Such a run on the network. Looking first keeps this machine's own statistics from being announced.
-pub(super) async fn look(
+pub(super) async fn find_federated_run(
     own: &Checked,
     given: &Given,
     network: &ffp2p_net::Config,
@@ -36,7 +36,7 @@ pub(super) async fn look(
     if !has_private_tables(&own.spec) {
         return Ok(None);
     }
-    let mut runs = listen(network).await?.runs;
+    let mut runs = discover_runs(network).await?.runs;
     runs.sort_by_key(|run| (run.id != own.spec.run_id(), run.id));
     Ok(runs.into_iter().find_map(|found| {
         let run = adopt(found.spec.as_ref().ok()?, own, given)?;

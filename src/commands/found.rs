@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::{
     checks::choose,
-    door::{self, Unlock, unlock},
+    door::{Unlock, locked_error, unlock},
     error::CommandError,
     naming::run_name,
     observer::Observer,
@@ -94,7 +94,7 @@ async fn look_around(
 }
 
 /// The runs that are heard of within a few seconds; none where nobody trains.
-pub(super) async fn listen(network: &ffp2p_net::Config) -> Result<Around, CommandError> {
+pub(super) async fn discover_runs(network: &ffp2p_net::Config) -> Result<Around, CommandError> {
     match look_around(network, LISTEN, LISTEN).await {
         Err(SurveyError::Start(error)) => Err(NodeError::from(error).into()),
         found => Ok(found.unwrap_or_default()),
@@ -111,7 +111,7 @@ pub(super) async fn look_closer(runs: &mut [FoundRun], network: &ffp2p_net::Conf
 
 /// Finds a run on this host or LAN: the one that is asked for, or the only one. Asks for the secret of
 /// one that is locked, and gives it to `network`, which then aims at the run.
-pub(super) async fn find(
+pub(super) async fn find_run(
     network: &mut ffp2p_net::Config,
     asked: Option<&str>,
 ) -> Result<FoundRun, CommandError> {
@@ -123,7 +123,7 @@ pub(super) async fn find(
         around = look_around(network, SEARCH, FURTHER).await;
     }
     match around {
-        Ok(Around { runs, locked }) if runs.is_empty() => Err(door::locked(network, &locked)),
+        Ok(Around { runs, locked }) if runs.is_empty() => Err(locked_error(network, &locked)),
         Ok(Around { mut runs, .. }) => {
             // Of several `up` with the same settings this machine's is meant, unless another is named.
             let name = Some(run_name(&network.machine));

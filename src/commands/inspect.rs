@@ -4,7 +4,7 @@
 
 use ffp2p_proto::NodeId;
 
-use super::error::CommandError;
+use super::{checks::load_model, error::CommandError};
 use crate::{
     cli::InspectArgs,
     data::{Column, kind_of, listed_names},
@@ -22,7 +22,7 @@ const MOST_MACHINES: usize = 8;
 
 pub(super) fn run(args: InspectArgs) -> Result<(), CommandError> {
     let usage = |error: ModelError| CommandError::Usage(error.to_string());
-    let model = Model::load(&args.model).map_err(usage)?;
+    let model = load_model(&args.model)?;
     let trained = args.trained_by.as_deref().map(|path| trainers(path, &model.spec));
     let trained = trained.transpose().map_err(usage)?;
     if args.json {

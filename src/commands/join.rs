@@ -13,28 +13,27 @@ use ffp2p_proto::Config;
 use tokio::{runtime::Runtime, sync::mpsc};
 
 use super::{
-    checks::{check_out, threads},
-    decisions::decisions,
+    checks::{check_out, thread_count},
+    decisions::protocol_config,
     door::keep_guarded,
-    entry::{Entry, Said, enter},
+    entry::{Entry, enter},
     error::CommandError,
     federating::adopt,
-    keeping::{self, OpenStore},
+    keeping::{OpenStore, keep_start, note, note_data, open_store, report_found},
     network::visiting,
     outlook::report_duration,
     remarks::Remarks,
     resuming::note_flags,
     runtime::runtime,
     signals::{CONTROLS, Signals},
-    watched::watched,
+    watched::event_sinks,
 };
 use crate::{
     about::{aim, group_id},
     cli::{JoinArgs, NodeArgs},
     config::Given,
-    events::{Event, EventSink},
+    events::EventSink,
     node::{Control, Ending, Fits, Move, Network, Node, NodeError, Settings},
-    pool::Pool,
     store::{StoreUser, Untrained},
 };
 
@@ -42,28 +41,25 @@ use crate::{
 const MAX_MOVES: usize = 16;
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
-    let JoinArgs { node, run, wait, new, limit_mbit, exit_when_done, leave_on_eof, chosen, apart } =
-        args.clone();
-    let NodeArgs { spec, network, keep, output, name, node_name, store, threads: asked, .. } = node;
+    let JoinArgs { node, limit_mbit, exit_when_done, leave_on_eof, apart, .. } = args.clone();
+    let NodeArgs { spec, network, keep, output, node_name, store, threads: asked, .. } = node;
     let signals = Signals::listen()?;
-    let threads = threads(asked, Pool::default_threads(1))?;
+    let threads = thread_count(asked, 1)?;
     let mut network = Network { limit_mbit, ..network.node()? };
     network.name = node_name.unwrap_or(network.name);
     network.check().map_err(NodeError::from)?;
-    let config = Config { exit_when_done, audit_seed: private_seed(), ..decisions(&keep)? };
+    let config = Config { exit_when_done, audit_seed: private_seed(), ..protocol_config(&keep)? };
     let logs = store.is_none() && !leave_on_eof;
-    let mut sink = watched(&output, None, logs)?;
+    let mut sink = event_sinks(&output, false, logs)?;
     let (runtime, given) = (runtime()?, spec.read()?);
-    let said =
-        Said { given: given.clone(), chosen, run, wait, new, name, json: output.json, store };
     let mut visitor = visiting(network.clone());
-    let mut entry = runtime.block_on(enter(said, &mut visitor, &mut *sink))?;
+    let mut entry = runtime.block_on(enter(&args, &given, &mut visitor, &mut *sink))?;
     (network.secret, network.run) = (visitor.secret, visitor.run);
     if let Some(name) = entry.name.as_ref().filter(|_| apart) {
         aim(&mut network, group_id(&entry.checked.spec, name));
     }
     check_out(output.out.as_deref(), &entry.checked.spec)?;
-    keeping::report_found(&mut *sink, &entry.checked.data);
+    report_found(&mut *sink, &entry.checked.data);
     if entry.is_new && !leave_on_eof {
         report_duration(&mut *sink, &entry.checked, threads);
     }
@@ -75,11 +71,9 @@ pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
         }
         entry.checked = adopt(&spec, &entry.checked, &joining.given).unwrap_or(entry.checked);
         entry.name = name.or(entry.name);
-        sink = watched(&output, None, logs)?;
+        sink = event_sinks(&output, false, logs)?;
         let called = entry.name.clone().unwrap_or_else(|| id.short());
-        sink.on_event(&Event::Note {
-            message: format!("joining run {called}, which has the same settings"),
-        });
+        note(&mut *sink, format!("joining run {called}, which has the same settings"));
     }
     Ok(())
 }
@@ -106,13 +100,13 @@ impl Joining {
         let JoinArgs { ref node, exit_when_done, leave_on_eof, .. } = self.args;
         let (checked, name, keeps) = (&entry.checked, entry.name.clone(), node.store.is_none());
         let OpenStore { disk, durability } =
-            keeping::open(node.store.as_deref(), &checked.spec, StoreUser::Node, &mut *sink)?;
+            open_store(node.store.as_deref(), &checked.spec, StoreUser::Node, &mut *sink)?;
         disk.iter()
             .try_for_each(|disk| keep_guarded(&mut self.network, disk, keeps || leave_on_eof))?;
         note_flags(disk.as_ref().filter(|_| entry.is_new), &self.given);
         if keeps && disk.is_some() {
-            keeping::note_data(&checked.spec, self.given.data.as_deref());
-            keeping::keep_start(checked);
+            note_data(&checked.spec, self.given.data.as_deref());
+            keep_start(checked);
         }
         name.iter().for_each(|name| sink.on_run_name(name));
         // Otherwise the program that started this node says these things once for all.

@@ -38,7 +38,7 @@ pub(super) struct OpenStore {
 ///
 /// # Errors
 /// If the folder that the user named cannot be used.
-pub(super) fn open(
+pub(super) fn open_store(
     store: Option<&Path>,
     spec: &Spec,
     user: StoreUser,
@@ -50,8 +50,7 @@ pub(super) fn open(
         None => {
             let opened = StateDir::of_user().and_then(|state| state.claim(spec, user));
             let opened = opened.map_err(|error| {
-                let message = format!("nothing is kept on disk: {error}");
-                sink.on_event(&Event::Note { message });
+                note(sink, format!("nothing is kept on disk: {error}"));
             });
             (opened.ok(), Durability::BestEffort)
         }
@@ -119,10 +118,14 @@ pub(super) fn data_at_hand(id: &str) -> Result<Option<Data>, DataError> {
     }
 }
 
+pub(super) fn note(sink: &mut dyn EventSink, message: impl Into<String>) {
+    sink.on_event(&Event::Note { message: message.into() });
+}
+
 /// Says what was found in the files of a data set, before anything is trained from it.
 pub(super) fn report_found(sink: &mut dyn EventSink, data: &Data) {
     if let Some(message) = data.found() {
-        sink.on_event(&Event::Note { message });
+        note(sink, message);
     }
 }
 
@@ -143,7 +146,6 @@ pub(super) fn how_far(sink: &mut dyn EventSink, called: &str) -> impl FnMut(usiz
         next = passed * 2;
         let left = passed.as_secs_f64() / done as f64 * of.saturating_sub(done) as f64;
         let (done, of) = (thousands(done as u64), thousands(of as u64));
-        let message = format!("{called}: {done} of {of}, about {left:.0} s left");
-        sink.on_event(&Event::Note { message });
+        note(sink, format!("{called}: {done} of {of}, about {left:.0} s left"));
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use super::{
     error::CommandError,
     found::FoundRun,
-    runs::{as_text, find},
+    runs::{find_saved, saved_as_text},
     summary::Summary,
 };
 use crate::{
@@ -21,7 +21,7 @@ use crate::{
 const LATELY: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// The runs that are kept here; none where there is no home.
-fn all() -> Vec<KeptRun> {
+pub(super) fn saved_runs() -> Vec<KeptRun> {
     StateDir::of_user().map(|state| state.runs()).unwrap_or_default()
 }
 
@@ -33,25 +33,25 @@ fn is_default(spec: &Spec) -> bool {
 
 /// The unfinished runs that the nodes of this machine trained of late, the latest first, without the default
 /// run and without those that only others can train.
-pub(super) fn unfinished() -> Vec<KeptRun> {
+pub(super) fn resumable_runs() -> Vec<KeptRun> {
     let is_late = |at: SystemTime| at.elapsed().is_ok_and(|age| age > LATELY);
     let goes_on = |run: &KeptRun| {
         let is_open = !run.in_use && !run.is_complete() && run.spec.is_trainable_here();
         run.has_nodes() && is_open && !is_default(&run.spec) && !is_late(run.last_used())
     };
-    all().into_iter().filter(goes_on).collect()
+    saved_runs().into_iter().filter(goes_on).collect()
 }
 
 /// The run that is kept here and whose id begins so.
-pub(super) fn named(id: &str) -> Option<KeptRun> {
-    let runs = all();
-    let id = find(&runs, id).ok()?.id();
+pub(super) fn saved_by_id(id: &str) -> Option<KeptRun> {
+    let runs = saved_runs();
+    let id = find_saved(&runs, id).ok()?.id();
     runs.into_iter().find(|run| run.id() == id)
 }
 
 /// The runs in lines, for who has to choose.
-pub(super) fn list(runs: &[KeptRun]) -> CommandError {
-    let list: Vec<_> = runs.iter().map(as_text).collect();
+pub(super) fn several_unfinished(runs: &[KeptRun]) -> CommandError {
+    let list: Vec<_> = runs.iter().map(saved_as_text).collect();
     CommandError::Usage(format!(
         "nobody trains here now, but several unfinished runs are kept; resume one with --run ID, or start \
          the default run with --new:\n{}",
@@ -71,7 +71,7 @@ pub(super) fn as_found(run: &KeptRun) -> FoundRun {
 }
 
 /// The `--test-share` that was typed for a kept run, if any.
-pub(super) fn test_shares(run: &KeptRun) -> Vec<f64> {
+pub(super) fn saved_test_shares(run: &KeptRun) -> Vec<f64> {
     let flags = run.stores.iter().flat_map(|store| Origin::all(store)).filter_map(|it| it.flags);
     let share = flags.flatten().skip_while(|flag| flag != "--test-share").nth(1);
     share.and_then(|share| share.parse().ok()).into_iter().collect()
@@ -81,7 +81,7 @@ pub(super) fn test_shares(run: &KeptRun) -> Vec<f64> {
 ///
 /// # Errors
 /// What to name, if it is not there any more.
-pub(super) fn data_of(
+pub(super) fn saved_data(
     run: &KeptRun,
     read: impl FnOnce(&str) -> Result<Data, DataError>,
 ) -> Result<Data, CommandError> {

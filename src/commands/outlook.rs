@@ -1,10 +1,11 @@
 //! What is said before a new run begins: the recipe's choices, and how long the run will take.
 
+use super::keeping::note;
 use crate::{
     bench,
     config::Given,
     data::{Cues, kind_of},
-    events::{Event, EventSink},
+    events::EventSink,
     pool::Pool,
     spec::Checked,
     text::duration,
@@ -22,17 +23,16 @@ pub(super) fn report_recipe(
     given: &Given,
     Checked { spec, data, .. }: &Checked,
 ) {
-    let mut note = |message| sink.on_event(&Event::Note { message });
     let (network, chosen) = (&spec.network, given.settings.chosen(data).to_flags());
     // A run that continues, or begins with a model, has settings from there.
     if !chosen.is_empty() && given.settings.build(data).is_ok_and(|built| built == *spec) {
-        note(format!("the recipe chose {}", chosen.join(" ")));
+        note(sink, format!("the recipe chose {}", chosen.join(" ")));
     }
     if !network.layers.is_convolutional() {
         if given.settings.recipe.is_none() && given.settings.wants_convolutions(data) {
             note(
-                "these settings train dense layers; images learn better with --recipe images alone"
-                    .to_owned(),
+                sink,
+                "these settings train dense layers; images learn better with --recipe images alone",
             );
         }
         return;
@@ -40,8 +40,8 @@ pub(super) fn report_recipe(
     let Cues { handedness, brightness, position } = data.cues();
     if network.flip && !handedness && given.settings.flip.is_none() && !data.is_drawn() {
         note(
-            "mirrored images count as the same class; if left and right matter, add --flip false"
-                .to_owned(),
+            sink,
+            "mirrored images count as the same class; if left and right matter, add --flip false",
         );
     }
     for (matters, cue, is_kept, flag) in [
@@ -49,14 +49,12 @@ pub(super) fn report_recipe(
         (brightness, "brightness or contrast", network.standardized, "--keep-brightness true"),
         (position, "exact position", network.shift == 0, "--shift 0"),
     ] {
-        match (matters, is_kept) {
-            (true, true) => {
-                note(format!("{cue} may tell these classes apart, which {flag} preserves"))
-            }
-            (true, false) => note(format!(
-                "{cue} may tell these classes apart, but these settings discard that: try {flag}"
-            )),
-            (false, _) => {}
+        let effect = match is_kept {
+            true => format!("which {flag} preserves"),
+            false => format!("but these settings discard that: try {flag}"),
+        };
+        if matters {
+            note(sink, format!("{cue} may tell these classes apart, {effect}"));
         }
     }
 }
@@ -79,5 +77,5 @@ pub(super) fn report_duration(sink: &mut dyn EventSink, checked: &Checked, threa
     if kind_of(&spec.data) == "folder" && spec.form.height > SMALL_SIDE {
         message += &format!("; --image-size {SMALL_SIDE} is faster, too");
     }
-    sink.on_event(&Event::Note { message });
+    note(sink, message);
 }

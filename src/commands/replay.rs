@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use super::{error::CommandError, runs::find, runtime::runtime};
+use super::{error::CommandError, runs::find_saved, runtime::runtime};
 use crate::{
     cli::ReplayArgs,
     dashboard::{Dashboard, curves_of},
@@ -51,6 +51,6 @@ fn chosen(named: Option<PathBuf>) -> Result<PathBuf, CommandError> {
     if id.chars().any(|c| !c.is_ascii_hexdigit()) {
         return Err(CommandError::Usage(format!("{id}: there is no such file")));
     }
-    let run = find(&runs, &id)?;
+    let run = find_saved(&runs, &id)?;
     run.log().ok_or_else(|| CommandError::Usage(format!("run {id} has no log here")))
 }

@@ -2,17 +2,13 @@
 //!
 //! Rule: the same command continues its run across an upgrade. Within one version other flags are another run.
 
-use std::{
-    cmp::Reverse,
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{cmp::Reverse, fs, path::Path};
 
-use super::keeping::{NOTHING, begun_here, reading_files};
+use super::keeping::{NOTHING, begun_here, note, reading_files};
 use crate::{
     config::Given,
     data::{PRIVATE, Source, kind_of},
-    events::{Event, EventSink},
+    events::EventSink,
     ff::Delta,
     sharing,
     spec::{Checked, Placement, Spec, shape_of},
@@ -38,7 +34,7 @@ pub(super) fn earlier_or(
     };
     let message =
         format!("continuing run {id}, {why}; to start again with today's defaults, use {way}");
-    sink.on_event(&Event::Note { message });
+    note(sink, message);
     earlier
 }
 
@@ -73,7 +69,16 @@ fn flags(given: &Given) -> Vec<String> {
 }
 
 fn origins(store: Option<&Path>) -> Vec<Origin> {
-    let stores = folders(store).into_iter().flat_map(|folder| Disk::stores(&folder));
+    let folders = match store {
+        Some(none) if none == Path::new(NOTHING) => Vec::new(),
+        Some(folder) => vec![folder.to_owned()],
+        None => {
+            // `StateDir::runs` would open every database, and skip stores in other formats.
+            let runs = StateDir::of_user().ok().and_then(|state| fs::read_dir(state.path()).ok());
+            runs.into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+        }
+    };
+    let stores = folders.iter().flat_map(|folder| Disk::stores(folder));
     stores.flat_map(|store| Origin::all(&store)).collect()
 }
 
@@ -149,17 +154,6 @@ pub(super) fn on_given_data(
         Checked::of(spec.clone(), data.ok()?).ok()
     })?;
     begun_here(run, given.init.as_deref()).ok()
-}
-
-fn folders(store: Option<&Path>) -> Vec<PathBuf> {
-    match store {
-        Some(none) if none == Path::new(NOTHING) => Vec::new(),
-        Some(folder) => vec![folder.to_owned()],
-        None => {
-            let runs = StateDir::of_user().ok().and_then(|state| fs::read_dir(state.path()).ok());
-            runs.into_iter().flatten().flatten().map(|entry| entry.path()).collect()
-        }
-    }
 }
 
 /// The run of `spec`, if these flags gave it in version 0.1.0.

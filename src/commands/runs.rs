@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, time::SystemTime};
 use super::{
     checks::check_digits,
     error::CommandError,
-    found::{Around, listen, locked_as_json, look_closer},
+    found::{Around, discover_runs, locked_as_json, look_closer},
     runtime::runtime,
     summary::Summary,
 };
@@ -43,7 +43,8 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
                 None => format!("no run can be read in {folder}: its spec is missing or damaged"),
             });
         }
-        runs.iter().for_each(|run| line(&if args.json { as_json(run) } else { as_text(run) }));
+        runs.iter()
+            .for_each(|run| line(&if args.json { saved_as_json(run) } else { saved_as_text(run) }));
         if runs.len() > 1 && !args.json {
             let size = megabytes(runs.iter().map(|run| run.bytes).sum());
             line(&format!(
@@ -54,7 +55,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     };
     // All are checked before the first one is removed.
     let all = runs.iter().filter(|_| ids.iter().any(|id| id == ALL)).map(Ok);
-    let named = ids.iter().filter(|id| *id != ALL).map(|id| find(&runs, id)).chain(all);
+    let named = ids.iter().filter(|id| *id != ALL).map(|id| find_saved(&runs, id)).chain(all);
     let named: BTreeMap<_, _> =
         named.collect::<Result<Vec<_>, _>>()?.into_iter().map(|run| (run.id(), run)).collect();
     if let Some(run) = named.values().find(|run| run.in_use) {
@@ -75,7 +76,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
 fn list_trained(args: &RunsArgs) -> Result<(), CommandError> {
     let network = args.network.visitor()?;
     let runtime = runtime()?;
-    let Around { mut runs, locked } = runtime.block_on(listen(&network))?;
+    let Around { mut runs, locked } = runtime.block_on(discover_runs(&network))?;
     runtime.block_on(look_closer(&mut runs, &network));
     if runs.is_empty() && locked.is_empty() && !args.json {
         line("no run is trained here now; start one with `ffp2p join`");
@@ -94,8 +95,8 @@ fn list_trained(args: &RunsArgs) -> Result<(), CommandError> {
 }
 
 /// The only run whose id begins so.
-pub(super) fn find<'a>(runs: &'a [KeptRun], id: &str) -> Result<&'a KeptRun, CommandError> {
-    check_digits("", id)?;
+pub(super) fn find_saved<'a>(runs: &'a [KeptRun], id: &str) -> Result<&'a KeptRun, CommandError> {
+    check_digits(id)?;
     let mut found = runs.iter().filter(|run| run.id().to_string().starts_with(id));
     match (found.next(), found.next()) {
         (Some(run), None) => Ok(run),
@@ -119,7 +120,7 @@ fn age(run: &KeptRun) -> Option<u64> {
     (run.changed != SystemTime::UNIX_EPOCH).then_some(age)
 }
 
-fn as_json(run: &KeptRun) -> String {
+fn saved_as_json(run: &KeptRun) -> String {
     let kept = serde_json::json!({
         "event": "kept",
         "run": run.id().to_string(),
@@ -137,7 +138,7 @@ fn as_json(run: &KeptRun) -> String {
 }
 
 /// The run in a line.
-pub(super) fn as_text(run: &KeptRun) -> String {
+pub(super) fn saved_as_text(run: &KeptRun) -> String {
     let progress = match (run.in_use, run.is_complete()) {
         (true, _) => "in use".to_owned(),
         (false, true) => "complete".to_owned(),
@@ -147,15 +148,10 @@ pub(super) fn as_text(run: &KeptRun) -> String {
         || "nothing trained".to_owned(),
         |age| format!("{} old", duration(age as f64)),
     );
-    let (id, data, size) = (run.id().short(), data_and_layers(run), megabytes(run.bytes));
+    let data = format!("{:.30}  {}", run.spec.data, run.spec.network.layers);
+    let (id, size) = (run.id().short(), megabytes(run.bytes));
     let summary = Summary::of(run);
     let name = summary.name.as_ref().map_or_else(String::new, |name| format!("  {name}"));
     let facts = summary.in_words(&run.spec);
     format!("{id}{name}  {data}  {facts}; {progress}, {size}, {old}, in {}", run.folder.display())
-}
-
-/// The run in few words.
-fn data_and_layers(run: &KeptRun) -> String {
-    let data: String = run.spec.data.chars().take(30).collect();
-    format!("{data}  {}", &run.spec.network.layers)
 }

@@ -186,7 +186,7 @@ use unix::Sources;
 
 #[cfg(unix)]
 mod unix {
-    use std::process::{Command, Stdio};
+    use std::{process::Command, task::Poll};
 
     use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -194,50 +194,36 @@ mod unix {
 
     /// The signals that ask for something, where they are not ignored.
     #[derive(Debug)]
-    pub(super) struct Sources {
-        interrupt: Option<Signal>,
-        terminate: Option<Signal>,
-        hangup: Option<Signal>,
-        pause: Option<Signal>,
-        resume: Option<Signal>,
-    }
+    pub(super) struct Sources(Vec<(Signal, Request)>);
 
     impl Sources {
-        /// To be called inside a runtime.
+        /// Must be called inside a runtime.
         pub(super) fn new() -> std::io::Result<Self> {
-            let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-            let mask = ignored(&status);
-            let open = |kind: SignalKind, name: &str| {
-                let is_ignored = mask.map_or_else(
-                    || is_ignored_by_a_child(name),
-                    |mask| mask >> (kind.as_raw_value() - 1) & 1 == 1,
-                );
-                if is_ignored { Ok(None) } else { signal(kind).map(Some) }
-            };
-            Ok(Self {
-                interrupt: open(SignalKind::interrupt(), "INT")?,
-                terminate: open(SignalKind::terminate(), "TERM")?,
-                hangup: open(SignalKind::hangup(), "HUP")?,
-                pause: open(SignalKind::user_defined1(), "USR1")?,
-                resume: open(SignalKind::user_defined2(), "USR2")?,
-            })
-        }
-
-        /// Waits for the next request, if there will be one.
-        pub(super) async fn next(&mut self) -> Option<Request> {
-            async fn one(signal: &mut Option<Signal>) -> Option<()> {
-                match signal {
-                    Some(signal) => signal.recv().await,
-                    None => std::future::pending().await,
+            let mask = ignored(&std::fs::read_to_string("/proc/self/status").unwrap_or_default());
+            let mut sources = Vec::new();
+            for (kind, name, request) in [
+                (SignalKind::interrupt(), "INT", Request::Stop),
+                (SignalKind::terminate(), "TERM", Request::Stop),
+                (SignalKind::hangup(), "HUP", Request::Hangup),
+                (SignalKind::user_defined1(), "USR1", Request::Pause),
+                (SignalKind::user_defined2(), "USR2", Request::Resume),
+            ] {
+                let in_mask = mask.map(|mask| mask >> (kind.as_raw_value() - 1) & 1 == 1);
+                if !in_mask.unwrap_or_else(|| is_ignored_by_a_child(name)) {
+                    sources.push((signal(kind)?, request));
                 }
             }
-            tokio::select! {
-                more = one(&mut self.interrupt) => more.map(|()| Request::Stop),
-                more = one(&mut self.terminate) => more.map(|()| Request::Stop),
-                more = one(&mut self.hangup) => more.map(|()| Request::Hangup),
-                more = one(&mut self.pause) => more.map(|()| Request::Pause),
-                more = one(&mut self.resume) => more.map(|()| Request::Resume),
-            }
+            Ok(Self(sources))
+        }
+
+        pub(super) async fn next(&mut self) -> Option<Request> {
+            std::future::poll_fn(|context| {
+                let mut polls = self.0.iter_mut().map(|(signal, request)| {
+                    signal.poll_recv(context).map(|more| more.map(|()| *request))
+                });
+                polls.find(Poll::is_ready).unwrap_or(Poll::Pending)
+            })
+            .await
         }
     }
 
@@ -251,19 +237,11 @@ mod unix {
     /// it.
     fn is_ignored_by_a_child(name: &str) -> bool {
         let script = format!("trap 'exit 7' {name}; kill -s {name} $$; exit 0");
-        let mut shell = Command::new("sh");
-        shell
-            .args(["-c", &script])
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
-        shell.status().is_ok_and(|status| status.success())
+        Command::new("sh").args(["-c", &script]).output().is_ok_and(|it| it.status.success())
     }
 
     #[cfg(test)]
     mod tests {
-        #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
         use super::*;
 
         #[test]

@@ -3,9 +3,9 @@
 //! Rule: equal arguments print equal lines, unless this machine is measured for them; what was not
 //! simulated but extrapolated is marked.
 
-use std::time::Instant;
+use std::{fmt::Display, time::Instant};
 
-use super::{checks::threads, decisions::decisions, error::CommandError};
+use super::{checks::thread_count, decisions::protocol_config, error::CommandError};
 use crate::{
     bench,
     cli::SimArgs,
@@ -26,22 +26,22 @@ const ROUNDS: usize = 5;
 const GFLOPS: std::ops::RangeInclusive<f64> = 0.01..=1e6;
 
 pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
-    let link: Link = args.link.parse().map_err(|error| usage("link", &args.link, &error))?;
+    let link: Link = args.link.parse().map_err(|error| usage("link", &args.link, error))?;
     let nodes = checked_nodes(&args.nodes)?;
     if args.joins.is_some() && nodes.first() == Some(&1) {
         return Err(usage(
             "nodes",
             1,
-            &"with --joins there are 2 or more, of which the last comes later",
+            "with --joins there are 2 or more, of which the last comes later",
         ));
     }
     if let Some(wrong) = args.gflops.iter().find(|it| !GFLOPS.contains(it)) {
-        return Err(usage("gflops", wrong, &"choose 0.01 to 1000000 for each machine"));
+        return Err(usage("gflops", wrong, "choose 0.01 to 1000000 for each machine"));
     }
     if !(0.0..=MAX_PER_HOUR).contains(&args.churn) {
-        return Err(usage("churn", args.churn, &format!("choose 0 to {MAX_PER_HOUR} an hour")));
+        return Err(usage("churn", args.churn, format!("choose 0 to {MAX_PER_HOUR} an hour")));
     }
-    let config = decisions(&args.keep)?;
+    let config = protocol_config(&args.keep)?;
     let checked = args.spec.clone().check()?;
     let (costs, gflops) = machines(&args, &checked)?;
     let churn = Churn { per_hour: args.churn };
@@ -96,18 +96,14 @@ fn rehearse(
     Ok((found, false))
 }
 
-fn usage(
-    flag: &str,
-    value: impl std::fmt::Display,
-    reason: &dyn std::fmt::Display,
-) -> CommandError {
+fn usage(flag: &str, value: impl Display, reason: impl Display) -> CommandError {
     CommandError::Usage(format!("--{flag} {value}: {reason}"))
 }
 
 /// The numbers of nodes, in rising order.
 fn checked_nodes(nodes: &[usize]) -> Result<Vec<usize>, CommandError> {
     if let Some(wrong) = nodes.iter().find(|it| !(1..=MAX_NODES).contains(*it)) {
-        return Err(usage("nodes", wrong, &format!("choose 1 to {MAX_NODES}")));
+        return Err(usage("nodes", wrong, format!("choose 1 to {MAX_NODES}")));
     }
     let mut nodes = nodes.to_vec();
     nodes.sort_unstable();
@@ -121,7 +117,7 @@ fn machines(args: &SimArgs, checked: &Checked) -> Result<(CostModel, Vec<f64>), 
     if !args.gflops.is_empty() {
         return Ok((CostModel::default_for(network, checked.data.is_drawn()), args.gflops.clone()));
     }
-    let threads = threads(args.threads, Pool::default_threads(1))?;
+    let threads = thread_count(args.threads, 1)?;
     let pool = Pool::new(threads);
     let began = Instant::now();
     checked.data.train(threads);
@@ -134,9 +130,8 @@ fn machines(args: &SimArgs, checked: &Checked) -> Result<(CostModel, Vec<f64>), 
 
 fn head(rehearsal: &Rehearsal, args: &SimArgs) {
     let spec = &rehearsal.spec;
-    let list = |numbers: &mut dyn Iterator<Item = String>| numbers.collect::<Vec<_>>().join(",");
     let layers = &spec.network.layers;
-    let gflops = list(&mut rehearsal.gflops.iter().map(|it| format!("{:.0}", it)));
+    let gflops = rehearsal.gflops.iter().map(|it| format!("{it:.0}")).collect::<Vec<_>>().join(",");
     let shards = spec.network.shards_per_layer;
     let placement = serde_json::json!(spec.placement);
     let placement = placement.as_str().unwrap_or_default();

@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
-use ffp2p_net::{About, AboutData, Traffic};
-use ffp2p_proto::{Audits, Config, Kept, MAX_MEMBERS, NodeId, PeerView, Role, Snapshot};
+use ffp2p_net::AboutData;
+use ffp2p_proto::{Audits, Config, Kept, MAX_MEMBERS, PeerView, Role, Snapshot};
 use serde_json::json;
 
 use super::{
     error::CommandError,
-    found::{find, in_flags},
+    found::{find_run, in_flags},
     observer::Observer,
     runtime::runtime,
 };
@@ -32,74 +32,51 @@ fn listening() -> Duration {
     Duration::from_millis(HEARTBEATS * Config::default().heartbeat_interval_ms(MAX_MEMBERS))
 }
 
-/// A node of the run.
-struct Known {
-    id: NodeId,
-    /// Its display name.
-    name: String,
-    /// For how long it has been in the run, seconds.
-    age: Option<u64>,
-}
-
 /// The state of a run as its peers report it.
-struct Status {
-    spec: Spec,
+struct Status<'a> {
+    spec: &'a Spec,
+    observer: &'a Observer,
     snapshot: Snapshot,
-    /// The nodes in the snapshot, this one aside.
-    nodes: Vec<Known>,
-    data: Option<AboutData>,
-    traffic: Traffic,
+    data: Option<&'a AboutData>,
 }
 
 pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
-    let status = runtime()?.block_on(async {
+    let text = runtime()?.block_on(async {
         let mut network = args.network.visitor()?;
-        let found = find(&mut network, args.run.as_deref()).await?;
-        let spec = found.spec()?.clone();
-        let mut observer = Observer::join(&spec, Role::Onlooker, network).await?;
+        let found = find_run(&mut network, args.run.as_deref()).await?;
+        let spec = found.spec()?;
+        let mut observer = Observer::join(spec, Role::Onlooker, network).await?;
         while observer.elapsed() < listening() {
             observer.step().await?;
         }
-        let status = Status::of(spec, &observer);
+        let data = observer.told().values().find_map(|about| about.data.as_ref());
+        let status = Status { spec, observer: &observer, snapshot: observer.snapshot(), data };
+        let text = if args.json { status.as_json() } else { status.as_table() };
         observer.leave().await;
-        Ok::<_, CommandError>(status)
+        Ok::<_, CommandError>(text)
     })?;
-    let text = if args.json { status.as_json() } else { status.as_table() };
     line(&text);
     Ok(())
 }
 
-impl Status {
-    fn of(spec: Spec, observer: &Observer) -> Self {
-        let (snapshot, told) = (observer.snapshot(), observer.told());
-        let age = |about: &About| about.age_seconds;
-        let others = snapshot.peers.iter().skip(1).map(|peer| peer.id);
-        let known = |id| Known { id, name: observer.name(id), age: told.get(&id).map(age) };
-        let nodes = others.map(known).collect();
-        let data = told.values().find_map(|about| about.data.clone());
-        Self { spec, snapshot, nodes, data, traffic: observer.traffic() }
-    }
-
+impl Status<'_> {
     /// The settings that have to be given to be in this run.
     fn typed(&self) -> Vec<Setting> {
-        let classes = self.data.as_ref().map(|data| data.classes as usize);
-        typed_settings(&self.spec, classes)
+        let classes = self.data.map(|data| data.classes as usize);
+        typed_settings(self.spec, classes)
     }
 
     /// Age of the run, seconds: for how long its oldest worker has been in it.
     fn age(&self) -> Option<u64> {
-        let is_worker = |id| {
-            let mut peers = self.snapshot.peers.iter();
-            peers.any(|it| it.id == id && matches!(it.role, Role::Worker | Role::Paused))
-        };
-        let workers = self.nodes.iter().filter(|node| is_worker(node.id));
-        workers.filter_map(|node| node.age).max()
+        self.workers().filter_map(|peer| self.age_of(peer)).max()
     }
 
-    /// The display name of a node.
-    fn name(&self, id: NodeId) -> String {
-        let known = self.nodes.iter().find(|node| node.id == id);
-        known.map_or_else(|| id.to_string(), |node| node.name.clone())
+    fn age_of(&self, peer: &PeerView) -> Option<u64> {
+        Some(self.observer.told().get(&peer.id)?.age_seconds)
+    }
+
+    fn workers(&self) -> impl Iterator<Item = &PeerView> {
+        self.snapshot.peers.iter().filter(|peer| matches!(peer.role, Role::Worker | Role::Paused))
     }
 
     /// The audits of all nodes that are here, as they report them.
@@ -123,7 +100,7 @@ impl Status {
                     "shard": shard.shard.0,
                     "row": shard.shard.0,
                     "peer": shard.owner.map(|(peer, _)| peer.to_string()),
-                    "name": shard.owner.map(|(peer, _)| self.name(peer)),
+                    "name": shard.owner.map(|(peer, _)| self.observer.name(peer)),
                     "term": shard.owner.map(|(_, term)| term.0),
                     "step": shard.done,
                     "checkpoint": shard.checkpoint.map(|(step, _)| step),
@@ -131,7 +108,7 @@ impl Status {
                 })
             })
             .collect();
-        let data = self.data.as_ref();
+        let data = self.data;
         let samples = data.and_then(|data| data.samples);
         let typed = self.typed().into_iter().map(|flag| (flag.flag, flag.value.into()));
         json!({
@@ -154,24 +131,23 @@ impl Status {
             "peers": peers,
             "shards": shards,
             "rows": shards,
-            "bytes_in": self.traffic.bytes_in,
-            "bytes_out": self.traffic.bytes_out,
+            "bytes_in": self.observer.traffic().bytes_in,
+            "bytes_out": self.observer.traffic().bytes_out,
         })
         .to_string()
     }
 
     fn peer(&self, peer: &PeerView) -> serde_json::Value {
-        let node = self.nodes.iter().find(|node| node.id == peer.id);
         json!({
             "peer": peer.id.to_string(),
-            "name": node.map(|node| &node.name),
+            "name": self.observer.name(peer.id),
             "role": match peer.role {
                 Role::Worker => "worker",
                 Role::Paused => "paused",
                 Role::Observer | Role::Onlooker => "observer",
             },
             "leaving": peer.leaving,
-            "age_seconds": node.and_then(|node| node.age),
+            "age_seconds": self.age_of(peer),
             "mmacs_per_second": peer.speed,
             "batch_bytes": peer.kept.batches,
             "checkpoint_bytes": peer.kept.checkpoints,
@@ -184,24 +160,23 @@ impl Status {
     fn as_table(&self) -> String {
         let Self { spec, snapshot, .. } = self;
         let mut lines = self.what_it_is();
-        let is_worker = |peer: &&PeerView| matches!(peer.role, Role::Worker | Role::Paused);
-        let workers = snapshot.peers.iter().filter(is_worker);
-        let width = self.nodes.iter().map(|node| node.name.chars().count()).max();
+        let width = self.workers().map(|it| self.observer.name(it.id).chars().count()).max();
         let width = width.unwrap_or(0).max("nobody".len());
-        for peer in workers {
+        for peer in self.workers() {
             let role = match peer.role {
                 _ if peer.leaving => "leaving",
                 Role::Paused => "paused",
                 Role::Worker | Role::Observer | Role::Onlooker => "worker",
             };
-            let (name, speed) = (self.name(peer.id), peer.speed as f64 / 500.0);
+            let (name, speed) = (self.observer.name(peer.id), peer.speed as f64 / 500.0);
             lines.push(format!(
                 "node {name:width$}  {role:7}  {speed:6.1} GFLOP/s{}",
                 keeps(&peer.kept)
             ));
         }
         for shard in &snapshot.shards {
-            let owner = shard.owner.map_or_else(|| "nobody".to_owned(), |(id, _)| self.name(id));
+            let owner =
+                shard.owner.map_or_else(|| "nobody".to_owned(), |(id, _)| self.observer.name(id));
             let checkpoint = shard.checkpoint.map_or_else(
                 || "no checkpoint yet".to_owned(),
                 |(step, holders)| match holders {
@@ -232,7 +207,7 @@ impl Status {
         let percent = done * 100 / (steps * snapshot.shards.len().max(1) as u64);
         let progress =
             if percent == 100 { "complete".to_owned() } else { format!("{percent} % done") };
-        let data = data.as_ref().map_or_else(|| kind_of(&spec.data).to_owned(), about::in_words);
+        let data = data.map_or_else(|| kind_of(&spec.data).to_owned(), about::in_words);
         let objective = json!(spec.network.objective);
         let objective = objective.as_str().unwrap_or_default();
         let typed = self.typed();

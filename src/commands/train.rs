@@ -3,36 +3,35 @@
 //! Rule: the training itself is the library's; here are its flags and its signals.
 
 use super::{
-    checks::{check_out, threads},
+    checks::{check_out, thread_count},
     error::CommandError,
-    keeping::{self, OpenStore},
+    keeping::{OpenStore, open_store, reading_files, report_found},
     outlook::{report_duration, report_recipe},
     remarks::Remarks,
     resuming::{earlier_or, note_flags},
     signals::Signals,
-    watched::watched,
+    watched::event_sinks,
 };
 use crate::{
     cli::TrainArgs,
-    pool::Pool,
     store::StoreUser,
     train::{TrainOptions, train_and_store},
 };
 
 pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let signals = Signals::listen()?;
-    let threads = threads(args.threads, Pool::default_threads(1))?;
+    let threads = thread_count(args.threads, 1)?;
     let given = args.spec.read()?;
-    let mut sink = watched(&args.output, None, args.store.is_none())?;
-    let checked = given.check_watched(&mut keeping::reading_files(&mut *sink))?;
+    let mut sink = event_sinks(&args.output, false, args.store.is_none())?;
+    let checked = given.check_watched(&mut reading_files(&mut *sink))?;
     let checked = earlier_or(checked, &given, args.store.as_deref(), &mut *sink);
     check_out(args.output.out.as_deref(), &checked.spec)?;
-    keeping::report_found(&mut *sink, &checked.data);
+    report_found(&mut *sink, &checked.data);
     report_recipe(&mut *sink, &given, &checked);
     report_duration(&mut *sink, &checked, threads);
     let store = args.store.as_deref();
     let OpenStore { disk, durability } =
-        keeping::open(store, &checked.spec, StoreUser::Train, &mut *sink)?;
+        open_store(store, &checked.spec, StoreUser::Train, &mut *sink)?;
     note_flags(disk.as_ref(), &given);
     let mut sink = Remarks::new(sink, &args.output);
     if args.output.has_page() {

@@ -2,20 +2,17 @@
 //!
 //! Rule: nobody is believed. The run is trained again here, alone, and the two are compared byte by byte.
 
-use std::path::Path;
-
 use super::{
-    checks::threads,
+    checks::{load_model, thread_count},
     error::CommandError,
-    keeping::{begun_here, data_at_hand, reading_files, report_found},
+    keeping::{begun_here, data_at_hand, note, reading_files, report_found},
     signals::Signals,
 };
 use crate::{
     cli::VerifyArgs,
     data::{Data, PRIVATE, Reading, Source, kind_of},
-    events::{Event, EventSink},
+    events::EventSink,
     export::Model,
-    pool::Pool,
     sharing,
     spec::{Checked, Spec},
     text::shown_path,
@@ -25,22 +22,21 @@ use crate::{
 
 pub(super) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     let signals = Signals::listen()?;
-    let threads = threads(args.threads, Pool::default_threads(1))?;
-    let model = Model::load(&args.model).map_err(|error| CommandError::Usage(error.to_string()))?;
+    let threads = thread_count(args.threads, 1)?;
+    let model = load_model(&args.model)?;
     check_spec(&model.spec)?;
     if model.step < model.spec.network.steps {
         let text = "it was taken out before its run was complete; export it again when the run is";
         return Err(CommandError::Usage(format!("{}: {text}", shown_path(&args.model))));
     }
     let mut sink = view::for_stdout(args.json);
-    let named = args.data.as_deref().map(|named| (named, args.test_share));
-    let data = data_of(&model.spec, named, &args.model, &mut *sink)?;
+    let data = data_of(&model.spec, &args, &mut *sink)?;
     report_found(&mut *sink, &data);
     let checked = Checked::of(model.spec.clone(), data)
         .map_err(|error| CommandError::Usage(format!("{}: {error}", shown_path(&args.model))))?;
     let checked = begun_here(checked, args.init.as_deref())?;
     let message = "training the run again, to compare; this takes as long as on one machine";
-    sink.on_event(&Event::Note { message: message.to_owned() });
+    note(&mut *sink, message);
     let options = TrainOptions { threads, stop: signals.flag(), ..TrainOptions::default() };
     let again = train(&checked, options, &mut *sink)?;
     if let Some(tensor) = difference(&model, &again) {
@@ -50,8 +46,7 @@ pub(super) fn run(args: VerifyArgs) -> Result<(), CommandError> {
             shown_path(&args.model)
         )));
     }
-    let message = "verified: the run gives this model, byte by byte".to_owned();
-    sink.on_event(&Event::Note { message });
+    note(&mut *sink, "verified: the run gives this model, byte by byte");
     Ok(())
 }
 
@@ -68,19 +63,14 @@ fn check_spec(spec: &Spec) -> Result<(), CommandError> {
 }
 
 /// The data set of the run: the one that is named, one that anybody can generate, or one that was fetched.
-fn data_of(
-    spec: &Spec,
-    named: Option<(&str, Option<f64>)>,
-    model: &Path,
-    sink: &mut dyn EventSink,
-) -> Result<Data, CommandError> {
-    if let Some((named, test_share)) = named {
+fn data_of(spec: &Spec, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<Data, CommandError> {
+    if let Some(named) = &args.data {
         let source: Source = named.parse()?;
-        let reading = Reading { test_share, ..Reading::default() };
+        let reading = Reading { test_share: args.test_share, ..Reading::default() };
         return Ok(sharing::read_for(spec, &source, reading, &mut reading_files(sink))?);
     }
     data_at_hand(&spec.data)?.ok_or_else(|| {
-        let (model, kind) = (shown_path(model), kind_of(&spec.data));
+        let (model, kind) = (shown_path(&args.model), kind_of(&spec.data));
         CommandError::Usage(format!(
             "{model}: name the data that it was trained on with --data {kind}:PATH"
         ))

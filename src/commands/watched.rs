@@ -20,9 +20,9 @@ impl OutputArgs {
 
 /// The sink; `default` is what `--dashboard` is where it is not given: none, without an address, or with one. Where
 /// no log is asked for, a run that `keeps` its work in the user's folder has one there.
-pub(super) fn watched(
+pub(super) fn event_sinks(
     output: &OutputArgs,
-    default: Option<Option<String>>,
+    page_by_default: bool,
     keeps: bool,
 ) -> Result<Box<dyn EventSink>, CommandError> {
     let mut sink = view::for_stdout(output.json);
@@ -34,7 +34,7 @@ pub(super) fn watched(
     if let Some(runs) = StateDir::of_user().ok().filter(|_| keeps) {
         sink = Box::new(Summarised::new(sink, runs));
     }
-    let asked = output.dashboard.clone().or(default);
+    let asked = output.dashboard.clone().or(page_by_default.then_some(None));
     let Some(address) = asked.filter(|address| address.as_deref() != Some(NOTHING)) else {
         return Ok(sink);
     };

@@ -60,36 +60,26 @@ impl Metrics {
     /// The page that Prometheus reads.
     pub(super) fn text(&self) -> String {
         let mut page = Page::default();
-        page.one("run_steps", "gauge", "Steps of the run.", self.steps as f64);
+        page.one("run_steps", "Steps of the run.", self.steps as f64);
         let done = self.done.iter().enumerate().map(|(at, done)| (at.to_string(), *done as f64));
-        page.all("steps_done", "gauge", "Steps done, by shard.", "shard", done);
-        page.one(
-            "steps_per_second",
-            "gauge",
-            "Steps of the slowest shard in a second.",
-            self.speed,
-        );
-        page.one("workers", "gauge", "Machines that take work and are here.", self.workers as f64);
+        page.all("steps_done", "Steps done, by shard.", "shard", done);
+        page.one("steps_per_second", "Steps of the slowest shard in a second.", self.speed);
+        page.one("workers", "Machines that take work and are here.", self.workers as f64);
         let complete = f64::from(u8::from(self.is_complete));
-        page.one("complete", "gauge", "1 when the run is complete.", complete);
-        page.one(
-            "chapters_total",
-            "counter",
-            "Chapters done, of all shards.",
-            self.chapters as f64,
-        );
+        page.one("complete", "1 when the run is complete.", complete);
+        page.one("chapters_total", "Chapters done, of all shards.", self.chapters as f64);
         let help = "Times that work passed from one machine to another.";
-        page.one("takeovers_total", "counter", help, self.takeovers as f64);
+        page.one("takeovers_total", help, self.takeovers as f64);
         let losses = self.losses.iter().map(|(shard, loss)| (shard.to_string(), *loss));
-        page.all("loss", "gauge", "Mean loss of a case in the last chapter.", "shard", losses);
+        page.all("loss", "Mean loss of a case in the last chapter.", "shard", losses);
         let found = self.accuracies.iter().map(|(by, share)| ((*by).to_owned(), *share));
-        page.all("accuracy_ratio", "gauge", "Test samples that are right, 0 to 1.", "by", found);
+        page.all("accuracy_ratio", "Test samples that are right, 0 to 1.", "by", found);
         for (name, at, help) in [
             ("received_bytes_total", 0, "Payload that a machine has received."),
             ("sent_bytes_total", 1, "Payload that a machine has sent."),
         ] {
             let traffic = self.traffic.iter().map(|(peer, bytes)| (peer.clone(), bytes[at] as f64));
-            page.all(name, "counter", help, "machine", traffic);
+            page.all(name, help, "machine", traffic);
         }
         page.0
     }
@@ -100,12 +90,13 @@ impl Metrics {
 struct Page(String);
 
 impl Page {
-    fn head(&mut self, name: &str, kind: &str, help: &str) {
+    fn head(&mut self, name: &str, help: &str) {
+        let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
         let _ = writeln!(self.0, "# HELP ffp2p_{name} {help}\n# TYPE ffp2p_{name} {kind}");
     }
 
-    fn one(&mut self, name: &str, kind: &str, help: &str, value: f64) {
-        self.head(name, kind, help);
+    fn one(&mut self, name: &str, help: &str, value: f64) {
+        self.head(name, help);
         let _ = writeln!(self.0, "ffp2p_{name} {value}");
     }
 
@@ -113,12 +104,11 @@ impl Page {
     fn all(
         &mut self,
         name: &str,
-        kind: &str,
         help: &str,
         label: &str,
         values: impl Iterator<Item = (String, f64)>,
     ) {
-        self.head(name, kind, help);
+        self.head(name, help);
         for (of, value) in values {
             let _ = writeln!(self.0, "ffp2p_{name}{{{label}=\"{of}\"}} {value}");
         }

@@ -9,7 +9,7 @@ mod sheet;
 use std::path::Path;
 
 use super::{
-    checks::threads,
+    checks::{check_writable, load_model, thread_count},
     error::CommandError,
     keeping::{how_far, reading_files},
 };
@@ -17,7 +17,7 @@ use crate::{
     atomic_file,
     cli::EvalArgs,
     data::{Data, Reading, Source},
-    export::{Judgement, Model, other_correct},
+    export::{Judgement, other_correct},
     ff::Objective,
     pool::Pool,
     sharing,
@@ -27,10 +27,12 @@ use crate::{
 };
 
 pub(super) fn run(args: EvalArgs) -> Result<(), CommandError> {
-    let pool = Pool::new(threads(args.threads, Pool::default_threads(1))?);
-    check_places(&args)?;
+    let pool = Pool::new(thread_count(args.threads, 1)?);
+    let kinds = "a .csv file, or an .svg picture";
+    check_output("--confusion", args.confusion.as_deref(), &["csv", "svg"], kinds)?;
+    check_output("--worst", args.worst.as_deref(), &["svg"], "an .svg picture")?;
     let source: Source = args.data.parse()?;
-    let model = Model::load(&args.model).map_err(|error| CommandError::Usage(error.to_string()))?;
+    let model = load_model(&args.model)?;
     let network = &model.spec.network;
     let own = Reading { test_share: args.test_share, ..Reading::TO_TEST };
     let mut sink = view::for_stdout(args.json);
@@ -79,30 +81,19 @@ pub(super) fn run(args: EvalArgs) -> Result<(), CommandError> {
     write(&args, &data, &judged, &names)
 }
 
-/// Refuses files that cannot be written, or have another form, before anything is computed.
-fn check_places(args: &EvalArgs) -> Result<(), CommandError> {
-    let refuse = |flag: &str, path: &Path, reason: &str| {
-        Err(CommandError::Usage(format!("{flag} {}: {reason}", shown_path(path))))
-    };
-    let files = [
-        (
-            "--confusion",
-            &args.confusion,
-            &["csv", "svg"][..],
-            "name a .csv file, or an .svg picture, which any browser shows",
-        ),
-        ("--worst", &args.worst, &["svg"][..], "name an .svg picture, which any browser shows"),
-    ];
-    for (flag, path, endings, way) in files {
-        let Some(path) = path else { continue };
-        if !endings.iter().any(|ending| is(path, ending)) {
-            return refuse(flag, path, way);
-        }
-        if let Err(error) = atomic_file::check(path, 0) {
-            return refuse(flag, path, &format!("{error}; name another file"));
-        }
+/// `kinds` describes the extensions to the user.
+fn check_output(
+    flag: &str,
+    path: Option<&Path>,
+    extensions: &[&str],
+    kinds: &str,
+) -> Result<(), CommandError> {
+    let Some(path) = path else { return Ok(()) };
+    if extensions.iter().any(|extension| is(path, extension)) {
+        return check_writable(flag, path);
     }
-    Ok(())
+    let path = shown_path(path);
+    Err(CommandError::Usage(format!("{flag} {path}: name {kinds}, which any browser shows")))
 }
 
 /// Whether a file's name has this ending.
@@ -117,10 +108,9 @@ fn write(
     judged: &Judgement,
     names: &[String],
 ) -> Result<(), CommandError> {
-    let failed = |error: String| CommandError::Failed(error);
     let save = |path: &Path, bytes: &[u8]| {
         atomic_file::replace(path, bytes)
-            .map_err(|error| failed(format!("{}: {error}", shown_path(path))))
+            .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(path))))
     };
     if let Some(path) = &args.confusion {
         let bytes = match is(path, "csv") {
@@ -134,7 +124,7 @@ fn write(
             [] => sheet::svg(data, Pool::default_threads(1), &judged.mistakes, names),
             _ => Ok(columns::svg(data, &judged.mistakes, names)),
         };
-        save(path, sheet.map_err(|error| failed(error.to_string()))?.as_bytes())?;
+        save(path, sheet.map_err(|error| CommandError::Failed(error.to_string()))?.as_bytes())?;
     }
     Ok(())
 }

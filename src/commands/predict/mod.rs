@@ -7,7 +7,10 @@ mod images;
 
 use std::path::{Path, PathBuf};
 
-use super::{checks::threads, error::CommandError};
+use super::{
+    checks::{load_model, thread_count},
+    error::CommandError,
+};
 use crate::{
     atomic_file,
     cli::PredictArgs,
@@ -20,8 +23,8 @@ use crate::{
 use answers::Answers;
 
 pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
-    let pool = Pool::new(threads(args.threads, Pool::default_threads(1))?);
-    let model = Model::load(&args.model).map_err(|error| CommandError::Usage(error.to_string()))?;
+    let pool = Pool::new(thread_count(args.threads, 1)?);
+    let model = load_model(&args.model)?;
     let is_table = !model.spec.form.table.is_empty();
     if let Some(out) = &args.out {
         check_out(out, &args.files, is_table).map_err(|reason| {

@@ -4,8 +4,8 @@
 
 use std::{collections::BTreeSet, io::Write, path::Path, time::Instant};
 
-use super::super::error::CommandError;
 use crate::{
+    commands::error::CommandError,
     events::{Event, EventSink, PROGRESS, StepRate, Stopped},
     view::Log,
 };
@@ -174,12 +174,6 @@ impl Merged {
         keep(shards, &is_new);
         keep(places, &is_new);
         keep(terms, &is_new);
-    }
-
-    /// A node has ended before anybody asked it to.
-    pub(super) fn note_early_end(&mut self, number: usize, status: &str) {
-        let message = format!("node {number} of this host ended early ({status})");
-        self.show(Event::Note { message });
     }
 
     /// A shard is as far as the best informed node reports.

@@ -11,18 +11,18 @@ use std::path::Path;
 use tokio::sync::mpsc;
 
 use super::{
-    checks::{check_out, threads},
-    decisions::decisions,
-    door::machine,
+    checks::{check_out, thread_count},
+    decisions::protocol_config,
+    door::machine_identity,
     error::CommandError,
-    keeping::reading_files,
+    keeping::{note, reading_files},
     naming::run_name,
     outlook::report_duration,
     remarks::Remarks,
     resuming::earlier_or,
     runtime::runtime,
     signals::{CONTROLS, Signals},
-    watched::watched,
+    watched::event_sinks,
 };
 use crate::{
     atomic_file,
@@ -51,14 +51,14 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     if !(1..=MAX_NODES).contains(&nodes) {
         return Err(CommandError::Usage(format!("--nodes {nodes}: choose 1 to {MAX_NODES}")));
     }
-    args.threads = Some(threads(args.threads, Pool::default_threads(nodes))?);
+    args.threads = Some(thread_count(args.threads, nodes)?);
     // Chosen once, so that a problem with it is reported once.
     args.network.rendezvous = args.network.rendezvous()?;
     let secret = args.network.secret()?;
-    decisions(&args.keep)?;
+    protocol_config(&args.keep)?;
     // A wrong spec is reported once, here, not by every node.
     let given = args.spec.clone().read()?;
-    let mut shown = watched(&args.output, Some(None), args.store.is_none())?;
+    let mut shown = event_sinks(&args.output, true, args.store.is_none())?;
     let checked = given.check_watched(&mut reading_files(&mut *shown))?;
     let checked = earlier_or(checked, &given, args.store.as_deref(), &mut *shown);
     let spec = checked.spec.clone();
@@ -81,7 +81,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     // --peer and private data ask for other machines.
     let is_apart = args.network.peer.is_empty() && spec.placement != Placement::Federated;
     if is_apart {
-        args.name.get_or_insert(run_name(&machine()?));
+        args.name.get_or_insert(run_name(&machine_identity()?));
     }
     args.name.iter().for_each(|name| shown.on_run_name(name));
     let mut remarks = Remarks::new(shown, &args.output);
@@ -102,9 +102,10 @@ fn keep_other_model(spec: &Spec, sink: &mut dyn EventSink) -> std::io::Result<()
     if path.exists() && !Model::load(path).is_ok_and(|model| model.spec == *spec) {
         let backup = atomic_file::backup_name(path)?;
         std::fs::copy(path, &backup)?;
-        let message =
-            format!("{DEFAULT_OUT} is from another run, and is kept as {}", backup.display());
-        sink.on_event(&Event::Note { message });
+        note(
+            sink,
+            format!("{DEFAULT_OUT} is from another run, and is kept as {}", backup.display()),
+        );
     }
     Ok(())
 }
@@ -129,12 +130,12 @@ async fn watch(
                 Some(Said::Ended(number)) => {
                     running -= 1;
                     let end = nodes.end(number).await;
-                    if let Some(end) = end.as_ref().filter(|_| asked == 0) {
-                        merged.note_early_end(number, &end.status);
+                    if let Some(end) = end.filter(|_| asked == 0) {
+                        let message = format!("node {number} of this host ended early ({end})");
+                        merged.show(Event::Note { message });
                     }
-                    let code = end.map(|end| end.code);
-                    failed = failed.or(code);
-                    if code == Some(WRONG_INPUT) {
+                    failed = failed.or(end);
+                    if end.and_then(|end| end.code()) == Some(WRONG_INPUT) {
                         nodes.leave();
                     }
                 }
@@ -157,7 +158,7 @@ async fn watch(
         }
     }
     nodes.close().await?;
-    match (merged.finish()?, asked, failed) {
+    match (merged.finish()?, asked, failed.and_then(|end| end.code())) {
         (_, _, Some(WRONG_INPUT)) => {
             Err(CommandError::Usage("a node could not be started; see above".to_owned()))
         }

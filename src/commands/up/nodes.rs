@@ -2,7 +2,10 @@
 //!
 //! Rule: a node is an ordinary `ffp2p join`; what it prints goes into one bounded queue, its end last.
 
-use std::{path::Path, process::Stdio};
+use std::{
+    path::Path,
+    process::{ExitStatus, Stdio},
+};
 
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, BufReader},
@@ -11,19 +14,19 @@ use tokio::{
     task::JoinSet,
 };
 
-use super::super::{
-    door::VARIABLE,
-    error::CommandError,
-    keeping::NOTHING,
-    naming::{host_name, numbered},
+use crate::{
+    cli::NodeArgs,
+    commands::{
+        door::VARIABLE,
+        error::CommandError,
+        keeping::NOTHING,
+        naming::{host_name, numbered},
+    },
+    events::Event,
 };
-use crate::{cli::NodeArgs, events::Event};
 
 /// Lines of the nodes that wait to be shown.
 const LINES: usize = 1024;
-
-/// Stands for the exit code of a node that a signal ended.
-const KILLED: i32 = -1;
 
 /// An item of a node's output.
 pub(super) enum Said {
@@ -41,13 +44,6 @@ pub(super) struct Words<'a> {
     pub(super) spec: Vec<String>,
     /// The secret of the run.
     pub(super) secret: Option<String>,
-}
-
-/// A node that has ended badly.
-pub(super) struct BadEnd {
-    pub(super) code: i32,
-    /// In words.
-    pub(super) status: String,
 }
 
 /// Running nodes, and the tasks that read what they print.
@@ -111,9 +107,8 @@ impl Nodes {
     }
 
     /// Waits for the end of a node. Returns how it ended, unless that is well.
-    pub(super) async fn end(&mut self, number: usize) -> Option<BadEnd> {
-        let status = self.children[number].wait().await.ok().filter(|status| !status.success())?;
-        Some(BadEnd { code: status.code().unwrap_or(KILLED), status: status.to_string() })
+    pub(super) async fn end(&mut self, number: usize) -> Option<ExitStatus> {
+        self.children[number].wait().await.ok().filter(|status| !status.success())
     }
 
     /// Waits for the end of the tasks, once all nodes have ended.
@@ -163,24 +158,18 @@ fn command(words: &Words<'_>, number: usize) -> Result<Command, CommandError> {
     if args.network.no_mdns {
         command.arg("--no-mdns");
     }
-    if let Some(dir) = &args.network.rendezvous {
-        command.arg("--rendezvous").arg(dir);
-    }
-    if let Some(list) = &args.network.allow {
-        command.arg("--allow").arg(list);
-    }
     command.envs(secret.iter().map(|secret| (VARIABLE, secret)));
-    match args.store.as_deref() {
-        Some(none) if none == Path::new(NOTHING) => {
-            command.arg("--store").arg(none);
-        }
-        Some(dir) => {
-            command.arg("--store").arg(dir.join(format!("node-{number}")));
-        }
-        None => {}
-    }
-    if let Some(out) = &args.output.out {
-        command.arg("--out").arg(out);
+    let store = args.store.as_ref().map(|dir| match dir == Path::new(NOTHING) {
+        true => dir.clone(),
+        false => dir.join(format!("node-{number}")),
+    });
+    for (flag, path) in [
+        ("--rendezvous", &args.network.rendezvous),
+        ("--allow", &args.network.allow),
+        ("--store", &store),
+        ("--out", &args.output.out),
+    ] {
+        command.args(path.iter().flat_map(|path| [Path::new(flag), path]));
     }
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     Ok(command)
