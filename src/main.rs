@@ -1,22 +1,18 @@
-//! The program `ffp2p`: parse the command line, set up the log, run the command, return its exit code.
-//!
-//! Rule: nothing is decided here.
+//! The `ffp2p` program: parses the command line, sets up logging and runs the command.
 
 use std::process::ExitCode;
 
 use clap::Parser;
 use ffp2p::{cli::Cli, commands, view};
 
-/// The warnings of our own packages. What libraries log as errors is reported in our own words: that a
-/// peer has just left, or, every two seconds, that a firewall blocks multicast.
+/// Libraries are silenced: they log routine events, such as a departed peer or blocked multicast, as errors.
 const DEFAULT_LOG: &str = "off,ffp2p=warn,ffp2p_net=warn,ffp2p_proto=warn";
 
-/// Settings of glibc's allocator: what is large goes back to the system as soon as it is freed, and few
-/// arenas keep the rest. With its defaults a node holds up to twice as much. "Large" is more than the
-/// 1.1 MiB that a matrix product asks for each time: new pages cost up to a tenth of its time. Safe code
-/// can set them by the environment alone, and other allocators hold more.
+/// Makes glibc return large blocks at once and use few arenas; with its defaults a node holds up to twice the memory.
+/// The threshold exceeds the 1.1 MiB of a matrix product, which fresh pages would slow by up to a tenth. Safe code can
+/// set these only through the environment, and other allocators hold more.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-const MEMORY: [(&str, &str); 3] = [
+const MALLOC_SETTINGS: [(&str, &str); 3] = [
     ("MALLOC_MMAP_THRESHOLD_", "2097152"),
     ("MALLOC_TRIM_THRESHOLD_", "4194304"),
     ("MALLOC_ARENA_MAX", "2"),
@@ -24,7 +20,7 @@ const MEMORY: [(&str, &str); 3] = [
 
 fn main() -> ExitCode {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    set_memory();
+    tune_allocator();
     let cli = Cli::parse();
     let filter = tracing_subscriber::EnvFilter::try_from_env("FFP2P_LOG")
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new(DEFAULT_LOG));
@@ -35,7 +31,7 @@ fn main() -> ExitCode {
     if std::env::var_os("FFP2P_LOG").is_some() {
         log.init();
     } else {
-        // Without a filter of the user's, neither the time nor the place in the code matters.
+        // Timestamps and module names only help with debugging.
         log.without_time().with_target(false).init();
     }
     match commands::run(cli.command) {
@@ -49,20 +45,19 @@ fn main() -> ExitCode {
     }
 }
 
-/// Starts the program again with the settings, which are read before `main`. Where that fails, or the
-/// user has set one of them, the program goes on as it is.
+/// Re-executes the program, because glibc reads its settings before `main`. Does nothing if the user set any of them.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-fn set_memory() {
+fn tune_allocator() {
     use std::{env, os::unix::process::CommandExt, process::Command};
-    if MEMORY.iter().all(|(name, _)| env::var_os(name).is_none())
+    if MALLOC_SETTINGS.iter().all(|(name, _)| env::var_os(name).is_none())
         && let Ok(program) = env::current_exe()
     {
-        let mut given = env::args_os();
-        let mut again = Command::new(program);
-        if let Some(name) = given.next() {
-            again.arg0(name);
+        let mut args = env::args_os();
+        let mut command = Command::new(program);
+        if let Some(name) = args.next() {
+            command.arg0(name);
         }
         // It returns only if it failed.
-        let _ = again.args(given).envs(MEMORY).exec();
+        let _ = command.args(args).envs(MALLOC_SETTINGS).exec();
     }
 }

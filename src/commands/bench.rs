@@ -1,6 +1,4 @@
 //! `ffp2p bench`: measures how fast this machine trains.
-//!
-//! Rule: times are those of the library; here they become text or JSON.
 
 use super::{checks::thread_count, error::CommandError};
 use crate::{
@@ -68,7 +66,7 @@ fn json(spec: &Spec, threads: usize, cost: &StepCost) -> serde_json::Value {
     })
 }
 
-/// Thread-seconds of a phase of a layer; 0 where no thread was in it.
+/// Thread-seconds spent in a phase of a layer.
 fn spent(cost: &StepCost, layer: usize, phase: Phase) -> f64 {
     let at = cost.phases.iter().filter(|it| (it.layer, it.phase) == (layer, phase));
     at.fold(0.0, |sum, it| sum + it.seconds)

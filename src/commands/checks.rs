@@ -1,6 +1,4 @@
-//! Checks that several commands make before they begin.
-//!
-//! Rule: what cannot end well is refused before anything is trained or looked for.
+//! Checks of flags and files, made before any training or network search.
 
 use std::path::Path;
 
@@ -13,16 +11,14 @@ use crate::{
     text::{shown, shown_path},
 };
 
-/// Threads of one node, at most.
 const MAX_THREADS: usize = 1024;
 
-/// Digits of a run id that name a run, at least: fewer would soon name another one as well.
-const LEAST_DIGITS: usize = 4;
+/// A shorter prefix of a run id would soon be ambiguous.
+const MIN_DIGITS: usize = 4;
 
-/// Digits of a run id.
 const ALL_DIGITS: usize = 64;
 
-/// Checks a number of threads.
+/// The threads of each of this host's `nodes`.
 pub(super) fn thread_count(asked: Option<usize>, nodes: usize) -> Result<usize, CommandError> {
     match asked {
         None => Ok(Pool::default_threads(nodes)),
@@ -33,7 +29,7 @@ pub(super) fn thread_count(asked: Option<usize>, nodes: usize) -> Result<usize, 
     }
 }
 
-/// Refuses to train for hours and then not be able to write the model.
+/// Refuses an `--out` that could not hold the model, before hours are spent on training.
 pub(super) fn check_out(out: Option<&Path>, spec: &Spec) -> Result<(), CommandError> {
     let Some(path) = out else { return Ok(()) };
     let name = shown_path(path);
@@ -59,31 +55,29 @@ pub(super) fn load_model(path: &Path) -> Result<Model, CommandError> {
     Model::load(path).map_err(|error| CommandError::Usage(error.to_string()))
 }
 
-/// Refuses what cannot be the first digits of a run id, typed after `flag`.
-pub(super) fn check_digits(asked: &str) -> Result<(), CommandError> {
+pub(super) fn check_id_prefix(asked: &str) -> Result<(), CommandError> {
     let is_digit = |c: char| c.is_ascii_digit() || ('a'..='f').contains(&c);
-    if (LEAST_DIGITS..=ALL_DIGITS).contains(&asked.len()) && asked.chars().all(is_digit) {
+    if (MIN_DIGITS..=ALL_DIGITS).contains(&asked.len()) && asked.chars().all(is_digit) {
         return Ok(());
     }
     let text = format!(
-        "{}: write at least the first {LEAST_DIGITS} digits of the run's id, 0 to 9 and a to f",
+        "{}: write at least the first {MIN_DIGITS} digits of the run's id, 0 to 9 and a to f",
         shown(asked)
     );
     Err(CommandError::Usage(text))
 }
 
-/// Refuses what can be neither the name of a run nor the first digits of its id.
+/// Checks that `--run` is a valid name or id prefix.
 pub(super) fn check_run(asked: &str) -> Result<(), CommandError> {
-    if parse_name(asked).is_ok() || check_digits(asked).is_ok() {
+    if parse_name(asked).is_ok() || check_id_prefix(asked).is_ok() {
         return Ok(());
     }
     let text = "write the run's name, or the first digits of its id, as `ffp2p runs` lists them";
     Err(CommandError::Usage(format!("--run {}: {text}", shown(asked))))
 }
 
-/// The run that is called `asked`, or whose id begins so, or the only one. `names` gives id and name of a
-/// run.
-pub(super) fn choose<T>(
+/// The run whose name or id prefix is `asked`, or else the only run. `names` returns a run's id and name.
+pub(super) fn choose_run<T>(
     mut runs: Vec<T>,
     names: impl Fn(&T) -> (String, Option<String>),
     asked: Option<&str>,
@@ -96,7 +90,7 @@ pub(super) fn choose<T>(
     let known: Vec<String> = runs.iter().map(called).collect();
     if let Some(asked) = asked {
         check_run(asked)?;
-        let begins = check_digits(asked).is_ok();
+        let begins = check_id_prefix(asked).is_ok();
         runs.retain(|run| {
             let (id, name) = names(run);
             name.as_deref() == Some(asked) || (begins && id.starts_with(asked))
@@ -123,16 +117,16 @@ mod tests {
     fn a_run_is_chosen_by_its_first_digits() {
         let runs = || vec!["aaaa1".to_owned(), "aaaa2".to_owned(), "bbbb3".to_owned()];
         let names = |run: &String| (run.clone(), run.ends_with('3').then(|| "cats".to_owned()));
-        let chosen = |asked: Option<&str>| choose(runs(), names, asked);
+        let chosen = |asked: Option<&str>| choose_run(runs(), names, asked);
         assert_eq!(chosen(Some("cats")).unwrap(), "bbbb3");
         assert_eq!(chosen(Some("bbbb")).unwrap(), "bbbb3");
         assert!(matches!(chosen(Some("aaaa")), Err(CommandError::Usage(_))));
         assert!(matches!(chosen(None), Err(CommandError::Usage(_))));
         assert!(matches!(chosen(Some("cccc")), Err(CommandError::NothingYet(_))));
-        assert_eq!(choose(vec!["x".to_owned()], names, None).unwrap(), "x");
+        assert_eq!(choose_run(vec!["x".to_owned()], names, None).unwrap(), "x");
         assert!(matches!(chosen(Some("my cats")), Err(CommandError::Usage(_))));
         for digits in ["", "abc", "ABCD", "abcg", &"0".repeat(65)] {
-            assert!(matches!(check_digits(digits), Err(CommandError::Usage(_))), "{digits}");
+            assert!(matches!(check_id_prefix(digits), Err(CommandError::Usage(_))), "{digits}");
         }
     }
 

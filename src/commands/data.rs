@@ -1,6 +1,4 @@
-//! `ffp2p data`: lists the data sets that were fetched from peers, and removes some.
-//!
-//! Rule: only what the user names is removed.
+//! `ffp2p data`: lists or removes the data sets fetched from peers.
 
 use super::{error::CommandError, runs::ALL};
 use crate::{
@@ -18,7 +16,7 @@ pub(super) fn run(args: DataArgs) -> Result<(), CommandError> {
             if sets.is_empty() && !args.json {
                 line(&format!("no data set is cached in {}", cache.path().display()));
             }
-            sets.iter().for_each(|set| line(&in_words("data", set, args.json)));
+            sets.iter().for_each(|set| line(&describe("data", set, args.json)));
         }
         Some(DataCommand::Rm { mut names }) => {
             if names.iter().any(|name| name == ALL) {
@@ -26,14 +24,14 @@ pub(super) fn run(args: DataArgs) -> Result<(), CommandError> {
             }
             for name in names {
                 let removed = cache.remove(&name)?;
-                line(&in_words("removed", &removed, args.json));
+                line(&describe("removed", &removed, args.json));
             }
         }
     }
     Ok(())
 }
 
-fn in_words(event: &str, set: &CachedSet, json: bool) -> String {
+fn describe(event: &str, set: &CachedSet, json: bool) -> String {
     let CachedSet { name, folder, bytes, is_complete } = set;
     let folder = folder.display();
     if json {

@@ -1,6 +1,4 @@
-//! The settings of the decisions from flags.
-//!
-//! Rule: what no flag sets is the decisions' own default.
+//! The protocol's timeouts and limits, from flags.
 
 use std::ops::RangeInclusive;
 
@@ -9,18 +7,16 @@ use ffp2p_proto::Config;
 use super::error::CommandError;
 use crate::cli::KeepArgs;
 
-/// Silence after which a node may be considered dead, seconds: a few heartbeats at least.
+/// Valid values of `--silence`, in seconds. The minimum covers a few heartbeats.
 const SILENCE: RangeInclusive<f64> = 1.0..=3600.0;
 
-/// Bytes of a MiB.
 const MIB: u64 = 1 << 20;
 
-/// The settings that the flags give.
 pub(super) fn protocol_config(args: &KeepArgs) -> Result<Config, CommandError> {
     let default = Config::default();
     if !SILENCE.contains(&args.silence) {
-        let (least, most) = (SILENCE.start(), SILENCE.end());
-        let text = format!("--silence {}: choose {least} to {most} seconds", args.silence);
+        let (min, max) = (SILENCE.start(), SILENCE.end());
+        let text = format!("--silence {}: choose {min} to {max} seconds", args.silence);
         return Err(CommandError::Usage(text));
     }
     let silent_ms = (args.silence * 1e3) as u64;
@@ -42,9 +38,8 @@ mod tests {
     use super::*;
     use crate::cli::{Cli, Command};
 
-    /// The flags' defaults are those of the decisions.
     #[test]
-    fn nothing_given_is_the_default() {
+    fn flag_defaults_match_the_protocol() {
         let Command::Join(args) = Cli::parse_from(["ffp2p", "join"]).command else { panic!() };
         let given = protocol_config(&args.node.keep).unwrap();
         assert_eq!(given.audit_percent, 5);

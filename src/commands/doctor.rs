@@ -1,6 +1,4 @@
-//! `ffp2p doctor`: why nodes do not find each other, and what to do about it.
-//!
-//! Rule: it changes nothing. What it prints is what the library found out, in words or as JSON.
+//! `ffp2p doctor`: explains why nodes do not find each other.
 
 use ffp2p_net::{Diagnosis, Echo, Finding, Neighbour, examine};
 use serde_json::json;
@@ -31,48 +29,48 @@ pub(super) fn run(args: DoctorArgs) -> Result<(), CommandError> {
     if !args.json {
         line("looking around for ten seconds ...");
     }
-    let seen = runtime()?.block_on(examine(network)).map_err(NodeError::from)?;
-    let text = if args.json { as_json(&seen, &machine) } else { as_text(&seen, &machine) };
+    let diagnosis = runtime()?.block_on(examine(network)).map_err(NodeError::from)?;
+    let text =
+        if args.json { as_json(&diagnosis, &machine) } else { as_text(&diagnosis, &machine) };
     line(&text);
     Ok(())
 }
 
-fn as_text(seen: &Diagnosis, machine: &str) -> String {
+fn as_text(diagnosis: &Diagnosis, machine: &str) -> String {
     let mut lines = Vec::new();
-    let mut say = |title: &str, text: String| lines.push(format!("{title:<13}{text}"));
-    say("this machine", machine.to_owned());
-    say("rounding", rounding_in_words());
-    for it in &seen.interfaces {
-        say("address", format!("{}/{} on {}", it.ip, it.prefix, it.name));
+    let mut row = |title: &str, text: String| lines.push(format!("{title:<13}{text}"));
+    row("this machine", machine.to_owned());
+    row("rounding", describe_rounding());
+    for it in &diagnosis.interfaces {
+        row("address", format!("{}/{} on {}", it.ip, it.prefix, it.name));
     }
-    let listening: Vec<_> = seen.report.listening.iter().map(ToString::to_string).collect();
-    say("tested with", listening.join(", "));
-    for (family, echo) in ["IPv4", "IPv6"].iter().zip(&seen.multicast) {
-        say("multicast", format!("{family}: {}", echo_in_words(echo.as_ref())));
+    let listening: Vec<_> = diagnosis.report.listening.iter().map(ToString::to_string).collect();
+    row("tested with", listening.join(", "));
+    for (family, echo) in ["IPv4", "IPv6"].iter().zip(&diagnosis.multicast) {
+        row("multicast", format!("{family}: {}", describe_echo(echo.as_ref())));
     }
-    if let Some((folder, files)) = &seen.report.rendezvous {
-        say("this host", format!("{files} other nodes in {}", folder.display()));
+    if let Some((folder, files)) = &diagnosis.report.rendezvous {
+        row("this host", format!("{files} other nodes in {}", folder.display()));
     }
-    for neighbour in &seen.neighbours {
-        say("met", met_in_words(neighbour));
+    for neighbour in &diagnosis.neighbours {
+        row("met", describe_neighbour(neighbour));
     }
-    for peer in &seen.report.unreached {
-        say("not reached", peer.to_string());
+    for peer in &diagnosis.report.unreached {
+        row("not reached", peer.to_string());
     }
     lines.push(String::new());
-    if seen.findings.is_empty() {
+    if diagnosis.findings.is_empty() {
         lines.push("nothing keeps nodes apart here".to_owned());
     }
-    lines.extend(seen.findings.iter().map(|finding| format!("found: {finding}")));
-    if seen.findings.iter().any(Finding::is_firewall) {
+    lines.extend(diagnosis.findings.iter().map(|finding| format!("found: {finding}")));
+    if diagnosis.findings.iter().any(Finding::is_firewall) {
         lines.push("\nto open the ports:".to_owned());
         lines.extend(FIREWALLS.iter().map(|(system, how)| format!("  {system}: {how}")));
     }
     lines.join("\n")
 }
 
-/// With which machines this one can train.
-fn rounding_in_words() -> String {
+fn describe_rounding() -> String {
     match Rounding::measured() {
         it if it.is_usual() => "as most processors: it can train with them".to_owned(),
         it => format!(
@@ -82,7 +80,7 @@ fn rounding_in_words() -> String {
     }
 }
 
-fn echo_in_words(echo: Option<&Echo>) -> String {
+fn describe_echo(echo: Option<&Echo>) -> String {
     match echo {
         None => "no address".to_owned(),
         Some(Echo::Heard) => "sent and heard".to_owned(),
@@ -91,7 +89,7 @@ fn echo_in_words(echo: Option<&Echo>) -> String {
     }
 }
 
-fn met_in_words(neighbour: &Neighbour) -> String {
+fn describe_neighbour(neighbour: &Neighbour) -> String {
     let met = &neighbour.met;
     let at = met.listens.first().map_or_else(|| "an unknown port".to_owned(), ToString::to_string);
     let run = met.run.map_or_else(|| "no run".to_owned(), |run| format!("run {}", run.short()));
@@ -105,18 +103,18 @@ fn met_in_words(neighbour: &Neighbour) -> String {
     format!("{} at {at}, {run}; {came}, {port}, {heard}", met.name)
 }
 
-fn as_json(seen: &Diagnosis, machine: &str) -> String {
+fn as_json(diagnosis: &Diagnosis, machine: &str) -> String {
     let echo = |echo: &Option<Echo>| match echo {
         None => json!(null),
         Some(Echo::Heard) => json!("heard"),
         Some(Echo::Silent) => json!("silent"),
         Some(Echo::Failed(why)) => json!(why),
     };
-    let interfaces = seen
+    let interfaces = diagnosis
         .interfaces
         .iter()
         .map(|it| json!({ "name": it.name, "address": it.ip.to_string(), "prefix": it.prefix }));
-    let met = seen.neighbours.iter().map(|it| {
+    let met = diagnosis.neighbours.iter().map(|it| {
         json!({
             "name": it.met.name,
             "listens": it.met.listens.iter().map(ToString::to_string).collect::<Vec<_>>(),
@@ -126,20 +124,20 @@ fn as_json(seen: &Diagnosis, machine: &str) -> String {
             "port": it.port.as_ref().map(|port| port.as_ref().err().map_or("open", |why| why)),
         })
     });
-    let unreached = seen.report.unreached.iter().map(|it| {
+    let unreached = diagnosis.report.unreached.iter().map(|it| {
         let tried = it.tried.iter().map(|(at, why)| json!({ "at": at, "why": why }));
         tried.collect::<Vec<_>>()
     });
     let findings =
-        seen.findings.iter().map(|it| json!({ "cause": it.code(), "text": it.to_string() }));
+        diagnosis.findings.iter().map(|it| json!({ "cause": it.code(), "text": it.to_string() }));
     json!({
         "event": "doctor",
         "machine": machine,
         "rounding": Rounding::measured().to_string(),
         "interfaces": interfaces.collect::<Vec<_>>(),
-        "listening": seen.report.listening.iter().map(ToString::to_string).collect::<Vec<_>>(),
-        "multicast": { "ipv4": echo(&seen.multicast[0]), "ipv6": echo(&seen.multicast[1]) },
-        "rendezvous": seen.report.rendezvous.as_ref().map(|(folder, _)| folder.display().to_string()),
+        "listening": diagnosis.report.listening.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        "multicast": { "ipv4": echo(&diagnosis.multicast[0]), "ipv6": echo(&diagnosis.multicast[1]) },
+        "rendezvous": diagnosis.report.rendezvous.as_ref().map(|(folder, _)| folder.display().to_string()),
         "met": met.collect::<Vec<_>>(),
         "unreached": unreached.collect::<Vec<_>>(),
         "findings": findings.collect::<Vec<_>>(),

@@ -1,7 +1,7 @@
-//! What lets a node in, and keeps others out: the secret, the list of machines, and this machine's identity.
+//! Access control: the secret, the allow list and this machine's identity.
 //!
-//! Rule: a secret is never a word of a command line, which every user of a machine can read. It is typed,
-//! or comes from a file or the environment.
+//! Rule: a secret never appears on a command line, which other users can read. It comes from a prompt, a file or the
+//! environment.
 
 use std::{
     fs,
@@ -19,35 +19,34 @@ use crate::{
     text::shown_path,
 };
 
-/// The variable of the environment that may hold the secret.
-pub(super) const VARIABLE: &str = "FFP2P_SECRET";
+pub(super) const SECRET_VARIABLE: &str = "FFP2P_SECRET";
 
-/// Bytes of a secret's file or of a list that are read; more is an error.
+/// The size limit of a secret file or an allow list.
 const MAX_FILE: u64 = 1 << 20;
 
 impl NetworkArgs {
-    /// The text of the secret; asks for it where `--secret` names no file.
+    /// Prompts if `--secret` names no file.
     pub(super) fn secret(&self) -> Result<Option<String>, CommandError> {
         match &self.secret {
             Some(Some(file)) => {
                 let text = read("--secret", file)?;
                 Ok(text.lines().next().map(str::to_owned).or(Some(text)))
             }
-            Some(None) => match ask("secret of the run: ")? {
+            Some(None) => match prompt("secret of the run: ")? {
                 Some(text) => Ok(Some(text)),
                 None => {
                     let text = format!(
-                        "--secret: there is no terminal to type it at; write --secret=FILE, or set {VARIABLE}"
+                        "--secret: there is no terminal to type it at; write --secret=FILE, or set {SECRET_VARIABLE}"
                     );
                     Err(CommandError::Usage(text))
                 }
             },
-            None => Ok(std::env::var(VARIABLE).ok().filter(|text| !text.is_empty())),
+            None => Ok(std::env::var(SECRET_VARIABLE).ok().filter(|text| !text.is_empty())),
         }
     }
 
     /// Adds the secret, the list and the identity to a node's settings.
-    pub(super) fn lock(&self, config: Config) -> Result<Config, CommandError> {
+    pub(super) fn with_access(&self, config: Config) -> Result<Config, CommandError> {
         let secret = self.secret()?.map(|text| derive(&text)).transpose()?;
         let list = |path: &Path| {
             let text = read("--allow", path)?;
@@ -60,7 +59,7 @@ impl NetworkArgs {
     }
 }
 
-/// The answer to the question for a secret.
+/// The outcome of prompting for a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unlock {
     Given,
@@ -70,8 +69,7 @@ pub(super) enum Unlock {
     NotAsked,
 }
 
-/// Asks at the terminal for the secret of a run that was found, and gives it to `network`. `otherwise` says what
-/// Enter alone does.
+/// Prompts for the secret of a locked run and stores it in `network`. `otherwise` describes an empty answer's effect.
 pub(super) fn unlock(
     network: &mut Config,
     locked: &[String],
@@ -81,7 +79,7 @@ pub(super) fn unlock(
         return Ok(Unlock::NotAsked);
     };
     let question = format!("(Enter alone {otherwise})\nthe run at {at} is locked; its secret: ");
-    Ok(match ask(&question)? {
+    Ok(match prompt(&question)? {
         None => Unlock::NotAsked,
         Some(text) if text.is_empty() => Unlock::Declined,
         Some(text) => {
@@ -91,15 +89,14 @@ pub(super) fn unlock(
     })
 }
 
-/// Keeps a run as well protected as it was: asks for its secret, or refuses. With `siblings` the stores next to
-/// this one count, too.
-pub(super) fn keep_guarded(
+/// Refuses to resume a run without the secret or allow list that it had. `siblings` also checks the adjacent stores.
+pub(super) fn enforce_saved_guards(
     network: &mut Config,
     disk: &Disk,
     siblings: bool,
 ) -> Result<(), CommandError> {
     if network.secret.is_none() && Guard::Secret.recorded(disk, siblings).is_some() {
-        let typed = ask("this run is locked; its secret: ")?.filter(|text| !text.is_empty());
+        let typed = prompt("this run is locked; its secret: ")?.filter(|text| !text.is_empty());
         network.secret = typed.as_deref().map(derive).transpose()?;
     }
     for (guard, is_given, flag) in [
@@ -118,7 +115,6 @@ pub(super) fn keep_guarded(
     Ok(())
 }
 
-/// The problem with runs that are there and locked.
 pub(super) fn locked_error(network: &Config, locked: &[String]) -> CommandError {
     let at = locked.join(", ");
     CommandError::Usage(match network.secret {
@@ -135,8 +131,8 @@ fn derive(text: &str) -> Result<Secret, CommandError> {
     Secret::derive(text).map_err(|error| CommandError::Usage(error.to_string()))
 }
 
-/// A line that is typed and not shown; `None` without a terminal.
-fn ask(question: &str) -> Result<Option<String>, CommandError> {
+/// Reads a line without echo; `None` without a terminal.
+fn prompt(question: &str) -> Result<Option<String>, CommandError> {
     let terminal = Term::stderr();
     if !(terminal.is_term() && io::stdin().is_terminal()) {
         return Ok(None);
@@ -159,7 +155,7 @@ pub(super) fn machine_identity() -> Result<Machine, CommandError> {
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             Err(CommandError::Usage(format!("{}: {error}", shown_path(&path))))
         }
-        // Nothing can be kept here: the machine has a new name at every start.
+        // Without storage, the machine gets a new identity at every start.
         Err(error) => {
             tracing::info!("{}: no identity is kept: {error}", path.display());
             Ok(Machine::new())

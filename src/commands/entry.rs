@@ -1,8 +1,6 @@
-//! The run that `join` trains: the one that the user names or describes, or the one that is there, or the
-//! one that is kept.
+//! Selects the run for `join`: from the flags, from the network or from disk.
 //!
-//! Rule: a run is found, not guessed. Where there are several the user chooses; a spec that comes from a
-//! peer is checked like any stranger's, and shown before anything is trained.
+//! Rule: if several runs qualify, the user chooses. A peer's spec is checked and shown before training.
 
 use std::{
     io::{BufRead, IsTerminal as _},
@@ -15,13 +13,13 @@ use super::{
     door::{Unlock, locked_error, unlock},
     error::CommandError,
     federating::find_federated_run,
-    found::{Around, FoundRun, discover_runs, find_run, look_closer},
-    keeping::{begun_here, data_at_hand, note, reading_files},
+    found::{Discovery, FoundRun, add_details, discover_runs, find_run},
+    keeping::{file_progress, local_data, note, with_local_start_model},
     kept::{
         as_found, resumable_runs, saved_by_id, saved_data, saved_test_shares, several_unfinished,
     },
     outlook::report_recipe,
-    resuming::{chosen_or, earlier_or},
+    resuming::{resume_across_upgrade, resume_chosen_run},
     runs::saved_as_text,
 };
 use crate::{
@@ -38,28 +36,26 @@ use crate::{
     view::line,
 };
 
-/// Time between two looks around by who waits for a run.
-const REST: Duration = Duration::from_secs(5);
+/// The pause between searches with `--wait`.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Answers that are read when the user chooses a run.
+/// Attempts that the user has at the prompt.
 const MAX_ANSWERS: usize = 5;
 
-/// A run to train.
-pub(super) struct Entry {
+pub(super) struct SelectedRun {
     pub(super) checked: Checked,
     pub(super) name: Option<String>,
     /// Whether the flags describe it, rather than a peer or the store.
     pub(super) is_new: bool,
 }
 
-/// The run that is joined or started, and its name. The secret of one that is locked is asked for and
-/// given to `network`.
-pub(super) async fn enter(
+/// If the run is locked, this prompts for its secret and stores it in `network`.
+pub(super) async fn select_run(
     args: &JoinArgs,
     given: &Given,
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
-) -> Result<Entry, CommandError> {
+) -> Result<SelectedRun, CommandError> {
     let JoinArgs { ref node, ref run, ref chosen, wait, new, .. } = *args;
     let (name, store) = (node.name.clone(), node.store.as_deref());
     let reads_as_usual =
@@ -74,35 +70,39 @@ pub(super) async fn enter(
                 return Err(CommandError::Usage(text.to_owned()));
             }
             check_run(run)?;
-            Some(named(network, run).await?)
+            Some(find_named(network, run).await?)
         }
         None if wait && !is_plain => {
             let text = "--wait: its settings come from the run; leave the other ones out";
             return Err(CommandError::Usage(text.to_owned()));
         }
-        None if wait => Some((awaited(network, sink).await?, None)),
+        None if wait => Some((wait_for_run(network, sink).await?, None)),
         None if new || !is_plain || given.data.is_some() => None,
-        None => only(network, node, sink).await?,
+        None => discover_or_resume(network, node, sink).await?,
     };
     let Some((found, kept)) = found else {
-        let checked = given.check_watched(&mut reading_files(sink))?;
+        let checked = given.check_watched(&mut file_progress(sink))?;
         let checked = match chosen {
-            Some(id) => chosen_or(checked, given, store, id, sink),
-            None => earlier_or(checked, given, store, sink),
+            Some(id) => resume_chosen_run(checked, given, store, id, sink),
+            None => resume_across_upgrade(checked, given, store, sink),
         };
         report_recipe(sink, given, &checked);
         let Some((found, checked)) = find_federated_run(&checked, given, network).await? else {
-            return Ok(Entry { checked, name, is_new: true });
+            return Ok(SelectedRun { checked, name, is_new: true });
         };
         note(sink, format!("joining run {}", found.in_words()));
-        return Ok(Entry { checked, name: name.or_else(|| found.name()), is_new: true });
+        return Ok(SelectedRun { checked, name: name.or_else(|| found.name()), is_new: true });
     };
     let name = name.or_else(|| found.name());
-    Ok(Entry { checked: joined(found, kept, given, network, sink).await?, name, is_new: false })
+    Ok(SelectedRun {
+        checked: load_run(found, kept, given, network, sink).await?,
+        name,
+        is_new: false,
+    })
 }
 
-/// A run that was found, with its data and the model that it begins with.
-async fn joined(
+/// Loads or fetches the data set and the starting model of an existing run.
+async fn load_run(
     found: FoundRun,
     kept: Option<KeptRun>,
     given: &Given,
@@ -121,17 +121,17 @@ async fn joined(
     if !flags.is_empty() {
         note(sink, format!("its settings: {flags}"));
     }
-    let data = data_of(&found, given, kept, network, sink).await?;
+    let data = load_data(&found, given, kept, network, sink).await?;
     let checked = Checked::of(spec, data)
-        .map_err(|error| CommandError::Usage(format!("run {}: {error}", found.called())))?;
-    begun(checked, given.init.as_deref(), network).await
+        .map_err(|error| CommandError::Usage(format!("run {}: {error}", found.label())))?;
+    with_start_model(checked, given.init.as_deref(), network).await
 }
 
-/// A run, and what is kept of it where nobody trains it.
-type Entered = (FoundRun, Option<KeptRun>);
+/// A run, with its saved state if it was found on disk and not on the network.
+type Candidate = (FoundRun, Option<KeptRun>);
 
-/// The run that is called so: one that is trained here, or one that is kept.
-async fn named(network: &mut ffp2p_net::Config, run: &str) -> Result<Entered, CommandError> {
+/// Looks for a run on the network, then on disk.
+async fn find_named(network: &mut ffp2p_net::Config, run: &str) -> Result<Candidate, CommandError> {
     match find_run(network, Some(run)).await {
         Err(CommandError::NothingYet(nobody)) => {
             let kept = saved_by_id(run).ok_or(CommandError::NothingYet(nobody))?;
@@ -141,9 +141,8 @@ async fn named(network: &mut ffp2p_net::Config, run: &str) -> Result<Entered, Co
     }
 }
 
-/// The run that others train here, however long it takes until there is one; of several the one with the fewest
-/// machines.
-async fn awaited(
+/// Waits without limit for a run that needs help, and prefers the run with the fewest machines.
+async fn wait_for_run(
     network: &ffp2p_net::Config,
     sink: &mut dyn EventSink,
 ) -> Result<FoundRun, CommandError> {
@@ -153,20 +152,20 @@ async fn awaited(
         if let Some(run) = found.min_by_key(FoundRun::workers) {
             return Ok(run);
         }
-        tokio::time::sleep(REST).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Where nobody trains: the unfinished run that is kept here, or the one of them that the user chooses.
-fn unfinished(
+/// `None` means that the default run starts.
+fn resume_unfinished(
     mut runs: Vec<KeptRun>,
-    is_asked: bool,
+    is_interactive: bool,
     sink: &mut dyn EventSink,
-) -> Result<Option<Entered>, CommandError> {
-    if runs.len() > 1 && !is_asked {
+) -> Result<Option<Candidate>, CommandError> {
+    if runs.len() > 1 && !is_interactive {
         return Err(several_unfinished(&runs));
     }
-    let run = if runs.len() > 1 { Some(ask(runs, saved_as_text)?) } else { runs.pop() };
+    let run = if runs.len() > 1 { Some(prompt(runs, saved_as_text)?) } else { runs.pop() };
     let text = match run {
         Some(_) => {
             "no run was found here: resuming the unfinished one on this machine; `ffp2p join --new` starts \
@@ -181,12 +180,12 @@ fn unfinished(
     Ok(run.map(|run| (as_found(&run), Some(run))))
 }
 
-/// The only run that is there, or the one that the user chooses.
-async fn only(
+/// For a plain `join`: a run on the network, or else an unfinished run on disk.
+async fn discover_or_resume(
     network: &mut ffp2p_net::Config,
     node: &NodeArgs,
     sink: &mut dyn EventSink,
-) -> Result<Option<Entered>, CommandError> {
+) -> Result<Option<Candidate>, CommandError> {
     let mut around = discover_runs(network).await?;
     if around.runs.is_empty() {
         match unlock(network, &around.locked, "starts a run of your own")? {
@@ -196,21 +195,21 @@ async fn only(
         }
     }
     if around.runs.len() > 1 {
-        look_closer(&mut around.runs, network).await;
+        add_details(&mut around.runs, network).await;
     }
-    let Around { runs: found, locked } = around;
+    let Discovery { runs: found, locked } = around;
     if found.is_empty() && !locked.is_empty() {
         let text =
             format!("{}, or start one of your own with --new", locked_error(network, &locked));
         return Err(CommandError::Usage(text));
     }
-    let is_asked = !node.output.json && std::io::stdin().is_terminal();
+    let is_interactive = !node.output.json && std::io::stdin().is_terminal();
     if found.is_empty() {
         let kept = if node.store.is_none() { resumable_runs() } else { Vec::new() };
-        return unfinished(kept, is_asked, sink);
+        return resume_unfinished(kept, is_interactive, sink);
     }
-    if found.len() > 1 && is_asked {
-        return ask(found, FoundRun::in_words).map(|run| Some((run, None)));
+    if found.len() > 1 && is_interactive {
+        return prompt(found, FoundRun::in_words).map(|run| Some((run, None)));
     }
     if found.len() > 1 {
         let list: Vec<_> = found.iter().map(FoundRun::in_words).collect();
@@ -220,8 +219,7 @@ async fn only(
     Ok(found.into_iter().next().map(|run| (run, None)))
 }
 
-/// Asks which one.
-fn ask<T>(mut found: Vec<T>, in_words: impl Fn(&T) -> String) -> Result<T, CommandError> {
+fn prompt<T>(mut found: Vec<T>, in_words: impl Fn(&T) -> String) -> Result<T, CommandError> {
     for (number, run) in (1..).zip(&found) {
         line(&format!("{number}  {}", in_words(run)));
     }
@@ -247,9 +245,8 @@ fn read_number(input: impl BufRead, count: usize) -> Option<usize> {
     None
 }
 
-/// The data set of a run: the user's own, one that the program generates, or one that is fetched; of a run
-/// that is kept, the one that it had.
-async fn data_of(
+/// Reads, generates or fetches a run's data set.
+async fn load_data(
     found: &FoundRun,
     given: &Given,
     kept: Option<KeptRun>,
@@ -262,24 +259,24 @@ async fn data_of(
         let source: Source = own.parse()?;
         let mut with = |test_share| {
             let reading = Reading { test_share, ..given.reading.clone() };
-            sharing::read_for(spec, &source, reading, &mut reading_files(sink))
+            sharing::read_for(spec, &source, reading, &mut file_progress(sink))
         };
         let first = with(given.reading.test_share);
-        let is_it = |data: &Data| data.has_id(&spec.data);
+        let matches = |data: &Data| data.has_id(&spec.data);
         if given.reading.test_share.is_some()
             || spec.data.starts_with(PRIVATE)
-            || first.as_ref().is_ok_and(is_it)
+            || first.as_ref().is_ok_and(matches)
         {
             return first;
         }
         // The spec does not have --test-share, although its data depend on it.
-        shares.iter().find_map(|share| with(Some(*share)).ok().filter(is_it)).map_or(first, Ok)
+        shares.iter().find_map(|share| with(Some(*share)).ok().filter(matches)).map_or(first, Ok)
     };
     if let Some(own) = &given.data {
         return Ok(read(own)?);
     }
     if let Some(kept) = kept {
-        return data_at_hand(&spec.data)?.map_or_else(|| saved_data(&kept, read), Ok);
+        return local_data(&spec.data)?.map_or_else(|| saved_data(&kept, read), Ok);
     }
     if spec.data.starts_with(PRIVATE) {
         let text = "in this run each machine trains on data of its own, which stay there; name yours \
@@ -298,16 +295,15 @@ async fn data_of(
     Ok(fetch(Wanted { run, id: &spec.data, network, cache: &cache }, sink).await?)
 }
 
-/// The run with the model that it begins with: the file that the user names, one that is kept here, or one that a
-/// peer gives.
-async fn begun(
+/// Takes the starting model from the named file, the cache or a peer.
+async fn with_start_model(
     checked: Checked,
     named: Option<&Path>,
     network: &ffp2p_net::Config,
 ) -> Result<Checked, CommandError> {
     let blob = checked.spec.start.as_ref().and_then(StartName::blob);
     let Some(blob) = blob.filter(|_| named.is_none()) else {
-        return begun_here(checked, named);
+        return with_local_start_model(checked, named);
     };
     let file = match sharing::kept_model(blob) {
         Some(file) => file,

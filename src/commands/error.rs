@@ -1,6 +1,6 @@
-//! The reasons why a command fails, and its exit codes.
+//! Command errors and their exit codes.
 //!
-//! Rule: every failure is one line that says what to do, and an exit code that `docs/CLI.md` lists.
+//! Rule: every message says what to do, and `docs/CLI.md` lists every code.
 
 use crate::{
     config::SpecArgsError, dashboard::DashboardError, data::DataError, export::ModelError,
@@ -20,7 +20,7 @@ pub enum CommandError {
     /// A data set cannot be fetched.
     #[error(transparent)]
     Sharing(#[from] SharingError),
-    /// The run cannot be shown or written down.
+    /// The dashboard or the log failed.
     #[error(transparent)]
     Dashboard(#[from] DashboardError),
     /// A flag is wrong.
@@ -35,7 +35,7 @@ pub enum CommandError {
     /// Training without a network failed or was stopped.
     #[error(transparent)]
     Train(#[from] TrainError),
-    /// The model cannot be read, written or put together.
+    /// The model cannot be read, written or assembled.
     #[error(transparent)]
     Model(#[from] ModelError),
     /// There is nothing to export yet.

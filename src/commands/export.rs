@@ -1,5 +1,4 @@
-//! `ffp2p export`: the trained model as a file, from any peer of the LAN, from what is kept on this
-//! machine, or from a node's store.
+//! `ffp2p export`: writes a model file from a peer, a store or another model file.
 
 use std::{
     cmp::Reverse,
@@ -12,7 +11,7 @@ use ffp2p_net::BlobSource;
 use ffp2p_proto::{Checkpoint, NodeId, Role, ShardId, Snapshot, Span};
 
 use super::{
-    checks::{check_digits, check_out, check_run, check_writable, choose, load_model},
+    checks::{check_id_prefix, check_out, check_run, check_writable, choose_run, load_model},
     error::CommandError,
     found::find_run,
     keeping::note,
@@ -34,18 +33,17 @@ use crate::{
     view,
 };
 
-/// Time for peers to say what they hold.
-const PATIENCE: Duration = Duration::from_secs(4);
+/// How long peers get to announce their checkpoints.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Time to hear all peers, with `--now`.
-const LISTENING: Duration = Duration::from_secs(2);
+/// How long `--now` listens before it chooses a step.
+const LISTEN_TIME: Duration = Duration::from_secs(2);
 
-/// Other places of a model.
 const ELSEWHERE: &str =
     "`ffp2p runs` lists the runs, --run ID takes one, and --store DIR reads another folder";
 
 pub(super) fn run(args: ExportArgs) -> Result<(), CommandError> {
-    check_places(&args)?;
+    check_args(&args)?;
     let mut sink = view::for_stdout(args.json);
     let model = match (&args.model, &args.store) {
         (Some(file), _) => load_model(file)?,
@@ -62,8 +60,7 @@ pub(super) fn run(args: ExportArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Refuses files that cannot be written, whatever their size, before anything is looked for.
-fn check_places(args: &ExportArgs) -> Result<(), CommandError> {
+fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
     check_writable("--out", &args.out)?;
     args.trained_by.iter().try_for_each(|path| check_writable("--trained-by", path))?;
     if args.trained_by.as_deref().is_some_and(|path| atomic_file::are_one(path, &args.out)) {
@@ -73,7 +70,7 @@ fn check_places(args: &ExportArgs) -> Result<(), CommandError> {
     args.run.as_deref().map_or(Ok(()), check_run)
 }
 
-/// From a store, or from the stores in a folder, as `up --store` and the user's runs have them.
+/// `dir` is a store, or a folder of stores as written by `up --store`.
 fn from_store(
     dir: &Path,
     args: &ExportArgs,
@@ -84,7 +81,7 @@ fn from_store(
         runs.extend(Disk::runs(store)?.into_iter().map(|spec| (spec.run_id(), spec)));
     }
     let runs: Vec<_> = runs.into_iter().collect();
-    let (id, spec) = choose(runs, |(id, _)| (id.to_string(), None), args.run.as_deref())?;
+    let (id, spec) = choose_run(runs, |(id, _)| (id.to_string(), None), args.run.as_deref())?;
     let model = assemble(&spec, &stores, args)?;
     // Scripts read a single object here.
     if !args.json {
@@ -93,7 +90,7 @@ fn from_store(
     Ok(model)
 }
 
-/// The model of a run from its stores; with `--now` as far as they have come. One copy of each shard is read.
+/// Assembles the final model, or with `--now` the latest complete step. One replica of each shard is read.
 fn assemble(spec: &Spec, stores: &[PathBuf], args: &ExportArgs) -> Result<Model, CommandError> {
     check_out(Some(&args.out), spec)?;
     let (plan, mut copies) = (spec.plan(), BTreeMap::<_, Vec<_>>::new());
@@ -114,9 +111,9 @@ fn assemble(spec: &Spec, stores: &[PathBuf], args: &ExportArgs) -> Result<Model,
     let (step, mut blobs) =
         steps.find_map(read_all).unwrap_or((spec.network.steps, BTreeMap::new()));
     if step < spec.network.steps && !args.now {
-        return Err(CommandError::NothingYet(unfinished(&[step], spec.network.steps)));
+        return Err(CommandError::NothingYet(unfinished_message(&[step], spec.network.steps)));
     }
-    // Each store has a copy, and `train` has no name.
+    // The map removes replicas. Checkpoints of `train` name no node.
     let trained: BTreeMap<(ShardId, u64), NodeId> = copies
         .values()
         .flatten()
@@ -130,17 +127,18 @@ fn assemble(spec: &Spec, stores: &[PathBuf], args: &ExportArgs) -> Result<Model,
     Ok(Model::assemble(spec, step, provenance, get)?)
 }
 
-/// From the LAN, or from what is kept on this machine where nobody is there.
+/// Tries the network, then the saved runs.
 fn from_anywhere(args: &ExportArgs, sink: &mut dyn EventSink) -> Result<Model, CommandError> {
     let mut network = args.network.visitor()?;
     let (runtime, began) = (runtime()?, SystemTime::now());
-    let nobody = match runtime.block_on(find_run(&mut network, args.run.as_deref())) {
+    let search_error = match runtime.block_on(find_run(&mut network, args.run.as_deref())) {
         Ok(run) => return runtime.block_on(from_lan(run.spec()?, network, args, sink)),
         Err(CommandError::NothingYet(reason)) => reason,
         Err(error) => return Err(error),
     };
     let kept = saved_runs();
-    let nothing = |why: String| CommandError::NothingYet(format!("{nobody}\n{why}; {ELSEWHERE}"));
+    let nothing =
+        |why: String| CommandError::NothingYet(format!("{search_error}\n{why}; {ELSEWHERE}"));
     let run = latest(kept, args.run.as_deref())?.ok_or_else(|| {
         nothing(match args.run.as_deref() {
             Some(asked) => {
@@ -161,21 +159,21 @@ fn from_anywhere(args: &ExportArgs, sink: &mut dyn EventSink) -> Result<Model, C
     assemble(&run.spec, &run.stores, args)
 }
 
-/// The run that was worked on last, of those that are called `asked`. It may be unfinished: an earlier one would
-/// pass for its model.
+/// The most recently used run that matches `asked`, even if unfinished: an older model could be mistaken for its
+/// result.
 fn latest(runs: Vec<KeptRun>, asked: Option<&str>) -> Result<Option<KeptRun>, CommandError> {
     let (named, mut others): (Vec<_>, Vec<_>) = runs
         .into_iter()
         .partition(|run| asked.is_none() || Summary::of(run).name.as_deref() == asked);
-    let digits = asked.filter(|asked| named.is_empty() && check_digits(asked).is_ok());
+    let digits = asked.filter(|asked| named.is_empty() && check_id_prefix(asked).is_ok());
     others.retain(|run| digits.is_some_and(|digits| run.id().to_string().starts_with(digits)));
     if others.is_empty() {
         return Ok(named.into_iter().min_by_key(|run| Reverse(run.last_used())));
     }
-    choose(others, |run| (run.id().to_string(), None), digits).map(Some)
+    choose_run(others, |run| (run.id().to_string(), None), digits).map(Some)
 }
 
-/// Why a kept run is not what the command, which `began` then, asks for.
+/// The reason not to export this saved run, if any. `began` is the command's start time.
 fn objection(run: &KeptRun, args: &ExportArgs, began: SystemTime) -> Option<String> {
     let (id, network) = (run.id().short(), &args.network);
     let means_live = !network.peer.is_empty()
@@ -195,7 +193,7 @@ fn objection(run: &KeptRun, args: &ExportArgs, began: SystemTime) -> Option<Stri
     } else {
         Some(format!(
             "run {id} is not complete here: {}",
-            unfinished(&run.steps, run.spec.network.steps)
+            unfinished_message(&run.steps, run.spec.network.steps)
         ))
     }
 }
@@ -215,11 +213,11 @@ async fn from_lan(
             break complete;
         }
         let furthest = observer.snapshot().furthest;
-        if args.now && !furthest.is_empty() && observer.elapsed() > LISTENING {
-            return as_it_is(observer, spec, furthest, sink).await;
+        if args.now && !furthest.is_empty() && observer.elapsed() > LISTEN_TIME {
+            return partial_model(observer, spec, furthest, sink).await;
         }
         let missing = missing(spec, &observer.snapshot()).filter(|_| !args.wait);
-        if let Some(missing) = missing.filter(|_| observer.elapsed() > PATIENCE) {
+        if let Some(missing) = missing.filter(|_| observer.elapsed() > ANNOUNCE_TIMEOUT) {
             observer.leave().await;
             return Err(CommandError::NothingYet(missing));
         }
@@ -231,8 +229,7 @@ async fn from_lan(
     Ok(model)
 }
 
-/// The model as far as the run has come.
-async fn as_it_is(
+async fn partial_model(
     mut observer: Observer,
     spec: &Spec,
     furthest: Vec<(Checkpoint, Vec<NodeId>)>,
@@ -246,16 +243,16 @@ async fn as_it_is(
     Ok(Model::assemble(spec, step, provenance, |shard| found.remove(&shard))?)
 }
 
-/// The progress of a run that is not complete, and the ways to get a model.
+/// The error message, if the run is unfinished.
 fn missing(spec: &Spec, snapshot: &Snapshot) -> Option<String> {
     let (steps, shards) = (spec.network.steps, &snapshot.shards);
     let is_open = shards.iter().any(|shard| shard.checkpoint.is_none_or(|(step, _)| step < steps));
     let done: Vec<u64> = shards.iter().map(|shard| shard.done).collect();
-    is_open.then(|| format!("{}, and --wait waits for the end", unfinished(&done, steps)))
+    is_open.then(|| format!("{}, and --wait waits for the end", unfinished_message(&done, steps)))
 }
 
-/// The same from the steps that each shard has `done`.
-fn unfinished(done: &[u64], steps: u64) -> String {
+/// `done` has the steps of each shard.
+fn unfinished_message(done: &[u64], steps: u64) -> String {
     let sum: u128 = done.iter().map(|done| u128::from(*done)).sum();
     let percent = (100 * sum).checked_div(u128::from(steps) * done.len() as u128).unwrap_or(0);
     format!("the run is {} % done; --now exports the model as it is", percent.min(99))

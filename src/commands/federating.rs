@@ -16,7 +16,7 @@ fn has_private_tables(spec: &Spec) -> bool {
 }
 
 /// The run of `spec` on this machine's table, if it differs from `own` only by its columns' statistics.
-pub(super) fn adopt(spec: &Spec, own: &Checked, given: &Given) -> Option<Checked> {
+pub(super) fn adopt_statistics(spec: &Spec, own: &Checked, given: &Given) -> Option<Checked> {
     let (theirs, ours) = (&spec.form, &own.spec.form);
     let is_alike = has_private_tables(spec)
         && has_private_tables(&own.spec)
@@ -27,7 +27,7 @@ pub(super) fn adopt(spec: &Spec, own: &Checked, given: &Given) -> Option<Checked
     (Spec { start: own.spec.start.clone(), ..typed } == *spec).then_some(run)
 }
 
-/// Such a run on the network. Looking first keeps this machine's own statistics from being announced.
+/// Searches before starting a node, so that this machine's own statistics are not announced needlessly.
 pub(super) async fn find_federated_run(
     own: &Checked,
     given: &Given,
@@ -39,7 +39,7 @@ pub(super) async fn find_federated_run(
     let mut runs = discover_runs(network).await?.runs;
     runs.sort_by_key(|run| (run.id != own.spec.run_id(), run.id));
     Ok(runs.into_iter().find_map(|found| {
-        let run = adopt(found.spec.as_ref().ok()?, own, given)?;
+        let run = adopt_statistics(found.spec.as_ref().ok()?, own, given)?;
         Some((found, run))
     }))
 }

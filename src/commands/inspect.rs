@@ -1,6 +1,4 @@
-//! `ffp2p inspect`: what a model file is.
-//!
-//! Rule: everything that is shown is in the file, or in the record that was exported with it.
+//! `ffp2p inspect`: describes a model file.
 
 use ffp2p_proto::NodeId;
 
@@ -14,11 +12,9 @@ use crate::{
     view::line,
 };
 
-/// Names of classes that are listed.
-const MOST_NAMES: usize = 20;
-
-/// Machines of a layer that are listed.
-const MOST_MACHINES: usize = 8;
+/// Longer lists are truncated.
+const MAX_CLASSES: usize = 20;
+const MAX_MACHINES: usize = 8;
 
 pub(super) fn run(args: InspectArgs) -> Result<(), CommandError> {
     let usage = |error: ModelError| CommandError::Usage(error.to_string());
@@ -26,23 +22,21 @@ pub(super) fn run(args: InspectArgs) -> Result<(), CommandError> {
     let trained = args.trained_by.as_deref().map(|path| trainers(path, &model.spec));
     let trained = trained.transpose().map_err(usage)?;
     if args.json {
-        line(&object(&model, trained.as_deref()).to_string());
+        line(&as_json(&model, trained.as_deref()).to_string());
     } else {
         describe(&model);
         for (at, layer) in trained.iter().flatten().enumerate() {
-            line(&format!("layer {:<3} {}", at, in_words(layer)));
+            line(&format!("layer {:<3} {}", at, trainers_as_text(layer)));
         }
     }
     Ok(())
 }
 
-/// The number of numbers in a model.
 fn weights(model: &Model) -> u64 {
     model.network.tensors().iter().map(|tensor| tensor.data.len() as u64).sum()
 }
 
-/// All that is known of a model.
-fn object(model: &Model, trained: Option<&[Trainers]>) -> serde_json::Value {
+fn as_json(model: &Model, trained: Option<&[Trainers]>) -> serde_json::Value {
     let spec = &model.spec;
     let flag = |it: Setting| (it.flag, serde_json::Value::from(it.value));
     let settings: serde_json::Map<_, _> =
@@ -67,18 +61,17 @@ fn object(model: &Model, trained: Option<&[Trainers]>) -> serde_json::Value {
         answer["drawn"] = learnt.into();
     }
     if let Some(layers) = trained {
-        answer["trained_by"] = layers.iter().map(as_json).collect();
+        answer["trained_by"] = layers.iter().map(trainers_as_json).collect();
     }
     answer
 }
 
-/// The same for people.
 fn describe(model: &Model) {
     let (spec, weights) = (&model.spec, weights(model));
     let names = spec.form.names(spec.network.classes);
-    let more = names.len().saturating_sub(MOST_NAMES);
+    let more = names.len().saturating_sub(MAX_CLASSES);
     let rest = if more > 0 { format!(" and {more} more") } else { String::new() };
-    let listed = names.iter().take(MOST_NAMES).cloned().collect::<Vec<_>>().join(", ");
+    let listed = names.iter().take(MAX_CLASSES).cloned().collect::<Vec<_>>().join(", ");
     let settings = typed_settings(spec, None);
     let typed = settings.iter().map(Setting::to_string);
     line(&format!("model     {}", model.hash()));
@@ -122,14 +115,13 @@ fn input(column: &[Column]) -> String {
     if texts.is_empty() { name.into_owned() } else { format!("{name} ({})", listed_names(&texts)) }
 }
 
-/// The peers that trained a layer, each with its chapters.
-fn as_json(layer: &Trainers) -> serde_json::Value {
+fn trainers_as_json(layer: &Trainers) -> serde_json::Value {
     let one = |(peer, chapters): &(NodeId, u64)| serde_json::json!({ "peer": peer.to_hex(), "chapters": chapters });
     layer.iter().map(one).collect()
 }
 
-/// The same as shares of the chapters of which it is known who trained them.
-fn in_words(layer: &Trainers) -> String {
+/// Each trainer's share of the recorded chapters.
+fn trainers_as_text(layer: &Trainers) -> String {
     let all: u64 =
         layer.iter().map(|(_, chapters)| chapters).fold(0, |sum, it| sum.saturating_add(*it));
     if all == 0 {
@@ -138,8 +130,8 @@ fn in_words(layer: &Trainers) -> String {
     let one = |(peer, chapters): &(NodeId, u64)| {
         format!("{peer} {:.0} %", 100.0 * *chapters as f64 / all as f64)
     };
-    let listed: Vec<String> = layer.iter().take(MOST_MACHINES).map(one).collect();
-    let rest = match layer.len().saturating_sub(MOST_MACHINES) {
+    let listed: Vec<String> = layer.iter().take(MAX_MACHINES).map(one).collect();
+    let rest = match layer.len().saturating_sub(MAX_MACHINES) {
         0 => String::new(),
         more => format!(" and {more} more"),
     };

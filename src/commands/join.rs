@@ -1,6 +1,4 @@
-//! `ffp2p join`: one node, until the run is complete or the user stops it.
-//!
-//! Rule: everything that can be wrong with the flags is refused before the node is started.
+//! `ffp2p join`: runs one node until the run is complete or the user stops it.
 
 use std::{
     hash::{BuildHasher as _, RandomState},
@@ -15,17 +13,17 @@ use tokio::{runtime::Runtime, sync::mpsc};
 use super::{
     checks::{check_out, thread_count},
     decisions::protocol_config,
-    door::keep_guarded,
-    entry::{Entry, enter},
+    door::enforce_saved_guards,
+    entry::{SelectedRun, select_run},
     error::CommandError,
-    federating::adopt,
-    keeping::{OpenStore, keep_start, note, note_data, open_store, report_found},
-    network::visiting,
+    federating::adopt_statistics,
+    keeping::{OpenStore, cache_start_model, note, open_store, record_data_path, report_data},
+    network::as_visitor,
     outlook::report_duration,
-    remarks::Remarks,
-    resuming::note_flags,
+    remarks::RunNotes,
+    resuming::record_flags,
     runtime::runtime,
-    signals::{CONTROLS, Signals},
+    signals::{CONTROL_CAPACITY, Signals},
     watched::event_sinks,
 };
 use crate::{
@@ -37,7 +35,7 @@ use crate::{
     store::{StoreUser, Untrained},
 };
 
-/// Times that a node starts again in another run that its flags describe.
+/// How often a node may switch to another run that matches its flags.
 const MAX_MOVES: usize = 16;
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
@@ -52,34 +50,35 @@ pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     let logs = store.is_none() && !leave_on_eof;
     let mut sink = event_sinks(&output, false, logs)?;
     let (runtime, given) = (runtime()?, spec.read()?);
-    let mut visitor = visiting(network.clone());
-    let mut entry = runtime.block_on(enter(&args, &given, &mut visitor, &mut *sink))?;
+    let mut visitor = as_visitor(network.clone());
+    let mut selected = runtime.block_on(select_run(&args, &given, &mut visitor, &mut *sink))?;
     (network.secret, network.run) = (visitor.secret, visitor.run);
-    if let Some(name) = entry.name.as_ref().filter(|_| apart) {
-        aim(&mut network, group_id(&entry.checked.spec, name));
+    if let Some(name) = selected.name.as_ref().filter(|_| apart) {
+        aim(&mut network, group_id(&selected.checked.spec, name));
     }
-    check_out(output.out.as_deref(), &entry.checked.spec)?;
-    report_found(&mut *sink, &entry.checked.data);
-    if entry.is_new && !leave_on_eof {
-        report_duration(&mut *sink, &entry.checked, threads);
+    check_out(output.out.as_deref(), &selected.checked.spec)?;
+    report_data(&mut *sink, &selected.checked.data);
+    if selected.is_new && !leave_on_eof {
+        report_duration(&mut *sink, &selected.checked, threads);
     }
-    let mut joining = Joining { args, given, network, config, threads, signals, runtime, moves: 0 };
-    while let Some(Move { spec, id, name }) = joining.train(&entry, sink)? {
-        joining.moves += 1;
+    let mut session = Session { args, given, network, config, threads, signals, runtime, moves: 0 };
+    while let Some(Move { spec, id, name }) = session.train(&selected, sink)? {
+        session.moves += 1;
         if id != spec.run_id() {
-            aim(&mut joining.network, id);
+            aim(&mut session.network, id);
         }
-        entry.checked = adopt(&spec, &entry.checked, &joining.given).unwrap_or(entry.checked);
-        entry.name = name.or(entry.name);
+        selected.checked =
+            adopt_statistics(&spec, &selected.checked, &session.given).unwrap_or(selected.checked);
+        selected.name = name.or(selected.name);
         sink = event_sinks(&output, false, logs)?;
-        let called = entry.name.clone().unwrap_or_else(|| id.short());
+        let called = selected.name.clone().unwrap_or_else(|| id.short());
         note(&mut *sink, format!("joining run {called}, which has the same settings"));
     }
     Ok(())
 }
 
-/// What stays the same when the node starts again in another run.
-struct Joining {
+/// The state that survives a switch to another run.
+struct Session {
     args: JoinArgs,
     given: Given,
     network: Network,
@@ -90,31 +89,33 @@ struct Joining {
     moves: usize,
 }
 
-impl Joining {
-    /// Runs a node to its end, or until it is to move.
+impl Session {
+    /// Runs a node until it ends or must switch runs.
     fn train(
         &mut self,
-        entry: &Entry,
+        selected: &SelectedRun,
         mut sink: Box<dyn EventSink>,
     ) -> Result<Option<Move>, CommandError> {
         let JoinArgs { ref node, exit_when_done, leave_on_eof, .. } = self.args;
-        let (checked, name, keeps) = (&entry.checked, entry.name.clone(), node.store.is_none());
+        let (checked, name, is_default_store) =
+            (&selected.checked, selected.name.clone(), node.store.is_none());
         let OpenStore { disk, durability } =
             open_store(node.store.as_deref(), &checked.spec, StoreUser::Node, &mut *sink)?;
-        disk.iter()
-            .try_for_each(|disk| keep_guarded(&mut self.network, disk, keeps || leave_on_eof))?;
-        note_flags(disk.as_ref().filter(|_| entry.is_new), &self.given);
-        if keeps && disk.is_some() {
-            note_data(&checked.spec, self.given.data.as_deref());
-            keep_start(checked);
+        disk.iter().try_for_each(|disk| {
+            enforce_saved_guards(&mut self.network, disk, is_default_store || leave_on_eof)
+        })?;
+        record_flags(disk.as_ref().filter(|_| selected.is_new), &self.given);
+        if is_default_store && disk.is_some() {
+            record_data_path(&checked.spec, self.given.data.as_deref());
+            cache_start_model(checked);
         }
         name.iter().for_each(|name| sink.on_run_name(name));
-        // Otherwise the program that started this node says these things once for all.
+        // `up` prints these notes once for all its nodes.
         if !leave_on_eof {
-            sink = self.with_remarks(sink, entry, disk.is_some());
+            sink = self.with_notes(sink, selected, disk.is_some());
         }
         let untrained = disk.as_ref().and_then(Untrained::of);
-        let fits = self.fits(entry, disk.is_none() || untrained.is_some());
+        let fits = self.fits(selected, disk.is_none() || untrained.is_some());
         let config = Config { on_disk: disk.is_some(), ..self.config.clone() };
         let (threads, nice, out) = (self.threads, node.nice, node.output.out.clone());
         let settings = Settings { threads, nice, name, config, out, disk, durability };
@@ -126,55 +127,56 @@ impl Joining {
             }
             run_node(started, fits, &self.signals, leave_on_eof).await
         })?;
-        let given_up =
+        let abandoned =
             untrained.filter(|_| moves.as_ref().is_some_and(|to| to.spec != checked.spec));
-        if let Some(Err(error)) = given_up.map(|run| run.discard(keeps)) {
+        if let Some(Err(error)) = abandoned.map(|run| run.discard(is_default_store)) {
             tracing::debug!(%error, "a run that was given up stays on disk");
         }
         Ok(moves)
     }
 
-    /// Which runs the node may move to; `None` if it was sent to this very one. Stored work is never given up.
-    fn fits(&self, entry: &Entry, is_untrained: bool) -> Option<Fits> {
-        let (own, given) = (entry.checked.clone(), self.given.clone());
-        let fits = Fits(Box::new(move |spec| is_untrained && adopt(spec, &own, &given).is_some()));
+    /// The runs that the node may switch to; `None` if it is tied to this run. Stored work is never abandoned.
+    fn fits(&self, selected: &SelectedRun, is_untrained: bool) -> Option<Fits> {
+        let (own, given) = (selected.checked.clone(), self.given.clone());
+        let fits = Fits(Box::new(move |spec| {
+            is_untrained && adopt_statistics(spec, &own, &given).is_some()
+        }));
         (self.network.run.is_none() && self.moves < MAX_MOVES).then_some(fits)
     }
 
-    fn with_remarks(
+    fn with_notes(
         &self,
         sink: Box<dyn EventSink>,
-        entry: &Entry,
+        selected: &SelectedRun,
         on_disk: bool,
     ) -> Box<dyn EventSink> {
-        let (NodeArgs { output, store, .. }, spec) = (&self.args.node, &entry.checked.spec);
-        let mut remarks = Remarks::new(sink, output);
-        remarks.cached_data(spec);
-        if entry.is_new && self.moves == 0 {
-            remarks.started(spec, entry.name.as_deref());
+        let (NodeArgs { output, store, .. }, spec) = (&self.args.node, &selected.checked.spec);
+        let mut notes = RunNotes::new(sink, output);
+        notes.cached_data(spec);
+        if selected.is_new && self.moves == 0 {
+            notes.started(spec, selected.name.as_deref());
         }
         if !self.args.exit_when_done {
-            remarks.stays(on_disk || output.out.is_some());
+            notes.stays(on_disk || output.out.is_some());
         } else if output.has_page() {
-            remarks.replay(output, spec, store.is_none() && on_disk);
+            notes.replay(output, spec, store.is_none() && on_disk);
         }
-        Box::new(remarks)
+        Box::new(notes)
     }
 }
 
-/// The keys of a new state are random, and nobody else learns them.
+/// `RandomState` has random keys, which peers cannot learn.
 fn private_seed() -> u64 {
     RandomState::new().hash_one(())
 }
 
-/// Runs the node until it ends or is told to.
 async fn run_node(
     node: Node,
     fits: Option<Fits>,
     signals: &Signals,
     leave_on_eof: bool,
 ) -> Result<Option<Move>, CommandError> {
-    let (control, controls) = mpsc::channel(CONTROLS);
+    let (control, controls) = mpsc::channel(CONTROL_CAPACITY);
     let reading = leave_on_eof.then(|| {
         let control = control.clone();
         thread::spawn(move || wait_for_eof(&control))

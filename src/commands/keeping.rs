@@ -1,8 +1,6 @@
-//! The store of a command: the folder that the user named, the one that a run has in the user's state
-//! directory, or none; and what else is said before training begins.
+//! Opens the store that `--store` selects: a named folder, the run's default folder, or none.
 //!
-//! Rule: a folder that was named is used or the command ends; without one training goes on in
-//! memory if it has to, and says so.
+//! Rule: a named folder must work. If the default folder fails, training continues in memory with a note.
 
 use std::{
     path::Path,
@@ -22,19 +20,17 @@ use crate::{
     text::{shown_path, thousands},
 };
 
-/// Written instead of a folder to keep nothing; a folder of that name is `./none`.
-pub(super) const NOTHING: &str = "none";
+/// Turns off `--store` or `--dashboard`. A folder of this name is `./none`.
+pub(super) const NONE: &str = "none";
 
-/// A store, and the weight of its failure.
 #[derive(Debug)]
 pub(super) struct OpenStore {
-    /// The folder, held by this process.
     pub(super) disk: Option<Disk>,
-    /// The weight of a failure to keep something in it.
+    /// Whether a failed write ends the run.
     pub(super) durability: Durability,
 }
 
-/// Opens what `--store` says, for a run.
+/// Opens and locks a run's store.
 ///
 /// # Errors
 /// If the folder that the user named cannot be used.
@@ -45,7 +41,7 @@ pub(super) fn open_store(
     sink: &mut dyn EventSink,
 ) -> Result<OpenStore, CommandError> {
     let (disk, durability) = match store {
-        Some(none) if none == Path::new(NOTHING) => (None, Durability::None),
+        Some(none) if none == Path::new(NONE) => (None, Durability::None),
         Some(folder) => (Some(Disk::open(folder, spec)?), Durability::Required),
         None => {
             let opened = StateDir::of_user().and_then(|state| state.claim(spec, user));
@@ -58,8 +54,8 @@ pub(super) fn open_store(
     Ok(OpenStore { disk, durability })
 }
 
-/// Notes where the user's own data set lies, so that the run can go on without its being named again.
-pub(super) fn note_data(spec: &Spec, data: Option<&str>) {
+/// Records the data set's path, so that the run can resume without `--data`.
+pub(super) fn record_data_path(spec: &Spec, data: Option<&str>) {
     let source = data.and_then(|data| data.parse::<Source>().ok()?.anywhere());
     let Some(source) = source else { return };
     let noted = StateDir::of_user().and_then(|state| state.note_data(spec, &source));
@@ -68,19 +64,22 @@ pub(super) fn note_data(spec: &Spec, data: Option<&str>) {
     }
 }
 
-/// Keeps the model that the run begins with, for the same reason.
-pub(super) fn keep_start(checked: &Checked) {
+/// Caches the starting model, so that the run can resume without `--init`.
+pub(super) fn cache_start_model(checked: &Checked) {
     let blob = checked.spec.start.as_ref().and_then(StartName::blob);
     if let Some((blob, start)) = blob.zip(checked.start.as_ref()) {
         keep_model(blob, &start.file);
     }
 }
 
-/// The run with the model that it begins with: the one in the file `named`, or one that is kept here.
+/// Takes the starting model from the named file or the cache.
 ///
 /// # Errors
-/// If it is not here, or is another one.
-pub(super) fn begun_here(checked: Checked, named: Option<&Path>) -> Result<Checked, CommandError> {
+/// If the model is missing or has the wrong hash.
+pub(super) fn with_local_start_model(
+    checked: Checked,
+    named: Option<&Path>,
+) -> Result<Checked, CommandError> {
     let wrong = |text: String| Err(CommandError::Usage(text));
     let Some(blob) = checked.spec.start.as_ref().and_then(StartName::blob) else {
         return match named {
@@ -109,9 +108,8 @@ pub(super) fn begun_here(checked: Checked, named: Option<&Path>) -> Result<Check
     Ok(begin_with(checked, name, file)?)
 }
 
-/// The data set of this id, where this machine can have it without being told where it lies: it is generated,
-/// or was fetched before.
-pub(super) fn data_at_hand(id: &str) -> Result<Option<Data>, DataError> {
+/// The data set with this id, if it can be generated or is cached.
+pub(super) fn local_data(id: &str) -> Result<Option<Data>, DataError> {
     match Source::of_id(id) {
         Some(source) => source.open().map(Some),
         None => Ok(Cache::of_user().ok().and_then(|cache| cache.open(id))),
@@ -122,21 +120,18 @@ pub(super) fn note(sink: &mut dyn EventSink, message: impl Into<String>) {
     sink.on_event(&Event::Note { message: message.into() });
 }
 
-/// Says what was found in the files of a data set, before anything is trained from it.
-pub(super) fn report_found(sink: &mut dyn EventSink, data: &Data) {
+pub(super) fn report_data(sink: &mut dyn EventSink, data: &Data) {
     if let Some(message) = data.found() {
         note(sink, message);
     }
 }
 
-/// Says how far the reading of a set's files is.
-pub(super) fn reading_files(sink: &mut dyn EventSink) -> impl FnMut(usize, usize) {
-    how_far(sink, "reading files")
+pub(super) fn file_progress(sink: &mut dyn EventSink) -> impl FnMut(usize, usize) {
+    progress_notes(sink, "reading files")
 }
 
-/// Says how far something is that takes long, and is `called` this: after a second, and each time that it has taken
-/// twice as long.
-pub(super) fn how_far(sink: &mut dyn EventSink, called: &str) -> impl FnMut(usize, usize) {
+/// A progress callback. It reports after a second, then whenever the elapsed time has doubled.
+pub(super) fn progress_notes(sink: &mut dyn EventSink, task: &str) -> impl FnMut(usize, usize) {
     let (began, mut next) = (Instant::now(), Duration::from_secs(1));
     move |done, of| {
         let passed = began.elapsed();
@@ -146,6 +141,6 @@ pub(super) fn how_far(sink: &mut dyn EventSink, called: &str) -> impl FnMut(usiz
         next = passed * 2;
         let left = passed.as_secs_f64() / done as f64 * of.saturating_sub(done) as f64;
         let (done, of) = (thousands(done as u64), thousands(of as u64));
-        note(sink, format!("{called}: {done} of {of}, about {left:.0} s left"));
+        note(sink, format!("{task}: {done} of {of}, about {left:.0} s left"));
     }
 }

@@ -1,7 +1,4 @@
-//! The runs that are kept on this machine, for `join`: after a power cut nobody trains them any more.
-//!
-//! Rule: without being asked to, only a run is continued of which there is no doubt: the only unfinished
-//! one of late that is not the default run, which goes on anyhow.
+//! The saved runs that `join` can resume when no peer trains them, as after a power cut.
 
 use std::time::{Duration, SystemTime};
 
@@ -17,39 +14,36 @@ use crate::{
     store::{KeptRun, Origin, StateDir},
 };
 
-/// Age of a run that is forgotten, and only continued by who names it.
-const LATELY: Duration = Duration::from_secs(30 * 24 * 3600);
+/// An older run is resumed only if the user names it.
+const MAX_AGE: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// The runs that are kept here; none where there is no home.
+/// Empty if the user has no home folder.
 pub(super) fn saved_runs() -> Vec<KeptRun> {
     StateDir::of_user().map(|state| state.runs()).unwrap_or_default()
 }
 
-/// Whether it is the run that `join` starts where nobody trains and nothing is kept.
+/// Whether a plain `join` would start this run anyway.
 fn is_default(spec: &Spec) -> bool {
     let is_on_digits = Source::of_id(&spec.data) == Some(Source::DIGITS);
     is_on_digits && spec.start.is_none() && typed_settings(spec, None).is_empty()
 }
 
-/// The unfinished runs that the nodes of this machine trained of late, the latest first, without the default
-/// run and without those that only others can train.
+/// Recent unfinished runs that this machine can train, the latest first, except the default run.
 pub(super) fn resumable_runs() -> Vec<KeptRun> {
-    let is_late = |at: SystemTime| at.elapsed().is_ok_and(|age| age > LATELY);
-    let goes_on = |run: &KeptRun| {
+    let is_stale = |at: SystemTime| at.elapsed().is_ok_and(|age| age > MAX_AGE);
+    let is_resumable = |run: &KeptRun| {
         let is_open = !run.in_use && !run.is_complete() && run.spec.is_trainable_here();
-        run.has_nodes() && is_open && !is_default(&run.spec) && !is_late(run.last_used())
+        run.has_nodes() && is_open && !is_default(&run.spec) && !is_stale(run.last_used())
     };
-    saved_runs().into_iter().filter(goes_on).collect()
+    saved_runs().into_iter().filter(is_resumable).collect()
 }
 
-/// The run that is kept here and whose id begins so.
 pub(super) fn saved_by_id(id: &str) -> Option<KeptRun> {
     let runs = saved_runs();
     let id = find_saved(&runs, id).ok()?.id();
     runs.into_iter().find(|run| run.id() == id)
 }
 
-/// The runs in lines, for who has to choose.
 pub(super) fn several_unfinished(runs: &[KeptRun]) -> CommandError {
     let list: Vec<_> = runs.iter().map(saved_as_text).collect();
     CommandError::Usage(format!(
@@ -59,7 +53,6 @@ pub(super) fn several_unfinished(runs: &[KeptRun]) -> CommandError {
     ))
 }
 
-/// The same as a run that peers describe.
 pub(super) fn as_found(run: &KeptRun) -> FoundRun {
     FoundRun {
         id: run.id(),
@@ -77,24 +70,24 @@ pub(super) fn saved_test_shares(run: &KeptRun) -> Vec<f64> {
     share.and_then(|share| share.parse().ok()).into_iter().collect()
 }
 
-/// The data set of a kept run, which `read` opens where it was.
+/// Reads a saved run's data set from its recorded path.
 ///
 /// # Errors
-/// What to name, if it is not there any more.
+/// If it has moved or changed.
 pub(super) fn saved_data(
     run: &KeptRun,
     read: impl FnOnce(&str) -> Result<Data, DataError>,
 ) -> Result<Data, CommandError> {
     let Spec { data: id, .. } = &run.spec;
-    let is_it = |data: &Data| data.has_id(id) || id.starts_with(PRIVATE);
-    let was = run.data();
-    let found = was.as_deref().and_then(|was| read(was).ok()).filter(is_it);
+    let matches = |data: &Data| data.has_id(id) || id.starts_with(PRIVATE);
+    let source = run.data();
+    let found = source.as_deref().and_then(|source| read(source).ok()).filter(matches);
     found.ok_or_else(|| {
-        let was = was.map_or_else(String::new, |was| format!(", which was {was}"));
+        let source = source.map_or_else(String::new, |source| format!(", which was {source}"));
         let (kind, id) = (kind_of(id), run.id().short());
         let kind = if kind == "private" { "folder" } else { kind };
         CommandError::Usage(format!(
-            "run {id} is kept here, but not its data set{was}: name that with --run {id} --data {kind}:PATH"
+            "run {id} is kept here, but not its data set{source}: name that with --run {id} --data {kind}:PATH"
         ))
     })
 }

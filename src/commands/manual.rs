@@ -1,6 +1,4 @@
-//! `ffp2p completions` and `ffp2p man`: what a shell and `man` want to know.
-//!
-//! Rule: both are made of the definition of the command line, so they are never out of date.
+//! `ffp2p completions` and `ffp2p man`, both generated from the command-line definition.
 
 use std::{fs, io};
 
@@ -16,7 +14,7 @@ use crate::{
 pub(super) fn completions(args: CompletionsArgs) -> Result<(), CommandError> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "ffp2p", &mut script);
-    // A reader that went away wants no more of it.
+    // A closed pipe is not an error.
     let _ = io::Write::write_all(&mut io::stdout(), &script);
     Ok(())
 }

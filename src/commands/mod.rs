@@ -1,7 +1,4 @@
-//! The commands, each in a file of its name, and what several of them share.
-//!
-//! Rule: a command is an adapter: it turns flags into calls of the library, and what happens into
-//! output and an exit code.
+//! One module for each command. A command turns flags into library calls, and results into output and an exit code.
 
 mod bench;
 mod checks;
@@ -46,7 +43,7 @@ use crate::cli::Command;
 /// Runs a command.
 ///
 /// # Errors
-/// The reason why it could not be done.
+/// See [`CommandError`].
 pub fn run(command: Command) -> Result<(), CommandError> {
     match command {
         Command::Join(args) => join::run(args),

@@ -1,13 +1,11 @@
-//! The name of a node: what its user says, or else its host's name.
-//!
-//! Rule: a name tells users which machine is meant and decides nothing.
+//! Default and user-given names of nodes and runs.
 
 use ffp2p_net::{MAX_NODE_NAME, Machine, is_node_name, to_node_name};
 
-/// A name as a user types it.
+/// Validates a name from the command line.
 ///
 /// # Errors
-/// The rule for names, if this is not one.
+/// If it is invalid; the message lists the allowed characters.
 pub(crate) fn parse_name(text: &str) -> Result<String, String> {
     if is_node_name(text) {
         return Ok(text.to_owned());
@@ -17,7 +15,7 @@ pub(crate) fn parse_name(text: &str) -> Result<String, String> {
     ))
 }
 
-/// The first part of the host's name, as far as it may name a node.
+/// The host name without its domain, as a valid node name.
 pub(super) fn host_name() -> String {
     let name = gethostname::gethostname();
     to_node_name(name.to_string_lossy().split('.').next().unwrap_or_default())

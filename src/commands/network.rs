@@ -1,7 +1,4 @@
-//! The network's settings from flags, and the default folder in which nodes of one host meet.
-//!
-//! Rule: a setting that was given and cannot be used is refused; a default that cannot be used gives way
-//! to the next best, with a warning that names it.
+//! The network configuration, from flags.
 
 use std::{
     io,
@@ -17,7 +14,7 @@ use super::{error::CommandError, naming::host_name};
 use crate::cli::NetworkArgs;
 
 impl NetworkArgs {
-    /// The addresses to listen on; none for everywhere.
+    /// An empty list means all interfaces.
     pub(super) fn listen(&self) -> Result<Vec<SocketAddr>, CommandError> {
         let read = |text: &String| {
             ffp2p_net::parse_listen(text).ok_or_else(|| {
@@ -28,15 +25,13 @@ impl NetworkArgs {
         self.listen.iter().map(read).collect()
     }
 
-    /// The settings of a visitor.
     pub(super) fn visitor(&self) -> Result<Config, CommandError> {
-        self.node().map(visiting)
+        self.node().map(as_visitor)
     }
 
-    /// The settings of a node.
     pub(super) fn node(&self) -> Result<Config, CommandError> {
         let at = self.listen()?;
-        self.lock(Config {
+        self.with_access(Config {
             name: host_name(),
             swarm: self.swarm.clone(),
             run: None,
@@ -67,8 +62,8 @@ impl NetworkArgs {
     }
 }
 
-/// The settings of a visitor from those of a node: it leaves the default port to nodes.
-pub(super) fn visiting(node: Config) -> Config {
+/// A visitor only looks or fetches, so it leaves the default port to nodes.
+pub(super) fn as_visitor(node: Config) -> Config {
     let listen = match node.listen {
         Listen::Everywhere(_) => Listen::Everywhere(0),
         Listen::At(at) => Listen::At(at),
@@ -76,32 +71,31 @@ pub(super) fn visiting(node: Config) -> Config {
     Config { visits: true, listen, ..node }
 }
 
-/// A folder for the nodes of one user, perhaps.
 struct Candidate {
     folder: PathBuf,
-    /// A folder that has to be there already, and be the user's.
-    above: Option<PathBuf>,
+    /// Must already exist and belong to the user.
+    parent: Option<PathBuf>,
 }
 
-/// The folders in which the nodes of one user on one host may meet, the best first.
+/// In order of preference.
 fn candidates() -> Vec<Candidate> {
     let runtime = std::env::var_os("XDG_RUNTIME_DIR").filter(|dir| !dir.is_empty());
     let runtime = runtime.map(|dir| {
-        let above = PathBuf::from(dir);
-        Candidate { folder: above.join("ffp2p"), above: Some(above) }
+        let parent = PathBuf::from(dir);
+        Candidate { folder: parent.join("ffp2p"), parent: Some(parent) }
     });
     let folder = std::env::temp_dir().join(format!("ffp2p-{}", user()));
-    runtime.into_iter().chain([Candidate { folder, above: None }]).collect()
+    runtime.into_iter().chain([Candidate { folder, parent: None }]).collect()
 }
 
-/// The first folder that can be used; without one, the nodes of this host have other ways.
+/// The first usable candidate. Each unusable one gets a warning.
 fn default_folder(candidates: Vec<Candidate>) -> Option<PathBuf> {
-    for Candidate { folder, above } in candidates {
-        let above = above.as_deref().map_or(Ok(()), |above| {
-            check_own_folder(above)
-                .map_err(|error| format!("XDG_RUNTIME_DIR={}: {error}", above.display()))
+    for Candidate { folder, parent } in candidates {
+        let parent = parent.as_deref().map_or(Ok(()), |parent| {
+            check_own_folder(parent)
+                .map_err(|error| format!("XDG_RUNTIME_DIR={}: {error}", parent.display()))
         });
-        let usable = above.and_then(|()| {
+        let usable = parent.and_then(|()| {
             let usable = claim_private_folder(&folder).and_then(|()| try_to_write(&folder));
             usable.map_err(|error| format!("{}: {error}", folder.display()))
         });
@@ -117,7 +111,7 @@ fn default_folder(candidates: Vec<Candidate>) -> Option<PathBuf> {
     None
 }
 
-/// The user, by number where the system has those: names may be missing or shared.
+/// The numeric id, because user names may be missing or shared.
 #[cfg(unix)]
 fn user() -> String {
     rustix::process::geteuid().to_string()
@@ -139,28 +133,28 @@ mod tests {
     use super::*;
 
     fn chosen(candidates: &[(&Path, Option<&Path>)]) -> Option<PathBuf> {
-        let own = |(folder, above): &(&Path, Option<&Path>)| Candidate {
+        let own = |(folder, parent): &(&Path, Option<&Path>)| Candidate {
             folder: (*folder).to_owned(),
-            above: above.map(Path::to_owned),
+            parent: parent.map(Path::to_owned),
         };
         default_folder(candidates.iter().map(own).collect())
     }
 
     #[test]
-    fn the_first_usable_folder_is_taken_and_closed() {
+    fn the_first_usable_folder_is_made_private() {
         let place = tempfile::tempdir().unwrap();
         let at = |name: &str| place.path().join(name);
         std::fs::create_dir(at("open")).unwrap();
         std::fs::set_permissions(at("open"), std::fs::Permissions::from_mode(0o777)).unwrap();
         assert_eq!(chosen(&[(&at("open"), None), (&at("new"), None)]), Some(at("open")));
-        for (folder, above) in [(at("open"), None), (at("new"), Some(place.path()))] {
-            assert_eq!(chosen(&[(&folder, above)]), Some(folder.clone()));
+        for (folder, parent) in [(at("open"), None), (at("new"), Some(place.path()))] {
+            assert_eq!(chosen(&[(&folder, parent)]), Some(folder.clone()));
             assert_eq!(folder.metadata().unwrap().permissions().mode() & 0o777, 0o700);
         }
     }
 
     #[test]
-    fn what_is_no_folder_of_the_user_gives_way_to_the_next() {
+    fn files_links_and_missing_parents_are_skipped() {
         let place = tempfile::tempdir().unwrap();
         let at = |name: &str| place.path().join(name);
         std::fs::write(at("file"), []).unwrap();
@@ -177,7 +171,7 @@ mod tests {
 
     /// Only root can make a folder somebody else's.
     #[test]
-    fn a_folder_of_another_user_gives_way_to_the_next() {
+    fn a_folder_of_another_user_is_skipped() {
         let place = tempfile::tempdir().unwrap();
         let (other, next) = (place.path().join("other"), place.path().join("next"));
         std::fs::create_dir(&other).unwrap();

@@ -1,7 +1,4 @@
-//! An observer of a run: joins it, and sees and fetches what it needs.
-//!
-//! Rule: an observer takes no work, keeps no store, and says goodbye. Nodes that stop by themselves
-//! give it some seconds to fetch the model, unless it only looks.
+//! A member of a run that takes no work and has no store: it reads the run's state and fetches checkpoints.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -20,7 +17,6 @@ use crate::{
     spec::Spec,
 };
 
-/// An observer of one run.
 #[derive(Debug)]
 pub(super) struct Observer {
     run: Hash,
@@ -31,9 +27,9 @@ pub(super) struct Observer {
     store: Arc<BlobStore>,
     started: Instant,
     names: Names,
-    /// Questions to peers about their run and themselves, one each.
-    asked: JoinSet<(NodeId, Option<About>)>,
-    told: BTreeMap<NodeId, About>,
+    /// Pending requests for the peers' descriptions.
+    requests: JoinSet<(NodeId, Option<About>)>,
+    descriptions: BTreeMap<NodeId, About>,
 }
 
 impl Observer {
@@ -48,7 +44,7 @@ impl Observer {
         let info = run_info(spec, &network, None, None);
         let run = network.run.insert(info).id;
         let (net, events) = ffp2p_net::spawn(network, blobs).await.map_err(NodeError::from)?;
-        // An observer trains nothing, but any share of audits makes it wary of false models.
+        // An observer cannot audit, but a non-zero share makes it distrust unverified models.
         let config =
             Config { audit_percent: u64::from(role == Role::Observer), ..Config::default() };
         Ok(Self {
@@ -60,38 +56,38 @@ impl Observer {
             events,
             store,
             started: Instant::now(),
-            asked: JoinSet::new(),
-            told: BTreeMap::new(),
+            requests: JoinSet::new(),
+            descriptions: BTreeMap::new(),
         })
     }
 
-    /// Waits for the next thing to happen. Returns the last checkpoints once all are here.
+    /// Handles one event. Returns the final checkpoints once all are fetched.
     pub(super) async fn step(&mut self) -> Result<Option<Vec<Checkpoint>>, CommandError> {
         let wakeup = self.started + Duration::from_millis(self.state.next_wakeup().0);
         let input = tokio::select! {
             event = self.events.recv() => {
-                self.hear(event.ok_or(NodeError::Stopped("network"))?)
+                self.receive(event.ok_or(NodeError::Stopped("network"))?)
             }
-            Some(answer) = self.asked.join_next() => {
+            Some(answer) = self.requests.join_next() => {
                 let (peer, about) = answer.map_err(|error| {
                     CommandError::Failed(format!("a question to a peer failed: {error}"))
                 })?;
-                self.told.extend(about.map(|about| (peer, about)));
+                self.descriptions.extend(about.map(|about| (peer, about)));
                 None
             }
             () = tokio::time::sleep_until(wakeup) => Some(Input::Wakeup),
         };
         let now = Time(self.elapsed().as_millis() as u64);
         let outputs = input.map_or_else(Vec::new, |input| self.state.handle(input, now));
-        Ok(self.carry_out(outputs))
+        Ok(self.execute(outputs))
     }
 
-    fn hear(&mut self, event: Event) -> Option<Input> {
+    fn receive(&mut self, event: Event) -> Option<Input> {
         if let Event::Connected(peer) = event
             && self.role == Role::Onlooker
         {
             let (net, run) = (self.net.clone(), self.run);
-            self.asked.spawn(async move {
+            self.requests.spawn(async move {
                 let described = net.fetch_spec(peer, run).await.ok();
                 (peer, described.and_then(|described| described.about))
             });
@@ -108,7 +104,7 @@ impl Observer {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "an observer does not train or store")]
-    fn carry_out(&mut self, outputs: Vec<Output>) -> Option<Vec<Checkpoint>> {
+    fn execute(&mut self, outputs: Vec<Output>) -> Option<Vec<Checkpoint>> {
         let mut complete = None;
         for output in outputs {
             match output {
@@ -126,10 +122,10 @@ impl Observer {
         complete
     }
 
-    /// Fetches checkpoints from those who have them.
+    /// Fetches each checkpoint from one of its holders.
     ///
     /// # Errors
-    /// If one cannot be had from any of them: they forget what they need no more.
+    /// If all holders of a checkpoint have discarded it.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only fetches matter here")]
     pub(super) async fn gather(
         &mut self,
@@ -162,17 +158,14 @@ impl Observer {
         Ok(found)
     }
 
-    /// Time since it joined.
     pub(super) fn elapsed(&self) -> Duration {
         self.started.elapsed()
     }
 
-    /// Everything it knows.
     pub(super) fn snapshot(&self) -> Snapshot {
         self.state.snapshot()
     }
 
-    /// The blobs it fetched.
     pub(super) fn store(&self) -> &BlobStore {
         &self.store
     }
@@ -182,19 +175,17 @@ impl Observer {
         self.names.of(node)
     }
 
-    /// The peers' descriptions of themselves; they are asked when it only looks.
-    pub(super) fn told(&self) -> &BTreeMap<NodeId, About> {
-        &self.told
+    /// The peers' descriptions of themselves. Only an onlooker requests them.
+    pub(super) fn descriptions(&self) -> &BTreeMap<NodeId, About> {
+        &self.descriptions
     }
 
-    /// Payload bytes so far.
     pub(super) fn traffic(&self) -> Traffic {
         self.net.traffic()
     }
 
-    /// Leaves the run.
     pub(super) async fn leave(mut self) {
-        self.asked.shutdown().await;
+        self.requests.shutdown().await;
         self.net.broadcast(Message::Goodbye);
         self.net.shutdown().await;
     }

@@ -1,4 +1,4 @@
-//! What is said before a new run begins: the recipe's choices, and how long the run will take.
+//! Notes before a new run: the recipe's choices and the estimated duration.
 
 use super::keeping::note;
 use crate::{
@@ -11,20 +11,20 @@ use crate::{
     text::duration,
 };
 
-/// Runs of fewer steps are not timed beforehand: that would be a noticeable part of them.
-const LEAST_TIMED: u64 = 20;
+/// Timing a shorter run would delay it noticeably.
+const MIN_TIMED_STEPS: u64 = 20;
 
 /// Images with a longer side are worth making smaller.
 const SMALL_SIDE: usize = 32;
 
-/// Says what a recipe chose, so that anybody can type it, and which settings do not suit the images.
+/// Reports the recipe's choices as flags, and warns of settings that do not suit the images.
 pub(super) fn report_recipe(
     sink: &mut dyn EventSink,
     given: &Given,
     Checked { spec, data, .. }: &Checked,
 ) {
     let (network, chosen) = (&spec.network, given.settings.chosen(data).to_flags());
-    // A run that continues, or begins with a model, has settings from there.
+    // A resumed or fine-tuned run inherits its settings.
     if !chosen.is_empty() && given.settings.build(data).is_ok_and(|built| built == *spec) {
         note(sink, format!("the recipe chose {}", chosen.join(" ")));
     }
@@ -59,10 +59,10 @@ pub(super) fn report_recipe(
     }
 }
 
-/// Says how long convolutions will take on this machine, and how to shorten that.
+/// Estimates the duration of a convolutional run, and suggests how to shorten it.
 pub(super) fn report_duration(sink: &mut dyn EventSink, checked: &Checked, threads: usize) {
     let spec = &checked.spec;
-    if !spec.network.layers.is_convolutional() || spec.network.steps < LEAST_TIMED {
+    if !spec.network.layers.is_convolutional() || spec.network.steps < MIN_TIMED_STEPS {
         return;
     }
     let pool = Pool::new(threads);

@@ -13,8 +13,8 @@ use crate::{
 /// Why `join` does not end with its run.
 const STAYS: &str = "the run is complete. This node stays so that other machines can fetch the model; Ctrl-C ends it";
 
-/// A sink that passes everything on, and adds the notes.
-pub(super) struct Remarks {
+/// A sink that forwards all events and inserts the notes.
+pub(super) struct RunNotes {
     sink: Box<dyn EventSink>,
     is_json: bool,
     first: Option<String>,
@@ -23,7 +23,7 @@ pub(super) struct Remarks {
     is_done: bool,
 }
 
-impl Remarks {
+impl RunNotes {
     pub(super) fn new(sink: Box<dyn EventSink>, output: &OutputArgs) -> Self {
         Self {
             sink,
@@ -35,26 +35,24 @@ impl Remarks {
         }
     }
 
-    /// Says that the user's own flags started the run.
     pub(super) fn started(&mut self, spec: &Spec, name: Option<&str>) {
         let id = spec.run_id().short();
         let called = name.map_or_else(|| id.clone(), |name| format!("{name} ({id})"));
         self.first = Some(format!("started run {called} on this machine"));
     }
 
-    /// Says how other machines join the run of `up`.
     pub(super) fn invite(&mut self, name: &str) {
         self.first = Some(format!("other machines join this run with `ffp2p join --run {name}`"));
     }
 
-    /// Says at the end why the node stays, and whether the model outlives it.
+    /// Explains at the end why the node keeps running, and whether stopping it would lose the model.
     pub(super) fn stays(&mut self, is_saved: bool) {
         let advice =
             if is_saved { " safely" } else { ", so first save the model: ffp2p export --out FILE" };
         self.stays = Some(format!("{STAYS}{advice}"));
     }
 
-    /// Says at the end that a fetched data set remains, if this run has one.
+    /// Mentions at the end that the fetched data set remains on disk.
     pub(super) fn cached_data(&mut self, spec: &Spec) {
         let sets = Cache::of_user().map(|cache| cache.list()).unwrap_or_default();
         let id = spec.data.replacen(':', "-", 1);
@@ -66,7 +64,7 @@ impl Remarks {
         }
     }
 
-    /// Says at the end how to see the page again; `is_kept` if the run has a log in the user's folder.
+    /// Explains at the end how to reopen the page. `is_kept` means that the run's folder has a log.
     pub(super) fn replay(&mut self, output: &OutputArgs, spec: &Spec, is_kept: bool) {
         let log = output.log.as_deref().map(shown_path);
         let advice = match log.or_else(|| is_kept.then(|| spec.run_id().short())) {
@@ -77,17 +75,17 @@ impl Remarks {
         self.last.push(format!("the page closes with this command; {advice}"));
     }
 
-    fn say(&mut self, notes: impl IntoIterator<Item = String>) {
+    fn emit(&mut self, notes: impl IntoIterator<Item = String>) {
         notes.into_iter().for_each(|message| self.sink.on_event(&Event::Note { message }));
     }
 }
 
-impl EventSink for Remarks {
+impl EventSink for RunNotes {
     fn on_event(&mut self, event: &Event) {
         let is_end = matches!(event, Event::Done { .. } | Event::Stopped(_));
         let mut notes = if is_end { std::mem::take(&mut self.last) } else { Vec::new() };
         if self.is_json {
-            self.say(notes.drain(..));
+            self.emit(notes.drain(..));
         }
         self.sink.on_event(event);
         self.is_done |= matches!(event, Event::Done { .. });
@@ -95,6 +93,6 @@ impl EventSink for Remarks {
         // With the next regular event, so that it follows the node's own notes and is the last line on the screen.
         notes
             .extend(self.stays.take_if(|_| self.is_done && matches!(event, Event::Traffic { .. })));
-        self.say(notes);
+        self.emit(notes);
     }
 }

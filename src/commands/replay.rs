@@ -1,6 +1,4 @@
-//! `ffp2p replay`: a run that is over, in a browser, from its log.
-//!
-//! Rule: it reads one file and changes nothing.
+//! `ffp2p replay`: shows a past run in a browser, from its log.
 
 use std::path::PathBuf;
 
@@ -14,21 +12,21 @@ use crate::{
 };
 
 pub(super) fn run(args: ReplayArgs) -> Result<(), CommandError> {
-    let log = chosen(args.log)?;
+    let log = find_log(args.log)?;
     if args.curves {
         line(curves_of(&log)?.trim_end());
         return Ok(());
     }
-    let say = |event: &Event| {
+    let print = |event: &Event| {
         if let Event::Note { message } = event {
             line(message);
         }
     };
-    let mut dashboard = Dashboard::new(Box::new(say));
+    let mut dashboard = Dashboard::new(Box::new(print));
     dashboard.serve(args.dashboard.as_deref())?;
     match dashboard.replay(&log)? {
         0 => {}
-        odd => line(&format!("{odd} lines of the log could not be read")),
+        unreadable => line(&format!("{unreadable} lines of the log could not be read")),
     }
     line("Ctrl-C ends it");
     runtime()?
@@ -36,8 +34,8 @@ pub(super) fn run(args: ReplayArgs) -> Result<(), CommandError> {
         .map_err(|error| CommandError::Failed(format!("Ctrl-C cannot be waited for: {error}")))
 }
 
-/// The file that was named, or the log of a run that is kept here: the one whose id begins so, or the last.
-fn chosen(named: Option<PathBuf>) -> Result<PathBuf, CommandError> {
+/// `named` is a file or the id prefix of a saved run. The default is the latest run with a log.
+fn find_log(named: Option<PathBuf>) -> Result<PathBuf, CommandError> {
     if let Some(file) = named.as_ref().filter(|named| named.exists()) {
         return Ok(file.clone());
     }

@@ -1,10 +1,10 @@
-//! Runs that an earlier version began, whose commands mean another run today.
+//! Resumes runs from earlier versions, whose flags produce a different spec under today's defaults.
 //!
-//! Rule: the same command continues its run across an upgrade. Within one version other flags are another run.
+//! Rule: the same command continues its run across an upgrade. Within one version, other flags mean another run.
 
 use std::{cmp::Reverse, fs, path::Path};
 
-use super::keeping::{NOTHING, begun_here, note, reading_files};
+use super::keeping::{NONE, file_progress, note, with_local_start_model};
 use crate::{
     config::Given,
     data::{PRIVATE, Source, kind_of},
@@ -15,8 +15,8 @@ use crate::{
     store::{Disk, Origin, StateDir, is_earlier_format},
 };
 
-/// The kept run that this command means although it gives other settings today, if there is one; otherwise `fresh`.
-pub(super) fn earlier_or(
+/// The saved run that these flags started under other defaults, or else `fresh`.
+pub(super) fn resume_across_upgrade(
     fresh: Checked,
     given: &Given,
     store: Option<&Path>,
@@ -38,8 +38,8 @@ pub(super) fn earlier_or(
     earlier
 }
 
-/// For a node of `up`: the run with the id that `up` chose. Its own store may be new, so those next to it count.
-pub(super) fn chosen_or(
+/// For a node of `up`: the run that `up` chose. The node's store may be new, so the adjacent stores are searched.
+pub(super) fn resume_chosen_run(
     fresh: Checked,
     given: &Given,
     store: Option<&Path>,
@@ -55,7 +55,7 @@ pub(super) fn chosen_or(
 }
 
 /// Records the flags with the run, so that they find it again under other defaults.
-pub(super) fn note_flags(disk: Option<&Disk>, given: &Given) {
+pub(super) fn record_flags(disk: Option<&Disk>, given: &Given) {
     if let Some(Err(error)) = disk.map(|disk| Origin::record(disk, &flags(given))) {
         tracing::debug!(%error, "the flags of the run are not recorded");
     }
@@ -70,7 +70,7 @@ fn flags(given: &Given) -> Vec<String> {
 
 fn origins(store: Option<&Path>) -> Vec<Origin> {
     let folders = match store {
-        Some(none) if none == Path::new(NOTHING) => Vec::new(),
+        Some(none) if none == Path::new(NONE) => Vec::new(),
         Some(folder) => vec![folder.to_owned()],
         None => {
             // `StateDir::runs` would open every database, and skip stores in other formats.
@@ -98,7 +98,7 @@ fn by_known_defaults(
     let in_format_2 = Given { settings: given.settings.clone().or(defaults), ..given.clone() };
     legacy.into_iter().find_map(|run| {
         let given = if is_earlier_format(&run.store) { &in_format_2 } else { given };
-        begun_by(given, run.spec.clone(), fresh, sink)
+        legacy_run(given, run.spec.clone(), fresh, sink)
     })
 }
 
@@ -114,15 +114,15 @@ fn by_typed_settings(
     }
     let typed = flags(given);
     let is_same = |run: &Origin| run.flags.as_ref() == Some(&typed);
-    // A spec does not name its recipe, nor which private files it is about.
+    // A spec records neither its recipe nor its private files.
     let kind = |spec: &Spec| (spec.network.layers.is_convolutional(), spec.network.objective);
-    let may_be_meant = |run: &Origin| {
+    let is_candidate = |run: &Origin| {
         run.version.as_deref() != Some(env!("CARGO_PKG_VERSION"))
             && !typed.is_empty()
             && (given.settings.recipe.is_none() || kind(&run.spec) == kind(&fresh.spec))
             && (!run.spec.data.starts_with(PRIVATE) || run.spec.form.table == fresh.spec.form.table)
     };
-    let mut runs: Vec<_> = kept.iter().filter(|run| is_same(run) || may_be_meant(run)).collect();
+    let mut runs: Vec<_> = kept.iter().filter(|run| is_same(run) || is_candidate(run)).collect();
     runs.sort_by_key(|run| Reverse((is_same(run), run.opened)));
     runs.dedup_by_key(|run| run.spec.run_id());
     let is_complete = |spec: &Spec| kept.iter().any(|it| it.spec == *spec && it.is_complete());
@@ -133,14 +133,14 @@ fn by_typed_settings(
     })
 }
 
-/// Whether two runs may be about the same files, and begin with the same model.
+/// Whether two runs may use the same files and starting model.
 fn is_related(old: &Spec, new: &Spec) -> bool {
     kind_of(&old.data) == kind_of(&new.data)
         && old.start == new.start
         && (old.form.classes.is_empty() || old.form.classes == new.form.classes)
 }
 
-/// The run of `spec` on the data that were typed, if they are its data.
+/// The run of `spec`, if `--data` names its data set.
 pub(super) fn on_given_data(
     spec: &Spec,
     fresh: &Checked,
@@ -150,14 +150,14 @@ pub(super) fn on_given_data(
     let run = Checked::of(spec.clone(), fresh.data.clone()).ok().or_else(|| {
         let source = given.data.as_ref()?.parse().ok()?;
         let data =
-            sharing::read_for(spec, &source, given.reading.clone(), &mut reading_files(sink));
+            sharing::read_for(spec, &source, given.reading.clone(), &mut file_progress(sink));
         Checked::of(spec.clone(), data.ok()?).ok()
     })?;
-    begun_here(run, given.init.as_deref()).ok()
+    with_local_start_model(run, given.init.as_deref()).ok()
 }
 
 /// The run of `spec`, if these flags gave it in version 0.1.0.
-fn begun_by(
+fn legacy_run(
     given: &Given,
     spec: Spec,
     fresh: &Checked,
@@ -181,10 +181,10 @@ fn begun_by(
         && (old.has_samples_of(new) || !old.table.is_empty())
     {
         let source = given.data.as_ref()?.parse().ok()?;
-        sharing::read_for(&spec, &source, given.reading.clone(), &mut reading_files(sink)).ok()?
+        sharing::read_for(&spec, &source, given.reading.clone(), &mut file_progress(sink)).ok()?
     } else {
         return None;
     };
     let spec = build(&data).filter(|built| *built == spec)?;
-    begun_here(Checked { spec, data, start: None }, given.init.as_deref()).ok()
+    with_local_start_model(Checked { spec, data, start: None }, given.init.as_deref()).ok()
 }

@@ -1,14 +1,13 @@
-//! `ffp2p runs`: lists the runs of this LAN and those that are kept on this machine, and removes some
-//! of these.
+//! `ffp2p runs`: lists live and saved runs, and removes saved ones.
 //!
-//! Rule: only what the user names is removed, and nothing that a process works in.
+//! Rule: a run is removed only if the user names it and no process is using it.
 
 use std::{collections::BTreeMap, time::SystemTime};
 
 use super::{
-    checks::check_digits,
+    checks::check_id_prefix,
     error::CommandError,
-    found::{Around, discover_runs, locked_as_json, look_closer},
+    found::{Discovery, add_details, discover_runs, locked_as_json},
     runtime::runtime,
     summary::Summary,
 };
@@ -27,7 +26,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     let runs = state.runs();
     let Some(RunsCommand::Rm { ids }) = args.command else {
         if !args.kept {
-            list_trained(&args)?;
+            list_live(&args)?;
         }
         let unreadable = state.unreadable(&runs);
         if runs.is_empty() && unreadable.is_empty() && !args.json {
@@ -72,12 +71,11 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Lists the runs that are trained here now.
-fn list_trained(args: &RunsArgs) -> Result<(), CommandError> {
+fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
     let network = args.network.visitor()?;
     let runtime = runtime()?;
-    let Around { mut runs, locked } = runtime.block_on(discover_runs(&network))?;
-    runtime.block_on(look_closer(&mut runs, &network));
+    let Discovery { mut runs, locked } = runtime.block_on(discover_runs(&network))?;
+    runtime.block_on(add_details(&mut runs, &network));
     if runs.is_empty() && locked.is_empty() && !args.json {
         line("no run is trained here now; start one with `ffp2p join`");
     }
@@ -94,9 +92,9 @@ fn list_trained(args: &RunsArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// The only run whose id begins so.
+/// The only run with this id prefix.
 pub(super) fn find_saved<'a>(runs: &'a [KeptRun], id: &str) -> Result<&'a KeptRun, CommandError> {
-    check_digits(id)?;
+    check_id_prefix(id)?;
     let mut found = runs.iter().filter(|run| run.id().to_string().starts_with(id));
     match (found.next(), found.next()) {
         (Some(run), None) => Ok(run),
@@ -109,12 +107,12 @@ pub(super) fn find_saved<'a>(runs: &'a [KeptRun], id: &str) -> Result<&'a KeptRu
     }
 }
 
-/// Steps that every shard has done, as far as it is kept.
+/// The saved steps of the slowest shard.
 fn steps(run: &KeptRun) -> u64 {
     run.steps.iter().copied().min().unwrap_or(0)
 }
 
-/// Seconds since a checkpoint was last put there, if one was.
+/// Seconds since the last checkpoint, if any.
 fn age(run: &KeptRun) -> Option<u64> {
     let age = SystemTime::now().duration_since(run.changed).map_or(0, |age| age.as_secs());
     (run.changed != SystemTime::UNIX_EPOCH).then_some(age)
@@ -137,7 +135,6 @@ fn saved_as_json(run: &KeptRun) -> String {
     Summary::of(run).added_to(kept, Some(&run.spec))
 }
 
-/// The run in a line.
 pub(super) fn saved_as_text(run: &KeptRun) -> String {
     let progress = match (run.in_use, run.is_complete()) {
         (true, _) => "in use".to_owned(),

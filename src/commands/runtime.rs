@@ -1,12 +1,10 @@
-//! The runtime of a node's network.
-//!
-//! Rule: one thread carries a gigabit, and does not wake another one for each packet.
+//! The async runtime for the network.
 
 use tokio::runtime::{Builder, Runtime};
 
 use super::error::CommandError;
 
-/// A runtime with one worker.
+/// One worker thread handles a gigabit, and avoids waking another thread for each packet.
 pub(super) fn runtime() -> Result<Runtime, CommandError> {
     Builder::new_multi_thread()
         .worker_threads(1)

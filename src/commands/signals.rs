@@ -1,8 +1,6 @@
-//! Requests to stop (Ctrl-C, SIGTERM, a terminal that closes), to pause (SIGUSR1) and to go on (SIGUSR2).
+//! Signals that stop (SIGINT, SIGTERM, SIGHUP), pause (SIGUSR1) and resume (SIGUSR2) a command.
 //!
-//! Rule: a signal that was ignored when the program started (`nohup`, a background job of a script)
-//! stays ignored. Every other one is a request that the command meets as soon as it can; before it
-//! listens there is nothing to save, and a signal ends it.
+//! Rule: a signal that was ignored at start-up, as under `nohup`, stays ignored.
 
 use std::{
     sync::{
@@ -18,25 +16,23 @@ use tokio::sync::mpsc;
 use super::error::CommandError;
 use crate::node::Control;
 
-/// Requests that can wait.
-pub(super) const CONTROLS: usize = 16;
+pub(super) const CONTROL_CAPACITY: usize = 16;
 
-/// Requests that a node gets: to leave cleanly, then to go at once. One more ends the process.
-const PASSED: u32 = 2;
+/// The first stop is graceful and the second immediate. A third exits the process.
+const MAX_STOPS: u32 = 2;
 
-/// Time within which signals are one request: `timeout` sends each twice, and so do shells whose
-/// terminal closes.
-const TOGETHER: Duration = Duration::from_millis(200);
+/// Signals this close together count once: `timeout` and closing shells send each twice.
+const DEBOUNCE: Duration = Duration::from_millis(200);
 
 /// The signals of this process, from [`Signals::listen`] on.
 #[derive(Debug)]
 pub(super) struct Signals {
-    desk: Arc<Mutex<Desk>>,
+    dispatcher: Arc<Mutex<Dispatcher>>,
     /// Waits for signals as long as the process lives.
     thread: JoinHandle<()>,
 }
 
-/// The receiver of requests.
+/// Without a listener there is nothing to save, so a stop exits the process.
 #[derive(Debug)]
 enum Listener {
     Nobody,
@@ -44,37 +40,31 @@ enum Listener {
     Loop(Arc<AtomicBool>),
 }
 
-/// The request that a signal is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Request {
-    /// To stop; asked again, to be quick about it.
     Stop,
-    /// To stop, if nobody said so before: a terminal closes only once.
+    /// A stop that never escalates an earlier one.
     Hangup,
-    /// To take no work for a while.
     Pause,
-    /// To take work again.
     Resume,
 }
 
-/// The state of the requests.
 #[derive(Debug)]
-struct Desk {
+struct Dispatcher {
     listener: Listener,
-    /// Requests that the listener got.
-    passed: u32,
-    /// Time of the last of them.
+    stops: u32,
+    /// The time of the last stop.
     last: Option<Instant>,
-    /// Whether a node is to pause, also one that is still to start.
+    /// Also applies to a node that starts later.
     paused: bool,
 }
 
-impl Desk {
+impl Dispatcher {
     fn of(listener: Listener) -> Self {
-        Self { listener, passed: 0, last: None, paused: false }
+        Self { listener, stops: 0, last: None, paused: false }
     }
 
-    /// The same for another listener, which has still to be told of a pause.
+    /// Starts over with another listener, and carries a pause over.
     fn hand_to(&self, listener: Listener) -> Self {
         let mut next = Self::of(listener);
         if self.paused {
@@ -83,32 +73,32 @@ impl Desk {
         next
     }
 
-    /// Passes on whether the node is to pause; a training without a network goes on.
+    /// Only nodes pause; `train` continues.
     fn pause(&mut self, paused: bool) {
         self.paused = paused;
         if let Listener::Node(control) = &self.listener {
-            // A node that takes no more requests is on its way out.
+            // The node may be shutting down.
             let _ = control.try_send(if paused { Control::Pause } else { Control::Resume });
         }
     }
 
-    /// Passes on a request that comes `now`. False when the process has to end.
-    fn ask(&mut self, request: Request, now: Instant) -> bool {
+    /// Returns false if the process must exit.
+    fn dispatch(&mut self, request: Request, now: Instant) -> bool {
         if matches!(request, Request::Pause | Request::Resume) {
             self.pause(request == Request::Pause);
             return true;
         }
-        let is_same = |last| request == Request::Hangup || now.duration_since(last) < TOGETHER;
+        let is_same = |last| request == Request::Hangup || now.duration_since(last) < DEBOUNCE;
         if self.last.is_some_and(is_same) {
             return true;
         }
         self.last = Some(now);
-        self.passed += 1;
+        self.stops += 1;
         match &self.listener {
             Listener::Nobody => false,
             Listener::Node(control) => {
                 let _ = control.try_send(Control::Stop);
-                self.passed <= PASSED
+                self.stops <= MAX_STOPS
             }
             Listener::Loop(flag) => !flag.swap(true, Ordering::Relaxed),
         }
@@ -116,7 +106,7 @@ impl Desk {
 }
 
 impl Signals {
-    /// Takes the process's signals, but for those that were ignored when it started.
+    /// Installs the signal handlers.
     ///
     /// # Errors
     /// If the system refuses.
@@ -128,19 +118,19 @@ impl Signals {
             let _inside = runtime.enter();
             Sources::new().map_err(refused)?
         };
-        let desk = Arc::new(Mutex::new(Desk::of(Listener::Nobody)));
-        let shared = Arc::clone(&desk);
+        let dispatcher = Arc::new(Mutex::new(Dispatcher::of(Listener::Nobody)));
+        let shared = Arc::clone(&dispatcher);
         let thread = std::thread::spawn(move || {
             runtime.block_on(async {
                 while let Some(request) = sources.next().await {
-                    let mut desk = shared.lock().unwrap_or_else(PoisonError::into_inner);
-                    if !desk.ask(request, Instant::now()) {
-                        end();
+                    let mut dispatcher = shared.lock().unwrap_or_else(PoisonError::into_inner);
+                    if !dispatcher.dispatch(request, Instant::now()) {
+                        exit();
                     }
                 }
             });
         });
-        Ok(Self { desk, thread })
+        Ok(Self { dispatcher, thread })
     }
 
     /// From now on requests go to a node.
@@ -161,8 +151,8 @@ impl Signals {
     }
 
     fn hand_to(&self, listener: Listener) {
-        let mut desk = self.desk.lock().unwrap_or_else(PoisonError::into_inner);
-        *desk = desk.hand_to(listener);
+        let mut dispatcher = self.dispatcher.lock().unwrap_or_else(PoisonError::into_inner);
+        *dispatcher = dispatcher.hand_to(listener);
     }
 }
 
@@ -174,8 +164,7 @@ impl Drop for Signals {
     }
 }
 
-/// Ends the process at once.
-fn end() -> ! {
+fn exit() -> ! {
     let interrupted = CommandError::Interrupted;
     crate::view::complain(&interrupted.to_string());
     std::process::exit(interrupted.exit_code().into())
@@ -192,7 +181,7 @@ mod unix {
 
     use super::Request;
 
-    /// The signals that ask for something, where they are not ignored.
+    /// The handled signals.
     #[derive(Debug)]
     pub(super) struct Sources(Vec<(Signal, Request)>);
 
@@ -227,14 +216,13 @@ mod unix {
         }
     }
 
-    /// The ignored signals in the status that Linux shows of a process: bit n - 1 is signal n.
+    /// The mask of ignored signals in `/proc/self/status`: bit n - 1 is signal n.
     fn ignored(status: &str) -> Option<u64> {
         let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
         u64::from_str_radix(mask.trim(), 16).ok()
     }
 
-    /// The same where the system shows no such status: a shell inherits what is ignored and cannot trap
-    /// it.
+    /// The fallback without `/proc`: a shell inherits ignored signals and cannot trap them.
     fn is_ignored_by_a_child(name: &str) -> bool {
         let script = format!("trap 'exit 7' {name}; kill -s {name} $$; exit 0");
         Command::new("sh").args(["-c", &script]).output().is_ok_and(|it| it.status.success())
@@ -254,7 +242,7 @@ mod unix {
         }
 
         #[test]
-        fn a_child_says_what_the_mask_says() {
+        fn the_shell_probe_agrees_with_the_mask() {
             let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
             let Some(mask) = ignored(&status) else { return };
             for (number, name) in [(1, "HUP"), (2, "INT"), (15, "TERM")] {
@@ -281,7 +269,6 @@ impl Sources {
         Ok(Self)
     }
 
-    /// Waits for the next Ctrl-C, if there will be one.
     async fn next(&mut self) -> Option<Request> {
         tokio::signal::ctrl_c().await.ok().map(|()| Request::Stop)
     }
@@ -291,53 +278,64 @@ impl Sources {
 mod tests {
     use super::*;
 
-    /// The answers to stop requests that come these milliseconds after the first.
-    fn asked(listener: Listener, at: &[u64]) -> Vec<bool> {
-        let (mut desk, start) = (Desk::of(listener), Instant::now());
-        let ask = |ms: &u64| desk.ask(Request::Stop, start + Duration::from_millis(*ms));
-        at.iter().map(ask).collect()
+    /// Dispatches a stop at each of these times, in milliseconds.
+    fn outcomes(listener: Listener, at: &[u64]) -> Vec<bool> {
+        let (mut dispatcher, start) = (Dispatcher::of(listener), Instant::now());
+        let dispatch =
+            |ms: &u64| dispatcher.dispatch(Request::Stop, start + Duration::from_millis(*ms));
+        at.iter().map(dispatch).collect()
     }
 
     #[test]
     fn a_node_is_asked_twice_and_a_loop_once() {
-        assert_eq!(asked(Listener::Nobody, &[0]), [false], "nothing to save yet");
-        let (stop, mut stops) = mpsc::channel(CONTROLS);
+        assert_eq!(outcomes(Listener::Nobody, &[0]), [false], "nothing to save yet");
+        let (stop, mut stops) = mpsc::channel(CONTROL_CAPACITY);
         let node = || Listener::Node(stop.clone());
-        assert_eq!(asked(node(), &[0, 500, 1000]), [true, true, false]);
+        assert_eq!(outcomes(node(), &[0, 500, 1000]), [true, true, false]);
         assert_eq!((stops.try_recv(), stops.try_recv()), (Ok(Control::Stop), Ok(Control::Stop)));
         drop(stops);
-        assert_eq!(asked(node(), &[0, 500, 1000]), [true, true, false], "it ends by itself");
+        assert_eq!(outcomes(node(), &[0, 500, 1000]), [true, true, false], "it ends by itself");
         let flag = Arc::new(AtomicBool::new(false));
         let looping = Listener::Loop(Arc::clone(&flag));
-        assert_eq!(asked(looping, &[0, 500]), [true, false]);
+        assert_eq!(outcomes(looping, &[0, 500]), [true, false]);
         assert!(flag.load(Ordering::Relaxed));
     }
 
     #[test]
     fn signals_that_mean_the_same_are_one_request() {
-        let (stop, mut stops) = mpsc::channel(CONTROLS);
-        assert_eq!(asked(Listener::Node(stop.clone()), &[0, 0, 150]), [true; 3]);
+        let (stop, mut stops) = mpsc::channel(CONTROL_CAPACITY);
+        assert_eq!(outcomes(Listener::Node(stop.clone()), &[0, 0, 150]), [true; 3]);
         assert!(stops.try_recv().is_ok() && stops.try_recv().is_err());
-        // A user who presses again and again is heard.
-        let pressed = asked(Listener::Node(stop.clone()), &[0, 100, 200, 300, 400, 500]);
+        // Rapid repeats still escalate.
+        let pressed = outcomes(Listener::Node(stop.clone()), &[0, 100, 200, 300, 400, 500]);
         assert_eq!(pressed, [true, true, true, true, false, true]);
         while stops.try_recv().is_ok() {}
-        // A terminal that closes, after another request and before.
-        let (mut desk, start) = (Desk::of(Listener::Node(stop)), Instant::now());
+        // Hangups before and after a stop.
+        let (mut dispatcher, start) = (Dispatcher::of(Listener::Node(stop)), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
-        assert!(desk.ask(Request::Hangup, at(0)) && desk.ask(Request::Hangup, at(10)));
-        assert!(desk.ask(Request::Stop, at(20)) && desk.ask(Request::Hangup, at(30)));
-        assert!(!desk.ask(Request::Stop, at(40)));
+        assert!(
+            dispatcher.dispatch(Request::Hangup, at(0))
+                && dispatcher.dispatch(Request::Hangup, at(10))
+        );
+        assert!(
+            dispatcher.dispatch(Request::Stop, at(20))
+                && dispatcher.dispatch(Request::Hangup, at(30))
+        );
+        assert!(!dispatcher.dispatch(Request::Stop, at(40)));
     }
 
     #[test]
-    fn a_pause_is_no_request_to_stop_and_also_counts_before_the_node_starts() {
-        let (control, mut controls) = mpsc::channel(CONTROLS);
-        let (mut desk, now) = (Desk::of(Listener::Nobody), Instant::now());
-        assert!(desk.ask(Request::Resume, now) && desk.ask(Request::Pause, now));
-        desk = desk.hand_to(Listener::Node(control));
-        assert!(desk.ask(Request::Resume, now) && desk.ask(Request::Stop, now));
-        let told = std::iter::from_fn(|| controls.try_recv().ok()).collect::<Vec<_>>();
-        assert_eq!(told, [Control::Pause, Control::Resume, Control::Stop]);
+    fn a_pause_is_remembered_until_the_node_starts() {
+        let (control, mut controls) = mpsc::channel(CONTROL_CAPACITY);
+        let (mut dispatcher, now) = (Dispatcher::of(Listener::Nobody), Instant::now());
+        assert!(
+            dispatcher.dispatch(Request::Resume, now) && dispatcher.dispatch(Request::Pause, now)
+        );
+        dispatcher = dispatcher.hand_to(Listener::Node(control));
+        assert!(
+            dispatcher.dispatch(Request::Resume, now) && dispatcher.dispatch(Request::Stop, now)
+        );
+        let received = std::iter::from_fn(|| controls.try_recv().ok()).collect::<Vec<_>>();
+        assert_eq!(received, [Control::Pause, Control::Resume, Control::Stop]);
     }
 }

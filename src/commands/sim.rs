@@ -1,7 +1,4 @@
-//! `ffp2p sim`: a forecast of a run on machines that the user describes.
-//!
-//! Rule: equal arguments print equal lines, unless this machine is measured for them; what was not
-//! simulated but extrapolated is marked.
+//! `ffp2p sim`: forecasts a run on machines that the user describes.
 
 use std::{fmt::Display, time::Instant};
 
@@ -16,10 +13,10 @@ use crate::{
     view::line,
 };
 
-/// Gain, in percent, from which on twice as many machines pay.
-const PAYS_PERCENT: f64 = 10.0;
+/// The gain at which doubling the machines is worthwhile.
+const MIN_GAIN_PERCENT: f64 = 10.0;
 
-/// Rounds of measuring, where no speeds are given.
+/// Benchmark rounds, if `--gflops` is not given.
 const ROUNDS: usize = 5;
 
 /// Possible GFLOP/s of a machine.
@@ -45,7 +42,7 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
     let checked = args.spec.clone().check()?;
     let (costs, gflops) = machines(&args, &checked)?;
     let churn = Churn { per_hour: args.churn };
-    let rehearsal = Rehearsal {
+    let simulation = Rehearsal {
         churn,
         joins: args.joins,
         config,
@@ -54,22 +51,22 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
         ..Rehearsal::new(&checked, costs, gflops, link)
     };
     if !args.json {
-        head(&rehearsal, &args);
+        print_header(&simulation, &args);
     }
-    let (found, stalled) = rehearse(&rehearsal, &nodes, args.json)?;
-    tail(&found, stalled, args.json);
+    let (found, stalled) = print_rows(&simulation, &nodes, args.json)?;
+    print_conclusion(&found, stalled, args.json);
     Ok(())
 }
 
 /// One line for each number of nodes, up to the first with which the run stalls.
-fn rehearse(
-    rehearsal: &Rehearsal,
+fn print_rows(
+    simulation: &Rehearsal,
     nodes: &[usize],
     as_json: bool,
 ) -> Result<(Vec<Prediction>, bool), CommandError> {
     let mut found = Vec::new();
     for &nodes in nodes {
-        match rehearsal.predict(nodes) {
+        match simulation.predict(nodes) {
             Ok(next) => {
                 line(&if as_json { json(&next).to_string() } else { row(&next) });
                 if let Some(newcomer) = next.newcomer.filter(|_| !as_json) {
@@ -84,7 +81,7 @@ fn rehearse(
                 }
                 let event = |name| serde_json::json!({ "event": name, "nodes": nodes, "reason": reason.to_string() });
                 if as_json {
-                    // Scripts written before know it as `still`.
+                    // Older scripts expect `still`.
                     ["stalled", "still"].iter().for_each(|name| line(&event(name).to_string()));
                 } else {
                     line(&text);
@@ -128,10 +125,11 @@ fn machines(args: &SimArgs, checked: &Checked) -> Result<(CostModel, Vec<f64>), 
     Ok((costs, vec![gflops]))
 }
 
-fn head(rehearsal: &Rehearsal, args: &SimArgs) {
-    let spec = &rehearsal.spec;
+fn print_header(simulation: &Rehearsal, args: &SimArgs) {
+    let spec = &simulation.spec;
     let layers = &spec.network.layers;
-    let gflops = rehearsal.gflops.iter().map(|it| format!("{it:.0}")).collect::<Vec<_>>().join(",");
+    let gflops =
+        simulation.gflops.iter().map(|it| format!("{it:.0}")).collect::<Vec<_>>().join(",");
     let shards = spec.network.shards_per_layer;
     let placement = serde_json::json!(spec.placement);
     let placement = placement.as_str().unwrap_or_default();
@@ -163,7 +161,6 @@ fn row(found: &Prediction) -> String {
     )
 }
 
-/// The effect of one more machine.
 fn newcomer_line(newcomer: Newcomer) -> String {
     let Newcomer { at, lowest_before: before, lowest_after: after, slow_seconds, later } = newcomer;
     format!(
@@ -199,35 +196,34 @@ fn json(found: &Prediction) -> serde_json::Value {
     })
 }
 
-/// The number of nodes at which more machines stop paying.
-fn tail(found: &[Prediction], stalled: bool, as_json: bool) {
+fn print_conclusion(found: &[Prediction], stalled: bool, as_json: bool) {
     if found.len() + usize::from(stalled) < 2 {
         return;
     }
     let last = found.last().filter(|_| stalled).map(|it| it.nodes);
-    let stops = stops_paying(found).or(last);
+    let stops = scaling_limit(found).or(last);
     let event = serde_json::json!({
         "event": "pays",
         "until_nodes": stops,
-        "margin_percent": PAYS_PERCENT,
+        "margin_percent": MIN_GAIN_PERCENT,
     });
     line(&match stops {
         _ if as_json => event.to_string(),
         Some(nodes) => format!(
-            "It stops paying at {nodes} nodes: from there, twice as many gain less than {PAYS_PERCENT} %."
+            "It stops paying at {nodes} nodes: from there, twice as many gain less than {MIN_GAIN_PERCENT} %."
         ),
         None => format!(
-            "It pays up to the last line: twice as many always gain {PAYS_PERCENT} % or more."
+            "It pays up to the last line: twice as many always gain {MIN_GAIN_PERCENT} % or more."
         ),
     });
 }
 
-/// The first number of nodes from which twice as many, by the next line, gain too little.
-fn stops_paying(found: &[Prediction]) -> Option<usize> {
+/// The first node count at which doubling gains too little, judged by the next row.
+fn scaling_limit(found: &[Prediction]) -> Option<usize> {
     let gains = found.windows(2).map(|two| {
         let doublings = (two[1].nodes as f64 / two[0].nodes as f64).log2();
         (two[0].nodes, (two[1].speed_up() / two[0].speed_up()).powf(1.0 / doublings))
     });
-    let mut gains = gains.skip_while(|(_, gain)| *gain >= 1.0 + PAYS_PERCENT / 100.0);
+    let mut gains = gains.skip_while(|(_, gain)| *gain >= 1.0 + MIN_GAIN_PERCENT / 100.0);
     gains.next().map(|(nodes, _)| nodes)
 }

@@ -1,6 +1,6 @@
-//! `ffp2p status`: a run, its peers, what each owns, and its progress.
+//! `ffp2p status`: shows a run's peers, their shards and its progress.
 //!
-//! Rule: looking costs a few kilobytes, whatever the size of the model.
+//! Rule: it transfers a few kilobytes, whatever the model's size.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::{
     error::CommandError,
-    found::{find_run, in_flags},
+    found::{find_run, join_flags},
     observer::Observer,
     runtime::runtime,
 };
@@ -24,11 +24,10 @@ use crate::{
     view::{line, sentence},
 };
 
-/// Heartbeats for which peers are listened to.
 const HEARTBEATS: u64 = 3;
 
-/// Time for which peers are listened to: some heartbeats of a node that knows many others.
-fn listening() -> Duration {
+/// A few heartbeats at their slowest rate.
+fn listen_time() -> Duration {
     Duration::from_millis(HEARTBEATS * Config::default().heartbeat_interval_ms(MAX_MEMBERS))
 }
 
@@ -46,10 +45,10 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
         let found = find_run(&mut network, args.run.as_deref()).await?;
         let spec = found.spec()?;
         let mut observer = Observer::join(spec, Role::Onlooker, network).await?;
-        while observer.elapsed() < listening() {
+        while observer.elapsed() < listen_time() {
             observer.step().await?;
         }
-        let data = observer.told().values().find_map(|about| about.data.as_ref());
+        let data = observer.descriptions().values().find_map(|about| about.data.as_ref());
         let status = Status { spec, observer: &observer, snapshot: observer.snapshot(), data };
         let text = if args.json { status.as_json() } else { status.as_table() };
         observer.leave().await;
@@ -60,26 +59,26 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
 }
 
 impl Status<'_> {
-    /// The settings that have to be given to be in this run.
+    /// The settings that differ from their defaults.
     fn typed(&self) -> Vec<Setting> {
         let classes = self.data.map(|data| data.classes as usize);
         typed_settings(self.spec, classes)
     }
 
-    /// Age of the run, seconds: for how long its oldest worker has been in it.
+    /// Seconds since the oldest worker joined.
     fn age(&self) -> Option<u64> {
         self.workers().filter_map(|peer| self.age_of(peer)).max()
     }
 
     fn age_of(&self, peer: &PeerView) -> Option<u64> {
-        Some(self.observer.told().get(&peer.id)?.age_seconds)
+        Some(self.observer.descriptions().get(&peer.id)?.age_seconds)
     }
 
     fn workers(&self) -> impl Iterator<Item = &PeerView> {
         self.snapshot.peers.iter().filter(|peer| matches!(peer.role, Role::Worker | Role::Paused))
     }
 
-    /// The audits of all nodes that are here, as they report them.
+    /// The sum of the peers' own audit counts.
     fn audits(&self) -> Audits {
         self.snapshot.peers.iter().fold(Audits::default(), |sum, peer| Audits {
             checked: sum.checked.saturating_add(peer.audits.checked),
@@ -159,7 +158,7 @@ impl Status<'_> {
 
     fn as_table(&self) -> String {
         let Self { spec, snapshot, .. } = self;
-        let mut lines = self.what_it_is();
+        let mut lines = self.header();
         let width = self.workers().map(|it| self.observer.name(it.id).chars().count()).max();
         let width = width.unwrap_or(0).max("nobody".len());
         for peer in self.workers() {
@@ -171,7 +170,7 @@ impl Status<'_> {
             let (name, speed) = (self.observer.name(peer.id), peer.speed as f64 / 500.0);
             lines.push(format!(
                 "node {name:width$}  {role:7}  {speed:6.1} GFLOP/s{}",
-                keeps(&peer.kept)
+                storage(&peer.kept)
             ));
         }
         for shard in &snapshot.shards {
@@ -197,8 +196,7 @@ impl Status<'_> {
         lines.join("\n")
     }
 
-    /// The run in words.
-    fn what_it_is(&self) -> Vec<String> {
+    fn header(&self) -> Vec<String> {
         let Self { spec, data, snapshot, .. } = self;
         let age =
             self.age().map_or_else(String::new, |age| format!(", up for {}", duration(age as f64)));
@@ -212,7 +210,7 @@ impl Status<'_> {
         let objective = objective.as_str().unwrap_or_default();
         let typed = self.typed();
         let typed =
-            if typed.is_empty() { "all at their defaults".to_owned() } else { in_flags(&typed) };
+            if typed.is_empty() { "all at their defaults".to_owned() } else { join_flags(&typed) };
         vec![
             format!("run {}, {progress}{age}", spec.run_id().short()),
             format!("data {data}"),
@@ -222,8 +220,7 @@ impl Status<'_> {
     }
 }
 
-/// The space that a peer uses for the others, in words.
-fn keeps(kept: &Kept) -> String {
+fn storage(kept: &Kept) -> String {
     let megabytes = |bytes: u64| bytes as f64 / 1e6;
     let (batches, checkpoints) = (megabytes(kept.batches), megabytes(kept.checkpoints));
     let place = if kept.on_disk { ", also in its store" } else { "" };

@@ -1,6 +1,6 @@
 //! The facts that tell runs apart in a list: name, machines, classes, seed, objective and accuracy.
 //!
-//! Rule: a summary is only shown. A run continues the same if it is missing or cannot be written.
+//! Rule: a summary is only displayed. A run never depends on it.
 
 use std::time::{Duration, Instant};
 
@@ -16,13 +16,11 @@ use crate::{
     store::{KeptRun, StateDir},
 };
 
-/// Machines that are remembered.
 const MAX_MACHINES: usize = 64;
 
-/// Bytes of a log that is read in place of a missing summary, at most.
+/// The largest log that is read in place of a missing summary.
 const MAX_LOG_BYTES: u64 = 16 << 20;
 
-/// Time between two writes during a run, at least.
 const WRITE_EVERY: Duration = Duration::from_secs(10);
 
 /// The facts about a run that its spec does not hold.
@@ -48,14 +46,14 @@ impl Summary {
             let mut summary = Self::default();
             let log =
                 run.log().filter(|log| log.metadata().is_ok_and(|it| it.len() <= MAX_LOG_BYTES));
-            if let Some(Err(error)) = log.map(|log| read_log(&log, |event| summary.take(event))) {
+            if let Some(Err(error)) = log.map(|log| read_log(&log, |event| summary.apply(event))) {
                 tracing::debug!(%error, "a run is listed without its accuracy");
             }
             summary
         })
     }
 
-    pub(super) fn take(&mut self, event: &Event) {
+    pub(super) fn apply(&mut self, event: &Event) {
         if let Event::Ready { peer, name, .. } | Event::Peer { peer, name, .. } = event {
             if peer.is_empty() {
                 self.add_machine(&host_name());
@@ -69,7 +67,7 @@ impl Summary {
         }
     }
 
-    /// Adds a machine by its name, without the digits that tell namesakes apart.
+    /// Drops the key digits that distinguish duplicate names.
     pub(super) fn add_machine(&mut self, name: &str) {
         let name = name.split_once(" (").map_or(name, |(name, _)| name).to_owned();
         if self.machines.len() < MAX_MACHINES && !self.machines.contains(&name) {
@@ -77,7 +75,6 @@ impl Summary {
         }
     }
 
-    /// As a part of a line.
     pub(super) fn in_words(&self, spec: &Spec) -> String {
         let (network, objective) = (&spec.network, json!(spec.network.objective));
         let classes = listed_names(&spec.form.names(network.classes));
@@ -92,7 +89,7 @@ impl Summary {
         text
     }
 
-    /// The JSON object `run` with the same facts added, as a line.
+    /// Adds the summary to the JSON object `run`, and serialises it.
     pub(super) fn added_to(&self, mut run: Value, spec: Option<&Spec>) -> String {
         run["name"] = json!(self.name);
         run["machines"] = json!(self.machines);
@@ -106,7 +103,7 @@ impl Summary {
 }
 
 /// A sink that also keeps the summary in the run's folder.
-pub(super) struct Summarised {
+pub(super) struct SummaryWriter {
     sink: Box<dyn EventSink>,
     runs: StateDir,
     run: Option<String>,
@@ -115,7 +112,7 @@ pub(super) struct Summarised {
     due: Instant,
 }
 
-impl Summarised {
+impl SummaryWriter {
     pub(super) fn new(sink: Box<dyn EventSink>, runs: StateDir) -> Self {
         let (summary, written) = Default::default();
         Self { sink, runs, run: None, summary, written, due: Instant::now() }
@@ -131,7 +128,7 @@ impl Summarised {
     }
 }
 
-impl EventSink for Summarised {
+impl EventSink for SummaryWriter {
     fn on_run_name(&mut self, name: &str) {
         self.summary.name = Some(name.to_owned());
         self.sink.on_run_name(name);
@@ -144,7 +141,7 @@ impl EventSink for Summarised {
             let before = Summary::stored(&self.runs, run).unwrap_or_default();
             self.summary = Summary { name: self.summary.name.take().or(before.name), ..before };
         }
-        self.summary.take(event);
+        self.summary.apply(event);
         if matches!(event, Event::Done { .. } | Event::Stopped(_)) || Instant::now() >= self.due {
             self.write();
         }

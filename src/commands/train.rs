@@ -1,14 +1,12 @@
-//! `ffp2p train`: the whole run in one process, without a network. The reference.
-//!
-//! Rule: the training itself is the library's; here are its flags and its signals.
+//! `ffp2p train`: trains a whole run in one process, without a network.
 
 use super::{
     checks::{check_out, thread_count},
     error::CommandError,
-    keeping::{OpenStore, open_store, reading_files, report_found},
+    keeping::{OpenStore, file_progress, open_store, report_data},
     outlook::{report_duration, report_recipe},
-    remarks::Remarks,
-    resuming::{earlier_or, note_flags},
+    remarks::RunNotes,
+    resuming::{record_flags, resume_across_upgrade},
     signals::Signals,
     watched::event_sinks,
 };
@@ -23,17 +21,17 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let threads = thread_count(args.threads, 1)?;
     let given = args.spec.read()?;
     let mut sink = event_sinks(&args.output, false, args.store.is_none())?;
-    let checked = given.check_watched(&mut reading_files(&mut *sink))?;
-    let checked = earlier_or(checked, &given, args.store.as_deref(), &mut *sink);
+    let checked = given.check_watched(&mut file_progress(&mut *sink))?;
+    let checked = resume_across_upgrade(checked, &given, args.store.as_deref(), &mut *sink);
     check_out(args.output.out.as_deref(), &checked.spec)?;
-    report_found(&mut *sink, &checked.data);
+    report_data(&mut *sink, &checked.data);
     report_recipe(&mut *sink, &given, &checked);
     report_duration(&mut *sink, &checked, threads);
     let store = args.store.as_deref();
     let OpenStore { disk, durability } =
         open_store(store, &checked.spec, StoreUser::Train, &mut *sink)?;
-    note_flags(disk.as_ref(), &given);
-    let mut sink = Remarks::new(sink, &args.output);
+    record_flags(disk.as_ref(), &given);
+    let mut sink = RunNotes::new(sink, &args.output);
     if args.output.has_page() {
         sink.replay(&args.output, &checked.spec, store.is_none() && disk.is_some());
     }

@@ -1,11 +1,9 @@
-//! `ffp2p verify`: whether a model is what its run gives.
-//!
-//! Rule: nobody is believed. The run is trained again here, alone, and the two are compared byte by byte.
+//! `ffp2p verify`: retrains a model's run locally and compares the bytes.
 
 use super::{
     checks::{load_model, thread_count},
     error::CommandError,
-    keeping::{begun_here, data_at_hand, note, reading_files, report_found},
+    keeping::{file_progress, local_data, note, report_data, with_local_start_model},
     signals::Signals,
 };
 use crate::{
@@ -31,10 +29,10 @@ pub(super) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     }
     let mut sink = view::for_stdout(args.json);
     let data = data_of(&model.spec, &args, &mut *sink)?;
-    report_found(&mut *sink, &data);
+    report_data(&mut *sink, &data);
     let checked = Checked::of(model.spec.clone(), data)
         .map_err(|error| CommandError::Usage(format!("{}: {error}", shown_path(&args.model))))?;
-    let checked = begun_here(checked, args.init.as_deref())?;
+    let checked = with_local_start_model(checked, args.init.as_deref())?;
     let message = "training the run again, to compare; this takes as long as on one machine";
     note(&mut *sink, message);
     let options = TrainOptions { threads, stop: signals.flag(), ..TrainOptions::default() };
@@ -62,14 +60,14 @@ fn check_spec(spec: &Spec) -> Result<(), CommandError> {
     Err(CommandError::Usage(text.to_owned()))
 }
 
-/// The data set of the run: the one that is named, one that anybody can generate, or one that was fetched.
+/// Reads `--data`, or else uses a generated or cached data set.
 fn data_of(spec: &Spec, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<Data, CommandError> {
     if let Some(named) = &args.data {
         let source: Source = named.parse()?;
         let reading = Reading { test_share: args.test_share, ..Reading::default() };
-        return Ok(sharing::read_for(spec, &source, reading, &mut reading_files(sink))?);
+        return Ok(sharing::read_for(spec, &source, reading, &mut file_progress(sink))?);
     }
-    data_at_hand(&spec.data)?.ok_or_else(|| {
+    local_data(&spec.data)?.ok_or_else(|| {
         let (model, kind) = (shown_path(&args.model), kind_of(&spec.data));
         CommandError::Usage(format!(
             "{model}: name the data that it was trained on with --data {kind}:PATH"

@@ -1,8 +1,6 @@
-//! The sink of a command that trains: standard output, and what `--dashboard` and `--log` ask for.
-//!
-//! Rule: what cannot be shown or written is refused before anything is trained.
+//! The sinks of a training command: standard output, log, run summary and dashboard.
 
-use super::{error::CommandError, keeping::NOTHING, summary::Summarised};
+use super::{error::CommandError, keeping::NONE, summary::SummaryWriter};
 use crate::{
     cli::OutputArgs,
     dashboard::{Dashboard, Logged},
@@ -14,28 +12,27 @@ use crate::{
 impl OutputArgs {
     /// Whether `--dashboard` asks for a page.
     pub(super) fn has_page(&self) -> bool {
-        self.dashboard.as_ref().is_some_and(|address| address.as_deref() != Some(NOTHING))
+        self.dashboard.as_ref().is_some_and(|address| address.as_deref() != Some(NONE))
     }
 }
 
-/// The sink; `default` is what `--dashboard` is where it is not given: none, without an address, or with one. Where
-/// no log is asked for, a run that `keeps` its work in the user's folder has one there.
+/// Chains the sinks. With the default store, the run's folder gets a summary, and a log unless `--log` is given.
 pub(super) fn event_sinks(
     output: &OutputArgs,
     page_by_default: bool,
-    keeps: bool,
+    is_default_store: bool,
 ) -> Result<Box<dyn EventSink>, CommandError> {
     let mut sink = view::for_stdout(output.json);
     if let Some(path) = &output.log {
         sink = Box::new(Logged::to_file(sink, path)?);
-    } else if let Some(runs) = StateDir::of_user().ok().filter(|_| keeps) {
+    } else if let Some(runs) = StateDir::of_user().ok().filter(|_| is_default_store) {
         sink = Box::new(Logged::kept(sink, runs));
     }
-    if let Some(runs) = StateDir::of_user().ok().filter(|_| keeps) {
-        sink = Box::new(Summarised::new(sink, runs));
+    if let Some(runs) = StateDir::of_user().ok().filter(|_| is_default_store) {
+        sink = Box::new(SummaryWriter::new(sink, runs));
     }
     let asked = output.dashboard.clone().or(page_by_default.then_some(None));
-    let Some(address) = asked.filter(|address| address.as_deref() != Some(NOTHING)) else {
+    let Some(address) = asked.filter(|address| address.as_deref() != Some(NONE)) else {
         return Ok(sink);
     };
     let mut dashboard = Dashboard::new(sink);

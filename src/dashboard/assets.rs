@@ -1,8 +1,6 @@
-//! The files of the dashboard's page, which are in the program itself.
-//!
-//! Rule: the page needs nothing else, so it works without the internet.
+//! The page's files, embedded in the program so that it works offline.
 
-/// A file, and what browsers call its kind.
+/// A file and its content type.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Asset {
     pub(super) kind: &'static str,
@@ -13,17 +11,14 @@ const HTML: &str = "text/html; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const STYLE: &str = "text/css; charset=utf-8";
 
-/// The page itself.
 pub(super) const INDEX: Asset = Asset { kind: HTML, text: include_str!("page/index.html") };
 
-/// Lists files by their names.
 macro_rules! assets {
     ($($name:literal: $kind:ident,)*) => {
         &[$(($name, Asset { kind: $kind, text: include_str!(concat!("page/", $name)) }),)*]
     };
 }
 
-/// The other files, by their names.
 const OTHERS: &[(&str, Asset)] = assets![
     "colours.js": SCRIPT,
     "confusion.js": SCRIPT,
@@ -44,7 +39,6 @@ const OTHERS: &[(&str, Asset)] = assets![
     "words.js": SCRIPT,
 ];
 
-/// The file of this name.
 pub(super) fn named(name: &str) -> Option<Asset> {
     OTHERS.iter().find(|(known, _)| *known == name).map(|(_, asset)| *asset)
 }

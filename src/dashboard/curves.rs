@@ -1,10 +1,7 @@
-//! The curves of a run as a table, for spreadsheets.
-//!
-//! Rule: a row is one point of one curve, so that a run of any form has the same columns.
+//! Losses and accuracies as CSV. Each row is one point, so all runs have the same columns.
 
 use serde_json::Value;
 
-/// The table's first line.
 pub(super) const HEAD: &str = "seconds,curve,at,value\n";
 
 /// The rows of an event in the log: the loss of a shard in a chapter, or the accuracy after an epoch.

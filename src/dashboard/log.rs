@@ -1,7 +1,6 @@
-//! The events of a run as a file, a JSON object a line with its time, and back from there.
+//! Writes and reads event logs: one timestamped JSON object per line.
 //!
-//! Rule: a disk that is full stops no run, and a line that makes no sense is passed over. Logs are handed
-//! to other people, so no line holds the page's token.
+//! Rule: a full disk never stops a run. Logs get shared, so they never contain the page's token.
 
 use std::{
     fmt,
@@ -22,26 +21,24 @@ use crate::{
     store::StateDir,
 };
 
-/// Bytes of a log that nobody asked for, at most.
+/// The size limit of the automatic log in a run's folder.
 const MAX_KEPT_BYTES: u64 = 256 << 20;
 
-/// Bytes at the end of a log in which its last time is looked for.
-const END_BYTES: u64 = 1 << 20;
+/// How much of a log is searched for its last timestamp.
+const TAIL_BYTES: u64 = 1 << 20;
 
-/// Bytes of a line that is read, at most.
 const MAX_LINE_BYTES: u64 = 16 << 20;
 
-/// A sink that also writes what it is told to a file.
+/// A sink that writes events to a file and forwards them.
 pub struct Logged {
     sink: Box<dyn EventSink>,
     began: Instant,
-    /// Milliseconds of the run that were in the file before.
+    /// The last timestamp already in the file, in milliseconds.
     before: u64,
     /// The folder of runs, until the run is known.
     runs: Option<StateDir>,
     file: Option<File>,
-    /// Bytes that may be written yet.
-    room: u64,
+    bytes_left: u64,
     /// The name of the run.
     name: Option<String>,
 }
@@ -53,7 +50,7 @@ impl fmt::Debug for Logged {
 }
 
 impl Logged {
-    /// Writes to this file, and goes on telling `sink`.
+    /// Logs to `path`, and forwards to `sink`.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -66,17 +63,16 @@ impl Logged {
             before: 0,
             runs: None,
             file,
-            room: u64::MAX,
+            bytes_left: u64::MAX,
             name: None,
         })
     }
 
-    /// Writes to the run's folder in `runs`, if one is there when the run begins, and goes on in the log that is in
-    /// it.
+    /// Appends to the log in the run's folder, if that folder exists when the run starts.
     #[must_use]
     pub fn kept(sink: Box<dyn EventSink>, runs: StateDir) -> Self {
         let (began, runs) = (Instant::now(), Some(runs));
-        Self { sink, began, before: 0, runs, file: None, room: MAX_KEPT_BYTES, name: None }
+        Self { sink, began, before: 0, runs, file: None, bytes_left: MAX_KEPT_BYTES, name: None }
     }
 }
 
@@ -88,19 +84,20 @@ impl EventSink for Logged {
 
     fn on_event(&mut self, event: &Event) {
         if let Event::Ready { run, .. } = event
-            && let Some(kept) = self.runs.take().and_then(|runs| kept_log(&runs.log(run)).ok())
+            && let Some(kept) =
+                self.runs.take().and_then(|runs| open_for_append(&runs.log(run)).ok())
         {
             (self.file, self.before) = (Some(kept.file), kept.end);
-            self.room = self.room.saturating_sub(kept.len);
+            self.bytes_left = self.bytes_left.saturating_sub(kept.len);
         }
-        // The end of a long run is worth more than each of its seconds.
-        let is_left_out = self.room < MAX_KEPT_BYTES / 2 && is_passing(event);
+        // Leaves space for the end of a long run.
+        let is_left_out = self.bytes_left < MAX_KEPT_BYTES / 2 && is_transient(event);
         if let Some(file) = self.file.as_mut().filter(|_| !is_left_out) {
             let at = u128::from(self.before) + self.began.elapsed().as_millis();
             let line = timed(event, at, self.name.as_deref()) + "\n";
             let len = line.len() as u64;
-            if len <= self.room && file.write_all(line.as_bytes()).is_ok() {
-                self.room -= len;
+            if len <= self.bytes_left && file.write_all(line.as_bytes()).is_ok() {
+                self.bytes_left -= len;
             }
         }
         self.sink.on_event(event);
@@ -126,8 +123,8 @@ fn without_token(text: &str) -> String {
     first.into_iter().chain(parts.map(|it| it.trim_start_matches(char::is_alphanumeric))).collect()
 }
 
-/// Whether later events of its kind say all that this one does.
-pub(super) fn is_passing(event: &Event) -> bool {
+/// Whether later events of the same kind supersede this one.
+pub(super) fn is_transient(event: &Event) -> bool {
     matches!(
         event,
         Event::Progress { .. }
@@ -138,34 +135,32 @@ pub(super) fn is_passing(event: &Event) -> bool {
     )
 }
 
-/// The log in a run's folder.
-struct Kept {
-    /// At its end.
+struct OpenLog {
     file: File,
     len: u64,
     /// The time of its last event, in milliseconds.
     end: u64,
 }
 
-/// Opens it; an error where nothing is kept, or another process of this machine writes it: any node tells the whole
+/// Fails if the run has no folder or another process holds the log. One writer is enough: each node reports the whole
 /// run.
-fn kept_log(path: &Path) -> io::Result<Kept> {
+fn open_for_append(path: &Path) -> io::Result<OpenLog> {
     check_own_folder(path.parent().unwrap_or(path))?;
     let mut file = open_private_file(path)?;
     file.try_lock()?;
     let len = file.metadata()?.len();
     let mut end = 0;
-    file.seek(SeekFrom::Start(len.saturating_sub(END_BYTES)))?;
+    file.seek(SeekFrom::Start(len.saturating_sub(TAIL_BYTES)))?;
     read_from(BufReader::new(&file), |_, at, _| end = end.max(at))?;
     file.seek(SeekFrom::End(0))?;
     if len > 0 {
         // The last line may have been cut off.
         file.write_all(b"\n")?;
     }
-    Ok(Kept { file, len, end })
+    Ok(OpenLog { file, len, end })
 }
 
-/// An empty log; one that was there keeps its content in a file next to it.
+/// Creates a log. An existing one is renamed first.
 fn new_log(path: &Path) -> io::Result<File> {
     if fs::metadata(path).is_ok_and(|it| it.is_file() && it.len() > 0) {
         fs::rename(path, atomic_file::backup_name(path)?)?;
@@ -173,7 +168,6 @@ fn new_log(path: &Path) -> io::Result<File> {
     File::create(path)
 }
 
-/// A line of a log.
 #[derive(Deserialize)]
 struct Line {
     /// Missing in the output of `--json`.
@@ -196,7 +190,7 @@ fn read_from(
     mut file: impl BufRead,
     mut take: impl FnMut(&Event, u64, Option<&str>),
 ) -> io::Result<usize> {
-    let (mut line, mut odd, mut clock) = (Vec::new(), 0, 0);
+    let (mut line, mut unreadable, mut clock) = (Vec::new(), 0, 0);
     while (&mut file).take(MAX_LINE_BYTES).read_until(b'\n', &mut line)? > 0 {
         match serde_json::from_slice(&line) {
             Ok(Line { at, run_name, event }) => {
@@ -210,9 +204,9 @@ fn read_from(
             Err(_)
                 if serde_json::from_slice(&line)
                     .is_ok_and(|it: serde_json::Value| it["event"] == "turn") => {}
-            Err(_) => odd += usize::from(!line.trim_ascii().is_empty()),
+            Err(_) => unreadable += usize::from(!line.trim_ascii().is_empty()),
         }
         line.clear();
     }
-    Ok(odd)
+    Ok(unreadable)
 }

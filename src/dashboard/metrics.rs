@@ -1,12 +1,11 @@
-//! A run as numbers for Prometheus, in its text format.
+//! A run's metrics in the Prometheus text format.
 //!
-//! Rule: names and units are a promise (`docs/WATCHING.md`); a value is what the last event said.
+//! Rule: the names and units in `docs/WATCHING.md` must not change.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
 use crate::events::Event;
 
-/// A run's numbers.
 #[derive(Debug, Default)]
 pub(super) struct Metrics {
     steps: u64,
@@ -57,7 +56,6 @@ impl Metrics {
         }
     }
 
-    /// The page that Prometheus reads.
     pub(super) fn text(&self) -> String {
         let mut page = Page::default();
         page.one("run_steps", "Steps of the run.", self.steps as f64);
@@ -71,7 +69,7 @@ impl Metrics {
         let help = "Times that work passed from one machine to another.";
         page.one("takeovers_total", help, self.takeovers as f64);
         let losses = self.losses.iter().map(|(shard, loss)| (shard.to_string(), *loss));
-        page.all("loss", "Mean loss of a case in the last chapter.", "shard", losses);
+        page.all("loss", "Mean loss of a sample in the last chapter.", "shard", losses);
         let found = self.accuracies.iter().map(|(by, share)| ((*by).to_owned(), *share));
         page.all("accuracy_ratio", "Test samples that are right, 0 to 1.", "by", found);
         for (name, at, help) in [
@@ -85,7 +83,6 @@ impl Metrics {
     }
 }
 
-/// The text so far.
 #[derive(Default)]
 struct Page(String);
 
@@ -100,7 +97,7 @@ impl Page {
         let _ = writeln!(self.0, "ffp2p_{name} {value}");
     }
 
-    /// A value for each label; labels are numbers, keys and words of this program.
+    /// Labels are not escaped: they are only numbers, keys and constants.
     fn all(
         &mut self,
         name: &str,
@@ -120,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_word_counts() {
+    fn the_latest_value_wins() {
         let mut metrics = Metrics::default();
         for loss in [2.5, 1.5] {
             metrics.add(&Event::Chapter { shard: 1, chapter: 0, loss, peer: "ab".to_owned() });

@@ -1,6 +1,7 @@
-//! A look at a run from a browser, and its events as a file.
+//! The browser dashboard and the event log.
 //!
-//! Rule: both are sinks like any other. They decide nothing, and a run goes on the same without them.
+//! Events pass from `event_history` through `server` to `page/event_stream.js`. From them `page/run_state.js` computes
+//! the numbers that the page shows.
 
 mod assets;
 mod curves;
@@ -24,22 +25,22 @@ use crate::{
     text::shown_path,
 };
 pub use log::Logged;
-use server::{Server, Shown};
+use server::{Server, ServerState};
 
-/// The port where none is named, the one after that of nodes.
+/// The default port, one above that of nodes.
 const PORT: u16 = 4478;
 
 /// The reason why a run cannot be watched.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DashboardError {
-    /// The address makes no sense.
+    /// The address is invalid.
     #[error("--dashboard {given}: write an address, as in 127.0.0.1:{PORT} or 0.0.0.0:{PORT}")]
     Address {
         /// As it was written.
         given: String,
     },
-    /// Nothing can listen there.
+    /// The address cannot be bound.
     #[error("--dashboard {at}: {source}; name another address")]
     Listen {
         /// The address.
@@ -63,18 +64,18 @@ pub enum DashboardError {
         /// The system's error.
         source: io::Error,
     },
-    /// A file is no log.
+    /// The file contains no events.
     #[error("{}: there is no event of a run in it; name a file written by --log or --json", shown_path(.0))]
     NoLog(PathBuf),
 }
 
-/// A sink that also shows what it is told in a browser.
+/// A sink that shows events in a browser and forwards them.
 pub struct Dashboard {
     sink: Box<dyn EventSink>,
-    shown: Arc<Shown>,
+    state: Arc<ServerState>,
     server: Option<Server>,
-    /// Where the page is, until that was said.
-    place: Option<String>,
+    /// The note with the page's address, until it is sent.
+    url_note: Option<String>,
 }
 
 impl fmt::Debug for Dashboard {
@@ -84,16 +85,16 @@ impl fmt::Debug for Dashboard {
 }
 
 impl Dashboard {
-    /// Goes on telling `sink`.
+    /// Forwards all events to `sink`.
     #[must_use]
     pub fn new(sink: Box<dyn EventSink>) -> Self {
-        Self { sink, shown: Arc::new(Shown::new(None)), server: None, place: None }
+        Self { sink, state: Arc::new(ServerState::new(None)), server: None, url_note: None }
     }
 
-    /// Serves the page at `address`, by default on this machine alone; says where it is before the first event.
+    /// Serves the page at `address`, by default on loopback. A note with the URL precedes the first event.
     ///
     /// # Errors
-    /// If the address makes no sense, or nothing can listen there.
+    /// If the address is invalid or cannot be bound.
     pub fn serve(&mut self, address: Option<&str>) -> Result<(), DashboardError> {
         let at = match address {
             None => SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT),
@@ -104,7 +105,7 @@ impl Dashboard {
         };
         let failed = |source| DashboardError::Listen { at, source };
         let listener = match TcpListener::bind(at) {
-            // Another run of this machine is shown there.
+            // Another dashboard has the default port.
             Err(error) if address.is_none() && error.kind() == io::ErrorKind::AddrInUse => {
                 TcpListener::bind(SocketAddr::new(at.ip(), 0)).map_err(failed)?
             }
@@ -113,32 +114,32 @@ impl Dashboard {
         let at = listener.local_addr().map_err(failed)?;
         let mut query = String::new();
         if !at.ip().is_loopback() {
-            // The keys of a new state are random.
+            // `RandomState` has random keys.
             let random = [(); 2].map(|()| format!("{:016x}", RandomState::new().hash_one(())));
             query = format!("?token={}", random.concat());
         }
         let token = query.strip_prefix("?token=").map(|token| blake3::hash(token.as_bytes()));
-        self.shown = Arc::new(Shown::new(token));
-        self.server = Some(Server::start(listener, Arc::clone(&self.shown)).map_err(failed)?);
-        self.place = Some(format!("watch it at http://{}/{query}", ffp2p_net::lan_address(at)));
+        self.state = Arc::new(ServerState::new(token));
+        self.server = Some(Server::start(listener, Arc::clone(&self.state)).map_err(failed)?);
+        self.url_note = Some(format!("watch it at http://{}/{query}", ffp2p_net::lan_address(at)));
         Ok(())
     }
 
-    /// Shows the run of a log, after [`Dashboard::serve`]; returns how many lines of it made no sense.
+    /// Loads a log, after [`Dashboard::serve`]. Returns the number of unreadable lines.
     ///
     /// # Errors
-    /// If the file cannot be read, or is no log.
+    /// If the file cannot be read or contains no events.
     pub fn replay(&mut self, path: &Path) -> Result<usize, DashboardError> {
-        let history = &self.shown.history;
-        let odd = read(path, |event, at, name| {
+        let history = &self.state.history;
+        let unreadable = read(path, |event, at, name| {
             name.into_iter().for_each(|name| history.set_name(name));
             history.add_at(event, at.into());
         })?;
-        if let Some(place) = self.place.take() {
-            let joint = if place.contains('?') { '&' } else { '?' };
-            self.sink.on_event(&Event::Note { message: format!("{place}{joint}replay") });
+        if let Some(url_note) = self.url_note.take() {
+            let separator = if url_note.contains('?') { '&' } else { '?' };
+            self.sink.on_event(&Event::Note { message: format!("{url_note}{separator}replay") });
         }
-        Ok(odd)
+        Ok(unreadable)
     }
 }
 
@@ -160,33 +161,34 @@ fn read(
     mut take: impl FnMut(&Event, u64, Option<&str>),
 ) -> Result<usize, DashboardError> {
     let mut is_empty = true;
-    let odd = log::read(path, |event, at, name| {
+    let unreadable = log::read(path, |event, at, name| {
         is_empty = false;
         take(event, at, name);
     });
-    let odd = odd.map_err(|source| DashboardError::Unreadable { path: path.to_owned(), source })?;
-    if is_empty { Err(DashboardError::NoLog(path.to_owned())) } else { Ok(odd) }
+    let unreadable = unreadable
+        .map_err(|source| DashboardError::Unreadable { path: path.to_owned(), source })?;
+    if is_empty { Err(DashboardError::NoLog(path.to_owned())) } else { Ok(unreadable) }
 }
 
 impl EventSink for Dashboard {
     fn on_run_name(&mut self, name: &str) {
-        self.shown.history.set_name(name);
+        self.state.history.set_name(name);
         self.sink.on_run_name(name);
     }
 
     fn on_event(&mut self, event: &Event) {
-        if let Some(message) = self.place.take() {
+        if let Some(message) = self.url_note.take() {
             self.sink.on_event(&Event::Note { message });
         }
-        self.shown.history.add(event);
-        self.shown.metrics.lock().unwrap_or_else(PoisonError::into_inner).add(event);
+        self.state.history.add(event);
+        self.state.metrics.lock().unwrap_or_else(PoisonError::into_inner).add(event);
         self.sink.on_event(event);
     }
 }
 
 impl Drop for Dashboard {
     fn drop(&mut self) {
-        self.shown.history.close();
+        self.state.history.close();
         self.server = None;
     }
 }

@@ -1,4 +1,4 @@
-//! The dashboard as a browser meets it, over a connection of its own.
+//! Tests of the dashboard over HTTP, and of its logs.
 
 use std::{
     io::{Read as _, Write as _},
@@ -9,33 +9,31 @@ use std::{
 use super::*;
 use crate::store::StateDir;
 
-/// A dashboard at this address, and the address that it says.
+/// A dashboard, and the URL that it announces.
 fn dashboard(address: &str) -> (Dashboard, String) {
-    let (say, said) = sync_channel(8);
-    let hear = move |event: &Event| {
+    let (sender, notes) = sync_channel(8);
+    let collect = move |event: &Event| {
         if let Event::Note { message } = event {
-            say.send(message.clone()).unwrap();
+            sender.send(message.clone()).unwrap();
         }
     };
-    let mut dashboard = Dashboard::new(Box::new(hear));
+    let mut dashboard = Dashboard::new(Box::new(collect));
     dashboard.serve(Some(address)).unwrap();
     dashboard.on_event(&Event::Note { message: "begun".to_owned() });
-    let url = said.recv().unwrap().split_once("http://").unwrap().1.to_owned();
+    let url = notes.recv().unwrap().split_once("http://").unwrap().1.to_owned();
     (dashboard, url)
 }
 
-/// A request for a path.
-fn ask(at: &str, path: &str, host: &str) -> TcpStream {
+fn request(at: &str, path: &str, host: &str) -> TcpStream {
     let port = at.split(['/', '?']).next().unwrap().rsplit_once(':').unwrap().1;
     let mut stream = TcpStream::connect(format!("127.0.0.1:{port}")).unwrap();
     write!(stream, "GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").unwrap();
     stream
 }
 
-/// The whole answer to it, which ends when the server closes.
 fn get(at: &str, path: &str, host: &str) -> String {
     let mut answer = String::new();
-    ask(at, path, host).read_to_string(&mut answer).unwrap();
+    request(at, path, host).read_to_string(&mut answer).unwrap();
     answer
 }
 
@@ -52,7 +50,7 @@ fn a_browser_gets_the_page_and_all_events_to_the_last() {
     assert!(get(&at, "/metrics", "127.0.0.1").contains("ffp2p_loss{shard=\"0\"} 0.5"));
     assert!(get(&at, "/log.jsonl", "127.0.0.1").contains("\"event\":\"chapter\""));
     assert!(get(&at, "/curves.csv", "127.0.0.1").contains(",loss of shard 0,0,0.5\n"));
-    let mut stream = ask(&at, "/events", "localhost");
+    let mut stream = request(&at, "/events", "localhost");
     let mut seen = Vec::new();
     while !String::from_utf8_lossy(&seen).contains("\"loss\":0.5") {
         let mut some = [0; 512];
@@ -67,7 +65,7 @@ fn a_browser_gets_the_page_and_all_events_to_the_last() {
 }
 
 #[test]
-fn no_other_site_and_beyond_this_machine_nobody_without_the_token_sees_anything() {
+fn foreign_hosts_and_missing_tokens_are_refused() {
     let (_here, at) = dashboard("127.0.0.1:0");
     assert!(get(&at, "/events", "evil.example").starts_with("HTTP/1.1 403"));
     let (_there, at) = dashboard("0.0.0.0:0");
@@ -79,7 +77,7 @@ fn no_other_site_and_beyond_this_machine_nobody_without_the_token_sees_anything(
 }
 
 #[test]
-fn addresses_and_files_that_make_no_sense_are_refused() {
+fn invalid_addresses_and_files_are_refused() {
     let mut dashboard = Dashboard::new(Box::new(|_: &Event| ()));
     let error = dashboard.serve(Some("everywhere")).unwrap_err().to_string();
     assert!(error.contains("everywhere") && error.contains("127.0.0.1"), "{error}");
@@ -89,7 +87,7 @@ fn addresses_and_files_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn a_log_is_what_the_page_gets_again() {
+fn a_log_can_be_replayed() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("run.jsonl");
     let note = |text: &str| Event::Note { message: text.to_owned() };
@@ -116,14 +114,13 @@ fn a_log_is_what_the_page_gets_again() {
     assert!(matches!(dashboard.replay(&path), Err(DashboardError::NoLog(_))));
 }
 
-/// The beginning of a run.
 fn ready() -> Event {
     let text = r#"{"event":"ready","peer":"ab","run":"00","listen":[],"shards":[[0,0]],"steps":10,"chapter_steps":10}"#;
     serde_json::from_str(text).unwrap()
 }
 
 #[test]
-fn a_kept_run_has_one_log_whoever_trains_it_here() {
+fn the_nodes_of_one_host_share_a_log() {
     let folder = tempfile::tempdir().unwrap();
     let runs = || StateDir::at(folder.path().to_owned());
     let kept = || {
@@ -145,7 +142,7 @@ fn a_kept_run_has_one_log_whoever_trains_it_here() {
     drop(first);
     let mut file = std::fs::File::options().append(true).open(&path).unwrap();
     file.write_all(b"{\"at\":5000,\"event\":\"note\",\"message\":\"\"}\n{\"at\":50").unwrap();
-    // It goes on where it was cut off.
+    // The log continues after the truncated line.
     drop(kept());
     let times = times();
     assert!(times.len() == 3 && times[2] >= 5000, "{times:?}");

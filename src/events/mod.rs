@@ -1,7 +1,6 @@
-//! Events of a run, and the sinks that take them.
+//! The events of a run, and the sinks that receive them.
 //!
-//! Rule: names and meanings of events are a promise to scripts; fields may be added, none changes. A
-//! sink shows, stores or counts events; it decides nothing, and a run goes on the same without it.
+//! Rule: scripts rely on these names and meanings. Events and fields may be added, but none may change.
 
 mod parts;
 mod rate;
@@ -12,17 +11,16 @@ use parts::is_false;
 pub use parts::{Former, LinkTraffic, Stopped};
 pub(crate) use rate::{PROGRESS, StepRate};
 
-/// Takes the events of a run, in the order in which they happen.
+/// Receives the events of a run in order.
 ///
-/// Any closure over `&Event` is a sink, so a channel is one as well. `view` has the
-/// sinks of the command line.
+/// Any closure over `&Event` is a sink.
 ///
 /// ```
 /// use ffp2p::events::{Event, EventSink};
 ///
 /// let (sender, receiver) = std::sync::mpsc::sync_channel(8);
 /// let mut sink: Box<dyn EventSink> = Box::new(move |event: &Event| {
-///     // A program that listens no more stops nothing.
+///     // The run continues if the receiver is gone.
 ///     let _ = sender.send(event.clone());
 /// });
 /// sink.on_event(&Event::Note { message: "hello".to_owned() });
@@ -31,10 +29,10 @@ pub(crate) use rate::{PROGRESS, StepRate};
 /// # Ok::<_, std::sync::mpsc::RecvError>(())
 /// ```
 pub trait EventSink: Send {
-    /// Takes one event. The run waits until this returns, so it should not block for long.
+    /// Receives one event. The run waits for this call, so it should not block for long.
     fn on_event(&mut self, event: &Event);
 
-    /// Takes the name that a user gave the run, before its `ready` event. Most sinks ignore it.
+    /// Receives the run's name, if it has one, before the `ready` event.
     fn on_run_name(&mut self, _name: &str) {}
 }
 
@@ -68,7 +66,7 @@ pub enum Event {
         steps: u64,
         /// Steps of a chapter.
         chapter_steps: u64,
-        /// The kind of the data, and what a sample looks like.
+        /// The kind of data and the shape of a sample.
         #[serde(default)]
         data: String,
         /// The layers, as `--layers` takes them.
@@ -85,13 +83,11 @@ pub enum Event {
         /// Number of checkpoints.
         checkpoints: usize,
     },
-    /// A peer joined, left (said goodbye), fell silent, paused or resumed, the last two this one as
-    /// well; observers are not reported.
+    /// A worker joined, left, fell silent, paused or resumed. The last two are also reported for this node.
     Peer {
         /// First digits of the peer's key.
         peer: String,
-        /// Its display name: its name, with the first digits of its key where another peer that is
-        /// here has the same, and those digits alone where its name is not known. So everywhere below.
+        /// Its display name. Key digits are appended to a duplicate name, and stand in for an unknown one.
         #[serde(default)]
         name: String,
         /// `joined`, `left`, `silent`, `paused` or `resumed`.
@@ -106,7 +102,7 @@ pub enum Event {
         /// Its display name.
         #[serde(default)]
         name: String,
-        /// Whether that is the node that reports it.
+        /// Whether it is the reporting node.
         #[serde(default, skip_serializing_if = "is_false")]
         own: bool,
         /// The lease's term.
@@ -125,7 +121,7 @@ pub enum Event {
         peer: String,
         /// Its display name.
         name: String,
-        /// Whether that is the node that reports it.
+        /// Whether it is the reporting node.
         #[serde(default, skip_serializing_if = "is_false")]
         own: bool,
         /// Their former owner; none the first time.
@@ -144,7 +140,7 @@ pub enum Event {
         /// Its display name.
         #[serde(default)]
         name: String,
-        /// Whether that is the node that reports it.
+        /// Whether it is the reporting node.
         #[serde(default, skip_serializing_if = "is_false")]
         own: bool,
         /// The lease's term.
@@ -175,7 +171,7 @@ pub enum Event {
         shard: u16,
         /// The chapter, from 0.
         chapter: u64,
-        /// Mean loss per case.
+        /// Mean loss per sample.
         loss: f64,
         /// The peer that trained it.
         peer: String,
@@ -184,7 +180,7 @@ pub enum Event {
     Progress {
         /// Steps done, per shard.
         shards: Vec<u64>,
-        /// The node that reports it; empty where no single one does.
+        /// The reporting node; empty for `train` and `up`.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         peer: String,
         /// Owners, per shard; an empty string where there is none.
@@ -192,7 +188,7 @@ pub enum Event {
         /// Their display names.
         #[serde(default)]
         names: Vec<String>,
-        /// Number of peers that take work and are here, this one included.
+        /// Number of active workers, this node included.
         peers: usize,
         /// Steps of the slowest shard per second.
         steps_per_second: f64,
@@ -210,11 +206,11 @@ pub enum Event {
         bytes_in: u64,
         /// Bytes sent.
         bytes_out: u64,
-        /// Those of them that went to and came from single peers, the busiest first, at most 16.
+        /// The traffic with up to 16 peers, the busiest first.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         links: Vec<LinkTraffic>,
     },
-    /// How much of the others' work a node has trained again so far; comes when that changes.
+    /// A node's audit counts; sent when they change.
     Audits {
         /// First digits of the node's key.
         peer: String,
@@ -225,12 +221,11 @@ pub enum Event {
         /// Chapters whose first layer was trained again to verify a new peer.
         probed: u64,
     },
-    /// What was taken for what at the end of an epoch, as the node that scored it knows; comes before its
-    /// `eval`.
+    /// The confusion matrix of an epoch. Only the scoring node reports it, before its `eval`.
     Confusion {
         /// The epoch, from 1.
         epoch: u64,
-        /// Test samples of each class (a row each) that were taken for each class (a column each).
+        /// Test samples by true class (row) and predicted class (column).
         counts: Vec<Vec<u32>>,
     },
     /// The accuracy at the end of an epoch, on the test set.
@@ -239,26 +234,26 @@ pub enum Event {
         epoch: u64,
         /// Number of test samples scored.
         samples: u32,
-        /// Fraction right by the heads, in one neutral pass.
+        /// Accuracy of the heads, in one neutral pass.
         softmax_accuracy: f64,
-        /// Fraction right by the goodness of every label; only with the goodness objective.
+        /// Accuracy of choosing the label with the highest goodness; only with the goodness objective.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         goodness_accuracy: Option<f64>,
-        /// Fraction right by the last layer's head alone; only with the softmax objective.
+        /// Accuracy of the last layer's head; only with the softmax objective.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         last_layer_accuracy: Option<f64>,
     },
     /// A data set is being fetched from peers, about twice a second.
     Fetching {
-        /// Its kind, as it is typed.
+        /// Its kind, as in `--data`.
         data: String,
-        /// Bytes that are here.
+        /// Bytes fetched so far.
         bytes: u64,
-        /// Bytes of all.
+        /// Total bytes.
         of: u64,
         /// Bytes per second since it began.
         bytes_per_second: u64,
-        /// Peers that give it.
+        /// Number of peers that serve it.
         peers: usize,
     },
     /// A message for the user.
@@ -285,7 +280,7 @@ pub enum Event {
         bytes_in: u64,
         /// Payload bytes sent.
         bytes_out: u64,
-        /// Of the bytes received, those of broadcast messages.
+        /// Broadcast bytes received; part of `bytes_in`.
         gossip_in: u64,
         /// Number of chapters that this process trained, per shard.
         #[serde(default)]

@@ -1,10 +1,8 @@
-//! The parts of events that have several fields of their own.
-//!
-//! Rule: as for events: fields may be added, none changes.
+//! Structs inside events. The same compatibility rule applies.
 
 use serde::{Deserialize, Serialize};
 
-/// What a node and one of its peers have exchanged, without broadcasts.
+/// The traffic between a node and one peer, without broadcasts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LinkTraffic {
     /// First digits of the peer's key.
@@ -13,11 +11,11 @@ pub struct LinkTraffic {
     pub bytes_in: u64,
     /// Bytes sent to it.
     pub bytes_out: u64,
-    /// Milliseconds to it and back.
+    /// Round-trip time in milliseconds.
     pub round_trip_ms: f64,
 }
 
-/// Progress of a run that was stopped, and what of it is kept.
+/// The progress of a stopped run, and how much of it is saved.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Stopped {
     /// Steps done, per shard.
@@ -40,10 +38,10 @@ pub struct Former {
     pub peer: String,
     /// Its display name.
     pub name: String,
-    /// Whether that is the node that reports it.
+    /// Whether it is the reporting node.
     #[serde(default, skip_serializing_if = "is_false")]
     pub own: bool,
-    /// `silent`, `left` (said goodbye), `leaving` or `paused`; none when it stays, with less to do.
+    /// `silent`, `left`, `leaving` or `paused`; `None` if the work was only rebalanced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }

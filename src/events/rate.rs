@@ -1,6 +1,4 @@
-//! The speed of a run as `progress` events say it.
-//!
-//! Rule: steps are those of the slowest shard, over the time since the last event.
+//! The `steps_per_second` of `progress` events.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +13,6 @@ pub(crate) struct StepRate {
 }
 
 impl StepRate {
-    /// Starts now, with no step done.
     pub(crate) fn start() -> Self {
         Self { slowest: 0, at: Instant::now() }
     }
@@ -25,7 +22,7 @@ impl StepRate {
         self.at.elapsed()
     }
 
-    /// Reports the steps a second since the last report.
+    /// Returns the steps per second since the last report.
     pub(crate) fn report(&mut self, shards: &[u64]) -> f64 {
         let slowest = shards.iter().copied().min().unwrap_or(0);
         let before = std::mem::replace(self, Self { slowest, at: Instant::now() });

@@ -1,7 +1,6 @@
-//! The largest speed-up that a schedule allows, whatever the network.
+//! The largest speed-up that a schedule allows on a perfect network.
 //!
-//! Rule: only the mathematics counts. A shard's chapters follow each other, whichever peers train their
-//! branches, and a shard above waits for the shard below.
+//! Only data dependencies count: a shard's chapters are sequential, and each layer waits for the layer below.
 
 use ffp2p_proto::{Placement, Plan};
 
@@ -33,8 +32,7 @@ pub fn ceiling(plan: &Plan, speeds: &[f64]) -> f64 {
     all / first / together
 }
 
-/// Time of a step of the machine with the most work, when shards go one by one, the largest first, to
-/// the machine that is done with it first.
+/// The step time of the busiest machine under greedy longest-first assignment.
 fn slowest(mut shards: Vec<f64>, speeds: &[f64]) -> f64 {
     shards.sort_by(|a, b| b.total_cmp(a));
     let mut loads = vec![0.0; speeds.len()];
@@ -83,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn branches_make_places_for_more_machines() {
+    fn branches_keep_more_machines_busy() {
         let plan = Plan { branches: 4, merged: true, ..plan(Placement::AllLayers, 1) };
         for (nodes, gains) in [(1, 1.0), (4, 4.0), (16, 16.0), (64, 16.0)] {
             let found = ceiling(&plan, &vec![5.0; nodes]);
@@ -94,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_machines_count_for_what_they_are() {
+    fn slow_machines_get_fewer_shards() {
         let found = ceiling(&plan(Placement::SingleLayer, 2), &[2.0, 2.0, 1.0]);
         // Of eight shards the slow one takes two, for as long as the others could take four.
         assert!((found / 2.0 - 1.0).abs() < 0.01, "{found}");

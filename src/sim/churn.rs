@@ -1,14 +1,11 @@
-//! Machines that crash and come back at random times.
-//!
-//! Rule: each machine has a stream of its own, so that one more machine does not change when the
-//! others crash.
+//! Random crashes and restarts. Each machine has its own random stream, so adding one does not affect the others.
 
 use ffp2p_proto::sim::{Fault, Rng, When};
 
 /// The rate at which machines crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Churn {
-    /// Crashes of one machine per hour of its running, on average.
+    /// Mean crashes per machine and hour of uptime.
     pub per_hour: f64,
 }
 
@@ -29,24 +26,24 @@ impl Churn {
         if self.per_hour <= 0.0 {
             return Vec::new();
         }
-        let mut found = Vec::new();
+        let mut faults = Vec::new();
         for machine in 0..machines {
-            let chance = &mut Rng::new(seed, &format!("crashes {machine}"));
+            let rng = &mut Rng::new(seed, &format!("crashes {machine}"));
             let mut now = 0;
             loop {
-                // A whole number in a thousand million: never 0, which has no logarithm.
-                let draw = (1 + chance.below(1_000_000_000)) as f64 / 1e9;
+                // Uniform in (0, 1], so the logarithm is finite.
+                let draw = (1 + rng.below(1_000_000_000)) as f64 / 1e9;
                 now += (-libm::log(draw) * 3.6e6 / self.per_hour) as u64;
                 if now as f64 >= seconds * 1e3 {
                     break;
                 }
-                found.push((now, machine, Fault::Crash(machine)));
-                now += chance.between(SHORTEST_MS, LONGEST_MS);
-                found.push((now, machine, Fault::Start { machine, disk: false }));
+                faults.push((now, machine, Fault::Crash(machine)));
+                now += rng.between(SHORTEST_MS, LONGEST_MS);
+                faults.push((now, machine, Fault::Start { machine, disk: false }));
             }
         }
-        found.sort_by_key(|&(at, machine, _)| (at, machine));
-        found.into_iter().map(|(at, _, fault)| (When::At(at), fault)).collect()
+        faults.sort_by_key(|&(at, machine, _)| (at, machine));
+        faults.into_iter().map(|(at, _, fault)| (When::At(at), fault)).collect()
     }
 }
 
@@ -57,11 +54,11 @@ mod tests {
     #[test]
     fn machines_crash_as_often_as_asked() {
         assert!(Churn::default().schedule(1, 9, 1e6).is_empty());
-        let found = Churn { per_hour: 6.0 }.schedule(1, 10, 36_000.0);
-        let crashes = found.iter().filter(|(_, fault)| matches!(fault, Fault::Crash(_))).count();
+        let faults = Churn { per_hour: 6.0 }.schedule(1, 10, 36_000.0);
+        let crashes = faults.iter().filter(|(_, fault)| matches!(fault, Fault::Crash(_))).count();
         assert!((450..650).contains(&crashes), "{crashes}");
-        assert_eq!(found, Churn { per_hour: 6.0 }.schedule(1, 10, 36_000.0));
+        assert_eq!(faults, Churn { per_hour: 6.0 }.schedule(1, 10, 36_000.0));
         let fewer = Churn { per_hour: 6.0 }.schedule(1, 1, 36_000.0);
-        assert!(fewer.iter().all(|it| found.contains(it)), "a machine's crashes are its own");
+        assert!(fewer.iter().all(|it| faults.contains(it)), "a machine's crashes are its own");
     }
 }

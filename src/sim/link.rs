@@ -1,7 +1,4 @@
-//! The link of a machine: bandwidth, delay and loss of its cable or radio.
-//!
-//! Rule: connections are TCP, so what is lost is late and not gone, and a lossy link is slower than its
-//! cable.
+//! A machine's link: bandwidth, delay and loss. Connections are TCP, so loss causes delay and lowers throughput.
 
 use std::str::FromStr;
 
@@ -24,35 +21,34 @@ const PAYLOAD: f64 = 0.94;
 /// Payload of a packet, bytes.
 const PACKET: f64 = 1448.0;
 
-/// Time after which a lost end of a message is sent again, ms.
-const AGAIN_MS: u64 = 200;
+/// The timeout after which the lost tail of a message is resent.
+const RETRANSMIT_MS: u64 = 200;
 
-/// Delay of any link, at least, ms: two kernels and a switch.
-const LEAST_MS: f64 = 0.1;
+/// Two kernels and a switch.
+const MIN_DELAY_MS: f64 = 0.1;
 
 impl Link {
-    const LAN: Self = Self { mbit: 1000.0, ms: LEAST_MS, loss: 0.0 };
+    const LAN: Self = Self { mbit: 1000.0, ms: MIN_DELAY_MS, loss: 0.0 };
     const WIFI: Self = Self { mbit: 100.0, ms: 3.0, loss: 0.1 };
 
-    /// Bytes per millisecond of one connection: those of the cable, or those that TCP reaches with its
-    /// losses by the rule of Mathis et al. (1997), whichever is less.
+    /// The throughput of one connection: the line rate or TCP's limit under loss (Mathis et al. 1997), whichever is
+    /// less.
     fn bytes_per_ms(self) -> f64 {
         let cable = self.mbit * 125.0 * PAYLOAD;
-        let round_trip = 2.0 * self.ms.max(LEAST_MS);
+        let round_trip = 2.0 * self.ms.max(MIN_DELAY_MS);
         let lossy = PACKET / round_trip * 1.22 / libm::sqrt(self.loss / 100.0);
         cable.min(lossy).max(1.0)
     }
 
-    /// The link for the simulator, next to `others` bytes per second of other traffic, in and out; `None`
-    /// if that leaves nothing.
-    pub(super) fn weather_next_to(self, others: f64) -> Option<Weather> {
-        let us = (self.ms.max(LEAST_MS) * 1e3) as u64;
+    /// The simulator's link after `others` bytes per second of background traffic, in and out; `None` if saturated.
+    pub(super) fn with_background(self, others: f64) -> Option<Weather> {
+        let us = (self.ms.max(MIN_DELAY_MS) * 1e3) as u64;
         let left = self.bytes_per_ms() - others / 2.0 / 1e3;
         (left >= 1.0).then_some(Weather {
             latency: (us, us),
             jitter: us / 10,
             stray: (self.loss * 10.0) as u64,
-            stray_ms: AGAIN_MS,
+            stray_ms: RETRANSMIT_MS,
             bytes_per_ms: left as u64,
             ..Weather::CALM
         })
@@ -104,13 +100,13 @@ mod tests {
     }
 
     #[test]
-    fn loss_narrows_a_way_and_makes_some_messages_late() {
+    fn loss_lowers_throughput_and_delays_messages() {
         let clean = Link { loss: 0.0, ..Link::WIFI };
         assert!(Link::WIFI.bytes_per_ms() < clean.bytes_per_ms());
-        let of = |link: Link| link.weather_next_to(0.0);
+        let of = |link: Link| link.with_background(0.0);
         let stray = |link| of(link).map(|weather| weather.stray);
         assert_eq!((stray(clean), stray(Link::WIFI)), (Some(0), Some(1)));
         assert_eq!(of(Link::LAN).map(|weather| weather.latency), Some((100, 100)));
-        assert_eq!(Link::WIFI.weather_next_to(1e9), None);
+        assert_eq!(Link::WIFI.with_background(1e9), None);
     }
 }

@@ -1,7 +1,7 @@
-//! A run rehearsed in virtual time: how long it would take on machines that the user describes.
+//! Simulates a run in virtual time, to predict its duration on machines that the user describes.
 //!
-//! Rule: the decisions are those of a real node, message for message ([`ffp2p_proto::sim`]); only the
-//! time of a step and the size of its results come from a model. Equal questions have equal answers.
+//! The nodes run the real protocol ([`ffp2p_proto::sim`]); only step times and result sizes come from a model. The
+//! result is deterministic.
 
 mod ceiling;
 mod churn;
@@ -31,34 +31,30 @@ pub use cost_model::CostModel;
 pub use link::Link;
 pub use newcomer::Newcomer;
 
-/// Nodes that can be rehearsed, at most: as many as a node remembers.
+/// The largest number of nodes in a prediction: the size of a node's member table.
 pub const MAX_NODES: usize = ffp2p_proto::MAX_MEMBERS;
 
 /// Nodes that are simulated, at most. Further ones have no shards to train (there are at most
 /// [`MAX_SHARDS`](ffp2p_proto::MAX_SHARDS)); the cost of their heartbeats is taken into account.
 const MAX_SIMULATED: usize = 64;
 
-/// Chapters that are simulated for each layer, at least, where peers own chapters: the first ones fill
-/// the pipeline, the last ones drain it, and those between give the speed.
-const CHAPTERS_A_LAYER: u64 = 4;
+/// When peers own chapters, the first ones fill the pipeline and the last drain it. The rest give the speed.
+const MIN_CHAPTERS_PER_LAYER: u64 = 4;
 
-/// Chapters that are simulated, at least, where peers own shards: these find their owners in the first
-/// ones.
-const CHAPTERS: u64 = 6;
+/// When peers own shards, the first chapters are spent on assigning them.
+const MIN_CHAPTERS: u64 = 6;
 
-/// Events that are simulated, about, where the number of chapters is not given: some seconds' worth.
-const EVENTS: f64 = 2e5;
+/// Sets the default number of chapters: a few seconds of simulation.
+const EVENT_BUDGET: f64 = 2e5;
 
-/// Begin of the simulated work over which the speed is measured, percent.
+/// The steady speed is measured between these percentages of the simulated work.
 const STEADY_FROM: usize = 50;
-
-/// End of the simulated work over which the speed is measured, percent.
 const STEADY_UNTIL: usize = 90;
 
 /// A run that takes this many times as long as its slowest machine alone has stalled.
-const PATIENCE: f64 = 20.0;
+const STALL_FACTOR: f64 = 20.0;
 
-/// A run to rehearse.
+/// A run to simulate.
 ///
 /// ```
 /// use ffp2p::{data::Data, sim::{CostModel, Rehearsal}, spec::{Placement, Spec}};
@@ -115,7 +111,7 @@ pub struct Prediction {
     pub megabytes: f64,
     /// Fraction of all machines' time that the network takes.
     pub network: f64,
-    /// Crashes in what was simulated.
+    /// Crashes during the simulated chapters.
     pub crashes: u64,
     /// Steps trained again, as a fraction of the steps of the run.
     pub again: f64,
@@ -127,15 +123,15 @@ pub struct Prediction {
     pub newcomer: Option<Newcomer>,
 }
 
-/// The reason why a run does not come to an end.
+/// Why a simulated run does not finish.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StalledError {
     /// There are too many nodes for the machines or the link.
     #[error("the heartbeats of all nodes take everything that a machine or its link can do")]
     Heartbeats,
-    /// The simulated run did not come to an end.
-    #[error("it takes more than {PATIENCE} times as long as one machine alone: {0}")]
+    /// The simulation reached its time limit.
+    #[error("it takes more than {STALL_FACTOR} times as long as one machine alone: {0}")]
     Unfinished(String),
 }
 
@@ -153,7 +149,7 @@ impl Prediction {
     }
 }
 
-/// The first shard of each layer, the feedback shard's aside.
+/// The first shard of each layer, without the feedback shard.
 fn layers(network: &NetworkSpec) -> impl Iterator<Item = Shard> {
     (0..network.depth()).map(|layer| Shard { layer, index: 0 })
 }
@@ -182,7 +178,7 @@ impl Rehearsal {
     /// Forecasts the run with this number of nodes.
     ///
     /// # Errors
-    /// If the run does not come to an end.
+    /// If the run does not finish.
     pub fn predict(&self, nodes: usize) -> Result<Prediction, StalledError> {
         let whole = self.spec.plan();
         let all: Vec<f64> = self.gflops.iter().copied().cycle().take(nodes).collect();
@@ -190,39 +186,39 @@ impl Rehearsal {
         let left = all.iter().take(MAX_SIMULATED).map(|gflops| gflops - idle.work);
         let speeds: Vec<f64> = left.collect();
         let slowest = speeds.iter().copied().fold(f64::INFINITY, f64::min);
-        let weather = self.link.weather_next_to(idle.bytes).filter(|_| slowest > 0.0);
+        let weather = self.link.with_background(idle.bytes).filter(|_| slowest > 0.0);
         let weather = weather.ok_or(StalledError::Heartbeats)?;
         let chapters = self.simulated(&whole, &speeds);
         let steps = whole.steps.min(chapters.saturating_mul(whole.chapter_steps));
         let plan = Plan { steps, ..whole.clone() };
-        let limit = 60.0 + PATIENCE * self.alone(steps, slowest);
+        let limit = 60.0 + STALL_FACTOR * self.alone(steps, slowest);
         let scenario = self.scenario(&plan, &speeds, weather, limit);
-        let found = World::new(scenario, None).forecast((limit * 1e3) as u64)?;
-        let steady = Steady::of(&found, &plan);
+        let forecast = World::new(scenario, None).forecast((limit * 1e3) as u64)?;
+        let steady = Steady::of(&forecast, &plan);
         let rest = (whole.steps - steps) as f64 * steady.seconds;
         let epoch = whole.epoch_steps as f64;
-        let machines_us = found.took_us as f64 * speeds.len() as f64;
+        let machines_us = forecast.took_us as f64 * speeds.len() as f64;
         Ok(Prediction {
             nodes,
-            busy: found.busy,
+            busy: forecast.busy,
             alone_seconds: self.alone(whole.steps, all[0]),
-            together_seconds: found.took_us as f64 / 1e6 + rest,
+            together_seconds: forecast.took_us as f64 / 1e6 + rest,
             ceiling: ceiling(&whole, &all),
             megabytes: (steady.bytes + idle.bytes * steady.seconds) * epoch / 1e6,
-            network: found.network_us as f64 / machines_us + idle.work / slowest,
-            crashes: found.crashes,
-            again: found.trained as f64 / found.steps as f64 - 1.0,
+            network: forecast.network_us as f64 / machines_us + idle.work / slowest,
+            crashes: forecast.crashes,
+            again: forecast.trained as f64 / forecast.steps as f64 - 1.0,
             chapters_simulated: chapters,
             chapters: whole.chapters(),
-            newcomer: self.joins.and_then(|_| Newcomer::of(&found)),
+            newcomer: self.joins.and_then(|_| Newcomer::of(&forecast)),
         })
     }
 
     /// Chapters to simulate on such machines.
     fn simulated(&self, plan: &Plan, speeds: &[f64]) -> u64 {
         let least = match plan.is_by_chapter() {
-            true => CHAPTERS_A_LAYER * plan.layers.len() as u64,
-            false => CHAPTERS,
+            true => MIN_CHAPTERS_PER_LAYER * plan.layers.len() as u64,
+            false => MIN_CHAPTERS,
         };
         let (nodes, shards) = (speeds.len() as f64, self.spec.network.shards_per_layer as f64);
         let seconds = self.alone(plan.chapter_steps, speeds[0]) / ceiling(plan, speeds);
@@ -231,12 +227,12 @@ impl Rehearsal {
         // A shard's batches go to each reader elsewhere: announced, requested, sent, read.
         let readers = if plan.is_by_chapter() { 0.0 } else { (nodes - 1.0).min(shards) };
         let steps = plan.shard_count() as f64 * plan.chapter_steps as f64 * (1.0 + 5.0 * readers);
-        let default = (EVENTS / (beats + steps)) as u64;
+        let default = (EVENT_BUDGET / (beats + steps)) as u64;
         let all = self.joins.map(|_| plan.chapters());
         self.chapters.or(all).unwrap_or(default.max(least)).clamp(1, plan.chapters())
     }
 
-    /// Seconds of one machine that does `steps` steps alone, with `ffp2p train`.
+    /// The seconds that `ffp2p train` needs for `steps` steps.
     fn alone(&self, steps: u64, gflops: f64) -> f64 {
         let scored = |epoch| self.costs.scoring(&self.spec.network, self.scored(epoch));
         let plan = self.spec.plan();
@@ -296,7 +292,7 @@ impl Rehearsal {
     }
 }
 
-/// The cost of the heartbeats of nodes that are not simulated, for each of the others.
+/// The load that the heartbeats of unsimulated nodes put on each simulated node.
 struct Idle {
     /// GFLOP per second.
     work: f64,
@@ -308,12 +304,12 @@ struct Idle {
 const COPIES: f64 = 7.0;
 
 impl Idle {
-    fn of(rehearsal: &Rehearsal, plan: &Plan, nodes: usize) -> Self {
-        let interval = rehearsal.config.heartbeat_interval_ms(MAX_SIMULATED - 1 + nodes) as f64;
+    fn of(simulation: &Rehearsal, plan: &Plan, nodes: usize) -> Self {
+        let interval = simulation.config.heartbeat_interval_ms(MAX_SIMULATED - 1 + nodes) as f64;
         let beats = nodes as f64 * 1e3 / interval;
         let leases = if plan.is_by_chapter() { plan.layers.len() } else { plan.shard_count() };
         let bytes = COPIES * beats * idle_heartbeat_bytes(leases) as f64;
-        let costs = &rehearsal.costs;
+        let costs = &simulation.costs;
         let messages = costs.message + (COPIES - 1.0) * costs.copy;
         Self { work: beats * messages + bytes / 1e6 * costs.megabyte, bytes }
     }
@@ -327,13 +323,13 @@ struct Steady {
 }
 
 impl Steady {
-    fn of(found: &Forecast, plan: &Plan) -> Self {
+    fn of(forecast: &Forecast, plan: &Plan) -> Self {
         let all = plan.steps as f64;
-        let parts = &found.parts;
+        let parts = &forecast.parts;
         let at = |percent: usize| parts.get(parts.len() * percent / 100);
         let (Some(from), Some(until)) = (at(STEADY_FROM), at(STEADY_UNTIL)) else {
-            let most = found.bytes.iter().max().copied().unwrap_or(0);
-            return Self { seconds: found.took_us as f64 / 1e6 / all, bytes: most as f64 / all };
+            let most = forecast.bytes.iter().max().copied().unwrap_or(0);
+            return Self { seconds: forecast.took_us as f64 / 1e6 / all, bytes: most as f64 / all };
         };
         let steps = all * (STEADY_UNTIL - STEADY_FROM) as f64 / 100.0;
         let passed = from.bytes.iter().zip(&until.bytes).map(|(from, until)| until - from);

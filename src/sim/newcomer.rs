@@ -1,23 +1,22 @@
-//! The effect of one more machine on the speed of a run that it joins.
+//! The effect of a joining machine on a run's speed.
 //!
-//! Rule: the measure is that of `tests/lab/newcomer.py`, so that rehearsed and measured figures can be
-//! compared: the work done in two seconds, relative to that of the twenty seconds before.
+//! The measure matches `tests/lab/newcomer.py`: the work done in two seconds, relative to the twenty before the join.
 
 use ffp2p_proto::sim::Forecast;
 
-/// Time over which a speed is taken, seconds.
+/// The length of the sliding window, in seconds.
 const WINDOW: f64 = 2.0;
 
-/// Time from one speed to the next, seconds.
+/// The step of the sliding window, in seconds.
 const TICK: f64 = 0.25;
 
-/// Time before the newcomer whose speed is the normal one, seconds.
+/// The seconds before the join that give the baseline.
 const BEFORE: f64 = 20.0;
 
 /// Time after which the newcomer has settled in, seconds.
 const GRACE: f64 = 8.0;
 
-/// Fraction of the time after the newcomer that counts: in the end the pipeline empties anyhow.
+/// The measured fraction of the time after the join. The rest is the pipeline draining.
 const COUNTED: f64 = 0.8;
 
 /// Fraction of the normal speed below which a run is slow.
@@ -69,7 +68,7 @@ impl Newcomer {
     }
 }
 
-/// Parts done by a time, given when each was; between two in proportion.
+/// The number of parts done at a time, interpolated between their completion times.
 fn done(times: &[f64], at: f64) -> f64 {
     let count = times.partition_point(|time| *time <= at);
     let begin = count.checked_sub(1).map_or(0.0, |last| times[last]);
@@ -77,7 +76,7 @@ fn done(times: &[f64], at: f64) -> f64 {
     count as f64 + part
 }
 
-/// The most slow speeds in a row.
+/// The longest streak of slow windows.
 fn longest(speeds: &[f64]) -> usize {
     speeds.split(|speed| *speed >= SLOW).map(<[f64]>::len).max().unwrap_or(0)
 }
@@ -118,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_said_of_a_run_that_is_too_short() {
+    fn a_short_run_gives_no_result() {
         assert_eq!(Newcomer::of(&forecast([100; 350].into_iter())), None);
         assert_eq!(Newcomer::of(&forecast([].into_iter())), None);
         let early = Forecast { started_us: 5_000_000, ..forecast([100; 2_000].into_iter()) };

@@ -11,7 +11,6 @@ const MAX_DECAY: f64 = 0.1;
 
 /// A run has stalled after this many seconds without a step, or this many average advances if that is longer.
 const STALL_SECONDS: f64 = 30.0;
-
 const STALL_ADVANCES: f64 = 10.0;
 
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -1,4 +1,4 @@
-//! What the columns of a table are worth to a model, and its mistakes as rows.
+//! For tables: the importance of each column, and the misclassified rows as SVG.
 
 use std::fmt::Write as _;
 
@@ -11,14 +11,13 @@ use crate::{
     text::{position, shown},
 };
 
-/// Columns and rows that are tried, at most: each column costs a pass over the rows.
-const MOST_COLUMNS: usize = 100;
-const MOST_ROWS: usize = 1000;
+/// Each column costs a pass over the rows, so both are limited.
+const MAX_COLUMNS: usize = 100;
+const MAX_ROWS: usize = 1000;
 
-/// Columns that are named in a line.
-const MOST_NAMED: usize = 12;
+const MAX_LISTED: usize = 12;
 
-/// Pixels of a line of the picture, and of a letter.
+/// Line height and character width, in pixels.
 const LINE: usize = 20;
 const LETTER: usize = 8;
 
@@ -26,23 +25,23 @@ const LETTER: usize = 8;
 pub(super) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<String> {
     let (inputs, (rows, labels)) = (data.table(), data.test(1));
     let columns: Vec<&str> = Column::grouped(inputs).map(|it| it[0].name.as_str()).collect();
-    if !(2..=MOST_COLUMNS).contains(&columns.len()) {
+    if !(2..=MAX_COLUMNS).contains(&columns.len()) {
         return None;
     }
     let (count, names) =
-        (rows.count().min(MOST_ROWS), model.spec.form.names(model.spec.network.classes));
+        (rows.count().min(MAX_ROWS), model.spec.form.names(model.spec.network.classes));
     let accuracy = |without: Option<&str>| {
         let bytes = (0..count).flat_map(|row| inputs.iter().zip(rows.row(row)));
         let bytes = bytes.map(
             |(input, byte)| if without == Some(&input.name) { input.byte(None) } else { *byte },
         );
-        let said = Answers::labels(
+        let predicted = Answers::labels(
             &model.probabilities(&Images::new(inputs.len(), bytes.collect()), pool),
         );
-        let is_right = |(said, label): &(&u8, &u8)| {
-            position(&names, &data.names()[usize::from(**label)]) == Some(usize::from(**said))
+        let is_right = |(predicted, label): &(&u8, &u8)| {
+            position(&names, &data.names()[usize::from(**label)]) == Some(usize::from(**predicted))
         };
-        100.0 * said.iter().zip(labels).filter(is_right).count() as f64 / count as f64
+        100.0 * predicted.iter().zip(labels).filter(is_right).count() as f64 / count as f64
     };
     let all = accuracy(None);
     let mut lost: Vec<_> =
@@ -50,23 +49,23 @@ pub(super) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
     lost.sort_by(|a, b| b.1.total_cmp(&a.1));
     let named: Vec<_> = lost
         .iter()
-        .take(MOST_NAMED)
+        .take(MAX_LISTED)
         .map(|(name, lost)| format!("{} {lost:.1}", shown(name)))
         .collect();
     Some(format!("points of accuracy lost without a column: {}", named.join(", ")))
 }
 
-/// The mistakes as lines of a picture, with their values rounded as the model sees them.
+/// One line for each mistake, with the quantised values that the model saw.
 pub(super) fn svg(data: &Data, mistakes: &[Mistake], names: &[String]) -> String {
     let line = |mistake: &Mistake| {
         let values = data.table().iter().zip(data.test(1).0.row(mistake.sample as usize));
         let values = values.filter_map(|(input, byte)| {
             Some(format!("{} {}", escaped(&input.name), escaped(&input.in_words(*byte)?)))
         });
-        let [class, said] =
+        let [class, predicted] =
             [mistake.label, mistake.taken_for].map(|it| escaped(&names[usize::from(it)]));
-        let values = values.take(MOST_NAMED).collect::<Vec<_>>().join(", ");
-        format!("{class} taken for {said}, {:.0} %: {values}", 100.0 * mistake.probability)
+        let values = values.take(MAX_LISTED).collect::<Vec<_>>().join(", ");
+        format!("{class} taken for {predicted}, {:.0} %: {values}", 100.0 * mistake.probability)
     };
     let title = if mistakes.is_empty() {
         "No mistakes"

@@ -1,30 +1,27 @@
-//! What a model takes for what: in a few lines, as a table in CSV, and as a picture in SVG.
-//!
-//! Rule: a row is a class, a column what it was taken for.
+//! The confusion matrix as text, CSV and SVG. Rows are true classes, columns are predictions.
 
 use std::fmt::Write as _;
 
 use crate::{data::Spreadsheet, export::Judgement, text::shown};
 
-/// Classes of which a line is printed, at most: the worst.
-const MOST_LINES: usize = 20;
+const MAX_LINES: usize = 20;
 
-/// Pixels of a cell of the picture.
+/// Cell size in pixels.
 const CELL: usize = 44;
 
-/// Pixels of a letter of the picture, about.
+/// Approximate character width in pixels.
 const LETTER: usize = 8;
 
-/// Letters of a class's name that are shown in the picture.
-const MOST_LETTERS: usize = 18;
+/// Longer class names are truncated in pictures.
+const MAX_LETTERS: usize = 18;
 
-/// How well each class is recognised, the worst first, and what it is mostly taken for.
+/// The recall and the commonest confusion of each class, the worst class first.
 pub(super) fn lines(found: &Judgement, names: &[String]) -> Vec<String> {
     let known = (0..names.len()).filter_map(|class| Some((class, found.recognised(class)?)));
     let mut known: Vec<(usize, f64)> = known.collect();
     known.sort_by(|a, b| a.1.total_cmp(&b.1));
-    let left = known.len().saturating_sub(MOST_LINES);
-    let shown = known.iter().take(MOST_LINES);
+    let left = known.len().saturating_sub(MAX_LINES);
+    let shown = known.iter().take(MAX_LINES);
     let width = shown.clone().map(|(class, _)| names[*class].chars().count()).max().unwrap_or(0);
     let line = |&(class, share): &(usize, f64)| {
         let row = &found.confusion[class];
@@ -56,7 +53,7 @@ pub(super) fn csv(found: &Judgement, names: &[String]) -> Vec<u8> {
 pub(super) fn svg(found: &Judgement, names: &[String]) -> String {
     let names: Vec<String> = names.iter().map(|name| escaped(name)).collect();
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-    let (left, cells) = (LETTER * longest.min(MOST_LETTERS) + 24, CELL * names.len());
+    let (left, cells) = (LETTER * longest.min(MAX_LETTERS) + 24, CELL * names.len());
     let (width, height) = (left + cells + 12, left + cells + 12);
     let mut text = format!(
         "<svg xmlns='http://www.w3.org/2000/svg' width='{width}' height='{height}' viewBox='0 0 {width} {height}' \
@@ -64,14 +61,14 @@ pub(super) fn svg(found: &Judgement, names: &[String]) -> String {
          <rect width='100%' height='100%' fill='white'/>"
     );
     for (at, name) in names.iter().enumerate() {
-        let middle = left + CELL * at + CELL / 2;
+        let centre = left + CELL * at + CELL / 2;
         let _ = write!(
             text,
             "<text x='{}' y='{}' text-anchor='end'>{name}</text>\
              <text transform='translate({},{}) rotate(-90)'>{name}</text>",
             left - 8,
-            middle + 5,
-            middle + 5,
+            centre + 5,
+            centre + 5,
             left - 8
         );
     }
@@ -82,7 +79,7 @@ pub(super) fn svg(found: &Judgement, names: &[String]) -> String {
             let colour = if row == column { "#1a7f5a" } else { "#c4442b" };
             let (x, y) = (left + CELL * column, left + CELL * row);
             let ink = if share > 0.5 { "white" } else { "black" };
-            // A mistake is seen although it is rare.
+            // The square root keeps rare mistakes visible.
             let strength = if row == column { share } else { share.sqrt() };
             let _ = write!(
                 text,
@@ -101,10 +98,10 @@ pub(super) fn svg(found: &Judgement, names: &[String]) -> String {
     text + "</svg>\n"
 }
 
-/// A name as text of a picture, shortened where it is long.
+/// Truncates a name and escapes it for SVG.
 pub(super) fn escaped(name: &str) -> String {
     let name = shown(name);
-    let short: String = name.chars().take(MOST_LETTERS).collect();
+    let short: String = name.chars().take(MAX_LETTERS).collect();
     let dots = if short.len() < name.len() { "…" } else { "" };
     let short = short.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     short + dots
@@ -121,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn classes_come_with_what_they_are_taken_for() {
+    fn each_class_names_its_commonest_confusion() {
         let (found, names) = found();
         assert_eq!(
             lines(&found, &names),

@@ -1,6 +1,4 @@
-//! `ffp2p eval`: how well a model does, by each classifier that its objective has, and class by class.
-//!
-//! Rule: files are tried before the model is.
+//! `ffp2p eval`: a model's accuracy, by classifier and by class.
 
 mod columns;
 mod confusion;
@@ -11,7 +9,7 @@ use std::path::Path;
 use super::{
     checks::{check_writable, load_model, thread_count},
     error::CommandError,
-    keeping::{how_far, reading_files},
+    keeping::{file_progress, progress_notes},
 };
 use crate::{
     atomic_file,
@@ -36,16 +34,16 @@ pub(super) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let network = &model.spec.network;
     let own = Reading { test_share: args.test_share, ..Reading::TO_TEST };
     let mut sink = view::for_stdout(args.json);
-    let data = sharing::read_for(&model.spec, &source, own, &mut reading_files(&mut *sink))?;
+    let data = sharing::read_for(&model.spec, &source, own, &mut file_progress(&mut *sink))?;
     if let Some(found) =
         data.found().filter(|_| data.id() != model.spec.data && !data.remarks().is_empty())
     {
         view::complain(&format!("note: {found}"));
     }
     let judged = model
-        .judge(&data, &pool, &mut how_far(&mut *sink, "asking the model"))
+        .judge(&data, &pool, &mut progress_notes(&mut *sink, "asking the model"))
         .map_err(|error| CommandError::Usage(format!("--data {}: {error}", args.data)))?;
-    // Whatever it still has to say comes before the answer.
+    // Flushes the progress notes before the result.
     drop(sink);
     let found = &judged.evaluation;
     let names = model.spec.form.names(network.classes);
@@ -78,7 +76,7 @@ pub(super) fn run(args: EvalArgs) -> Result<(), CommandError> {
         confusion::lines(&judged, &names).iter().for_each(|text| line(text));
         columns::importance(&model, &data, &pool).iter().for_each(|text| line(text));
     }
-    write(&args, &data, &judged, &names)
+    write_outputs(&args, &data, &judged, &names)
 }
 
 /// `kinds` describes the extensions to the user.
@@ -89,20 +87,18 @@ fn check_output(
     kinds: &str,
 ) -> Result<(), CommandError> {
     let Some(path) = path else { return Ok(()) };
-    if extensions.iter().any(|extension| is(path, extension)) {
+    if extensions.iter().any(|extension| has_extension(path, extension)) {
         return check_writable(flag, path);
     }
     let path = shown_path(path);
     Err(CommandError::Usage(format!("{flag} {path}: name {kinds}, which any browser shows")))
 }
 
-/// Whether a file's name has this ending.
-fn is(path: &Path, ending: &str) -> bool {
-    path.extension().is_some_and(|it| it.eq_ignore_ascii_case(ending))
+fn has_extension(path: &Path, extension: &str) -> bool {
+    path.extension().is_some_and(|it| it.eq_ignore_ascii_case(extension))
 }
 
-/// Writes the files that were asked for.
-fn write(
+fn write_outputs(
     args: &EvalArgs,
     data: &Data,
     judged: &Judgement,
@@ -113,7 +109,7 @@ fn write(
             .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(path))))
     };
     if let Some(path) = &args.confusion {
-        let bytes = match is(path, "csv") {
+        let bytes = match has_extension(path, "csv") {
             true => confusion::csv(judged, names),
             false => confusion::svg(judged, names).into_bytes(),
         };

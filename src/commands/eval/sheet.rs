@@ -1,6 +1,4 @@
-//! The images of which a model was surely wrong, on one sheet in SVG.
-//!
-//! Rule: the images are in the file itself, so that it can be sent to somebody.
+//! The most confidently misclassified images, as a self-contained SVG file.
 
 use std::fmt::Write as _;
 
@@ -12,11 +10,10 @@ use crate::{
     export::Mistake,
 };
 
-/// Images side by side.
 const COLUMNS: usize = 6;
 
-/// Pixels of a place on the sheet, and those of the image in it.
-const PLACE: usize = 150;
+/// The sizes of a tile and of its image, in pixels.
+const TILE: usize = 150;
 const IMAGE: usize = 112;
 
 /// The sheet; `names` are the model's classes.
@@ -31,7 +28,7 @@ pub(super) fn svg(
 ) -> Result<String, png::EncodingError> {
     let (images, _) = data.test(threads);
     let rows = mistakes.len().div_ceil(COLUMNS).max(1);
-    let (width, height) = (COLUMNS * PLACE, rows * (PLACE + 16) + 8);
+    let (width, height) = (COLUMNS * TILE, rows * (TILE + 16) + 8);
     let mut text = format!(
         "<svg xmlns='http://www.w3.org/2000/svg' width='{width}' height='{height}' viewBox='0 0 {width} {height}' \
          font-family='sans-serif' font-size='12' text-anchor='middle'><title>The surest mistakes</title>\
@@ -41,27 +38,26 @@ pub(super) fn svg(
         let _ = write!(text, "<text x='{}' y='80'>no mistakes</text>", width / 2);
     }
     for (at, mistake) in mistakes.iter().enumerate() {
-        let (x, y) = (at % COLUMNS * PLACE, at / COLUMNS * (PLACE + 16) + 8);
+        let (x, y) = (at % COLUMNS * TILE, at / COLUMNS * (TILE + 16) + 8);
         let image = STANDARD.encode(png_of(data.shape(), images.row(mistake.sample as usize))?);
         let name = |label: u8| escaped(names.get(usize::from(label)).map_or("", String::as_str));
         let _ = write!(
             text,
             "<image x='{}' y='{y}' width='{IMAGE}' height='{IMAGE}' style='image-rendering:pixelated' \
              href='data:image/png;base64,{image}'/>\
-             <text x='{middle}' y='{}'>{}</text><text x='{middle}' y='{}' fill='#a33'>taken for {}, {:.0} %</text>",
-            x + (PLACE - IMAGE) / 2,
+             <text x='{centre}' y='{}'>{}</text><text x='{centre}' y='{}' fill='#a33'>taken for {}, {:.0} %</text>",
+            x + (TILE - IMAGE) / 2,
             y + IMAGE + 14,
             name(mistake.label),
             y + IMAGE + 30,
             name(mistake.taken_for),
             100.0 * mistake.probability,
-            middle = x + PLACE / 2,
+            centre = x + TILE / 2,
         );
     }
     Ok(text + "</svg>\n")
 }
 
-/// A sample as a PNG file.
 fn png_of(shape: Shape, planes: &[u8]) -> Result<Vec<u8>, png::EncodingError> {
     let (columns, size) = (shape.columns(), planes.len() / shape.channels);
     let mut file = Vec::new();

@@ -1,4 +1,4 @@
-//! A model's answers as lines of text or of JSON.
+//! Prints predictions as text or JSON.
 
 use ndarray::ArrayView1;
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use crate::{
     view::{complain, line},
 };
 
-/// The form in which answers are given, and the number of files that got none.
+/// The output format, and the number of unreadable files.
 pub(super) struct Answers {
     names: Vec<String>,
     top: usize,
@@ -41,22 +41,22 @@ impl Answers {
         classes
     }
 
-    /// `place` is the line of a table's row, with a note on what could not be read there.
-    pub(super) fn say(
+    /// `position` is the line number of a table row, with a note on its unreadable cells.
+    pub(super) fn print(
         &self,
         sample: &str,
         row: ArrayView1<'_, f32>,
-        place: Option<(usize, Option<&str>)>,
+        position: Option<(usize, Option<&str>)>,
     ) {
         let top = self.ranked(row).into_iter();
         if !self.json {
-            if let Some((number, Some(note))) = place {
+            if let Some((number, Some(note))) = position {
                 complain(&format!("note: {sample} (line {number}): {note}"));
             }
             if !self.is_quiet {
-                let said =
+                let classes =
                     top.map(|(name, share)| format!("{} {:.1} %", shown(name), 100.0 * share));
-                line(&format!("{sample}: {}", said.collect::<Vec<_>>().join(", ")));
+                line(&format!("{sample}: {}", classes.collect::<Vec<_>>().join(", ")));
             }
             return;
         }
@@ -68,7 +68,7 @@ impl Answers {
         if self.top > 1 {
             answer["top"] = top.into();
         }
-        if let Some((number, note)) = place {
+        if let Some((number, note)) = position {
             answer["line"] = number.into();
             if let Some(note) = note {
                 answer["note"] = note.into();

@@ -1,4 +1,4 @@
-//! Answers about image files, folders and archives.
+//! Classifies image files, folders and archives.
 
 use std::{
     fs::File,
@@ -16,13 +16,13 @@ use crate::{
     view::complain,
 };
 
-/// Files that are read before the model is asked: few enough that answers come soon.
-const TOGETHER: usize = 64;
+/// Small enough that the first results appear quickly.
+const BATCH_SIZE: usize = 64;
 
-/// The most bytes that are read of a file: one more than an image may have.
-const MOST_BYTES: u64 = data::MOST_FILE + 1;
+/// One byte over the limit, so that an oversized file is detected.
+const MAX_BYTES: u64 = data::MOST_FILE + 1;
 
-/// Images that wait for their answers.
+/// The batch being collected.
 struct Queue<'a> {
     model: &'a Model,
     pool: &'a Pool,
@@ -33,7 +33,7 @@ struct Queue<'a> {
     table: Option<Spreadsheet>,
 }
 
-/// Answers each image, and returns the answers as a table if there are any.
+/// Prints each prediction, and returns them all as CSV if there are any.
 pub(super) fn answer(
     model: &Model,
     paths: &[PathBuf],
@@ -80,12 +80,12 @@ impl Queue<'_> {
         }
         self.names.push(name);
         self.pixels.extend(sample);
-        if self.names.len() == TOGETHER {
+        if self.names.len() == BATCH_SIZE {
             self.flush();
         }
     }
 
-    /// Answers and failures keep the order of the files.
+    /// Flushes first, so that the output keeps the order of the files.
     fn fail(&mut self, name: &str, reason: &str) {
         self.flush();
         self.answers.fail(name, reason);
@@ -96,7 +96,7 @@ impl Queue<'_> {
         let found =
             self.model.probabilities(&Images::new(width, mem::take(&mut self.pixels)), self.pool);
         for (name, row) in self.names.drain(..).zip(found.rows()) {
-            self.answers.say(&name, row, None);
+            self.answers.print(&name, row, None);
             let table = self.table.get_or_insert_with(|| {
                 let mut table = Spreadsheet::new(b',');
                 table.row(["file"].into_iter().chain(Spreadsheet::ANSWER));
@@ -115,9 +115,9 @@ impl Queue<'_> {
 fn content(file: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if file == Path::new("-") {
-        io::stdin().lock().take(MOST_BYTES).read_to_end(&mut bytes)?;
+        io::stdin().lock().take(MAX_BYTES).read_to_end(&mut bytes)?;
     } else {
-        File::open(file)?.take(MOST_BYTES).read_to_end(&mut bytes)?;
+        File::open(file)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
     }
     Ok(bytes)
 }

@@ -1,6 +1,4 @@
-//! `ffp2p predict`: what a model says of images, or of the rows of a table.
-//!
-//! Rule: a file or a cell that cannot be read does not keep the others from being answered.
+//! `ffp2p predict`: classifies images or table rows. An unreadable file or cell does not stop the rest.
 
 mod answers;
 mod images;
@@ -63,7 +61,7 @@ fn check_out(out: &Path, files: &[PathBuf], is_table: bool) -> Result<(), String
     Err(reason.to_owned())
 }
 
-/// Answers the rows of each table, and returns the table for `--out`.
+/// Classifies the rows of each table, and returns the CSV for `--out`.
 fn rows(model: &Model, args: &PredictArgs, pool: &Pool, answers: &mut Answers) -> Option<Vec<u8>> {
     let mut table = None;
     for file in &args.files {
@@ -76,8 +74,8 @@ fn rows(model: &Model, args: &PredictArgs, pool: &Pool, answers: &mut Answers) -
         questions.remarks().iter().for_each(|remark| complain(&format!("note: {name}: {remark}")));
         let found = model.probabilities(questions.samples(), pool);
         for (row, probabilities) in found.rows().into_iter().enumerate() {
-            let place = Some((questions.line(row), questions.note(row)));
-            answers.say(&format!("{name} row {}", row + 1), probabilities, place);
+            let position = Some((questions.line(row), questions.note(row)));
+            answers.print(&format!("{name} row {}", row + 1), probabilities, position);
         }
         let best = found.rows().into_iter().map(|row| answers.ranked(row)[0]);
         table = args.out.is_some().then(|| questions.answered(best));

@@ -1,6 +1,4 @@
-//! The events of several nodes of one run, each shown once.
-//!
-//! Rule: of two nodes' progress the further counts, and what all of them report is shown once.
+//! Merges the events of several nodes: duplicates are dropped, and the furthest progress wins.
 
 use std::{collections::BTreeSet, io::Write, path::Path, time::Instant};
 
@@ -10,7 +8,7 @@ use crate::{
     view::Log,
 };
 
-/// The state of a peer that this one ends.
+/// The peer state that `state` cancels.
 fn opposite(state: &str) -> Option<&'static str> {
     match state {
         "paused" => Some("resumed"),
@@ -30,26 +28,25 @@ fn clear_own(event: &mut Event) {
     }
 }
 
-/// Keeps the items that are marked.
 fn keep<T>(list: &mut Vec<T>, marked: &[bool]) {
     let mut marks = marked.iter();
     list.retain(|_| marks.next().copied().unwrap_or(false));
 }
 
-/// Events that are remembered at least; twice as many at most.
-const MAX_SHOWN: usize = 1 << 15;
+/// The size of each of the two generations of keys.
+const MAX_KEYS: usize = 1 << 15;
 
 /// The keys of the latest events that were shown.
 #[derive(Default)]
-struct Shown {
+struct RecentKeys {
     new: BTreeSet<String>,
     old: BTreeSet<String>,
 }
 
-impl Shown {
+impl RecentKeys {
     /// Whether the key is new.
     fn insert(&mut self, key: String) -> bool {
-        if self.new.len() == MAX_SHOWN {
+        if self.new.len() == MAX_KEYS {
             self.old = std::mem::take(&mut self.new);
         }
         !self.old.contains(&key) && self.new.insert(key)
@@ -61,38 +58,36 @@ impl Shown {
     }
 }
 
-/// The events of all nodes, merged.
-pub(super) struct Merged {
+pub(super) struct EventMerger {
     sink: Box<dyn EventSink>,
-    shown: Shown,
+    seen: RecentKeys,
     started: Instant,
     shards: Vec<u64>,
-    pace: StepRate,
+    rate: StepRate,
     models: BTreeSet<String>,
-    /// Bytes in, bytes out, and those in of broadcast messages.
+    /// Bytes in, bytes out and gossip bytes in.
     traffic: [u64; 3],
     /// Chapters trained, per shard.
     trained: Vec<u64>,
     /// A node's store with the model.
     store: Option<String>,
-    /// Whether some node wrote the model to the file.
+    /// Whether a node wrote the model to `out`.
     is_saved: bool,
-    /// That file, as nodes name it.
     out: String,
-    /// The file that a node wrote in its place.
+    /// The fallback file that a node wrote instead.
     rescued: Option<String>,
-    /// The progress of the nodes that were stopped, together.
+    /// The combined progress of the stopped nodes.
     stopped: Option<Stopped>,
 }
 
-impl Merged {
+impl EventMerger {
     pub(super) fn new(sink: Box<dyn EventSink>, out: Option<&Path>) -> Self {
         Self {
             sink,
-            shown: Shown::default(),
+            seen: RecentKeys::default(),
             started: Instant::now(),
             shards: Vec::new(),
-            pace: StepRate::start(),
+            rate: StepRate::start(),
             models: BTreeSet::new(),
             traffic: [0; 3],
             trained: Vec::new(),
@@ -133,7 +128,7 @@ impl Merged {
             | Event::Takeover { .. }
             | Event::Traffic { .. }
             | Event::Ready { .. } => None,
-            // What each store had concerns its node alone.
+            // Concerns only one node's store.
             Event::Restored { .. } => return,
             Event::Chapter { shard, chapter, .. } => Some(format!("chapter {shard} {chapter}")),
             Event::Eval { epoch, .. } => Some(format!("eval {epoch}")),
@@ -143,12 +138,12 @@ impl Merged {
                 self.rescued = Some(file.clone());
                 Some(event.to_json())
             }
-            // Nodes may call others differently, until all have met.
+            // The name is not known yet; another node will report it.
             Event::Peer { peer, name, .. } if name == peer => return,
             Event::Peer { peer, state, .. } => {
                 // It may pause again.
                 if let Some(ended) = opposite(state) {
-                    self.shown.remove(&format!("peer {peer} {ended}"));
+                    self.seen.remove(&format!("peer {peer} {ended}"));
                 }
                 Some(format!("peer {peer} {state}"))
             }
@@ -158,31 +153,30 @@ impl Merged {
             }
             _ => Some(event.to_json()),
         };
-        if key.is_none_or(|key| self.shown.insert(key)) {
+        if key.is_none_or(|key| self.seen.insert(key)) {
             self.sink.on_event(&event);
         }
     }
 
     /// Keeps those shards of a takeover that no node reported yet.
     fn keep_new(&mut self, shards: &mut Vec<u16>, places: &mut Vec<String>, terms: &mut Vec<u64>) {
-        let shown = &mut self.shown;
+        let seen = &mut self.seen;
         let is_new: Vec<bool> = shards
             .iter()
             .zip(&*terms)
-            .map(|(shard, term)| shown.insert(format!("takeover {shard} {term}")))
+            .map(|(shard, term)| seen.insert(format!("takeover {shard} {term}")))
             .collect();
         keep(shards, &is_new);
         keep(places, &is_new);
         keep(terms, &is_new);
     }
 
-    /// A shard is as far as the best informed node reports.
     fn progress(&mut self, shards: &[u64], owners: &[String], names: &[String], peers: usize) {
         self.shards.resize(shards.len(), 0);
-        for (known, &said) in self.shards.iter_mut().zip(shards) {
-            *known = said.max(*known);
+        for (known, &reported) in self.shards.iter_mut().zip(shards) {
+            *known = reported.max(*known);
         }
-        if self.pace.elapsed() < PROGRESS.mul_f64(0.9) {
+        if self.rate.elapsed() < PROGRESS.mul_f64(0.9) {
             return;
         }
         self.sink.on_event(&Event::Progress {
@@ -191,31 +185,34 @@ impl Merged {
             owners: owners.to_vec(),
             names: names.to_vec(),
             peers,
-            steps_per_second: self.pace.report(&self.shards),
+            steps_per_second: self.rate.report(&self.shards),
             own_steps: Vec::new(),
         });
     }
 
-    /// A line of a node's standard error. The reason of their end is the same for all, and shown once.
-    pub(super) fn pass_on(&mut self, line: String) {
-        if !line.starts_with("ffp2p: ") || self.shown.insert(line.clone()) {
-            // Nobody may be there to read it.
+    /// All nodes tend to fail with the same error, which is shown once.
+    pub(super) fn forward_stderr(&mut self, line: String) {
+        if !line.starts_with("ffp2p: ") || self.seen.insert(line.clone()) {
+            // Standard error may be closed.
             let _ = Log.write_all((line + "\n").as_bytes());
         }
     }
 
-    /// A node was stopped. The furthest of them counts, and nobody goes on.
-    fn stop(&mut self, said: Stopped) {
+    /// All nodes stop together, so the run counts as stopped alone.
+    fn stop(&mut self, reported: Stopped) {
         let Some(known) = &mut self.stopped else {
-            self.stopped = Some(Stopped { alone: true, ..said });
+            self.stopped = Some(Stopped { alone: true, ..reported });
             return;
         };
-        let further = |known: &mut [u64], said: &[u64]| {
-            known.iter_mut().zip(said).for_each(|(known, said)| *known = *said.max(known));
+        let further = |known: &mut [u64], reported: &[u64]| {
+            known
+                .iter_mut()
+                .zip(reported)
+                .for_each(|(known, reported)| *known = *reported.max(known));
         };
-        further(&mut known.shards, &said.shards);
-        further(&mut known.kept, &said.kept);
-        known.store = known.store.take().or(said.store);
+        further(&mut known.shards, &reported.shards);
+        further(&mut known.kept, &reported.kept);
+        known.store = known.store.take().or(reported.store);
     }
 
     /// Shows the end. False when no node completed the run.
@@ -264,15 +261,15 @@ mod tests {
 
     #[test]
     fn only_the_latest_events_are_remembered() {
-        let mut shown = Shown::default();
-        assert!((0..=2 * MAX_SHOWN).all(|key| shown.insert(key.to_string())));
-        assert!(!shown.insert(MAX_SHOWN.to_string()) && shown.insert(0.to_string()));
+        let mut seen = RecentKeys::default();
+        assert!((0..=2 * MAX_KEYS).all(|key| seen.insert(key.to_string())));
+        assert!(!seen.insert(MAX_KEYS.to_string()) && seen.insert(0.to_string()));
     }
 
     #[test]
     fn a_takeover_that_several_nodes_report_is_shown_once() {
-        let mut merged = Merged::new(Box::new(|_: &Event| ()), None);
-        let mut told = |shards: &[u16], term: u64| {
+        let mut merged = EventMerger::new(Box::new(|_: &Event| ()), None);
+        let mut reported = |shards: &[u16], term: u64| {
             let (mut shards, mut terms) = (shards.to_vec(), vec![term; shards.len()]);
             let mut places = shards.iter().map(ToString::to_string).collect();
             merged.keep_new(&mut shards, &mut places, &mut terms);
@@ -280,9 +277,9 @@ mod tests {
             assert_eq!(terms, vec![term; shards.len()]);
             shards
         };
-        assert_eq!(told(&[1, 2], 1), [1, 2]);
-        assert_eq!(told(&[0, 1, 2, 3], 1), [0, 3]);
-        assert!(told(&[1, 2], 1).is_empty());
-        assert_eq!(told(&[1, 2], 2), [1, 2]);
+        assert_eq!(reported(&[1, 2], 1), [1, 2]);
+        assert_eq!(reported(&[0, 1, 2, 3], 1), [0, 3]);
+        assert!(reported(&[1, 2], 1).is_empty());
+        assert_eq!(reported(&[1, 2], 2), [1, 2]);
     }
 }

@@ -1,7 +1,4 @@
-//! `ffp2p up`: several nodes on this host, each a process like `ffp2p join`, in one view.
-//!
-//! Rule: the nodes are ordinary ones and share nothing but the host; this process only starts them,
-//! merges their events, and lets them leave when it goes.
+//! `ffp2p up`: starts several `ffp2p join` processes on this host and shows them in one view.
 
 mod merged;
 mod nodes;
@@ -15,13 +12,13 @@ use super::{
     decisions::protocol_config,
     door::machine_identity,
     error::CommandError,
-    keeping::{note, reading_files},
+    keeping::{file_progress, note},
     naming::run_name,
     outlook::report_duration,
-    remarks::Remarks,
-    resuming::earlier_or,
+    remarks::RunNotes,
+    resuming::resume_across_upgrade,
     runtime::runtime,
-    signals::{CONTROLS, Signals},
+    signals::{CONTROL_CAPACITY, Signals},
     watched::event_sinks,
 };
 use crate::{
@@ -33,16 +30,14 @@ use crate::{
     pool::Pool,
     spec::{Placement, Spec},
 };
-use merged::Merged;
-use nodes::{Nodes, Said, Words};
+use merged::EventMerger;
+use nodes::{Launch, Nodes, Output};
 
-/// Nodes on one host, at most.
 const MAX_NODES: usize = 64;
 
-/// The exit code of a node that was given something wrong.
+/// The exit code for a usage error.
 const WRONG_INPUT: i32 = 2;
 
-/// The model's file when none is named.
 const DEFAULT_OUT: &str = "model.safetensors";
 
 pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
@@ -58,17 +53,17 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     protocol_config(&args.keep)?;
     // A wrong spec is reported once, here, not by every node.
     let given = args.spec.clone().read()?;
-    let mut shown = event_sinks(&args.output, true, args.store.is_none())?;
-    let checked = given.check_watched(&mut reading_files(&mut *shown))?;
-    let checked = earlier_or(checked, &given, args.store.as_deref(), &mut *shown);
+    let mut sink = event_sinks(&args.output, true, args.store.is_none())?;
+    let checked = given.check_watched(&mut file_progress(&mut *sink))?;
+    let checked = resume_across_upgrade(checked, &given, args.store.as_deref(), &mut *sink);
     let spec = checked.spec.clone();
     match &args.output.out {
         Some(_) => check_out(args.output.out.as_deref(), &spec)?,
         None => {
-            // The user did not ask for this file: that it cannot be written is no wrong usage.
+            // The user did not name this file, so a failure is not a usage error.
             let refused = |error: CommandError| CommandError::Failed(error.to_string());
             check_out(Some(Path::new(DEFAULT_OUT)), &spec).map_err(refused)?;
-            keep_other_model(&spec, &mut *shown).map_err(|error| {
+            back_up_other_model(&spec, &mut *sink).map_err(|error| {
                 CommandError::Failed(format!(
                     "{DEFAULT_OUT}: {error}; name another file with --out"
                 ))
@@ -76,28 +71,28 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
             args.output.out = Some(DEFAULT_OUT.into());
         }
     }
-    report_duration(&mut *shown, &checked, Pool::default_threads(1));
+    report_duration(&mut *sink, &checked, Pool::default_threads(1));
     let runtime = runtime()?;
     // --peer and private data ask for other machines.
     let is_apart = args.network.peer.is_empty() && spec.placement != Placement::Federated;
     if is_apart {
         args.name.get_or_insert(run_name(&machine_identity()?));
     }
-    args.name.iter().for_each(|name| shown.on_run_name(name));
-    let mut remarks = Remarks::new(shown, &args.output);
-    args.name.iter().for_each(|name| remarks.invite(name));
+    args.name.iter().for_each(|name| sink.on_run_name(name));
+    let mut notes = RunNotes::new(sink, &args.output);
+    args.name.iter().for_each(|name| notes.invite(name));
     if args.output.dashboard.is_none() || args.output.has_page() {
-        remarks.replay(&args.output, &spec, args.store.is_none());
+        notes.replay(&args.output, &spec, args.store.is_none());
     }
     let mut flags = given.to_flags();
     flags.push(format!("--chosen={}", spec.run_id()));
     flags.extend(is_apart.then(|| "--apart".to_owned()));
-    let words = Words { args: &args, spec: flags, secret };
-    runtime.block_on(watch(&words, nodes, &signals, Box::new(remarks)))
+    let launch = Launch { args: &args, spec: flags, secret };
+    runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))
 }
 
 /// Copies the default file aside, unless it holds this run's model.
-fn keep_other_model(spec: &Spec, sink: &mut dyn EventSink) -> std::io::Result<()> {
+fn back_up_other_model(spec: &Spec, sink: &mut dyn EventSink) -> std::io::Result<()> {
     let path = Path::new(DEFAULT_OUT);
     if path.exists() && !Model::load(path).is_ok_and(|model| model.spec == *spec) {
         let backup = atomic_file::backup_name(path)?;
@@ -112,25 +107,25 @@ fn keep_other_model(spec: &Spec, sink: &mut dyn EventSink) -> std::io::Result<()
 
 /// Starts the nodes and shows their events until the last one has ended.
 async fn watch(
-    words: &Words<'_>,
+    launch: &Launch<'_>,
     count: usize,
     signals: &Signals,
     sink: Box<dyn EventSink>,
 ) -> Result<(), CommandError> {
-    let mut nodes = Nodes::start(words, count)?;
-    let (control, mut controls) = mpsc::channel(CONTROLS);
+    let mut nodes = Nodes::start(launch, count)?;
+    let (control, mut controls) = mpsc::channel(CONTROL_CAPACITY);
     signals.watch(control);
-    let mut merged = Merged::new(sink, words.args.output.out.as_deref());
-    let (mut running, mut asked, mut failed) = (count, 0u32, None);
+    let mut merged = EventMerger::new(sink, launch.args.output.out.as_deref());
+    let (mut running, mut stops, mut failed) = (count, 0u32, None);
     while running > 0 {
         tokio::select! {
-            said = nodes.next() => match said {
-                Some(Said::Event(event)) => merged.show(*event),
-                Some(Said::Line(line)) => merged.pass_on(line),
-                Some(Said::Ended(number)) => {
+            output = nodes.next() => match output {
+                Some(Output::Event(event)) => merged.show(*event),
+                Some(Output::Line(line)) => merged.forward_stderr(line),
+                Some(Output::Ended(number)) => {
                     running -= 1;
                     let end = nodes.end(number).await;
-                    if let Some(end) = end.filter(|_| asked == 0) {
+                    if let Some(end) = end.filter(|_| stops == 0) {
                         let message = format!("node {number} of this host ended early ({end})");
                         merged.show(Event::Note { message });
                     }
@@ -139,7 +134,7 @@ async fn watch(
                         nodes.leave();
                     }
                 }
-                // A task that reads has failed: it is looked at below.
+                // A reader task failed; `close` reports it.
                 None => {
                     nodes.kill();
                     break;
@@ -148,9 +143,9 @@ async fn watch(
             Some(control) = controls.recv() => match control {
                 Control::Pause | Control::Resume => nodes.pause(control == Control::Pause),
                 Control::Stop | Control::Abandon => {
-                    asked += 1;
+                    stops += 1;
                     nodes.leave();
-                    if asked > 1 {
+                    if stops > 1 {
                         nodes.kill();
                     }
                 }
@@ -158,7 +153,7 @@ async fn watch(
         }
     }
     nodes.close().await?;
-    match (merged.finish()?, asked, failed.and_then(|end| end.code())) {
+    match (merged.finish()?, stops, failed.and_then(|end| end.code())) {
         (_, _, Some(WRONG_INPUT)) => {
             Err(CommandError::Usage("a node could not be started; see above".to_owned()))
         }

@@ -1,6 +1,4 @@
-//! The nodes of `up`: child processes, and what they print.
-//!
-//! Rule: a node is an ordinary `ffp2p join`; what it prints goes into one bounded queue, its end last.
+//! The child processes of `up`. Their output goes into one bounded queue.
 
 use std::{
     path::Path,
@@ -17,67 +15,63 @@ use tokio::{
 use crate::{
     cli::NodeArgs,
     commands::{
-        door::VARIABLE,
+        door::SECRET_VARIABLE,
         error::CommandError,
-        keeping::NOTHING,
+        keeping::NONE,
         naming::{host_name, numbered},
     },
     events::Event,
 };
 
-/// Lines of the nodes that wait to be shown.
-const LINES: usize = 1024;
+const QUEUE_CAPACITY: usize = 1024;
 
-/// An item of a node's output.
-pub(super) enum Said {
+pub(super) enum Output {
     Event(Box<Event>),
     /// A line of its standard error.
     Line(String),
-    /// The node of this number prints no more.
+    /// The last item of the node with this number.
     Ended(usize),
 }
 
-/// What every node is told.
-pub(super) struct Words<'a> {
+/// The arguments that all nodes share.
+pub(super) struct Launch<'a> {
     pub(super) args: &'a NodeArgs,
     /// The flags that give the spec.
     pub(super) spec: Vec<String>,
-    /// The secret of the run.
     pub(super) secret: Option<String>,
 }
 
-/// Running nodes, and the tasks that read what they print.
 pub(super) struct Nodes {
     children: Vec<Child>,
-    said: mpsc::Receiver<Said>,
+    output: mpsc::Receiver<Output>,
     readers: JoinSet<()>,
 }
 
 impl Nodes {
-    /// Starts `count` nodes.
-    pub(super) fn start(words: &Words<'_>, count: usize) -> Result<Self, CommandError> {
-        let (say, said) = mpsc::channel(LINES);
-        let mut nodes = Self { children: Vec::new(), said, readers: JoinSet::new() };
+    pub(super) fn start(launch: &Launch<'_>, count: usize) -> Result<Self, CommandError> {
+        let (sender, output) = mpsc::channel(QUEUE_CAPACITY);
+        let mut nodes = Self { children: Vec::new(), output, readers: JoinSet::new() };
         for number in 0..count {
-            let mut child = command(words, number)?.spawn().map_err(cannot_start)?;
+            let mut child = command(launch, number)?.spawn().map_err(cannot_start)?;
             let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
             nodes.children.push(child);
-            let say = say.clone();
+            let sender = sender.clone();
             nodes.readers.spawn(async move {
-                let event = |line: String| Some(Said::Event(serde_json::from_str(&line).ok()?));
-                let (events, lines) =
-                    (read(stdout, &say, event), read(stderr, &say, |line| Some(Said::Line(line))));
+                let event = |line: String| Some(Output::Event(serde_json::from_str(&line).ok()?));
+                let (events, lines) = (
+                    read(stdout, &sender, event),
+                    read(stderr, &sender, |line| Some(Output::Line(line))),
+                );
                 tokio::join!(events, lines);
-                // The reader of the queue is gone only when the program is.
-                let _ = say.send(Said::Ended(number)).await;
+                // Fails only during shutdown.
+                let _ = sender.send(Output::Ended(number)).await;
             });
         }
         Ok(nodes)
     }
 
-    /// Waits for what a node prints.
-    pub(super) async fn next(&mut self) -> Option<Said> {
-        self.said.recv().await
+    pub(super) async fn next(&mut self) -> Option<Output> {
+        self.output.recv().await
     }
 
     /// Asks all nodes to leave: they do when their standard input closes.
@@ -85,7 +79,7 @@ impl Nodes {
         self.children.iter_mut().for_each(|node| drop(node.stdin.take()));
     }
 
-    /// Has all nodes pause, or go on.
+    /// Pauses or resumes all nodes.
     pub(super) fn pause(&self, paused: bool) {
         #[cfg(unix)]
         {
@@ -93,25 +87,24 @@ impl Nodes {
             let signal = if paused { Signal::USR1 } else { Signal::USR2 };
             let ids = self.children.iter().filter_map(Child::id);
             let ids = ids.filter_map(|id| Pid::from_raw(i32::try_from(id).ok()?));
-            // One may have ended by itself meanwhile.
+            // A node may have exited already.
             ids.for_each(|id| _ = kill_process(id, signal));
         }
         #[cfg(not(unix))]
         let _ = paused;
     }
 
-    /// Kills all nodes.
     pub(super) fn kill(&mut self) {
-        // One may have ended by itself meanwhile.
+        // A node may have exited already.
         self.children.iter_mut().for_each(|node| drop(node.start_kill()));
     }
 
-    /// Waits for the end of a node. Returns how it ended, unless that is well.
+    /// Waits for a node to exit. Returns its status if it failed.
     pub(super) async fn end(&mut self, number: usize) -> Option<ExitStatus> {
         self.children[number].wait().await.ok().filter(|status| !status.success())
     }
 
-    /// Waits for the end of the tasks, once all nodes have ended.
+    /// Joins the reader tasks, once all nodes have exited.
     ///
     /// # Errors
     /// If one of them panicked.
@@ -129,9 +122,8 @@ fn cannot_start(error: std::io::Error) -> CommandError {
     CommandError::Failed(format!("cannot start a node: {error}"))
 }
 
-/// The command line of a node.
-fn command(words: &Words<'_>, number: usize) -> Result<Command, CommandError> {
-    let Words { args, spec, secret } = words;
+fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> {
+    let Launch { args, spec, secret } = launch;
     let program = std::env::current_exe().map_err(cannot_start)?;
     let mut command = Command::new(program);
     command.args(["join", "--new", "--json", "--exit-when-done", "--leave-on-eof"]);
@@ -158,8 +150,8 @@ fn command(words: &Words<'_>, number: usize) -> Result<Command, CommandError> {
     if args.network.no_mdns {
         command.arg("--no-mdns");
     }
-    command.envs(secret.iter().map(|secret| (VARIABLE, secret)));
-    let store = args.store.as_ref().map(|dir| match dir == Path::new(NOTHING) {
+    command.envs(secret.iter().map(|secret| (SECRET_VARIABLE, secret)));
+    let store = args.store.as_ref().map(|dir| match dir == Path::new(NONE) {
         true => dir.clone(),
         false => dir.join(format!("node-{number}")),
     });
@@ -175,17 +167,17 @@ fn command(words: &Words<'_>, number: usize) -> Result<Command, CommandError> {
     Ok(command)
 }
 
-/// Reads the lines of a stream, each of which `item` makes an item, until it ends or nobody listens.
+/// Parses each line with `item` and queues it, until the stream or the queue closes.
 async fn read(
     stream: Option<impl AsyncRead + Unpin>,
-    say: &mpsc::Sender<Said>,
-    item: impl Fn(String) -> Option<Said>,
+    sender: &mpsc::Sender<Output>,
+    item: impl Fn(String) -> Option<Output>,
 ) {
     let Some(stream) = stream else { return };
     let mut lines = BufReader::new(stream).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         let Some(item) = item(line) else { continue };
-        if say.send(item).await.is_err() {
+        if sender.send(item).await.is_err() {
             return;
         }
     }
