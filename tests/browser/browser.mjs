@@ -1,6 +1,5 @@
-// What the browser tests share: the chromium of the system, and failures as plain sentences.
-//
-// Rule: nothing is downloaded. playwright-core and axe-core come from NODE_PATH or node_modules.
+// Helpers of the browser tests. They use the system's chromium; playwright-core and axe-core come from NODE_PATH or
+// node_modules.
 
 import { accessSync, constants } from 'node:fs';
 import { createRequire } from 'node:module';

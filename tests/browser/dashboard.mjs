@@ -1,6 +1,4 @@
-// Opens the dashboard of a run that is going on, as people would, and checks what they would mind.
-//
-// Rule: no fixed sleeps; it waits for what should happen, and says which thing did not.
+// Opens the dashboard of a live run in a browser, and checks content, layout and accessibility.
 //
 // node tests/browser/dashboard.mjs URL OUTDIR [--expect-loss]
 
@@ -18,13 +16,13 @@ const expectLoss = process.argv.includes('--expect-loss');
 
 const cells = (page) => page.locator('#grid').getAttribute('data-done').then(Number);
 
-/** Waits until a function of the page holds; its sentence is what failed otherwise. */
+/** Waits for a condition in the page; `sentence` names it if it times out. */
 async function until(page, sentence, condition, argument) {
   const held = await page.waitForFunction(condition, argument, { timeout: PATIENCE }).then(() => true, () => false);
   check(held, sentence);
 }
 
-/** A picture of the whole page, as high as it is, so that the replay bar lies at its end. */
+/** A full-height screenshot, so that the replay bar is at the bottom. */
 async function picture(page, name, size) {
   const height = await page.evaluate(() => document.documentElement.scrollHeight);
   await page.setViewportSize({ ...size, height });

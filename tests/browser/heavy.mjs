@@ -82,7 +82,7 @@ await main(async () => {
 
     await page.goto(url);
     await done(CHAPTERS * LAYERS * 0.92);
-    // While the past comes in, its messages are counted into the frames: only what follows is a measure.
+    // The initial burst distorts frame times, so only later frames are measured.
     await page.evaluate(() => window.frames_ms.splice(0));
     await done(CHAPTERS * LAYERS * 0.95);
     await measure('live view');

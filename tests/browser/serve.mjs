@@ -1,7 +1,4 @@
-// A stand-in for the dashboard's server, for tests of the page alone.
-//
-// Rule: it serves the page's folder and a recorded log, and keeps the promises of the real one: the same
-// paths and security header, the past at once, then the rest in its time.
+// A mock of the dashboard's server with the same paths and security header. It streams a recorded log.
 //
 // node tests/browser/serve.mjs LOG.jsonl [PORT] [SPEED]
 

@@ -1,6 +1,4 @@
-// The state of a run from events as nodes send them.
-//
-// Rule: no browser. node --test tests/browser/state.test.mjs
+// Tests of the page's state, without a browser: node --test tests/browser/state.test.mjs
 
 import assert from 'node:assert/strict';
 import test from 'node:test';
@@ -49,7 +47,7 @@ test('a page that comes late knows what is done, but not by whom', () => {
   assert.equal(fraction(state), 310 / 480);
 });
 
-test('going back and on again gives the same state', () => {
+test('seeking back and forth gives the same state', () => {
   const traffic = (at, bytes) => ({ at, event: 'traffic', ...ATTIC, bytes_in: bytes, bytes_out: 0 });
   const score = (at, epoch) => ({ at, event: 'eval', epoch, samples: 10, softmax_accuracy: 0.9 });
   const history = after(
@@ -64,7 +62,7 @@ test('going back and on again gives the same state', () => {
   assert.deepEqual(history.state, history.latest);
 });
 
-test('a machine that tells nothing here is known by its neighbours', () => {
+test('a remote machine is measured by its peers', () => {
   const traffic = (at, bytes) => ({
     at, event: 'traffic', ...ATTIC, bytes_in: bytes, bytes_out: 0, links: [{ peer: 'bb', bytes_in: bytes, bytes_out: 10, round_trip_ms: 2 }],
   });
@@ -74,7 +72,7 @@ test('a machine that tells nothing here is known by its neighbours', () => {
   assert.deepEqual(link(barn), { rates: { in: 0, out: 300 }, ms: 2 });
 });
 
-test('a log from a stranger harms nothing', () => {
+test('an untrusted log is harmless', () => {
   const { events, bad } = read('{"event":"note","message":"<b>hi</b>"}\nnot json\n{"event":"constructor"}\n{"event":"ready","run":"x"}\n');
   assert.equal(bad, 1);
   const history = new History();
@@ -84,7 +82,7 @@ test('a log from a stranger harms nothing', () => {
   assert.ok(history.state.cells.length < 1e7);
 });
 
-test('the speed is steady when steps come in lumps', () => {
+test('the speed is steady when steps come in bursts', () => {
   const history = after();
   for (let second = 0; second < 100; second++) {
     const done = 1 + 10 * Math.floor(second / 5);

@@ -22,7 +22,7 @@ export function machine(number) {
 
 export const css = ([red, green, blue]) => `rgb(${red} ${green} ${blue})`;
 
-// Asking for a style makes the browser finish its layout, which a frame has no time for.
+// Cached, because reading a style forces a layout.
 const known = new Map();
 
 /** A colour of the style sheet, by its name there. */
@@ -44,7 +44,7 @@ export function layer(index, of) {
   return `hsl(${Math.round(275 - height * 115)} 60% ${Math.round(lightness)}%)`;
 }
 
-/** Mixes a share of a colour into the ground, and says which text can be read on it. */
+/** Blends a colour into the background, and picks a readable text colour. */
 export function tint(name, share) {
   const [ground, full] = [parts(styled('card')), parts(styled(name))];
   const mixed = ground.map((part, at) => Math.round(part + (full[at] - part) * share));

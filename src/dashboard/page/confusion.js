@@ -1,22 +1,22 @@
-// What the latest test took for what: rows are the true classes, columns what they were taken for.
+// The latest confusion matrix: rows are true classes, columns are predictions. Many classes get a list instead.
 //
-// Rule: every number can be read as text; a colour only repeats it. Many classes get a list instead.
+// Rule: colour only repeats a number that is also there as text.
 
 import { tint } from './colours.js';
-import { say } from './head.js';
+import { setText } from './head.js';
 import { count, percent } from './words.js';
 
-const MOST_CLASSES = 20;
-const MOST_LISTED = 10;
+const MAX_CLASSES = 20;
+const MAX_LISTED = 10;
 
 let drawn = {};
 
-function mixups(rows, name) {
+function confusions(rows, name) {
   const all = rows.flatMap((row, truth) => row.map((times, taken) => ({ truth, taken, times })));
   return all
     .filter(({ truth, taken, times }) => truth !== taken && times > 0)
     .sort((one, other) => other.times - one.times)
-    .slice(0, MOST_LISTED)
+    .slice(0, MAX_LISTED)
     .map(({ truth, taken, times }) => `${name(truth)} mistaken for ${name(taken)} (${count(times, 'time')})`);
 }
 
@@ -63,14 +63,14 @@ export function confusion(state, { theme }) {
   const rows = from.counts;
   const samples = rows.flat().reduce((sum, times) => sum + times, 0);
   const name = (at) => state.classes[at] ?? String(at);
-  const worst = mixups(rows, name);
+  const worst = confusions(rows, name);
   const most = worst.length > 0 ? `Most often ${worst[0]}.` : 'No mistakes.';
   // Machines take turns at scoring and share only the accuracy, so the matrix states its own.
   const right = percent(rows.reduce((sum, row, at) => sum + row[at], 0) / (samples || 1), 1);
   const epoch = `Epoch ${from.epoch}${isOlder ? ', the latest scored on this machine' : ''}`;
-  say(document.getElementById('confusion-words'), `${epoch}: ${right} of ${count(samples, 'test sample')} right. ${most}`);
+  setText(document.getElementById('confusion-words'), `${epoch}: ${right} of ${count(samples, 'test sample')} right. ${most}`);
   const box = document.getElementById('confusion-table');
-  if (rows.length <= MOST_CLASSES) return box.replaceChildren(table(rows, name));
+  if (rows.length <= MAX_CLASSES) return box.replaceChildren(table(rows, name));
   const items = document.createElement('ol');
   items.append(...worst.map((text) => Object.assign(document.createElement('li'), { textContent: text })));
   box.replaceChildren(items);

@@ -1,9 +1,7 @@
-// The curves: accuracy after each epoch, and loss of each layer and chapter.
-//
-// Rule: a chart is made anew only when its lines or the colours change, and takes data only when there is more.
+// The accuracy and loss charts. A chart is rebuilt only when its series or the theme change.
 
 import { FONT, layer, styled } from './colours.js';
-import { say } from './head.js';
+import { setText } from './head.js';
 import { percent, place } from './words.js';
 
 const HEIGHT = 220;
@@ -19,7 +17,7 @@ const decades = (_, ticks) => ticks.map((tick) => (Math.abs(Math.log10(tick) % 1
 
 const charts = new Map();
 
-/** Draws lines into a box; `names` and `theme` say whether the chart that is there still fits. */
+/** Draws a chart, and reuses the existing one if `names` and `theme` are unchanged. */
 function plot(id, { names, theme, data, x, log, show }) {
   const box = document.getElementById(id);
   const key = JSON.stringify([names, theme]);
@@ -80,7 +78,7 @@ export function curves(state, { theme }) {
 }
 
 function clear(id, text) {
-  say(document.getElementById(`${id}-words`), text);
+  setText(document.getElementById(`${id}-words`), text);
   charts.get(id)?.plot.destroy();
   charts.delete(id);
 }
@@ -93,7 +91,7 @@ function accuracy(state, theme) {
   const best = evals.reduce((top, one) => (one.softmax_accuracy > top.softmax_accuracy ? one : top));
   const more = best === last || best.softmax_accuracy === last.softmax_accuracy
     ? ', the best so far' : `; the best was ${percent(best.softmax_accuracy, 1)} after epoch ${best.epoch}`;
-  say(document.getElementById('accuracy-words'), `${percent(last.softmax_accuracy, 1)} after epoch ${last.epoch}${more}`);
+  setText(document.getElementById('accuracy-words'), `${percent(last.softmax_accuracy, 1)} after epoch ${last.epoch}${more}`);
   const digits = Math.min(...data.slice(1).flat().filter((one) => one !== null)) > 0.95 ? 1 : 0;
   plot('accuracy', { names: scores.map(([, name]) => name), theme, data, x: 'epoch', show: (value) => percent(value, digits) });
 }
@@ -101,14 +99,14 @@ function accuracy(state, theme) {
 function loss(state, theme) {
   const { chapters, losses, places } = state;
   const end = Math.min(chapters, Math.max(...state.front) + 1);
-  // A logarithm has no place for a loss of nothing.
+  // Zero cannot be drawn on a logarithmic axis.
   const lines = places.map((_, shard) =>
     Array.from(losses.subarray(shard * chapters, shard * chapters + end), (value) => (value > 0 ? value : null)));
   if (lines.every((line) => line.every((value) => value === null))) return clear('loss', 'The losses are not known.');
   const names = places.map((_, shard) => `layer ${place(state, shard)}`);
   const latest = lines.map((line) => line.findLast((value) => value !== null) ?? null);
   const worst = latest.indexOf(Math.max(...latest));
-  say(document.getElementById('loss-words'), `Mean of each chapter; now ${latest[worst].toPrecision(2)} at most, in ${names[worst]}`);
+  setText(document.getElementById('loss-words'), `Mean of each chapter; now ${latest[worst].toPrecision(2)} at most, in ${names[worst]}`);
   const data = [Array.from({ length: end }, (_, chapter) => chapter), ...lines];
   plot('loss', { names, theme, data, x: 'chapter', log: true, show: (value) => String(Number(value.toPrecision(2))) });
 }

@@ -1,10 +1,10 @@
 // The grid of a run: a row for each layer, a column for each chapter, a colour for each machine.
 //
-// Rule: the cost of a frame hangs on the pixels and on what is in sight, not on the length of the run.
-// Where a pixel covers several cells, it has their mean colour.
+// Rule: a frame's cost depends on the visible area, not on the run's length. A pixel that covers several cells gets
+// their mean colour.
 
 import { FONT, machine as colour, styled } from './colours.js';
-import { say } from './head.js';
+import { setText } from './head.js';
 import { UNKNOWN } from './state.js';
 import { list, place } from './words.js';
 
@@ -16,14 +16,14 @@ const LEGEND = 'A light cell is taken, a full one is done. Point at one, or use 
 
 const $ = (id) => document.getElementById(id);
 const [box, span, canvas, closer] = ['grid', 'span', 'canvas', 'closer'].map($);
-const pen = canvas.getContext('2d');
+const context = canvas.getContext('2d');
 const image = document.createElement('canvas');
 
 let state = null;
 let redraw = () => {};
-let close = null; // nobody chose yet: only a run that is too long to be seen as a whole is shown close up
+let close = null; // null until the user chooses: zoom in only if the run does not fit
 let follow = true;
-let cursor = null; // the cell that is read: shard, chapter, branch
+let cursor = null; // the selected cell: shard, chapter, branch
 let chosen = 0;
 
 /** Sizes in CSS pixels: width of a chapter and height of a row. */
@@ -37,7 +37,7 @@ function sizes() {
   return { wide, fit, near, isClose, chapter: isClose ? near : fit, high, rows };
 }
 
-/** Who has a cell, and whether it is done. */
+/** A cell's owner, and whether it is done. */
 function look(shard, chapter, branch) {
   const { branches, chapters, cells, taken, owners, front } = state;
   const by = cells[(shard * chapters + chapter) * branches + branch];
@@ -75,15 +75,15 @@ function paint(data, row, wide, first, last, colours) {
 
 /** The numbers of the chapters below the grid, as many as there is room for. */
 function ticks(first, last, chapter, left, top) {
-  pen.fillStyle = styled('muted');
-  pen.font = FONT;
-  pen.textBaseline = 'top';
+  context.fillStyle = styled('muted');
+  context.font = FONT;
+  context.textBaseline = 'top';
   const room = 56 / chapter;
   const scale = 10 ** Math.floor(Math.log10(Math.max(1, room)));
   const step = [1, 2, 5, 10].map((by) => by * scale).find((by) => by >= room) ?? scale * 10;
   for (let at = Math.ceil(first / step) * step; at < last; at += step) {
     const x = at * chapter - left;
-    if (x >= 0 && x < box.clientWidth - 24) pen.fillText(at === 0 ? 'chapter 0' : `${at}`, x + 1, top + 5);
+    if (x >= 0 && x < box.clientWidth - 24) context.fillText(at === 0 ? 'chapter 0' : `${at}`, x + 1, top + 5);
     if (at === 0 && room > 0 && step * chapter < 72) at += step;
   }
 }
@@ -103,10 +103,10 @@ export function grid(next, options) {
     [canvas.width, canvas.height] = [Math.round(wide * dots), Math.round(tall * dots)];
     [canvas.style.width, canvas.style.height] = [`${wide}px`, `${tall}px`];
   }
-  pen.setTransform(dots, 0, 0, dots, 0, 0);
-  pen.clearRect(0, 0, wide, tall);
+  context.setTransform(dots, 0, 0, dots, 0, 0);
+  context.clearRect(0, 0, wide, tall);
   labels(high);
-  say($('cell'), cursor ? describe() : state.chapters ? LEGEND : '');
+  setText($('cell'), cursor ? describe() : state.chapters ? LEGEND : '');
   if (!state.chapters || !wide) return;
 
   const left = box.scrollLeft;
@@ -119,14 +119,14 @@ export function grid(next, options) {
   [image.width, image.height] = [pixels, rows];
   image.getContext('2d').putImageData(data, 0, 0);
 
-  pen.imageSmoothingEnabled = false;
+  context.imageSmoothingEnabled = false;
   const [x, width] = [first * chapter - left, (last - first) * chapter];
-  pen.fillStyle = styled('empty');
+  context.fillStyle = styled('empty');
   const put = (from, slices, start, end) => {
     for (let row = 0; row < rows; row++) {
       const y = row * (high + GAP);
-      pen.fillRect(start, y, end - start, high);
-      pen.drawImage(image, from, row, slices, 1, start, y, end - start, high);
+      context.fillRect(start, y, end - start, high);
+      context.drawImage(image, from, row, slices, 1, start, y, end - start, high);
     }
   };
   const apart = chapter >= 5 && pixels === (last - first) * state.branches;
@@ -139,9 +139,9 @@ export function grid(next, options) {
   ticks(first, last, chapter, left, tall - AXIS);
   if (cursor) {
     const part = chapter / state.branches;
-    pen.strokeStyle = styled('ink');
-    pen.lineWidth = 2;
-    pen.strokeRect(cursor.chapter * chapter + cursor.branch * part - left, cursor.shard * (high + GAP), Math.max(3, part), high);
+    context.strokeStyle = styled('ink');
+    context.lineWidth = 2;
+    context.strokeRect(cursor.chapter * chapter + cursor.branch * part - left, cursor.shard * (high + GAP), Math.max(3, part), high);
   }
 }
 
@@ -151,7 +151,7 @@ function labels(high) {
   while (names.children.length > state.places.length) names.lastChild.remove();
   while (names.children.length < state.places.length) names.append(document.createElement('span'));
   [...names.children].forEach((name, shard) => {
-    say(name, `layer ${place(state, shard)}`);
+    setText(name, `layer ${place(state, shard)}`);
     name.style.height = `${high + GAP}px`;
   });
 }
@@ -168,8 +168,8 @@ function describe() {
   return `${where}: ${done ? 'trained' : 'taken'} by ${name}${figure}`;
 }
 
-/** The grid as a table, for those who would rather read it. */
-export function inWords() {
+/** The grid as an accessible table. */
+export function gridAsTable() {
   if (!$('words').open || !state) return;
   const body = $('words').querySelector('tbody');
   const { chapters, branches, cells, losses } = state;
@@ -190,7 +190,7 @@ export function inWords() {
   while (body.rows.length > rows.length) body.deleteRow(-1);
   rows.forEach((texts, at) => {
     const row = body.rows[at] ?? body.insertRow();
-    texts.forEach((text, column) => say(row.cells[column] ?? row.insertCell(), text));
+    texts.forEach((text, column) => setText(row.cells[column] ?? row.insertCell(), text));
   });
 }
 
@@ -228,7 +228,7 @@ function step(key) {
   }
 }
 
-/** Makes the grid answer to pointer and keyboard; `again` asks for another frame. */
+/** Installs the pointer and keyboard handlers; `again` requests a frame. */
 export function startGrid(again) {
   redraw = again;
   const set = (cell) => {
@@ -253,5 +253,5 @@ export function startGrid(again) {
     [close, follow] = [!sizes().isClose, true];
     redraw();
   });
-  $('words').addEventListener('toggle', inWords);
+  $('words').addEventListener('toggle', gridAsTable);
 }

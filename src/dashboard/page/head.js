@@ -1,6 +1,4 @@
-// The head of the page: what is trained, how far it is, and the state of the connection.
-//
-// Rule: says nothing that no event has said; a figure that is not known is left out.
+// The page header: the run, its progress and the connection state. Unknown figures are omitted.
 
 import { fraction } from './state.js';
 import { count, duration, percent, rate } from './words.js';
@@ -9,12 +7,12 @@ const $ = (id) => document.getElementById(id);
 
 const PHASES = { waiting: 'Waiting', training: 'Training', done: 'Done', stopped: 'Stopped' };
 
-/** Text that changes only if it must, so that screen readers and the browser have less to do. */
-export function say(element, text) {
+/** Sets text only if it differs, to spare screen readers and layout. */
+export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
-/** Seconds to the end; nothing while the speed is not known. */
+/** Seconds left; null while the speed is unknown. */
 function left(state) {
   return state.speed > 0 && state.phase === 'training' ? (state.steps * (1 - fraction(state))) / state.speed : null;
 }
@@ -22,7 +20,7 @@ function left(state) {
 function figures(state, live) {
   const all = [];
   const last = state.evals.at(-1);
-  if (last) all.push([`right on the test set, epoch ${last.epoch}`, percent(last.softmax_accuracy, 1)]);
+  if (last) all.push([`test accuracy, epoch ${last.epoch}`, percent(last.softmax_accuracy, 1)]);
   const here = state.machines.filter((machine) => machine.state === 'here').length;
   if (state.machines.length > 0 && state.phase !== 'done') all.push([here === 1 ? 'machine here' : 'machines here', `${here}`]);
   if (state.speed >= 1) all.push(['steps a second', `${Math.round(state.speed)}`]);
@@ -46,7 +44,7 @@ function title(state, link) {
   return link === 'none' ? 'Open a log to see a run' : 'Loading';
 }
 
-/** Draws the head. `link` is 'wait', 'live', 'lost' (and tried again), 'gone', 'none' (never was) or 'file'. */
+/** Draws the header. `link` is 'wait', 'live', 'lost' (retrying), 'gone', 'none' (never connected) or 'file'. */
 export function head(state, { link, live }) {
   const known = state.run !== '';
   const done = fraction(state);
@@ -56,9 +54,9 @@ export function head(state, { link, live }) {
   if (lost) phase = link === 'lost' ? 'Connection lost, trying again' : 'Connection lost';
   if (link === 'none' && !known) phase = 'No live run here';
   if (!live && known) phase = `Replay: ${phase.toLowerCase()}`;
-  say($('phase'), phase);
+  setText($('phase'), phase);
   $('phase').dataset.phase = lost ? 'lost' : state.phase;
-  say($('title'), title(state, link));
+  setText($('title'), title(state, link));
   const about = [
     state.name && state.data,
     state.layers && `layers ${state.layers}`,
@@ -68,10 +66,10 @@ export function head(state, { link, live }) {
     state.fetching && `${rate(state.fetching.bytes_per_second)} from ${count(state.fetching.peers, 'machine')}`,
     lost && known && 'if the program has ended, “ffp2p replay” shows the whole run',
   ];
-  say($('about'), about.filter(Boolean).join(' · '));
-  // 100 % is said only when all is done.
+  setText($('about'), about.filter(Boolean).join(' · '));
+  // Rounded down, so that 100 % means done.
   const shown = percent(Math.floor(done * 100) / 100);
-  say($('percent'), shown);
+  setText($('percent'), shown);
   $('bar').value = done;
   document.title = known ? `${shown} ${state.name || state.data || `run ${state.run.slice(0, 8)}`} - ffp2p` : 'ffp2p';
   const items = figures(state, live);
@@ -83,7 +81,7 @@ export function head(state, { link, live }) {
       item.append(document.createElement('dt'), document.createElement('dd'));
       $('figures').append(item);
     }
-    say(item.firstChild, name);
-    say(item.lastChild, value);
+    setText(item.firstChild, name);
+    setText(item.lastChild, value);
   });
 }

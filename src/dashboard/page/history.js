@@ -1,11 +1,9 @@
-// All events of a run, and the state at any time of it.
-//
-// Rule: the state at a time is what the events up to then make of a fresh one; there is no second way.
+// All events of a run. The state at any time is rebuilt by applying the events up to that time.
 
 import { apply, fresh, matters } from './state.js';
 
-// Events of these kinds carry totals: a later one says all that an earlier one did. So beyond this many
-// events every other one of them is dropped, and those long before the time that is shown are passed over.
+// These events carry totals, so later ones supersede earlier ones. Beyond MANY events every second one is dropped, and
+// seeking skips those more than LONG milliseconds before its target.
 const FREQUENT = new Set(['progress', 'traffic']);
 const MANY = 150_000;
 const LONG = 60_000;
@@ -31,7 +29,7 @@ export class History {
     return this.state === this.latest;
   }
 
-  /** Takes the next event; false if it makes no sense. */
+  /** Adds an event; false if it is invalid. */
   add(event) {
     if (!matters(event)) return true;
     try {
@@ -53,7 +51,7 @@ export class History {
     if (!this.live) this.seek(this.at);
   }
 
-  /** Shows the state at the end, whatever comes. */
+  /** Follows the latest state. */
   follow() {
     this.state = this.latest;
     this.at = Infinity;
@@ -75,7 +73,7 @@ export class History {
   }
 }
 
-/** The events of a log, one JSON object a line, and the number of lines that are none. */
+/** Parses a log into its events and the number of unreadable lines. */
 export function read(text) {
   const events = [];
   let [bad, clock] = [0, 0];
@@ -91,7 +89,7 @@ export function read(text) {
       bad += 1;
       continue;
     }
-    // What --json prints has no times, but a progress about every second.
+    // The output of --json has no timestamps, but a progress event about every second.
     if (event.event === 'progress') clock += 1000;
     event.at ??= clock;
     events.push(event);

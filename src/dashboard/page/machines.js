@@ -1,16 +1,16 @@
-// The machines: one card each, with its colour, what it does, and its share of the work.
+// A card for each machine, with its task and its share of the work.
 //
-// Rule: a card is made once and then only changed, so that focus and choice outlive every update.
+// Rule: cards are updated in place, so that focus and selection survive.
 
 import { css, machine as colour } from './colours.js';
-import { say } from './head.js';
+import { setText } from './head.js';
 import { link } from './state.js';
 import { list, percent, place, rate } from './words.js';
 
 const STATES = { here: '', silent: 'silent', left: 'left', paused: 'paused', earlier: '' };
 
-/** What a machine does now, in words. */
-function doing(state, machine, now) {
+/** A machine's current task. */
+function task(state, machine, now) {
   if (machine.state === 'silent') return 'no longer answers';
   if (machine.state === 'earlier') return 'trained before this node started';
   if (machine.state === 'left') return 'said goodbye';
@@ -25,7 +25,7 @@ function doing(state, machine, now) {
   return parts.filter(Boolean).join(', ');
 }
 
-/** What a machine receives and sends, and how long it takes to its nearest neighbour and back. */
+/** A machine's traffic and round-trip time. */
 function exchange(machine) {
   const { rates, ms } = link(machine);
   const parts = [rates && `${rate(rates.in)} in, ${rate(rates.out)} out`, ms !== null && `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`];
@@ -67,11 +67,11 @@ export function machines(state, { work, chosen, choose }) {
     button.style.setProperty('--own', css(colour(index + 1)));
     button.setAttribute('aria-pressed', String(chosen === index + 1));
     button.dataset.state = machine.state;
-    say(part('name'), machine.name);
-    say(part('state'), STATES[machine.state] ?? machine.state);
-    say(part('share'), `${percent(share)} of the work`);
+    setText(part('name'), machine.name);
+    setText(part('state'), STATES[machine.state] ?? machine.state);
+    setText(part('share'), `${percent(share)} of the work`);
     part('track').firstChild.style.width = `${share * 100}%`;
-    say(part('now'), doing(state, machine, work[index].now));
-    say(part('rates'), machine.state === 'here' && state.phase !== 'done' ? exchange(machine) : '');
+    setText(part('now'), task(state, machine, work[index].now));
+    setText(part('rates'), machine.state === 'here' && state.phase !== 'done' ? exchange(machine) : '');
   });
 }

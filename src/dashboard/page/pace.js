@@ -1,23 +1,22 @@
-// The speed of a run, averaged as in the terminal (src/view/speed.rs).
-//
-// Rule: pure. Steps arrive in lumps, so a second without one changes nothing.
+// A run's speed as a moving average, as in src/view/speed.rs. Steps arrive in bursts, so an idle second changes
+// nothing.
 
-const WINDOW = 60; // seconds that count most
-const RENEWED = 0.1; // the share of the average that one advance replaces, at most
-const PAUSE = 30; // seconds without a step that are a pause, at least
-const PAUSE_ADVANCES = 10; // the same, in times that an advance takes
+const WINDOW = 60; // the time constant of the average, in seconds
+const MAX_DECAY = 0.1; // per advance
+const PAUSE = 30; // a stall is this many seconds without a step,
+const PAUSE_ADVANCES = 10; // or this many average advances if that is longer
 
 export const unmeasured = () => ({ shards: [], at: 0, steps: 0, seconds: 0, advances: 0 });
 
-/** Takes in the steps of each shard at `now` seconds. Returns steps a second; 0 if unknown or paused. */
+/** Records each shard's steps at `now` seconds. Returns steps per second; 0 if unknown or stalled. */
 export function observe(pace, now, shards) {
   const before = pace.shards;
   const pause = pace.advances ? Math.max(PAUSE, (PAUSE_ADVANCES * pace.seconds) / pace.advances) : Infinity;
-  // The first steps heard of a shard may have been trained long ago.
+  // A shard's first report may be old work.
   const gained = shards.reduce((sum, done, at) => sum + (before[at] > 0 ? Math.max(0, done - before[at]) : 0), 0);
   if (gained > 0) {
     const taken = Math.min(pause, Math.max(1e-3, now - pace.at));
-    const kept = Math.exp(-Math.min(taken / WINDOW, RENEWED));
+    const kept = Math.exp(-Math.min(taken / WINDOW, MAX_DECAY));
     pace.steps = pace.steps * kept + gained / shards.length;
     pace.seconds = pace.seconds * kept + taken;
     pace.advances = pace.advances * kept + 1;

@@ -1,11 +1,11 @@
-// The page: takes events from the server, and has the parts draw the state that is shown.
+// The entry point: receives events and draws each section.
 //
-// Rule: events come in as fast as they like, frames do not: the machine may be busy with training.
+// Rule: frames are rate-limited, because the machine may be busy training.
 
 import { confusion } from './confusion.js';
 import { darkness } from './colours.js';
 import { curves, startCurves } from './curves.js';
-import { grid, inWords, startGrid } from './grid.js';
+import { grid, gridAsTable, startGrid } from './grid.js';
 import { head } from './head.js';
 import { History } from './history.js';
 import { machines } from './machines.js';
@@ -14,8 +14,8 @@ import { tally } from './state.js';
 import { story } from './story.js';
 import { Stream } from './stream.js';
 
-const PACE = 150; // milliseconds between two live frames
-const CALM = 300; // and between two of the parts that nobody follows frame by frame
+const FRAME_INTERVAL = 150; // milliseconds between two live frames
+const SLOW_INTERVAL = 300; // milliseconds between updates of charts and lists
 const history = new History();
 
 let link = 'wait';
@@ -23,12 +23,12 @@ let chosen = 0;
 let asked = false; // for a frame
 let timer = 0;
 let drawn = 0;
-let calm = 0;
+let slowDrawn = 0;
 
-/** Asks for a frame: at once if it answers to a hand, otherwise in its time. */
+/** Requests a frame: immediately for user input, otherwise rate-limited. */
 function redraw(soon = true) {
   if (asked) return;
-  const rest = soon ? 0 : drawn + PACE - performance.now();
+  const rest = soon ? 0 : drawn + FRAME_INTERVAL - performance.now();
   if (rest > 0) {
     timer ||= setTimeout(() => redraw(), rest);
     return;
@@ -49,13 +49,13 @@ function draw() {
   head(state, options);
   machines(state, options);
   controls(options);
-  const late = performance.now() - calm >= CALM;
+  const late = performance.now() - slowDrawn >= SLOW_INTERVAL;
   if (late) {
-    inWords();
+    gridAsTable();
     curves(state, options);
     confusion(state, options);
     story(state, options);
-    calm = performance.now();
+    slowDrawn = performance.now();
   }
   drawn = performance.now();
   if (more) redraw();
@@ -78,7 +78,7 @@ function follow() {
   else stream.open();
 }
 
-// The log of a run that is over, or the events of one as they happen.
+// A replay loads the whole log instead of streaming.
 const isReplay = new URLSearchParams(location.search).has('replay');
 document.addEventListener('visibilitychange', follow);
 follow();

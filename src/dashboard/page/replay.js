@@ -1,13 +1,11 @@
-// The replay: a slider over the whole run, a button that plays it, and logs from files.
-//
-// Rule: it only asks the history for another time; what is drawn then is drawn as if it were live.
+// The replay controls: time slider, play button and opening log files.
 
 import { read } from './history.js';
-import { say } from './head.js';
+import { setText } from './head.js';
 import { clock } from './words.js';
 
 const SPEEDS = [1, 4, 16, 64, 256, 1024];
-const LONGEST = 45_000; // a replay at the speed that is chosen first takes no longer than this
+const LONGEST = 45_000; // the maximum length of a replay at its default speed, in milliseconds
 
 const $ = (id) => document.getElementById(id);
 
@@ -26,7 +24,7 @@ function play(on) {
   redraw();
 }
 
-/** Goes where the slider is, or on by the time since the last frame; true while there is more to play. */
+/** Seeks to the slider, or plays on by the time since the last frame; true while playing. */
 export function advance() {
   if (wanted !== null) {
     if (wanted >= history.end) history.follow();
@@ -51,21 +49,21 @@ export function advance() {
 export function controls({ link }) {
   const at = history.live ? history.end : history.at;
   $('time').max = Math.max(1, history.end);
-  // While somebody drags it, the slider is theirs.
+  // Do not move the slider during a drag.
   if (!$('time').matches(':active')) $('time').value = at;
   const text = history.live ? clock(at) : `${clock(at)} of ${clock(history.end)}`;
-  say($('clock'), text);
+  setText($('clock'), text);
   $('time').setAttribute('aria-valuetext', text);
   $('play').setAttribute('aria-label', playing ? 'Pause' : history.live ? 'Play from the beginning' : 'Play');
   $('play').dataset.playing = playing;
   $('play').disabled = history.end === 0;
-  say($('live'), link === 'file' ? 'End' : 'Live');
+  setText($('live'), link === 'file' ? 'End' : 'Live');
   $('live').disabled = history.live;
 }
 
 /**
- * Connects the controls; `opened` is called when a log was read, with what to tell about it. Returns what opens a
- * log: a file, or anything with a name and a text.
+ * Connects the controls; `opened` is called when a log was read, with a message. Returns a function that opens a
+ * file, or any object with `name` and `text()`.
  */
 export function startReplay(to, again, opened) {
   [history, redraw] = [to, again];

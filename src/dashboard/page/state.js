@@ -1,20 +1,19 @@
-// The state of a run, built from its events and from nothing else.
+// Computes the state of a run from its events. All numbers on the page come from here.
 //
-// Rule: no clock, no page, no chance. Equal events make equal states, so that the live view, a replay
-// and a test are the same code. An event that makes no sense is passed over or throws; it harms nothing.
+// Rule: no clock, DOM or randomness, so live views, replays and tests agree. An invalid event is skipped or throws.
 
 import { observe, unmeasured } from './pace.js';
 import { sentence } from './words.js';
 
-/** Marks a cell that was done before the log began, so that nobody knows by whom. */
+/** The trainer of a cell that was finished before the log began. */
 export const UNKNOWN = 0xffff;
 
-// A log may come from a stranger, and must not fill the memory.
-const MOST_CELLS = 1 << 22;
-const MOST_BRANCHES = 256;
-const MOST_TOLD = 100;
-const MOST_LINKS = 16;
-const MOST_AUDITORS = 1024;
+// Logs are untrusted and must not exhaust memory.
+const MAX_CELLS = 1 << 22;
+const MAX_BRANCHES = 256;
+const MAX_SENTENCES = 100;
+const MAX_LINKS = 16;
+const MAX_AUDITORS = 1024;
 
 /** The state before the first event. Machines are numbered from 1 in `taken`, `cells` and `owners`. */
 export function fresh() {
@@ -24,8 +23,8 @@ export function fresh() {
     at: 0, phase: 'waiting', progress: [], speed: 0, pace: unmeasured(), fetching: null,
     machines: [], numbers: new Map(), names: new Map(), // names: of the nodes that write this log
     owners: [], // of each shard, where machines own shards
-    taken: new Uint16Array(0), // by chapter and branch: who has it
-    cells: new Uint16Array(0), // by shard, chapter and branch: who trained it; 0 while it is not done
+    taken: new Uint16Array(0), // by chapter and branch: the owner
+    cells: new Uint16Array(0), // by shard, chapter and branch: the trainer; 0 while it is not done
     losses: new Float32Array(0), // by shard and chapter
     front: [], // the first chapter of each shard that is not done
     done: 0,
@@ -35,26 +34,25 @@ export function fresh() {
   };
 }
 
-/** Takes one event into the state. */
 export function apply(state, event) {
   const at = Number(event.at);
   if (at > state.at) state.at = at;
   const text = sentence(event, state);
   const before = state.machines.length;
-  if (Object.hasOwn(TAKE, event.event)) TAKE[event.event](state, event);
-  if (event.event === 'peer' || state.machines.length > before) reunite(state);
+  if (Object.hasOwn(HANDLERS, event.event)) HANDLERS[event.event](state, event);
+  if (event.event === 'peer' || state.machines.length > before) mergeRestarts(state);
   if (text) {
     state.told += 1;
     const about = state.numbers.get(event.peer) ?? 0;
     state.story.push({ number: state.told, at: state.at, text, about, kind: event.state ?? event.event });
-    if (state.story.length > MOST_TOLD) state.story.shift();
+    if (state.story.length > MAX_SENTENCES) state.story.shift();
   }
 }
 
-/** Whether the state changes by such an event; the others need not be kept. */
-export const matters = (event) => Object.hasOwn(TAKE, event.event);
+/** Whether an event affects the state; others need not be stored. */
+export const matters = (event) => Object.hasOwn(HANDLERS, event.event);
 
-/** The number of a machine, which is new if it was never heard of. */
+/** Finds or adds a machine, and returns its number. */
 function numberOf(state, peer, name) {
   let number = state.numbers.get(peer);
   if (number === undefined) {
@@ -73,11 +71,11 @@ function numberOf(state, peer, name) {
   return number;
 }
 
-/** A name without the digits that tell namesakes apart. */
+/** A name without the key digits that distinguish duplicates. */
 const plain = (machine) => machine.name.replace(` (${machine.peer})`, '');
 
 /** A restarted machine has a new key: merges each process that is gone with a later one of its name. */
-function reunite(state) {
+function mergeRestarts(state) {
   const gone = new Map();
   for (const machine of [...state.machines]) {
     const name = plain(machine);
@@ -96,7 +94,7 @@ function reunite(state) {
   }
 }
 
-/** Gives each chapter this many branches; what is known stays. */
+/** Grows the tables to this many branches per chapter. */
 function widen(state, branches) {
   const spread = (old) => {
     const wide = new Uint16Array((old.length / state.branches) * branches);
@@ -109,7 +107,7 @@ function widen(state, branches) {
   [state.taken, state.cells, state.branches] = [spread(state.taken), spread(state.cells), branches];
 }
 
-/** Marks a cell as done. Of a chapter with branches, each belongs to the machine that had it then. */
+/** Marks a cell as done, and credits each branch to its current owner. */
 function finish(state, shard, chapter, by) {
   const { branches, chapters, front } = state;
   const cell = (shard * chapters + chapter) * branches;
@@ -121,18 +119,18 @@ function finish(state, shard, chapter, by) {
   while (front[shard] < chapters && state.cells[(shard * chapters + front[shard]) * branches]) front[shard] += 1;
 }
 
-/** Takes new totals of bytes, and makes rates of them. */
+/** Updates the rates from new byte totals. */
 function measure(of, at, bytesIn, bytesOut) {
   const old = of.bytes;
   const seconds = (at - old?.at) / 1000;
   of.bytes = { at, in: bytesIn, out: bytesOut };
-  // Totals that shrink are those of a machine that began again.
+  // Totals shrink when a machine restarts.
   if (seconds > 0 && bytesIn >= old.in && bytesOut >= old.out) {
     of.rates = { in: (bytesIn - old.in) / seconds, out: (bytesOut - old.out) / seconds };
   }
 }
 
-/** Bytes a second of a machine, as it says or else as its neighbours do, and the milliseconds to the nearest. */
+/** A machine's byte rates, from its own reports or its peers', and its shortest round-trip time. */
 export function link(machine) {
   const links = [...machine.links.values()];
   const sum = (way) => links.reduce((all, { rates }) => all + (rates?.[way] ?? 0), 0);
@@ -143,9 +141,9 @@ export function link(machine) {
   };
 }
 
-const TAKE = {
+const HANDLERS = {
   ready(state, event) {
-    // Another run in the same log: what is known is about the old one.
+    // A different run in the same log starts from an empty state.
     if (state.run && event.run !== state.run) Object.assign(state, fresh(), { at: state.at });
     // The log continues after a restart: machines that are still there will join again.
     if (!state.names.has(event.peer) && [...state.names.values()].includes(event.name)) {
@@ -159,12 +157,12 @@ const TAKE = {
     state.layers ||= event.layers ?? '';
     if (event.classes?.length) state.classes = event.classes;
     if (state.run) {
-      // It goes on where it was stopped.
+      // A stopped run resumes.
       if (state.phase === 'stopped') state.phase = 'waiting';
       return;
     }
     const chapters = Math.ceil(event.steps / Math.max(1, event.chapter_steps));
-    const most = Math.floor(MOST_CELLS / Math.max(1, event.shards.length));
+    const most = Math.floor(MAX_CELLS / Math.max(1, event.shards.length));
     state.run = event.run;
     state.places = event.shards;
     state.steps = event.steps;
@@ -178,7 +176,7 @@ const TAKE = {
     state.losses = new Float32Array(state.chapters * event.shards.length).fill(NaN);
   },
   peer(state, event) {
-    // A merged process that speaks again is a namesake, not a predecessor.
+    // If a merged process reappears, it was another machine with the same name.
     if (state.machines[state.numbers.get(event.peer) - 1]?.peer !== event.peer) state.numbers.delete(event.peer);
     const machine = state.machines[numberOf(state, event.peer, event.name) - 1];
     if (machine.state === 'earlier') machine.name = event.peer;
@@ -190,13 +188,13 @@ const TAKE = {
   owner(state, event) {
     if (event.shard < state.owners.length) state.owners[event.shard] = numberOf(state, event.peer, event.name);
   },
-  // The owners come by events of their own; this one is for the story.
+  // Ownership changes through `owner` events; this one only adds a sentence.
   takeover(state, event) {
     numberOf(state, event.peer, event.name);
   },
   'chapter-owner'(state, event) {
     const branch = event.branch ?? 0;
-    if (!(event.chapter < state.chapters) || branch >= MOST_BRANCHES) return;
+    if (!(event.chapter < state.chapters) || branch >= MAX_BRANCHES) return;
     if (branch >= state.branches) widen(state, branch + 1);
     state.taken[event.chapter * state.branches + branch] = numberOf(state, event.peer, event.name);
   },
@@ -211,14 +209,14 @@ const TAKE = {
     state.speed = observe(state.pace, state.at / 1000, event.shards);
     state.fetching = null;
     if (state.phase === 'waiting' && event.shards.some((steps) => steps > 0)) state.phase = 'training';
-    // What was done before the log began has no event. The latest chapter may still get its own.
+    // Chapters from before the log have no events. The latest chapter's event may still arrive.
     event.shards.slice(0, state.places.length).forEach((steps, shard) => {
       const passed = Math.min(state.chapters, Math.floor(steps / state.chapterSteps) - 1);
       while (state.front[shard] < passed) finish(state, shard, state.front[shard], UNKNOWN);
     });
   },
   eval(state, event) {
-    // Machines score at the same time, so that epochs may come out of order, or twice.
+    // Machines score in parallel, so epochs may arrive out of order or twice.
     const later = state.evals.findLastIndex((other) => other.epoch <= event.epoch);
     const twice = state.evals[later]?.epoch === event.epoch;
     state.evals.splice(twice ? later : later + 1, twice ? 1 : 0, event);
@@ -229,20 +227,20 @@ const TAKE = {
   traffic(state, event) {
     const machine = state.machines[state.numbers.get(event.peer) - 1];
     if (machine) measure(machine, state.at, event.bytes_in, event.bytes_out);
-    // What others measured of a machine that does not tell here how it does.
-    for (const link of (event.links ?? []).slice(0, MOST_LINKS)) {
+    // Machines that do not write to this log are measured by their peers.
+    for (const link of (event.links ?? []).slice(0, MAX_LINKS)) {
       const other = state.machines[state.numbers.get(link.peer) - 1];
       if (!other) continue;
       if (!other.links.has(event.peer)) other.links.set(event.peer, { bytes: null, rates: null });
       const seen = other.links.get(event.peer);
       seen.ms = link.round_trip_ms;
-      // What one sends the other receives.
+      // The directions swap for the other end.
       measure(seen, state.at, link.bytes_out, link.bytes_in);
     }
   },
   audits(state, event) {
     state.audits.set(event.peer, { checked: Number(event.checked) || 0, unchecked: Number(event.unchecked) || 0 });
-    if (state.audits.size > MOST_AUDITORS) state.audits.delete(state.audits.keys().next().value);
+    if (state.audits.size > MAX_AUDITORS) state.audits.delete(state.audits.keys().next().value);
   },
   fetching(state, event) {
     state.fetching = event;
@@ -261,7 +259,7 @@ const TAKE = {
   },
 };
 
-/** What each machine has done and does: cells trained, and its latest work, by number. */
+/** Each machine's trained cells and current task. */
 export function tally(state) {
   const { branches, chapters, places, cells, taken } = state;
   const work = state.machines.map(() => ({ cells: 0, now: null }));

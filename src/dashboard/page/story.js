@@ -1,12 +1,10 @@
-// The story of the run: sentences, newest first.
-//
-// Rule: the list itself is silent; only what matters most is read out, and not more than one in a while.
+// The list of events as sentences, newest first. Screen readers announce only the important ones, at a limited rate.
 
 import { css, machine as colour } from './colours.js';
 import { clock } from './words.js';
 
-const READ_OUT = new Set(['silent', 'left', 'paused', 'done', 'stopped']);
-const QUIET = 8000;
+const ANNOUNCED = new Set(['silent', 'left', 'paused', 'done', 'stopped']);
+const ANNOUNCE_INTERVAL = 8000;
 
 let [shown, run, last] = [null, null, -Infinity];
 
@@ -22,7 +20,7 @@ function entry({ at, text, about, kind }) {
   return item;
 }
 
-/** Draws the sentences that are new, or all where the state is another one. */
+/** Adds the new sentences, or redraws all if the state was replaced. */
 export function story(state, { live, theme }) {
   const box = document.getElementById('told');
   const same = run === state && shown?.theme === theme && shown.told <= state.told;
@@ -32,8 +30,8 @@ export function story(state, { live, theme }) {
   if (fresh.length > 0) box.prepend(...fresh.map(entry).reverse());
   while (box.children.length > state.story.length) box.lastChild.remove();
   [run, shown] = [state, { told: state.told, theme }];
-  const news = fresh.findLast((one) => READ_OUT.has(one.kind));
-  if (live && same && news && performance.now() - last > QUIET) {
+  const news = fresh.findLast((one) => ANNOUNCED.has(one.kind));
+  if (live && same && news && performance.now() - last > ANNOUNCE_INTERVAL) {
     last = performance.now();
     document.getElementById('news').textContent = news.text;
   }

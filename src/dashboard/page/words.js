@@ -1,6 +1,6 @@
-// Events, places, times and amounts in plain English.
+// The wording of events, shard names, times and amounts.
 //
-// Rule: pure, and plain text: names come from strangers, so nothing here is ever taken as markup.
+// Rule: the results are plain text. Names are untrusted and must never be used as markup.
 
 const WHY = {
   silent: ', which fell silent',
@@ -12,7 +12,7 @@ const WHY = {
 const took = (name, what, from) =>
   from ? `${name} took ${what} over from ${from.name || from.peer}${WHY[from.reason] ?? ''}` : `${name} took ${what}`;
 
-/** The event as a sentence for the story; nothing for one that is too small to mention. */
+/** The sentence for an event; empty if it is not worth a line. */
 export function sentence(event, state) {
   const name = event.name || event.peer;
   switch (event.event) {
@@ -57,7 +57,7 @@ export function place(state, shard) {
   return state.places.some((other) => other[1] > 0) ? `${layer}.${index}` : `${layer}`;
 }
 
-/** A time of the log, as a clock shows it. */
+/** A timestamp as m:ss or h:mm:ss. */
 export function clock(ms) {
   const seconds = Math.floor(ms / 1000);
   const two = (number) => String(number).padStart(2, '0');
