@@ -1,6 +1,6 @@
 //! `ffp2p bench`: measures how fast this machine trains.
 
-use super::{checks::thread_count, error::CommandError};
+use super::shared::{checks::thread_count, error::CommandError};
 use crate::{
     bench::{StepCost, peak_memory, step},
     cli::{BenchArgs, BenchCommand},

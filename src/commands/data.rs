@@ -1,6 +1,6 @@
 //! `ffp2p data`: lists or removes the data sets fetched from peers.
 
-use super::{error::CommandError, runs::ALL};
+use super::shared::{checks::ALL, error::CommandError};
 use crate::{
     cli::{DataArgs, DataCommand},
     sharing::{Cache, CachedSet},

@@ -3,7 +3,7 @@
 use ffp2p_net::{Diagnosis, Echo, Finding, Neighbour, examine};
 use serde_json::json;
 
-use super::{error::CommandError, runtime::runtime};
+use super::shared::{error::CommandError, network::runtime::runtime};
 use crate::{cli::DoctorArgs, ff::Rounding, node::NodeError, view::line};
 
 /// How to open the ports, by system.

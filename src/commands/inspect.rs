@@ -2,7 +2,7 @@
 
 use ffp2p_proto::NodeId;
 
-use super::{checks::load_model, error::CommandError};
+use super::shared::{checks::load_model, error::CommandError};
 use crate::{
     cli::InspectArgs,
     data::{Column, kind_of, listed_names},

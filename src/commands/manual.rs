@@ -4,7 +4,7 @@ use std::{fs, io};
 
 use clap::CommandFactory as _;
 
-use super::error::CommandError;
+use super::shared::error::CommandError;
 use crate::{
     cli::{Cli, CompletionsArgs, ManArgs},
     text::shown_path,

@@ -1,42 +1,25 @@
 //! One module for each command. A command turns flags into library calls, and results into output and an exit code.
 
 mod bench;
-mod checks;
 mod data;
-mod decisions;
 mod doctor;
-mod door;
-mod entry;
-mod error;
 mod eval;
 mod export;
-mod federating;
-mod found;
 mod inspect;
 mod join;
-mod keeping;
-mod kept;
 mod manual;
-pub(crate) mod naming;
-mod network;
-mod observer;
-mod outlook;
 mod predict;
-mod remarks;
 mod replay;
-mod resuming;
 mod runs;
-mod runtime;
-mod signals;
+mod shared;
 mod sim;
 mod status;
-mod summary;
 mod train;
 mod up;
 mod verify;
-mod watched;
 
-pub use error::CommandError;
+pub use shared::error::CommandError;
+pub(crate) use shared::naming;
 
 use crate::cli::Command;
 

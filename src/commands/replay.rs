@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
-use super::{error::CommandError, runs::find_saved, runtime::runtime};
+use super::shared::{
+    error::CommandError, network::runtime::runtime, storage::saved_runs::find_saved,
+};
 use crate::{
     cli::ReplayArgs,
     dashboard::{Dashboard, curves_of},

@@ -2,24 +2,23 @@
 //!
 //! Rule: a run is removed only if the user names it and no process is using it.
 
-use std::{collections::BTreeMap, time::SystemTime};
+use std::collections::BTreeMap;
 
-use super::{
-    checks::check_id_prefix,
+use super::shared::{
+    checks::ALL,
     error::CommandError,
-    found::{Discovery, add_details, discover_runs, locked_as_json},
-    runtime::runtime,
-    summary::Summary,
+    network::{
+        run_discovery::{Discovery, add_details, discover_runs, locked_as_json},
+        runtime::runtime,
+    },
+    storage::saved_runs::{find_saved, saved_as_json, saved_as_text},
 };
 use crate::{
     cli::{RunsArgs, RunsCommand},
-    store::{Disk, KeptRun, StateDir, other_version},
-    text::{duration, megabytes},
+    store::{Disk, StateDir, other_version},
+    text::megabytes,
     view::line,
 };
-
-/// Stands for every run, or every data set, after `rm`.
-pub(super) const ALL: &str = "all";
 
 pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     let state = StateDir::of_user()?;
@@ -90,65 +89,4 @@ fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
         line(&if args.json { locked_as_json(&at) } else { text() });
     }
     Ok(())
-}
-
-/// The only run with this id prefix.
-pub(super) fn find_saved<'a>(runs: &'a [KeptRun], id: &str) -> Result<&'a KeptRun, CommandError> {
-    check_id_prefix(id)?;
-    let mut found = runs.iter().filter(|run| run.id().to_string().starts_with(id));
-    match (found.next(), found.next()) {
-        (Some(run), None) => Ok(run),
-        (Some(_), Some(_)) => Err(CommandError::Usage(format!(
-            "{id}: several run ids begin with this; write more digits"
-        ))),
-        (None, _) => Err(CommandError::Usage(format!(
-            "{id}: no run that is kept here has such an id; `ffp2p runs` lists them"
-        ))),
-    }
-}
-
-/// The saved steps of the slowest shard.
-fn steps(run: &KeptRun) -> u64 {
-    run.steps.iter().copied().min().unwrap_or(0)
-}
-
-/// Seconds since the last checkpoint, if any.
-fn age(run: &KeptRun) -> Option<u64> {
-    let age = SystemTime::now().duration_since(run.changed).map_or(0, |age| age.as_secs());
-    (run.changed != SystemTime::UNIX_EPOCH).then_some(age)
-}
-
-fn saved_as_json(run: &KeptRun) -> String {
-    let kept = serde_json::json!({
-        "event": "kept",
-        "run": run.id().to_string(),
-        "data": run.spec.data,
-        "layers": run.spec.network.layers,
-        "step": steps(run),
-        "steps": run.spec.network.steps,
-        "complete": run.is_complete(),
-        "in_use": run.in_use,
-        "bytes": run.bytes,
-        "seconds_old": age(run),
-        "folder": run.folder.display().to_string(),
-    });
-    Summary::of(run).added_to(kept, Some(&run.spec))
-}
-
-pub(super) fn saved_as_text(run: &KeptRun) -> String {
-    let progress = match (run.in_use, run.is_complete()) {
-        (true, _) => "in use".to_owned(),
-        (false, true) => "complete".to_owned(),
-        (false, false) => format!("step {} of {}", steps(run), run.spec.network.steps),
-    };
-    let old = age(run).map_or_else(
-        || "nothing trained".to_owned(),
-        |age| format!("{} old", duration(age as f64)),
-    );
-    let data = format!("{:.30}  {}", run.spec.data, run.spec.network.layers);
-    let (id, size) = (run.id().short(), megabytes(run.bytes));
-    let summary = Summary::of(run);
-    let name = summary.name.as_ref().map_or_else(String::new, |name| format!("  {name}"));
-    let facts = summary.in_words(&run.spec);
-    format!("{id}{name}  {data}  {facts}; {progress}, {size}, {old}, in {}", run.folder.display())
 }

@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, time::Instant};
 
-use super::{checks::thread_count, decisions::protocol_config, error::CommandError};
+use super::shared::{checks::thread_count, error::CommandError, protocol_config::protocol_config};
 use crate::{
     bench,
     cli::SimArgs,

@@ -8,11 +8,13 @@ use ffp2p_net::AboutData;
 use ffp2p_proto::{Audits, Config, Kept, MAX_MEMBERS, PeerView, Role, Snapshot};
 use serde_json::json;
 
-use super::{
+use super::shared::{
     error::CommandError,
-    found::{find_run, join_flags},
-    observer::Observer,
-    runtime::runtime,
+    network::{
+        observer::Observer,
+        run_discovery::{find_run, join_flags},
+        runtime::runtime,
+    },
 };
 use crate::{
     about,

@@ -1,14 +1,19 @@
 //! `ffp2p train`: trains a whole run in one process, without a network.
 
-use super::{
+use super::shared::{
     checks::{check_out, thread_count},
     error::CommandError,
-    keeping::{OpenStore, file_progress, open_store, report_data},
-    outlook::{report_duration, report_recipe},
-    remarks::RunNotes,
-    resuming::{record_flags, resume_across_upgrade},
+    output::{
+        event_sinks::event_sinks,
+        progress_notes::{file_progress, report_data},
+        recipe_notes::{report_duration, report_recipe},
+        run_notes::RunNotes,
+    },
     signals::Signals,
-    watched::event_sinks,
+    storage::{
+        store_choice::{OpenStore, open_store},
+        upgrades::{record_flags, resume_across_upgrade},
+    },
 };
 use crate::{
     cli::TrainArgs,

@@ -1,10 +1,11 @@
 //! `ffp2p verify`: retrains a model's run locally and compares the bytes.
 
-use super::{
+use super::shared::{
     checks::{load_model, thread_count},
     error::CommandError,
-    keeping::{file_progress, local_data, note, report_data, with_local_start_model},
+    output::progress_notes::{file_progress, note, report_data},
     signals::Signals,
+    storage::run_inputs::{local_data, with_local_start_model},
 };
 use crate::{
     cli::VerifyArgs,

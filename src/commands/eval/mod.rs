@@ -2,14 +2,14 @@
 
 mod columns;
 mod confusion;
-mod sheet;
+mod worst_images;
 
 use std::path::Path;
 
-use super::{
+use super::shared::{
     checks::{check_writable, load_model, thread_count},
     error::CommandError,
-    keeping::{file_progress, progress_notes},
+    output::progress_notes::{file_progress, progress_notes},
 };
 use crate::{
     atomic_file,
@@ -117,7 +117,7 @@ fn write_outputs(
     }
     if let Some(path) = &args.worst {
         let sheet = match data.table() {
-            [] => sheet::svg(data, Pool::default_threads(1), &judged.mistakes, names),
+            [] => worst_images::svg(data, Pool::default_threads(1), &judged.mistakes, names),
             _ => Ok(columns::svg(data, &judged.mistakes, names)),
         };
         save(path, sheet.map_err(|error| CommandError::Failed(error.to_string()))?.as_bytes())?;

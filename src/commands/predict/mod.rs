@@ -5,7 +5,7 @@ mod images;
 
 use std::path::{Path, PathBuf};
 
-use super::{
+use super::shared::{
     checks::{load_model, thread_count},
     error::CommandError,
 };

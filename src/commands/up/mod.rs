@@ -1,25 +1,26 @@
 //! `ffp2p up`: starts several `ffp2p join` processes on this host and shows them in one view.
 
-mod merged;
+mod event_merger;
 mod nodes;
 
 use std::path::Path;
 
 use tokio::sync::mpsc;
 
-use super::{
+use super::shared::{
     checks::{check_out, thread_count},
-    decisions::protocol_config,
-    door::machine_identity,
     error::CommandError,
-    keeping::{file_progress, note},
     naming::run_name,
-    outlook::report_duration,
-    remarks::RunNotes,
-    resuming::resume_across_upgrade,
-    runtime::runtime,
+    network::{access::machine_identity, runtime::runtime},
+    output::{
+        event_sinks::event_sinks,
+        progress_notes::{file_progress, note},
+        recipe_notes::report_duration,
+        run_notes::RunNotes,
+    },
+    protocol_config::protocol_config,
     signals::{CONTROL_CAPACITY, Signals},
-    watched::event_sinks,
+    storage::upgrades::resume_across_upgrade,
 };
 use crate::{
     atomic_file,
@@ -30,7 +31,7 @@ use crate::{
     pool::Pool,
     spec::{Placement, Spec},
 };
-use merged::EventMerger;
+use event_merger::EventMerger;
 use nodes::{Launch, Nodes, Output};
 
 const MAX_NODES: usize = 64;

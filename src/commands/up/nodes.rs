@@ -14,11 +14,11 @@ use tokio::{
 
 use crate::{
     cli::NodeArgs,
-    commands::{
-        door::SECRET_VARIABLE,
+    commands::shared::{
         error::CommandError,
-        keeping::NONE,
         naming::{host_name, numbered},
+        network::access::SECRET_VARIABLE,
+        storage::store_choice::NONE,
     },
     events::Event,
 };

@@ -2,10 +2,10 @@
 
 use tokio::runtime::{Builder, Runtime};
 
-use super::error::CommandError;
+use crate::commands::shared::error::CommandError;
 
 /// One worker thread handles a gigabit, and avoids waking another thread for each packet.
-pub(super) fn runtime() -> Result<Runtime, CommandError> {
+pub(crate) fn runtime() -> Result<Runtime, CommandError> {
     Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()

@@ -12,21 +12,21 @@ use std::{
 use console::Term;
 use ffp2p_net::{Allowed, Config, Machine, Secret};
 
-use super::error::CommandError;
 use crate::{
     cli::NetworkArgs,
+    commands::shared::error::CommandError,
     store::{Disk, Guard, StateDir},
     text::shown_path,
 };
 
-pub(super) const SECRET_VARIABLE: &str = "FFP2P_SECRET";
+pub(crate) const SECRET_VARIABLE: &str = "FFP2P_SECRET";
 
 /// The size limit of a secret file or an allow list.
 const MAX_FILE: u64 = 1 << 20;
 
 impl NetworkArgs {
     /// Prompts if `--secret` names no file.
-    pub(super) fn secret(&self) -> Result<Option<String>, CommandError> {
+    pub(crate) fn secret(&self) -> Result<Option<String>, CommandError> {
         match &self.secret {
             Some(Some(file)) => {
                 let text = read("--secret", file)?;
@@ -46,7 +46,7 @@ impl NetworkArgs {
     }
 
     /// Adds the secret, the list and the identity to a node's settings.
-    pub(super) fn with_access(&self, config: Config) -> Result<Config, CommandError> {
+    pub(crate) fn with_access(&self, config: Config) -> Result<Config, CommandError> {
         let secret = self.secret()?.map(|text| derive(&text)).transpose()?;
         let list = |path: &Path| {
             let text = read("--allow", path)?;
@@ -61,7 +61,7 @@ impl NetworkArgs {
 
 /// The outcome of prompting for a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unlock {
+pub(crate) enum Unlock {
     Given,
     /// The user pressed Enter alone.
     Declined,
@@ -70,7 +70,7 @@ pub(super) enum Unlock {
 }
 
 /// Prompts for the secret of a locked run and stores it in `network`. `otherwise` describes an empty answer's effect.
-pub(super) fn unlock(
+pub(crate) fn unlock(
     network: &mut Config,
     locked: &[String],
     otherwise: &str,
@@ -90,7 +90,7 @@ pub(super) fn unlock(
 }
 
 /// Refuses to resume a run without the secret or allow list that it had. `siblings` also checks the adjacent stores.
-pub(super) fn enforce_saved_guards(
+pub(crate) fn enforce_saved_guards(
     network: &mut Config,
     disk: &Disk,
     siblings: bool,
@@ -115,7 +115,7 @@ pub(super) fn enforce_saved_guards(
     Ok(())
 }
 
-pub(super) fn locked_error(network: &Config, locked: &[String]) -> CommandError {
+pub(crate) fn locked_error(network: &Config, locked: &[String]) -> CommandError {
     let at = locked.join(", ");
     CommandError::Usage(match network.secret {
         Some(_) => {
@@ -146,7 +146,7 @@ fn prompt(question: &str) -> Result<Option<String>, CommandError> {
 }
 
 /// The identity of this machine, kept next to the user's runs.
-pub(super) fn machine_identity() -> Result<Machine, CommandError> {
+pub(crate) fn machine_identity() -> Result<Machine, CommandError> {
     let Ok(path) = StateDir::of_user().map(|state| state.identity()) else {
         return Ok(Machine::new());
     };

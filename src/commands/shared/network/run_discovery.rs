@@ -10,15 +10,15 @@ use futures::future::join_all;
 use serde_json::json;
 
 use super::{
-    checks::choose_run,
-    door::{Unlock, locked_error, unlock},
-    error::CommandError,
-    naming::run_name,
+    access::{Unlock, locked_error, unlock},
     observer::Observer,
-    summary::Summary,
 };
 use crate::{
     about,
+    commands::shared::{
+        error::CommandError, naming::run_name, run_choice::choose_run,
+        storage::run_summary::Summary,
+    },
     data::{PRIVATE, kind_of},
     export::eval_event,
     node::{MAX_MACHINES, NodeError},
@@ -42,22 +42,22 @@ const HEARTBEAT_WAIT: Duration = Duration::from_millis(700);
 
 /// A run as its peers describe it.
 #[derive(Debug)]
-pub(super) struct FoundRun {
+pub(crate) struct FoundRun {
     /// Whether it was found with a secret.
-    pub(super) is_locked: bool,
+    pub(crate) is_locked: bool,
     /// Its id on the network; unverified if `spec` is an error.
-    pub(super) id: Hash,
+    pub(crate) id: Hash,
     /// Its spec, or why it cannot be used.
-    pub(super) spec: Result<Spec, String>,
-    pub(super) about: Option<About>,
-    pub(super) summary: Summary,
+    pub(crate) spec: Result<Spec, String>,
+    pub(crate) about: Option<About>,
+    pub(crate) summary: Summary,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Discovery {
-    pub(super) runs: Vec<FoundRun>,
+pub(crate) struct Discovery {
+    pub(crate) runs: Vec<FoundRun>,
     /// Addresses of nodes whose secret this machine lacks.
-    pub(super) locked: Vec<String>,
+    pub(crate) locked: Vec<String>,
 }
 
 /// Searches for `wait`, but only for `further` after the first run is found.
@@ -90,7 +90,7 @@ async fn survey(
 }
 
 /// Listens for a few seconds. Finding no run is not an error.
-pub(super) async fn discover_runs(network: &ffp2p_net::Config) -> Result<Discovery, CommandError> {
+pub(crate) async fn discover_runs(network: &ffp2p_net::Config) -> Result<Discovery, CommandError> {
     match survey(network, LISTEN_TIME, LISTEN_TIME).await {
         Err(SurveyError::Start(error)) => Err(NodeError::from(error).into()),
         found => Ok(found.unwrap_or_default()),
@@ -98,7 +98,7 @@ pub(super) async fn discover_runs(network: &ffp2p_net::Config) -> Result<Discove
 }
 
 /// Joins each run briefly, because only members learn its accuracy and its machines.
-pub(super) async fn add_details(runs: &mut [FoundRun], network: &ffp2p_net::Config) {
+pub(crate) async fn add_details(runs: &mut [FoundRun], network: &ffp2p_net::Config) {
     let asked = runs.iter_mut().take(MAX_DETAILED).map(|run| run.observe(network.clone()));
     for error in join_all(asked).await.into_iter().filter_map(Result::err) {
         tracing::debug!(%error, "a run is listed without its accuracy");
@@ -106,7 +106,7 @@ pub(super) async fn add_details(runs: &mut [FoundRun], network: &ffp2p_net::Conf
 }
 
 /// Finds the requested run, or the only one, and points `network` at it. Prompts for the secret if needed.
-pub(super) async fn find_run(
+pub(crate) async fn find_run(
     network: &mut ffp2p_net::Config,
     asked: Option<&str>,
 ) -> Result<FoundRun, CommandError> {
@@ -138,7 +138,7 @@ pub(super) async fn find_run(
     }
 }
 
-pub(super) fn join_flags(settings: &[Setting]) -> String {
+pub(crate) fn join_flags(settings: &[Setting]) -> String {
     let flags: Vec<_> = settings.iter().map(Setting::to_string).collect();
     flags.join(" ")
 }
@@ -171,24 +171,24 @@ impl FoundRun {
         self.spec.as_ref().map_or(self.id, Spec::run_id)
     }
 
-    pub(super) fn name(&self) -> Option<String> {
+    pub(crate) fn name(&self) -> Option<String> {
         self.summary.name.clone()
     }
 
-    pub(super) fn spec(&self) -> Result<&Spec, CommandError> {
+    pub(crate) fn spec(&self) -> Result<&Spec, CommandError> {
         let failed = |why: &String| CommandError::Failed(format!("run {}: {why}", self.id.short()));
         self.spec.as_ref().map_err(failed)
     }
 
     /// Whether the run is unfinished, has room and needs no private data.
-    pub(super) fn needs_help(&self) -> bool {
+    pub(crate) fn needs_help(&self) -> bool {
         let is_suitable = |it: &Spec| it.is_trainable_here() && !it.data.starts_with(PRIVATE);
         let is_running = self.about.as_ref().is_some_and(|it| it.progress.permille < 1000);
         is_running && !self.is_full() && self.spec.as_ref().is_ok_and(is_suitable)
     }
 
     /// The likely values of its `--test-share`, from its numbers of samples.
-    pub(super) fn test_shares(&self) -> Vec<f64> {
+    pub(crate) fn test_shares(&self) -> Vec<f64> {
         let samples = self.about.as_ref().and_then(|about| about.data.as_ref()?.samples);
         let Some((train, test)) = samples else { return Vec::new() };
         let share = f64::from(test) / (f64::from(train) + f64::from(test));
@@ -197,21 +197,21 @@ impl FoundRun {
         shares
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         usize::from(self.workers()) >= MAX_MACHINES
     }
 
-    pub(super) fn workers(&self) -> u16 {
+    pub(crate) fn workers(&self) -> u16 {
         self.about.as_ref().map_or(0, |about| about.progress.workers)
     }
 
     /// Its name, if it has one, and the first digits of its id.
-    pub(super) fn label(&self) -> String {
+    pub(crate) fn label(&self) -> String {
         let id = self.id.short();
         self.name().map_or_else(|| id.to_string(), |name| format!("{name} ({id})"))
     }
 
-    pub(super) fn in_words(&self) -> String {
+    pub(crate) fn in_words(&self) -> String {
         let spec = match &self.spec {
             Ok(spec) => spec,
             Err(why) => return format!("{}  {why}", self.label()),
@@ -245,13 +245,13 @@ impl FoundRun {
     }
 
     /// The flags that differ from their defaults.
-    pub(super) fn flags(&self) -> String {
+    pub(crate) fn flags(&self) -> String {
         let Ok(spec) = &self.spec else { return String::new() };
         let classes = self.about.as_ref().and_then(|about| about.data.as_ref());
         join_flags(&typed_settings(spec, classes.map(|data| data.classes as usize)))
     }
 
-    pub(super) fn as_json(&self) -> String {
+    pub(crate) fn as_json(&self) -> String {
         let spec = self.spec.as_ref().ok();
         let progress = self.about.as_ref().map(|about| about.progress);
         let data = self.about.as_ref().and_then(|about| about.data.as_ref());
@@ -276,6 +276,6 @@ impl FoundRun {
     }
 }
 
-pub(super) fn locked_as_json(at: &str) -> String {
+pub(crate) fn locked_as_json(at: &str) -> String {
     json!({ "event": "run", "run": null, "at": at, "locked": true }).to_string()
 }

@@ -14,7 +14,7 @@ use crate::{
 const STAYS: &str = "the run is complete. This node stays so that other machines can fetch the model; Ctrl-C ends it";
 
 /// A sink that forwards all events and inserts the notes.
-pub(super) struct RunNotes {
+pub(crate) struct RunNotes {
     sink: Box<dyn EventSink>,
     is_json: bool,
     first: Option<String>,
@@ -24,7 +24,7 @@ pub(super) struct RunNotes {
 }
 
 impl RunNotes {
-    pub(super) fn new(sink: Box<dyn EventSink>, output: &OutputArgs) -> Self {
+    pub(crate) fn new(sink: Box<dyn EventSink>, output: &OutputArgs) -> Self {
         Self {
             sink,
             is_json: output.json,
@@ -35,25 +35,25 @@ impl RunNotes {
         }
     }
 
-    pub(super) fn started(&mut self, spec: &Spec, name: Option<&str>) {
+    pub(crate) fn started(&mut self, spec: &Spec, name: Option<&str>) {
         let id = spec.run_id().short();
         let called = name.map_or_else(|| id.clone(), |name| format!("{name} ({id})"));
         self.first = Some(format!("started run {called} on this machine"));
     }
 
-    pub(super) fn invite(&mut self, name: &str) {
+    pub(crate) fn invite(&mut self, name: &str) {
         self.first = Some(format!("other machines join this run with `ffp2p join --run {name}`"));
     }
 
     /// Explains at the end why the node keeps running, and whether stopping it would lose the model.
-    pub(super) fn stays(&mut self, is_saved: bool) {
+    pub(crate) fn stays(&mut self, is_saved: bool) {
         let advice =
             if is_saved { " safely" } else { ", so first save the model: ffp2p export --out FILE" };
         self.stays = Some(format!("{STAYS}{advice}"));
     }
 
     /// Mentions at the end that the fetched data set remains on disk.
-    pub(super) fn cached_data(&mut self, spec: &Spec) {
+    pub(crate) fn cached_data(&mut self, spec: &Spec) {
         let sets = Cache::of_user().map(|cache| cache.list()).unwrap_or_default();
         let id = spec.data.replacen(':', "-", 1);
         for set in sets.iter().filter(|set| id.starts_with(&set.name)) {
@@ -65,7 +65,7 @@ impl RunNotes {
     }
 
     /// Explains at the end how to reopen the page. `is_kept` means that the run's folder has a log.
-    pub(super) fn replay(&mut self, output: &OutputArgs, spec: &Spec, is_kept: bool) {
+    pub(crate) fn replay(&mut self, output: &OutputArgs, spec: &Spec, is_kept: bool) {
         let log = output.log.as_deref().map(shown_path);
         let advice = match log.or_else(|| is_kept.then(|| spec.run_id().short())) {
             Some(log) if log.contains(' ') => format!("`ffp2p replay '{log}'` shows it again"),

@@ -12,7 +12,7 @@ const SILENCE: RangeInclusive<f64> = 1.0..=3600.0;
 
 const MIB: u64 = 1 << 20;
 
-pub(super) fn protocol_config(args: &KeepArgs) -> Result<Config, CommandError> {
+pub(crate) fn protocol_config(args: &KeepArgs) -> Result<Config, CommandError> {
     let default = Config::default();
     if !SILENCE.contains(&args.silence) {
         let (min, max) = (SILENCE.start(), SILENCE.end());

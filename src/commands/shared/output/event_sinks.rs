@@ -1,8 +1,11 @@
 //! The sinks of a training command: standard output, log, run summary and dashboard.
 
-use super::{error::CommandError, keeping::NONE, summary::SummaryWriter};
 use crate::{
     cli::OutputArgs,
+    commands::shared::{
+        error::CommandError,
+        storage::{run_summary::SummaryWriter, store_choice::NONE},
+    },
     dashboard::{Dashboard, Logged},
     events::EventSink,
     store::StateDir,
@@ -11,13 +14,13 @@ use crate::{
 
 impl OutputArgs {
     /// Whether `--dashboard` asks for a page.
-    pub(super) fn has_page(&self) -> bool {
+    pub(crate) fn has_page(&self) -> bool {
         self.dashboard.as_ref().is_some_and(|address| address.as_deref() != Some(NONE))
     }
 }
 
 /// Chains the sinks. With the default store, the run's folder gets a summary, and a log unless `--log` is given.
-pub(super) fn event_sinks(
+pub(crate) fn event_sinks(
     output: &OutputArgs,
     page_by_default: bool,
     is_default_store: bool,

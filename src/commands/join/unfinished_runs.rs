@@ -2,25 +2,22 @@
 
 use std::time::{Duration, SystemTime};
 
-use super::{
-    error::CommandError,
-    found::FoundRun,
-    runs::{find_saved, saved_as_text},
-    summary::Summary,
-};
 use crate::{
+    commands::shared::{
+        error::CommandError,
+        network::run_discovery::FoundRun,
+        storage::{
+            run_summary::Summary,
+            saved_runs::{find_saved, saved_as_text, saved_runs},
+        },
+    },
     data::{Data, DataError, PRIVATE, Source, kind_of},
     spec::{Spec, typed_settings},
-    store::{KeptRun, Origin, StateDir},
+    store::{KeptRun, Origin},
 };
 
 /// An older run is resumed only if the user names it.
 const MAX_AGE: Duration = Duration::from_secs(30 * 24 * 3600);
-
-/// Empty if the user has no home folder.
-pub(super) fn saved_runs() -> Vec<KeptRun> {
-    StateDir::of_user().map(|state| state.runs()).unwrap_or_default()
-}
 
 /// Whether a plain `join` would start this run anyway.
 fn is_default(spec: &Spec) -> bool {

@@ -1,5 +1,10 @@
 //! `ffp2p join`: runs one node until the run is complete or the user stops it.
 
+mod federated_tables;
+mod run_loader;
+mod run_selection;
+mod unfinished_runs;
+
 use std::{
     hash::{BuildHasher as _, RandomState},
     io,
@@ -10,21 +15,23 @@ use std::{
 use ffp2p_proto::Config;
 use tokio::{runtime::Runtime, sync::mpsc};
 
-use super::{
+use super::shared::{
     checks::{check_out, thread_count},
-    decisions::protocol_config,
-    door::enforce_saved_guards,
-    entry::{SelectedRun, select_run},
     error::CommandError,
-    federating::adopt_statistics,
-    keeping::{OpenStore, cache_start_model, note, open_store, record_data_path, report_data},
-    network::as_visitor,
-    outlook::report_duration,
-    remarks::RunNotes,
-    resuming::record_flags,
-    runtime::runtime,
+    network::{access::enforce_saved_guards, config::as_visitor, runtime::runtime},
+    output::{
+        event_sinks::event_sinks,
+        progress_notes::{note, report_data},
+        recipe_notes::report_duration,
+        run_notes::RunNotes,
+    },
+    protocol_config::protocol_config,
     signals::{CONTROL_CAPACITY, Signals},
-    watched::event_sinks,
+    storage::{
+        run_inputs::{cache_start_model, record_data_path},
+        store_choice::{OpenStore, open_store},
+        upgrades::record_flags,
+    },
 };
 use crate::{
     about::{aim, group_id},
@@ -34,6 +41,8 @@ use crate::{
     node::{Control, Ending, Fits, Move, Network, Node, NodeError, Settings},
     store::{StoreUser, Untrained},
 };
+use federated_tables::adopt_statistics;
+use run_selection::{SelectedRun, select_run};
 
 /// How often a node may switch to another run that matches its flags.
 const MAX_MOVES: usize = 16;

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::naming::host_name;
 use crate::{
+    commands::shared::naming::host_name,
     dashboard::read_log,
     data::listed_names,
     events::{Event, EventSink},
@@ -25,8 +25,8 @@ const WRITE_EVERY: Duration = Duration::from_secs(10);
 
 /// The facts about a run that its spec does not hold.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Summary {
-    pub(super) name: Option<String>,
+pub(crate) struct Summary {
+    pub(crate) name: Option<String>,
     machines: Vec<String>,
     /// The latest epoch that was scored, and its accuracy.
     score: Option<(u64, f64)>,
@@ -40,7 +40,7 @@ impl Summary {
     }
 
     /// The summary of a run in the user's folder.
-    pub(super) fn of(run: &KeptRun) -> Self {
+    pub(crate) fn of(run: &KeptRun) -> Self {
         let runs = StateDir::of_user().ok();
         runs.and_then(|runs| Self::stored(&runs, &run.id().to_string())).unwrap_or_else(|| {
             let mut summary = Self::default();
@@ -53,7 +53,7 @@ impl Summary {
         })
     }
 
-    pub(super) fn apply(&mut self, event: &Event) {
+    pub(crate) fn apply(&mut self, event: &Event) {
         if let Event::Ready { peer, name, .. } | Event::Peer { peer, name, .. } = event {
             if peer.is_empty() {
                 self.add_machine(&host_name());
@@ -68,14 +68,14 @@ impl Summary {
     }
 
     /// Drops the key digits that distinguish duplicate names.
-    pub(super) fn add_machine(&mut self, name: &str) {
+    pub(crate) fn add_machine(&mut self, name: &str) {
         let name = name.split_once(" (").map_or(name, |(name, _)| name).to_owned();
         if self.machines.len() < MAX_MACHINES && !self.machines.contains(&name) {
             self.machines.push(name);
         }
     }
 
-    pub(super) fn in_words(&self, spec: &Spec) -> String {
+    pub(crate) fn in_words(&self, spec: &Spec) -> String {
         let (network, objective) = (&spec.network, json!(spec.network.objective));
         let classes = listed_names(&spec.form.names(network.classes));
         let objective = objective.as_str().unwrap_or_default();
@@ -90,7 +90,7 @@ impl Summary {
     }
 
     /// Adds the summary to the JSON object `run`, and serialises it.
-    pub(super) fn added_to(&self, mut run: Value, spec: Option<&Spec>) -> String {
+    pub(crate) fn added_to(&self, mut run: Value, spec: Option<&Spec>) -> String {
         run["name"] = json!(self.name);
         run["machines"] = json!(self.machines);
         run["classes"] = json!(spec.map(|spec| spec.form.names(spec.network.classes)));
@@ -103,7 +103,7 @@ impl Summary {
 }
 
 /// A sink that also keeps the summary in the run's folder.
-pub(super) struct SummaryWriter {
+pub(crate) struct SummaryWriter {
     sink: Box<dyn EventSink>,
     runs: StateDir,
     run: Option<String>,
@@ -113,7 +113,7 @@ pub(super) struct SummaryWriter {
 }
 
 impl SummaryWriter {
-    pub(super) fn new(sink: Box<dyn EventSink>, runs: StateDir) -> Self {
+    pub(crate) fn new(sink: Box<dyn EventSink>, runs: StateDir) -> Self {
         let (summary, written) = Default::default();
         Self { sink, runs, run: None, summary, written, due: Instant::now() }
     }

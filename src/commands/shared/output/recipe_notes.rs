@@ -1,6 +1,6 @@
 //! Notes before a new run: the recipe's choices and the estimated duration.
 
-use super::keeping::note;
+use super::progress_notes::note;
 use crate::{
     bench,
     config::Given,
@@ -18,7 +18,7 @@ const MIN_TIMED_STEPS: u64 = 20;
 const SMALL_SIDE: usize = 32;
 
 /// Reports the recipe's choices as flags, and warns of settings that do not suit the images.
-pub(super) fn report_recipe(
+pub(crate) fn report_recipe(
     sink: &mut dyn EventSink,
     given: &Given,
     Checked { spec, data, .. }: &Checked,
@@ -60,7 +60,7 @@ pub(super) fn report_recipe(
 }
 
 /// Estimates the duration of a convolutional run, and suggests how to shorten it.
-pub(super) fn report_duration(sink: &mut dyn EventSink, checked: &Checked, threads: usize) {
+pub(crate) fn report_duration(sink: &mut dyn EventSink, checked: &Checked, threads: usize) {
     let spec = &checked.spec;
     if !spec.network.layers.is_convolutional() || spec.network.steps < MIN_TIMED_STEPS {
         return;

@@ -1,52 +1,17 @@
-//! The network configuration, from flags.
+//! The rendezvous folder, in which the nodes of one host find each other.
 
 use std::{
     io,
-    net::SocketAddr,
     path::{Path, PathBuf},
 };
 
-use ffp2p_net::{
-    Config, DEFAULT_PORT, Listen, check_own_folder, claim_private_folder, create_private_folder,
-};
+use ffp2p_net::{check_own_folder, claim_private_folder, create_private_folder};
 
-use super::{error::CommandError, naming::host_name};
-use crate::cli::NetworkArgs;
+use crate::{cli::NetworkArgs, commands::shared::error::CommandError};
 
 impl NetworkArgs {
-    /// An empty list means all interfaces.
-    pub(super) fn listen(&self) -> Result<Vec<SocketAddr>, CommandError> {
-        let read = |text: &String| {
-            ffp2p_net::parse_listen(text).ok_or_else(|| {
-                let text = format!("--listen {text}: write IP:PORT, and [IP]:PORT for IPv6");
-                CommandError::Usage(text)
-            })
-        };
-        self.listen.iter().map(read).collect()
-    }
-
-    pub(super) fn visitor(&self) -> Result<Config, CommandError> {
-        self.node().map(as_visitor)
-    }
-
-    pub(super) fn node(&self) -> Result<Config, CommandError> {
-        let at = self.listen()?;
-        self.with_access(Config {
-            name: host_name(),
-            swarm: self.swarm.clone(),
-            run: None,
-            visits: false,
-            listen: if at.is_empty() { Listen::Everywhere(DEFAULT_PORT) } else { Listen::At(at) },
-            peers: self.peer.clone(),
-            mdns: !self.no_mdns,
-            rendezvous: self.rendezvous()?,
-            remembered: None,
-            ..Config::default()
-        })
-    }
-
-    /// The folder in which the nodes of one host meet.
-    pub(super) fn rendezvous(&self) -> Result<Option<PathBuf>, CommandError> {
+    /// A named folder must be usable. An unusable default falls back to the next candidate.
+    pub(crate) fn rendezvous(&self) -> Result<Option<PathBuf>, CommandError> {
         let Some(folder) = &self.rendezvous else { return Ok(default_folder(candidates())) };
         let made = if folder.exists() && !folder.is_dir() {
             Err(io::Error::new(io::ErrorKind::NotADirectory, "it is not a folder"))
@@ -60,15 +25,6 @@ impl NetworkArgs {
         })?;
         Ok(Some(folder.clone()))
     }
-}
-
-/// A visitor only looks or fetches, so it leaves the default port to nodes.
-pub(super) fn as_visitor(node: Config) -> Config {
-    let listen = match node.listen {
-        Listen::Everywhere(_) => Listen::Everywhere(0),
-        Listen::At(at) => Listen::At(at),
-    };
-    Config { visits: true, listen, ..node }
 }
 
 struct Candidate {

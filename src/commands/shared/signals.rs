@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use super::error::CommandError;
 use crate::node::Control;
 
-pub(super) const CONTROL_CAPACITY: usize = 16;
+pub(crate) const CONTROL_CAPACITY: usize = 16;
 
 /// The first stop is graceful and the second immediate. A third exits the process.
 const MAX_STOPS: u32 = 2;
@@ -26,7 +26,7 @@ const DEBOUNCE: Duration = Duration::from_millis(200);
 
 /// The signals of this process, from [`Signals::listen`] on.
 #[derive(Debug)]
-pub(super) struct Signals {
+pub(crate) struct Signals {
     dispatcher: Arc<Mutex<Dispatcher>>,
     /// Waits for signals as long as the process lives.
     thread: JoinHandle<()>,
@@ -110,7 +110,7 @@ impl Signals {
     ///
     /// # Errors
     /// If the system refuses.
-    pub(super) fn listen() -> Result<Self, CommandError> {
+    pub(crate) fn listen() -> Result<Self, CommandError> {
         let refused = |error| CommandError::Failed(format!("no signal handlers: {error}"));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(refused)?;
@@ -134,17 +134,17 @@ impl Signals {
     }
 
     /// From now on requests go to a node.
-    pub(super) fn watch(&self, control: mpsc::Sender<Control>) {
+    pub(crate) fn watch(&self, control: mpsc::Sender<Control>) {
         self.hand_to(Listener::Node(control));
     }
 
     /// From now on a request ends the process.
-    pub(super) fn unwatch(&self) {
+    pub(crate) fn unwatch(&self) {
         self.hand_to(Listener::Nobody);
     }
 
     /// From now on a request sets the flag; another one ends the process.
-    pub(super) fn flag(&self) -> Arc<AtomicBool> {
+    pub(crate) fn flag(&self) -> Arc<AtomicBool> {
         let flag = Arc::new(AtomicBool::new(false));
         self.hand_to(Listener::Loop(Arc::clone(&flag)));
         flag

@@ -10,15 +10,15 @@ use ffp2p_proto::{
 };
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
-use super::error::CommandError;
 use crate::{
     about::run_info,
+    commands::shared::error::CommandError,
     node::{BlobStore, Names, NodeError, input_of},
     spec::Spec,
 };
 
 #[derive(Debug)]
-pub(super) struct Observer {
+pub(crate) struct Observer {
     run: Hash,
     role: Role,
     state: State,
@@ -34,7 +34,7 @@ pub(super) struct Observer {
 
 impl Observer {
     /// Joins the run in a role that takes no work.
-    pub(super) async fn join(
+    pub(crate) async fn join(
         spec: &Spec,
         role: Role,
         mut network: ffp2p_net::Config,
@@ -62,7 +62,7 @@ impl Observer {
     }
 
     /// Handles one event. Returns the final checkpoints once all are fetched.
-    pub(super) async fn step(&mut self) -> Result<Option<Vec<Checkpoint>>, CommandError> {
+    pub(crate) async fn step(&mut self) -> Result<Option<Vec<Checkpoint>>, CommandError> {
         let wakeup = self.started + Duration::from_millis(self.state.next_wakeup().0);
         let input = tokio::select! {
             event = self.events.recv() => {
@@ -127,7 +127,7 @@ impl Observer {
     /// # Errors
     /// If all holders of a checkpoint have discarded it.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only fetches matter here")]
-    pub(super) async fn gather(
+    pub(crate) async fn gather(
         &mut self,
         all: Vec<(Checkpoint, Vec<NodeId>)>,
     ) -> Result<BTreeMap<ShardId, Bytes>, CommandError> {
@@ -158,33 +158,33 @@ impl Observer {
         Ok(found)
     }
 
-    pub(super) fn elapsed(&self) -> Duration {
+    pub(crate) fn elapsed(&self) -> Duration {
         self.started.elapsed()
     }
 
-    pub(super) fn snapshot(&self) -> Snapshot {
+    pub(crate) fn snapshot(&self) -> Snapshot {
         self.state.snapshot()
     }
 
-    pub(super) fn store(&self) -> &BlobStore {
+    pub(crate) fn store(&self) -> &BlobStore {
         &self.store
     }
 
     /// The display name of a node.
-    pub(super) fn name(&self, node: NodeId) -> String {
+    pub(crate) fn name(&self, node: NodeId) -> String {
         self.names.of(node)
     }
 
     /// The peers' descriptions of themselves. Only an onlooker requests them.
-    pub(super) fn descriptions(&self) -> &BTreeMap<NodeId, About> {
+    pub(crate) fn descriptions(&self) -> &BTreeMap<NodeId, About> {
         &self.descriptions
     }
 
-    pub(super) fn traffic(&self) -> Traffic {
+    pub(crate) fn traffic(&self) -> Traffic {
         self.net.traffic()
     }
 
-    pub(super) async fn leave(mut self) {
+    pub(crate) async fn leave(mut self) {
         self.requests.shutdown().await;
         self.net.broadcast(Message::Goodbye);
         self.net.shutdown().await;

@@ -1,61 +1,14 @@
-//! Checks of flags and files, made before any training or network search.
-
-use std::path::Path;
+//! Picks a run by its name or id prefix.
 
 use super::{error::CommandError, naming::parse_name};
-use crate::{
-    atomic_file,
-    export::{Format, Model, model_size},
-    pool::Pool,
-    spec::Spec,
-    text::{shown, shown_path},
-};
-
-const MAX_THREADS: usize = 1024;
+use crate::text::shown;
 
 /// A shorter prefix of a run id would soon be ambiguous.
 const MIN_DIGITS: usize = 4;
 
 const ALL_DIGITS: usize = 64;
 
-/// The threads of each of this host's `nodes`.
-pub(super) fn thread_count(asked: Option<usize>, nodes: usize) -> Result<usize, CommandError> {
-    match asked {
-        None => Ok(Pool::default_threads(nodes)),
-        Some(threads) if (1..=MAX_THREADS).contains(&threads) => Ok(threads),
-        Some(threads) => {
-            Err(CommandError::Usage(format!("--threads {threads}: choose 1 to {MAX_THREADS}")))
-        }
-    }
-}
-
-/// Refuses an `--out` that could not hold the model, before hours are spent on training.
-pub(super) fn check_out(out: Option<&Path>, spec: &Spec) -> Result<(), CommandError> {
-    let Some(path) = out else { return Ok(()) };
-    let name = shown_path(path);
-    Format::of(path)
-        .check(spec)
-        .map_err(|error| CommandError::Usage(format!("--out {name}: {error}")))?;
-    atomic_file::check(path, model_size(spec)).map_err(|error| {
-        CommandError::Usage(format!(
-            "--out {name}: {error}; name a file in a folder that has room and can be written"
-        ))
-    })
-}
-
-/// Refuses an output file that cannot be written.
-pub(super) fn check_writable(flag: &str, path: &Path) -> Result<(), CommandError> {
-    atomic_file::check(path, 0).map_err(|error| {
-        CommandError::Usage(format!("{flag} {}: {error}; name another file", shown_path(path)))
-    })
-}
-
-/// Loads a model that the user named, so a failure is a usage error.
-pub(super) fn load_model(path: &Path) -> Result<Model, CommandError> {
-    Model::load(path).map_err(|error| CommandError::Usage(error.to_string()))
-}
-
-pub(super) fn check_id_prefix(asked: &str) -> Result<(), CommandError> {
+pub(crate) fn check_id_prefix(asked: &str) -> Result<(), CommandError> {
     let is_digit = |c: char| c.is_ascii_digit() || ('a'..='f').contains(&c);
     if (MIN_DIGITS..=ALL_DIGITS).contains(&asked.len()) && asked.chars().all(is_digit) {
         return Ok(());
@@ -68,7 +21,7 @@ pub(super) fn check_id_prefix(asked: &str) -> Result<(), CommandError> {
 }
 
 /// Checks that `--run` is a valid name or id prefix.
-pub(super) fn check_run(asked: &str) -> Result<(), CommandError> {
+pub(crate) fn check_run(asked: &str) -> Result<(), CommandError> {
     if parse_name(asked).is_ok() || check_id_prefix(asked).is_ok() {
         return Ok(());
     }
@@ -77,7 +30,7 @@ pub(super) fn check_run(asked: &str) -> Result<(), CommandError> {
 }
 
 /// The run whose name or id prefix is `asked`, or else the only run. `names` returns a run's id and name.
-pub(super) fn choose_run<T>(
+pub(crate) fn choose_run<T>(
     mut runs: Vec<T>,
     names: impl Fn(&T) -> (String, Option<String>),
     asked: Option<&str>,
@@ -127,14 +80,6 @@ mod tests {
         assert!(matches!(chosen(Some("my cats")), Err(CommandError::Usage(_))));
         for digits in ["", "abc", "ABCD", "abcg", &"0".repeat(65)] {
             assert!(matches!(check_id_prefix(digits), Err(CommandError::Usage(_))), "{digits}");
-        }
-    }
-
-    #[test]
-    fn threads_are_bounded() {
-        assert_eq!(thread_count(Some(5), 3).unwrap(), 5);
-        for wrong in [0, MAX_THREADS + 1] {
-            assert!(thread_count(Some(wrong), 3).is_err());
         }
     }
 }

@@ -16,19 +16,19 @@ pub(crate) fn parse_name(text: &str) -> Result<String, String> {
 }
 
 /// The host name without its domain, as a valid node name.
-pub(super) fn host_name() -> String {
+pub(crate) fn host_name() -> String {
     let name = gethostname::gethostname();
     to_node_name(name.to_string_lossy().split('.').next().unwrap_or_default())
 }
 
 /// The name of a run that `up` starts here. Digits from the machine's identity tell hosts of one name apart.
-pub(super) fn run_name(machine: &Machine) -> String {
+pub(crate) fn run_name(machine: &Machine) -> String {
     let digits = blake3::hash(machine.id().to_string().as_bytes()).to_hex();
     numbered(&host_name(), &digits[..6])
 }
 
 /// The name of one of several nodes on a host.
-pub(super) fn numbered(name: &str, number: impl std::fmt::Display) -> String {
+pub(crate) fn numbered(name: &str, number: impl std::fmt::Display) -> String {
     let end = format!("-{number}");
     let kept = MAX_NODE_NAME.saturating_sub(end.len());
     name.chars().take(kept).collect::<String>() + &end

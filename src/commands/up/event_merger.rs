@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, io::Write, path::Path, time::Instant};
 
 use crate::{
-    commands::error::CommandError,
+    commands::shared::error::CommandError,
     events::{Event, EventSink, PROGRESS, StepRate, Stopped},
     view::Log,
 };

@@ -1,12 +1,12 @@
 //! Federated runs on tables. Their spec has the column statistics of one machine, so equal flags give a different
 //! run on each; the others read their tables with that machine's statistics, and join it.
 
-use super::{
-    error::CommandError,
-    found::{FoundRun, discover_runs},
-    resuming::on_given_data,
-};
 use crate::{
+    commands::shared::{
+        error::CommandError,
+        network::run_discovery::{FoundRun, discover_runs},
+        storage::upgrades::on_given_data,
+    },
     config::Given,
     spec::{Checked, Placement, Spec, shape_of},
 };

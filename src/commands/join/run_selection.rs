@@ -4,34 +4,36 @@
 
 use std::{
     io::{BufRead, IsTerminal as _},
-    path::Path,
     time::Duration,
 };
 
 use super::{
-    checks::check_run,
-    door::{Unlock, locked_error, unlock},
-    error::CommandError,
-    federating::find_federated_run,
-    found::{Discovery, FoundRun, add_details, discover_runs, find_run},
-    keeping::{file_progress, local_data, note, with_local_start_model},
-    kept::{
-        as_found, resumable_runs, saved_by_id, saved_data, saved_test_shares, several_unfinished,
-    },
-    outlook::report_recipe,
-    resuming::{resume_across_upgrade, resume_chosen_run},
-    runs::saved_as_text,
+    federated_tables::find_federated_run,
+    run_loader::load_run,
+    unfinished_runs::{as_found, resumable_runs, saved_by_id, several_unfinished},
 };
 use crate::{
-    about::{aim, run_info},
     cli::{JoinArgs, NodeArgs},
+    commands::shared::{
+        error::CommandError,
+        network::{
+            access::{Unlock, locked_error, unlock},
+            run_discovery::{Discovery, FoundRun, add_details, discover_runs, find_run},
+        },
+        output::{
+            progress_notes::{file_progress, note},
+            recipe_notes::report_recipe,
+        },
+        run_choice::check_run,
+        storage::{
+            saved_runs::saved_as_text,
+            upgrades::{resume_across_upgrade, resume_chosen_run},
+        },
+    },
     config::Given,
-    data::{Data, PRIVATE, Reading, Source},
+    data::Reading,
     events::EventSink,
-    export::begin_with,
-    node::NodeError,
-    sharing::{self, Cache, Wanted, fetch},
-    spec::{Checked, SpecBuilder, StartName},
+    spec::{Checked, SpecBuilder},
     store::KeptRun,
     view::line,
 };
@@ -99,32 +101,6 @@ pub(super) async fn select_run(
         name,
         is_new: false,
     })
-}
-
-/// Loads or fetches the data set and the starting model of an existing run.
-async fn load_run(
-    found: FoundRun,
-    kept: Option<KeptRun>,
-    given: &Given,
-    network: &mut ffp2p_net::Config,
-    sink: &mut dyn EventSink,
-) -> Result<Checked, CommandError> {
-    if found.is_full() {
-        return Err(NodeError::Full.into());
-    }
-    let spec = found.spec()?.clone();
-    if kept.is_none() {
-        aim(network, found.id);
-    }
-    note(sink, format!("joining run {}", found.in_words()));
-    let flags = found.flags();
-    if !flags.is_empty() {
-        note(sink, format!("its settings: {flags}"));
-    }
-    let data = load_data(&found, given, kept, network, sink).await?;
-    let checked = Checked::of(spec, data)
-        .map_err(|error| CommandError::Usage(format!("run {}: {error}", found.label())))?;
-    with_start_model(checked, given.init.as_deref(), network).await
 }
 
 /// A run, with its saved state if it was found on disk and not on the network.
@@ -243,76 +219,6 @@ fn read_number(input: impl BufRead, count: usize) -> Option<usize> {
         }
     }
     None
-}
-
-/// Reads, generates or fetches a run's data set.
-async fn load_data(
-    found: &FoundRun,
-    given: &Given,
-    kept: Option<KeptRun>,
-    network: &ffp2p_net::Config,
-    sink: &mut dyn EventSink,
-) -> Result<Data, CommandError> {
-    let spec = found.spec()?;
-    let shares = kept.as_ref().map_or_else(|| found.test_shares(), saved_test_shares);
-    let mut read = |own: &str| {
-        let source: Source = own.parse()?;
-        let mut with = |test_share| {
-            let reading = Reading { test_share, ..given.reading.clone() };
-            sharing::read_for(spec, &source, reading, &mut file_progress(sink))
-        };
-        let first = with(given.reading.test_share);
-        let matches = |data: &Data| data.has_id(&spec.data);
-        if given.reading.test_share.is_some()
-            || spec.data.starts_with(PRIVATE)
-            || first.as_ref().is_ok_and(matches)
-        {
-            return first;
-        }
-        // The spec does not have --test-share, although its data depend on it.
-        shares.iter().find_map(|share| with(Some(*share)).ok().filter(matches)).map_or(first, Ok)
-    };
-    if let Some(own) = &given.data {
-        return Ok(read(own)?);
-    }
-    if let Some(kept) = kept {
-        return local_data(&spec.data)?.map_or_else(|| saved_data(&kept, read), Ok);
-    }
-    if spec.data.starts_with(PRIVATE) {
-        let text = "in this run each machine trains on data of its own, which stay there; name yours \
-                    with --data, and the run with --run";
-        return Err(CommandError::Usage(text.to_owned()));
-    }
-    if given.reading != Reading::default() {
-        let text = "--image-size and --test-share are for the files of --data; leave them out to get the run's own";
-        return Err(CommandError::Usage(text.to_owned()));
-    }
-    if let Some(source) = Source::of_id(&spec.data) {
-        return Ok(source.open()?);
-    }
-    let cache = Cache::of_user()?;
-    let (run, network) = (run_info(spec, network, None, None), network.clone());
-    Ok(fetch(Wanted { run, id: &spec.data, network, cache: &cache }, sink).await?)
-}
-
-/// Takes the starting model from the named file, the cache or a peer.
-async fn with_start_model(
-    checked: Checked,
-    named: Option<&Path>,
-    network: &ffp2p_net::Config,
-) -> Result<Checked, CommandError> {
-    let blob = checked.spec.start.as_ref().and_then(StartName::blob);
-    let Some(blob) = blob.filter(|_| named.is_none()) else {
-        return with_local_start_model(checked, named);
-    };
-    let file = match sharing::kept_model(blob) {
-        Some(file) => file,
-        None => {
-            let run = run_info(&checked.spec, network, None, None);
-            sharing::fetch_model(run, blob, network.clone()).await?
-        }
-    };
-    Ok(begin_with(checked, Path::new("the model that the run begins with"), file)?)
 }
 
 #[cfg(test)]

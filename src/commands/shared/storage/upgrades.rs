@@ -4,8 +4,9 @@
 
 use std::{cmp::Reverse, fs, path::Path};
 
-use super::keeping::{NONE, file_progress, note, with_local_start_model};
+use super::{run_inputs::with_local_start_model, store_choice::NONE};
 use crate::{
+    commands::shared::output::progress_notes::{file_progress, note},
     config::Given,
     data::{PRIVATE, Source, kind_of},
     events::EventSink,
@@ -16,7 +17,7 @@ use crate::{
 };
 
 /// The saved run that these flags started under other defaults, or else `fresh`.
-pub(super) fn resume_across_upgrade(
+pub(crate) fn resume_across_upgrade(
     fresh: Checked,
     given: &Given,
     store: Option<&Path>,
@@ -39,7 +40,7 @@ pub(super) fn resume_across_upgrade(
 }
 
 /// For a node of `up`: the run that `up` chose. The node's store may be new, so the adjacent stores are searched.
-pub(super) fn resume_chosen_run(
+pub(crate) fn resume_chosen_run(
     fresh: Checked,
     given: &Given,
     store: Option<&Path>,
@@ -55,7 +56,7 @@ pub(super) fn resume_chosen_run(
 }
 
 /// Records the flags with the run, so that they find it again under other defaults.
-pub(super) fn record_flags(disk: Option<&Disk>, given: &Given) {
+pub(crate) fn record_flags(disk: Option<&Disk>, given: &Given) {
     if let Some(Err(error)) = disk.map(|disk| Origin::record(disk, &flags(given))) {
         tracing::debug!(%error, "the flags of the run are not recorded");
     }
@@ -141,7 +142,7 @@ fn is_related(old: &Spec, new: &Spec) -> bool {
 }
 
 /// The run of `spec`, if `--data` names its data set.
-pub(super) fn on_given_data(
+pub(crate) fn on_given_data(
     spec: &Spec,
     fresh: &Checked,
     given: &Given,

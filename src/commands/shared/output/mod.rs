@@ -1,0 +1,6 @@
+//! The event sinks of commands, and the notes that they add.
+
+pub(crate) mod event_sinks;
+pub(crate) mod progress_notes;
+pub(crate) mod recipe_notes;
+pub(crate) mod run_notes;
