@@ -4,10 +4,10 @@
 //! the numbers that the page shows.
 
 mod assets;
-mod curves;
-mod history;
+mod curves_csv;
+mod event_history;
 mod log;
-mod metrics;
+mod prometheus;
 mod server;
 
 use std::{
@@ -150,8 +150,8 @@ pub(crate) fn read_log(path: &Path, mut take: impl FnMut(&Event)) -> Result<(), 
 
 /// The losses and accuracies in a log, as CSV.
 pub(crate) fn curves_of(path: &Path) -> Result<String, DashboardError> {
-    let mut table = curves::HEAD.to_owned();
-    read(path, |event, at, _| table += &curves::rows(&log::timed(event, at.into(), None)))?;
+    let mut table = curves_csv::HEAD.to_owned();
+    read(path, |event, at, _| table += &curves_csv::rows(&log::timed(event, at.into(), None)))?;
     Ok(table)
 }
 

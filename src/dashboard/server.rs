@@ -27,9 +27,9 @@ use tokio::{
 
 use super::{
     assets::{self, Asset},
-    curves,
-    history::{History, Line},
-    metrics::Metrics,
+    curves_csv,
+    event_history::{History, Line},
+    prometheus::Metrics,
 };
 
 const MAX_VIEWERS: usize = 64;
@@ -232,7 +232,7 @@ async fn log(State(state): State<Arc<ServerState>>) -> Response {
 }
 
 async fn curves(State(state): State<Arc<ServerState>>) -> Response {
-    typed("text/csv", history_body(state, curves::HEAD, curves::rows))
+    typed("text/csv", history_body(state, curves_csv::HEAD, curves_csv::rows))
 }
 
 /// Streams `head`, then each past event through `render`.

@@ -32,7 +32,7 @@ export async function serve(events, { port = 0, speed = 1, from = 0 } = {}) {
     const name = new URL(request.url, 'http://host').pathname.slice(1) || 'index.html';
     if (name === 'events') return stream(request, response);
     try {
-      if (!/^[a-z]+\.[a-z]+$/.test(name)) throw new Error('no such file');
+      if (!/^[a-z_]+\.[a-z]+$/.test(name)) throw new Error('no such file');
       const body = await readFile(new URL(name, PAGE));
       response.writeHead(200, { 'content-type': TYPES[extname(name)], 'content-security-policy': POLICY });
       response.end(body);

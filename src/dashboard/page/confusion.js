@@ -3,8 +3,8 @@
 // Rule: colour only repeats a number that is also there as text.
 
 import { tint } from './colours.js';
-import { setText } from './head.js';
-import { count, percent } from './words.js';
+import { setText } from './header.js';
+import { count, percent } from './format.js';
 
 const MAX_CLASSES = 20;
 const MAX_LISTED = 10;

@@ -1,8 +1,8 @@
 // The accuracy and loss charts. A chart is rebuilt only when its series or the theme change.
 
 import { FONT, layer, styled } from './colours.js';
-import { setText } from './head.js';
-import { percent, place } from './words.js';
+import { setText } from './header.js';
+import { percent, place } from './format.js';
 
 const HEIGHT = 220;
 const DASHES = [[], [7, 4], [2, 3]];

@@ -4,9 +4,9 @@
 // their mean colour.
 
 import { FONT, machine as colour, styled } from './colours.js';
-import { setText } from './head.js';
-import { UNKNOWN } from './state.js';
-import { list, place } from './words.js';
+import { setText } from './header.js';
+import { UNKNOWN } from './run_state.js';
+import { list, place } from './format.js';
 
 const GAP = 3;
 const AXIS = 20;

@@ -1,6 +1,6 @@
 // All events of a run. The state at any time is rebuilt by applying the events up to that time.
 
-import { apply, fresh, matters } from './state.js';
+import { apply, fresh, matters } from './run_state.js';
 
 // These events carry totals, so later ones supersede earlier ones. Beyond MANY events every second one is dropped, and
 // seeking skips those more than LONG milliseconds before its target.

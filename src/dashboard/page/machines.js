@@ -3,9 +3,9 @@
 // Rule: cards are updated in place, so that focus and selection survive.
 
 import { css, machine as colour } from './colours.js';
-import { setText } from './head.js';
-import { link } from './state.js';
-import { list, percent, place, rate } from './words.js';
+import { setText } from './header.js';
+import { link } from './run_state.js';
+import { list, percent, place, rate } from './format.js';
 
 const STATES = { here: '', silent: 'silent', left: 'left', paused: 'paused', earlier: '' };
 

@@ -6,13 +6,13 @@ import { confusion } from './confusion.js';
 import { darkness } from './colours.js';
 import { curves, startCurves } from './curves.js';
 import { grid, gridAsTable, startGrid } from './grid.js';
-import { head } from './head.js';
+import { head } from './header.js';
 import { History } from './history.js';
 import { machines } from './machines.js';
 import { advance, controls, startReplay } from './replay.js';
-import { tally } from './state.js';
-import { story } from './story.js';
-import { Stream } from './stream.js';
+import { tally } from './run_state.js';
+import { story } from './event_list.js';
+import { Stream } from './event_stream.js';
 
 const FRAME_INTERVAL = 150; // milliseconds between two live frames
 const SLOW_INTERVAL = 300; // milliseconds between updates of charts and lists

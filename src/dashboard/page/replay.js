@@ -1,8 +1,8 @@
 // The replay controls: time slider, play button and opening log files.
 
 import { read } from './history.js';
-import { setText } from './head.js';
-import { clock } from './words.js';
+import { setText } from './header.js';
+import { clock } from './format.js';
 
 const SPEEDS = [1, 4, 16, 64, 256, 1024];
 const LONGEST = 45_000; // the maximum length of a replay at its default speed, in milliseconds

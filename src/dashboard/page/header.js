@@ -1,7 +1,7 @@
 // The page header: the run, its progress and the connection state. Unknown figures are omitted.
 
-import { fraction } from './state.js';
-import { count, duration, percent, rate } from './words.js';
+import { fraction } from './run_state.js';
+import { count, duration, percent, rate } from './format.js';
 
 const $ = (id) => document.getElementById(id);
 

@@ -1,7 +1,7 @@
 // The list of events as sentences, newest first. Screen readers announce only the important ones, at a limited rate.
 
 import { css, machine as colour } from './colours.js';
-import { clock } from './words.js';
+import { clock } from './format.js';
 
 const ANNOUNCED = new Set(['silent', 'left', 'paused', 'done', 'stopped']);
 const ANNOUNCE_INTERVAL = 8000;

@@ -2,8 +2,8 @@
 //
 // Rule: no clock, DOM or randomness, so live views, replays and tests agree. An invalid event is skipped or throws.
 
-import { observe, unmeasured } from './pace.js';
-import { sentence } from './words.js';
+import { observe, unmeasured } from './speed.js';
+import { sentence } from './format.js';
 
 /** The trainer of a cell that was finished before the log began. */
 export const UNKNOWN = 0xffff;
