@@ -95,15 +95,18 @@ impl Board {
     /// At most `rows` lines, the most important first; none before or after the run.
     pub(super) fn lines(&self, now: f64, columns: usize, rows: usize) -> Vec<String> {
         let Some(summary) = self.summary(now).filter(|_| !self.is_done) else { return Vec::new() };
-        let mut lines = match summary.len() <= columns {
-            true => vec![summary],
-            false => summary.split(", ").map(str::to_owned).collect(),
-        };
+        let mut lines: Vec<String> = Vec::new();
+        for part in summary.split_inclusive(", ") {
+            match lines.last_mut() {
+                Some(line) if line.len() + part.len() <= columns => *line += part,
+                _ => lines.push(part.to_owned()),
+            }
+        }
         let accuracy =
             |(epoch, it): (u64, f64)| format!("accuracy {:.2} % after epoch {epoch}", 100.0 * it);
         lines.extend(self.score.map(accuracy));
-        lines.extend(self.loss.map(|loss| format!("loss {loss:.3} in the last layer")));
         lines.extend(self.machines.lines(columns));
+        lines.extend(self.loss.map(|loss| format!("loss {loss:.3} in the last layer")));
         if lines.len() > rows && rows > 2 {
             lines[rows - 1] = format!("({} more lines)", lines.len() + 1 - rows);
         }
@@ -170,7 +173,7 @@ pub(super) mod tests {
         let mut board = Board::default();
         board.apply(&ready("ab", 2, 100), 0.0);
         board.apply(&progress(&[1, 1], 1), 0.0);
-        assert_eq!(board.lines(0.0, 20, 24), ["1 % of 100 steps", "1 peer"]);
+        assert_eq!(board.lines(0.0, 20, 24), ["1 % of 100 steps, ", "1 peer"]);
         for event in [
             Event::Peer { peer: "cd".into(), name: "attic".into(), state: "joined".into() },
             Event::Chapter { shard: 1, chapter: 0, loss: 0.5, peer: "ab".into() },
@@ -184,9 +187,9 @@ pub(super) mod tests {
         let all = [
             "1 % of 100 steps, 1 peer",
             "accuracy 90.00 % after epoch 2",
-            "loss 0.500 in the last layer",
             "ab     100 % of the work  layers 0 and 1",
             "attic    0 % of the work  waits for work",
+            "loss 0.500 in the last layer",
         ];
         assert_eq!(board.lines(0.0, 80, 5), all);
         assert_eq!(board.lines(0.0, 80, 3), [all[0], all[1], "(3 more lines)"]);
