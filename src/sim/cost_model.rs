@@ -173,11 +173,7 @@ impl CostModel {
         let table = self.encoding * f64::from(train_samples) / 1e6;
         let state = |shard| self.encoding * checkpoint::encoded_len(network, shard, 0) as f64 / 1e6;
         // Rounding costs the same in every encoding.
-        let change = |shard: Shard| {
-            let [own, _, first, second, _] = network.tensor_shapes(shard);
-            let numbers: usize = [own, first, second].iter().map(|it| it.0 * it.1).sum();
-            self.encoding * 4.0 * numbers as f64 / 1e6
-        };
+        let change = |shard| self.encoding * 4.0 * network.weight_count(shard) as f64 / 1e6;
         let top = network.feedback_shard().map_or(0.0, |shard| {
             self.decoding * megabytes(Shard { layer: shard.layer - 1, index: 0 })
         });
