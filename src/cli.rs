@@ -10,6 +10,7 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::config::SpecArgs;
 pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
+pub(crate) use shared::parse_name;
 pub use shared::{KeepArgs, NetworkArgs, NodeArgs, OutputArgs};
 
 /// The parsed command line.

@@ -5,9 +5,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ffp2p_net::{MAX_NODE_NAME, is_node_name};
 use ffp2p_proto::AUDIT_ALL;
 
-use crate::{commands::naming::parse_name, config::SpecArgs};
+use crate::config::SpecArgs;
 
 /// The output of a command.
 #[derive(Args, Clone, Debug, Default)]
@@ -130,4 +131,17 @@ pub struct NodeArgs {
     pub(crate) network: NetworkArgs,
     #[command(flatten)]
     pub(crate) keep: KeepArgs,
+}
+
+/// Validates a name from the command line.
+///
+/// # Errors
+/// If it is invalid; the message lists the allowed characters.
+pub(crate) fn parse_name(text: &str) -> Result<String, String> {
+    if is_node_name(text) {
+        return Ok(text.to_owned());
+    }
+    Err(format!(
+        "a node's name has 1 to {MAX_NODE_NAME} letters, digits, dots, dashes and underscores"
+    ))
 }

@@ -19,7 +19,6 @@ mod up;
 mod verify;
 
 pub use shared::error::CommandError;
-pub(crate) use shared::naming;
 
 use crate::cli::Command;
 

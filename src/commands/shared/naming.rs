@@ -1,19 +1,6 @@
 //! Default and user-given names of nodes and runs.
 
-use ffp2p_net::{MAX_NODE_NAME, Machine, is_node_name, to_node_name};
-
-/// Validates a name from the command line.
-///
-/// # Errors
-/// If it is invalid; the message lists the allowed characters.
-pub(crate) fn parse_name(text: &str) -> Result<String, String> {
-    if is_node_name(text) {
-        return Ok(text.to_owned());
-    }
-    Err(format!(
-        "a node's name has 1 to {MAX_NODE_NAME} letters, digits, dots, dashes and underscores"
-    ))
-}
+use ffp2p_net::{MAX_NODE_NAME, Machine, to_node_name};
 
 /// The host name without its domain, as a valid node name.
 pub(crate) fn host_name() -> String {
@@ -37,6 +24,7 @@ pub(crate) fn numbered(name: &str, number: impl std::fmt::Display) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::parse_name;
 
     #[test]
     fn names_of_hosts_and_of_several_nodes_are_names() {

@@ -1,6 +1,7 @@
 //! Picks a run by its name or id prefix.
 
-use super::{error::CommandError, naming::parse_name};
+use super::error::CommandError;
+use crate::cli::parse_name;
 use crate::text::shown;
 
 /// A shorter prefix of a run id would soon be ambiguous.
