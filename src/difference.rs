@@ -13,12 +13,12 @@ use crate::{
 
 /// A run: its spec, and the description of its data, if there is one.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Run<'a> {
+pub(crate) struct Side<'a> {
     pub(crate) spec: &'a Spec,
     pub(crate) data: Option<&'a AboutData>,
 }
 
-impl Run<'_> {
+impl Side<'_> {
     /// The number of classes of the data, as far as it is known.
     fn classes(&self) -> Option<usize> {
         // In a federated run, `--classes` is part of the data's form.
@@ -37,13 +37,13 @@ impl Run<'_> {
     }
 
     /// Whether the samples or their form differ.
-    fn has_other_data(&self, other: Run<'_>) -> bool {
+    fn has_other_data(&self, other: Side<'_>) -> bool {
         self.spec.data != other.spec.data || self.spec.form != other.spec.form
     }
 }
 
 /// How another run differs from this node's, and how to join it.
-pub(crate) fn difference(theirs: Run<'_>, ours: Run<'_>) -> String {
+pub(crate) fn difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     let there = settings(theirs.spec, theirs.classes());
     let here = settings(ours.spec, ours.classes());
     let other_data = theirs.has_other_data(ours);
@@ -98,7 +98,7 @@ fn differ_only_in_input(there: &Setting, here: &Setting) -> bool {
     hidden(there) == hidden(here)
 }
 
-fn data_difference(theirs: Run<'_>, ours: Run<'_>) -> String {
+fn data_difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     let same_kind = kind_of(&theirs.spec.data) == kind_of(&ours.spec.data);
     let (Some(there), Some(here)) = (theirs.data, ours.data) else {
         return format!("{} there, {} here", kind_of(&theirs.spec.data), kind_of(&ours.spec.data));
@@ -138,7 +138,7 @@ fn data_difference(theirs: Run<'_>, ours: Run<'_>) -> String {
 }
 
 /// Advice for a run that flags alone cannot reproduce.
-fn join_by_id(theirs: Run<'_>, ours: Run<'_>) -> Option<String> {
+fn join_by_id(theirs: Side<'_>, ours: Side<'_>) -> Option<String> {
     let (id, other_data) = (theirs.spec.run_id().short(), theirs.has_other_data(ours));
     if theirs.spec.rounding != ours.spec.rounding || theirs.spec.start != ours.spec.start {
         Some(format!("with --run {id}"))
@@ -152,7 +152,7 @@ fn join_by_id(theirs: Run<'_>, ours: Run<'_>) -> Option<String> {
 }
 
 /// The flags to add and to drop in order to join the other run.
-fn join_by_flags(there: &[Setting], here: &[Setting], theirs: Run<'_>, ours: Run<'_>) -> String {
+fn join_by_flags(there: &[Setting], here: &[Setting], theirs: Side<'_>, ours: Side<'_>) -> String {
     let added = typed(there).filter(|it| !here.contains(it));
     let mut with: Vec<_> = added.map(Setting::to_string).collect();
     let dropped = typed(here).filter(|own| typed(there).all(|it| it.flag != own.flag));
@@ -167,7 +167,7 @@ fn join_by_flags(there: &[Setting], here: &[Setting], theirs: Run<'_>, ours: Run
                 if classes != ours.spec.network.classes {
                     with.insert(0, format!("--classes {classes}"));
                 }
-                let form = |run: Run<'_>| run.data.map(|data| data.form.clone());
+                let form = |run: Side<'_>| run.data.map(|data| data.form.clone());
                 // Private data are known only by their form, and the class names may differ.
                 if ours.is_private() || form(theirs) != form(ours) {
                     parts.push("with data of that form".to_owned());

@@ -22,7 +22,7 @@ fn run_on(data: &str, settings: SpecBuilder) -> (Spec, AboutData) {
 /// The message of a node of `ours` about a node of `theirs`.
 #[track_caller]
 fn message(theirs: &(Spec, AboutData), ours: &(Spec, AboutData)) -> String {
-    let [theirs, ours] = [theirs, ours].map(|(spec, data)| Run { spec, data: Some(data) });
+    let [theirs, ours] = [theirs, ours].map(|(spec, data)| Side { spec, data: Some(data) });
     difference(theirs, ours)
 }
 
@@ -127,8 +127,10 @@ fn another_kind_of_data_brings_its_own_width_and_classes() {
         )
     );
     // Without a description of the data, the id gives their kind.
-    let silent =
-        difference(Run { spec: &spec, data: None }, Run { spec: &narrow.0, data: Some(&narrow.1) });
+    let silent = difference(
+        Side { spec: &spec, data: None },
+        Side { spec: &narrow.0, data: Some(&narrow.1) },
+    );
     assert!(silent.contains("other data: cifar10 there, digits here"), "{silent}");
     // An unknown kind is not shown verbatim.
     spec.data = "\u{1b}[2J:7".to_owned();

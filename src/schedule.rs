@@ -12,7 +12,7 @@ use crate::{
         Fault, FeedbackTable, FirstInput, Map, Network, NetworkSpec, Shard, ShardState, augment,
         epoch_order, negative_labels,
     },
-    spec::{Checked, Spec, Start},
+    spec::{Run, Spec, Start},
 };
 
 /// The order of an epoch's samples.
@@ -38,7 +38,7 @@ impl Schedule {
     ///
     /// # Errors
     /// If the data set is smaller than a batch. A checked spec rules this out.
-    pub fn new(checked: &Checked, threads: usize) -> Result<Self, crate::data::BatchSizeError> {
+    pub fn new(checked: &Run, threads: usize) -> Result<Self, crate::data::BatchSizeError> {
         let (seed, n) = (checked.spec.network.seed, checked.data.shape().train);
         let order: Order = Box::new(move |epoch| epoch_order(seed, epoch, n));
         let batch_size = checked.spec.network.batch_size as u32;

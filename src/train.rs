@@ -20,8 +20,8 @@ use crate::{
     pool::Pool,
     schedule::Schedule,
     sequential::Sequential,
-    spec::Checked,
-    store::{Disk, Durability, Saves, StoreError},
+    spec::Run,
+    store::{Checkpointer, Disk, Durability, StoreError},
 };
 
 /// Options that do not affect the model.
@@ -98,7 +98,7 @@ pub enum TrainError {
 /// # Errors
 /// If the training diverges or is stopped, the store cannot be read, or `out` cannot be written.
 pub fn train(
-    checked: &Checked,
+    checked: &Run,
     options: TrainOptions,
     sink: &mut dyn EventSink,
 ) -> Result<Model, TrainError> {
@@ -107,18 +107,18 @@ pub fn train(
 
 /// As [`train`], with the failure of the store, for a caller that does not hold on to the model.
 pub(crate) fn train_and_store(
-    checked: &Checked,
+    checked: &Run,
     options: TrainOptions,
     sink: &mut dyn EventSink,
 ) -> Result<(Model, Option<TrainError>), TrainError> {
     let started = Instant::now();
     let TrainOptions { threads, out, disk, durability, stop } = options;
     sink.on_event(&ready(&checked.spec, String::new(), String::new(), Vec::new()));
-    let (saves, stored) = disk.map(Saves::open).transpose()?.unzip();
+    let (writer, stored) = disk.map(Checkpointer::open).transpose()?.unzip();
     let schedule = Schedule::new(checked, threads)?;
     let mut run = Sequential::new(checked.spec.clone(), schedule);
     let kept_step = run.resume(&stored.unwrap_or_default());
-    let checkpointing = Checkpointing { saves, step: kept_step, durability, failure: None };
+    let checkpointing = Checkpointing { writer, step: kept_step, durability, failure: None };
     let (pool, rate) = (Pool::new(threads), StepRate::start());
     let mut training =
         Training { checked, run, pool, sink, rate, chapters: 0, checkpointing, stop };
@@ -158,7 +158,7 @@ pub(crate) fn train_and_store(
 
 /// The checkpoints of a training on disk.
 struct Checkpointing {
-    saves: Option<Saves>,
+    writer: Option<Checkpointer>,
     /// The last saved step.
     step: u64,
     durability: Durability,
@@ -169,13 +169,13 @@ struct Checkpointing {
 impl Checkpointing {
     /// The store, for the user.
     fn folder(&self) -> Option<String> {
-        self.saves.as_ref().map(|saves| saves.folder().to_owned())
+        self.writer.as_ref().map(|writer| writer.folder().to_owned())
     }
 
     /// Saves the run, if it can be resumed from this point.
     fn keep(&mut self, run: &Sequential, sink: &mut dyn EventSink) {
-        let (Some(saves), Some(step)) = (&mut self.saves, run.step()) else { return };
-        match saves.keep(run.checkpoints()) {
+        let (Some(writer), Some(step)) = (&mut self.writer, run.step()) else { return };
+        match writer.keep(run.checkpoints()) {
             Ok(()) => self.step = step,
             Err(error) => self.give_up(error, sink),
         }
@@ -183,14 +183,14 @@ impl Checkpointing {
 
     /// Flushes and closes the store.
     fn close(&mut self, sink: &mut dyn EventSink) {
-        if let Some(Err(error)) = self.saves.as_mut().map(Saves::close) {
+        if let Some(Err(error)) = self.writer.as_mut().map(Checkpointer::close) {
             self.give_up(error, sink);
         }
     }
 
     /// Continues in memory: there is no peer to hand the work to.
     fn give_up(&mut self, error: StoreError, sink: &mut dyn EventSink) {
-        (self.saves, self.step) = (None, 0);
+        (self.writer, self.step) = (None, 0);
         let message = format!("{error}; from here on this run is in memory only");
         sink.on_event(&Event::Note { message });
         self.failure = (self.durability == Durability::Required).then_some(error);
@@ -199,7 +199,7 @@ impl Checkpointing {
 
 /// A run in progress.
 struct Training<'a> {
-    checked: &'a Checked,
+    checked: &'a Run,
     run: Sequential,
     pool: Pool,
     sink: &'a mut dyn EventSink,
@@ -246,7 +246,7 @@ impl Training<'_> {
     }
 
     fn score(&mut self, epoch: u64) {
-        let Checked { spec, data, .. } = self.checked;
+        let Run { spec, data, .. } = self.checked;
         let Ok((score, counts)) = score(&mut self.run.network(), spec, data, epoch, &self.pool);
         self.sink.on_event(&Event::Confusion { epoch, counts });
         self.sink.on_event(&eval_event(spec, &score));
@@ -265,7 +265,7 @@ impl Training<'_> {
 
     /// Reports the step from which a stored run resumes.
     fn report_resumed(&mut self) {
-        let Checked { spec, .. } = self.checked;
+        let Run { spec, .. } = self.checked;
         let (step, steps) = (self.checkpointing.step, spec.network.steps);
         let Some(folder) = self.checkpointing.folder().filter(|_| step > 0) else { return };
         let shards = vec![step; spec.network.shards().len()];

@@ -26,7 +26,7 @@ use ffp2p::{
     ff::Inline,
     schedule::Schedule,
     sequential::Sequential,
-    spec::Checked,
+    spec::Run,
 };
 use peers::Federation;
 use results::{Line, Results};
@@ -59,13 +59,13 @@ struct Args {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Runs {
-    run: Vec<Run>,
+    run: Vec<Experiment>,
 }
 
 /// One row of the table.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Run {
+pub(crate) struct Experiment {
     /// Its name in the page.
     pub(crate) name: String,
     /// The group of its data.
@@ -82,7 +82,7 @@ pub(crate) struct Run {
     pub(crate) best: String,
 }
 
-impl Run {
+impl Experiment {
     /// The run's spec as flags, for the page, and how its data are split.
     pub(crate) fn flags(&self) -> String {
         let split = self.federation.map(Federation::words);
@@ -114,12 +114,12 @@ fn work(args: &Args) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn is_asked_for(args: &Args, run: &Run) -> bool {
+fn is_asked_for(args: &Args, run: &Experiment) -> bool {
     args.only.as_ref().is_none_or(|text| run.name.contains(text.as_str()))
 }
 
 /// Trains the seeds of a run that have no result.
-fn train_seeds(args: &Args, run: &Run, results: &mut Results) -> Result<(), Box<dyn Error>> {
+fn train_seeds(args: &Args, run: &Experiment, results: &mut Results) -> Result<(), Box<dyn Error>> {
     let is_group = |pair: &&String| pair.split_once('=').is_some_and(|(it, _)| it == run.group);
     let Some((_, set)) = args.data.iter().find(is_group).and_then(|pair| pair.split_once('='))
     else {
@@ -141,7 +141,7 @@ fn train_seeds(args: &Args, run: &Run, results: &mut Results) -> Result<(), Box<
 }
 
 /// Trains one run to its end.
-fn train(run: &Run, seed: u64, checked: &Checked) -> Result<Line, Box<dyn Error>> {
+fn train(run: &Experiment, seed: u64, checked: &Run) -> Result<Line, Box<dyn Error>> {
     let begun = Instant::now();
     let mut training = Sequential::new(checked.spec.clone(), Schedule::new(checked, 1)?);
     if let Some(federation) = run.federation {

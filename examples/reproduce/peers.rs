@@ -6,7 +6,7 @@ use ffp2p::{
     data::{BatchSizeError, Data},
     ff::epoch_order,
     schedule::Schedule,
-    spec::Checked,
+    spec::Run,
 };
 use serde::Deserialize;
 
@@ -62,11 +62,11 @@ impl Federation {
     }
 
     /// The schedule of each peer.
-    pub(crate) fn schedules(self, checked: &Checked) -> Result<Vec<Schedule>, BatchSizeError> {
+    pub(crate) fn schedules(self, checked: &Run) -> Result<Vec<Schedule>, BatchSizeError> {
         let data = &checked.data;
         let parts = self.samples(data.train_labels(), checked.spec.network.seed);
         let part = |samples: &Vec<u32>| -> Data { data.part(samples, 1) };
-        let schedule = |data| Schedule::new(&Checked { data, ..checked.clone() }, 1);
+        let schedule = |data| Schedule::new(&Run { data, ..checked.clone() }, 1);
         parts.iter().map(part).map(schedule).collect()
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use super::{
-    Run,
+    Experiment,
     results::{Line, Results},
 };
 
@@ -12,7 +12,7 @@ use super::{
 const INTRODUCTION: &str = include_str!("introduction.txt");
 
 /// The whole page.
-pub(crate) fn page(runs: &[Run], results: &Results) -> String {
+pub(crate) fn page(runs: &[Experiment], results: &Results) -> String {
     let mut page = INTRODUCTION.to_owned();
     let groups: BTreeSet<&str> = runs.iter().map(|run| run.group.as_str()).collect();
     for group in groups.into_iter().rev() {
@@ -32,7 +32,7 @@ pub(crate) fn page(runs: &[Run], results: &Results) -> String {
     page
 }
 
-fn row(run: &Run, results: &Results) -> Option<String> {
+fn row(run: &Experiment, results: &Results) -> Option<String> {
     let flags = run.flags();
     let find = |seed| results.find(&run.group, &run.name, seed, &flags);
     let lines: Vec<&Line> = (1..=run.seeds).filter_map(find).collect();

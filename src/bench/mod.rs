@@ -16,7 +16,7 @@ use crate::{
         decode, encode,
     },
     schedule::Schedule,
-    spec::Checked,
+    spec::Run,
 };
 use clock::Clocked;
 
@@ -86,7 +86,7 @@ impl StepCost {
 /// # Errors
 /// If the data set is smaller than a mini-batch.
 pub fn step(
-    checked: &Checked,
+    checked: &Run,
     threads: usize,
     rounds: usize,
     workers: &dyn Workers,
@@ -126,7 +126,7 @@ pub fn step(
 /// # Errors
 /// If the data set is smaller than a mini-batch.
 pub(crate) fn whole_run(
-    checked: &Checked,
+    checked: &Run,
     threads: usize,
     workers: &dyn Workers,
 ) -> Result<f64, BatchSizeError> {
@@ -152,7 +152,7 @@ struct Bench {
 }
 
 impl Bench {
-    fn new(checked: &Checked, threads: usize) -> Result<Self, BatchSizeError> {
+    fn new(checked: &Run, threads: usize) -> Result<Self, BatchSizeError> {
         let schedule = Schedule::new(checked, threads)?;
         schedule.draw(threads);
         let network = Network::init(checked.spec.network.clone());

@@ -8,7 +8,7 @@ use crate::{
     cli::SimArgs,
     pool::Pool,
     sim::{Churn, CostModel, Link, MAX_NODES, MAX_PER_HOUR, Newcomer, Prediction, Rehearsal},
-    spec::Checked,
+    spec::Run,
     train::TrainError,
     view::line,
 };
@@ -109,7 +109,7 @@ fn checked_nodes(nodes: &[usize]) -> Result<Vec<usize>, CommandError> {
 }
 
 /// The cost of the machines' work, and their speeds.
-fn machines(args: &SimArgs, checked: &Checked) -> Result<(CostModel, Vec<f64>), CommandError> {
+fn machines(args: &SimArgs, checked: &Run) -> Result<(CostModel, Vec<f64>), CommandError> {
     let network = &checked.spec.network;
     if !args.gflops.is_empty() {
         return Ok((CostModel::default_for(network, checked.data.is_drawn()), args.gflops.clone()));

@@ -13,7 +13,7 @@ use crate::{
     events::EventSink,
     export::Model,
     sharing,
-    spec::{Checked, Spec},
+    spec::{Run, Spec},
     text::shown_path,
     train::{TrainOptions, train},
     view,
@@ -31,7 +31,7 @@ pub(super) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     let mut sink = view::for_stdout(args.json);
     let data = data_of(&model.spec, &args, &mut *sink)?;
     report_data(&mut *sink, &data);
-    let checked = Checked::of(model.spec.clone(), data)
+    let checked = Run::of(model.spec.clone(), data)
         .map_err(|error| CommandError::Usage(format!("{}: {error}", shown_path(&args.model))))?;
     let checked = with_local_start_model(checked, args.init.as_deref())?;
     let message = "training the run again, to compare; this takes as long as on one machine";

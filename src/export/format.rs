@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use crate::spec::{Spec, weights};
 
 /// Bytes of weights in an ONNX file: protocol buffers end at 2 GiB, and the rest of the file needs some room.
-const MOST_ONNX: usize = (1 << 31) - (64 << 20);
+const MAX_ONNX: usize = (1 << 31) - (64 << 20);
 
 /// A file format for models.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -23,7 +23,7 @@ pub enum Format {
 impl Format {
     /// Checks that the model of a run fits into such a file.
     pub(crate) fn check(self, spec: &Spec) -> std::io::Result<()> {
-        if self == Self::Onnx && weights(&spec.network).saturating_mul(size_of::<f32>()) > MOST_ONNX
+        if self == Self::Onnx && weights(&spec.network).saturating_mul(size_of::<f32>()) > MAX_ONNX
         {
             let text = "an ONNX file holds at most 2 GiB; name a .safetensors file, or choose smaller --layers";
             return Err(std::io::Error::other(text));

@@ -10,7 +10,7 @@ use std::{
 
 use super::model::Model;
 use crate::{
-    data::{Column, ImageFlaw, Images, MOST_FILE, picture},
+    data::{Column, ImageFlaw, Images, MAX_FILE, picture},
     ff::Inline,
     text::shown_path,
 };
@@ -71,7 +71,7 @@ impl Model {
         self.expect_images()?;
         let (path, form, mut bytes) = (path.as_ref(), &self.spec.form, Vec::new());
         let read =
-            File::open(path).and_then(|file| file.take(MOST_FILE + 1).read_to_end(&mut bytes));
+            File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes));
         read.map_err(|error| PredictError::Io(shown_path(path), error))?;
         let mut pixels = picture(&bytes, form.measures(), form.conventions.bits)
             .map_err(|flaw| PredictError::Image(shown_path(path), flaw))?;

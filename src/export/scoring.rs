@@ -19,8 +19,8 @@ use crate::{
 const PROGRESS_SAMPLES: usize = 2_000;
 
 /// And at least: for dense layers, and for convolutions, where scoring would take longer than a small epoch.
-const LEAST_DENSE: usize = 1_200;
-const LEAST_CONVOLUTIONAL: usize = 50;
+const MIN_DENSE: usize = 1_200;
+const MIN_CONVOLUTIONAL: usize = 50;
 
 /// Test samples in memory as floating point at once.
 const BLOCK: usize = 1_000;
@@ -62,8 +62,8 @@ pub(crate) fn scored_samples(spec: &Spec, epoch: u64) -> usize {
     let trained = batch_size.saturating_mul(steps_per_epoch as usize);
     // Scoring a sample costs about a third of training on one.
     match spec.network.layers.is_convolutional() {
-        true => (trained / 4).clamp(LEAST_CONVOLUTIONAL, PROGRESS_SAMPLES),
-        false => (trained / 2).clamp(LEAST_DENSE, PROGRESS_SAMPLES),
+        true => (trained / 4).clamp(MIN_CONVOLUTIONAL, PROGRESS_SAMPLES),
+        false => (trained / 2).clamp(MIN_DENSE, PROGRESS_SAMPLES),
     }
 }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::{error::ModelError, model::Model};
 use crate::{
     ff::{Network, Tensor},
-    spec::{Checked, Start, StartName},
+    spec::{Run, Start, StartName},
 };
 
 /// Whether a tensor belongs to a head, which knows the classes.
@@ -21,11 +21,7 @@ fn is_of_head(tensor: &Tensor) -> bool {
 ///
 /// # Errors
 /// If the file is not a model, or has other layers.
-pub(crate) fn begin_with(
-    mut checked: Checked,
-    name: &Path,
-    file: Bytes,
-) -> Result<Checked, ModelError> {
+pub(crate) fn begin_with(mut checked: Run, name: &Path, file: Bytes) -> Result<Run, ModelError> {
     let model = Model::read(name, &file)?;
     let spec = &checked.spec;
     let names = |of: &crate::spec::Spec| of.form.names(of.network.classes);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ffp2p_proto::{Checkpoint, Recomputed};
 
 use super::trainer::{Scorer, hashed};
-use crate::{ff::Workers as _, schedule::Schedule, sequential::Sequential, spec::Checked};
+use crate::{ff::Workers as _, schedule::Schedule, sequential::Sequential, spec::Run};
 
 /// The result of a chapter, and the bytes of its final checkpoints.
 pub(super) type Outcome = (Recomputed, Vec<Bytes>);
@@ -19,7 +19,7 @@ pub(super) enum Scope {
 /// Trains `chapter` from its starting checkpoints. `None` if `proceed` stopped it, training failed,
 /// or a checkpoint does not belong to this run.
 pub(super) fn recompute(
-    checked: &Checked,
+    checked: &Run,
     chapter: u64,
     scope: Scope,
     starts: &[(Checkpoint, Bytes)],

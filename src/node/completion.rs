@@ -24,7 +24,7 @@ use crate::{
     data::PRIVATE,
     export::{Model, ModelError, Stored, score},
     sequential::made,
-    spec::Checked,
+    spec::Run,
     store::Durability,
 };
 
@@ -53,7 +53,7 @@ pub(super) struct Assembled {
 }
 
 pub(super) struct Completion {
-    checked: Checked,
+    checked: Run,
     out: Option<PathBuf>,
     durability: Durability,
     store: Arc<BlobStore>,
@@ -76,7 +76,7 @@ pub(super) struct Completion {
 
 impl Completion {
     pub(super) fn new(
-        checked: Checked,
+        checked: Run,
         out: Option<PathBuf>,
         durability: Durability,
         store: Arc<BlobStore>,
@@ -133,7 +133,7 @@ impl Completion {
 
     /// Computes that matrix: peers share only the accuracy.
     fn count_confusion(&mut self) {
-        let (Checked { spec, data, .. }, gate) = (self.checked.clone(), Arc::clone(&self.gate));
+        let (Run { spec, data, .. }, gate) = (self.checked.clone(), Arc::clone(&self.gate));
         let get = self.reader(self.ends.clone());
         self.tasks.spawn_blocking(move || {
             let (scorer, epoch) = (gate.scorer(), spec.plan().epochs());

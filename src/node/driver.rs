@@ -32,7 +32,7 @@ use crate::{
     pool::Pool,
     schedule::Schedule,
     sharing::Serving,
-    spec::Checked,
+    spec::Run,
 };
 
 const REPLY_QUEUE: usize = 64;
@@ -106,7 +106,7 @@ impl Node {
     /// # Errors
     /// If the network or the store cannot be used.
     pub async fn start(
-        checked: Checked,
+        checked: Run,
         network: ffp2p_net::Config,
         settings: Settings,
         sink: Box<dyn EventSink>,

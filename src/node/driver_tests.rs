@@ -23,11 +23,11 @@ const BETWEEN: u64 = 60;
 const LOSSES: usize = 6;
 
 /// A node without peers.
-async fn node(checked: Checked) -> Node {
+async fn node(checked: Run) -> Node {
     node_with(checked, Settings { threads: 1, ..Settings::default() }).await
 }
 
-async fn node_with(checked: Checked, settings: Settings) -> Node {
+async fn node_with(checked: Run, settings: Settings) -> Node {
     let network = ffp2p_net::Config {
         listen: ffp2p_net::Listen::At(vec!["127.0.0.1:0".parse().unwrap()]),
         mdns: false,
@@ -44,7 +44,7 @@ async fn close(mut node: Node) {
 }
 
 /// Trains on one node while blobs are lost. Returns the model and the number of losses.
-async fn model_of_a_lossy_node(checked: Checked) -> (Option<Hash>, usize) {
+async fn model_of_a_lossy_node(checked: Run) -> (Option<Hash>, usize) {
     let mut node = node(checked).await;
     let (store, is_over) = (Arc::clone(&node.shell.store), Arc::new(AtomicBool::new(false)));
     let over = Arc::clone(&is_over);
@@ -91,12 +91,12 @@ async fn a_store_that_loses_blobs_changes_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_machine_that_rounds_differently_takes_no_work() {
     let data = Data::open("digits:400+40").unwrap();
-    let Checked { spec, data, .. } = Spec::builder().layers([784, 12]).check(data).unwrap();
+    let Run { spec, data, .. } = Spec::builder().layers([784, 12]).check(data).unwrap();
     for rounding in ["7", "0"] {
         let rounding = serde_json::from_str(rounding).unwrap();
         let spec = Spec { rounding, ..spec.clone() };
         let role = if spec.is_trainable_here() { Role::Worker } else { Role::Paused };
-        let mut node = node(Checked { spec, data: data.clone(), start: None }).await;
+        let mut node = node(Run { spec, data: data.clone(), start: None }).await;
         node.on_control(Control::Resume).unwrap();
         assert_eq!(node.state.snapshot().peers[0].role, role);
         close(node).await;

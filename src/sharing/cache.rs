@@ -18,7 +18,7 @@ use crate::data::{
     Data,
     assembly::Assembly,
     kind_of,
-    manifest::{MOST_MANIFEST, Manifest, PIECE},
+    manifest::{MAX_MANIFEST, Manifest, PIECE},
 };
 
 const MANIFEST: &str = "manifest.json";
@@ -154,7 +154,7 @@ impl Cache {
 fn read_manifest(folder: &Path, id: &str) -> Option<Manifest> {
     let mut bytes = Vec::new();
     let file = File::open(folder.join(MANIFEST)).ok()?;
-    file.take(MOST_MANIFEST as u64 + 1).read_to_end(&mut bytes).ok()?;
+    file.take(MAX_MANIFEST as u64 + 1).read_to_end(&mut bytes).ok()?;
     (hash_in(id) == Some(Hash::of(&bytes))).then(|| Manifest::read(&bytes))?
 }
 

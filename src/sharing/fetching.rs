@@ -19,7 +19,7 @@ use super::{
 use crate::{
     data::{
         Data, kind_of,
-        manifest::{MOST_MANIFEST, Manifest},
+        manifest::{MAX_MANIFEST, Manifest},
     },
     events::{Event, EventSink},
     text::megabytes,
@@ -176,7 +176,7 @@ impl Download {
             event = timeout_at(until, self.events.recv()) => event,
             Some(answer) = self.asked.join_next() => {
                 if let Ok((peer, Some(About { data: Some(data), .. }))) = answer
-                    && (1..=MOST_MANIFEST as u32).contains(&data.manifest)
+                    && (1..=MAX_MANIFEST as u32).contains(&data.manifest)
                 {
                     self.manifest_len = data.manifest;
                     self.pieces.add(peer);

@@ -15,8 +15,8 @@ use ffp2p_net::{BlobSource, cut};
 use ffp2p_proto::Hash;
 
 use crate::{
-    data::{Data, manifest::MOST_MANIFEST},
-    spec::Checked,
+    data::{Data, manifest::MAX_MANIFEST},
+    spec::Run,
 };
 
 /// A data set as blobs.
@@ -46,15 +46,15 @@ pub(crate) struct Serving {
 }
 
 /// The manifest of the run's data set, if the set is shared.
-pub(crate) fn manifest(checked: &Checked) -> Option<Bytes> {
+pub(crate) fn manifest(checked: &Run) -> Option<Bytes> {
     // With private data the spec identifies only the sample format, so the ids differ.
     let is_named = checked.spec.data == checked.data.id();
     let manifest = checked.data.manifest().filter(|_| is_named)?.to_bytes();
-    (manifest.len() <= MOST_MANIFEST).then(|| manifest.into())
+    (manifest.len() <= MAX_MANIFEST).then(|| manifest.into())
 }
 
 impl Serving {
-    pub(crate) fn new(store: Arc<dyn BlobSource>, checked: &Checked) -> Self {
+    pub(crate) fn new(store: Arc<dyn BlobSource>, checked: &Run) -> Self {
         let set = manifest(checked).map(|manifest| Set {
             data: checked.data.clone(),
             hash: Hash::of(&manifest),

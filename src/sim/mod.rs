@@ -23,7 +23,7 @@ use crate::{
     checkpoint,
     export::scored_samples,
     ff::{NetworkSpec, Shard, encoded_len},
-    spec::{Checked, Spec},
+    spec::{Run, Spec},
 };
 pub use ceiling::ceiling;
 pub use churn::{Churn, MAX_PER_HOUR};
@@ -157,7 +157,7 @@ fn layers(network: &NetworkSpec) -> impl Iterator<Item = Shard> {
 impl Rehearsal {
     /// The run of a checked spec on machines of `gflops`, each with a `link`.
     #[must_use]
-    pub fn new(checked: &Checked, costs: CostModel, gflops: Vec<f64>, link: Link) -> Self {
+    pub fn new(checked: &Run, costs: CostModel, gflops: Vec<f64>, link: Link) -> Self {
         let (spec, shape) = (checked.spec.clone(), checked.data.shape());
         let (churn, config) = (Churn::default(), Config::default());
         Self {

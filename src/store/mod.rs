@@ -14,7 +14,7 @@ mod origin;
 mod state_dir;
 mod writer;
 
-pub(crate) use checkpointer::Checkpointer as Saves;
+pub(crate) use checkpointer::Checkpointer;
 pub use disk::Disk;
 pub use error::{Durability, StoreError};
 pub(crate) use files::{is_earlier_format, read_blob};

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use ffp2p::{
     checkpoint::{encode, encode_change},
     ff::{self, Network, ShardState},
-    spec::{Checked, Spec},
+    spec::{Run, Spec},
 };
 use ffp2p_net::{BlobSource, Config, Event, Handle, Listen, RunInfo, spawn};
 use ffp2p_proto::{
@@ -60,7 +60,7 @@ pub(crate) struct Attacker {
 
 impl Attacker {
     /// Joins a run, in which it has a name and a key like everybody.
-    pub(crate) async fn start(run: &Checked, peers: Vec<String>) -> Self {
+    pub(crate) async fn start(run: &Run, peers: Vec<String>) -> Self {
         let spec = run.spec.clone();
         let info =
             RunInfo { id: spec.run_id(), spec: spec.canonical().into(), name: None, data: None };

@@ -6,7 +6,7 @@ use ffp2p::{
     data::Data,
     events::Event,
     node::{Control, Ending, Node},
-    spec::{Checked, Spec},
+    spec::{Run, Spec},
     train::{TrainOptions, train},
 };
 use ffp2p_proto::{AUDIT_ALL, Config};
@@ -23,7 +23,7 @@ const MADE: &str = "a chapter was made by ";
 /// The record of a node's events.
 type Notes = Arc<Mutex<Vec<String>>>;
 
-fn run() -> Checked {
+fn run() -> Run {
     let settings = Spec::builder().layers([784, 60, 60]).epochs(60).chapter_steps(20);
     settings.check(Data::open("digits:2000+200").unwrap()).unwrap()
 }
@@ -31,7 +31,7 @@ fn run() -> Checked {
 /// Starts a node that checks all that others do, unless it is the liar; `tell` hears where it listens.
 async fn start(
     name: &str,
-    run: Checked,
+    run: Run,
     peers: Vec<String>,
     notes: &Notes,
     tell: mpsc::Sender<Vec<String>>,
@@ -68,7 +68,7 @@ async fn train_with_a_liar() {
     let second = start("second", run(), listen.clone(), &notes[1], tell.clone()).await;
     // It says that it trains this run, and has other images.
     let data = Data::open("digits:2000+200:9").unwrap();
-    let liar = start(LIAR, Checked { data, ..run() }, listen, &notes[2], tell).await;
+    let liar = start(LIAR, Run { data, ..run() }, listen, &notes[2], tell).await;
     let (stop, controls) = mpsc::channel(2);
     let lies = tokio::spawn(liar.run(controls));
     let second = second.run(mpsc::channel(1).1).await.unwrap();

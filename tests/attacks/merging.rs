@@ -3,14 +3,14 @@
 use ffp2p::{
     data::Data,
     ff::Objective,
-    spec::{Checked, Spec},
+    spec::{Run, Spec},
 };
 use ffp2p_proto::{AUDIT_ALL, Correction, Heartbeat, Message, ShardId, Span};
 
 use super::attacker::{Attacker, chapter_in};
 use super::{NODES, SOME, withstand_all};
 
-fn run() -> Checked {
+fn run() -> Run {
     let settings = Spec::builder().objective(Objective::Softmax).layers([784, 40, 40]).branches(4);
     settings.epochs(60).chapter_steps(20).check(Data::open("digits:2000+200").unwrap()).unwrap()
 }

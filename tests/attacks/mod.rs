@@ -16,7 +16,7 @@ use ffp2p::{
     data::Data,
     events::Event,
     node::{Ending, Node},
-    spec::{Checked, Placement, Spec},
+    spec::{Placement, Run, Spec},
     train::{TrainOptions, train},
 };
 use ffp2p_proto::{
@@ -45,7 +45,7 @@ static TURN: Mutex<()> = Mutex::const_new(());
 /// The most chapters that one node has recomputed in this turn, in full or in part.
 static RECOMPUTED: AtomicU64 = AtomicU64::new(0);
 
-fn run(placement: Placement) -> Checked {
+fn run(placement: Placement) -> Run {
     let settings = Spec::builder().layers([784, 40, 40]).epochs(25).chapter_steps(20);
     settings.placement(placement).check(Data::open("digits:2000+200").unwrap()).unwrap()
 }
@@ -60,7 +60,7 @@ enum NodeEvent {
 
 /// A node of the run.
 async fn start(
-    run: Checked,
+    run: Run,
     peers: Vec<String>,
     audit_percent: u64,
     tell: mpsc::Sender<NodeEvent>,
@@ -90,7 +90,7 @@ async fn withstand_in(placement: Placement, audit_percent: u64, attack: Attack) 
 }
 
 /// One attacker for each attack. Returns [`RECOMPUTED`].
-async fn withstand_all(run: Checked, honest: usize, audit_percent: u64, attacks: &[Attack]) -> u64 {
+async fn withstand_all(run: Run, honest: usize, audit_percent: u64, attacks: &[Attack]) -> u64 {
     let _turn = TURN.lock().await;
     RECOMPUTED.store(0, Ordering::Relaxed);
     let alone = train(&run, TrainOptions::default(), &mut |_: &Event| ()).unwrap().hash();

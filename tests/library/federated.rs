@@ -15,7 +15,7 @@ use ffp2p::{
     ff::{Inline, Objective},
     schedule::Schedule,
     sequential::Sequential,
-    spec::{Checked, Placement, Spec},
+    spec::{Placement, Run, Spec},
 };
 use ffp2p_proto::{
     Hash, Message, ShardId,
@@ -35,7 +35,7 @@ const DISTINCT: usize = 6;
 
 /// A run of 36 steps of three layers, on a machine's own digits: chapters that go round, or that all train at
 /// once in branches.
-fn own(machine: usize, objective: Objective) -> Checked {
+fn own(machine: usize, objective: Objective) -> Run {
     let settings = Spec::builder().layers([784, 8, 6, 6]).shards(2).placement(Placement::Federated);
     let settings = settings.epochs(3).batch_size(20).epoch_steps(12).objective(objective);
     let settings = settings.chapter_steps(if objective == Objective::Softmax { 4 } else { 2 });
@@ -133,7 +133,7 @@ impl Secrets {
     }
 
     /// The private data of a machine.
-    fn add_machine(&mut self, checked: &Checked, noted: &Noted) {
+    fn add_machine(&mut self, checked: &Run, noted: &Noted) {
         let mut schedule = Schedule::new(checked, 1).unwrap();
         (0..checked.spec.network.steps).for_each(|step| self.add(&schedule.labels(step)));
         self.add(checked.data.train_labels());
@@ -148,7 +148,7 @@ impl Secrets {
 }
 
 /// A run of machines that start together, one of which ends halfway; with everything they sent.
-fn run(seed: u64, checked: &[Checked], noted: &[Rc<Noted>]) -> (Report, Vec<Sent>) {
+fn run(seed: u64, checked: &[Run], noted: &[Rc<Noted>]) -> (Report, Vec<Sent>) {
     let mut plan = checked[0].spec.plan();
     plan.layers.iter_mut().for_each(|layer| layer.step_cost = 2_000);
     let tap = Rc::new(RefCell::new(Vec::new()));
@@ -175,7 +175,7 @@ fn owners(report: &Report) -> Option<Vec<usize>> {
 }
 
 /// The model that the record gives with all data at hand.
-fn replayed(checked: &[Checked], owners: &[usize]) -> Hash {
+fn replayed(checked: &[Run], owners: &[usize]) -> Hash {
     let schedule = |machine: usize| Schedule::new(&checked[machine], 1).unwrap();
     let mut run = Sequential::new(checked[0].spec.clone(), schedule(0));
     let parts = checked[0].spec.plan().recorded_parts() as usize;
@@ -216,8 +216,8 @@ fn the_same_holds_for_branches_that_all_train_at_once() {
 }
 
 fn check_secrets(objective: Objective) {
-    let checked: Vec<Checked> = (0..MACHINES).map(|machine| own(machine, objective)).collect();
-    let note = |checked: &Checked| {
+    let checked: Vec<Run> = (0..MACHINES).map(|machine| own(machine, objective)).collect();
+    let note = |checked: &Run| {
         let (real, made) = (Real::new(checked), RefCell::default());
         Rc::new(Noted { real, made })
     };

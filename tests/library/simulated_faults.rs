@@ -10,7 +10,7 @@ use ffp2p::{
     ff::{Delta, Inline, Negatives},
     schedule::Schedule,
     sequential::Sequential,
-    spec::{ActivationKind, Checked, Spec},
+    spec::{ActivationKind, Run, Spec},
 };
 use ffp2p_proto::{
     Hash, Placement,
@@ -26,7 +26,7 @@ const SEEDS: u64 = 60;
 const LINES: usize = 400;
 
 /// A run of 36 steps of three layers.
-fn tiny(negatives: Negatives, activations: ActivationKind) -> Checked {
+fn tiny(negatives: Negatives, activations: ActivationKind) -> Run {
     let settings = Spec::builder().layers([784, 8, 6, 6]).shards(2);
     let settings = settings.epochs(3).batch_size(20).chapter_steps(4).delta(Delta::F32);
     let data = Data::open("digits:240+20").unwrap();
@@ -34,7 +34,7 @@ fn tiny(negatives: Negatives, activations: ActivationKind) -> Checked {
 }
 
 /// The shards' last checkpoints when the network is trained in one piece.
-fn alone(checked: &Checked) -> Vec<Hash> {
+fn alone(checked: &Run) -> Vec<Hash> {
     let schedule = Schedule::new(checked, 1).unwrap();
     let mut run = Sequential::new(checked.spec.clone(), schedule);
     for chapter in 0..checked.spec.plan().chapters() {
@@ -46,7 +46,7 @@ fn alone(checked: &Checked) -> Vec<Hash> {
 }
 
 /// A run with a late node, a liar, a cut, and crashes with and without a disk.
-fn scenario(seed: u64, checked: &Checked, mathematics: &Rc<Real>) -> Scenario {
+fn scenario(seed: u64, checked: &Run, mathematics: &Rc<Real>) -> Scenario {
     let chance = &mut Rng::new(seed, "rehearsal");
     let mut scenario = Scenario::drawn(seed, 4);
     scenario.plan = checked.spec.plan();
@@ -70,7 +70,7 @@ fn scenario(seed: u64, checked: &Checked, mathematics: &Rc<Real>) -> Scenario {
 }
 
 /// Runs that placements may not change, each with its reference and its mathematics.
-fn variants() -> Vec<(Checked, Hash, Rc<Real>)> {
+fn variants() -> Vec<(Run, Hash, Rc<Real>)> {
     use {ActivationKind::*, Negatives::*};
     let kinds = [(Random, Online), (Adaptive, Online), (Random, Refreshed), (Adaptive, Refreshed)];
     let variant = |(negatives, activations)| {

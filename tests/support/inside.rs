@@ -5,7 +5,7 @@
 use ffp2p::{
     events::{Event, EventSink},
     node::{Listen, Network, Node, Settings},
-    spec::Checked,
+    spec::Run,
 };
 use ffp2p_proto::Config;
 
@@ -18,7 +18,7 @@ pub(crate) fn local(name: &str, peers: Vec<String>) -> Network {
 
 /// Starts a node of `run`; `hear` gets its events.
 pub(crate) async fn start(
-    run: Checked,
+    run: Run,
     network: Network,
     config: Config,
     hear: impl FnMut(&Event) + Send + 'static,

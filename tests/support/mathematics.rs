@@ -11,7 +11,7 @@ use ffp2p::{
         ShardState, concat, decode, encode,
     },
     schedule::Schedule,
-    spec::Checked,
+    spec::Run,
 };
 use ffp2p_proto::{Plan, ShardId, sim::Mathematics};
 
@@ -27,7 +27,7 @@ pub(crate) struct Real {
 }
 
 impl Real {
-    pub(crate) fn new(checked: &Checked) -> Self {
+    pub(crate) fn new(checked: &Run) -> Self {
         let schedule = Schedule::new(checked, 1).unwrap();
         let (spec, plan) = (schedule.network().clone(), schedule.plan());
         let places = spec.shards().into_iter().chain(spec.feedback_shard()).collect();

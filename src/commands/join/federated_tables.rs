@@ -8,7 +8,7 @@ use crate::{
         storage::upgrades::on_given_data,
     },
     config::Given,
-    spec::{Checked, Placement, Spec, shape_of},
+    spec::{Placement, Run, Spec, shape_of},
 };
 
 fn has_private_tables(spec: &Spec) -> bool {
@@ -16,7 +16,7 @@ fn has_private_tables(spec: &Spec) -> bool {
 }
 
 /// The run of `spec` on this machine's table, if it differs from `own` only by its columns' statistics.
-pub(super) fn adopt_statistics(spec: &Spec, own: &Checked, given: &Given) -> Option<Checked> {
+pub(super) fn adopt_statistics(spec: &Spec, own: &Run, given: &Given) -> Option<Run> {
     let (theirs, ours) = (&spec.form, &own.spec.form);
     let is_alike = has_private_tables(spec)
         && has_private_tables(&own.spec)
@@ -29,10 +29,10 @@ pub(super) fn adopt_statistics(spec: &Spec, own: &Checked, given: &Given) -> Opt
 
 /// Searches before starting a node, so that this machine's own statistics are not announced needlessly.
 pub(super) async fn find_federated_run(
-    own: &Checked,
+    own: &Run,
     given: &Given,
     network: &ffp2p_net::Config,
-) -> Result<Option<(FoundRun, Checked)>, CommandError> {
+) -> Result<Option<(FoundRun, Run)>, CommandError> {
     if !has_private_tables(&own.spec) {
         return Ok(None);
     }

@@ -17,7 +17,7 @@ use crate::{
     export::begin_with,
     node::NodeError,
     sharing::{self, Cache, Wanted, fetch},
-    spec::{Checked, StartName},
+    spec::{Run, StartName},
     store::KeptRun,
 };
 
@@ -28,7 +28,7 @@ pub(super) async fn load_run(
     given: &Given,
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
-) -> Result<Checked, CommandError> {
+) -> Result<Run, CommandError> {
     if found.is_full() {
         return Err(NodeError::Full.into());
     }
@@ -42,7 +42,7 @@ pub(super) async fn load_run(
         note(sink, format!("its settings: {flags}"));
     }
     let data = load_data(&found, given, kept, network, sink).await?;
-    let checked = Checked::of(spec, data)
+    let checked = Run::of(spec, data)
         .map_err(|error| CommandError::Usage(format!("run {}: {error}", found.label())))?;
     with_start_model(checked, given.init.as_deref(), network).await
 }
@@ -99,10 +99,10 @@ async fn load_data(
 
 /// Takes the starting model from the named file, the cache or a peer.
 async fn with_start_model(
-    checked: Checked,
+    checked: Run,
     named: Option<&Path>,
     network: &ffp2p_net::Config,
-) -> Result<Checked, CommandError> {
+) -> Result<Run, CommandError> {
     let blob = checked.spec.start.as_ref().and_then(StartName::blob);
     let Some(blob) = blob.filter(|_| named.is_none()) else {
         return with_local_start_model(checked, named);

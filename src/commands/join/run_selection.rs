@@ -33,7 +33,7 @@ use crate::{
     config::Given,
     data::Reading,
     events::EventSink,
-    spec::{Checked, SpecBuilder},
+    spec::{Run, SpecBuilder},
     store::KeptRun,
     view::line,
 };
@@ -45,7 +45,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_ANSWERS: usize = 5;
 
 pub(super) struct SelectedRun {
-    pub(super) checked: Checked,
+    pub(super) checked: Run,
     pub(super) name: Option<String>,
     /// Whether the flags describe it, rather than a peer or the store.
     pub(super) is_new: bool,

@@ -20,7 +20,7 @@ use crate::{
 const BATCH_SIZE: usize = 64;
 
 /// One byte over the limit, so that an oversized file is detected.
-const MAX_BYTES: u64 = data::MOST_FILE + 1;
+const MAX_BYTES: u64 = data::MAX_FILE + 1;
 
 /// The batch being collected.
 struct Queue<'a> {

@@ -50,7 +50,7 @@ pub use crate::{
         csv::{Questions, Spreadsheet},
         folder::images_below,
     },
-    limits::MOST_FILE,
+    limits::MAX_FILE,
     picture::picture,
     probes::Cues,
     set::{assembly, manifest},

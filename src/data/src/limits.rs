@@ -13,7 +13,7 @@ pub(crate) const MAX_BYTES: usize = 6 << 30;
 pub(crate) const MAX_AREA: usize = 1 << 26;
 
 /// Bytes of an image file.
-pub const MOST_FILE: u64 = 64 << 20;
+pub const MAX_FILE: u64 = 64 << 20;
 
 /// Folders of a set of images.
 pub(crate) const MAX_FOLDERS: usize = 100_000;

@@ -11,7 +11,7 @@ use tokio::task::{JoinError, JoinSet};
 
 use crate::{
     about::is_id_of,
-    difference::{Run, difference},
+    difference::{Side, difference},
     spec::{ForeignSpecError, Spec},
 };
 
@@ -134,9 +134,9 @@ impl OtherRuns {
             ));
         }
         let data = described.about.as_ref().and_then(|about| about.data.as_ref());
-        let theirs = Run { spec: &theirs, data };
-        let ours = Run { spec: &self.spec, data: Some(&self.about) };
-        Ok(difference(theirs, ours).to_string())
+        let theirs = Side { spec: &theirs, data };
+        let ours = Side { spec: &self.spec, data: Some(&self.about) };
+        Ok(difference(theirs, ours))
     }
 
     pub(crate) async fn close(&mut self) {

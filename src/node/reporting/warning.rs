@@ -1,9 +1,9 @@
 //! The warning that a run is open to strangers.
 
-use crate::{sharing::manifest, spec::Checked};
+use crate::{sharing::manifest, spec::Run};
 
 /// `None` if a secret or an allow list protects the run.
-pub(crate) fn warning(checked: &Checked, network: &ffp2p_net::Config) -> Option<&'static str> {
+pub(crate) fn warning(checked: &Run, network: &ffp2p_net::Config) -> Option<&'static str> {
     let is_open = network.secret.is_none() && network.allowed.is_none();
     is_open.then(|| match manifest(checked) {
         Some(_) => {

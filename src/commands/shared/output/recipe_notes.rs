@@ -7,7 +7,7 @@ use crate::{
     data::{Cues, kind_of},
     events::EventSink,
     pool::Pool,
-    spec::Checked,
+    spec::Run,
     text::duration,
 };
 
@@ -18,11 +18,7 @@ const MIN_TIMED_STEPS: u64 = 20;
 const SMALL_SIDE: usize = 32;
 
 /// Reports the recipe's choices as flags, and warns of settings that do not suit the images.
-pub(crate) fn report_recipe(
-    sink: &mut dyn EventSink,
-    given: &Given,
-    Checked { spec, data, .. }: &Checked,
-) {
+pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec, data, .. }: &Run) {
     let (network, chosen) = (&spec.network, given.settings.chosen(data).to_flags());
     // A resumed or fine-tuned run inherits its settings.
     if !chosen.is_empty() && given.settings.build(data).is_ok_and(|built| built == *spec) {
@@ -60,7 +56,7 @@ pub(crate) fn report_recipe(
 }
 
 /// Estimates the duration of a convolutional run, and suggests how to shorten it.
-pub(crate) fn report_duration(sink: &mut dyn EventSink, checked: &Checked, threads: usize) {
+pub(crate) fn report_duration(sink: &mut dyn EventSink, checked: &Run, threads: usize) {
     let spec = &checked.spec;
     if !spec.network.layers.is_convolutional() || spec.network.steps < MIN_TIMED_STEPS {
         return;

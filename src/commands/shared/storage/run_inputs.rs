@@ -9,7 +9,7 @@ use crate::{
     data::{Data, DataError, Source},
     export::begin_with,
     sharing::{Cache, keep_model, kept_model},
-    spec::{Checked, Spec, StartName},
+    spec::{Run, Spec, StartName},
     store::StateDir,
     text::shown_path,
 };
@@ -25,7 +25,7 @@ pub(crate) fn record_data_path(spec: &Spec, data: Option<&str>) {
 }
 
 /// Caches the starting model, so that the run can resume without `--init`.
-pub(crate) fn cache_start_model(checked: &Checked) {
+pub(crate) fn cache_start_model(checked: &Run) {
     let blob = checked.spec.start.as_ref().and_then(StartName::blob);
     if let Some((blob, start)) = blob.zip(checked.start.as_ref()) {
         keep_model(blob, &start.file);
@@ -37,9 +37,9 @@ pub(crate) fn cache_start_model(checked: &Checked) {
 /// # Errors
 /// If the model is missing or has the wrong hash.
 pub(crate) fn with_local_start_model(
-    checked: Checked,
+    checked: Run,
     named: Option<&Path>,
-) -> Result<Checked, CommandError> {
+) -> Result<Run, CommandError> {
     let wrong = |text: String| Err(CommandError::Usage(text));
     let Some(blob) = checked.spec.start.as_ref().and_then(StartName::blob) else {
         return match named {

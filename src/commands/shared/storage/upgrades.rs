@@ -12,17 +12,17 @@ use crate::{
     events::EventSink,
     ff::Delta,
     sharing,
-    spec::{Checked, Placement, Spec, shape_of},
+    spec::{Placement, Run, Spec, shape_of},
     store::{Disk, Origin, StateDir, is_earlier_format},
 };
 
 /// The saved run that these flags started under other defaults, or else `fresh`.
 pub(crate) fn resume_across_upgrade(
-    fresh: Checked,
+    fresh: Run,
     given: &Given,
     store: Option<&Path>,
     sink: &mut dyn EventSink,
-) -> Checked {
+) -> Run {
     let kept = origins(store);
     let earlier = by_known_defaults(&kept, &fresh, given, sink)
         .or_else(|| by_typed_settings(&kept, &fresh, given, sink));
@@ -41,12 +41,12 @@ pub(crate) fn resume_across_upgrade(
 
 /// For a node of `up`: the run that `up` chose. The node's store may be new, so the adjacent stores are searched.
 pub(crate) fn resume_chosen_run(
-    fresh: Checked,
+    fresh: Run,
     given: &Given,
     store: Option<&Path>,
     id: &str,
     sink: &mut dyn EventSink,
-) -> Checked {
+) -> Run {
     if fresh.spec.run_id().to_string() == id {
         return fresh;
     }
@@ -86,10 +86,10 @@ fn origins(store: Option<&Path>) -> Vec<Origin> {
 /// The run, complete or not, that these flags gave before version 0.2.0.
 fn by_known_defaults(
     kept: &[Origin],
-    fresh: &Checked,
+    fresh: &Run,
     given: &Given,
     sink: &mut dyn EventSink,
-) -> Option<Checked> {
+) -> Option<Run> {
     let mut legacy: Vec<_> = kept.iter().filter(|run| run.version.is_none()).collect();
     legacy.dedup_by_key(|run| run.spec.run_id());
     if legacy.iter().any(|run| run.spec == fresh.spec) {
@@ -106,10 +106,10 @@ fn by_known_defaults(
 /// The latest unfinished run that has every typed setting, and was begun with these flags or by another version.
 fn by_typed_settings(
     kept: &[Origin],
-    fresh: &Checked,
+    fresh: &Run,
     given: &Given,
     sink: &mut dyn EventSink,
-) -> Option<Checked> {
+) -> Option<Run> {
     if kept.iter().any(|run| run.spec == fresh.spec) {
         return None;
     }
@@ -144,26 +144,21 @@ fn is_related(old: &Spec, new: &Spec) -> bool {
 /// The run of `spec`, if `--data` names its data set.
 pub(crate) fn on_given_data(
     spec: &Spec,
-    fresh: &Checked,
+    fresh: &Run,
     given: &Given,
     sink: &mut dyn EventSink,
-) -> Option<Checked> {
-    let run = Checked::of(spec.clone(), fresh.data.clone()).ok().or_else(|| {
+) -> Option<Run> {
+    let run = Run::of(spec.clone(), fresh.data.clone()).ok().or_else(|| {
         let source = given.data.as_ref()?.parse().ok()?;
         let data =
             sharing::read_for(spec, &source, given.reading.clone(), &mut file_progress(sink));
-        Checked::of(spec.clone(), data.ok()?).ok()
+        Run::of(spec.clone(), data.ok()?).ok()
     })?;
     with_local_start_model(run, given.init.as_deref()).ok()
 }
 
 /// The run of `spec`, if these flags gave it in version 0.1.0.
-fn legacy_run(
-    given: &Given,
-    spec: Spec,
-    fresh: &Checked,
-    sink: &mut dyn EventSink,
-) -> Option<Checked> {
+fn legacy_run(given: &Given, spec: Spec, fresh: &Run, sink: &mut dyn EventSink) -> Option<Run> {
     let (old, new) = (&spec.form, &fresh.spec.form);
     let is_related = old.conventions.may_be_legacy() && is_related(&spec, &fresh.spec);
     let shape = given.init.as_ref().map(|_| shape_of(&spec)).unwrap_or_default();
@@ -187,5 +182,5 @@ fn legacy_run(
         return None;
     };
     let spec = build(&data).filter(|built| *built == spec)?;
-    with_local_start_model(Checked { spec, data, start: None }, given.init.as_deref()).ok()
+    with_local_start_model(Run { spec, data, start: None }, given.init.as_deref()).ok()
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     file_type::{HEIC, LFS},
-    limits::{MAX_AREA, MOST_FILE},
+    limits::{MAX_AREA, MAX_FILE},
 };
 
 /// The reason why an image cannot be used.
@@ -33,7 +33,7 @@ pub enum ImageFlaw {
         wanted: (usize, usize),
     },
     /// The file is too large.
-    #[error("has more than {MOST_FILE} bytes; scale it down")]
+    #[error("has more than {MAX_FILE} bytes; scale it down")]
     Heavy,
     /// The decoder gave up.
     #[error("is cut or damaged ({0}); replace it with a fresh copy")]

@@ -1,7 +1,7 @@
 //! Prepares an image file for prediction, with the pixels that it would have in the training set.
 
 use super::{ImageFlaw, decode};
-use crate::{limits::MOST_FILE, shape::Dims};
+use crate::{limits::MAX_FILE, shape::Dims};
 
 /// Weights of red, green and blue in the brightness of a pixel, in thousandths (ITU-R BT.601).
 const BRIGHTNESS: [u32; 3] = [299, 587, 114];
@@ -15,7 +15,7 @@ pub fn picture(
     [channels, height, columns]: [usize; 3],
     bits: Option<u8>,
 ) -> Result<Vec<u8>, ImageFlaw> {
-    if bytes.len() as u64 > MOST_FILE {
+    if bytes.len() as u64 > MAX_FILE {
         return Err(ImageFlaw::Heavy);
     }
     let found = decode(bytes, (height == columns).then_some(height), bits)?;

@@ -14,7 +14,7 @@ use crate::{
 pub const PIECE: usize = 1 << 20;
 
 /// Bytes of a manifest, at most.
-pub const MOST_MANIFEST: usize = 1 << 20;
+pub const MAX_MANIFEST: usize = 1 << 20;
 
 const FORMAT: u32 = 1;
 
@@ -73,7 +73,7 @@ impl Manifest {
 
     /// Parses an untrusted manifest; `None` if it is invalid or exceeds a limit.
     pub fn read(bytes: &[u8]) -> Option<Self> {
-        if bytes.len() > MOST_MANIFEST {
+        if bytes.len() > MAX_MANIFEST {
             return None;
         }
         let read: Self = serde_json::from_slice(bytes).ok()?;
@@ -205,7 +205,7 @@ mod tests {
         assert_eq!(changed(|it| it.pieces.truncate(1)), None);
         assert_eq!(changed(|it| it.pieces.truncate(0)), None);
         assert_eq!(changed(|it| it.pieces[0] = "x".repeat(64)), None);
-        for bytes in [&b""[..], b"{}", b"null", &[b' '; MOST_MANIFEST + 1]] {
+        for bytes in [&b""[..], b"{}", b"null", &[b' '; MAX_MANIFEST + 1]] {
             assert_eq!(Manifest::read(bytes), None);
         }
     }

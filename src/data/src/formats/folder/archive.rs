@@ -14,7 +14,7 @@ use super::{
 use crate::{
     error::{DataError, unreadable},
     formats::gunzip::{MaybeGzip, TRAILING_BYTES},
-    limits::{self, MOST_FILE},
+    limits::{self, MAX_FILE},
     picture::ImageFlaw,
     text::shown_bytes,
 };
@@ -169,7 +169,7 @@ impl FileTree for Archive<'_> {
         pending.sort_unstable_by(|a, b| b.cmp(a));
         let mut bytes = Vec::new();
         scan(self.path, self.max_unpacked, |position, entry| {
-            let is_too_large = entry.size() > MOST_FILE;
+            let is_too_large = entry.size() > MAX_FILE;
             if !is_too_large && pending.last().is_some_and(|(next, _)| *next == position) {
                 bytes.resize(entry.size() as usize, 0);
                 entry.read_exact(&mut bytes)?;

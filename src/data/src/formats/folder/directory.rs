@@ -11,7 +11,7 @@ use super::file_tree::{Entry, FileTree, Kind, OnFile};
 use crate::{
     error::{DataError, unreadable},
     formats::input::read_file,
-    limits::{MAX_BYTES, MAX_SAMPLES, MOST_FILE},
+    limits::{MAX_BYTES, MAX_FILE, MAX_SAMPLES},
     picture::ImageFlaw,
     text::shown_path,
 };
@@ -79,7 +79,7 @@ impl FileTree for Directory<'_> {
 
     fn read(&self, files: &[&PathBuf], each: &mut OnFile<'_>) -> Result<(), DataError> {
         for (i, file) in files.iter().enumerate() {
-            if !each(i, read_file(file, MOST_FILE)?.as_deref().ok_or(ImageFlaw::Heavy)) {
+            if !each(i, read_file(file, MAX_FILE)?.as_deref().ok_or(ImageFlaw::Heavy)) {
                 return Ok(());
             }
         }

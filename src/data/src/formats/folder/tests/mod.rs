@@ -8,7 +8,7 @@ use std::fs;
 use super::*;
 use crate::{
     fixtures::{gzip, png},
-    limits::MOST_FILE,
+    limits::MAX_FILE,
 };
 
 /// Opens a set to train on.
@@ -151,7 +151,7 @@ fn an_image_that_cannot_be_used_is_left_out_and_named() {
         (&whole[..whole.len() - 20], "is cut or damaged"),
         (b"%PDF-1.4 is none", "is of another kind, no PNG"),
         (b"", "is empty, no PNG"),
-        (&vec![0; MOST_FILE as usize + 1], "has more than 67108864 bytes"),
+        (&vec![0; MAX_FILE as usize + 1], "has more than 67108864 bytes"),
     ] {
         with(name, bytes, |answer| {
             let data = answer.unwrap();
