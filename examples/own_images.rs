@@ -5,7 +5,7 @@
 #![allow(clippy::print_stdout, reason = "it talks to its user")]
 
 use ffp2p::train::{TrainOptions, train};
-use ffp2p::{data::Data, export::Model, ff::Objective, spec::Spec};
+use ffp2p::{data::Data, ff::Objective, model::Model, spec::Spec};
 
 const SIDE: usize = 12;
 

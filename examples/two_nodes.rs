@@ -7,7 +7,7 @@ use std::error::Error;
 use ffp2p::{
     data::Data,
     events::{Event, EventSink},
-    export::Model,
+    model::Model,
     node::{Listen, Network, Node, Settings},
     spec::Spec,
 };

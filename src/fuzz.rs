@@ -7,8 +7,8 @@ use std::{io::Write as _, path::Path, sync::LazyLock};
 use crate::{
     checkpoint::{decode, decode_change, decode_head, decode_table, decode_weights, encode},
     data::{self, Data, manifest::Manifest},
-    export::Model,
     ff::{self, Delta, Encoding, NetworkSpec, Objective, Optimizer, Shard, ShardState},
+    model::Model,
     spec::Spec,
 };
 

@@ -11,7 +11,7 @@
 //! - [`train`] trains a run alone, [`node`] together with others; both report [`events`].
 //! - [`net`] and [`proto`] have the types of the network and of the decisions, such as secrets and hashes.
 //! - [`sharing`] gives data sets to peers and fetches them.
-//! - [`export`] has the trained model, [`store`] the runs that are kept on disk.
+//! - [`model`] has the trained model, [`store`] the runs that are kept on disk.
 //! - [`sim`] simulates a run in virtual time, [`mod@bench`] times a step of it.
 //! - [`schedule`], [`sequential`], [`checkpoint`] and [`diverged`] are the building blocks of training.
 //! - [`view`] shows events, [`config`], [`cli`] and [`commands`] are the command line.
@@ -38,9 +38,9 @@ pub mod dashboard;
 mod difference;
 pub mod diverged;
 pub mod events;
-pub mod export;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+pub mod model;
 pub mod node;
 pub mod pool;
 pub mod schedule;
@@ -57,4 +57,6 @@ use ffp2p_data::text;
 pub use ffp2p_ff as ff;
 pub use ffp2p_net as net;
 pub use ffp2p_proto as proto;
+/// The earlier name of [`model`].
+pub use model as export;
 pub use ndarray;

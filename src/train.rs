@@ -16,7 +16,7 @@ use crate::{
     data::BatchSizeError,
     diverged::Diverged,
     events::{Event, EventSink, PROGRESS, StepRate, Stopped},
-    export::{Model, ModelError, eval_event, how_to_export, score},
+    model::{Model, ModelError, eval_event, how_to_export, score},
     pool::Pool,
     schedule::Schedule,
     sequential::Sequential,

@@ -22,8 +22,8 @@ use std::{
 use clap::Parser;
 use ffp2p::{
     config::SpecArgs,
-    export::{Model, other_correct},
     ff::Inline,
+    model::{Model, other_correct},
     schedule::Schedule,
     sequential::Sequential,
     spec::Run,

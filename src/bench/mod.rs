@@ -10,11 +10,11 @@ use ndarray::Array2;
 
 use crate::{
     data::BatchSizeError,
-    export::scored_samples,
     ff::{
         Activations, FirstInput, Network, NetworkSpec, Phase, ProductBaseline, Shard, Workers,
         decode, encode,
     },
+    model::scored_samples,
     schedule::Schedule,
     spec::Run,
 };

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::NetworkArgs;
-use crate::export::Format;
+use crate::model::Format;
 
 /// `ffp2p predict`
 #[derive(Args, Clone, Debug)]

@@ -6,7 +6,7 @@ use super::shared::{checks::load_model, error::CommandError};
 use crate::{
     cli::InspectArgs,
     data::{Column, kind_of, listed_names},
-    export::{Model, ModelError, Trainers, trainers},
+    model::{Model, ModelError, Trainers, trainers},
     spec::{Setting, typed_settings},
     text::{megabytes, shown, thousands},
     view::line,

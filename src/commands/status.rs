@@ -20,7 +20,7 @@ use crate::{
     about,
     cli::StatusArgs,
     data::kind_of,
-    export::eval_event,
+    model::eval_event,
     spec::{Setting, Spec, typed_settings},
     text::duration,
     view::{line, sentence},

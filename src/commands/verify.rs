@@ -11,7 +11,7 @@ use crate::{
     cli::VerifyArgs,
     data::{Data, PRIVATE, Reading, Source, kind_of},
     events::EventSink,
-    export::Model,
+    model::Model,
     sharing,
     spec::{Run, Spec},
     text::shown_path,

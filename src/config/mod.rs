@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use crate::{
     data::{DataError, Hints, Reading, Source, Watch},
-    export::{Model, ModelError, begin_with},
+    model::{Model, ModelError, begin_with},
     sharing,
     spec::{Recipe, Run, SpecBuilder, SpecError, shape_of},
     text::shown_path,

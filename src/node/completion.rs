@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     data::PRIVATE,
-    export::{Model, ModelError, Stored, score},
+    model::{Model, ModelError, Stored, score},
     sequential::made,
     spec::Run,
     store::Durability,

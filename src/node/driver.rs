@@ -28,7 +28,7 @@ use super::{
 use crate::{
     about::{about_data, run_info},
     events::{EventSink, PROGRESS},
-    export::Model,
+    model::Model,
     pool::Pool,
     schedule::Schedule,
     sharing::Serving,

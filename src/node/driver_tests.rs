@@ -8,8 +8,8 @@ use super::*;
 use crate::{
     data::Data,
     events::Event,
-    export::Model,
     ff::Negatives,
+    model::Model,
     spec::{Placement, Spec},
     store::{Disk, Durability},
     train::{TrainOptions, train},

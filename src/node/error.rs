@@ -1,6 +1,6 @@
 //! Errors that stop a node.
 
-use crate::{data::BatchSizeError, diverged::Diverged, export::ModelError, store::StoreError};
+use crate::{data::BatchSizeError, diverged::Diverged, model::ModelError, store::StoreError};
 
 /// Maximum nodes that train one run.
 pub(crate) const MAX_MACHINES: usize = 64;

@@ -20,7 +20,7 @@ use super::{
     trainer::{Command, Reply, Trainer},
     types::Ending,
 };
-use crate::{diverged::Diverged, export::how_to_export, spec::Spec};
+use crate::{diverged::Diverged, model::how_to_export, spec::Spec};
 
 /// All components of a node except the state machine.
 pub(super) struct Shell {

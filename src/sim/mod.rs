@@ -21,8 +21,8 @@ use ffp2p_proto::{
 
 use crate::{
     checkpoint,
-    export::scored_samples,
     ff::{NetworkSpec, Shard, encoded_len},
+    model::scored_samples,
     spec::{Run, Spec},
 };
 pub use ceiling::ceiling;

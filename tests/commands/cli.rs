@@ -1,6 +1,6 @@
 //! The binary as a script meets it: events, exit codes, and one clear line for wrong input.
 
-use ffp2p::export::Model;
+use ffp2p::model::Model;
 use serde_json::Value;
 
 use crate::support::{Node, events, run};

@@ -188,7 +188,7 @@ fn every_command_has_a_page_and_shells_complete_it() {
 fn the_library_learns_pixels_and_answers_as_the_command_does() {
     use ffp2p::{
         data::Data,
-        export::PredictError,
+        model::PredictError,
         spec::Spec,
         train::{TrainOptions, train},
     };

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use super::confusion::escaped;
 use crate::{
     data::{Column, Data, Images},
-    export::{Mistake, Model},
     ff::Answers,
+    model::{Mistake, Model},
     pool::Pool,
     text::{position, shown},
 };

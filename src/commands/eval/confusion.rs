@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::{data::Spreadsheet, export::Judgement, text::shown};
+use crate::{data::Spreadsheet, model::Judgement, text::shown};
 
 const MAX_LINES: usize = 20;
 

@@ -7,7 +7,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use super::confusion::escaped;
 use crate::{
     data::{Data, Shape},
-    export::Mistake,
+    model::Mistake,
 };
 
 const COLUMNS: usize = 6;

@@ -13,7 +13,7 @@ use crate::{
         output::progress_notes::note,
     },
     events::EventSink,
-    export::Model,
+    model::Model,
     spec::Spec,
     text::thousands,
 };

@@ -14,7 +14,7 @@ use crate::{
         run_choice::choose_run,
     },
     events::EventSink,
-    export::Model,
+    model::Model,
     sequential::NO_NODE,
     spec::Spec,
     store::{Disk, read_blob},

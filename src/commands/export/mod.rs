@@ -20,7 +20,7 @@ use crate::{
     atomic_file,
     cli::ExportArgs,
     events::{Event, EventSink},
-    export::{Format, Model},
+    model::{Format, Model},
     store::KeptRun,
     view,
 };

@@ -14,7 +14,7 @@ use crate::{
     config::Given,
     data::{Data, PRIVATE, Reading, Source},
     events::EventSink,
-    export::begin_with,
+    model::begin_with,
     node::NodeError,
     sharing::{self, Cache, Wanted, fetch},
     spec::{Run, StartName},

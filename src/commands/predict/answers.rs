@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::{
     cli::PredictArgs,
-    export::Model,
+    model::Model,
     text::shown,
     view::{complain, line},
 };

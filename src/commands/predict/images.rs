@@ -10,7 +10,7 @@ use std::{
 use super::answers::Answers;
 use crate::{
     data::{self, ImageFlaw, Images, Spreadsheet},
-    export::Model,
+    model::Model,
     pool::Pool,
     text::shown_path,
     view::complain,

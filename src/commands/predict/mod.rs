@@ -13,7 +13,7 @@ use crate::{
     atomic_file,
     cli::PredictArgs,
     data::Questions,
-    export::Model,
+    model::Model,
     pool::Pool,
     text::{shown_path, thousands},
     view::complain,

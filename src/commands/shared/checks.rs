@@ -5,7 +5,7 @@ use std::path::Path;
 use super::error::CommandError;
 use crate::{
     atomic_file,
-    export::{Format, Model, model_size},
+    model::{Format, Model, model_size},
     pool::Pool,
     spec::Spec,
     text::shown_path,

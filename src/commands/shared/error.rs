@@ -3,7 +3,7 @@
 //! Rule: every message says what to do, and `docs/CLI.md` lists every code.
 
 use crate::{
-    config::SpecArgsError, dashboard::DashboardError, data::DataError, export::ModelError,
+    config::SpecArgsError, dashboard::DashboardError, data::DataError, model::ModelError,
     node::NodeError, sharing::SharingError, store::StoreError, train::TrainError,
 };
 

@@ -26,7 +26,7 @@ use crate::{
     atomic_file,
     cli::UpArgs,
     events::{Event, EventSink},
-    export::Model,
+    model::Model,
     node::Control,
     pool::Pool,
     spec::{Placement, Spec},

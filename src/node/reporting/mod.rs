@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use crate::{
     about::ready,
     events::{Event, EventSink, Former, StepRate, Stopped},
-    export::eval_event,
+    model::eval_event,
     spec::Spec,
     text::place,
 };

@@ -20,7 +20,7 @@ use crate::{
         storage::run_summary::Summary,
     },
     data::{PRIVATE, kind_of},
-    export::eval_event,
+    model::eval_event,
     node::{MAX_MACHINES, NodeError},
     spec::{Setting, Spec, typed_settings},
     view,

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::{
     commands::shared::error::CommandError,
     data::{Data, DataError, Source},
-    export::begin_with,
+    model::begin_with,
     sharing::{Cache, keep_model, kept_model},
     spec::{Run, Spec, StartName},
     store::StateDir,

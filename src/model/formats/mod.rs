@@ -1,9 +1,18 @@
 //! The file formats of a model.
 
+mod npz;
+mod onnx;
+mod safetensors;
+
 use std::path::Path;
 
 use clap::ValueEnum;
 
+pub(super) use self::{
+    npz::write_npz,
+    onnx::to_onnx,
+    safetensors::{from_safetensors, write_safetensors},
+};
 use crate::spec::{Spec, weights};
 
 /// Bytes of weights in an ONNX file: protocol buffers end at 2 GiB, and the rest of the file needs some room.

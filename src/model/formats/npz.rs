@@ -20,7 +20,7 @@ const START: &[u8] = b"\x93NUMPY\x01\x00";
 const ALIGNMENT: usize = 64;
 
 /// Writes tensors and metadata.
-pub(super) fn write_npz(
+pub(crate) fn write_npz(
     file: impl Write + Seek,
     tensors: &[TensorView<'_>],
     metadata: &BTreeMap<String, String>,

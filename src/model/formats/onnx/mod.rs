@@ -22,7 +22,7 @@ const STEPS: f32 = 32.0;
 /// Added to a mean square before its root is taken.
 const TINY: f32 = 1e-12;
 
-pub(super) fn to_onnx(
+pub(crate) fn to_onnx(
     spec: &Spec,
     owned: Vec<Tensor>,
     metadata: &BTreeMap<String, String>,

@@ -9,22 +9,19 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ::safetensors::SafeTensors;
 use bytes::Bytes;
 use ffp2p_proto::{Hash, ShardId, Span};
 use ndarray::{Array2, Axis};
+use safetensors::SafeTensors;
 
 use super::{
     error::ModelError,
-    format::{Format, only_written},
+    formats::{Format, from_safetensors, only_written, to_onnx, write_npz, write_safetensors},
+    from_checkpoints::Stored,
     judgement::Judgement,
     labels::{MismatchError, labels_in},
-    npz::write_npz,
-    onnx::to_onnx,
-    safetensors::{from_safetensors, write_safetensors},
+    provenance,
     scoring::{blocks, each_block},
-    stored::Stored,
-    trained,
 };
 use crate::{
     atomic_file,
@@ -48,7 +45,7 @@ pub(crate) fn model_size(spec: &Spec) -> u64 {
 /// A trained network with its spec.
 ///
 /// ```
-/// use ffp2p::{data::Data, export::Model, pool::Pool, spec::Spec, train::{TrainOptions, train}};
+/// use ffp2p::{data::Data, model::Model, pool::Pool, spec::Spec, train::{TrainOptions, train}};
 ///
 /// let data = Data::open("digits:200+50")?;
 /// let run = Spec::builder().layers([784, 32]).epochs(1).batch_size(20).check(data.clone())?;
@@ -237,7 +234,7 @@ impl Model {
     /// # Errors
     /// If the file cannot be written.
     pub(crate) fn save_trained_by(&self, path: &Path) -> Result<(), ModelError> {
-        trained::save(path, &self.provenance)
+        provenance::save(path, &self.provenance)
     }
 
     /// Reads a model that [`Model::save`] wrote, and checks its hash.

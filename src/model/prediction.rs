@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use super::model::Model;
+use super::trained_network::Model;
 use crate::{
     data::{Column, ImageFlaw, Images, MAX_FILE, picture},
     ff::Inline,

@@ -17,7 +17,7 @@ use crate::ff::{Tensor, TensorView};
 const LENGTH: usize = 8;
 
 /// Writes tensors and metadata. The library would copy every tensor, and order the metadata by chance.
-pub(super) fn write_safetensors(
+pub(crate) fn write_safetensors(
     file: &mut impl Write,
     mut tensors: Vec<TensorView<'_>>,
     metadata: &BTreeMap<String, String>,
@@ -49,7 +49,7 @@ pub(super) fn write_values(file: &mut impl Write, tensor: &TensorView<'_>) -> io
 ///
 /// # Errors
 /// If a tensor is not f32.
-pub(super) fn from_safetensors(file: &SafeTensors<'_>) -> Result<Vec<Tensor>, String> {
+pub(crate) fn from_safetensors(file: &SafeTensors<'_>) -> Result<Vec<Tensor>, String> {
     file.iter()
         .map(|(name, view)| {
             if view.dtype() != Dtype::F32 {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 
-use super::{error::ModelError, model::Model};
+use super::{error::ModelError, trained_network::Model};
 use crate::{
     ff::{Network, Tensor},
     spec::{Run, Start, StartName},

@@ -1,0 +1,27 @@
+//! A trained model: loading, saving, evaluation and prediction.
+
+mod error;
+mod export_hint;
+mod formats;
+mod from_checkpoints;
+mod initial_weights;
+mod judgement;
+mod labels;
+mod prediction;
+mod provenance;
+mod scoring;
+mod trained_network;
+
+pub use error::ModelError;
+pub(crate) use export_hint::how_to_export;
+pub use formats::Format;
+pub(crate) use from_checkpoints::Stored;
+pub(crate) use initial_weights::begin_with;
+pub use judgement::{Judgement, Mistake};
+pub use labels::MismatchError;
+pub use prediction::{PredictError, Prediction};
+pub(crate) use provenance::{Trainers, trainers};
+pub use scoring::other_correct;
+pub(crate) use scoring::{eval_event, score, scored_samples};
+pub use trained_network::Model;
+pub(crate) use trained_network::model_size;
