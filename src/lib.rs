@@ -28,7 +28,6 @@
 //! ```
 
 mod about;
-mod atomic_file;
 pub mod bench;
 pub mod checkpoint;
 pub mod cli;

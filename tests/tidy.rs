@@ -21,11 +21,18 @@ const MAX_FUNCTION: usize = 60;
 const MAX_FILES: usize = 12;
 
 /// The trees in which [`MAX_FILES`] applies.
-const SORTED: &[&str] = &["src/data", "src/ff/src", "net/proto/src", "net/src"];
+const SORTED: &[&str] = &["src", "net"];
 
 /// The source folder of each package.
-const PACKAGES: &[&str] =
-    &["src/data/src", "src/data/jpeg_dc/src", "src/ff/src", "net/proto/src", "net/src", "src"];
+const PACKAGES: &[&str] = &[
+    "src/data/src",
+    "src/data/jpeg_dc/src",
+    "src/ff/src",
+    "net/files/src",
+    "net/proto/src",
+    "net/src",
+    "src",
+];
 
 /// The pure packages, and their allowed dependencies, none of which uses the operating system.
 const PURE: [(&str, &[&str]); 2] = [

@@ -15,7 +15,6 @@
 
 mod access;
 mod address;
-pub mod atomic_file;
 mod config;
 mod connection;
 mod diagnosis;
@@ -28,7 +27,6 @@ mod exchange;
 mod handle;
 mod io;
 mod paths;
-mod private_folder;
 mod start;
 mod survey;
 mod wire;
@@ -51,12 +49,12 @@ pub use error::{FetchError, StartError, SurveyError};
 pub use event::Event;
 pub use exchange::blob_fetching::MAX_BLOB;
 pub use exchange::blob_serving::{BlobSource, NoBlobs, cut};
+pub use ffp2p_files::{
+    atomic_file, check_own_folder, claim_private_folder, create_private_folder, open_private_file,
+};
 pub use handle::Handle;
 pub use io::counters::{Link, Traffic};
 pub use paths::interfaces::lan_address;
-pub use private_folder::{
-    check_own_folder, claim_private_folder, create_private_folder, open_private_file,
-};
 pub use start::spawn;
 pub use survey::{Found, Survey, survey};
 pub use wire::about::{About, AboutData, Described, Progress};

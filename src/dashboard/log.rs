@@ -10,13 +10,12 @@ use std::{
     time::Instant,
 };
 
-use ffp2p_net::{check_own_folder, open_private_file};
+use ffp2p_files::{check_own_folder, open_private_file, output_file};
 use serde::Deserialize;
 use serde_json::json;
 
 use super::DashboardError;
 use crate::{
-    atomic_file,
     events::{Event, EventSink, PROGRESS},
     store::StateDir,
 };
@@ -163,7 +162,7 @@ fn open_for_append(path: &Path) -> io::Result<OpenLog> {
 /// Creates a log. An existing one is renamed first.
 fn new_log(path: &Path) -> io::Result<File> {
     if fs::metadata(path).is_ok_and(|it| it.is_file() && it.len() > 0) {
-        fs::rename(path, atomic_file::backup_name(path)?)?;
+        fs::rename(path, output_file::backup_name(path)?)?;
     }
     File::create(path)
 }

@@ -7,11 +7,12 @@ use std::{
     path::Path,
 };
 
+use ffp2p_files::output_file;
 use ffp2p_proto::{Hash, NodeId, ShardId, Span};
 use serde::{Deserialize, Serialize};
 
 use super::error::ModelError;
-use crate::{atomic_file, spec::Spec};
+use crate::spec::Spec;
 
 /// The largest record that is read, in bytes.
 const MAX_BYTES: u64 = 64 << 20;
@@ -38,7 +39,7 @@ pub(super) fn save(path: &Path, spans: &[Span]) -> Result<(), ModelError> {
     };
     let trained: Vec<Trained> = spans.iter().map(line).collect();
     let text = serde_json::to_string(&trained).unwrap_or_else(|_| "[]".to_owned());
-    atomic_file::replace(path, text.as_bytes())
+    output_file::replace(path, text.as_bytes())
         .map_err(|source| ModelError::Io { path: path.display().to_string(), source })
 }
 

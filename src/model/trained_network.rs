@@ -10,6 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use ffp2p_files::output_file;
 use ffp2p_proto::{Hash, ShardId, Span};
 use ndarray::{Array2, Axis};
 use safetensors::SafeTensors;
@@ -24,7 +25,6 @@ use super::{
     scoring::{blocks, each_block},
 };
 use crate::{
-    atomic_file,
     checkpoint::encoded_len,
     data::{Background, Data, Images, gather, lfs_pointer},
     ff::{Answers, Evaluation, Layers as _, Network, Workers, model_hash},
@@ -184,7 +184,7 @@ impl Model {
             Format::Onnx => file.write_all(&to_onnx(&self.spec, network.tensors(), &metadata)),
             Format::Npz => write_npz(file, &network.tensor_views(), &metadata),
         };
-        atomic_file::replace_with(path, fill).map_err(io)
+        output_file::replace_with(path, fill).map_err(io)
     }
 
     /// Writes a model that has no other place into the current folder. Its hash is in the name, so that no other

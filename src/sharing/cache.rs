@@ -10,7 +10,7 @@ use std::{
 };
 
 use etcetera::BaseStrategy as _;
-use ffp2p_net::{atomic_file::replace_private, claim_private_folder, open_private_file};
+use ffp2p_files::{atomic_file::replace_private, claim_private_folder, open_private_file};
 use ffp2p_proto::Hash;
 
 use super::error::SharingError;

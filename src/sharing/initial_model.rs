@@ -3,7 +3,8 @@
 use std::{collections::VecDeque, fs, path::PathBuf, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use ffp2p_net::{Event, NoBlobs, RunInfo, atomic_file::replace_private, create_private_folder};
+use ffp2p_files::{atomic_file::replace_private, create_private_folder};
+use ffp2p_net::{Event, NoBlobs, RunInfo};
 use ffp2p_proto::{BlobRef, Hash, NodeId};
 use tokio::time::timeout;
 

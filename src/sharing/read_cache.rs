@@ -10,12 +10,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ffp2p_net::create_private_folder;
+use ffp2p_files::{create_private_folder, output_file};
 use serde::{Deserialize, Serialize};
 
 use super::cache::{Cache, Opened};
 use crate::{
-    atomic_file,
     data::{Conventions, Data, DataError, Hints, Reading, Source, Watch, kind_of},
     spec::Spec,
     store::StateDir,
@@ -149,7 +148,7 @@ fn save(cache: &Cache, path: &Path, stamp: String, data: &Data) -> Option<()> {
     };
     create_private_folder(path.parent()?).ok()?;
     let before = entry_at(path);
-    atomic_file::replace(path, &serde_json::to_vec(&entry).ok()?).ok()?;
+    output_file::replace(path, &serde_json::to_vec(&entry).ok()?).ok()?;
     before.map_or(Some(()), |before| evict(cache, &before.id))
 }
 

@@ -12,7 +12,7 @@ use std::{
 };
 
 use etcetera::BaseStrategy as _;
-use ffp2p_net::{check_own_folder, claim_private_folder};
+use ffp2p_files::{check_own_folder, claim_private_folder};
 use ffp2p_proto::{Checkpoint, Hash};
 
 use super::{

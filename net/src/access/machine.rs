@@ -9,11 +9,9 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::str::FromStr;
 
+use ffp2p_files::{atomic_file::folder_of, create_private_folder};
 use libp2p::PeerId;
 use libp2p::identity::{PublicKey, ed25519};
-
-use crate::atomic_file::folder_of;
-use crate::private_folder::create_private_folder;
 
 /// Bytes of a machine's public key.
 const ID: usize = 32;

@@ -5,11 +5,10 @@
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use ffp2p_files::{atomic_file, create_private_folder};
 use libp2p::Multiaddr;
 
-use crate::atomic_file;
 use crate::connection::static_addresses::MAX_REMEMBERED;
-use crate::private_folder::create_private_folder;
 
 /// Bytes of one line, at most: an IPv6 address and a port take 56.
 const MAX_LINE_BYTES: u64 = 256;

@@ -10,12 +10,11 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use ffp2p_files::{atomic_file, create_private_folder};
 use ffp2p_proto::Hash;
 use libp2p::{Multiaddr, PeerId};
 
 use crate::address::is_loopback;
-use crate::atomic_file;
-use crate::private_folder::create_private_folder;
 use crate::wire::greeting::{Greeting, is_swarm_name, parse_run};
 use crate::wire::limits::MAX_ADDRESSES;
 

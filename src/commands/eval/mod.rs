@@ -6,13 +6,14 @@ mod worst_images;
 
 use std::path::Path;
 
+use ffp2p_files::output_file;
+
 use super::shared::{
     checks::{check_writable, load_model, thread_count},
     error::CommandError,
     output::progress_notes::{file_progress, progress_notes},
 };
 use crate::{
-    atomic_file,
     cli::EvalArgs,
     data::{Data, Reading, Source},
     ff::Objective,
@@ -105,7 +106,7 @@ fn write_outputs(
     names: &[String],
 ) -> Result<(), CommandError> {
     let save = |path: &Path, bytes: &[u8]| {
-        atomic_file::replace(path, bytes)
+        output_file::replace(path, bytes)
             .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(path))))
     };
     if let Some(path) = &args.confusion {

@@ -17,13 +17,13 @@ use super::shared::{
     },
 };
 use crate::{
-    atomic_file,
     cli::ExportArgs,
     events::{Event, EventSink},
     model::{Format, Model},
     store::KeptRun,
     view,
 };
+use ffp2p_files::output_file;
 use from_peers::from_lan;
 use from_store::{assemble, from_store, unfinished_message};
 
@@ -51,7 +51,7 @@ pub(super) fn run(args: ExportArgs) -> Result<(), CommandError> {
 fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
     check_writable("--out", &args.out)?;
     args.trained_by.iter().try_for_each(|path| check_writable("--trained-by", path))?;
-    if args.trained_by.as_deref().is_some_and(|path| atomic_file::are_one(path, &args.out)) {
+    if args.trained_by.as_deref().is_some_and(|path| output_file::is_same(path, &args.out)) {
         let text = "--trained-by: this is the file of --out; name another";
         return Err(CommandError::Usage(text.to_owned()));
     }

@@ -10,7 +10,6 @@ use super::shared::{
     error::CommandError,
 };
 use crate::{
-    atomic_file,
     cli::PredictArgs,
     data::Questions,
     model::Model,
@@ -19,6 +18,7 @@ use crate::{
     view::complain,
 };
 use answers::Answers;
+use ffp2p_files::output_file;
 
 pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let pool = Pool::new(thread_count(args.threads, 1)?);
@@ -35,7 +35,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
         false => images::answer(&model, &args.files, &pool, &mut answers),
     };
     if let (Some(out), Some(table)) = (&args.out, &table) {
-        atomic_file::replace(out, table)
+        output_file::replace(out, table)
             .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(out))))?;
         complain(&format!("note: the answers are in {}", shown_path(out)));
     }
@@ -51,12 +51,12 @@ fn check_out(out: &Path, files: &[PathBuf], is_table: bool) -> Result<(), String
     let has_ending = |ending| out.extension().is_some_and(|it| it.eq_ignore_ascii_case(ending));
     let reason = if !["csv", "tsv", "txt"].into_iter().any(has_ending) {
         "the answers are written as CSV; name a .csv file"
-    } else if files.iter().any(|file| atomic_file::are_one(file, out)) {
+    } else if files.iter().any(|file| output_file::is_same(file, out)) {
         "this would replace the table that is read; name another file"
     } else if is_table && files.len() > 1 {
         "it holds one table; run the command once for each"
     } else {
-        return atomic_file::check(out, 0).map_err(|error| format!("{error}; name another file"));
+        return output_file::check(out, 0).map_err(|error| format!("{error}; name another file"));
     };
     Err(reason.to_owned())
 }

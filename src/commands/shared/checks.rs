@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use ffp2p_files::output_file;
+
 use super::error::CommandError;
 use crate::{
-    atomic_file,
     model::{Format, Model, model_size},
     pool::Pool,
     spec::Spec,
@@ -34,7 +35,7 @@ pub(crate) fn check_out(out: Option<&Path>, spec: &Spec) -> Result<(), CommandEr
     Format::of(path)
         .check(spec)
         .map_err(|error| CommandError::Usage(format!("--out {name}: {error}")))?;
-    atomic_file::check(path, model_size(spec)).map_err(|error| {
+    output_file::check(path, model_size(spec)).map_err(|error| {
         CommandError::Usage(format!(
             "--out {name}: {error}; name a file in a folder that has room and can be written"
         ))
@@ -43,7 +44,7 @@ pub(crate) fn check_out(out: Option<&Path>, spec: &Spec) -> Result<(), CommandEr
 
 /// Refuses an output file that cannot be written.
 pub(crate) fn check_writable(flag: &str, path: &Path) -> Result<(), CommandError> {
-    atomic_file::check(path, 0).map_err(|error| {
+    output_file::check(path, 0).map_err(|error| {
         CommandError::Usage(format!("{flag} {}: {error}; name another file", shown_path(path)))
     })
 }

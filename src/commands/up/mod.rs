@@ -5,6 +5,7 @@ mod nodes;
 
 use std::path::Path;
 
+use ffp2p_files::output_file;
 use tokio::sync::mpsc;
 
 use super::shared::{
@@ -23,7 +24,6 @@ use super::shared::{
     storage::upgrades::resume_across_upgrade,
 };
 use crate::{
-    atomic_file,
     cli::UpArgs,
     events::{Event, EventSink},
     model::Model,
@@ -96,7 +96,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
 fn back_up_other_model(spec: &Spec, sink: &mut dyn EventSink) -> std::io::Result<()> {
     let path = Path::new(DEFAULT_OUT);
     if path.exists() && !Model::load(path).is_ok_and(|model| model.spec == *spec) {
-        let backup = atomic_file::backup_name(path)?;
+        let backup = output_file::backup_name(path)?;
         std::fs::copy(path, &backup)?;
         note(
             sink,

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ffp2p_net::{check_own_folder, claim_private_folder, create_private_folder};
+use ffp2p_files::{check_own_folder, claim_private_folder, create_private_folder};
 
 use crate::{cli::NetworkArgs, commands::shared::error::CommandError};
 

@@ -7,13 +7,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ffp2p_net::atomic_file::{self, folder_of};
+use crate::atomic_file::{self, folder_of};
 
 /// Earlier versions of one file that are kept, at most.
 const MAX_BACKUPS: usize = 10_000;
 
 /// Whether two paths lead to one file.
-pub(crate) fn are_one(one: &Path, other: &Path) -> bool {
+pub fn is_same(one: &Path, other: &Path) -> bool {
     let real = |path: &Path| {
         let folder = fs::canonicalize(folder_of(path)).ok()?;
         fs::canonicalize(path).ok().or_else(|| Some(folder.join(path.file_name()?)))
@@ -25,12 +25,12 @@ pub(crate) fn are_one(one: &Path, other: &Path) -> bool {
 ///
 /// # Errors
 /// The system's error; the old content is still there then.
-pub(crate) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     atomic_file::replace(&behind_links(path)?, bytes)
 }
 
 /// As [`replace`], with the content that `fill` writes.
-pub(crate) fn replace_with(
+pub fn replace_with(
     path: &Path,
     fill: impl FnOnce(&mut fs::File) -> io::Result<()>,
 ) -> io::Result<()> {
@@ -41,7 +41,7 @@ pub(crate) fn replace_with(
 ///
 /// # Errors
 /// The reason why not: the system's error, now or later.
-pub(crate) fn check(path: &Path, size: u64) -> io::Result<()> {
+pub fn check(path: &Path, size: u64) -> io::Result<()> {
     let path = behind_links(path)?;
     match fs::metadata(&path) {
         Ok(found) if !found.is_file() => return Err(io::Error::other("it exists and is no file")),
@@ -58,7 +58,7 @@ pub(crate) fn check(path: &Path, size: u64) -> io::Result<()> {
 ///
 /// # Errors
 /// If all are taken.
-pub(crate) fn backup_name(path: &Path) -> io::Result<PathBuf> {
+pub fn backup_name(path: &Path) -> io::Result<PathBuf> {
     let name = |number: usize| {
         let mut name = path.as_os_str().to_owned();
         name.push(if number == 1 { ".old".to_owned() } else { format!(".old{number}") });
@@ -96,9 +96,9 @@ mod tests {
     fn one_file_has_many_names() {
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| folder.path().join(name);
-        assert!(are_one(&at("new"), &at("./new")) && !are_one(&at("new"), &at("old")));
+        assert!(is_same(&at("new"), &at("./new")) && !is_same(&at("new"), &at("old")));
         fs::write(at("old"), b"old").unwrap();
-        assert!(are_one(&at("old"), &at(".").join("old")) && !are_one(&at("new"), &at("old")));
+        assert!(is_same(&at("old"), &at(".").join("old")) && !is_same(&at("new"), &at("old")));
     }
 
     #[test]

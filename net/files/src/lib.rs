@@ -1,0 +1,9 @@
+//! Atomic writes and private folders. They are a package so that stores can use them without libp2p.
+
+pub mod atomic_file;
+pub mod output_file;
+mod private_folder;
+
+pub use private_folder::{
+    check_own_folder, claim_private_folder, create_private_folder, open_private_file,
+};
