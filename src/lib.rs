@@ -27,14 +27,13 @@
 //! # Ok::<_, Box<dyn std::error::Error>>(())
 //! ```
 
-mod about;
 pub mod bench;
 pub mod checkpoint;
 pub mod cli;
 pub mod commands;
 pub mod config;
 pub mod dashboard;
-mod difference;
+mod description;
 pub mod diverged;
 pub mod events;
 #[cfg(any(test, fuzzing))]

@@ -12,10 +12,9 @@ use std::{
 };
 
 use crate::{
-    about::ready,
     data::BatchSizeError,
     diverged::Diverged,
-    events::{Event, EventSink, PROGRESS, StepRate, Stopped},
+    events::{Event, EventSink, PROGRESS, StepRate, Stopped, ready::ready},
     model::{Model, ModelError, eval_event, how_to_export, score},
     pool::Pool,
     schedule::Schedule,

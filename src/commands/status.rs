@@ -17,9 +17,9 @@ use super::shared::{
     },
 };
 use crate::{
-    about,
     cli::StatusArgs,
     data::kind_of,
+    description,
     model::eval_event,
     spec::{Setting, Spec, typed_settings},
     text::duration,
@@ -207,7 +207,7 @@ impl Status<'_> {
         let percent = done * 100 / (steps * snapshot.shards.len().max(1) as u64);
         let progress =
             if percent == 100 { "complete".to_owned() } else { format!("{percent} % done") };
-        let data = data.map_or_else(|| kind_of(&spec.data).to_owned(), about::in_words);
+        let data = data.map_or_else(|| kind_of(&spec.data).to_owned(), description::in_words);
         let objective = json!(spec.network.objective);
         let objective = objective.as_str().unwrap_or_default();
         let typed = self.typed();

@@ -4,6 +4,7 @@
 
 mod parts;
 mod rate;
+pub(crate) mod ready;
 
 use serde::{Deserialize, Serialize};
 

@@ -26,7 +26,7 @@ use super::{
     types::{Control, Ending, Settings},
 };
 use crate::{
-    about::{about_data, run_info},
+    description::{about_data, run_info},
     events::{EventSink, PROGRESS},
     model::Model,
     pool::Pool,

@@ -34,9 +34,9 @@ use super::shared::{
     },
 };
 use crate::{
-    about::{aim, group_id},
     cli::{JoinArgs, NodeArgs},
     config::Given,
+    description::{aim, group_id},
     events::EventSink,
     node::{Control, Ending, Fits, Move, Network, Node, NodeError, Settings},
     store::{StoreUser, Untrained},

@@ -4,7 +4,6 @@ use std::path::Path;
 
 use super::unfinished_runs::{saved_data, saved_test_shares};
 use crate::{
-    about::{aim, run_info},
     commands::shared::{
         error::CommandError,
         network::run_discovery::FoundRun,
@@ -13,6 +12,7 @@ use crate::{
     },
     config::Given,
     data::{Data, PRIVATE, Reading, Source},
+    description::{aim, run_info},
     events::EventSink,
     model::begin_with,
     node::NodeError,

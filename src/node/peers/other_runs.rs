@@ -10,8 +10,10 @@ use ffp2p_proto::{Hash, NodeId};
 use tokio::task::{JoinError, JoinSet};
 
 use crate::{
-    about::is_id_of,
-    difference::{Side, difference},
+    description::{
+        difference::{Side, difference},
+        is_id_of,
+    },
     spec::{ForeignSpecError, Spec},
 };
 
@@ -147,7 +149,7 @@ impl OtherRuns {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{about::about_data, data::Data};
+    use crate::{data::Data, description::about_data};
 
     fn none() -> OtherRuns {
         let checked = Spec::builder().check(Data::open("digits:200+20").unwrap()).unwrap();

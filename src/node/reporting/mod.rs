@@ -19,8 +19,7 @@ use ffp2p_proto::{Audits, Checkpoint, Hash, Lease, NodeId, Notice, Role, ShardId
 use tokio::time::Instant;
 
 use crate::{
-    about::ready,
-    events::{Event, EventSink, Former, StepRate, Stopped},
+    events::{Event, EventSink, Former, StepRate, Stopped, ready::ready},
     model::eval_event,
     spec::Spec,
     text::place,

@@ -11,8 +11,8 @@ use ffp2p_proto::{
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{
-    about::run_info,
     commands::shared::error::CommandError,
+    description::run_info,
     node::{BlobStore, Names, NodeError, input_of},
     spec::Spec,
 };

@@ -14,12 +14,12 @@ use super::{
     observer::Observer,
 };
 use crate::{
-    about,
     commands::shared::{
         error::CommandError, naming::run_name, run_choice::choose_run,
         storage::run_summary::Summary,
     },
     data::{PRIVATE, kind_of},
+    description,
     model::eval_event,
     node::{MAX_MACHINES, NodeError},
     spec::{Setting, Spec, typed_settings},
@@ -69,7 +69,7 @@ async fn survey(
     let found = ffp2p_net::survey(network.clone(), wait, further).await?;
     let run = |found: ffp2p_net::Found| {
         let spec = Spec::from_canonical(&found.spec).map_err(|error| error.to_string());
-        let spec = spec.and_then(|spec| match about::is_id_of(found.run, &spec) {
+        let spec = spec.and_then(|spec| match description::is_id_of(found.run, &spec) {
             true => Ok(spec),
             false => Err(format!("peer {} gave a spec of another run", found.peer)),
         });
@@ -128,7 +128,7 @@ pub(crate) async fn find_run(
                 Some(run.run_id()) != own || run.name() == name || is_named
             });
             let run = choose_run(runs, |run| (run.run_id().to_string(), run.name()), asked)?;
-            about::aim(network, run.id);
+            description::aim(network, run.id);
             Ok(run)
         }
         Err(SurveyError::Start(error)) => Err(NodeError::from(error).into()),
@@ -146,7 +146,7 @@ pub(crate) fn join_flags(settings: &[Setting]) -> String {
 impl FoundRun {
     /// Completes the summary as an onlooker of the run.
     async fn observe(&mut self, mut network: ffp2p_net::Config) -> Result<(), CommandError> {
-        about::aim(&mut network, self.id);
+        description::aim(&mut network, self.id);
         let spec = self.spec()?.clone();
         let mut observer = Observer::join(&spec, Role::Onlooker, network).await?;
         let mut until = LISTEN_TIME;
@@ -218,7 +218,7 @@ impl FoundRun {
         };
         let about = self.about.as_ref();
         let data = about.and_then(|about| about.data.as_ref());
-        let data = data.map_or_else(|| kind_of(&spec.data).to_owned(), about::in_words);
+        let data = data.map_or_else(|| kind_of(&spec.data).to_owned(), description::in_words);
         let mut text = format!("{}  {data}; layers {}", self.label(), &spec.network.layers);
         text += &format!("; {}", self.summary.in_words(spec));
         if let Some(about) = about {

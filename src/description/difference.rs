@@ -5,8 +5,8 @@
 use ffp2p_net::AboutData;
 
 use crate::{
-    about::{in_words, noun},
     data::{PRIVATE, UNKNOWN, kind_of, listed_names},
+    description::{in_words, noun},
     spec::{Setting, Spec, data_setting, settings},
     text::thousands,
 };

@@ -2,12 +2,13 @@
 //!
 //! Rule: private data are described only by their form, never by their number of samples.
 
+pub(crate) mod difference;
+
 use ffp2p_net::{AboutData, Config, RunInfo};
 use ffp2p_proto::Hash;
 
 use crate::{
     data::{PRIVATE, kind_of},
-    events::Event,
     ff::NetworkSpec,
     sharing::manifest,
     spec::{Run, Spec},
@@ -43,23 +44,6 @@ pub(crate) fn run_info(
 ) -> RunInfo {
     let id = network.run.as_ref().map(|run| run.id).filter(|id| is_id_of(*id, spec));
     RunInfo { id: id.unwrap_or_else(|| spec.run_id()), spec: spec.canonical().into(), name, data }
-}
-
-/// The first event of a run. Without a network, `peer`, `name` and `listen` are empty.
-pub(crate) fn ready(spec: &Spec, peer: String, name: String, listen: Vec<String>) -> Event {
-    let shards = spec.network.shards();
-    Event::Ready {
-        peer,
-        name,
-        run: spec.run_id().to_string(),
-        listen,
-        shards: shards.iter().map(|shard| (shard.layer, shard.index)).collect(),
-        steps: spec.network.steps,
-        chapter_steps: spec.chapter_steps,
-        data: format!("{}, {}", kind_of(&spec.data), spec.form),
-        layers: spec.network.layers.to_string(),
-        classes: spec.form.names(spec.network.classes),
-    }
 }
 
 /// The description of a node's data.

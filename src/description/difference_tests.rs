@@ -15,7 +15,7 @@ fn run(settings: SpecBuilder) -> (Spec, AboutData) {
 /// The same on other data.
 fn run_on(data: &str, settings: SpecBuilder) -> (Spec, AboutData) {
     let run = settings.check(Data::open(data).unwrap()).unwrap();
-    let data = crate::about::about_data(&run);
+    let data = crate::description::about_data(&run);
     (run.spec, data)
 }
 
