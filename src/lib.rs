@@ -16,6 +16,8 @@
 //! - [`schedule`], [`sequential`], [`checkpoint`] and [`diverged`] are the building blocks of training.
 //! - [`view`] shows events, [`config`], [`cli`] and [`commands`] are the command line.
 //!
+//! Without the default feature `cli`, the library trains alone and uses models. The feature `net` adds nodes.
+//!
 //! ```
 //! use ffp2p::{data::Data, events::Event, spec::Spec, train::{TrainOptions, train}};
 //!
@@ -27,34 +29,52 @@
 //! # Ok::<_, Box<dyn std::error::Error>>(())
 //! ```
 
+#![cfg_attr(
+    not(feature = "cli"),
+    allow(dead_code, unused, reason = "some helpers serve only the commands")
+)]
+
 pub mod bench;
 pub mod checkpoint;
+#[cfg(feature = "cli")]
 pub mod cli;
+#[cfg(feature = "cli")]
 pub mod commands;
+#[cfg(feature = "cli")]
 pub mod config;
+#[cfg(feature = "cli")]
 pub mod dashboard;
+#[cfg(feature = "net")]
 mod description;
 pub mod diverged;
 pub mod events;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 pub mod model;
+#[cfg(feature = "net")]
 pub mod node;
 pub mod pool;
 pub mod schedule;
 pub mod sequential;
+#[cfg(feature = "net")]
 pub mod sharing;
 pub mod sim;
 pub mod spec;
 pub mod store;
 pub mod train;
+#[cfg(feature = "cli")]
 pub mod view;
 
+pub use blake3;
+pub use bytes;
 pub use ffp2p_data as data;
 use ffp2p_data::text;
 pub use ffp2p_ff as ff;
+#[cfg(feature = "net")]
 pub use ffp2p_net as net;
 pub use ffp2p_proto as proto;
 /// The earlier name of [`model`].
 pub use model as export;
 pub use ndarray;
+#[cfg(feature = "net")]
+pub use tokio;

@@ -28,7 +28,7 @@ use crate::{
 pub use ceiling::ceiling;
 pub use churn::{Churn, MAX_PER_HOUR};
 pub use cost_model::CostModel;
-pub use link::Link;
+pub use link::{Link, LinkError};
 pub use newcomer::Newcomer;
 
 /// The largest number of nodes in a prediction: the size of a node's member table.

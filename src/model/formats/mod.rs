@@ -6,8 +6,6 @@ mod safetensors;
 
 use std::path::Path;
 
-use clap::ValueEnum;
-
 pub(super) use self::{
     npz::write_npz,
     onnx::to_onnx,
@@ -19,7 +17,8 @@ use crate::spec::{Spec, weights};
 const MAX_ONNX: usize = (1 << 31) - (64 << 20);
 
 /// A file format for models.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(clap::ValueEnum))]
 pub enum Format {
     /// For ffp2p itself, PyTorch, NumPy and others.
     Safetensors,
