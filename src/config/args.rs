@@ -28,6 +28,15 @@ macro_rules! parser {
     };
 }
 
+fn data_help() -> String {
+    format!(
+        "Data set, such as `folder:PATH` or `csv:FILE` [default: digits]\n\n\
+         One of `{}`. A folder has a subfolder of images for each class, or `train/CLASS` and `test/CLASS`, and \
+         may be an archive. `csv:FILE:LABEL` names a table's label column. `digits` are generated.",
+        crate::data::Source::FORMS.join("`, `")
+    )
+}
+
 macro_rules! args {
     ($($group:literal {$(
         #[doc = $help:literal] $(#[doc = $note:literal])*
@@ -45,11 +54,7 @@ macro_rules! args {
             #[serde(skip)]
             pub spec: Option<PathBuf>,
             /// Data set, such as `folder:PATH` or `csv:FILE` [default: digits]
-            ///
-            /// `folder:PATH` has a folder of images for each class, or `train/CLASS` and `test/CLASS`, and may
-            /// be an archive. `csv:FILE:LABEL` names a table's label column. The others are `npz:FILE`,
-            /// `mnist:DIR`, `cifar10:DIR`, and the generated `digits` or `digits:TRAIN+TEST`.
-            #[arg(long, value_name = "SET", help_heading = DATA)]
+            #[arg(long, value_name = "SET", long_help = data_help(), help_heading = DATA)]
             pub data: Option<String>,
             /// Start from this model's weights, layers and input format
             ///
