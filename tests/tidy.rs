@@ -175,6 +175,13 @@ fn documents_link_to_what_exists() {
             let target = path.parent().unwrap().join(link);
             assert!(target.exists(), "{} links to {link}", path.display());
         }
+        let is_path = |it: &&str| {
+            ["src/", "net/", "tests/"].iter().any(|top| it.starts_with(top))
+                && !it.contains([' ', '{', '*'])
+        };
+        for named in text.split('`').filter(is_path) {
+            assert!(root.join(named).exists(), "{} names {named}", path.display());
+        }
     }
 }
 

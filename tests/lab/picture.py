@@ -26,7 +26,7 @@ import pyte
 COLUMNS, LINES = 100, 40
 # Sizes of the picture, in its units: of a character at most, and of a line.
 WIDTH, HEIGHT, MARGIN = 8.43, 20, 20
-COLOURS = [(r"^\$", "#8bd5a0"), (r"^(layer|\s*\d+ %|\[)", "#8ab4f8"), (r"^epoch", "#f5d76e"), (r"^\d+ %", "#d7dde8"),
+COLOURS = [(r"^\$", "#8bd5a0"), (r"^([━─]|\s*\d+ %|\[)", "#8ab4f8"), (r"^epoch", "#f5d76e"), (r"^\d+ %", "#d7dde8"),
            (r"silent|took", "#f28b82")]
 # The recording's length, and how long its end stands, in seconds; and its frames at most.
 LENGTH, END, FRAMES = 16, 5, 48
