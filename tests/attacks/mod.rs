@@ -152,7 +152,7 @@ async fn weights_beyond_measure() {
 
 /// The same with undecodable checkpoints, or those of another step.
 #[tokio::test(flavor = "multi_thread")]
-async fn checkpoints_that_are_none() {
+async fn undecodable_checkpoints() {
     withstand(SOME, |it, heard| {
         for end in it.steal(heard) {
             it.offer_states(end, |_| true, |state| state.step += 1);

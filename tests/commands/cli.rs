@@ -89,7 +89,7 @@ fn a_step_is_timed_by_layer_and_phase() {
 }
 
 #[test]
-fn a_run_is_rehearsed_on_machines_that_nobody_has() {
+fn a_run_is_simulated_on_described_machines() {
     let spec = &["--layers=784,400,400", "--data=digits:2000+50", "--epochs=20"];
     let sim =
         |flags: &[&str]| run(&[&["sim", "--nodes=2,1", "--gflops=50"], &spec[..], flags].concat());

@@ -62,7 +62,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn who_is_kept_out_is_told_from_who_is_not_there() {
+fn a_refused_machine_is_told_from_an_absent_one() {
     let Some(lan) = Lan::new(2) else { return };
     let machines = Machines::new(lan);
     assert_eq!(machines.finds(1, &[], ""), ["nobody"]);

@@ -143,7 +143,7 @@ fn several_runs_are_listed_and_one_is_chosen_by_name() {
 }
 
 #[test]
-fn who_joins_gets_the_model_that_the_run_begins_with() {
+fn a_joiner_gets_the_model_that_the_run_begins_with() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
     let file = machines.place.path().join("first.safetensors");
     let (out, init) = (format!("--out={}", file.display()), format!("--init={}", file.display()));
@@ -159,7 +159,7 @@ fn who_joins_gets_the_model_that_the_run_begins_with() {
 }
 
 #[test]
-fn who_waits_joins_what_others_begin() {
+fn a_waiting_node_joins_a_new_run() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
     let mut idle = machines.join(0, &["--wait"]);
     idle.wait_for("waiting", |it| {

@@ -159,7 +159,7 @@ fn ten_kills_of_branch_owners_change_nothing() {
 }
 
 #[test]
-fn ten_kills_of_who_trains_convolutions_change_nothing() {
+fn ten_kills_in_a_convolutional_run_change_nothing() {
     let mut spec = placed("all-layers", 8, 1, 10);
     // Steps that take longer, and fewer of them.
     spec.retain(|flag| !flag.starts_with("--layers") && !flag.starts_with("--data"));

@@ -284,7 +284,7 @@ pub enum Message {
     },
     /// To a reader: activation batches that the sender holds.
     Announce(Vec<Batch>),
-    /// To a new connection: who trained what so far.
+    /// To a new connection: the record of trainers.
     Provenance(Vec<Span>),
     /// To all, and repeatedly to peers with another basis: a chapter was false.
     Corrected(Correction),

@@ -58,7 +58,7 @@ const FIRST_NAME: usize = 256;
 pub(super) fn only_written(bytes: &[u8]) -> Option<&'static str> {
     let start = &bytes[..bytes.len().min(FIRST_NAME)];
     match start {
-        // The fields 1 and 2: a version, and who wrote it.
+        // The fields 1 and 2: version and producer.
         [0x08, _, 0x12, ..] => Some("ONNX"),
         [b'P', b'K', 3, 4, rest @ ..] if rest.windows(4).any(|it| it == b".npy") => Some("npz"),
         _ => None,

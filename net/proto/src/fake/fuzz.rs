@@ -35,7 +35,7 @@ fn plan(bytes: &mut Bytes<'_>) -> Plan {
     }
 }
 
-/// The shell's answer to an output. The bytes decide whether it succeeds, and what it makes.
+/// The shell's answer to an output. The bytes decide whether it succeeds, and its result.
 fn answer(output: Output, bytes: &mut Bytes<'_>) -> Option<Input> {
     let fails = bytes.byte().is_multiple_of(8);
     if let Output::Broadcast(message) | Output::Send { message, .. } = &output {

@@ -295,7 +295,7 @@ mod tests {
         scene.wait(70);
         assert_eq!(lacking(&mut scene, &mut flow), 70);
         works(&mut scene, job(2, 3), &[]);
-        assert_eq!(lacking(&mut scene, &mut flow), 0, "it goes on");
+        assert_eq!(lacking(&mut scene, &mut flow), 0, "it continues");
         scene.work([]);
         flow.settle(&scene.known, &mut scene.out);
         assert!(flow.view().is_empty(), "it is somebody else's");

@@ -187,7 +187,7 @@ mod tests {
         scene.hear(B, Heartbeat { batches: vec![run_of(0, 0, 20)], ..heartbeat() });
         assert_eq!(asks(&mut scene, &mut starvation, 5), []);
         scene.wait(LONG_PATIENCE * RETRY_MS - 1);
-        assert_eq!(asks(&mut scene, &mut starvation, 6), [], "it goes on: B delivers");
+        assert_eq!(asks(&mut scene, &mut starvation, 6), [], "it continues: B delivers");
         scene.wait(LONG_PATIENCE * RETRY_MS - 1);
         assert_eq!(asks(&mut scene, &mut starvation, 6), []);
         scene.wait(1);

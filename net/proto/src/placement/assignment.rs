@@ -199,29 +199,32 @@ mod tests {
         speeds.iter().enumerate().map(candidate).collect()
     }
 
-    fn who(assignment: &[NodeId]) -> Vec<u8> {
+    fn owner_numbers(assignment: &[NodeId]) -> Vec<u8> {
         assignment.iter().map(|id| id.0[0]).collect()
     }
 
     #[test]
     fn equal_peers_share_equally() {
         let found = assign(&[1; 8], &[None; 8], &candidates(&[5, 5, 5, 5]), 20);
-        assert_eq!(who(&found), [0, 0, 1, 1, 2, 2, 3, 3]);
-        assert_eq!(who(&assign(&[3], &[None], &candidates(&[1, 1]), 20)).len(), 1);
+        assert_eq!(owner_numbers(&found), [0, 0, 1, 1, 2, 2, 3, 3]);
+        assert_eq!(owner_numbers(&assign(&[3], &[None], &candidates(&[1, 1]), 20)).len(), 1);
         assert!(assign(&[1], &[None], &[], 20).is_empty());
     }
 
     #[test]
     fn faster_peers_get_more() {
         let found = assign(&[1; 6], &[None; 6], &candidates(&[1, 2]), 20);
-        assert_eq!(who(&found), [1, 1, 1, 1, 0, 0]);
+        assert_eq!(owner_numbers(&found), [1, 1, 1, 1, 0, 0]);
     }
 
     #[test]
     fn a_newcomer_in_the_middle_moves_few_shards() {
         let owners: Vec<_> = (0..20).map(|shard| Some(id(1 + shard / 5))).collect();
         let found = assign(&[1; 20], &owners, &candidates(&[1; 5]), 10);
-        assert_eq!(who(&found), [1, 1, 1, 1, 2, 2, 2, 2, 0, 0, 0, 0, 3, 3, 3, 3, 4, 4, 4, 4]);
+        assert_eq!(
+            owner_numbers(&found),
+            [1, 1, 1, 1, 2, 2, 2, 2, 0, 0, 0, 0, 3, 3, 3, 3, 4, 4, 4, 4]
+        );
         let moved = owners.iter().zip(&found).filter(|(old, new)| **old != Some(**new));
         assert_eq!(moved.count(), 6, "ten would move if it stood at an end");
     }
@@ -230,23 +233,23 @@ mod tests {
     fn a_newcomer_gets_upper_shards_of_one_owner() {
         let owners = [Some(id(1)); 4];
         let found = assign(&[1; 4], &owners, &candidates(&[1, 1]), 20);
-        assert_eq!(who(&found), [1, 1, 0, 0]);
+        assert_eq!(owner_numbers(&found), [1, 1, 0, 0]);
     }
 
     #[test]
     fn a_lost_owners_shards_go_to_its_neighbours() {
         let owners = [Some(id(0)), Some(id(9)), Some(id(1))];
         let found = assign(&[1; 3], &owners, &candidates(&[1, 1]), 20);
-        assert!(who(&found)[0] == 0 && who(&found)[2] == 1);
+        assert!(owner_numbers(&found)[0] == 0 && owner_numbers(&found)[2] == 1);
     }
 
     #[test]
     fn nothing_moves_for_a_small_gain() {
         let owners = [Some(id(0)), Some(id(0)), Some(id(1)), Some(id(1))];
         let kept = assign(&[10; 4], &owners, &candidates(&[10, 11]), 20);
-        assert_eq!(who(&kept), [0, 0, 1, 1]);
+        assert_eq!(owner_numbers(&kept), [0, 0, 1, 1]);
         let moved = assign(&[10; 4], &owners, &candidates(&[10, 40]), 20);
-        assert_eq!(who(&moved), [0, 1, 1, 1]);
+        assert_eq!(owner_numbers(&moved), [0, 1, 1, 1]);
     }
 
     #[test]
@@ -268,19 +271,19 @@ mod tests {
             assign(&[1; 12], &owners, &candidates(&[1; 4]), 20)
         );
         let found = assign(&[1; 11], &[None; 11], &candidates(&[100, 100, 50, 25]), 20);
-        assert_eq!(who(&found), [0, 0, 0, 0, 1, 1, 1, 1, 2, 2, 3]);
+        assert_eq!(owner_numbers(&found), [0, 0, 0, 0, 1, 1, 1, 1, 2, 2, 3]);
     }
 
     #[test]
     fn slow_peers_get_the_highest_shards() {
         let found = assign(&[1; 11], &[None; 11], &candidates(&[25, 90, 50, 100]), 20);
-        assert_eq!(who(&found), [1, 1, 1, 1, 3, 3, 3, 3, 2, 2, 0]);
+        assert_eq!(owner_numbers(&found), [1, 1, 1, 1, 3, 3, 3, 3, 2, 2, 0]);
     }
 
     #[test]
     fn more_peers_than_shards_leaves_some_idle() {
         let found = assign(&[1, 1], &[None; 2], &candidates(&[1, 9, 1, 9]), 20);
-        assert_eq!(who(&found), [1, 3]);
+        assert_eq!(owner_numbers(&found), [1, 3]);
     }
 
     #[test]

@@ -107,7 +107,7 @@ mod tests {
         (list.into_iter().map(|it| (it.id, it.speed)).collect(), sidelined)
     }
 
-    fn who(scene: &Scene) -> Vec<NodeId> {
+    fn candidate_ids(scene: &Scene) -> Vec<NodeId> {
         found(scene).0.into_iter().map(|(id, _)| id).collect()
     }
 
@@ -168,9 +168,9 @@ mod tests {
         scene.meet(B, avoiding(&[A]));
         assert_eq!(found(&scene).0, [(ME, SPEED), (A, SPEED)]);
         scene.meet(B, Heartbeat { speed: 2 * SPEED, ..avoiding(&[A]) });
-        assert_eq!(who(&scene), [ME, B], "the slower one");
+        assert_eq!(candidate_ids(&scene), [ME, B], "the slower one");
         scene.meet(C, avoiding(&[B]));
-        assert_eq!(who(&scene), [ME, A, C], "the one that two avoid");
+        assert_eq!(candidate_ids(&scene), [ME, A, C], "the one that two avoid");
     }
 
     #[test]
@@ -188,17 +188,17 @@ mod tests {
     fn where_peers_own_chapters_nobody_is_sidelined() {
         let mut scene = Scene::new(by_chapter(chain(4, 40, 10)));
         [A, B].iter().for_each(|&peer| scene.meet(peer, avoiding(&[ME])));
-        assert_eq!((who(&scene), found(&scene).1), (vec![ME, A, B], false));
+        assert_eq!((candidate_ids(&scene), found(&scene).1), (vec![ME, A, B], false));
     }
 
     #[test]
     fn the_sequential_owner_stays_or_else_the_fastest_is_chosen() {
         let plan = Plan { placement: Placement::Sequential, ..chain(3, 40, 10) };
         let mut scene = Scene::new(plan);
-        assert_eq!(who(&scene), [ME]);
+        assert_eq!(candidate_ids(&scene), [ME]);
         scene.meet(A, Heartbeat { speed: 2 * SPEED, ..heartbeat() });
         scene.meet(B, Heartbeat { speed: 2 * SPEED, ..heartbeat() });
-        assert_eq!(who(&scene), [B], "equally fast, by the larger key");
+        assert_eq!(candidate_ids(&scene), [B], "equally fast, by the larger key");
         scene.lease(&[shard_lease(0, 1, ME, 0)]);
         assert_eq!(found(&scene), (vec![(ME, SPEED)], false));
     }

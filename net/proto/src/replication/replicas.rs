@@ -261,7 +261,7 @@ mod tests {
         scene.update();
         assert!((1..8).contains(&copy_duties(&scene.known).len()), "B has some, too");
         scene.lease(&[chapter_lease(&plan, 1, 1, B)]);
-        assert_eq!(copy_duties(&scene.known), [], "B goes on from all of them");
+        assert_eq!(copy_duties(&scene.known), [], "B continues from all of them");
         scene.lease(&[chapter_lease(&plan, 1, 2, A)]);
         assert!((1..8).contains(&copy_duties(&scene.known).len()), "A holds them already");
     }

@@ -31,7 +31,7 @@ impl Scenario {
         scenario.weather = draw_weather(rng);
         scenario.unreadable = if rng.hit(800) { 0 } else { rng.below(100) };
         if scenario.plan.is_by_chapter() {
-            // Every chapter loads every shard, and one that fails costs all chapters since.
+            // Every chapter loads every shard, and a failed load costs all chapters since.
             scenario.unreadable /= 20;
         }
         if rng.hit(300) {

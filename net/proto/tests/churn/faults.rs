@@ -112,8 +112,8 @@ fn a_stalled_node_comes_back() {
         let workers = rng.between(2, 5);
         let mut scenario = Scenario::drawn(seed, workers as usize);
         for _ in 0..rng.between(1, 3) {
-            let who = rng.below(workers) as usize;
-            let stall = Fault::Stall(who, rng.between(100, 9_000));
+            let victim = rng.below(workers) as usize;
+            let stall = Fault::Stall(victim, rng.between(100, 9_000));
             scenario = scenario.then(When::Done(rng.between(50, 900)), stall);
         }
         scenario.then(When::After(9_000), Fault::Heal)

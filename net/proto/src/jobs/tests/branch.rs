@@ -239,7 +239,7 @@ fn a_table_that_a_branch_cannot_read_is_not_believed() {
     let mut bench = reads_a_table();
     bench.settle();
     bench.say(Input::Lost { hash: checkpoint(1, 4).blob.hash });
-    assert_eq!(loads(&bench.settle()), [(0, 4)], "one that is lost is waited for");
+    assert_eq!(loads(&bench.settle()), [(0, 4)], "it waits for a lost blob");
     assert_eq!(bench.signals(), []);
 }
 

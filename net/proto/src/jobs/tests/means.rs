@@ -20,7 +20,7 @@ fn others_make_the_checkpoint_from_the_mean() {
     assert_eq!(bench.settle(), [], "it lacks the start");
     bench.scene.hold([checkpoint(0, 10)]);
     bench.routes(&[]);
-    assert_eq!(bench.settle(), [], "nothing needs what it would make");
+    assert_eq!(bench.settle(), [], "nothing needs its result");
     bench.routes(&[(0, 20)]);
     assert_eq!(bench.settle(), [follow(0, 20, Some(checkpoint(0, 10)), &[mean])]);
     assert_eq!(bench.settle(), [], "once");

@@ -166,7 +166,7 @@ fn the_merge_of_a_departed_peer_passes_on_at_once() {
     bench.scene.known.depart(A);
     assert_eq!(bench.wanted().len(), 2);
     bench.scene.known.leave();
-    assert_eq!(bench.wanted(), [], "nobody waits for one that leaves");
+    assert_eq!(bench.wanted(), [], "nobody waits for a leaving peer");
 }
 
 #[test]

@@ -93,7 +93,7 @@ fn a_checkpoint_that_is_lost_while_it_is_loaded_is_looked_for_again() {
     bench.say(Input::Lost { hash: checkpoint(0, 10).blob.hash });
     assert_eq!(loads(&bench.settle()), [(0, 0)]);
     bench.say(loaded(1, false));
-    assert_eq!(bench.signals(), [], "nothing is wrong with the one that was lost");
+    assert_eq!(bench.signals(), [], "nothing is wrong with the lost blob");
 }
 
 /// The same reader in a refreshed run of three layers, with chapters of two steps.

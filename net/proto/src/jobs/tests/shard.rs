@@ -54,7 +54,7 @@ fn a_shard_is_trained_no_further_than_a_window_beyond_its_slowest_reader() {
 fn no_batch_is_made_while_those_that_were_not_read_fill_the_bound() {
     let mut bench = lowest(Config { batch_bytes: 5, ..Config::default() });
     bench.scene.keep(&[run_of(0, 0, 5)]);
-    assert_eq!(trains(&bench.run()), [(0, 0)], "the one that is read next is made anyhow");
+    assert_eq!(trains(&bench.run()), [(0, 0)], "the next batch is made anyhow");
     bench.scene.keep(&[run_of(0, 1, 5)]);
     assert_eq!(trains(&bench.settle()), [(0, 1), (0, 2)]);
 }

@@ -50,7 +50,7 @@ fn a_chapter_is_taken_while_its_owner_is_here_to_do_it() {
     assert!(scene.known.is_taken(other));
     assert!(!scene.known.is_taken(Task::chapter(2)));
     scene.meet(A, Heartbeat { leaving: true, ..heartbeat() });
-    assert!(!scene.known.is_taken(other), "what it has begun is lost");
+    assert!(!scene.known.is_taken(other), "its unfinished work is lost");
     scene.meet(A, heartbeat());
     assert!(scene.known.is_taken(other));
     scene.known.depart(A);
@@ -95,7 +95,7 @@ fn a_chapter_for_which_all_wait_too_long_is_everybodys_and_its_owner_has_no_work
     assert_eq!(heard(&mut scene, patience, before), (None, true));
     assert_eq!(heard(&mut scene, 1, before), (Some(0), false));
     assert_eq!(heard(&mut scene, 1, before), (Some(0), false), "that is nothing new");
-    assert!(!gives(&mut scene, A, A), "it can claim what it likes");
+    assert!(!gives(&mut scene, A, A), "it can claim anything");
     // The next chapter has its time, and A has done something after all.
     assert_eq!(heard(&mut scene, 0, &made), (None, true));
 }

@@ -211,7 +211,7 @@ fn a_peer_blocked_by_a_slower_one_takes_another_branch() {
     assert_eq!(taken(&mut scene), [], "it would only change the order");
     scene.hear(A, of_speed(7));
     scene.learn(A, [checkpoint(1, 16)]);
-    assert_eq!(taken(&mut scene), [], "what it waits for exists");
+    assert_eq!(taken(&mut scene), [], "its input exists");
     let mut ready = waits(0, 1);
     ready.work([branch_job(1, 0, 16)]);
     assert_eq!(taken(&mut ready), [], "it has something to do");

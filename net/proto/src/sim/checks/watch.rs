@@ -126,7 +126,7 @@ impl Watch {
             Output::Fetch { blob, from } => {
                 ensure(*from != self.me, || "it fetches from itself".to_owned())?;
                 let is_new = !store.contains(&blob.hash) || facts.cheats(self.me);
-                ensure(is_new, || "it fetches what it has".to_owned())?;
+                ensure(is_new, || "it fetches a blob twice".to_owned())?;
                 let twice = self.fetching.insert(blob.hash, *from);
                 ensure(twice.is_none(), || format!("{:?} is being fetched twice", blob.hash))?;
                 ensure(self.fetching.len() <= MAX_FETCHES, || "too many fetches".to_owned())

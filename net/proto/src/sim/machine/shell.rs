@@ -138,7 +138,7 @@ impl Shells {
         let node = &mut nodes[node];
         trace.line(events.now(), Some((node.machine, node.id)), format_args!("-> {output:?}"));
         if !node.alive {
-            return Err(format!("{} goes on after it has finished", node.id));
+            return Err(format!("{} continues after it has finished", node.id));
         }
         node.carry_out(facts, output).map_err(|rule| format!("{}: {rule}", node.id))?;
         if node.complete.is_some() {

@@ -1,4 +1,4 @@
-//! The blobs of a node. Reading one that the decisions have dropped fails the run.
+//! The blobs of a node. Reading a dropped blob fails the run.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -141,8 +141,14 @@ fn identifiers_are_no_inputs_but_sorted_measurements_are() {
 #[test]
 fn the_rows_of_a_patient_stay_together_or_are_noticed() {
     let row = |i: usize| {
-        let who = i / 3;
-        format!("{who},{}.0{i},{},{},{}", who * 7 % 20, who * 11 % 23, who * 5 % 21, kind(who))
+        let person = i / 3;
+        format!(
+            "{person},{}.0{i},{},{},{}",
+            person * 7 % 20,
+            person * 11 % 23,
+            person * 5 % 21,
+            kind(person)
+        )
     };
     let data = says(&table("patient,a,b,c,kind", row), "rows with the same `patient`");
     let patients = |rows: &Images| (0..rows.count()).map(|at| rows.row(at)[1]).collect::<Vec<_>>();
