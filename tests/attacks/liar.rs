@@ -86,6 +86,7 @@ async fn train_with_a_liar() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn status_counts_the_chapters_that_were_checked() {
     let folder = tempfile::tempdir().unwrap();
     let meet = format!("--rendezvous={}", folder.path().display());

@@ -64,21 +64,25 @@ async fn a_false_final_merge() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn false_merges_where_all_is_checked() {
     withstand_all(run(), NODES, AUDIT_ALL, &[final_merge, present_merge]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn false_results_under_a_lease() {
     withstand_all(run(), NODES, SOME, &[present_merge]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn branches_that_are_never_delivered() {
     withstand_all(run(), NODES, SOME, &[undelivered]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn four_liars_among_four_honest_nodes() {
     let recomputed =
         withstand_all(run(), 4, SOME, &[final_merge, present_merge, undelivered, false_history])

@@ -121,6 +121,7 @@ async fn withstand_all(run: Run, honest: usize, audit_percent: u64, attacks: &[A
 
 /// Announces well-formed checkpoints of the last step, of all shards or of the topmost alone.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn a_false_final_state() {
     withstand(SOME, |it, _| {
         let end = it.plan.steps;
@@ -130,6 +131,7 @@ async fn a_false_final_state() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn a_false_final_top_layer() {
     withstand(SOME, |it, _| {
         let (end, top) = (it.plan.steps, it.plan.shard_count() - 1);
@@ -141,6 +143,7 @@ async fn a_false_final_top_layer() {
 /// Takes over chapters and announces huge weights for them. No training follows the last chapter, so
 /// only an audit can catch that one.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn weights_beyond_measure() {
     withstand(AUDIT_ALL, |it, heard| {
         for end in it.steal(heard) {
@@ -152,6 +155,7 @@ async fn weights_beyond_measure() {
 
 /// The same with undecodable checkpoints, or those of another step.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn undecodable_checkpoints() {
     withstand(SOME, |it, heard| {
         for end in it.steal(heard) {
@@ -164,6 +168,7 @@ async fn undecodable_checkpoints() {
 
 /// Takes work and does nothing, in its own name and in that of peers that do not exist.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn leases_for_nobody() {
     withstand(SOME, |it, heard| {
         it.steal(heard);
@@ -174,6 +179,7 @@ async fn leases_for_nobody() {
 
 /// Is given layers because it says that it is fast, and does nothing.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn layers_for_nobody() {
     withstand_in(Placement::SingleLayer, SOME, |it, heard| {
         it.steal(heard);
@@ -183,6 +189,7 @@ async fn layers_for_nobody() {
 
 /// Sends impossible claims with the largest numbers.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn the_largest_numbers() {
     withstand(SOME, |it, _| {
         let (far, by, shard) = (u64::MAX, it.id(), ShardId(0));
@@ -240,6 +247,7 @@ async fn the_largest_numbers() {
 
 /// Says that true chapters are false.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn false_claims() {
     withstand(SOME, |it, heard| {
         let Message::Merged { checkpoint, .. } = heard else { return };
@@ -262,6 +270,7 @@ async fn false_claims() {
 
 /// Announces a perfect score for each epoch before any node has scored it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
 async fn perfect_scores() {
     withstand(SOME, |it, _| {
         for epoch in 1..=it.plan.epochs() {

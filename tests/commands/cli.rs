@@ -136,6 +136,7 @@ fn a_node_keeps_its_model_and_an_observer_gets_it() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn an_unfinished_run_is_not_exported() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();

@@ -324,6 +324,7 @@ fn the_same_command_goes_on_when_a_default_has_changed() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn export_takes_no_earlier_run_in_place_of_the_one_that_is_meant() {
     let home = tempfile::tempdir().unwrap();
     let here = |args: &[&[&str]]| {

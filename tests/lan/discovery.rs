@@ -58,6 +58,7 @@ fn meet_often(lan: &Lan, args: [&[&str]; 2]) {
 
 /// Both dial, and only one of them can be reached.
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_firewall_on_one_side_keeps_nobody_apart() {
     let Some(lan) = Lan::new(2) else { return };
     if lan.firewall(1, Wall::Incoming) {
@@ -132,6 +133,7 @@ fn says(text: &str, parts: &[&str]) {
 
 /// No connection can be made at all: each hears the other, and learns what to open.
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn firewalls_on_both_sides_are_told() {
     let Some(lan) = Lan::new(2) else { return };
     if (0..2).all(|number| lan.firewall(number, Wall::Incoming)) {
@@ -145,6 +147,7 @@ fn firewalls_on_both_sides_are_told() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn multicast_that_is_kept_back_is_told_once() {
     let Some(lan) = Lan::new(1) else { return };
     if lan.firewall(0, Wall::Multicast) {
@@ -155,6 +158,7 @@ fn multicast_that_is_kept_back_is_told_once() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_host_without_network_is_told_so() {
     let Some(lan) = Lan::with(1, Addresses::Nothing) else { return };
     says(
@@ -164,6 +168,7 @@ fn a_host_without_network_is_told_so() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn the_first_machine_is_told_of_no_fault() {
     let Some(lan) = Lan::new(1) else { return };
     let folder = tempfile::tempdir().unwrap();
@@ -175,6 +180,7 @@ fn the_first_machine_is_told_of_no_fault() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn traffic_moves_to_a_cable_that_is_plugged_in_later() {
     let Some(lan) = Lan::new(2) else { return };
     let shell = |number, line: &str| {

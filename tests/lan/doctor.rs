@@ -62,6 +62,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_refused_machine_is_told_from_an_absent_one() {
     let Some(lan) = Lan::new(2) else { return };
     let machines = Machines::new(lan);
@@ -99,6 +100,7 @@ fn move_away(lan: &Lan, number: usize) {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn firewalls_and_lost_multicast_are_told_apart() {
     let Some(lan) = Lan::new(4) else { return };
     let machines = Machines::new(lan);

@@ -112,6 +112,7 @@ fn four_machines_need_the_word_alone() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn several_runs_are_listed_and_one_is_chosen_by_name() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
     let long = ["--layers=784,16", "--epochs=90000", "--data=digits:200+50"];
@@ -143,6 +144,7 @@ fn several_runs_are_listed_and_one_is_chosen_by_name() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_joiner_gets_the_model_that_the_run_begins_with() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
     let file = machines.place.path().join("first.safetensors");
@@ -174,6 +176,7 @@ fn a_waiting_node_joins_a_new_run() {
 
 /// In a federated run no data are shared, and each machine names its own.
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn private_data_are_given_to_nobody() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
     let data = files(&machines.folder("files"));
@@ -202,6 +205,7 @@ fn is_private(folder: &Path) -> bool {
 
 /// Pieces that were fetched before a kill are not fetched again, nor is a cached set.
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_set_is_fetched_once() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
     let data = files(&machines.folder("files"));
@@ -264,6 +268,7 @@ fn cut_off(machines: &Machines, words: &[&str]) -> String {
 
 /// Nobody trains any more, and nothing is typed again.
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn the_kept_run_goes_on_after_a_power_cut() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
     let place = machines.folder("files");
@@ -293,6 +298,7 @@ fn the_kept_run_goes_on_after_a_power_cut() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_machine_that_fetches_while_the_run_completes_gets_the_model() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
     let data = files(&machines.folder("files"));
@@ -334,6 +340,7 @@ fn each_up_has_a_run_of_its_own_which_others_can_join() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn machines_with_tables_of_their_own_meet_by_the_same_flags() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
     let join = |number: usize| {

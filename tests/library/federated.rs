@@ -206,6 +206,7 @@ fn is_harmless(message: &Message) -> bool {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn nothing_of_a_sample_leaves_its_machine_and_the_record_replays() {
     check_secrets(Objective::Goodness);
 }

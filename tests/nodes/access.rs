@@ -26,6 +26,7 @@ fn with(secret: &str, folder: &Path, words: &[&str]) -> Command {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_locked_run_is_there_for_those_who_have_its_secret() {
     let place = tempfile::tempdir().unwrap();
     let file = place.path().join("secret");
@@ -100,6 +101,7 @@ fn a_secret_is_asked_for_at_a_terminal() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn nodes_of_one_host_share_a_secret() {
     let place = tempfile::tempdir().unwrap();
     let out = format!("--out={}", place.path().join("m").display());

@@ -141,16 +141,19 @@ fn hear_on(cluster: &mut Cluster) -> NodeEvent {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn ten_kills_change_nothing() {
     kill_ten_of(&spec(64, 1, 20));
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn ten_kills_of_chapter_owners_change_nothing() {
     kill_ten_of(&placed("all-layers", 64, 1, 20));
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn ten_kills_of_branch_owners_change_nothing() {
     let mut spec = placed("all-layers", 128, 1, 40);
     let flags = ["--objective=softmax", "--branches=4", "--delta=u8"];
@@ -159,6 +162,7 @@ fn ten_kills_of_branch_owners_change_nothing() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn ten_kills_in_a_convolutional_run_change_nothing() {
     let mut spec = placed("all-layers", 8, 1, 10);
     // Steps that take longer, and fewer of them.
@@ -233,6 +237,7 @@ fn cut_one_off(cluster: &mut Cluster, cells: &mut Cells, chance: &mut Chance) {
 
 /// Four hosts in a LAN: kills, one pulled cable, kills.
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn kills_and_a_cut_change_nothing() {
     let Some(lan) = Lan::new(4) else { return };
     // Long enough that a cut is noticed and healed in the middle of it.
@@ -254,6 +259,7 @@ fn export(cluster: &Cluster, slot: usize) -> (i32, String, String) {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn all_are_killed_and_two_go_on() {
     const CHAPTERS: u64 = 6;
     // A chapter takes much longer than copying its checkpoint and writing it to disk.
@@ -304,6 +310,7 @@ fn a_dead_nodes_folder_has_the_model() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_stopped_owner_comes_back_and_yields() {
     let spec = spec(64, 1, 20);
     let mut cluster = Cluster::start(4, &spec);

@@ -139,6 +139,7 @@ fn convolutions_in_every_placement() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn branches_of_convolutions() {
     for (delta, head, optimizer) in
         [("u8", "linear", "sgd"), ("u4", "conv", "muon"), ("f32", "mlp", "adam")]
@@ -212,6 +213,7 @@ fn federated_nodes_with_data_of_their_own_end_with_one_model() {
 
 /// Every kind of negatives and of activations makes its own model, in every placement.
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn placements_with_the_goodness_objective() {
     let mut models = BTreeSet::new();
     for negatives in ["--negatives=adaptive", "--negatives=random", "--negatives=fixed"] {
@@ -249,6 +251,7 @@ const LONG: &[&str] = &[
 /// With one other node left, whose speed counts for the newcomer's, the newcomer has to have shards.
 #[cfg(unix)]
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_fifth_joins_and_three_of_four_leave() {
     let folder = tempfile::tempdir().unwrap();
     let meet = format!("--rendezvous={}", folder.path().display());

@@ -179,6 +179,7 @@ fn named(code: &str) -> impl Iterator<Item = String> {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_tree_becomes_its_paths() {
     let code = "pub use a::B;\nuse crate::{\n    c::{D, e::F as G},\n    h::{self, I},\n};\nfn f(x: super::j::K) {}\n";
     let (exports, imports) = uses(code);
