@@ -153,15 +153,16 @@ def by_maps(x, network, get):
     if network.get("whiten", False):
         x = whitened(x)
     for i, word in enumerate(words[1:]):
-        weight, bias, mean, var = (
-            get(f"layers.{i}.{name}") for name in ("weight", "bias", "running_mean", "running_var")
-        )
-        if weight.ndim == 4:
-            x = convolved(x, weight, word.endswith("p2"))
-        else:
-            x = (x.reshape(len(x), -1) @ weight.T)[:, :, None, None]
-        x = (x - mean[:, None, None]) / np.sqrt(var + 1e-5)[:, None, None]
-        x = np.maximum(x + bias[:, None, None], 0)
+        # A pair, such as 64c3p2+64c3, has a convolution `first` below the layer's own.
+        parts = str(word).split("+")
+        for part, name in zip(parts, [f"layers.{i}.first", f"layers.{i}"][-len(parts) :]):
+            weight, bias, mean, var = (get(f"{name}.{of}") for of in ("weight", "bias", "running_mean", "running_var"))
+            if weight.ndim == 4:
+                x = convolved(x, weight, part.endswith("p2"))
+            else:
+                x = (x.reshape(len(x), -1) @ weight.T)[:, :, None, None]
+            x = (x - mean[:, None, None]) / np.sqrt(var + 1e-5)[:, None, None]
+            x = np.maximum(x + bias[:, None, None], 0)
     head, shards = network.get("head", "linear"), network["shards"]
     x = averaged(x, 7 if head == "conv" else 4)
     for layer in {"linear": [], "mlp": ["head"], "conv": ["head", "head.next"]}[head]:

@@ -45,9 +45,11 @@ class Model(torch.nn.Module):
             filters = torch.stack([filters, -filters], 2).flatten(0, 2).to(x)
             x = F.conv2d(F.pad(x, (0, 1, 0, 1), mode="replicate"), filters).relu()
         for i, word in enumerate(self.net["layers"][1:]):
-            weight, bias = getattr(self, f"layers_{i}_weight"), getattr(self, f"layers_{i}_bias")
-            x = F.conv2d(x, weight, padding=1) if weight.dim() == 4 else F.linear(x.flatten(1), weight)
-            x = self.normed(F.max_pool2d(x, 2) if str(word).endswith("p2") else x, f"layers_{i}", bias)
+            parts = str(word).split("+")
+            for part, name in zip(parts, [f"layers_{i}_first", f"layers_{i}"][-len(parts) :]):
+                weight, bias = getattr(self, f"{name}_weight"), getattr(self, f"{name}_bias")
+                x = F.conv2d(x, weight, padding=1) if weight.dim() == 4 else F.linear(x.flatten(1), weight)
+                x = self.normed(F.max_pool2d(x, 2) if part.endswith("p2") else x, name, bias)
         x = averaged(x, 7 if self.net.get("head") == "conv" else 4)
         for name in HIDDEN[self.net.get("head", "linear")]:
             weight, shards = getattr(self, f"layers_{i}_{name}_weight"), self.net["shards"]

@@ -27,7 +27,7 @@ MODELS = {
     "dense, by goodness": ["--layers", "784,200,200", "--classifier", "goodness"],
     "three layers, by goodness": ["--layers", "784,200,200,200", "--classifier", "goodness"],
     "dense, softmax": ["--layers", "784,100,100", "--objective", "softmax"],
-    "convolutional": ["--layers", "1x28x28,16c3p2,16c3,40", "--objective", "softmax", "--head", "mlp", "--whiten",
+    "convolutional": ["--layers", "1x28x28,8c3p2+16c3,16c3,40", "--objective", "softmax", "--head", "mlp", "--whiten",
                       "--views", "2"],
     "heads with filters": ["--layers", "1x28x28,16c3p2,16c3", "--objective", "softmax", "--head", "conv",
                            "--shards", "2", "--keep-brightness"],

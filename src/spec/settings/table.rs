@@ -44,7 +44,7 @@ macro_rules! settings_table {
                 /// Layer widths, starting with the input.
                 /// For example `784,500,500`. Convolutions start with channels x height x width, as in
                 /// `3x32x32,64c3p2,500`: `64c3` is 64 filters of 3 x 3, and `p2` adds 2 x 2 pooling. They need
-                /// the softmax objective.
+                /// the softmax objective. `64c3p2+64c3` is a pair of convolutions that share one head.
                 layers(LIST): ff::Architecture => network.layers,
                     rule: "the input, then 500,500,500,500", inherited: true;
 

@@ -7,7 +7,7 @@
 
 use std::ops::Range;
 
-use ndarray::{Array2, ArrayView2};
+use ndarray::{Array2, ArrayView2, Axis};
 
 use super::kind::{Gradient, Kind};
 use super::patches::{FILTER_SIDE, gather};
@@ -112,6 +112,27 @@ impl Kind for Convolution {
         });
     }
 
+    fn input_directions(
+        &self,
+        weights: &Array2<f32>,
+        directions: &Array2<f32>,
+        buffers: &mut Buffers,
+        workers: &dyn Workers,
+    ) -> Array2<f32> {
+        let samples = directions.nrows();
+        let unpooled = self.pools.then(|| {
+            let mut maps = buffers.take((samples, self.unpooled.values()));
+            self.unpool(flat(directions), &buffers.picks, flat_mut(&mut maps));
+            maps
+        });
+        let mut inputs = buffers.take((samples, self.input.map.values()));
+        let transposed = Self::new(Layout::of(self.unpooled), self.input.map.channels, false);
+        let directions = unpooled.as_ref().unwrap_or(directions);
+        transposed.forward(&rotated(weights), &[], directions, &mut inputs, buffers, workers);
+        buffers.give(unpooled.unwrap_or_default());
+        inputs
+    }
+
     fn backward(
         &self,
         weights: &mut Parameter,
@@ -173,9 +194,7 @@ impl Convolution {
             let patches = self.patches(samples, first..first + rows, patches);
             let directions = if self.pools {
                 let spread = &mut spread[..patches.nrows() * self.unpooled.channels];
-                let pooled = directions.chunks_exact(n_out).zip(picks.chunks_exact(n_out));
-                let maps = spread.chunks_exact_mut(self.unpooled.values());
-                maps.zip(pooled).for_each(|(map, (d, picks))| unpool(self.unpooled, d, picks, map));
+                self.unpool(directions, picks, spread);
                 matrix(spread, self.unpooled.channels)
             } else {
                 matrix(directions, self.unpooled.channels)
@@ -183,6 +202,14 @@ impl Convolution {
             let into = if at == 0 { multiply } else { multiply_add };
             into(patches.t(), directions, gradient.view_mut());
         }
+    }
+
+    /// Routes the directions of some samples back to the positions that pooling chose.
+    fn unpool(&self, directions: &[f32], picks: &[u8], maps: &mut [f32]) {
+        let n_out = self.output().values();
+        let pooled = directions.chunks_exact(n_out).zip(picks.chunks_exact(n_out));
+        let maps = maps.chunks_exact_mut(self.unpooled.values());
+        maps.zip(pooled).for_each(|(map, (d, picks))| unpool(self.unpooled, d, picks, map));
     }
 
     /// Some columns of the patches of samples: positions x columns.
@@ -203,10 +230,14 @@ impl Convolution {
 }
 
 /// The filters of the backward convolution: rotated by 180 degrees, channels transposed.
-pub(crate) fn rotated(weights: &Array2<f32>) -> Array2<f32> {
+fn rotated(weights: &Array2<f32>) -> Array2<f32> {
     let positions = FILTER_SIDE * FILTER_SIDE;
     let (n_in, n_out) = (weights.nrows() / positions, weights.ncols());
-    Array2::from_shape_fn((positions * n_out, n_in), |(row, channel)| {
-        weights[[(positions - 1 - row / n_out) * n_in + channel, row % n_out]]
-    })
+    let mut rotated = Array2::zeros((positions * n_out, n_in));
+    let taps = weights.axis_chunks_iter(Axis(0), n_in).rev();
+    rotated
+        .axis_chunks_iter_mut(Axis(0), n_out)
+        .zip(taps)
+        .for_each(|(mut to, tap)| to.assign(&tap.t()));
+    rotated
 }

@@ -4,6 +4,7 @@ use ndarray::{Array2, ArrayView2};
 
 use crate::limits::SpecError;
 use crate::map::Map;
+use crate::numerics::product::times;
 use crate::numerics::{Buffers, Workers};
 use crate::optimizer::{Parameter, ParameterSpec, Rule};
 
@@ -51,6 +52,18 @@ pub(crate) trait Kind {
         buffers: &mut Buffers,
         workers: &dyn Workers,
     );
+
+    /// The directions of the inputs, from those of the pre-activations of the last `forward`. Only the upper
+    /// convolution of a pair and the hidden layers of a head need them.
+    fn input_directions(
+        &self,
+        weights: &Array2<f32>,
+        directions: &Array2<f32>,
+        _buffers: &mut Buffers,
+        workers: &dyn Workers,
+    ) -> Array2<f32> {
+        times(directions.view(), weights.t(), workers)
+    }
 
     /// Updates the parameters. `rule` is for `weights`; [`Rule::for_group`] gives the others.
     fn backward(

@@ -1,7 +1,7 @@
 //! Layer types. Each implements [`Kind`] in its own file and is registered here.
 
 pub(crate) mod averages;
-pub(crate) mod convolution;
+mod convolution;
 pub(crate) mod dense;
 mod kind;
 mod patches;

@@ -46,7 +46,11 @@ fn tiles(count: usize, most: usize) -> impl Iterator<Item = usize> {
 
 impl ShardProducts {
     fn new(spec: &NetworkSpec, shard: Shard) -> Self {
-        let (main, tile) = spec.operator(shard.layer).with(|it| (it.weights(), it.tile_rows()));
+        // The error passes back through the upper convolution of a pair, as it does through a head.
+        let first = spec.first_of_pair(shard.layer);
+        let name = if first.is_some() { "first.weight" } else { "weight" };
+        let lowest = first.unwrap_or_else(|| spec.operator(shard.layer));
+        let (main, tile) = lowest.with(|it| (it.weights(), it.tile_rows()));
         let batch = spec.batch_size;
         let is_goodness = spec.objective == Objective::Goodness;
         // The first layer multiplies an image once for all passes.
@@ -57,7 +61,7 @@ impl ShardProducts {
         let (weights, positions, rows) = (main.shape(), main.uses, tile.unwrap_or(forward));
         let mut stream = Key::new(spec.seed, Purpose::Data).stream();
         let mut random = |shape| Array2::from_shape_simple_fn(shape, || stream.normal());
-        let others = spec.parameters(shard).skip(1).filter(|it| it.macs() > 0);
+        let others = spec.parameters(shard).filter(|it| it.name != name && it.macs() > 0);
         let head = others.map(|it| HeadProduct {
             inputs: random((batch * it.uses, it.shape().0)),
             weights: random(it.shape()),

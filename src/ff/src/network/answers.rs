@@ -219,7 +219,7 @@ impl Block {
     /// Writes to `buffers.h`.
     fn pre_activations(&self, cx: &mut Context<'_>, state: &ShardState) {
         let (pixels, scales) = match &self.below {
-            Input::Layer(below) => return state.multiply(cx, &below.states),
+            Input::Layer(below) => return state.multiply(cx, &below.states, true),
             Input::Images(pixels, scales) => (pixels, scales),
         };
         let weights = &state.weights.value;

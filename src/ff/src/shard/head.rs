@@ -11,8 +11,7 @@ use super::batch_norm::BatchNorm;
 use super::dropout::Dropout;
 use super::state::ShardState;
 use crate::layer::averages::Averages;
-use crate::layer::convolution::rotated;
-use crate::layer::{Gradient, Layer, Operator, dense};
+use crate::layer::{Gradient, Operator, dense};
 use crate::numerics::matrix::flat_mut;
 use crate::numerics::product::times;
 use crate::numerics::reductions::argmax;
@@ -65,22 +64,6 @@ struct Hidden {
     outputs: Array2<f32>,
 }
 
-impl Hidden {
-    /// The directions of the inputs, once `products` holds directions.
-    fn input_directions(&self, cx: &mut Context<'_>, weights: &Array2<f32>) -> Array2<f32> {
-        if self.operator.layer.is_dense() {
-            return times(self.products.view(), weights.t(), cx.workers);
-        }
-        let mut directions = Array2::zeros(self.inputs.dim());
-        let layer = Layer::Convolution { channels: self.operator.input.map.channels, pools: false };
-        let filters = rotated(weights);
-        layer.on(self.operator.output()).with(|kind| {
-            kind.forward(&filters, &[], &self.products, &mut directions, cx.buffers, cx.workers);
-        });
-        directions
-    }
-}
-
 /// The forward pass of a head, up to its output layer.
 pub(crate) struct HeadPass<'a> {
     /// The shard's outputs.
@@ -108,7 +91,7 @@ impl HeadPass<'_> {
         let mut directions = times(errors.view(), state.head.value.t(), cx.workers);
         let mut averages = self.averages;
         for (hidden, weights) in self.hidden.iter_mut().zip(&state.hidden).rev() {
-            let Hidden { norm, products, outputs, .. } = hidden;
+            let Hidden { operator, norm, products, outputs, .. } = hidden;
             if let Some(averages) = averages {
                 let mut maps = Array2::zeros(outputs.dim());
                 averages.backward(&directions, &mut maps, cx.workers);
@@ -116,7 +99,9 @@ impl HeadPass<'_> {
             }
             norm.backward(products, outputs, 1.0, &mut directions, cx.workers);
             *products = directions;
-            directions = hidden.input_directions(cx, &weights.value);
+            directions = operator.with(|kind| {
+                kind.input_directions(&weights.value, products, cx.buffers, cx.workers)
+            });
             averages = hidden.averages;
         }
         let mut maps = cx.buffers.take(self.states.dim());

@@ -10,6 +10,7 @@ pub(crate) mod first_layer;
 mod goodness;
 mod head;
 mod objectives;
+mod pair;
 mod state;
 mod step;
 

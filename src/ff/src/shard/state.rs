@@ -22,7 +22,7 @@ pub struct ShardState {
     pub weights: Parameter,
     /// 1 x units.
     pub bias: Parameter,
-    /// Any further parameters of the layer type.
+    /// Any further parameters of the layer type, then weights and bias of the lower convolution of a pair.
     pub extra: Vec<Parameter>,
     /// The head's hidden layers, shaped like `weights`; 0 x 0 if absent.
     pub hidden: [Parameter; 2],
@@ -51,6 +51,10 @@ impl ShardState {
             }
         }
         spec.operator(shard.layer).with(|kind| kind.init(shard.index, &mut state.weights.value));
+        let pair = spec.first_of_pair(shard.layer).zip(state.extra.last_chunk_mut());
+        if let Some((first, [weights, _])) = pair {
+            first.with(|kind| kind.init(0, &mut weights.value));
+        }
         state
     }
 

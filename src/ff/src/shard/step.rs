@@ -75,20 +75,30 @@ impl ShardState {
         below: &Array2<f32>,
         labels: &[u8],
     ) -> (Activations, StepReport) {
-        self.multiply(cx, inputs);
-        cx.spec.operator(cx.shard.layer).with(|kind| {
+        let lower = self.lower_pass(cx, inputs, false);
+        let read = lower.as_ref().map_or(inputs, |lower| &lower.outputs);
+        self.multiply_upper(cx, read);
+        let (result, rule, inner) = cx.spec.operator(cx.shard.layer).with(|kind| {
             let rule = cx.spec.rule(self.step, labels.len(), kind.weights().group);
             let result = self.objective(cx, &rule, below, labels);
             let h = std::mem::take(&mut cx.buffers.h);
             let count = cx.spec.objective.trained_passes() * labels.len();
             let gradient =
-                Gradient { inputs: rows(inputs, 0..count), directions: rows(&h, 0..count) };
+                Gradient { inputs: rows(read, 0..count), directions: rows(&h, 0..count) };
             let Self { weights, extra, .. } = self;
+            cx.mark(Phase::Gradient);
+            let inner = lower
+                .is_some()
+                .then(|| kind.input_directions(&weights.value, &h, cx.buffers, cx.workers));
             kind.backward(weights, extra, gradient, &rule, cx.buffers, cx.workers);
             cx.buffers.h = h;
-            self.step += 1;
-            result
-        })
+            (result, rule, inner)
+        });
+        if let Some((lower, directions)) = lower.zip(inner) {
+            self.train_lower(cx, &rule, inputs, lower, directions);
+        }
+        self.step += 1;
+        result
     }
 
     /// The outputs of a first-layer shard for a step, without training. They are not rounded.
@@ -107,7 +117,7 @@ impl ShardState {
         let cx = &mut Context { spec, shard, buffers, workers };
         match spec.objective {
             Objective::Goodness => _ = self.multiply_labelled(cx, input),
-            Objective::Softmax => self.multiply(cx, &input.pixels),
+            Objective::Softmax => self.multiply(cx, &input.pixels, false),
         }
         self.finish_forward(cx, step, &Array2::zeros((input.labels.len(), spec.output_logits())))
     }
@@ -126,7 +136,7 @@ impl ShardState {
         workers: &dyn Workers,
     ) -> Activations {
         let cx = &mut Context { spec, shard, buffers, workers };
-        self.multiply(cx, &input.states);
+        self.multiply(cx, &input.states, false);
         self.finish_forward(cx, step, &input.logits)
     }
 
@@ -142,7 +152,16 @@ impl ShardState {
     }
 
     /// Writes the pre-activations, without bias, to `buffers.h`.
-    pub(crate) fn multiply(&self, cx: &mut Context<'_>, inputs: &Array2<f32>) {
+    pub(crate) fn multiply(&self, cx: &mut Context<'_>, inputs: &Array2<f32>, is_inference: bool) {
+        let Some(lower) = self.lower_pass(cx, inputs, is_inference) else {
+            return self.multiply_upper(cx, inputs);
+        };
+        self.multiply_upper(cx, &lower.outputs);
+        lower.recycle(cx);
+    }
+
+    /// As [`ShardState::multiply`], without the lower convolution of a pair.
+    fn multiply_upper(&self, cx: &mut Context<'_>, inputs: &Array2<f32>) {
         cx.mark(Phase::Forward);
         cx.buffers.fit(inputs.nrows(), cx.spec.width(cx.shard));
         let mut h = std::mem::take(&mut cx.buffers.h);

@@ -1,6 +1,6 @@
 //! The architecture of a network: the shape of its input, and its layers.
 //!
-//! Rule: equal networks have one notation, such as `784,500,500` or `3x32x32,64c3p2,500`, because
+//! Rule: equal networks have one notation, such as `784,500,500` or `3x32x32,64c3p2+64c3,500`, because
 //! it is hashed into the run id. The input keeps its shape only if there is a convolution.
 
 use std::fmt;
@@ -28,15 +28,31 @@ use crate::map::Map;
 pub struct Architecture {
     input: Map,
     layers: Vec<Layer>,
+    /// For each layer, the convolution below it that shares its objective.
+    firsts: Vec<Option<Layer>>,
 }
 
+/// A layer, after the lower convolution if it is a pair.
+type Entry = (Option<Layer>, Layer);
+
 impl Architecture {
-    fn new(input: Map, layers: Vec<Layer>) -> Self {
-        let new = Self { input, layers };
+    fn new(input: Map, entries: impl Iterator<Item = Entry>) -> Self {
+        let (firsts, layers) = entries.unzip();
+        let new = Self { input, layers, firsts };
         if new.is_convolutional() { new } else { Self { input: Map::flat(input.values()), ..new } }
     }
 
-    /// The layers above the input, from the first.
+    fn entries(&self) -> impl Iterator<Item = Entry> {
+        self.firsts.iter().copied().zip(self.layers.iter().copied())
+    }
+
+    /// The lower convolution, if layer `at` is a pair such as `64c3p2+64c3`.
+    #[must_use]
+    pub fn first_of_pair(&self, at: usize) -> Option<Layer> {
+        self.firsts.get(at).copied().flatten()
+    }
+
+    /// The layers above the input, from the first. A pair is represented by its upper convolution.
     #[must_use]
     pub fn layers(&self) -> &[Layer] {
         &self.layers
@@ -51,19 +67,21 @@ impl Architecture {
     /// The map after `layers` layers; 0 gives the input.
     #[must_use]
     pub fn map(&self, layers: usize) -> Map {
-        self.layers.iter().take(layers).fold(self.input, |map, layer| layer.on(map).output())
+        let all =
+            self.entries().take(layers).flat_map(|(first, last)| first.into_iter().chain([last]));
+        all.fold(self.input, |map, layer| layer.on(map).output())
     }
 
     /// The same layers on a different input.
     #[must_use]
     pub fn with_input(&self, input: Map) -> Self {
-        Self::new(input, self.layers.clone())
+        Self::new(input, self.entries())
     }
 
     /// The first `depth` layers.
     #[must_use]
     pub fn truncated(&self, depth: usize) -> Self {
-        Self::new(self.input, self.layers.iter().take(depth).copied().collect())
+        Self::new(self.input, self.entries().take(depth))
     }
 }
 
@@ -71,8 +89,7 @@ impl Architecture {
 impl From<Vec<usize>> for Architecture {
     fn from(widths: Vec<usize>) -> Self {
         let input = widths.first().copied().unwrap_or(0);
-        let layers = widths.into_iter().skip(1).map(Layer::Dense);
-        Self { input: Map::flat(input), layers: layers.collect() }
+        Self::new(Map::flat(input), widths.into_iter().skip(1).map(|it| (None, Layer::Dense(it))))
     }
 }
 
@@ -86,8 +103,8 @@ impl<const N: usize> From<[usize; N]> for Architecture {
 /// An invalid entry in an architecture.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is neither a width (500), nor filters (64c3, or 64c3p2 to pool 2x2 places), nor, at the \
-     start, an image's planes x height x width (3x32x32)"
+    "{0:?} is neither a width (500), nor filters (64c3, or 64c3p2 to pool 2x2 places), nor two sets of \
+     filters with one head (64c3p2+64c3), nor, at the start, an image's planes x height x width (3x32x32)"
 )]
 pub struct ArchitectureError(String);
 
@@ -122,10 +139,14 @@ impl Word {
         }
     }
 
-    fn layer(&self) -> Result<Layer, ArchitectureError> {
+    fn layer(&self) -> Result<Entry, ArchitectureError> {
+        let parse = |text: &str| Layer::parse(text.trim()).ok_or_else(|| self.error());
         match self {
-            Self::Width(units) => Ok(Layer::Dense(*units)),
-            Self::Text(text) => Layer::parse(text).ok_or_else(|| self.error()),
+            Self::Width(units) => Ok((None, Layer::Dense(*units))),
+            Self::Text(text) => match text.split_once('+') {
+                Some((first, last)) => Ok((Some(parse(first)?), parse(last)?)),
+                None => Ok((None, parse(text)?)),
+            },
         }
     }
 }
@@ -144,8 +165,8 @@ impl TryFrom<Vec<Word>> for Architecture {
 
     fn try_from(words: Vec<Word>) -> Result<Self, ArchitectureError> {
         let input = words.first().map_or(Ok(Map::flat(0)), Word::input)?;
-        let layers: Result<Vec<Layer>, _> = words.iter().skip(1).map(Word::layer).collect();
-        Ok(Self::new(input, layers?))
+        let layers: Result<Vec<Entry>, _> = words.iter().skip(1).map(Word::layer).collect();
+        Ok(Self::new(input, layers?.into_iter()))
     }
 }
 
@@ -157,8 +178,11 @@ impl From<Architecture> for Vec<Word> {
         } else {
             Word::Width(channels)
         };
-        let layer = |layer: &Layer| Word::of(&layer.notation());
-        std::iter::once(input).chain(from.layers.iter().map(layer)).collect()
+        let layer = |(first, last): Entry| match first {
+            Some(first) => Word::Text(format!("{}+{}", first.notation(), last.notation())),
+            None => Word::of(&last.notation()),
+        };
+        std::iter::once(input).chain(from.entries().map(layer)).collect()
     }
 }
 

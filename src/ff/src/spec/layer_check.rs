@@ -15,7 +15,14 @@ impl NetworkSpec {
             return Err(SpecError::Layers(self.depth() + 1));
         }
         let input = self.layers.map(0);
-        let widths = std::iter::once(input.channels).chain(self.channels());
+        let firsts = (0..self.depth()).filter_map(|at| self.layers.first_of_pair(at));
+        let firsts = firsts.map(|first| first.on(input).output().channels);
+        if self.shards_per_layer > 1 && firsts.clone().next().is_some() {
+            let advice =
+                "a pair of convolutions is one shard; write a comma instead of + in --layers";
+            return Err(SpecError::Alone("shards", advice));
+        }
+        let widths = std::iter::once(input.channels).chain(firsts).chain(self.channels());
         if let Some(width) = widths.into_iter().find(|width| !(1..=MAX_WIDTH).contains(width)) {
             return Err(SpecError::Width(width));
         }
@@ -32,8 +39,12 @@ impl NetworkSpec {
         if !fits(self.input(0).map) {
             return Err(SpecError::Map);
         }
-        for (at, layer) in self.layers.layers().iter().enumerate().filter(|it| !it.1.is_dense()) {
-            let operator = layer.on(self.layers.map(at));
+        let operators = self.layers.layers().iter().enumerate().flat_map(|(at, layer)| {
+            let input = self.layers.map(at);
+            let first = self.layers.first_of_pair(at).map(|first| first.on(input));
+            first.into_iter().chain([layer.on(first.map_or(input, |it| it.output()))])
+        });
+        for operator in operators.filter(|it| !it.layer.is_dense()) {
             if operator.input.map.positions() <= 1 {
                 return Err(SpecError::NoMap);
             }

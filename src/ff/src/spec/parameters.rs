@@ -9,8 +9,8 @@ use crate::map::{Layout, Map};
 use crate::optimizer::{Group, Optimizer, ParameterSpec};
 
 impl NetworkSpec {
-    /// A shard's parameters: weights, bias, any extra ones of its layer type, the head's two hidden
-    /// layers (0 x 0 if absent) and the head's output.
+    /// A shard's parameters: weights, bias, any extra ones of its layer type, weights and bias of
+    /// the lower convolution of a pair, the head's two hidden layers (0 x 0 if absent) and the head's output.
     pub fn parameters(&self, shard: Shard) -> impl Iterator<Item = ParameterSpec> + use<> {
         self.layer_parameters(shard).chain(self.head_parameters(shard))
     }
@@ -18,8 +18,14 @@ impl NetworkSpec {
     fn layer_parameters(&self, shard: Shard) -> impl Iterator<Item = ParameterSpec> + use<> {
         let bias = ParameterSpec::bias("bias", self.output(shard).channels);
         let bias = ParameterSpec { has_statistics: !self.norm.is_rms(), ..bias };
-        self.operator(shard.layer)
-            .with(|kind| [kind.weights(), bias].into_iter().chain(kind.extra()))
+        let own = self
+            .operator(shard.layer)
+            .with(|kind| [kind.weights(), bias].into_iter().chain(kind.extra()));
+        let first = self.first_of_pair(shard.layer).map(|first| {
+            let weights = ParameterSpec { name: "first.weight", ..first.with(|it| it.weights()) };
+            [weights, ParameterSpec { name: "first.bias", columns: weights.columns, ..bias }]
+        });
+        own.chain(first.into_iter().flatten())
     }
 
     fn head_parameters(&self, shard: Shard) -> [ParameterSpec; 3] {
@@ -108,6 +114,10 @@ impl NetworkSpec {
             (Objective::Softmax, _) => (2, 3),
         };
         let head: u64 = self.head_parameters(shard).iter().map(ParameterSpec::macs).sum();
-        self.batch_size as u64 * (layer_products * self.product_macs(shard) + head_products * head)
+        let is_pair = self.layers.first_of_pair(shard.layer).is_some();
+        let inside =
+            if is_pair { self.operator(shard.layer).with(|it| it.weights().macs()) } else { 0 };
+        let layer = layer_products * self.product_macs(shard) + inside;
+        self.batch_size as u64 * (layer + head_products * head)
     }
 }

@@ -74,10 +74,17 @@ impl NetworkSpec {
 
     /// The operator of each shard of a layer. The feedback shard counts as dense.
     pub(crate) fn operator(&self, layer: usize) -> Operator {
-        let input = self.input(layer);
+        let first = self.first_of_pair(layer);
+        let input = first.map_or_else(|| self.input(layer), |it| Layout::of(it.output()));
         let layer = self.layers.layers().get(layer).copied();
         let layer = layer.unwrap_or(Layer::Dense(input.map.channels));
         Operator { layer, input, shards: self.shards_per_layer }
+    }
+
+    /// The lower convolution, if the layer is a pair. Its outputs are the inputs of [`NetworkSpec::operator`].
+    pub(crate) fn first_of_pair(&self, layer: usize) -> Option<Operator> {
+        let first = self.layers.first_of_pair(layer)?;
+        Some(Operator { layer: first, input: self.input(layer), shards: 1 })
     }
 
     /// The output map of a shard.

@@ -3,6 +3,7 @@
 mod definition;
 mod local;
 mod maps;
+mod pairs;
 mod runs;
 
 use ndarray::Array2;

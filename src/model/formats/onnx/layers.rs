@@ -92,10 +92,12 @@ impl<'a> Tensors<'a> {
             values = whitened(graph, map, &values);
         }
         for (at, layer) in layers.iter().enumerate() {
-            values = self.pre_activations(graph, at, layer, &values);
+            let name = format!("layers.{at}");
+            if let Some(first) = self.network.layers.first_of_pair(at) {
+                values = self.layer(graph, &format!("{name}.first"), &first, &values);
+            }
+            values = self.layer(graph, &name, layer, &values);
             map = self.network.layers.map(at + 1);
-            let bias = self.of(graph, at, "bias");
-            values = self.normalised(graph, &format!("layers.{at}"), &values, map.channels, &bias);
         }
         let (last, shards) = (layers.len() - 1, self.network.shards_per_layer);
         let (maps, output) = self.network.head_maps(Shard { layer: last, index: 0 });
@@ -110,15 +112,24 @@ impl<'a> Tensors<'a> {
         self.head(graph, last, &rows)
     }
 
+    /// The outputs of a layer whose tensors start with `name`.
+    fn layer(&self, graph: &mut Graph, name: &str, layer: &Layer, values: &Value) -> Value {
+        let values = self.pre_activations(graph, name, layer, values);
+        let bias = format!("{name}.bias");
+        let channels = self.all.iter().find(|it| it.name == bias).map_or(0, |it| it.data.len());
+        let bias = self.get(graph, &bias);
+        self.normalised(graph, name, &values, channels, &bias)
+    }
+
     /// The ONNX form of each layer type.
     fn pre_activations(
         &self,
         graph: &mut Graph,
-        at: usize,
+        name: &str,
         layer: &Layer,
         values: &Value,
     ) -> Value {
-        let weight = self.of(graph, at, "weight");
+        let weight = self.get(graph, &format!("{name}.weight"));
         match layer {
             Layer::Dense(_) => {
                 let rows = graph.flatten(values);

@@ -1,0 +1,93 @@
+//! Pairs of convolutions with one head.
+
+use super::{
+    assert_independent_of_threads, assert_shards_match_network, batch, images, tiny_for, trained,
+};
+use crate::{
+    Buffers, Encoding, Head, Inline, Network, NetworkSpec, Norm, Objective, Optimizer, Shard,
+    ShardState, SpecError,
+};
+
+const FIRST: Shard = Shard { layer: 0, index: 0 };
+
+fn spec(layers: &str, optimizer: Optimizer) -> NetworkSpec {
+    let spec = tiny_for(Objective::Softmax, optimizer, Encoding::U8, 1);
+    NetworkSpec { layers: layers.parse().unwrap(), norm: Norm::Batch, ..spec }
+}
+
+#[test]
+fn a_pair_computes_what_its_two_layers_do() {
+    for (lower, upper) in [("4c3p2", "6c3"), ("4c3", "6c3p2")] {
+        let pair = spec(&format!("2x7x6,{lower}+{upper}"), Optimizer::Adam);
+        let pair = trained(&pair, &Inline);
+        let singles = spec(&format!("2x7x6,{lower},{upper}"), Optimizer::Adam);
+        let mut tensors = pair.tensors();
+        for tensor in &mut tensors {
+            tensor.name = match tensor.name.contains("first") {
+                true => tensor.name.replace("first.", ""),
+                false => tensor.name.replace(".0.", ".1."),
+            };
+        }
+        // The lower layer's own head, which no answer reads.
+        tensors.extend(Network::init(singles.clone()).tensors());
+        let singles = Network::from_tensors(singles, &tensors).unwrap();
+        let (pixels, _) = images(pair.spec(), 99);
+        let [one, other] = [pair, singles].map(|it| it.answer(&pixels, false, &Inline).softmax);
+        assert_eq!(one, other);
+    }
+}
+
+/// Compares the gradient of each parameter with the slope of the loss along it.
+#[test]
+fn the_gradient_crosses_the_pair() {
+    for layers in ["2x7x6,4c3p2+6c3", "2x7x6,4c3+6c3p2", "2x9x8,4c3p2+6c3p2"] {
+        let spec = spec(layers, Optimizer::Sgd);
+        let input = batch(&spec, 500);
+        let step = |mut state: ShardState| {
+            let (_, report) =
+                state.train_first(&spec, FIRST, &input, &mut Buffers::default(), &Inline);
+            (state, report.loss)
+        };
+        let short = NetworkSpec { steps: 5, lr: 0.3, ..spec.clone() };
+        let before = trained(&short, &Inline).into_shards().remove(0).only_weights();
+        let (after, _) = step(before.clone());
+        for (at, parameter) in after.iter().enumerate().filter(|(_, it)| !it.value.is_empty()) {
+            // The first step leaves a tenth of the gradient as momentum.
+            let length = parameter.first.iter().map(|it| it * it).sum::<f32>().sqrt();
+            let loss = |by: f32| {
+                let mut state = before.clone();
+                let values = state.iter_mut().nth(at).unwrap().value.iter_mut();
+                values.zip(&parameter.first).for_each(|(x, d)| *x += by * d / length);
+                step(state).1
+            };
+            let slope = (loss(-0.0005) - loss(0.0005)) / 0.001;
+            assert!(
+                (slope / (10.0 * length) - 1.0).abs() < 0.03,
+                "{layers} {at}: {slope} {length}"
+            );
+        }
+    }
+}
+
+#[test]
+fn threads_and_machines_change_no_bit() {
+    let layers = "3x12x12,16c3p2+18c3,6c3+8c3p2";
+    let spec =
+        NetworkSpec { steps: 4, head: Head::Conv, whiten: true, ..spec(layers, Optimizer::Muon) };
+    assert_eq!(spec.layers.to_string(), layers);
+    assert_independent_of_threads(&spec);
+    assert_shards_match_network(&spec);
+}
+
+#[test]
+fn impossible_pairs_are_refused() {
+    for layers in ["1x8x8,4c3+5", "1x8x8,5+4c3", "1x8x8,4c3+4c3+4c3", "1x8x8,4c3+"] {
+        assert!(layers.parse::<crate::Architecture>().is_err(), "{layers}");
+    }
+    let check = |layers| spec(layers, Optimizer::Adam).check();
+    assert_eq!(check("1x8x8,0c3+4c3"), Err(SpecError::Width(0)));
+    assert_eq!(check("1x2x2,4c3p2+4c3"), Err(SpecError::NoMap));
+    assert_eq!(check("1x99x99,60000c3+4c3"), Err(SpecError::Map));
+    let split = NetworkSpec { shards_per_layer: 2, ..spec("1x8x8,4c3+4c3", Optimizer::Adam) };
+    assert!(matches!(split.check(), Err(SpecError::Alone("shards", _))));
+}
