@@ -231,6 +231,8 @@ def main():
     metadata, tensors = load(sys.argv[1])
     if "ffp2p.table" in metadata:
         sys.exit("this model is asked about rows of a table: export it as ONNX for that")
+    if "ffp2p.backbone" in metadata:
+        sys.exit("this model reads the features of a pretrained network: export it as ONNX, which contains both")
     if pathlib.Path(sys.argv[2]).is_dir():
         return judge(sys.argv[2], metadata, tensors)
     names = json.loads(metadata["ffp2p.classes"])

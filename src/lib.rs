@@ -10,6 +10,7 @@
 //! - [`spec`] determines a run, [`data`] has its samples, [`ff`] is the mathematics.
 //! - [`train`] trains a run alone, [`node`] together with others; both report [`events`].
 //! - [`net`] and [`proto`] have the types of the network and of the decisions, such as secrets and hashes.
+//! - [`features`] turns photos into the outputs of a pretrained network.
 //! - [`sharing`] gives data sets to peers and fetches them.
 //! - [`model`] has the trained model, [`store`] the runs that are kept on disk.
 //! - [`sim`] simulates a run in virtual time, [`mod@bench`] times a step of it.
@@ -35,6 +36,7 @@
 )]
 
 pub mod bench;
+mod cache;
 pub mod checkpoint;
 #[cfg(feature = "cli")]
 pub mod cli;
@@ -48,6 +50,7 @@ pub mod dashboard;
 mod description;
 pub mod diverged;
 pub mod events;
+pub mod features;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 pub mod model;

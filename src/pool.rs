@@ -4,6 +4,8 @@
 
 use std::num::NonZeroUsize;
 
+use rayon::iter::{IntoParallelRefIterator as _, ParallelIterator as _};
+
 use crate::ff::{Task, Workers};
 
 /// The highest `nice` value.
@@ -65,6 +67,18 @@ impl Pool {
         match &self.threads {
             Some(pool) => pool.install(work),
             None => self.aside(work),
+        }
+    }
+
+    /// Applies `work` to each item in parallel, and keeps their order.
+    pub(crate) fn map<T: Sync, U: Send>(
+        &self,
+        items: &[T],
+        work: impl Fn(&T) -> U + Sync,
+    ) -> Vec<U> {
+        match &self.threads {
+            Some(pool) => pool.install(|| items.par_iter().map(&work).collect()),
+            None => items.iter().map(work).collect(),
         }
     }
 

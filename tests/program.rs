@@ -9,6 +9,7 @@ mod commands {
     mod cli;
     mod data_sets;
     mod divergence;
+    mod features;
     mod models;
     mod stores;
     mod terminal;

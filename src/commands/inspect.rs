@@ -6,6 +6,7 @@ use super::shared::{checks::load_model, error::CommandError};
 use crate::{
     cli::InspectArgs,
     data::{Column, kind_of, listed_names},
+    features::HUB_REPOSITORY,
     model::{Model, ModelError, Trainers, trainers},
     spec::{Setting, typed_settings},
     text::{megabytes, shown, thousands},
@@ -57,6 +58,9 @@ fn as_json(model: &Model, trained: Option<&[Trainers]>) -> serde_json::Value {
         answer["inputs"] =
             Column::grouped(&spec.form.table).map(|it| it[0].name.as_str()).collect();
     }
+    if let Some(backbone) = spec.form.backbone() {
+        answer["backbone"] = backbone.hash().into();
+    }
     if let Some([learnt, _]) = spec.background().in_words() {
         answer["drawn"] = learnt.into();
     }
@@ -78,6 +82,10 @@ fn describe(model: &Model) {
     line(&format!("run       {}", spec.run_id()));
     line(&format!("tells     {} classes apart: {listed}{rest}", names.len()));
     line(&format!("sees      {}", spec.form));
+    if let Some(backbone) = spec.form.backbone() {
+        let name = if backbone.is_resnet18() { HUB_REPOSITORY } else { backbone.hash() };
+        line(&format!("backbone  ResNet-18 ({name}), which turns a photo into these features"));
+    }
     if let Some([learnt, opposite]) = spec.background().in_words() {
         line(&format!("drawn     {learnt}; images that are {opposite} are inverted"));
     }

@@ -1,11 +1,12 @@
 //! `ffp2p train`: trains a whole run in one process, without a network.
 
 use super::shared::{
+    backbone::check_given,
     checks::{check_out, thread_count},
     error::CommandError,
     output::{
         event_sinks::event_sinks,
-        progress_notes::{file_progress, report_data},
+        progress_notes::report_data,
         recipe_notes::{report_duration, report_recipe},
         run_notes::RunNotes,
     },
@@ -26,7 +27,7 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let threads = thread_count(args.threads, 1)?;
     let given = args.spec.read()?;
     let mut sink = event_sinks(&args.output, false, args.store.is_none())?;
-    let checked = given.check_watched(&mut file_progress(&mut *sink))?;
+    let checked = check_given(&given, None, &mut *sink)?;
     let checked = resume_across_upgrade(checked, &given, args.store.as_deref(), &mut *sink);
     check_out(args.output.out.as_deref(), &checked.spec)?;
     report_data(&mut *sink, &checked.data);

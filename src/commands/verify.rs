@@ -1,6 +1,7 @@
 //! `ffp2p verify`: retrains a model's run locally and compares the bytes.
 
 use super::shared::{
+    backbone::require_backbone,
     checks::{load_model, thread_count},
     error::CommandError,
     output::progress_notes::{file_progress, note, report_data},
@@ -66,6 +67,7 @@ fn data_of(spec: &Spec, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<D
     if let Some(named) = &args.data {
         let source: Source = named.parse()?;
         let reading = Reading { test_share: args.test_share, ..Reading::default() };
+        require_backbone(spec, None)?;
         return Ok(sharing::read_for(spec, &source, reading, &mut file_progress(sink))?);
     }
     local_data(&spec.data)?.ok_or_else(|| {

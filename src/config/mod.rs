@@ -9,7 +9,8 @@ mod tests;
 use std::path::{Path, PathBuf};
 
 use crate::{
-    data::{DataError, Hints, Reading, Source, Watch},
+    data::{BackboneId, Data, DataError, Hints, Reading, Source, Watch},
+    features::{self, FeaturesError},
     model::{Model, ModelError, begin_with},
     sharing,
     spec::{Recipe, Run, SpecBuilder, SpecError, shape_of},
@@ -26,6 +27,9 @@ pub enum SpecArgsError {
     /// The data set cannot be opened.
     #[error(transparent)]
     Data(#[from] DataError),
+    /// The features of the photos cannot be computed.
+    #[error(transparent)]
+    Features(FeaturesError),
     /// The initial model cannot be used.
     #[error("--init {0}")]
     Model(#[from] ModelError),
@@ -40,6 +44,16 @@ pub enum SpecArgsError {
         /// The problem.
         reason: String,
     },
+}
+
+impl From<FeaturesError> for SpecArgsError {
+    fn from(error: FeaturesError) -> Self {
+        if let FeaturesError::Data(error) = error {
+            Self::Data(error)
+        } else {
+            Self::Features(error)
+        }
+    }
 }
 
 /// The settings from flags and spec file combined, with the name of the data set.
@@ -113,12 +127,16 @@ impl Given {
     pub fn check_watched(&self, watch: &mut Watch<'_>) -> Result<Run, SpecArgsError> {
         let source: Source = self.data.as_deref().unwrap_or(DEFAULT_DATA).parse()?;
         let Some(path) = &self.init else {
-            let data = sharing::read(&source, &self.reading, &Hints::default(), watch)?;
+            let data = self.read_samples(&source, watch)?;
             return self.settings.check(data).map_err(SpecArgsError::Spec);
         };
         let unreadable = |source| ModelError::Io { path: path.display().to_string(), source };
         let file = std::fs::read(path).map_err(unreadable)?;
         let model = Model::read(path, &file)?;
+        let asked = self.settings.features.as_ref().map(features::resolve).transpose()?;
+        if asked.is_some_and(|asked| asked.as_ref() != model.spec.form.backbone()) {
+            return Err(FeaturesError::Inherited.into());
+        }
         let data = sharing::read_for(&model.spec, &source, self.reading.clone(), watch)?;
         let mut settings = self.settings.clone().or(shape_of(&model.spec));
         if model.spec.network.layers.is_convolutional() && settings.wants_convolutions(&data) {
@@ -126,6 +144,22 @@ impl Given {
         }
         let run = settings.check(data).map_err(SpecArgsError::Spec)?;
         Ok(begin_with(run, path, file.into())?)
+    }
+
+    /// The data set of a run without an initial model: as it is read, or its features.
+    fn read_samples(&self, source: &Source, watch: &mut Watch<'_>) -> Result<Data, FeaturesError> {
+        let asked = self.settings.features.as_ref().map(features::resolve).transpose()?;
+        if self.reading.image_size.is_some() && matches!(asked, Some(Some(_))) {
+            return Err(FeaturesError::ImageSize);
+        }
+        let data = sharing::read(source, &self.reading, &Hints::default(), watch)?;
+        let by_default = || {
+            features::is_default(&self.settings, &self.reading, &data).then(BackboneId::resnet18)
+        };
+        match asked.unwrap_or_else(by_default) {
+            Some(backbone) => features::extract(data, Some(source), &backbone, watch),
+            None => Ok(data),
+        }
     }
 
     /// These values as flags for another process.

@@ -1,6 +1,6 @@
 //! Errors of reading, writing and assembling a model.
 
-use crate::{ff::NetworkError, spec::ForeignSpecError};
+use crate::{features::FeaturesError, ff::NetworkError, spec::ForeignSpecError};
 
 /// A model cannot be read, written or assembled.
 #[derive(Debug, thiserror::Error)]
@@ -70,6 +70,9 @@ pub enum ModelError {
     /// This program cannot run the file's spec.
     #[error(transparent)]
     Spec(#[from] ForeignSpecError),
+    /// The file must contain the backbone, which is not on this machine.
+    #[error(transparent)]
+    Features(#[from] FeaturesError),
     /// A run cannot begin with it.
     #[error(
         "{path}: its layers are {its}, those of this run {wanted}; give --layers and --image-size as there, or leave \

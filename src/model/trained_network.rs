@@ -27,6 +27,7 @@ use super::{
 use crate::{
     checkpoint::encoded_len,
     data::{Background, Data, Images, gather, lfs_pointer},
+    features::Backbone,
     ff::{Answers, Evaluation, Layers as _, Network, Workers, model_hash},
     spec::{Classifier, MAX_SPEC_BYTES, Spec},
 };
@@ -179,9 +180,14 @@ impl Model {
         let io = |source| ModelError::Io { path: path.display().to_string(), source };
         format.check(&self.spec).map_err(io)?;
         let (network, metadata) = (&self.network, self.metadata(&self.hash().to_string()));
+        let backbone = self.spec.form.backbone().filter(|_| format == Format::Onnx);
+        let backbone = backbone.map(Backbone::cached).transpose()?;
+        let backbone = backbone.as_deref().map(Backbone::network);
         let fill = |file: &mut fs::File| match format {
             Format::Safetensors => write_safetensors(file, network.tensor_views(), &metadata),
-            Format::Onnx => file.write_all(&to_onnx(&self.spec, network.tensors(), &metadata)),
+            Format::Onnx => {
+                file.write_all(&to_onnx(&self.spec, backbone, network.tensors(), &metadata))
+            }
             Format::Npz => write_npz(file, &network.tensor_views(), &metadata),
         };
         output_file::replace_with(path, fill).map_err(io)
@@ -223,6 +229,7 @@ impl Model {
             .into_iter()
             .chain(table)
             .chain(label)
+            .chain(form.backbone().map(|it| ("ffp2p.backbone", it.hash().to_owned())))
             .chain(background)
             .chain(step)
             .map(|(key, value)| (key.to_owned(), value))

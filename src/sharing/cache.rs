@@ -9,7 +9,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use etcetera::BaseStrategy as _;
 use ffp2p_files::{atomic_file::replace_private, claim_private_folder, open_private_file};
 use ffp2p_proto::Hash;
 
@@ -65,9 +64,9 @@ impl Cache {
     /// # Errors
     /// If the user has no home.
     pub fn of_user() -> Result<Self, SharingError> {
-        let home = etcetera::choose_base_strategy()
-            .map_err(|error| SharingError::NoHome(error.to_string()))?;
-        Ok(Self(home.cache_dir().join("ffp2p").join("data")))
+        let folder =
+            crate::cache::folder().map_err(|error| SharingError::NoHome(error.to_string()))?;
+        Ok(Self(folder.join("data")))
     }
 
     /// A cache in the folder `path`.

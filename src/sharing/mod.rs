@@ -8,7 +8,7 @@
 mod cache;
 mod error;
 mod fetching;
-mod initial_model;
+mod model_file;
 mod pieces;
 mod read_cache;
 mod serving;
@@ -16,6 +16,6 @@ mod serving;
 pub use cache::{Cache, CachedSet};
 pub use error::SharingError;
 pub(crate) use fetching::{Wanted, fetch};
-pub(crate) use initial_model::{fetch_model, keep_model, kept_model};
+pub(crate) use model_file::fetch_model;
 pub(crate) use read_cache::{read, read_for};
 pub(crate) use serving::{Demand, Serving, manifest};

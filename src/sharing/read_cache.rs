@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use super::cache::{Cache, Opened};
 use crate::{
-    data::{Conventions, Data, DataError, Hints, Reading, Source, Watch, kind_of},
+    data::{Conventions, Data, DataError, FileHash, Hints, Reading, Source, Watch, kind_of},
+    features::{self, FeaturesError},
     spec::Spec,
     store::StateDir,
 };
@@ -60,9 +61,12 @@ pub(crate) fn read_for(
     source: &Source,
     reading: Reading,
     watch: &mut Watch<'_>,
-) -> Result<Data, DataError> {
+) -> Result<Data, FeaturesError> {
     let (reading, hints) = (reading.or(spec.form.reading(source)), spec.hints());
     let found = read(source, &reading, &hints, watch);
+    if let Some(backbone) = spec.form.backbone() {
+        return features::extract(found?, Some(source), backbone, watch);
+    }
     // Only a second read can tell a legacy split from other files of the same kind.
     let is_settled = |data: &Data| {
         kind_of(data.id()) != kind_of(&spec.data)
@@ -74,7 +78,7 @@ pub(crate) fn read_for(
         && !found.as_ref().is_ok_and(is_settled);
     let legacy =
         may_be_legacy.then(|| read(source, &reading, &Hints { is_legacy: true, ..hints }, watch));
-    legacy.and_then(Result::ok).filter(|data| data.has_id(&spec.data)).map_or(found, Ok)
+    Ok(legacy.and_then(Result::ok).filter(|data| data.has_id(&spec.data)).map_or(found, Ok)?)
 }
 
 fn read_with(
@@ -126,9 +130,19 @@ fn evict(cache: &Cache, id: &str) -> Option<()> {
 
 fn load(cache: &Cache, path: &Path, now: &str) -> Option<Data> {
     let Entry { stamp, id, remarks, conventions } = entry_at(path)?;
-    (stamp == now)
-        .then(|| cache.open(&id))?
-        .map(|data| data.with_remarks(remarks).with_conventions(conventions))
+    let data = (stamp == now).then(|| cache.open(&id))??;
+    let count = data.train_labels().len() + data.test_labels().len();
+    let mut files = vec![FileHash::default(); count];
+    File::open(cache.folder(&id)?.join(files_name(now)))
+        .ok()?
+        .read_exact(files.as_flattened_mut())
+        .ok()?;
+    Some(data.with_remarks(remarks).with_conventions(conventions).with_files(files))
+}
+
+/// The file that lists the hashes of a set's image files. Other files may decode to the same small images.
+fn files_name(stamp: &str) -> String {
+    format!("files-{stamp}")
 }
 
 fn save(cache: &Cache, path: &Path, stamp: String, data: &Data) -> Option<()> {
@@ -140,6 +154,8 @@ fn save(cache: &Cache, path: &Path, stamp: String, data: &Data) -> Option<()> {
         }
         partial.finish().ok()?;
     }
+    let files = cache.folder(data.id())?.join(files_name(&stamp));
+    output_file::replace(&files, data.files().as_flattened()).ok()?;
     let entry = Entry {
         stamp,
         id: data.id().to_owned(),
@@ -149,7 +165,10 @@ fn save(cache: &Cache, path: &Path, stamp: String, data: &Data) -> Option<()> {
     create_private_folder(path.parent()?).ok()?;
     let before = entry_at(path);
     output_file::replace(path, &serde_json::to_vec(&entry).ok()?).ok()?;
-    before.map_or(Some(()), |before| evict(cache, &before.id))
+    let Some(before) = before.filter(|before| before.stamp != entry.stamp) else { return Some(()) };
+    // The old list may be missing.
+    let _ = std::fs::remove_file(cache.folder(&before.id)?.join(files_name(&before.stamp)));
+    evict(cache, &before.id)
 }
 
 #[cfg(test)]

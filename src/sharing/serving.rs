@@ -1,11 +1,11 @@
-//! The blobs that a node serves: its store, its data set and the initial model.
+//! The blobs that a node serves: its store, its data set, the initial model and the backbone.
 //!
 //! Rule: private data is never served.
 
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -15,7 +15,8 @@ use ffp2p_net::{BlobSource, cut};
 use ffp2p_proto::Hash;
 
 use crate::{
-    data::{Data, manifest::MAX_MANIFEST},
+    data::{BackboneId, Data, manifest::MAX_MANIFEST},
+    features::{blob_of, cached_file},
     spec::Run,
 };
 
@@ -42,6 +43,9 @@ pub(crate) struct Serving {
     set: Option<Set>,
     /// The initial model.
     start: Option<(Hash, Bytes)>,
+    backbone: Option<BackboneId>,
+    /// Read from the cache on the first request, because most peers never need it.
+    backbone_file: OnceLock<Option<Bytes>>,
     demand: Arc<Demand>,
 }
 
@@ -65,7 +69,8 @@ impl Serving {
                 .map_or_else(BTreeMap::new, |it| it.hashes().map(Hash).zip(0..).collect()),
         });
         let start = checked.start.as_ref().map(|it| (Hash::of(&it.file), it.file.clone()));
-        Self { store, set, start, demand: Arc::default() }
+        let backbone = checked.spec.form.backbone().cloned();
+        Self { store, set, start, backbone, backbone_file: OnceLock::new(), demand: Arc::default() }
     }
 
     /// The demand, if a newcomer has to fetch something before it can join.
@@ -78,6 +83,10 @@ impl Serving {
         let start = self.start.as_ref().filter(|(name, _)| name == hash);
         let start = start.map(|(_, file)| file.clone());
         let own = start.or_else(|| self.set.as_ref().and_then(|set| set.get(hash)));
+        let own = own.or_else(|| {
+            let backbone = self.backbone.as_ref().filter(|it| blob_of(it).hash == *hash)?;
+            self.backbone_file.get_or_init(|| cached_file(backbone)).clone()
+        });
         let asked = if own.is_some() { &self.demand.inputs } else { &self.demand.checkpoints };
         asked.store(true, Ordering::Relaxed);
         own

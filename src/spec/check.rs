@@ -3,7 +3,7 @@
 use ffp2p_proto::MAX_SHARDS;
 
 use super::{
-    ActivationKind, Placement, Problem, SampleForm, Spec, SpecBuilder, SpecError,
+    ActivationKind, Features, Placement, Problem, Recipe, SampleForm, Spec, SpecBuilder, SpecError,
     canonical::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_WEIGHTS, weights},
     name_of,
 };
@@ -23,6 +23,7 @@ impl SpecBuilder {
         spec.rounding = spec.local_rounding();
 
         self.check_counts(&spec, &shape)?;
+        self.check_features(&spec)?;
         self.check_network(&spec)?;
         spec.check_branches()?;
         let is_trained = spec.classifier.suits(spec.network.objective);
@@ -49,6 +50,29 @@ impl SpecBuilder {
         up_to(MAX_EPOCH_STEPS, "epoch_steps", steps_per_epoch, Problem::EpochSteps)?;
         let problem = Problem::ChapterSteps { steps_per_epoch };
         up_to(steps_per_epoch, "chapter_steps", spec.chapter_steps, problem)
+    }
+
+    fn check_features(&self, spec: &Spec) -> Result<(), SpecError> {
+        let (network, has_features) = (&spec.network, spec.form.backbone().is_some());
+        if let Some(features) = &self.features {
+            require(
+                (*features != Features::None) == has_features,
+                "features",
+                features,
+                Problem::Features,
+            )?;
+        }
+        let for_pixels = [
+            ("recipe", self.recipe == Some(Recipe::Images)),
+            ("layers", network.layers.is_convolutional()),
+            ("flip", network.flip),
+            ("shift", network.shift > 0),
+            ("cutout", network.cutout > 0),
+        ];
+        let check = |(setting, is_set): (_, bool)| {
+            require(!(has_features && is_set), setting, "", Problem::Pixels)
+        };
+        for_pixels.into_iter().try_for_each(check)
     }
 
     fn check_network(&self, spec: &Spec) -> Result<(), SpecError> {

@@ -1,9 +1,11 @@
 //! The enums among the settings, apart from those in `ff`.
 
+use std::{fmt, path::PathBuf};
+
 pub use ffp2p_proto::Placement;
 use serde::{Deserialize, Serialize};
 
-use crate::ff::Objective;
+use crate::{data::BackboneId, ff::Objective};
 
 /// The activations that a layer outputs for the next one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +46,46 @@ pub enum Recipe {
     Digits,
     /// Rows of numbers; the default for tables.
     Tables,
+}
+
+/// The pretrained network whose outputs a run trains on.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(from = "String")]
+#[non_exhaustive]
+pub enum Features {
+    /// None: the run trains on pixels.
+    None,
+    /// ResNet-18, trained on ImageNet.
+    Resnet18,
+    /// Other weights for a ResNet-18: a safetensors file, or its hash once it is cached.
+    File(PathBuf),
+}
+
+impl Features {
+    /// The setting that names this backbone.
+    pub(crate) fn of(backbone: &BackboneId) -> Self {
+        if backbone.is_resnet18() { Self::Resnet18 } else { Self::File(backbone.hash().into()) }
+    }
+}
+
+impl From<String> for Features {
+    fn from(text: String) -> Self {
+        match text.as_str() {
+            "none" => Self::None,
+            "resnet18" => Self::Resnet18,
+            _ => Self::File(text.into()),
+        }
+    }
+}
+
+impl fmt::Display for Features {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::None => f.write_str("none"),
+            Self::Resnet18 => f.write_str("resnet18"),
+            Self::File(path) => path.display().fmt(f),
+        }
+    }
 }
 
 /// The name of an enum's value in JSON, in TOML and after a flag.

@@ -14,7 +14,8 @@ impl Spec {
         // Machines with private images have to agree on a spec without comparing them.
         let measured = (self.placement != Placement::Federated).then(|| data.background());
         let background = measured.filter(|it| *it != self.implied_background());
-        self.form.conventions = Conventions { background, ..data.conventions().clone() };
+        let backbone = data.backbone().cloned();
+        self.form.conventions = Conventions { background, backbone, ..data.conventions().clone() };
         self
     }
 

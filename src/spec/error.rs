@@ -120,6 +120,14 @@ pub enum Problem {
     /// Two settings that contradict each other.
     #[error("--contrast-normalization removes the brightness; give only one of the two")]
     Brightness,
+    /// A set of pixels where features were asked for, or the reverse.
+    #[error(
+        "the data set does not match this; `features::extract` computes the features of images"
+    )]
+    Features,
+    /// A setting for pixels in a run on features.
+    #[error("this setting is for training on pixels; leave it out, or write --features none")]
+    Pixels,
 }
 
 /// Why bytes are not a spec that this program can run.

@@ -7,8 +7,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    data::{Column, Conventions, Data, Reading, Source},
-    ff::{Map, NetworkSpec},
+    data::{BackboneId, Column, Conventions, Data, Reading, Source},
+    ff::{Map, NetworkSpec, ResNet},
 };
 
 /// The form of the samples of a data set.
@@ -38,7 +38,15 @@ impl SampleForm {
         let is_numbered = data.names().iter().enumerate().all(|(i, name)| *name == i.to_string());
         let classes = if is_numbered { Vec::new() } else { data.names().to_vec() };
         let (channels, height, width) = (shape.channels, shape.height, shape.columns());
-        Self { channels, height, width, classes, table: data.table().to_vec(), ..Self::default() }
+        let conventions =
+            Conventions { backbone: data.backbone().cloned(), ..Conventions::default() };
+        Self { channels, height, width, classes, table: data.table().to_vec(), conventions }
+    }
+
+    /// The backbone whose outputs the samples are, if they are features of photos.
+    #[must_use]
+    pub fn backbone(&self) -> Option<&BackboneId> {
+        self.conventions.backbone.as_ref()
     }
 
     pub(super) fn map(&self) -> Map {
@@ -58,7 +66,9 @@ impl SampleForm {
 
     /// Whether a network can read samples of both forms alike; the classes may differ.
     pub(crate) fn has_samples_of(&self, other: &Self) -> bool {
-        self.measures() == other.measures() && self.table == other.table
+        self.measures() == other.measures()
+            && self.table == other.table
+            && self.backbone() == other.backbone()
     }
 
     /// The names of `count` classes, by label; a class without a name gets its number.
@@ -79,6 +89,9 @@ impl SampleForm {
             && (network.standardized || !is_table)
             && (!is_table || self.measures() == [1, 1, self.table.len()])
             && self.table.iter().all(Column::is_sound)
+            && self.backbone().is_none_or(|it| {
+                it.is_sound() && !is_table && self.measures() == [1, 1, ResNet::FEATURES]
+            })
             && names.len() == self.classes.len()
             && names.len() <= network.classes
     }
@@ -88,6 +101,9 @@ impl fmt::Display for SampleForm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.table.is_empty() {
             return write!(f, "{} numbers", self.width);
+        }
+        if self.backbone().is_some() {
+            return write!(f, "{} features", self.width);
         }
         let kind = if self.channels == 1 { "grey" } else { "RGB" };
         write!(f, "{} x {} {kind}", self.width, self.height)

@@ -32,7 +32,11 @@ const NO_HOME: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/nothing");
 /// The binary with these arguments. It stores nothing unless the test names a store.
 pub(crate) fn ffp2p(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ffp2p"));
-    command.args(args).stdin(Stdio::null()).env("XDG_STATE_HOME", NO_HOME);
+    command
+        .args(args)
+        .stdin(Stdio::null())
+        .env("XDG_STATE_HOME", NO_HOME)
+        .env("HF_HUB_OFFLINE", "1");
     let keeps = args.first().is_some_and(|first| ["join", "train", "up"].contains(first));
     if keeps && !args.iter().any(|arg| arg.starts_with("--store")) {
         command.arg("--store=none");
@@ -43,7 +47,7 @@ pub(crate) fn ffp2p(args: &[&str]) -> Command {
 /// The binary as a user has it, with `home` for the user's state directory.
 pub(crate) fn at_home(home: &Path, args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ffp2p"));
-    command.args(args).stdin(Stdio::null()).env("XDG_STATE_HOME", home);
+    command.args(args).stdin(Stdio::null()).env("XDG_STATE_HOME", home).env("HF_HUB_OFFLINE", "1");
     command
 }
 

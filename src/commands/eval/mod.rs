@@ -9,6 +9,7 @@ use std::path::Path;
 use ffp2p_files::output_file;
 
 use super::shared::{
+    backbone::require_backbone,
     checks::{check_writable, load_model, thread_count},
     error::CommandError,
     output::progress_notes::{file_progress, progress_notes},
@@ -32,6 +33,7 @@ pub(super) fn run(args: EvalArgs) -> Result<(), CommandError> {
     check_output("--worst", args.worst.as_deref(), &["svg"], "an .svg picture")?;
     let source: Source = args.data.parse()?;
     let model = load_model(&args.model)?;
+    require_backbone(&model.spec, None)?;
     let network = &model.spec.network;
     let own = Reading { test_share: args.test_share, ..Reading::TO_TEST };
     let mut sink = view::for_stdout(args.json);
@@ -118,7 +120,12 @@ fn write_outputs(
     }
     if let Some(path) = &args.worst {
         let sheet = match data.table() {
-            [] => worst_images::svg(data, Pool::default_threads(1), &judged.mistakes, names),
+            [] => worst_images::svg(
+                data.previews(),
+                Pool::default_threads(1),
+                &judged.mistakes,
+                names,
+            ),
             _ => Ok(columns::svg(data, &judged.mistakes, names)),
         };
         save(path, sheet.map_err(|error| CommandError::Failed(error.to_string()))?.as_bytes())?;

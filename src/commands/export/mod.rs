@@ -6,6 +6,7 @@ mod from_store;
 use std::{cmp::Reverse, time::SystemTime};
 
 use super::shared::{
+    backbone::require_backbone,
     checks::{check_writable, load_model},
     error::CommandError,
     network::{run_discovery::find_run, runtime::runtime},
@@ -33,12 +34,17 @@ const ELSEWHERE: &str =
 pub(super) fn run(args: ExportArgs) -> Result<(), CommandError> {
     check_args(&args)?;
     let mut sink = view::for_stdout(args.json);
+    let mut network = None;
     let model = match (&args.model, &args.store) {
         (Some(file), _) => load_model(file)?,
         (None, Some(dir)) => from_store(dir, &args, &mut *sink)?,
-        (None, None) => from_anywhere(&args, &mut *sink)?,
+        (None, None) => from_anywhere(&args, network.insert(args.network.visitor()?), &mut *sink)?,
     };
-    model.save_as(&args.out, args.format.unwrap_or_else(|| Format::of(&args.out)))?;
+    let format = args.format.unwrap_or_else(|| Format::of(&args.out));
+    if format == Format::Onnx {
+        require_backbone(&model.spec, network.as_ref())?;
+    }
+    model.save_as(&args.out, format)?;
     args.trained_by.iter().try_for_each(|path| model.save_trained_by(path))?;
     let (file, model) = (args.out.display().to_string(), model.hash().to_string());
     sink.on_event(&Event::Saved { file, model: model.clone() });
@@ -59,11 +65,14 @@ fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
 }
 
 /// Tries the network, then the saved runs.
-fn from_anywhere(args: &ExportArgs, sink: &mut dyn EventSink) -> Result<Model, CommandError> {
-    let mut network = args.network.visitor()?;
+fn from_anywhere(
+    args: &ExportArgs,
+    network: &mut ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<Model, CommandError> {
     let (runtime, began) = (runtime()?, SystemTime::now());
-    let search_error = match runtime.block_on(find_run(&mut network, args.run.as_deref())) {
-        Ok(run) => return runtime.block_on(from_lan(run.spec()?, network, args, sink)),
+    let search_error = match runtime.block_on(find_run(network, args.run.as_deref())) {
+        Ok(run) => return runtime.block_on(from_lan(run.spec()?, network.clone(), args, sink)),
         Err(CommandError::NothingYet(reason)) => reason,
         Err(error) => return Err(error),
     };

@@ -16,6 +16,7 @@ use ffp2p_proto::Config;
 use tokio::{runtime::Runtime, sync::mpsc};
 
 use super::shared::{
+    backbone::require_backbone,
     checks::{check_out, thread_count},
     error::CommandError,
     network::{access::enforce_saved_guards, config::as_visitor, runtime::runtime},
@@ -38,6 +39,7 @@ use crate::{
     config::Given,
     description::{aim, group_id},
     events::EventSink,
+    model::Format,
     node::{Control, Ending, Fits, Move, Network, Node, NodeError, Settings},
     store::{StoreUser, Untrained},
 };
@@ -61,6 +63,9 @@ pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     let (runtime, given) = (runtime()?, spec.read()?);
     let mut visitor = as_visitor(network.clone());
     let mut selected = runtime.block_on(select_run(&args, &given, &mut visitor, &mut *sink))?;
+    if output.out.as_deref().map(Format::of) == Some(Format::Onnx) {
+        require_backbone(&selected.checked.spec, Some(&visitor))?;
+    }
     (network.secret, network.run) = (visitor.secret, visitor.run);
     if let Some(name) = selected.name.as_ref().filter(|_| apart) {
         aim(&mut network, group_id(&selected.checked.spec, name));

@@ -4,7 +4,9 @@ use std::path::Path;
 
 use super::unfinished_runs::{saved_data, saved_test_shares};
 use crate::{
+    cache::kept_model,
     commands::shared::{
+        backbone::with_backbone,
         error::CommandError,
         network::run_discovery::FoundRun,
         output::progress_notes::{file_progress, note},
@@ -61,7 +63,9 @@ async fn load_data(
         let source: Source = own.parse()?;
         let mut with = |test_share| {
             let reading = Reading { test_share, ..given.reading.clone() };
-            sharing::read_for(spec, &source, reading, &mut file_progress(sink))
+            with_backbone(Some(network), sink, |sink| {
+                sharing::read_for(spec, &source, reading.clone(), &mut file_progress(sink))
+            })
         };
         let first = with(given.reading.test_share);
         let matches = |data: &Data| data.has_id(&spec.data);
@@ -75,7 +79,7 @@ async fn load_data(
         shares.iter().find_map(|share| with(Some(*share)).ok().filter(matches)).map_or(first, Ok)
     };
     if let Some(own) = &given.data {
-        return Ok(read(own)?);
+        return read(own);
     }
     if let Some(kept) = kept {
         return local_data(&spec.data)?.map_or_else(|| saved_data(&kept, read), Ok);
@@ -107,7 +111,7 @@ async fn with_start_model(
     let Some(blob) = blob.filter(|_| named.is_none()) else {
         return with_local_start_model(checked, named);
     };
-    let file = match sharing::kept_model(blob) {
+    let file = match kept_model(blob) {
         Some(file) => file,
         None => {
             let run = run_info(&checked.spec, network, None, None);

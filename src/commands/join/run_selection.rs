@@ -15,15 +15,13 @@ use super::{
 use crate::{
     cli::{JoinArgs, NodeArgs},
     commands::shared::{
+        backbone::check_given,
         error::CommandError,
         network::{
             access::{Unlock, locked_error, unlock},
             run_discovery::{Discovery, FoundRun, add_details, discover_runs, find_run},
         },
-        output::{
-            progress_notes::{file_progress, note},
-            recipe_notes::report_recipe,
-        },
+        output::{progress_notes::note, recipe_notes::report_recipe},
         run_choice::check_run,
         storage::{
             saved_runs::saved_as_text,
@@ -83,7 +81,7 @@ pub(super) async fn select_run(
         None => discover_or_resume(network, node, sink).await?,
     };
     let Some((found, kept)) = found else {
-        let checked = given.check_watched(&mut file_progress(sink))?;
+        let checked = check_given(given, Some(network), sink)?;
         let checked = match chosen {
             Some(id) => resume_chosen_run(checked, given, store, id, sink),
             None => resume_across_upgrade(checked, given, store, sink),

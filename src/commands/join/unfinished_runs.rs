@@ -11,7 +11,7 @@ use crate::{
             saved_runs::{find_saved, saved_as_text, saved_runs},
         },
     },
-    data::{Data, DataError, PRIVATE, Source, kind_of},
+    data::{Data, PRIVATE, Source, kind_of},
     spec::{Spec, typed_settings},
     store::{KeptRun, Origin},
 };
@@ -73,7 +73,7 @@ pub(super) fn saved_test_shares(run: &KeptRun) -> Vec<f64> {
 /// If it has moved or changed.
 pub(super) fn saved_data(
     run: &KeptRun,
-    read: impl FnOnce(&str) -> Result<Data, DataError>,
+    read: impl FnOnce(&str) -> Result<Data, CommandError>,
 ) -> Result<Data, CommandError> {
     let Spec { data: id, .. } = &run.spec;
     let matches = |data: &Data| data.has_id(id) || id.starts_with(PRIVATE);

@@ -9,8 +9,8 @@ use std::{
 
 use super::answers::Answers;
 use crate::{
-    data::{self, ImageFlaw, Images, Spreadsheet},
-    model::Model,
+    data::{self, ImageFlaw, Spreadsheet},
+    model::{ImageReader, Model},
     pool::Pool,
     text::shown_path,
     view::complain,
@@ -25,10 +25,11 @@ const MAX_BYTES: u64 = data::MAX_FILE + 1;
 /// The batch being collected.
 struct Queue<'a> {
     model: &'a Model,
+    reader: &'a ImageReader,
     pool: &'a Pool,
     answers: &'a mut Answers,
     names: Vec<String>,
-    pixels: Vec<u8>,
+    pixels: Vec<Vec<u8>>,
     has_inverted: bool,
     table: Option<Spreadsheet>,
 }
@@ -36,12 +37,14 @@ struct Queue<'a> {
 /// Prints each prediction, and returns them all as CSV if there are any.
 pub(super) fn answer(
     model: &Model,
+    reader: &ImageReader,
     paths: &[PathBuf],
     pool: &Pool,
     answers: &mut Answers,
 ) -> Option<Vec<u8>> {
     let (names, pixels) = (Vec::new(), Vec::new());
-    let mut queue = Queue { model, pool, answers, names, pixels, has_inverted: false, table: None };
+    let mut queue =
+        Queue { model, reader, pool, answers, names, pixels, has_inverted: false, table: None };
     for path in paths {
         let name = shown_path(path);
         match data::images_below(path, &mut |name, bytes| queue.push(name, bytes)) {
@@ -63,23 +66,18 @@ pub(super) fn answer(
 
 impl Queue<'_> {
     fn push(&mut self, name: String, bytes: Result<&[u8], ImageFlaw>) {
-        let (form, background) = (&self.model.spec.form, self.model.spec.background());
-        let mut sample = match bytes
-            .and_then(|bytes| data::picture(bytes, form.measures(), form.conventions.bits))
-        {
-            Ok(sample) => sample,
+        let (image, is_inverted) = match bytes.and_then(|bytes| self.reader.decode(bytes)) {
+            Ok(decoded) => decoded,
             Err(flaw) => return self.fail(&name, &format!("{name} {flaw}")),
         };
-        if background.adapt(&mut sample, form.measures())
-            && !mem::replace(&mut self.has_inverted, true)
-        {
-            let [learnt, opposite] = background.in_words().unwrap_or_default();
+        if is_inverted && !mem::replace(&mut self.has_inverted, true) {
+            let [learnt, opposite] = self.model.spec.background().in_words().unwrap_or_default();
             complain(&format!(
                 "note: {name} is {opposite}, and this model learnt {learnt}: it is inverted, as are all like it"
             ));
         }
         self.names.push(name);
-        self.pixels.extend(sample);
+        self.pixels.push(image);
         if self.names.len() == BATCH_SIZE {
             self.flush();
         }
@@ -92,9 +90,8 @@ impl Queue<'_> {
     }
 
     fn flush(&mut self) {
-        let width = self.model.spec.form.measures().into_iter().product();
-        let found =
-            self.model.probabilities(&Images::new(width, mem::take(&mut self.pixels)), self.pool);
+        let samples = self.reader.samples(&mem::take(&mut self.pixels), self.pool);
+        let found = self.model.probabilities(&samples, self.pool);
         for (name, row) in self.names.drain(..).zip(found.rows()) {
             self.answers.print(&name, row, None);
             let table = self.table.get_or_insert_with(|| {

@@ -6,13 +6,14 @@ mod images;
 use std::path::{Path, PathBuf};
 
 use super::shared::{
+    backbone::require_backbone,
     checks::{load_model, thread_count},
     error::CommandError,
 };
 use crate::{
     cli::PredictArgs,
     data::Questions,
-    model::Model,
+    model::{ImageReader, Model},
     pool::Pool,
     text::{shown_path, thousands},
     view::complain,
@@ -29,10 +30,12 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
             CommandError::Usage(format!("--out {}: {reason}", shown_path(out)))
         })?;
     }
+    require_backbone(&model.spec, None)?;
+    let reader = ImageReader::new(&model.spec)?;
     let mut answers = Answers::new(&model, &args);
     let table = match is_table {
         true => rows(&model, &args, &pool, &mut answers),
-        false => images::answer(&model, &args.files, &pool, &mut answers),
+        false => images::answer(&model, &reader, &args.files, &pool, &mut answers),
     };
     if let (Some(out), Some(table)) = (&args.out, &table) {
         output_file::replace(out, table)

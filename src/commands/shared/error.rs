@@ -3,8 +3,9 @@
 //! Rule: every message says what to do, and `docs/CLI.md` lists every code.
 
 use crate::{
-    config::SpecArgsError, dashboard::DashboardError, data::DataError, model::ModelError,
-    node::NodeError, sharing::SharingError, store::StoreError, train::TrainError,
+    config::SpecArgsError, dashboard::DashboardError, data::DataError, features::FeaturesError,
+    model::ModelError, node::NodeError, sharing::SharingError, store::StoreError,
+    train::TrainError,
 };
 
 /// The reason why a command failed.
@@ -17,6 +18,9 @@ pub enum CommandError {
     /// The data set is wrong.
     #[error(transparent)]
     Data(#[from] DataError),
+    /// A backbone or the features of photos are unavailable.
+    #[error(transparent)]
+    Features(#[from] FeaturesError),
     /// A data set cannot be fetched.
     #[error(transparent)]
     Sharing(#[from] SharingError),
@@ -59,6 +63,7 @@ impl CommandError {
         match self {
             Self::Spec(_)
             | Self::Data(_)
+            | Self::Features(_)
             | Self::Usage(_)
             | Self::Store(_)
             | Self::Dashboard(_) => 2,

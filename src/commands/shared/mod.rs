@@ -1,7 +1,9 @@
 //! Helpers that several commands use.
 
-pub(crate) mod checks;
+pub(super) mod backbone;
+pub(super) mod checks;
 pub(crate) mod error;
+mod hub;
 pub(crate) mod naming;
 pub(crate) mod network;
 pub(crate) mod output;

@@ -9,14 +9,13 @@ use ffp2p_files::output_file;
 use tokio::sync::mpsc;
 
 use super::shared::{
+    backbone::check_given,
     checks::{check_out, thread_count},
     error::CommandError,
     naming::run_name,
     network::{access::machine_identity, runtime::runtime},
     output::{
-        event_sinks::event_sinks,
-        progress_notes::{file_progress, note},
-        recipe_notes::report_duration,
+        event_sinks::event_sinks, progress_notes::note, recipe_notes::report_duration,
         run_notes::RunNotes,
     },
     protocol_config::protocol_config,
@@ -55,7 +54,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     // A wrong spec is reported once, here, not by every node.
     let given = args.spec.clone().read()?;
     let mut sink = event_sinks(&args.output, true, args.store.is_none())?;
-    let checked = given.check_watched(&mut file_progress(&mut *sink))?;
+    let checked = check_given(&given, None, &mut *sink)?;
     let checked = resume_across_upgrade(checked, &given, args.store.as_deref(), &mut *sink);
     let spec = checked.spec.clone();
     match &args.output.out {

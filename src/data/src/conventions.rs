@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::backbone_id::BackboneId;
+
 /// The background of a set's images.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -44,6 +46,10 @@ pub struct Conventions {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
     pub nameless: bool,
+    /// The backbone that turns a photo into a sample.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub backbone: Option<BackboneId>,
 }
 
 impl Conventions {

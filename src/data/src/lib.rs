@@ -4,6 +4,7 @@
 //!
 //! Rule: every length or count from a file or a peer is checked against a limit before memory is allocated.
 
+mod backbone_id;
 mod column;
 mod conventions;
 mod digits;
@@ -24,6 +25,7 @@ mod summary;
 #[doc(hidden)]
 pub mod text;
 
+pub use backbone_id::BackboneId;
 pub use column::Column;
 pub use conventions::Conventions;
 pub use error::DataError;
@@ -51,9 +53,9 @@ pub use crate::{
         folder::images_below,
     },
     limits::MAX_FILE,
-    picture::picture,
+    picture::{PHOTO_SIDE, RESIZED_SIDE, photo, picture},
     probes::Cues,
-    set::{assembly, manifest},
+    set::{assembly, features::FileHash, manifest},
     source::{PRIVATE, UNKNOWN, hints::Hints, kind_of},
     summary::listed_names,
 };

@@ -11,10 +11,12 @@ const MAX_LISTED: usize = 10;
 pub(crate) fn describe(
     shape: &Shape,
     table: &[Column],
+    are_features: bool,
     names: &[String],
     remarks: &[String],
 ) -> String {
     let (noun, form) = match table.len() {
+        0 if are_features => ("image", format!("{} each", counted(shape.width, "feature"))),
         0 => ("image", shape.dims().to_string()),
         inputs => ("row", format!("{} each", counted(inputs, "number"))),
     };

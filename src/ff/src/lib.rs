@@ -8,6 +8,7 @@
 //! - `spec` has the settings of a run, `limits` their bounds, `rng` its random numbers.
 //! - `samples` orders and augments images, and draws wrong labels.
 //! - `layer` and `optimizer` make up a `shard`, and shards a `network`.
+//! - `backbone` turns photos into features with a pretrained network.
 //! - `change` merges the branches of a chapter.
 //! - `encoding` converts activations to bytes and back.
 //! - `numerics` has sums, memory and threads; `machine` measures a processor.
@@ -41,6 +42,7 @@
 //! # Ok::<(), ffp2p_ff::SpecError>(())
 //! ```
 
+mod backbone;
 mod change;
 mod encoding;
 mod layer;
@@ -57,6 +59,7 @@ mod spec;
 #[cfg(test)]
 mod tests;
 
+pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
 pub use change::{Change, Mean, RowKind};
 pub use encoding::{DecodeError, decode, decode_all, encode, encoded_len, round};
 pub use layer::Layer;

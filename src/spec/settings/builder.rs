@@ -114,6 +114,7 @@ macro_rules! builder {
                 Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
+                    features: spec.form.conventions.backbone.as_ref().map(spec::Features::of),
                 }
             }
         }

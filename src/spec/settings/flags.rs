@@ -45,6 +45,7 @@ pub(crate) fn typed_settings(spec: &Spec, data_classes: Option<usize>) -> Vec<Se
     let layers = &spec.network.layers;
     let may_be_photos = !["digits", "mnist"].contains(&kind_of(&spec.data));
     let implies_recipe = !spec.form.table.is_empty()
+        || spec.form.backbone().is_some()
         || may_be_photos && *layers == defaults::layers(layers.map(0).values());
     let (flag, value) = ("recipe".to_owned(), name_of(&Recipe::Digits));
     let plain = Setting { flag, value, is_default: !implies_recipe };

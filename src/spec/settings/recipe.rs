@@ -1,4 +1,4 @@
-//! Recipes: presets of settings for images and tables.
+//! Recipes: presets of settings for images, their features, and tables.
 //!
 //! Rule: a recipe only fills in missing settings. The spec records the result, so peers need not know the recipe.
 
@@ -6,7 +6,7 @@ use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
     data::{Background, Cues, Data, Shape, kind_of},
     ff::{Architecture, Head, LabelEmbedding, LrSchedule, Map, Norm, Objective, Optimizer},
-    spec::{Recipe, Spec, SpecError},
+    spec::{Features, Recipe, Spec, SpecError},
 };
 
 /// Larger sides are halved first, by a layer of few filters.
@@ -59,6 +59,11 @@ const TABLE_STEPS: u64 = 3000;
 
 /// Tables with at least this many rows get larger batches.
 const MANY_ROWS: u32 = 10_000;
+
+/// The layer on features, its batch size, and the target number of steps (docs/RESULTS.md, "Photos").
+const FEATURE_UNITS: usize = 256;
+const FEATURE_BATCH: usize = 32;
+const FEATURE_STEPS: u64 = 500;
 
 /// Pairs of layers, the first of which halves the map, as in airbench (docs/SETTINGS.md, "Recipes").
 fn convolutions(shape: &Shape, filters: usize) -> Architecture {
@@ -178,6 +183,24 @@ fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
     }
 }
 
+/// One small layer and one branch: the features need little, and the run takes seconds.
+fn features(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
+    if given.objective == Some(Objective::Goodness) {
+        return tables(given, shape);
+    }
+    let batch_size = given.batch_size_or(FEATURE_BATCH, shape.train);
+    SpecBuilder {
+        layers: Some([shape.width, FEATURE_UNITS].into()),
+        epochs: Some(epochs(FEATURE_STEPS, given, shape.train, batch_size).clamp(10, 100)),
+        batch_size: Some(batch_size),
+        branches: (!given.is_federated()).then_some(1),
+        dropout: Some(0.5),
+        label_smoothing: Some(0.1),
+        contrast_normalization: Some(given.keep_brightness != Some(true)),
+        ..tables(given, shape)
+    }
+}
+
 impl SpecBuilder {
     /// The settings that the recipe chooses for this data set. By default tables get [`Recipe::Tables`], and photos
     /// get [`Recipe::Images`] unless the given settings describe another kind of network.
@@ -186,6 +209,10 @@ impl SpecBuilder {
         let of = |recipe: Recipe| recipe.settings(self, data).except(self);
         if let Some(recipe) = self.recipe.or((!data.table().is_empty()).then_some(Recipe::Tables)) {
             return of(recipe);
+        }
+        if let Some(backbone) = data.backbone() {
+            let chosen = features(self, &data.shape());
+            return Self { features: Some(Features::of(backbone)), ..chosen }.except(self);
         }
         let allows_recipe =
             self.layers.as_ref().is_none_or(|it| it.is_convolutional() && self.objective.is_none());

@@ -24,6 +24,10 @@ macro_rules! settings_table {
                 /// `none`, also called `digits`, keeps the plain defaults.
                 recipe(NAME): spec::Recipe, rule: "by the data";
 
+                /// Train on the outputs of a pretrained network, not on pixels.
+                /// `resnet18`, `none`, or a safetensors file with other weights for a ResNet-18. Other machines
+                /// receive only the features.
+                features(NETWORK): spec::Features, rule: "resnet18 for photos", inherited: true;
                 /// Number of classes, if the data have no samples of the last ones.
                 /// At most 256.
                 classes(N): usize => network.classes, rule: "as in the data";

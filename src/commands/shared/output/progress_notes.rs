@@ -24,8 +24,13 @@ pub(crate) fn file_progress(sink: &mut dyn EventSink) -> impl FnMut(usize, usize
 
 /// A progress callback. It reports after a second, then whenever the elapsed time has doubled.
 pub(crate) fn progress_notes(sink: &mut dyn EventSink, task: &str) -> impl FnMut(usize, usize) {
-    let (began, mut next) = (Instant::now(), Duration::from_secs(1));
+    let start = || (Instant::now(), Duration::from_secs(1));
+    let ((mut began, mut next), mut before) = (start(), 0);
     move |done, of| {
+        // Photos are read a second time for their features.
+        if done < std::mem::replace(&mut before, done) {
+            (began, next) = start();
+        }
         let passed = began.elapsed();
         if passed < next || done == 0 {
             return;

@@ -24,6 +24,15 @@ pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec,
     if !chosen.is_empty() && given.settings.build(data).is_ok_and(|built| built == *spec) {
         note(sink, format!("the recipe chose {}", chosen.join(" ")));
     }
+    if data.backbone().is_some() && given.settings.features.is_none() && given.init.is_none() {
+        let Cues { handedness, position, .. } = data.previews().cues();
+        let advice = if handedness || position {
+            "left and right, or exact position, may tell these classes apart; features show little of that, so also try --features none"
+        } else {
+            "training on the features of a pretrained network; --features none trains on pixels"
+        };
+        note(sink, advice);
+    }
     if !network.layers.is_convolutional() {
         if given.settings.recipe.is_none() && given.settings.wants_convolutions(data) {
             note(

@@ -5,10 +5,11 @@ use std::path::Path;
 use bytes::Bytes;
 
 use crate::{
+    cache::{keep_model, kept_model},
     commands::shared::error::CommandError,
     data::{Data, DataError, Source},
     model::begin_with,
-    sharing::{Cache, keep_model, kept_model},
+    sharing::Cache,
     spec::{Run, Spec, StartName},
     store::StateDir,
     text::shown_path,
@@ -27,8 +28,10 @@ pub(crate) fn record_data_path(spec: &Spec, data: Option<&str>) {
 /// Caches the starting model, so that the run can resume without `--init`.
 pub(crate) fn cache_start_model(checked: &Run) {
     let blob = checked.spec.start.as_ref().and_then(StartName::blob);
-    if let Some((blob, start)) = blob.zip(checked.start.as_ref()) {
-        keep_model(blob, &start.file);
+    if let Some((blob, start)) = blob.zip(checked.start.as_ref())
+        && let Err(error) = keep_model(blob, &start.file)
+    {
+        tracing::debug!(%error, "the model that the run begins with is not kept");
     }
 }
 

@@ -3,6 +3,7 @@
 //! Rule: pixels determine a set's id, so decoders use integers and no processor-specific instructions. A
 //! damaged image is refused, never filled in.
 
+mod bicubic;
 mod container;
 mod depth;
 mod exif;
@@ -23,8 +24,10 @@ use crate::{file_type, limits::MAX_PIXELS, shape::Dims};
 use container::{JPEG, MAX_SCANS, PNG, Stripped};
 use depth::Depth;
 
+pub use bicubic::{PHOTO_SIDE, RESIZED_SIDE};
 pub use flaw::ImageFlaw;
-pub use model_input::picture;
+pub(crate) use model_input::enlarged;
+pub use model_input::{photo, picture};
 use raster::{Raster, Target, damaged, on_white};
 
 /// Memory that the PNG decoder may allocate besides the pixels, bytes.
@@ -32,6 +35,8 @@ const PNG_MEMORY: usize = 4 << 20;
 
 /// A JPEG that shrinks by this factor is decoded from its block means, 2.5 blocks to a pixel each way.
 const MIN_REDUCTION: usize = 20;
+/// The bicubic filter needs only 1.5 blocks to a pixel, which photos of 12 megapixels have.
+const MIN_PHOTO_REDUCTION: usize = 12;
 
 #[derive(Debug)]
 pub(crate) struct Picture {
@@ -50,8 +55,11 @@ pub(crate) fn decode(
     side: Option<usize>,
     bits: Option<u8>,
 ) -> Result<Picture, ImageFlaw> {
+    decode_for(bytes, side.map_or(Target::AsIs, Target::Resized), bits)
+}
+
+fn decode_for(bytes: &[u8], target: Target, bits: Option<u8>) -> Result<Picture, ImageFlaw> {
     let mut depth = Depth::new(bits);
-    let target = side.map_or(Target::AsIs, Target::Resized);
     let (image, exif) = if bytes.starts_with(PNG) {
         let Stripped { image, exif } = container::png(bytes)?;
         (decode_png(&image, target, &mut depth)?, exif)
@@ -68,9 +76,10 @@ pub(crate) fn decode(
             file_type::of(bytes).map_or("of another kind", |form| form.is),
         ));
     };
-    let (dims, interleaved) = match side {
-        Some(side) => resize::square(&image, side),
-        None => (image.dims, image.pixels),
+    let (dims, interleaved) = match target {
+        Target::Resized(side) => resize::square(&image, side),
+        Target::Photo => bicubic::square(&image),
+        Target::AsIs => (image.dims, image.pixels),
     };
     let mut pixels = Vec::with_capacity(dims.values());
     dims.planes(&interleaved, &mut pixels);
@@ -129,8 +138,12 @@ fn decode_jpeg(bytes: &[u8], target: Target) -> Result<Raster, ImageFlaw> {
         _ => return Err(ImageFlaw::Colours("in an unknown colour space")),
     };
     let dims = target.check(height, columns, channels)?;
-    if let Target::Resized(side) = target
-        && height.min(columns) >= side * MIN_REDUCTION
+    let enough = match target {
+        Target::AsIs => usize::MAX,
+        Target::Resized(side) => side * MIN_REDUCTION,
+        Target::Photo => RESIZED_SIDE * MIN_PHOTO_REDUCTION,
+    };
+    if height.min(columns) >= enough
         && matches!(stored, Some(ColorSpace::Luma | ColorSpace::YCbCr))
         && let Some(BlockMeans { shape, pixels }) = ffp2p_jpeg_dc::decode(bytes, target.most())
     {

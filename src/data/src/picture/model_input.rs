@@ -1,6 +1,9 @@
 //! Prepares an image file for prediction, with the pixels that it would have in the training set.
 
-use super::{ImageFlaw, decode};
+use super::{
+    ImageFlaw, bicubic, decode, decode_for,
+    raster::{Raster, Target},
+};
 use crate::{limits::MAX_FILE, shape::Dims};
 
 /// Weights of red, green and blue in the brightness of a pixel, in thousandths (ITU-R BT.601).
@@ -27,6 +30,33 @@ pub fn picture(
         (3, 1) => grey(&found.pixels),
         _ => found.pixels.repeat(channels / planes),
     })
+}
+
+/// Decodes a file to the input of a backbone: three planes of [`PHOTO_SIDE`](super::PHOTO_SIDE) pixels a side.
+///
+/// # Errors
+/// If it is not an image.
+pub fn photo(bytes: &[u8], bits: Option<u8>) -> Result<Vec<u8>, ImageFlaw> {
+    if bytes.len() as u64 > MAX_FILE {
+        return Err(ImageFlaw::Heavy);
+    }
+    let found = decode_for(bytes, Target::Photo, bits)?;
+    Ok(found.pixels.repeat(3 / found.dims.channels))
+}
+
+/// As [`photo`], for the planes of an image in memory.
+pub(crate) fn enlarged(dims: Dims, planes: &[u8]) -> Vec<u8> {
+    let resized = |plane: &[u8]| {
+        bicubic::square(&Raster {
+            dims: Dims { channels: 1, ..dims },
+            scale: 1,
+            pixels: plane.to_vec(),
+        })
+        .1
+    };
+    let planes: Vec<u8> =
+        planes.chunks_exact(dims.height * dims.columns).flat_map(resized).collect();
+    planes.repeat(3 / dims.channels)
 }
 
 /// The brightness of three planes.

@@ -21,6 +21,8 @@ pub(super) enum Target {
     AsIs,
     /// A square of this side.
     Resized(usize),
+    /// The input of a backbone.
+    Photo,
 }
 
 impl Target {
@@ -28,7 +30,7 @@ impl Target {
     pub(super) fn most(self) -> usize {
         match self {
             Self::AsIs => MAX_PIXELS,
-            Self::Resized(_) => MAX_AREA,
+            Self::Resized(_) | Self::Photo => MAX_AREA,
         }
     }
 
@@ -42,10 +44,10 @@ impl Target {
         let area = height.checked_mul(columns).ok_or_else(large)?;
         match self {
             Self::AsIs => Dims::new(height, columns, channels).ok_or_else(large),
-            Self::Resized(_) if (1..=MAX_AREA).contains(&area) => {
+            Self::Resized(_) | Self::Photo if (1..=MAX_AREA).contains(&area) => {
                 Ok(Dims { height, columns, channels })
             }
-            Self::Resized(_) => Err(large()),
+            Self::Resized(_) | Self::Photo => Err(large()),
         }
     }
 }

@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    backbone_id::BackboneId,
     column::Column,
     limits::{MAX_BYTES, MAX_CLASSES, MAX_SAMPLES},
     shape::{Dims, Shape},
@@ -39,6 +40,9 @@ pub struct Manifest {
     /// The inputs of a table, each a byte of a sample; empty for images.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     table: Vec<Column>,
+    /// The backbone whose outputs the samples are, if they are features of photos.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    backbone: Option<BackboneId>,
     /// BLAKE3 of each piece, in hexadecimal digits.
     pieces: Vec<String>,
 }
@@ -63,12 +67,21 @@ impl Manifest {
             train: content.0[0].len() as u32,
             test: content.0[1].len() as u32,
             table: Vec::new(),
+            backbone: None,
             pieces,
         }
     }
 
     pub(crate) fn with_table(self, table: Vec<Column>) -> Self {
         Self { table, ..self }
+    }
+
+    pub(crate) fn with_backbone(self, backbone: Option<BackboneId>) -> Self {
+        Self { backbone, ..self }
+    }
+
+    pub(crate) fn backbone(&self) -> Option<&BackboneId> {
+        self.backbone.as_ref()
     }
 
     /// Parses an untrusted manifest; `None` if it is invalid or exceeds a limit.
@@ -89,6 +102,7 @@ impl Manifest {
             && read.train > 0
             && (read.table.is_empty() || read.table.len() == dims.values())
             && read.table.iter().all(Column::is_sound)
+            && read.backbone.iter().all(BackboneId::is_sound)
             && [read.train, read.test].into_iter().all(split)
             && read.pieces.len() == read.content_len().div_ceil(PIECE)
             && read.hashes().count() == read.pieces.len();

@@ -5,6 +5,7 @@
 pub(crate) mod arrays;
 pub mod assembly;
 pub(crate) mod batches;
+pub(crate) mod features;
 mod legacy_id;
 pub mod manifest;
 
@@ -26,6 +27,7 @@ use crate::{
     source::PRIVATE,
     summary,
 };
+use features::FileHash;
 use manifest::{Content as Pieces, Manifest};
 
 /// An open data set; clones share its content.
@@ -34,6 +36,10 @@ pub struct Data {
     content: Arc<Content>,
     conventions: Conventions,
     remarks: Arc<[String]>,
+    /// The file of each sample, if they were read from image files here.
+    files: Arc<[FileHash]>,
+    /// The small images behind a set of features, if those were computed here.
+    previews: Option<Arc<Self>>,
 }
 
 struct Content {
@@ -59,6 +65,8 @@ impl Data {
             content: Arc::new(content),
             conventions: Conventions::default(),
             remarks: Arc::default(),
+            files: Arc::default(),
+            previews: None,
         }
     }
 
@@ -124,6 +132,12 @@ impl Data {
         self.manifest().map_or(&[], Manifest::table)
     }
 
+    /// Whether the samples are pixels, rather than rows of a table or features.
+    #[doc(hidden)]
+    pub fn are_images(&self) -> bool {
+        self.table().is_empty() && self.backbone().is_none()
+    }
+
     /// The dimensions and sizes of the set.
     pub fn shape(&self) -> Shape {
         self.content.shape
@@ -142,7 +156,9 @@ impl Data {
     /// A one-line summary of the files that were read and left out; `None` for a generated set.
     pub fn found(&self) -> Option<String> {
         let Content { names, shape, .. } = &*self.content;
-        (!self.is_drawn()).then(|| summary::describe(shape, self.table(), names, &self.remarks))
+        (!self.is_drawn()).then(|| {
+            summary::describe(shape, self.table(), self.backbone().is_some(), names, &self.remarks)
+        })
     }
 
     /// The remarks on its files.
@@ -171,7 +187,7 @@ impl Data {
     /// The properties in which the classes of images differ; none for tables and generated digits.
     #[doc(hidden)]
     pub fn cues(&self) -> Cues {
-        *self.content.cues.get_or_init(|| match self.is_drawn() || !self.table().is_empty() {
+        *self.content.cues.get_or_init(|| match self.is_drawn() || !self.are_images() {
             true => Cues::default(),
             false => Cues::of(self.shape().dims(), &examples(self.train(1), self.train_labels())),
         })
@@ -220,8 +236,9 @@ impl Data {
         let test = Split::new(of(test.images(threads), &all), test.labels().to_vec());
         let (dims, classes) = (self.shape().dims(), self.shape().classes);
         let splits = [train, test];
-        let manifest =
-            Manifest::of(dims, names, classes, &pieces(&splits)).with_table(self.table().to_vec());
+        let manifest = Manifest::of(dims, names, classes, &pieces(&splits))
+            .with_table(self.table().to_vec())
+            .with_backbone(self.backbone().cloned());
         Self::of_manifest("part", manifest, splits).with_conventions(self.conventions.clone())
     }
 

@@ -5,6 +5,8 @@ use crate::{column::Column, error::DataError, limits::MAX_PIXELS};
 /// The default side for images that differ in size or are too large.
 pub(crate) const SIDE: usize = 64;
 
+/// The start of the remark on such images.
+pub(crate) const RESIZED_REMARK: &str = "images of several sizes, or large ones";
 /// The default test share.
 const SHARE: f64 = 0.1;
 

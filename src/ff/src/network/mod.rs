@@ -13,6 +13,7 @@ pub use answers::{Answers, answer};
 pub use evaluate::{Evaluation, evaluate};
 pub use hash::{hash_layers, model_hash};
 pub use layers::Layers;
+pub(crate) use tensors::find_tensor;
 pub use tensors::{Tensor, TensorView};
 
 use ndarray::Array2;

@@ -196,7 +196,7 @@ impl Network {
         for layer in 0..spec.depth() {
             // Find the tensors first, so that a spec alone cannot cause a large allocation.
             let entries = entries(&spec, layer);
-            let values = entries.iter().map(|it| find(tensors, &it.name, &it.shape));
+            let values = entries.iter().map(|it| find_tensor(tensors, &it.name, &it.shape));
             let values = values.collect::<Result<Vec<_>, _>>()?;
             let zeros = |index| ShardState::zeros(&spec, Shard { layer, index });
             let mut states: Vec<_> = (0..spec.shards_per_layer).map(zeros).collect();
@@ -207,7 +207,12 @@ impl Network {
     }
 }
 
-fn find<'a>(tensors: &'a [Tensor], name: &str, shape: &[usize]) -> Result<&'a [f32], NetworkError> {
+/// The values of the tensor with this name and shape.
+pub(crate) fn find_tensor<'a>(
+    tensors: &'a [Tensor],
+    name: &str,
+    shape: &[usize],
+) -> Result<&'a [f32], NetworkError> {
     let fits = |tensor: &&Tensor| {
         tensor.name == name
             && tensor.shape == shape

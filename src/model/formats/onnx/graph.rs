@@ -75,6 +75,16 @@ impl Graph {
         output
     }
 
+    pub(super) fn cast(&mut self, value: &Value, to: Number) -> Value {
+        self.op_with("Cast", &[value], [("to", Setting::Int(to as i64))])
+    }
+
+    /// An operation between a value and a scalar.
+    pub(super) fn scalar_op(&mut self, kind: &str, value: &Value, scalar: f32) -> Value {
+        let scalar = self.number(scalar);
+        self.op(kind, &[value, &scalar])
+    }
+
     /// One row per sample.
     pub(super) fn flatten(&mut self, values: &Value) -> Value {
         self.op_with("Flatten", &[values], [("axis", Setting::Int(1))])
@@ -130,6 +140,19 @@ impl Graph {
 
     pub(super) fn input(&mut self, name: &str, number: Number, sample: &[usize]) -> Value {
         self.inner.input.push(Self::value(name, number, sample));
+        name.to_owned()
+    }
+
+    /// An input of RGB images of any height and width.
+    pub(super) fn photo_input(&mut self, name: &str) -> Value {
+        let mut input = Self::value(name, Number::U8, &[3]);
+        let shape = input.kind.as_mut().and_then(|kind| kind.tensor.as_mut()?.shape.as_mut());
+        let sides = ["height", "width"]
+            .map(|side| ExtentProto { value: None, name: Some(side.to_owned()) });
+        if let Some(shape) = shape {
+            shape.dim.extend(sides);
+        }
+        self.inner.input.push(input);
         name.to_owned()
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Rule: the graph mirrors inference in `ffp2p-ff`, and matches `ffp2p predict` up to rounding.
 
+mod backbone;
 mod graph;
 mod layers;
 mod proto;
@@ -9,7 +10,7 @@ mod proto;
 use std::collections::BTreeMap;
 
 use crate::{
-    ff::{LabelEmbedding, NetworkSpec, Norm, Objective, Tensor},
+    ff::{LabelEmbedding, NetworkSpec, Norm, Objective, ResNet, Tensor},
     spec::{Classifier, Spec},
 };
 use graph::{Graph, Number, Setting, Value};
@@ -24,12 +25,13 @@ const TINY: f32 = 1e-12;
 
 pub(crate) fn to_onnx(
     spec: &Spec,
+    backbone: Option<&ResNet>,
     owned: Vec<Tensor>,
     metadata: &BTreeMap<String, String>,
 ) -> Vec<u8> {
     let network = &spec.network;
     let mut graph = Graph::default();
-    let pixels = input(&mut graph, spec);
+    let pixels = input(&mut graph, spec, backbone);
     let tensors = Tensors::new(network, &owned);
     let scores = match (network.norm, network.objective, spec.classifier) {
         (Norm::Batch, _, _) => by_views(&mut graph, spec, &tensors, &pixels),
@@ -65,12 +67,12 @@ pub(crate) fn to_onnx(
 
 /// The input, scaled to 0..1. `image` takes bytes; `row` takes raw numbers, with categories
 /// one-hot.
-fn input(graph: &mut Graph, spec: &Spec) -> Value {
+fn input(graph: &mut Graph, spec: &Spec, backbone: Option<&ResNet>) -> Value {
     let form = &spec.form;
-    let float = |graph: &mut Graph, value: &Value| {
-        graph.op_with("Cast", &[value], [("to", Setting::Int(Number::F32 as i64))])
-    };
-    let bytes = if form.table.is_empty() {
+    let float = |graph: &mut Graph, value: &Value| graph.cast(value, Number::F32);
+    let bytes = if let Some(backbone) = backbone {
+        backbone::features(graph, backbone)
+    } else if form.table.is_empty() {
         let image = graph.input("image", Number::U8, &[form.channels, form.height, form.width]);
         float(graph, &image)
     } else {

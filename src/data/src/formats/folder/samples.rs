@@ -20,7 +20,7 @@ use crate::{
     shape::Dims,
     source::{
         hints::Hints,
-        reading::{Reading, SIDE, Watch},
+        reading::{RESIZED_REMARK, Reading, SIDE, Watch},
     },
     split::{
         self,
@@ -85,12 +85,13 @@ pub(super) fn load<T: FileTree>(
     if !has_test_split && !splits[0].is_empty() {
         remarks.push("the test images are held out of each class (--test-share)".to_owned());
     }
-    let (dims, splits) =
-        into_splits(buffer, splits.map(interleave)).map_err(|it| tree.layout_error(it))?;
+    let splits = splits.map(interleave);
+    let files = splits.iter().flatten().filter_map(|sample| hashes[sample.row]).collect();
+    let (dims, splits) = into_splits(buffer, splits).map_err(|it| tree.layout_error(it))?;
     remarks.extend(split::image_leak_warning(&splits, dims));
     let data =
         Data::of_images("folder", dims, &classes, classes.len(), splits).with_remarks(remarks);
-    Ok(data.with_conventions(Conventions { bits, ..Conventions::default() }))
+    Ok(data.with_files(files).with_conventions(Conventions { bits, ..Conventions::default() }))
 }
 
 /// The images at one size and depth, and the bits that 16-bit images use if fewer than all.
@@ -108,7 +109,7 @@ fn decode_uniform<T: FileTree>(
         side = Some(SIDE);
         buffer = decode_all(tree, locations, side, hints.bits, watch)?;
         remarks.push(format!(
-            "images of several sizes, or large ones: cut to squares and resized to {SIDE} x {SIDE} \
+            "{RESIZED_REMARK}: cut to squares and resized to {SIDE} x {SIDE} \
              (--image-size N chooses another size)"
         ));
     }

@@ -1,40 +1,16 @@
-//! Caches and fetches a run's initial model, which is always verified by its hash.
+//! Fetches a run's initial model or backbone, which is always verified by its hash.
 
-use std::{collections::VecDeque, fs, path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use ffp2p_files::{atomic_file::replace_private, create_private_folder};
 use ffp2p_net::{Event, NoBlobs, RunInfo};
-use ffp2p_proto::{BlobRef, Hash, NodeId};
+use ffp2p_proto::{BlobRef, NodeId};
 use tokio::time::timeout;
 
-use super::{cache::Cache, error::SharingError};
-
-/// A sibling of the data set cache.
-const FOLDER: &str = "models";
+use super::error::SharingError;
 
 /// The fetch fails after this long without a network event.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
-
-fn cache_path(blob: BlobRef) -> Option<PathBuf> {
-    let data = Cache::of_user().ok()?;
-    Some(data.path().parent()?.join(FOLDER).join(blob.hash.to_string()))
-}
-
-/// Caches the file, so that the run can resume without `--init`.
-pub(crate) fn keep_model(blob: BlobRef, file: &[u8]) {
-    let Some(cache_path) = cache_path(blob).filter(|_| kept_model(blob).is_none()) else { return };
-    let folder = cache_path.parent().map_or(Ok(()), create_private_folder);
-    if let Err(error) = folder.and_then(|()| replace_private(&cache_path, file)) {
-        tracing::debug!(%error, "the model that the run begins with is not kept");
-    }
-}
-
-/// The cached file, if it is intact.
-pub(crate) fn kept_model(blob: BlobRef) -> Option<Bytes> {
-    let file = fs::read(cache_path(blob)?).ok()?;
-    (Hash::of(&file) == blob.hash).then(|| file.into())
-}
 
 /// The file from a peer of the run.
 pub(crate) async fn fetch_model(

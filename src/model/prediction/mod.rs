@@ -2,16 +2,21 @@
 //!
 //! Rule: a file gets the same answer as from `ffp2p predict`.
 
+mod image_reader;
+
 use std::{
     fs::File,
     io::{self, Read as _},
     path::Path,
 };
 
+pub(crate) use self::image_reader::ImageReader;
 use super::trained_network::Model;
 use crate::{
-    data::{Column, ImageFlaw, Images, MAX_FILE, picture},
+    data::{Column, ImageFlaw, Images, MAX_FILE},
+    features::FeaturesError,
     ff::Inline,
+    pool::Pool,
     text::shown_path,
 };
 
@@ -51,16 +56,23 @@ pub enum PredictError {
     /// This file is no usable image.
     #[error("{0} {1}")]
     Image(String, #[source] ImageFlaw),
+    /// The model's backbone is not on this machine.
+    #[error(transparent)]
+    Features(#[from] FeaturesError),
 }
 
 impl Model {
-    /// Classifies an image of the training size, given channel by channel and row by row.
+    /// Classifies an image of the training size, given channel by channel and row by row. With a backbone that
+    /// size is 3 x 224 x 224.
     ///
     /// # Errors
     /// If it has another size, or the model was trained on a table.
     pub fn predict(&self, pixels: &[u8]) -> Result<Prediction, PredictError> {
-        self.expect_images()?;
-        self.classify(pixels.to_vec())
+        let reader = self.image_reader()?;
+        if pixels.len() != reader.image_len() {
+            return Err(PredictError::Length { found: pixels.len(), wanted: reader.image_len() });
+        }
+        self.classify(reader.samples(&[pixels.to_vec()], &Pool::new(1)).row(0).to_vec())
     }
 
     /// Classifies an image file, which is cropped and resized as the training images were.
@@ -68,15 +80,21 @@ impl Model {
     /// # Errors
     /// If it is no readable image, or the model was trained on a table.
     pub fn predict_file(&self, path: impl AsRef<Path>) -> Result<Prediction, PredictError> {
-        self.expect_images()?;
-        let (path, form, mut bytes) = (path.as_ref(), &self.spec.form, Vec::new());
+        self.image_reader()?;
+        let (path, mut bytes) = (path.as_ref(), Vec::new());
         let read =
             File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes));
         read.map_err(|error| PredictError::Io(shown_path(path), error))?;
-        let mut pixels = picture(&bytes, form.measures(), form.conventions.bits)
-            .map_err(|flaw| PredictError::Image(shown_path(path), flaw))?;
-        self.spec.background().adapt(&mut pixels, form.measures());
-        self.classify(pixels)
+        self.predict_encoded(&shown_path(path), &bytes)
+    }
+
+    /// As [`Model::predict_file`], for the bytes of a file that errors call `name`.
+    ///
+    /// # Errors
+    /// If it is no usable image, or the model was trained on a table.
+    pub fn predict_encoded(&self, name: &str, file: &[u8]) -> Result<Prediction, PredictError> {
+        let decoded = self.image_reader()?.decode(file);
+        self.predict(&decoded.map_err(|flaw| PredictError::Image(name.to_owned(), flaw))?.0)
     }
 
     /// Classifies a row with one number for each entry of `spec.form.table`: NaN for a missing number, and 1 or 0
@@ -91,8 +109,12 @@ impl Model {
         self.classify(Column::scaled(&self.spec.form.table, numbers))
     }
 
-    fn expect_images(&self) -> Result<(), PredictError> {
-        if self.spec.form.table.is_empty() { Ok(()) } else { Err(PredictError::NeedsRow) }
+    fn image_reader(&self) -> Result<ImageReader, PredictError> {
+        if self.spec.form.table.is_empty() {
+            Ok(ImageReader::new(&self.spec)?)
+        } else {
+            Err(PredictError::NeedsRow)
+        }
     }
 
     fn classify(&self, sample: Vec<u8>) -> Result<Prediction, PredictError> {

@@ -1,0 +1,107 @@
+//! Resizes and crops a photo as pretrained networks expect it: bicubic with antialiasing, then the central square.
+//!
+//! Rule: the arithmetic is that of Pillow's `resize`, so the pixels equal those of timm's own preprocessing.
+
+use super::raster::Raster;
+use crate::shape::Dims;
+
+/// The side of the square.
+pub const PHOTO_SIDE: usize = 224;
+/// The shorter side before cropping; the square keeps 95 % of it.
+pub const RESIZED_SIDE: usize = 235;
+/// Fractional bits of the weights.
+const PRECISION: u32 = 22;
+
+/// The pixels that make one resized pixel.
+struct Taps {
+    first: usize,
+    weights: Vec<i32>,
+}
+
+/// The kernel of Keys (1981), with a = -0.5.
+fn cubic(x: f64) -> f64 {
+    match x.abs() {
+        x @ ..1.0 => (1.5 * x - 2.5) * x * x + 1.0,
+        x @ ..2.0 => (((x - 5.0) * x + 8.0) * x - 4.0) * -0.5,
+        _ => 0.0,
+    }
+}
+
+/// The taps for an axis of `length` pixels, stored as means of `block`. `short` is the image's shorter side.
+fn taps(length: usize, short: usize, block: usize) -> Vec<Taps> {
+    let resized = (RESIZED_SIDE as u64 * length as u64 / short as u64) as f64;
+    let offset = ((resized - PHOTO_SIDE as f64) / 2.0).round_ties_even();
+    let scale = length as f64 / block as f64 / resized;
+    let width = scale.max(1.0);
+    let taps = |at: usize| {
+        let centre = (offset + at as f64 + 0.5) * scale;
+        let first = (centre - 2.0 * width + 0.5) as usize;
+        let end = ((centre + 2.0 * width + 0.5) as usize).min(length.div_ceil(block));
+        let weights = (first..end).map(|x| cubic((x as f64 - centre + 0.5) * (1.0 / width)));
+        let total: f64 = weights.clone().sum();
+        let fixed = |weight: f64| (weight / total * f64::from(1 << PRECISION)).round() as i32;
+        Taps { first, weights: weights.map(fixed).collect() }
+    };
+    (0..PHOTO_SIDE).map(taps).collect()
+}
+
+fn byte(sum: i32) -> u8 {
+    ((sum + (1 << (PRECISION - 1))) >> PRECISION).clamp(0, 255) as u8
+}
+
+/// Channels are interleaved in the input and the output.
+pub(super) fn square(image: &Raster) -> (Dims, Vec<u8>) {
+    let Dims { height, columns, channels } = image.dims;
+    let [across, down] = [columns, height].map(|it| taps(it, height.min(columns), image.scale));
+    let (top, last) = (down[0].first, &down[PHOTO_SIDE - 1]);
+    let rows = image.pixels.chunks_exact(columns.div_ceil(image.scale) * channels);
+    let mut narrow = Vec::new();
+    for row in rows.take(last.first + last.weights.len()).skip(top) {
+        match channels {
+            1 => resize_row::<1>(row, &across, &mut narrow),
+            _ => resize_row::<3>(row, &across, &mut narrow),
+        }
+    }
+    let (mut pixels, mut sums) = (Vec::new(), vec![0; PHOTO_SIDE * channels]);
+    for Taps { first, weights } in &down {
+        sums.fill(0);
+        for (row, weight) in narrow.chunks_exact(sums.len()).skip(first - top).zip(weights) {
+            sums.iter_mut().zip(row).for_each(|(sum, x)| *sum += i32::from(*x) * weight);
+        }
+        pixels.extend(sums.iter().copied().map(byte));
+    }
+    (Dims { height: PHOTO_SIDE, columns: PHOTO_SIDE, channels }, pixels)
+}
+
+fn resize_row<const C: usize>(row: &[u8], across: &[Taps], resized: &mut Vec<u8>) {
+    for Taps { first, weights } in across {
+        let mut sums = [0; C];
+        for (pixel, weight) in row.as_chunks::<C>().0[*first..].iter().zip(weights) {
+            (0..C).for_each(|c| sums[c] += i32::from(pixel[c]) * weight);
+        }
+        resized.extend(sums.map(byte));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plain_image_of_any_shape_stays_plain() {
+        for (height, columns, scale) in [(1, 1, 1), (1, 5000, 1), (700, 3, 1), (3001, 4003, 8)] {
+            let dims = Dims { height, columns, channels: 1 };
+            let pixels = vec![200; height.div_ceil(scale) * columns.div_ceil(scale)];
+            let (_, found) = square(&Raster { dims, scale, pixels });
+            assert_eq!(found, vec![200; PHOTO_SIDE * PHOTO_SIDE], "{dims}");
+        }
+    }
+
+    #[test]
+    fn an_image_of_the_right_size_is_only_cropped() {
+        let dims = Dims { height: RESIZED_SIDE, columns: 244, channels: 1 };
+        let pixels = (0..dims.values()).map(|at| (at % 244 + 3 * (at / 244)) as u8).collect();
+        let (_, found) = square(&Raster { dims, scale: 1, pixels });
+        assert_eq!([found[0], found[1], found[PHOTO_SIDE]], [28, 29, 31]);
+    }
+}

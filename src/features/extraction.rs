@@ -1,0 +1,158 @@
+//! Computes the features of a set of images, on all cores.
+//!
+//! Labels, splits and order come from the set as it was read. Its files are then read again, at the backbone's size.
+
+use std::{collections::BTreeMap, mem, path::Path};
+
+use super::{backbone::Backbone, error::FeaturesError, photo_cache::PhotoCache};
+use crate::{
+    data::{BackboneId, Data, FileHash, Source, Watch, images_below, photo},
+    ff::{ResNet, Workers as _},
+    pool::Pool,
+};
+
+/// Each thread may hold a photo of 64 megapixels.
+const MAX_THREADS: usize = 8;
+/// Files in memory at a time, per thread.
+const BATCH: usize = 4;
+
+/// Replaces each image of a set with its features. `source` is where the set was read; without it, or for sets that
+/// are not image files, the set's own pixels are enlarged. `watch` receives the images done, and their total.
+///
+/// # Errors
+/// If the backbone is not in the cache, the samples are not images, or their files cannot be read again.
+pub fn extract(
+    images: Data,
+    source: Option<&Source>,
+    backbone: &BackboneId,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    if !images.are_images() {
+        return Err(FeaturesError::NotImages);
+    }
+    let backbone = Backbone::cached(backbone)?;
+    let features = match source {
+        Some(Source::Folder { path }) if !images.files().is_empty() => {
+            of_files(&images, path, &backbone, watch)?
+        }
+        _ => of_pixels(&images, &backbone, watch),
+    };
+    Ok(images.with_features(backbone.id().clone(), ResNet::FEATURES, features))
+}
+
+fn of_files(
+    images: &Data,
+    path: &Path,
+    backbone: &Backbone,
+    watch: &mut Watch<'_>,
+) -> Result<Vec<u8>, FeaturesError> {
+    let bits = images.conventions().bits;
+    let key = |file: &FileHash| *blake3::keyed_hash(file, &[bits.unwrap_or(16)]).as_bytes();
+    let prepare = |file: &[u8]| photo(file, bits).ok();
+    let mut work = Extraction::new(images.files().iter().map(key), backbone, &prepare, watch);
+    if !work.missing.is_empty() {
+        // An unreadable file matters only if it is a sample, which the count below reveals.
+        let _ = images_below(path, &mut |_, file| {
+            file.into_iter().for_each(|file| work.offer(key(blake3::hash(file).as_bytes()), file));
+        });
+    }
+    work.finish().ok_or_else(|| FeaturesError::Changed(path.to_owned()))
+}
+
+fn of_pixels(images: &Data, backbone: &Backbone, watch: &mut Watch<'_>) -> Vec<u8> {
+    let threads = Pool::default_threads(1);
+    let splits = [images.train(threads), images.test(threads).0];
+    let rows = || splits.into_iter().flat_map(|split| (0..split.count()).map(|at| split.row(at)));
+    let shape = images.shape();
+    let salt = blake3::hash(format!("{} {}", shape.channels, shape.height).as_bytes());
+    let key = |row: &[u8]| *blake3::keyed_hash(salt.as_bytes(), row).as_bytes();
+    let prepare = |row: &[u8]| Some(images.as_photo(row));
+    let mut work = Extraction::new(rows().map(key), backbone, &prepare, watch);
+    rows().for_each(|row| work.offer(key(row), row));
+    work.finish().unwrap_or_default()
+}
+
+/// Turns a file or an image into the backbone's input.
+type Prepare<'a> = dyn Fn(&[u8]) -> Option<Vec<u8>> + Sync + 'a;
+
+struct Extraction<'a, 'w> {
+    backbone: &'a Backbone,
+    prepare: &'a Prepare<'a>,
+    watch: &'a mut Watch<'w>,
+    pool: Pool,
+    cache: Option<PhotoCache>,
+    /// The samples of each image that has no features yet; duplicates have several.
+    missing: BTreeMap<FileHash, Vec<usize>>,
+    /// The number of images that the cache lacked.
+    total: usize,
+    batch: BTreeMap<FileHash, Vec<u8>>,
+    features: Vec<u8>,
+}
+
+impl<'a, 'w> Extraction<'a, 'w> {
+    /// Starts with the features that the cache has for the samples' `keys`.
+    fn new(
+        keys: impl Iterator<Item = FileHash>,
+        backbone: &'a Backbone,
+        prepare: &'a Prepare<'a>,
+        watch: &'a mut Watch<'w>,
+    ) -> Self {
+        let (mut missing, mut count) = (BTreeMap::<_, Vec<_>>::new(), 0);
+        for key in keys {
+            missing.entry(key).or_default().push(count);
+            count += 1;
+        }
+        let pool = Pool::new(Pool::default_threads(1).min(MAX_THREADS));
+        let (batch, features) = (BTreeMap::new(), vec![0; count * ResNet::FEATURES]);
+        let mut work = Self {
+            backbone,
+            prepare,
+            watch,
+            pool,
+            cache: None,
+            missing,
+            total: 0,
+            batch,
+            features,
+        };
+        let cache = PhotoCache::of_user(backbone.id());
+        let cache =
+            cache.inspect_err(|error| tracing::debug!(%error, "features are not cached")).ok();
+        cache.iter().for_each(|cache| cache.read(|key, features| work.put(key, features)));
+        Self { cache, total: work.missing.len(), ..work }
+    }
+
+    fn put(&mut self, key: &FileHash, features: &[u8]) {
+        for sample in self.missing.remove(key).unwrap_or_default() {
+            self.features[sample * ResNet::FEATURES..][..ResNet::FEATURES]
+                .copy_from_slice(features);
+        }
+    }
+
+    fn offer(&mut self, key: FileHash, image: &[u8]) {
+        if self.missing.contains_key(&key) {
+            self.batch.insert(key, image.to_vec());
+        }
+        if self.batch.len() >= BATCH * self.pool.count() {
+            self.flush();
+        }
+    }
+
+    fn flush(&mut self) {
+        let (prepare, network) = (self.prepare, self.backbone.network());
+        let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
+        let found =
+            self.pool.map(&batch, |(key, image)| Some((*key, network.features(&prepare(image)?))));
+        for (key, features) in found.into_iter().flatten() {
+            self.put(&key, &features);
+            self.cache.take_if(|cache| cache.add(&key, &features).is_err());
+        }
+        (self.watch)(self.total - self.missing.len(), self.total);
+    }
+
+    /// `None` if an image was never offered.
+    fn finish(mut self) -> Option<Vec<u8>> {
+        self.flush();
+        self.missing.is_empty().then_some(self.features)
+    }
+}

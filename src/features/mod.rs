@@ -1,0 +1,28 @@
+//! Transfer learning: a pretrained backbone turns each photo into features, and the run trains on those.
+//!
+//! The features are the run's data set, so peers need neither the photos nor the backbone.
+//!
+//! Rule: nothing here uses the network. A backbone that is not in the cache is an error, never a reason to train on
+//! pixels instead.
+//!
+//! ```no_run
+//! use ffp2p::{data::Source, features::{Backbone, extract}, spec::Spec};
+//!
+//! let backbone = Backbone::import("model.safetensors")?;
+//! let source: Source = "folder:pets".parse()?;
+//! let data = extract(source.open()?, Some(&source), backbone.id(), &mut |_, _| {})?;
+//! let run = Spec::builder().check(data)?;
+//! # Ok::<_, Box<dyn std::error::Error>>(())
+//! ```
+
+mod backbone;
+mod default_choice;
+mod error;
+mod extraction;
+mod photo_cache;
+
+pub use backbone::Backbone;
+pub(crate) use backbone::{HUB_FILE, HUB_REPOSITORY, blob_of, cached_file, resolve};
+pub(crate) use default_choice::is_default;
+pub use error::FeaturesError;
+pub use extraction::extract;

@@ -1,0 +1,58 @@
+//! Turns image files into a model's samples, exactly as its training did.
+
+use std::sync::Arc;
+
+use crate::{
+    data::{Background, ImageFlaw, Images, photo, picture},
+    features::{Backbone, FeaturesError},
+    ff::ResNet,
+    pool::Pool,
+    spec::Spec,
+};
+
+#[derive(Debug)]
+pub(crate) struct ImageReader {
+    /// Channels, height and width of a sample.
+    measures: [usize; 3],
+    bits: Option<u8>,
+    background: Background,
+    backbone: Option<Arc<Backbone>>,
+}
+
+impl ImageReader {
+    /// # Errors
+    /// If the model's backbone is not in the cache.
+    pub(crate) fn new(spec: &Spec) -> Result<Self, FeaturesError> {
+        let backbone = spec.form.backbone().map(Backbone::cached).transpose()?;
+        let (measures, bits) = (spec.form.measures(), spec.form.conventions.bits);
+        Ok(Self { measures, bits, background: spec.background(), backbone })
+    }
+
+    /// The number of values in a decoded image.
+    pub(crate) fn image_len(&self) -> usize {
+        if self.backbone.is_some() {
+            ResNet::INPUT.values()
+        } else {
+            self.measures.iter().product()
+        }
+    }
+
+    /// The cropped and resized pixels, and whether they were inverted to match the training images.
+    pub(crate) fn decode(&self, file: &[u8]) -> Result<(Vec<u8>, bool), ImageFlaw> {
+        if self.backbone.is_some() {
+            return Ok((photo(file, self.bits)?, false));
+        }
+        let mut pixels = picture(file, self.measures, self.bits)?;
+        let is_inverted = self.background.adapt(&mut pixels, self.measures);
+        Ok((pixels, is_inverted))
+    }
+
+    /// The samples for decoded images.
+    pub(crate) fn samples(&self, images: &[Vec<u8>], pool: &Pool) -> Images {
+        let values = match &self.backbone {
+            Some(backbone) => pool.map(images, |image| backbone.network().features(image)).concat(),
+            None => images.concat(),
+        };
+        Images::new(self.measures.iter().product(), values)
+    }
+}

@@ -1,0 +1,192 @@
+//! Training on the features of a backbone, whose weights are random here, so that no test needs the internet.
+
+use std::{
+    fs,
+    io::{BufRead as _, BufReader, Write as _},
+    net::TcpListener,
+    path::Path,
+    process::Command,
+};
+
+use ffp2p::ff::{Key, Purpose};
+use safetensors::{Dtype, tensor::TensorView};
+
+use crate::support::{Node, events, ffp2p, grey_png, said};
+
+/// Writes a ResNet-18 with timm's names.
+fn write_backbone(path: &Path) {
+    let (mut stream, mut tensors) = (Key::new(1, Purpose::Data).stream(), Vec::new());
+    let mut add = |name: String, norm: String, shape: [usize; 4]| {
+        let deviation = ((shape[1] * shape[2] * shape[3]) as f32).sqrt().recip();
+        let values: Vec<u8> =
+            (0..4099).flat_map(|_| (deviation * stream.normal()).to_le_bytes()).collect();
+        let length = 4 * shape.iter().product::<usize>();
+        let values = values.repeat(length.div_ceil(values.len()))[..length].to_vec();
+        tensors.push((format!("{name}.weight"), shape.to_vec(), values));
+        for (part, value) in
+            [("weight", 1.0_f32), ("bias", 0.1), ("running_mean", 0.0), ("running_var", 1.0)]
+        {
+            tensors.push((
+                format!("{norm}.{part}"),
+                vec![shape[0]],
+                value.to_le_bytes().repeat(shape[0]),
+            ));
+        }
+    };
+    add("conv1".into(), "bn1".into(), [64, 3, 7, 7]);
+    for block in 0..8 {
+        let (name, channels) = (format!("layer{}.{}", block / 2 + 1, block % 2), 64 << (block / 2));
+        let inputs = if block > 0 && block % 2 == 0 { channels / 2 } else { channels };
+        add(format!("{name}.conv1"), format!("{name}.bn1"), [channels, inputs, 3, 3]);
+        add(format!("{name}.conv2"), format!("{name}.bn2"), [channels, channels, 3, 3]);
+        if inputs < channels {
+            add(
+                format!("{name}.downsample.0"),
+                format!("{name}.downsample.1"),
+                [channels, inputs, 1, 1],
+            );
+        }
+    }
+    let views = tensors.iter().map(|(name, shape, data)| {
+        (name, TensorView::new(Dtype::F32, shape.clone(), data).unwrap())
+    });
+    fs::write(path, safetensors::serialize(views, None).unwrap()).unwrap();
+}
+
+/// Twelve noisy photos of 100 x 80 pixels in `pets/`: dark cats and light dogs.
+fn write_photos(folder: &Path) {
+    let mut stream = Key::new(2, Purpose::Data).stream();
+    for number in 0..12 {
+        let class = folder.join("pets").join(["cat", "dog"][number % 2]);
+        let pixels: Vec<u8> =
+            (0..8000).map(|_| (150 * (number as u32 % 2) + stream.below(100)) as u8).collect();
+        fs::create_dir_all(&class).unwrap();
+        fs::write(class.join(format!("{number}.png")), grey_png(100, &pixels)).unwrap();
+    }
+}
+
+/// A command on a machine with a cache of its own. All machines of one folder find each other.
+fn on(folder: &Path, machine: &str, args: &[&str]) -> Command {
+    let mut command = ffp2p(args);
+    command
+        .current_dir(folder)
+        .env("XDG_CACHE_HOME", folder.join(machine))
+        .env("XDG_RUNTIME_DIR", folder);
+    command.env_remove("HF_HOME").env_remove("HF_HUB_CACHE").env("FFP2P_SECRET", folder);
+    command
+}
+
+fn size_of(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.map(|entry| size_of(&entry.unwrap().path())).sum(),
+        Err(_) => fs::metadata(path).map_or(0, |file| file.len()),
+    }
+}
+
+#[test]
+fn peers_get_features_to_train_and_the_backbone_only_to_predict() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_backbone(&folder.join("net.safetensors"));
+    write_photos(folder);
+    let spec = [
+        "--json",
+        "--data=folder:pets",
+        "--features=net.safetensors",
+        "--epochs=30",
+        "--test-share=0.3",
+    ];
+    let (code, out, err) =
+        said(on(folder, "first", &[&["train", "--out=alone.safetensors"], &spec[..]].concat()));
+    assert_eq!(code, 0, "{err}");
+    let alone = events(&out).into_iter().rfind(|event| event["event"] == "done").unwrap();
+
+    let mut first = Node::start(on(
+        folder,
+        "first",
+        &[&["join", "--no-mdns", "--name=pets"], &spec[..]].concat(),
+    ));
+    first.wait("ready");
+    let flags = [
+        "join",
+        "--json",
+        "--no-mdns",
+        "--run=pets",
+        "--out=second.safetensors",
+        "--exit-when-done",
+    ];
+    let mut second = Node::start(on(folder, "second", &flags));
+    assert_eq!(
+        second.wait("fetching")["of"],
+        12 * (512 + 1),
+        "a label and the features of each photo"
+    );
+    assert_eq!(second.wait("done")["model"], alone["model"]);
+    assert_eq!(second.end(), 0);
+    assert!(size_of(&folder.join("second")) < 8000, "less than one photo");
+
+    let predict = |machine, model| {
+        said(on(folder, machine, &["predict", model, "pets/cat/0.png", "pets/dog/1.png"]))
+    };
+    let (code, out, err) = predict("second", "second.safetensors");
+    assert!(code == 0 && err.contains("from a peer"), "{err}");
+    assert!(out.contains("0.png: cat") && out.contains("1.png: dog"), "{out}");
+    assert_eq!(predict("first", "alone.safetensors").1, out);
+    drop(first);
+
+    for command in [["verify", "--test-share=0.3"], ["eval", "--worst=worst.svg"]] {
+        let (code, _, err) = said(on(
+            folder,
+            "second",
+            &[&command[..], &["alone.safetensors", "--data=folder:pets"]].concat(),
+        ));
+        assert_eq!(code, 0, "{err}");
+    }
+    let (code, _, err) = said(on(folder, "first", &[&["train", "--flip"], &spec[..]].concat()));
+    assert!(code == 2 && err.contains("--flip: this setting is for training on pixels"), "{err}");
+}
+
+#[test]
+fn photos_without_a_backbone_get_one_message_and_no_other_training() {
+    let folder = tempfile::tempdir().unwrap();
+    write_photos(folder.path());
+    let hub = TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoint = format!("http://{}", hub.local_addr().unwrap());
+    // The first request gets a wrong file, and the second no answer at all.
+    std::thread::spawn(move || {
+        let mut stream = hub.accept().unwrap().0;
+        BufReader::new(&stream)
+            .lines()
+            .map_while(Result::ok)
+            .take_while(|line| !line.is_empty())
+            .count();
+        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nwrong").unwrap();
+        BufReader::new(hub.accept().unwrap().0).lines().map_while(Result::ok).count()
+    });
+    for (offline, why) in [("1", "HF_HUB_OFFLINE"), ("0", "another file"), ("0", "timeout")] {
+        let mut train = on(folder.path(), "cache", &["train", "--data=folder:pets"]);
+        train
+            .env("HF_ENDPOINT", &endpoint)
+            .env("HF_HUB_OFFLINE", offline)
+            .env("HF_HUB_DOWNLOAD_TIMEOUT", "2");
+        let (code, out, err) = said(train);
+        assert!(code == 1 && err.lines().count() == 1 && !out.contains("epoch"), "{out}{err}");
+        for part in [why, "cache/ffp2p/models/resnet18.safetensors", "--features none"] {
+            assert!(err.contains(part), "{err}");
+        }
+    }
+}
+
+#[test]
+fn a_file_that_is_no_backbone_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    write_photos(folder.path());
+    for (flag, message) in [
+        ("--features=pets/cat/0.png", "not a ResNet-18"),
+        ("--features=resnet50", "write resnet18, none"),
+    ] {
+        let (code, _, err) =
+            said(on(folder.path(), "cache", &["train", "--data=folder:pets", flag]));
+        assert!(code == 2 && err.contains(message), "{err}");
+    }
+}
