@@ -107,7 +107,7 @@ fn flags_that_need_others_come_back() {
 /// The default in the help of each flag is the builder's.
 #[test]
 fn help_shows_the_defaults() {
-    let data = crate::data::Data::open("digits").unwrap();
+    let data = Data::open("digits").unwrap();
     let spec = Spec::builder().build(&data).unwrap();
     let found = settings(&spec, None);
     let command = SpecArgs::augment_args(clap::Command::new("test"));

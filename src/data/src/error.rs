@@ -121,7 +121,7 @@ pub enum DataError {
     /// The folders are not arranged as a set of images.
     #[error(
         "{}: {reason}; a set of images is a folder for each class, or train/<class>/ and test/<class>/, \
-         in a folder, a .tar or a .tar.gz",
+         in a folder, a .zip, a .tar or a .tar.gz",
         shown_path(set)
     )]
     Layout {

@@ -6,8 +6,7 @@ use std::{fs::File, io::Read, path::Path};
 const START: u64 = 262;
 
 const IMAGE: &str = "write folder:PATH of the folder above train/ and test/, not a single image";
-const UNZIP: &str = "unzip it and write folder:PATH of the folder above train/ and test/; if it is \
-                     NumPy's, write npz:FILE";
+const UNZIP: &str = "write folder:FILE if it has a folder of images for each class; if it is NumPy's, write npz:FILE";
 const UNPACK: &str = "unpack it and write folder:PATH of the folder above train/ and test/, or pack \
                       that as a .tar.gz";
 const ARCHIVE: &str = "write folder:FILE if it is a .tar or a .tar.gz of train/ and test/; unpack it \
@@ -128,7 +127,7 @@ mod tests {
         let mut tar = vec![0; 262];
         tar[257..].copy_from_slice(b"ustar");
         for (start, is, way) in [
-            (&b"PK\x03\x04..."[..], "a zip archive", "unzip it"),
+            (&b"PK\x03\x04..."[..], "a zip archive", "write folder:FILE"),
             (b"BZh91AY", "packed with bzip2", "unpack it"),
             (b"Rar!\x1a\x07\x00", "a RAR archive", "unpack it"),
             (b"\x80\x02}q\x01", "a Python pickle", "numpy.savez_compressed"),

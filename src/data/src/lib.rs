@@ -49,13 +49,13 @@ pub use crate::{
     conventions::Background,
     file_type::lfs_pointer,
     formats::{
-        csv::{Questions, Spreadsheet},
-        folder::images_below,
+        csv::{Questions, Spreadsheet, column_names},
+        folder::{FoundImage, images_below, is_container, visit_images},
     },
     limits::MAX_FILE,
-    picture::{PHOTO_SIDE, RESIZED_SIDE, photo, picture},
+    picture::{PHOTO_SIDE, RESIZED_SIDE, is_small, photo, picture, png_file},
     probes::Cues,
     set::{assembly, features::FileHash, manifest},
     source::{PRIVATE, UNKNOWN, hints::Hints, kind_of},
-    summary::listed_names,
+    summary::{counted, listed_names},
 };

@@ -55,7 +55,7 @@ pub(crate) fn listed(names: impl ExactSizeIterator<Item = String>) -> String {
 }
 
 /// As in "1 file", "2 files", "3 classes".
-pub(crate) fn counted(count: usize, noun: &str) -> String {
+pub fn counted(count: usize, noun: &str) -> String {
     let plural = match (count, noun.ends_with('s')) {
         (1, _) => "",
         (_, true) => "es",
@@ -74,17 +74,23 @@ mod tests {
             |train, classes| Shape { width: 12, height: 2, channels: 3, classes, train, test: 1 };
         let names = ["cat", "d\x1bog", "owl"].map(str::to_owned);
         assert_eq!(
-            describe(&shape(1_234_567, 3), &[], &names, &["1 file left out: 1 .webp".to_owned()]),
+            describe(
+                &shape(1_234_567, 3),
+                &[],
+                false,
+                &names,
+                &["1 file left out: 1 .webp".to_owned()]
+            ),
             "found 1,234,567 images to train on and 1 to test on, 2 x 2 RGB, 3 classes: cat, \
              d\\u{1b}og, owl; 1 file left out: 1 .webp"
         );
         let numbers: Vec<_> = (0..12).map(|i| i.to_string()).collect();
         assert_eq!(
-            describe(&shape(0, 12), &[], &numbers, &[]),
+            describe(&shape(0, 12), &[], false, &numbers, &[]),
             "found 1 image to test on, none to train on, 2 x 2 RGB, 12 classes"
         );
         let many: Vec<_> = (0..1200).map(|i| format!("c{i}")).collect();
-        let text = describe(&shape(1, 1200), &[], &many, &[]);
+        let text = describe(&shape(1, 1200), &[], false, &many, &[]);
         assert!(
             text.ends_with("1,200 classes: c0, c1, c2, c3, c4, c5, c6, c7, c8, c9 and 1,190 more")
         );

@@ -6,6 +6,7 @@
 mod bicubic;
 mod container;
 mod depth;
+mod encode;
 mod exif;
 mod flaw;
 mod model_input;
@@ -25,9 +26,10 @@ use container::{JPEG, MAX_SCANS, PNG, Stripped};
 use depth::Depth;
 
 pub use bicubic::{PHOTO_SIDE, RESIZED_SIDE};
+pub use encode::png_file;
 pub use flaw::ImageFlaw;
 pub(crate) use model_input::enlarged;
-pub use model_input::{photo, picture};
+pub use model_input::{is_small, photo, picture};
 use raster::{Raster, Target, damaged, on_white};
 
 /// Memory that the PNG decoder may allocate besides the pixels, bytes.

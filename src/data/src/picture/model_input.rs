@@ -44,6 +44,11 @@ pub fn photo(bytes: &[u8], bits: Option<u8>) -> Result<Vec<u8>, ImageFlaw> {
     Ok(found.pixels.repeat(3 / found.dims.channels))
 }
 
+/// Whether a file is an image that training reads unchanged, with a side below `side`.
+pub fn is_small(bytes: &[u8], side: usize) -> bool {
+    decode(bytes, None, None).is_ok_and(|found| found.dims.height.min(found.dims.columns) < side)
+}
+
 /// As [`photo`], for the planes of an image in memory.
 pub(crate) fn enlarged(dims: Dims, planes: &[u8]) -> Vec<u8> {
     let resized = |plane: &[u8]| {

@@ -44,7 +44,7 @@ pub enum Source {
     },
     /// Image files in a folder for each class.
     Folder {
-        /// The folder, .tar or .tar.gz.
+        /// The folder, .zip, .tar or .tar.gz.
         path: PathBuf,
     },
     /// NumPy arrays.
@@ -92,6 +92,7 @@ const FORMATS: &[Format] = &[
         source: |path, _| Source::Folder { path },
         detect: |path| {
             of_file(path).is == TAR
+                || of_file(path).is == ZIP && has_ending(path, &[".zip"])
                 || of_file(path).is == GZIP && has_ending(path, &[".tar.gz", ".tgz"])
         },
     },

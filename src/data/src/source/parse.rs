@@ -171,7 +171,7 @@ mod tests {
             ("", "is a folder: write folder:"),
             ("set.npz", "is a zip archive: write npz:"),
             ("set.tar.gz", "is packed with gzip: write folder:"),
-            ("set.zip", "is a zip archive: unzip it"),
+            ("set.zip", "is a zip archive: write folder:"),
             ("a.png", "is a PNG image: write folder:PATH"),
             ("a.csv", "is a table: write csv:"),
             ("nothing", "there is no such file or folder"),

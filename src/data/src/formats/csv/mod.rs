@@ -98,6 +98,14 @@ pub(crate) fn open(
     Ok(data.with_conventions(Conventions { label, ..Conventions::default() }))
 }
 
+/// The names of a table's columns.
+///
+/// # Errors
+/// If the file is not a table.
+pub fn column_names(file: &Path) -> Result<Vec<String>, DataError> {
+    Ok(Sheet::open(file, None, &[], &[])?.names().to_vec())
+}
+
 /// The tables in a folder that have one of these names, in any case.
 fn files_named(folder: &Path, stems: &[&str]) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();

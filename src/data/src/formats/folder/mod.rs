@@ -1,4 +1,4 @@
-//! Image files in a folder, a .tar or a .tar.gz: `CLASS/`, or `train/CLASS/` and `test/CLASS/`.
+//! Image files in a folder, a .zip, a .tar or a .tar.gz: `CLASS/`, or `train/CLASS/` and `test/CLASS/`.
 
 mod archive;
 mod archive_index;
@@ -10,6 +10,7 @@ mod layout;
 mod pixel_buffer;
 mod samples;
 mod walk;
+mod zip_file;
 
 use std::{path::Path, time::UNIX_EPOCH};
 
@@ -28,6 +29,22 @@ use archive::Archive;
 use directory::Directory;
 use file_tree::FileTree;
 use walk::inventory;
+use zip_file::ZipFile;
+
+/// Evaluates `$body` with `$tree` bound to the folder or archive at `$path`.
+macro_rules! with_tree {
+    ($path:expr, |$tree:ident| $body:expr) => {
+        if $path.is_dir() {
+            Directory::open($path).and_then(|$tree| $body)
+        } else if file_type::of_file($path).is == file_type::ZIP {
+            ZipFile::open($path).and_then(|$tree| $body)
+        } else {
+            expect_type($path, &[file_type::GZIP, file_type::TAR])
+                .and_then(|()| Archive::open($path))
+                .and_then(|$tree| $body)
+        }
+    };
+}
 
 pub(super) fn open(
     path: &Path,
@@ -35,11 +52,72 @@ pub(super) fn open(
     hints: &Hints,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    if path.is_dir() {
-        return samples::load(&Directory::open(path)?, reading, hints, watch);
+    with_tree!(path, |tree| samples::load(&tree, reading, hints, watch))
+}
+
+/// Whether the path is a folder or an archive.
+pub fn is_container(path: &Path) -> bool {
+    path.is_dir()
+        || matches!(file_type::of_file(path).is, file_type::GZIP | file_type::TAR | file_type::ZIP)
+}
+
+/// An image file in a folder or an archive.
+#[derive(Clone, Copy, Debug)]
+pub struct FoundImage<'a> {
+    /// The name of its class, if classes were asked for.
+    pub class: Option<&'a str>,
+    /// Whether it lies in a test split.
+    pub is_test: bool,
+    /// Its path below its class.
+    pub name: &'a [u8],
+}
+
+/// Receives an image and its bytes.
+type OnFound<'a> = dyn FnMut(FoundImage<'_>, Result<&[u8], ImageFlaw>) + 'a;
+
+/// Visits the images in a folder or an archive, with the classes that training would give them if `by_class` is set.
+/// Returns remarks on the layout and on the other files.
+///
+/// # Errors
+/// If it cannot be read, or has more than `most` images. The limit is checked before any image is read.
+pub fn visit_images(
+    path: &Path,
+    by_class: bool,
+    most: usize,
+    each: &mut OnFound<'_>,
+) -> Result<Vec<String>, DataError> {
+    with_tree!(path, |tree| visit(&tree, by_class, most, each))
+}
+
+fn visit<T: FileTree>(
+    tree: &T,
+    by_class: bool,
+    most: usize,
+    each: &mut OnFound<'_>,
+) -> Result<Vec<String>, DataError> {
+    let (classes, [train, test], remarks) = if by_class {
+        let found = inventory(tree, true, &Hints::default())?;
+        (found.classes, found.splits, found.remarks)
+    } else {
+        let (images, remark) = walk::all_images(tree)?;
+        (Vec::new(), [images, Vec::new()], remark.into_iter().collect())
+    };
+    let images: Vec<_> = train.iter().chain(&test).collect();
+    if images.len() > most {
+        let (is, way) =
+            ("too large for a project", "add fewer images, or train on it with --data folder:PATH");
+        return Err(DataError::Form {
+            path: tree.path().to_owned(),
+            form: file_type::Form { is, way },
+        });
     }
-    expect_type(path, &[file_type::GZIP, file_type::TAR])?;
-    samples::load(&Archive::open(path)?, reading, hints, watch)
+    let locations: Vec<_> = images.iter().map(|image| &image.location).collect();
+    tree.read(&locations, &mut |at, bytes| {
+        let class = classes.get(images[at].class).map(String::as_str);
+        each(FoundImage { class, is_test: at >= train.len(), name: &images[at].name }, bytes);
+        true
+    })?;
+    Ok(remarks)
 }
 
 /// Gets the path and the bytes of an image.
@@ -51,11 +129,8 @@ pub fn images_below(
     path: &Path,
     each: &mut OnImage<'_>,
 ) -> Option<Result<Option<String>, DataError>> {
-    if path.is_dir() {
-        return Some(Directory::open(path).and_then(|directory| read_all(&directory, 1, each)));
-    }
-    let is_archive = matches!(file_type::of_file(path).is, file_type::GZIP | file_type::TAR);
-    is_archive.then(|| read_all(&Archive::open(path)?, usize::MAX, each))
+    let batch_size = if path.is_dir() { 1 } else { usize::MAX };
+    is_container(path).then(|| with_tree!(path, |tree| read_all(&tree, batch_size, each)))
 }
 
 /// An archive is one batch. A folder is read file by file, so that an unreadable file does not stop the rest.
