@@ -13,6 +13,7 @@
 //! - [`features`] turns photos into the outputs of a pretrained network.
 //! - [`sharing`] gives data sets to peers and fetches them.
 //! - [`model`] has the trained model, [`store`] the runs that are kept on disk.
+//! - [`project`] keeps the photos or the table that a user collects, with their model.
 //! - [`sim`] simulates a run in virtual time, [`mod@bench`] times a step of it.
 //! - [`schedule`], [`sequential`], [`checkpoint`] and [`diverged`] are the building blocks of training.
 //! - [`view`] shows events, [`config`], [`cli`] and [`commands`] are the command line.
@@ -57,6 +58,8 @@ pub mod model;
 #[cfg(feature = "net")]
 pub mod node;
 pub mod pool;
+#[cfg(feature = "cli")]
+pub mod project;
 pub mod schedule;
 pub mod sequential;
 #[cfg(feature = "net")]

@@ -21,7 +21,9 @@ const MALLOC_SETTINGS: [(&str, &str); 3] = [
 fn main() -> ExitCode {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     tune_allocator();
-    let cli = Cli::parse();
+    // Without a command, a person gets the page, and a script gets the help.
+    let is_plain = std::env::args_os().len() == 1 && commands::is_started_by_a_person();
+    let cli = Cli::parse_from(std::env::args_os().chain(is_plain.then(|| "open".into())));
     let filter = tracing_subscriber::EnvFilter::try_from_env("FFP2P_LOG")
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new(DEFAULT_LOG));
     let log = tracing_subscriber::fmt()

@@ -2,6 +2,7 @@
 
 mod help;
 mod model;
+mod project;
 mod shared;
 
 use std::path::PathBuf;
@@ -10,6 +11,7 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::config::SpecArgs;
 pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
+pub use project::{OpenArgs, ProjectsArgs, ProjectsCommand};
 pub(crate) use shared::parse_name;
 pub use shared::{KeepArgs, NetworkArgs, NodeArgs, OutputArgs};
 
@@ -27,7 +29,11 @@ const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage or input, 
 
 /// The commands.
 #[derive(Debug, Subcommand)]
+#[non_exhaustive]
 pub enum Command {
+    /// Open this machine's page in a browser: collect photos, train and try a model. Also plain `ffp2p`
+    #[command(after_help = "Examples:\n  ffp2p open\n  ffp2p open --dashboard 0.0.0.0:4478")]
+    Open(OpenArgs),
     /// Join the run on this network or start one, then stay to serve the model
     #[command(after_help = "Examples:\n  ffp2p join --data folder:pets --name pets\n  ffp2p join")]
     Join(JoinArgs),
@@ -75,6 +81,11 @@ pub enum Command {
     /// List the data sets that were fetched from peers, or remove some
     #[command(after_help = "Examples:\n  ffp2p data list\n  ffp2p data rm folder-9c1e")]
     Data(DataArgs),
+    /// List or change the projects of that page
+    #[command(
+        after_help = "Examples:\n  ffp2p projects\n  ffp2p projects add pets --class cat photos/"
+    )]
+    Projects(ProjectsArgs),
     /// Measure how fast this machine trains
     #[command(after_help = "Example:\n  ffp2p bench step --layers 784,1000,1000")]
     Bench(BenchArgs),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::NetworkArgs;
-use crate::model::Format;
+use crate::model::FileKind;
 
 /// `ffp2p predict`
 #[derive(Args, Clone, Debug)]
@@ -53,9 +53,9 @@ pub struct ExportArgs {
     /// Where to write the model
     #[arg(long, value_name = "FILE")]
     pub(crate) out: PathBuf,
-    /// File format [default: by the extension: .onnx, .npz, otherwise safetensors]
+    /// File format [default: by the extension: .onnx, .npz, .html, otherwise safetensors]
     #[arg(long, value_name = "FORMAT")]
-    pub(crate) format: Option<Format>,
+    pub(crate) format: Option<FileKind>,
     /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,

@@ -2,7 +2,7 @@
 //!
 //! Flatten a group with a heading last: clap also puts all later flags under that heading.
 
-use std::path::PathBuf;
+use std::{ffi::OsString, path::PathBuf};
 
 use clap::Args;
 use ffp2p_net::{MAX_NODE_NAME, is_node_name};
@@ -16,7 +16,7 @@ pub struct OutputArgs {
     /// Print one JSON object per line instead of text
     #[arg(long)]
     pub(crate) json: bool,
-    /// Write the trained model to this file (.onnx, .npz, otherwise safetensors)
+    /// Write the trained model to this file (.onnx, .npz, .html, otherwise safetensors)
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
     /// Show the run in a browser [default: 127.0.0.1:4478 for `up`, otherwise none]
@@ -56,6 +56,26 @@ pub struct NetworkArgs {
     /// Admit only the machines listed in this file; `ffp2p doctor` prints a machine's entry
     #[arg(long, value_name = "FILE")]
     pub(crate) allow: Option<PathBuf>,
+}
+
+impl NetworkArgs {
+    /// These values as flags for another process, without the secret.
+    pub(crate) fn to_flags(&self) -> Vec<OsString> {
+        let Self { listen, peer, swarm, no_mdns, rendezvous, secret: _, allow } = self;
+        let texts = [("--listen", listen), ("--peer", peer), ("--swarm", &vec![swarm.clone()])];
+        let texts = texts
+            .iter()
+            .flat_map(|(flag, values)| values.iter().map(move |it| format!("{flag}={it}")));
+        let texts = texts.chain(no_mdns.then(|| "--no-mdns".to_owned())).map(OsString::from);
+        let paths = [("--rendezvous", rendezvous), ("--allow", allow)].into_iter();
+        texts
+            .chain(
+                paths
+                    .filter_map(|(flag, path)| Some([flag.into(), path.clone()?.into()]))
+                    .flatten(),
+            )
+            .collect()
+    }
 }
 
 /// Replication, failure detection and audits.

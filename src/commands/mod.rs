@@ -8,7 +8,9 @@ mod export;
 mod inspect;
 mod join;
 mod manual;
+mod open;
 mod predict;
+mod projects;
 mod replay;
 mod runs;
 mod shared;
@@ -18,6 +20,7 @@ mod train;
 mod up;
 mod verify;
 
+pub use open::is_started_by_a_person;
 pub use shared::error::CommandError;
 
 use crate::cli::Command;
@@ -28,6 +31,8 @@ use crate::cli::Command;
 /// See [`CommandError`].
 pub fn run(command: Command) -> Result<(), CommandError> {
     match command {
+        Command::Open(args) => open::run(args),
+        Command::Projects(args) => projects::run(args),
         Command::Join(args) => join::run(args),
         Command::Up(args) => up::run(args),
         Command::Train(args) => train::run(args),

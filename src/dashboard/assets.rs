@@ -1,10 +1,21 @@
 //! The page's files, embedded in the program so that it works offline.
 
+use axum::{
+    http::header,
+    response::{IntoResponse, Response},
+};
+
 /// A file and its content type.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asset {
-    pub(super) kind: &'static str,
-    pub(super) text: &'static str,
+pub(crate) struct Asset {
+    kind: &'static str,
+    text: &'static str,
+}
+
+impl IntoResponse for Asset {
+    fn into_response(self) -> Response {
+        ([(header::CONTENT_TYPE, self.kind)], self.text).into_response()
+    }
 }
 
 const HTML: &str = "text/html; charset=utf-8";
@@ -12,6 +23,8 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 const STYLE: &str = "text/css; charset=utf-8";
 
 pub(super) const INDEX: Asset = Asset { kind: HTML, text: include_str!("page/index.html") };
+/// The page of `ffp2p open`.
+pub(crate) const HOME: Asset = Asset { kind: HTML, text: include_str!("page/home/index.html") };
 
 macro_rules! assets {
     ($($name:literal: $kind:ident,)*) => {
@@ -29,6 +42,18 @@ const OTHERS: &[(&str, Asset)] = assets![
     "grid.js": SCRIPT,
     "header.js": SCRIPT,
     "history.js": SCRIPT,
+    "home/api.js": SCRIPT,
+    "home/camera.js": SCRIPT,
+    "home/classes.js": SCRIPT,
+    "home/dom.js": SCRIPT,
+    "home/files.js": SCRIPT,
+    "home/home.css": STYLE,
+    "home/main.js": SCRIPT,
+    "home/overview.js": SCRIPT,
+    "home/project.js": SCRIPT,
+    "home/review.js": SCRIPT,
+    "home/training.js": SCRIPT,
+    "home/trying.js": SCRIPT,
     "machines.js": SCRIPT,
     "page.css": STYLE,
     "page.js": SCRIPT,
@@ -39,7 +64,7 @@ const OTHERS: &[(&str, Asset)] = assets![
     "uplot.js": SCRIPT,
 ];
 
-pub(super) fn named(name: &str) -> Option<Asset> {
+pub(crate) fn named(name: &str) -> Option<Asset> {
     OTHERS.iter().find(|(known, _)| *known == name).map(|(_, asset)| *asset)
 }
 
@@ -52,9 +77,12 @@ mod tests {
     #[test]
     fn every_file_of_the_page_is_served() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/dashboard/page");
-        for file in fs::read_dir(folder).unwrap().flatten() {
-            let name = file.file_name().into_string().unwrap();
-            assert!(name == "index.html" || named(&name).is_some(), "{name}");
+        for part in ["", "home/"] {
+            let files = fs::read_dir(folder.join(part)).unwrap().flatten();
+            for file in files.filter(|it| it.path().is_file()) {
+                let name = format!("{part}{}", file.file_name().display());
+                assert!(name.ends_with("index.html") || named(&name).is_some(), "{name}");
+            }
         }
     }
 }

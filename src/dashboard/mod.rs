@@ -24,11 +24,14 @@ use crate::{
     events::{Event, EventSink},
     text::shown_path,
 };
+pub(crate) use assets::{HOME, named as asset};
 pub use log::Logged;
 use server::{Server, ServerState};
+pub(crate) use server::{add_security_headers, has_local_host, query_value};
 
 /// The default port, one above that of nodes.
 const PORT: u16 = 4478;
+const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), PORT);
 
 /// The reason why a run cannot be watched.
 #[derive(Debug, thiserror::Error)]
@@ -96,21 +99,8 @@ impl Dashboard {
     /// # Errors
     /// If the address is invalid or cannot be bound.
     pub fn serve(&mut self, address: Option<&str>) -> Result<(), DashboardError> {
-        let at = match address {
-            None => SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT),
-            Some(given) => given
-                .parse()
-                .or_else(|_| given.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, PORT)))
-                .map_err(|_| DashboardError::Address { given: given.to_owned() })?,
-        };
-        let failed = |source| DashboardError::Listen { at, source };
-        let listener = match TcpListener::bind(at) {
-            // Another dashboard has the default port.
-            Err(error) if address.is_none() && error.kind() == io::ErrorKind::AddrInUse => {
-                TcpListener::bind(SocketAddr::new(at.ip(), 0)).map_err(failed)?
-            }
-            listener => listener.map_err(failed)?,
-        };
+        let listener = listen(address)?;
+        let failed = |source| DashboardError::Listen { at: DEFAULT, source };
         let at = listener.local_addr().map_err(failed)?;
         let mut query = String::new();
         if !at.ip().is_loopback() {
@@ -140,6 +130,25 @@ impl Dashboard {
             self.sink.on_event(&Event::Note { message: format!("{url_note}{separator}replay") });
         }
         Ok(unreadable)
+    }
+}
+
+/// Binds the address of `--dashboard`; by default on loopback.
+pub(crate) fn listen(address: Option<&str>) -> Result<TcpListener, DashboardError> {
+    let at = match address {
+        None => DEFAULT,
+        Some(given) => given
+            .parse()
+            .or_else(|_| given.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, PORT)))
+            .map_err(|_| DashboardError::Address { given: given.to_owned() })?,
+    };
+    let failed = |source| DashboardError::Listen { at, source };
+    match TcpListener::bind(at) {
+        // Another dashboard has the default port.
+        Err(error) if address.is_none() && error.kind() == io::ErrorKind::AddrInUse => {
+            TcpListener::bind(SocketAddr::new(at.ip(), 0)).map_err(failed)
+        }
+        listener => listener.map_err(failed),
     }
 }
 

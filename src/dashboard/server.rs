@@ -26,8 +26,7 @@ use tokio::{
 };
 
 use super::{
-    assets::{self, Asset},
-    curves_csv,
+    assets, curves_csv,
     event_history::{History, Line},
     prometheus::Metrics,
 };
@@ -40,7 +39,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The content security policy: same origin only.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; \
-                      img-src 'self' data:; connect-src 'self'; base-uri 'none'; frame-ancestors 'none'";
+                      img-src 'self' data: blob:; connect-src 'self'; base-uri 'none'; form-action 'none'; \
+                      frame-ancestors 'none'";
 
 const NO_TOKEN: &str = "open the whole address that ffp2p printed, with its token\n";
 
@@ -107,11 +107,10 @@ impl Drop for Server {
 }
 
 fn routes(state: Arc<ServerState>) -> Router {
-    let asset = |Path(name): Path<String>| async move {
-        assets::named(&name).map_or_else(|| StatusCode::NOT_FOUND.into_response(), page)
-    };
+    let asset =
+        |Path(name): Path<String>| async move { assets::named(&name).ok_or(StatusCode::NOT_FOUND) };
     Router::new()
-        .route("/", get(|| async { page(assets::INDEX) }))
+        .route("/", get(|| async { assets::INDEX }))
         .route("/{name}", get(asset))
         .route("/events", get(events))
         .route("/log.jsonl", get(log))
@@ -137,7 +136,10 @@ async fn guard(State(state): State<Arc<ServerState>>, request: Request, next: Ne
         let text = if state.token.is_some() { NO_TOKEN } else { OTHER_HOST };
         return (StatusCode::FORBIDDEN, text).into_response();
     }
-    let mut response = next.run(request).await;
+    add_security_headers(next.run(request).await)
+}
+
+pub(crate) fn add_security_headers(mut response: Response) -> Response {
     for (name, value) in [
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -151,10 +153,14 @@ async fn guard(State(state): State<Arc<ServerState>>, request: Request, next: Ne
     response
 }
 
+/// A parameter in an address, not decoded.
+pub(crate) fn query_value<'a>(uri: &'a Uri, name: &str) -> Option<&'a str> {
+    uri.query()?.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+}
+
 /// Reads the token from the query or the `Authorization` header.
 fn token_of(request: &Request) -> Option<&str> {
-    let mut pairs = request.uri().query().unwrap_or_default().split('&');
-    let asked = pairs.find_map(|pair| pair.strip_prefix("token="));
+    let asked = query_value(request.uri(), "token");
     let bearer = || {
         let value = request.headers().get(header::AUTHORIZATION)?;
         value.to_str().ok()?.strip_prefix("Bearer ")
@@ -163,7 +169,7 @@ fn token_of(request: &Request) -> Option<&str> {
 }
 
 /// Accepts only `localhost` and IP addresses as `Host`, against DNS rebinding.
-fn has_local_host(headers: &HeaderMap) -> bool {
+pub(crate) fn has_local_host(headers: &HeaderMap) -> bool {
     let Some(host) = headers.get(header::HOST).and_then(|host| host.to_str().ok()) else {
         return false;
     };
@@ -171,10 +177,6 @@ fn has_local_host(headers: &HeaderMap) -> bool {
         || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
     is_address || name == "localhost"
-}
-
-fn page(Asset { kind, text }: Asset) -> Response {
-    typed(kind, text)
 }
 
 fn typed(kind: &'static str, body: impl Into<Body>) -> Response {
@@ -189,8 +191,7 @@ async fn events(State(state): State<Arc<ServerState>>, uri: Uri, headers: Header
     };
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok());
     // A script cannot set that header on a new stream.
-    let mut pairs = uri.query().unwrap_or_default().split('&');
-    let last = last.or_else(|| pairs.find_map(|pair| pair.strip_prefix("after=")?.parse().ok()));
+    let last = last.or_else(|| query_value(&uri, "after")?.parse().ok());
     let updates = state.history.updates();
     // A number from the future belongs to an earlier run at this address.
     let after = last.filter(|last| *last <= *updates.borrow()).unwrap_or(0);

@@ -9,7 +9,7 @@ use crate::{
 const NEUTRAL: &str = "batch-size branches chapter-steps classes delta dropout epochs head-lr head-weight-decay \
                        label-smoothing lr placement schedule seed warmup weight-decay wire";
 /// From this side on, a picture is a photo. Large and mixed sizes have been read at this size.
-const PHOTO_SIDE: usize = 64;
+pub(crate) const MIN_PHOTO_SIDE: usize = 64;
 /// Smaller pictures gain nothing.
 const SMALL_SIDE: usize = 32;
 /// Between the two sides, training on pixels catches up beyond this many images a class.
@@ -28,7 +28,7 @@ pub(crate) fn is_default(settings: &SpecBuilder, reading: &Reading, images: &Dat
     let shape = images.shape();
     let side = shape.height.min(shape.columns());
     let are_few = shape.train <= FEW_PER_CLASS * shape.classes as u32;
-    let gains = side >= PHOTO_SIDE || side >= SMALL_SIDE && are_few && shape.channels == 3;
+    let gains = side >= MIN_PHOTO_SIDE || side >= SMALL_SIDE && are_few && shape.channels == 3;
     // The backbone has never seen drawings, and convolutions learn them from few examples.
     gains && images.background() == Background::Varied
 }

@@ -23,6 +23,6 @@ mod photo_cache;
 
 pub use backbone::Backbone;
 pub(crate) use backbone::{HUB_FILE, HUB_REPOSITORY, blob_of, cached_file, resolve};
-pub(crate) use default_choice::is_default;
+pub(crate) use default_choice::{MIN_PHOTO_SIDE, is_default};
 pub use error::FeaturesError;
 pub use extraction::extract;

@@ -13,7 +13,8 @@ mod scoring;
 mod trained_network;
 
 pub use error::ModelError;
-pub(crate) use export_hint::how_to_export;
+pub(crate) use export_hint::{how_to_export, quoted};
+pub(crate) use formats::FileKind;
 pub use formats::Format;
 pub(crate) use from_checkpoints::Stored;
 pub(crate) use initial_weights::begin_with;

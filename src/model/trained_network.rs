@@ -17,7 +17,10 @@ use safetensors::SafeTensors;
 
 use super::{
     error::ModelError,
-    formats::{Format, from_safetensors, only_written, to_onnx, write_npz, write_safetensors},
+    formats::{
+        FileKind, Format, from_safetensors, only_written, to_onnx, write_npz, write_safetensors,
+        write_web_page,
+    },
     from_checkpoints::Stored,
     judgement::Judgement,
     labels::{MismatchError, labels_in},
@@ -163,13 +166,13 @@ impl Model {
         all
     }
 
-    /// Writes the model in the form that the file's ending names (`.onnx`, `.npz`, otherwise safetensors),
+    /// Writes the model in the form that the file's ending names (`.onnx`, `.npz`, `.html`, otherwise safetensors),
     /// completely or not at all.
     ///
     /// # Errors
     /// If the file cannot be written.
     pub fn save(&self, path: &Path) -> Result<(), ModelError> {
-        self.save_as(path, Format::of(path))
+        self.write(path, FileKind::of(path))
     }
 
     /// As [`Model::save`], in this form.
@@ -177,18 +180,22 @@ impl Model {
     /// # Errors
     /// If the file cannot be written.
     pub fn save_as(&self, path: &Path, format: Format) -> Result<(), ModelError> {
+        self.write(path, format.into())
+    }
+
+    pub(crate) fn write(&self, path: &Path, format: FileKind) -> Result<(), ModelError> {
         let io = |source| ModelError::Io { path: path.display().to_string(), source };
         format.check(&self.spec).map_err(io)?;
         let (network, metadata) = (&self.network, self.metadata(&self.hash().to_string()));
-        let backbone = self.spec.form.backbone().filter(|_| format == Format::Onnx);
+        let backbone = self.spec.form.backbone().filter(|_| format.is_complete());
         let backbone = backbone.map(Backbone::cached).transpose()?;
         let backbone = backbone.as_deref().map(Backbone::network);
+        let onnx = || to_onnx(&self.spec, backbone, network.tensors(), &metadata);
         let fill = |file: &mut fs::File| match format {
-            Format::Safetensors => write_safetensors(file, network.tensor_views(), &metadata),
-            Format::Onnx => {
-                file.write_all(&to_onnx(&self.spec, backbone, network.tensors(), &metadata))
-            }
-            Format::Npz => write_npz(file, &network.tensor_views(), &metadata),
+            FileKind::Safetensors => write_safetensors(file, network.tensor_views(), &metadata),
+            FileKind::Onnx => file.write_all(&onnx()),
+            FileKind::Npz => write_npz(file, &network.tensor_views(), &metadata),
+            FileKind::Html => write_web_page(file, &onnx()),
         };
         output_file::replace_with(path, fill).map_err(io)
     }

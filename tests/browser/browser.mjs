@@ -7,6 +7,10 @@ import { delimiter, join } from 'node:path';
 
 export const require = createRequire(import.meta.url);
 
+export const PATIENCE = 240_000;
+export const PHONE = { width: 360, height: 740 };
+export const DESKTOP = { width: 1280, height: 900 };
+
 /** Starts the first chromium or chrome on PATH. */
 export function launch(options = {}) {
   const names = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable'];
@@ -37,4 +41,29 @@ export async function main(test) {
 export function check(holds, sentence) {
   if (!holds) throw new Error(sentence);
   console.log(`ok: ${sentence}`);
+}
+
+/** Waits for a condition in the page; `sentence` names it if it times out. */
+export async function until(page, sentence, condition, argument) {
+  const held = await page.waitForFunction(condition, argument, { timeout: PATIENCE }).then(() => true, () => false);
+  check(held, sentence);
+}
+
+/** A full-height screenshot, so that the replay bar is at the bottom. */
+export async function picture(page, path, size) {
+  const height = await page.evaluate(() => document.documentElement.scrollHeight);
+  await page.setViewportSize({ ...size, height });
+  // Two frames: one for the new size, one that draws it.
+  await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+  await page.screenshot({ path });
+  await page.setViewportSize(size);
+}
+
+export async function accessible(page, scheme) {
+  await page.emulateMedia({ colorScheme: scheme });
+  await page.evaluate(require('axe-core').source);
+  const { violations } = await page.evaluate(() => window.axe.run());
+  const grave = violations.filter(({ impact }) => impact === 'serious' || impact === 'critical');
+  const told = grave.map(({ help, nodes }) => `${help} (${nodes.map((node) => node.target).join(', ')})`).join('; ');
+  check(grave.length === 0, `axe finds nothing grave in ${scheme}${told && `, but: ${told}`}`);
 }

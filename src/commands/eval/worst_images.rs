@@ -6,7 +6,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 
 use super::confusion::escaped;
 use crate::{
-    data::{Data, Shape},
+    data::{Data, png_file},
     model::Mistake,
 };
 
@@ -26,7 +26,8 @@ pub(super) fn svg(
     mistakes: &[Mistake],
     names: &[String],
 ) -> Result<String, png::EncodingError> {
-    let (images, _) = data.test(threads);
+    let ((images, _), shape) = (data.test(threads), data.shape());
+    let measures = [shape.channels, shape.height, shape.columns()];
     let rows = mistakes.len().div_ceil(COLUMNS).max(1);
     let (width, height) = (COLUMNS * TILE, rows * (TILE + 16) + 8);
     let mut text = format!(
@@ -39,7 +40,7 @@ pub(super) fn svg(
     }
     for (at, mistake) in mistakes.iter().enumerate() {
         let (x, y) = (at % COLUMNS * TILE, at / COLUMNS * (TILE + 16) + 8);
-        let image = STANDARD.encode(png_of(data.shape(), images.row(mistake.sample as usize))?);
+        let image = STANDARD.encode(png_file(measures, images.row(mistake.sample as usize))?);
         let name = |label: u8| escaped(names.get(usize::from(label)).map_or("", String::as_str));
         let _ = write!(
             text,
@@ -56,18 +57,4 @@ pub(super) fn svg(
         );
     }
     Ok(text + "</svg>\n")
-}
-
-fn png_of(shape: Shape, planes: &[u8]) -> Result<Vec<u8>, png::EncodingError> {
-    let (columns, size) = (shape.columns(), planes.len() / shape.channels);
-    let mut file = Vec::new();
-    let mut encoder = png::Encoder::new(&mut file, columns as u32, shape.height as u32);
-    encoder.set_color(match shape.channels {
-        1 => png::ColorType::Grayscale,
-        _ => png::ColorType::Rgb,
-    });
-    let pixel = |at: usize| planes.iter().skip(at).step_by(size).copied();
-    let pixels: Vec<u8> = (0..size).flat_map(pixel).collect();
-    encoder.write_header()?.write_image_data(&pixels)?;
-    Ok(file)
 }

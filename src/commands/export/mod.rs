@@ -20,7 +20,7 @@ use super::shared::{
 use crate::{
     cli::ExportArgs,
     events::{Event, EventSink},
-    model::{Format, Model},
+    model::{FileKind, Model},
     store::KeptRun,
     view,
 };
@@ -40,11 +40,11 @@ pub(super) fn run(args: ExportArgs) -> Result<(), CommandError> {
         (None, Some(dir)) => from_store(dir, &args, &mut *sink)?,
         (None, None) => from_anywhere(&args, network.insert(args.network.visitor()?), &mut *sink)?,
     };
-    let format = args.format.unwrap_or_else(|| Format::of(&args.out));
-    if format == Format::Onnx {
+    let format = args.format.unwrap_or_else(|| FileKind::of(&args.out));
+    if format.is_complete() {
         require_backbone(&model.spec, network.as_ref())?;
     }
-    model.save_as(&args.out, format)?;
+    model.write(&args.out, format)?;
     args.trained_by.iter().try_for_each(|path| model.save_trained_by(path))?;
     let (file, model) = (args.out.display().to_string(), model.hash().to_string());
     sink.on_event(&Event::Saved { file, model: model.clone() });

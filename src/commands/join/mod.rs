@@ -39,7 +39,7 @@ use crate::{
     config::Given,
     description::{aim, group_id},
     events::EventSink,
-    model::Format,
+    model::FileKind,
     node::{Control, Ending, Fits, Move, Network, Node, NodeError, Settings},
     store::{StoreUser, Untrained},
 };
@@ -63,7 +63,7 @@ pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     let (runtime, given) = (runtime()?, spec.read()?);
     let mut visitor = as_visitor(network.clone());
     let mut selected = runtime.block_on(select_run(&args, &given, &mut visitor, &mut *sink))?;
-    if output.out.as_deref().map(Format::of) == Some(Format::Onnx) {
+    if output.out.as_deref().is_some_and(|out| FileKind::of(out).is_complete()) {
         require_backbone(&selected.checked.spec, Some(&visitor))?;
     }
     (network.secret, network.run) = (visitor.secret, visitor.run);

@@ -43,6 +43,12 @@ pub(super) async fn load_run(
     if !flags.is_empty() {
         note(sink, format!("its settings: {flags}"));
     }
+    if kept.is_none() && spec.network.shards().len() == 1 && spec.network.branches == 1 {
+        note(
+            sink,
+            "one machine is enough for this run; this one keeps a copy, and takes over if need be",
+        );
+    }
     let data = load_data(&found, given, kept, network, sink).await?;
     let checked = Run::of(spec, data)
         .map_err(|error| CommandError::Usage(format!("run {}: {error}", found.label())))?;

@@ -6,7 +6,7 @@ use ffp2p_files::output_file;
 
 use super::error::CommandError;
 use crate::{
-    model::{Format, Model, model_size},
+    model::{FileKind, Model, model_size},
     pool::Pool,
     spec::Spec,
     text::shown_path,
@@ -32,7 +32,7 @@ pub(crate) fn thread_count(asked: Option<usize>, nodes: usize) -> Result<usize, 
 pub(crate) fn check_out(out: Option<&Path>, spec: &Spec) -> Result<(), CommandError> {
     let Some(path) = out else { return Ok(()) };
     let name = shown_path(path);
-    Format::of(path)
+    FileKind::of(path)
         .check(spec)
         .map_err(|error| CommandError::Usage(format!("--out {name}: {error}")))?;
     output_file::check(path, model_size(spec)).map_err(|error| {

@@ -4,8 +4,8 @@
 
 use crate::{
     config::SpecArgsError, dashboard::DashboardError, data::DataError, features::FeaturesError,
-    model::ModelError, node::NodeError, sharing::SharingError, store::StoreError,
-    train::TrainError,
+    model::ModelError, node::NodeError, project::ProjectError, sharing::SharingError,
+    store::StoreError, train::TrainError,
 };
 
 /// The reason why a command failed.
@@ -27,6 +27,9 @@ pub enum CommandError {
     /// The dashboard or the log failed.
     #[error(transparent)]
     Dashboard(#[from] DashboardError),
+    /// A project cannot be read or changed.
+    #[error(transparent)]
+    Project(#[from] ProjectError),
     /// A flag is wrong.
     #[error("{0}")]
     Usage(String),
@@ -61,7 +64,9 @@ impl CommandError {
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {
+            Self::Project(ProjectError::Io { .. }) => 1,
             Self::Spec(_)
+            | Self::Project(_)
             | Self::Data(_)
             | Self::Features(_)
             | Self::Usage(_)

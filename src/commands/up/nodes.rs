@@ -13,7 +13,7 @@ use tokio::{
 };
 
 use crate::{
-    cli::NodeArgs,
+    cli::{NetworkArgs, NodeArgs},
     commands::shared::{
         error::CommandError,
         naming::{host_name, numbered},
@@ -136,10 +136,7 @@ fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> 
     command.arg("--threads").arg(args.threads.unwrap_or(1).to_string());
     let name = args.node_name.clone().unwrap_or_else(host_name);
     command.arg("--node-name").arg(numbered(&name, number));
-    command.arg("--swarm").arg(&args.network.swarm);
-    for peer in &args.network.peer {
-        command.arg("--peer").arg(peer);
-    }
+    command.args(NetworkArgs { listen: Vec::new(), ..args.network.clone() }.to_flags());
     for mut at in args.network.listen()? {
         if number > 0 {
             // One port serves one node.
@@ -147,20 +144,12 @@ fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> 
         }
         command.arg("--listen").arg(at.to_string());
     }
-    if args.network.no_mdns {
-        command.arg("--no-mdns");
-    }
     command.envs(secret.iter().map(|secret| (SECRET_VARIABLE, secret)));
     let store = args.store.as_ref().map(|dir| match dir == Path::new(NONE) {
         true => dir.clone(),
         false => dir.join(format!("node-{number}")),
     });
-    for (flag, path) in [
-        ("--rendezvous", &args.network.rendezvous),
-        ("--allow", &args.network.allow),
-        ("--store", &store),
-        ("--out", &args.output.out),
-    ] {
+    for (flag, path) in [("--store", &store), ("--out", &args.output.out)] {
         command.args(path.iter().flat_map(|path| [Path::new(flag), path]));
     }
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);

@@ -17,7 +17,7 @@ function confusions(rows, name) {
     .filter(({ truth, taken, times }) => truth !== taken && times > 0)
     .sort((one, other) => other.times - one.times)
     .slice(0, MAX_LISTED)
-    .map(({ truth, taken, times }) => `${name(truth)} mistaken for ${name(taken)} (${count(times, 'time')})`);
+    .map(({ truth, taken, times }) => ({ truth, taken, text: `${name(truth)} mistaken for ${name(taken)} (${count(times, 'time')})` }));
 }
 
 function heading(text, scope) {
@@ -27,7 +27,13 @@ function heading(text, scope) {
   return cell;
 }
 
-function table(rows, name) {
+/** The text of a cell, as a button if cells can be chosen. */
+function content(text, label, choose) {
+  if (!choose) return text;
+  return Object.assign(document.createElement('button'), { type: 'button', textContent: text, ariaLabel: label, onclick: choose });
+}
+
+function table(rows, name, choose) {
   const result = document.createElement('table');
   result.className = 'confusion';
   result.classList.toggle('tall', rows.some((_, at) => name(at).length > 3));
@@ -41,7 +47,7 @@ function table(rows, name) {
     const all = row.reduce((sum, times) => sum + times, 0) || 1;
     row.forEach((times, taken) => {
       const cell = line.insertCell();
-      cell.textContent = times;
+      cell.append(content(times, `${times} of ${name(truth)} seen as ${name(taken)}`, times > 0 && choose?.bind(null, truth, taken)));
       // Mistakes are few: the root makes them visible.
       const share = truth === taken ? times / all : Math.sqrt(times / all);
       const { ground, ink } = tint(truth === taken ? 'right' : 'wrong', share * 0.9);
@@ -50,6 +56,16 @@ function table(rows, name) {
     });
   });
   return result;
+}
+
+/** The matrix, or with many classes a list of the worst cells. `choose`, if given, receives the row and column of a click. */
+export function matrix(rows, name, choose) {
+  if (rows.length <= MAX_CLASSES) return table(rows, name, choose);
+  const items = document.createElement('ol');
+  for (const { truth, taken, text } of confusions(rows, name)) {
+    items.appendChild(document.createElement('li')).append(content(text, null, choose?.bind(null, truth, taken)));
+  }
+  return items;
 }
 
 /** Draws the matrix of the latest test that has one. */
@@ -64,14 +80,10 @@ export function confusion(state, { theme }) {
   const samples = rows.flat().reduce((sum, times) => sum + times, 0);
   const name = (at) => state.classes[at] ?? String(at);
   const worst = confusions(rows, name);
-  const most = worst.length > 0 ? `Most often ${worst[0]}.` : 'No mistakes.';
+  const most = worst.length > 0 ? `Most often ${worst[0].text}.` : 'No mistakes.';
   // Machines take turns at scoring and share only the accuracy, so the matrix states its own.
   const right = percent(rows.reduce((sum, row, at) => sum + row[at], 0) / (samples || 1), 1);
   const epoch = `Epoch ${from.epoch}${isOlder ? ', the latest scored on this machine' : ''}`;
   setText(document.getElementById('confusion-words'), `${epoch}: ${right} of ${count(samples, 'test sample')} right. ${most}`);
-  const box = document.getElementById('confusion-table');
-  if (rows.length <= MAX_CLASSES) return box.replaceChildren(table(rows, name));
-  const items = document.createElement('ol');
-  items.append(...worst.map((text) => Object.assign(document.createElement('li'), { textContent: text })));
-  box.replaceChildren(items);
+  document.getElementById('confusion-table').replaceChildren(matrix(rows, name));
 }

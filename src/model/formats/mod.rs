@@ -3,6 +3,7 @@
 mod npz;
 mod onnx;
 mod safetensors;
+mod web_page;
 
 use std::path::Path;
 
@@ -10,6 +11,7 @@ pub(super) use self::{
     npz::write_npz,
     onnx::to_onnx,
     safetensors::{from_safetensors, write_safetensors},
+    web_page::write_web_page,
 };
 use crate::spec::{Spec, weights};
 
@@ -28,17 +30,59 @@ pub enum Format {
     Npz,
 }
 
-impl Format {
-    /// Checks that the model of a run fits into such a file.
-    pub(crate) fn check(self, spec: &Spec) -> std::io::Result<()> {
-        if self == Self::Onnx && weights(&spec.network).saturating_mul(size_of::<f32>()) > MAX_ONNX
-        {
-            let text = "an ONNX file holds at most 2 GiB; name a .safetensors file, or choose smaller --layers";
-            return Err(std::io::Error::other(text));
+/// Every kind of file that a model is written as. Programs match on [`Format`], so that cannot grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(clap::ValueEnum))]
+pub(crate) enum FileKind {
+    /// For ffp2p itself, PyTorch, NumPy and others.
+    Safetensors,
+    /// A graph with its preprocessing, for onnxruntime and others.
+    Onnx,
+    /// Arrays for `numpy.load`.
+    Npz,
+    /// A web page that works without a server.
+    Html,
+}
+
+impl From<Format> for FileKind {
+    fn from(format: Format) -> Self {
+        match format {
+            Format::Safetensors => Self::Safetensors,
+            Format::Onnx => Self::Onnx,
+            Format::Npz => Self::Npz,
         }
-        Ok(())
+    }
+}
+
+impl FileKind {
+    /// The kind for a file's extension.
+    pub(crate) fn of(path: &Path) -> Self {
+        let is_page = path
+            .extension()
+            .is_some_and(|it| it.eq_ignore_ascii_case("html") || it.eq_ignore_ascii_case("htm"));
+        if is_page { Self::Html } else { Format::of(path).into() }
     }
 
+    /// Whether the file goes from a sample to a class by itself, and so contains any backbone.
+    pub(crate) fn is_complete(self) -> bool {
+        matches!(self, Self::Onnx | Self::Html)
+    }
+
+    /// Checks that the model of a run fits into such a file.
+    pub(crate) fn check(self, spec: &Spec) -> std::io::Result<()> {
+        let bytes = weights(&spec.network).saturating_mul(size_of::<f32>());
+        let limit = match self {
+            Self::Onnx if bytes > MAX_ONNX => "an ONNX file holds at most 2 GiB",
+            Self::Html if bytes > web_page::MAX_BYTES => "a web page holds at most 256 MiB",
+            Self::Safetensors | Self::Onnx | Self::Npz | Self::Html => return Ok(()),
+        };
+        Err(std::io::Error::other(format!(
+            "{limit}; name a .safetensors file, or choose smaller --layers"
+        )))
+    }
+}
+
+impl Format {
     /// The format for a file's extension.
     #[must_use]
     pub fn of(path: &Path) -> Self {

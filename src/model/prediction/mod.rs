@@ -122,11 +122,15 @@ impl Model {
         if sample.len() != wanted {
             return Err(PredictError::Length { found: sample.len(), wanted });
         }
-        let probabilities =
-            self.probabilities(&Images::new(wanted, sample), &Inline).row(0).to_vec();
+        let found = self.probabilities(&Images::new(wanted, sample), &Inline);
+        Ok(self.prediction(found.row(0).to_vec()))
+    }
+
+    /// The answer that one row of [`Model::probabilities`] gives.
+    pub(crate) fn prediction(&self, probabilities: Vec<f32>) -> Prediction {
         let best = probabilities.iter().enumerate().min_by(|a, b| b.1.total_cmp(a.1));
         let label = best.map_or(0, |(label, _)| label);
         let class = self.spec.form.names(label + 1).swap_remove(label);
-        Ok(Prediction { label, class, probabilities })
+        Prediction { label, class, probabilities }
     }
 }

@@ -1,0 +1,99 @@
+//! `ffp2p open`, also plain `ffp2p`: serves this machine's page, where projects are made, trained and tried.
+//!
+//! Rule: the page has no logic of its own. It calls [`crate::project`], and runs `ffp2p join` and `ffp2p export`.
+
+mod access;
+mod actions;
+mod launch;
+mod listing;
+mod routes;
+mod session;
+mod training;
+mod uploads;
+
+use std::{
+    fs::{self, TryLockError},
+    net::SocketAddr,
+    path::Path,
+    sync::Arc,
+};
+
+use ffp2p_files::{atomic_file::replace_private, open_private_file};
+use tokio::sync::mpsc;
+
+use self::{access::Access, session::Session};
+use super::shared::{
+    error::CommandError,
+    network::runtime::runtime,
+    signals::{CONTROL_CAPACITY, Signals},
+};
+use crate::{
+    cli::OpenArgs, dashboard, node::Control, project::Projects, text::shown_path, view::line,
+};
+pub use launch::is_started_by_a_person;
+
+/// Locked by the process that serves the projects.
+const LOCK: &str = ".lock";
+/// Holds the page's address. It is a file of its own, because Windows reads no locked file.
+const ADDRESS: &str = ".address";
+
+pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
+    let signals = Signals::listen()?;
+    let projects = Projects::of_user()?;
+    let path = projects.path().join(ADDRESS);
+    let failed = |error| CommandError::Failed(format!("{}: {error}", shown_path(&path)));
+    let lock = open_private_file(&projects.path().join(LOCK)).map_err(failed)?;
+    match lock.try_lock() {
+        Err(TryLockError::WouldBlock) => {
+            let address = fs::read_to_string(&path).map_err(failed)?;
+            line(&format!("the page is open already, at {address}"));
+            show(&address, projects.path(), &args);
+            return Ok(());
+        }
+        // Some network file systems have no locks.
+        Ok(()) | Err(TryLockError::Error(_)) => {}
+    }
+    let listener = dashboard::listen(args.dashboard.as_deref())?;
+    let at = listener.local_addr().map_err(failed)?;
+    let access = Access::new(at, projects.path())?;
+    let address = access.own_address();
+    replace_private(&path, address.as_bytes()).map_err(failed)?;
+    let session = Arc::new(Session::new(projects.clone(), args.network.clone())?);
+    announce(&access, at);
+    show(&address, projects.path(), &args);
+
+    let (control, mut controls) = mpsc::channel(CONTROL_CAPACITY);
+    signals.watch(control);
+    let routes = routes::routes(Arc::clone(&session), Arc::new(access));
+    let runtime = runtime()?;
+    let served = runtime.block_on(async {
+        listener.set_nonblocking(true)?;
+        let listener = tokio::net::TcpListener::from_std(listener)?;
+        let stopped = async { while controls.recv().await.is_some_and(|it| it != Control::Stop) {} };
+        tokio::select! {
+            served = axum::serve(listener, routes.into_make_service_with_connect_info::<SocketAddr>()) => served,
+            () = stopped => Ok(()),
+        }
+    });
+    session.stop_training();
+    // Requests in progress may be cut off: each change to a project is atomic.
+    runtime.shutdown_background();
+    served.map_err(|error| CommandError::Failed(format!("the page has ended: {error}")))
+}
+
+fn announce(access: &Access, at: SocketAddr) {
+    line(&format!("the page is at {}", access.own_address()));
+    if let Some(password) = access.password() {
+        let at = ffp2p_net::lan_address(at);
+        line(&format!(
+            "other machines open http://{at}/ with any user name and the password {password}"
+        ));
+    }
+    line("Ctrl-C ends it; projects stay on disk");
+}
+
+fn show(address: &str, projects: &Path, args: &OpenArgs) {
+    if !args.no_browser && launch::open_browser(address, projects).is_none() {
+        line("no browser could be started; open that address yourself");
+    }
+}

@@ -1,0 +1,260 @@
+//! Adds photos or a table to a project. Folders and archives are read as `--data` reads them.
+//!
+//! Rule: nothing enters the project before every source has been read, so a refused one leaves no trace.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, File},
+    io::Read as _,
+    mem,
+    path::{Path, PathBuf},
+};
+
+use ffp2p_files::atomic_file;
+use serde::Serialize;
+use tempfile::TempDir;
+
+use super::{
+    error::{ProjectError, failed, refused},
+    folder::Project,
+    names::visible,
+    photos::{MAX_CLASSES, SPLITS, thumbnail_of},
+};
+use crate::{
+    data::{FoundImage, ImageFlaw, MAX_FILE, counted, is_container, visit_images},
+    pool::Pool,
+    text::{folded, shown, shown_path, thousands},
+};
+
+/// The photos of a project, at most. Larger sets are for `--data`.
+pub const MAX_PHOTOS: usize = 20_000;
+/// Files that are decoded at a time.
+const BATCH: usize = 8;
+
+/// The result of adding files.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Added {
+    /// The number of new photos.
+    pub photos: usize,
+    /// What was left out, and why.
+    pub remarks: Vec<String>,
+}
+
+/// The place of a photo in the project.
+struct Place {
+    split: &'static str,
+    class: String,
+    name: String,
+}
+
+/// Photos that have been read, and wait in a temporary folder.
+struct Incoming<'a> {
+    project: &'a Project,
+    folder: TempDir,
+    pool: Pool,
+    /// The file of each photo, old or new, by its folded name.
+    names: BTreeMap<String, PathBuf>,
+    batch: Vec<(Place, Vec<u8>)>,
+    accepted: Vec<Place>,
+    duplicates: usize,
+    /// The number of unusable images, and the flaw of the first.
+    unusable: (usize, String),
+    failure: Option<ProjectError>,
+}
+
+impl Project {
+    /// Copies images, folders and archives into the project, or one CSV file. Without `class`, their folders name
+    /// the classes.
+    ///
+    /// # Errors
+    /// If a source cannot be read, has too many photos, or has no usable one. The project is unchanged then.
+    pub fn add(&self, sources: &[PathBuf], class: Option<&str>) -> Result<Added, ProjectError> {
+        let is_table = |it: &Path| {
+            it.extension()
+                .is_some_and(|it| ["csv", "tsv"].iter().any(|known| it.eq_ignore_ascii_case(known)))
+        };
+        if let [table] = sources
+            && is_table(table)
+        {
+            return self.set_table(table).map(|()| Added::default());
+        }
+        if self.has_table() {
+            return refused("this project has a table; make a new project for photos");
+        }
+        let (mut incoming, mut remarks) = (Incoming::new(self)?, Vec::new());
+        for source in sources {
+            let room = MAX_PHOTOS.saturating_sub(incoming.names.len() + incoming.batch.len());
+            let mut each = |found: FoundImage<'_>, file: Result<&[u8], ImageFlaw>| {
+                let name = String::from_utf8_lossy(found.name);
+                incoming.offer(
+                    class.or(found.class).unwrap_or_default(),
+                    found.is_test,
+                    &name,
+                    file,
+                );
+            };
+            if is_container(source) {
+                remarks.extend(visit_images(source, class.is_none(), room, &mut each)?);
+            } else if class.is_none() || room == 0 {
+                let advice =
+                    if room == 0 { "the project is full" } else { "add single photos to a class" };
+                return refused(format!("{}: {advice}", shown_path(source)));
+            } else {
+                let mut file = Vec::new();
+                let read =
+                    File::open(source).and_then(|it| it.take(MAX_FILE + 1).read_to_end(&mut file));
+                read.or_else(|error| refused(format!("{}: {error}", shown_path(source))))?;
+                let name = source.file_name().unwrap_or_default().as_encoded_bytes();
+                each(FoundImage { class: None, is_test: false, name }, Ok(&file));
+            }
+        }
+        incoming.commit(remarks, class.is_none())
+    }
+}
+
+impl<'a> Incoming<'a> {
+    fn new(project: &'a Project) -> Result<Self, ProjectError> {
+        let folder = tempfile::Builder::new().prefix(".incoming-").tempdir_in(project.path());
+        let folder = folder.map_err(failed(project.path()))?;
+        fs::create_dir(folder.path().join(".small")).map_err(failed(folder.path()))?;
+        let files = project.class_names().into_iter().flat_map(|class| project.files(&class));
+        Ok(Self {
+            project,
+            folder,
+            pool: Pool::new(Pool::default_threads(1).min(BATCH)),
+            names: files.map(|(name, file)| (folded(&name), file)).collect(),
+            batch: Vec::new(),
+            accepted: Vec::new(),
+            duplicates: 0,
+            unusable: (0, String::new()),
+            failure: None,
+        })
+    }
+
+    fn offer(&mut self, class: &str, is_test: bool, path: &str, file: Result<&[u8], ImageFlaw>) {
+        let name = path.rsplit('/').next().unwrap_or_default();
+        match (visible(class), visible(name), file) {
+            (Ok(class), Ok(name), Ok(file)) => {
+                self.batch.push((
+                    Place { split: SPLITS[usize::from(is_test)], class, name },
+                    file.to_vec(),
+                ));
+            }
+            (Err(error), ..) | (_, Err(error), _) => self.failure = Some(error),
+            (.., Err(flaw)) => self.leave_out(name, &flaw),
+        }
+        if self.batch.len() == BATCH {
+            self.flush();
+        }
+    }
+
+    fn leave_out(&mut self, name: &str, flaw: &ImageFlaw) {
+        if self.unusable.0 == 0 {
+            self.unusable.1 = format!("{} {flaw}", shown(name));
+        }
+        self.unusable.0 += 1;
+    }
+
+    fn flush(&mut self) {
+        let batch = mem::take(&mut self.batch);
+        if self.failure.is_some() {
+            return;
+        }
+        let thumbnails = self.pool.map(&batch, |(_, file)| thumbnail_of(file));
+        for ((place, file), thumbnail) in batch.into_iter().zip(thumbnails) {
+            match thumbnail {
+                Ok(thumbnail) => {
+                    self.failure =
+                        self.failure.take().or(self.stage(place, &file, &thumbnail).err())
+                }
+                Err(flaw) => self.leave_out(&place.name, &flaw),
+            }
+        }
+    }
+
+    /// Writes a photo under a free name, unless the project has it under this one.
+    fn stage(
+        &mut self,
+        mut place: Place,
+        file: &[u8],
+        thumbnail: &[u8],
+    ) -> Result<(), ProjectError> {
+        let (stem, ending) = place.name.rsplit_once('.').unwrap_or((&place.name, "jpg"));
+        // Cameras reuse names, so a second candidate comes from the content.
+        let candidates = [
+            format!("{stem}.{ending}"),
+            format!("{stem}-{}.{ending}", &blake3::hash(file).to_hex()[..12]),
+        ];
+        let is_same = |name: &String| {
+            self.names.get(&folded(name)).is_some_and(|it| fs::read(it).is_ok_and(|it| it == file))
+        };
+        let free = candidates.iter().find(|name| !self.names.contains_key(&folded(name)));
+        let Some(name) = free.filter(|_| !candidates.iter().any(is_same)) else {
+            self.duplicates += 1;
+            return Ok(());
+        };
+        place.name = name.clone();
+        let path = self.folder.path().join(name);
+        atomic_file::replace(&path, file).map_err(failed(&path))?;
+        fs::write(self.folder.path().join(".small").join(name), thumbnail)
+            .map_err(failed(&path))?;
+        self.names.insert(folded(name), path);
+        self.accepted.push(place);
+        Ok(())
+    }
+
+    /// Moves the photos into the project. Where folders named the classes, the empty ones of a new project go.
+    fn commit(mut self, mut remarks: Vec<String>, by_folders: bool) -> Result<Added, ProjectError> {
+        self.flush();
+        self.failure.map_or(Ok(()), Err)?;
+        let (unusable, flaw) = self.unusable;
+        remarks.extend(
+            (unusable > 0).then(|| format!("{} left out: {flaw}", counted(unusable, "image"))),
+        );
+        remarks.extend(
+            (self.duplicates > 0)
+                .then(|| format!("{} here already", counted(self.duplicates, "photo"))),
+        );
+        if self.accepted.is_empty() && self.duplicates == 0 {
+            return refused(
+                ["no photo was added".to_owned()]
+                    .into_iter()
+                    .chain(remarks)
+                    .collect::<Vec<_>>()
+                    .join("; "),
+            );
+        }
+        let (project, old) = (self.project, self.project.classes());
+        let is_new = by_folders && old.iter().all(|class| class.photos.is_empty());
+        let all = old
+            .iter()
+            .filter(|_| !is_new)
+            .map(|it| &it.name)
+            .chain(self.accepted.iter().map(|it| &it.class));
+        let count = all.collect::<BTreeSet<_>>().len();
+        if count > MAX_CLASSES {
+            return refused(format!(
+                "that makes {} classes; add at most {MAX_CLASSES}",
+                thousands(count as u64)
+            ));
+        }
+        old.iter().filter(|_| is_new).try_for_each(|class| project.remove_class(&class.name))?;
+        for Place { split, class, name } in &self.accepted {
+            let (folder, thumbnail) =
+                (project.class_path(split, class), project.thumbnail_path(name));
+            let folders = [
+                &project.class_path(SPLITS[0], class),
+                &folder,
+                atomic_file::folder_of(&thumbnail),
+            ];
+            folders
+                .into_iter()
+                .try_for_each(fs::create_dir_all)
+                .and_then(|()| fs::rename(self.folder.path().join(".small").join(name), &thumbnail))
+                .and_then(|()| fs::rename(self.folder.path().join(name), folder.join(name)))
+                .map_err(failed(&folder))?;
+        }
+        Ok(Added { photos: self.accepted.len(), remarks })
+    }
+}

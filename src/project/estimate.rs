@@ -1,0 +1,92 @@
+//! How long the training of a project will take on this machine.
+
+use std::{fs, path::PathBuf, time::Instant};
+
+use super::{
+    error::{ProjectError, failed, refused},
+    folder::Project,
+};
+use crate::{
+    bench,
+    config::{Given, SpecArgsError},
+    data::{BackboneId, is_small, photo},
+    features::{Backbone, FeaturesError, MIN_PHOTO_SIDE},
+    pool::Pool,
+    text::shown,
+    train::TrainError,
+};
+
+/// With fewer, nothing is left to test on.
+const MIN_PHOTOS: usize = 5;
+/// Photos that are timed.
+const TIMED: usize = 3;
+/// Seconds for the features of a photo, until the backbone is here to be timed.
+const USUAL_FEATURES: f64 = 0.06;
+/// Seconds to start a node and to train on features.
+const OVERHEAD: f64 = 4.0;
+
+impl Project {
+    /// The seconds that training will take.
+    ///
+    /// # Errors
+    /// If the project cannot be trained yet; the message says what it lacks.
+    pub fn estimate(&self) -> Result<f64, ProjectError> {
+        let threads = Pool::default_threads(1);
+        if !self.has_table()
+            && let Some(seconds) = self.seconds_for_features()?
+        {
+            return Ok(OVERHEAD + seconds / threads as f64);
+        }
+        // Rows and small pictures are read in a moment, so their run itself is timed.
+        let run = match Given::check(&self.given(false)) {
+            Err(SpecArgsError::Features(FeaturesError::Missing { .. })) => {
+                return Ok(OVERHEAD + self.photo_files()?.len() as f64 * USUAL_FEATURES);
+            }
+            run => run?,
+        };
+        let pool = Pool::new(threads);
+        Ok(OVERHEAD
+            + pool.inside(|| bench::whole_run(&run, threads, &pool)).map_err(TrainError::from)?)
+    }
+
+    /// All photos, if there are enough to train on.
+    fn photo_files(&self) -> Result<Vec<PathBuf>, ProjectError> {
+        let classes = self.classes();
+        if classes.len() < 2 {
+            return refused("add at least two classes");
+        }
+        if let Some(class) = classes.iter().find(|class| class.photos.len() < MIN_PHOTOS) {
+            return refused(format!(
+                "add at least {MIN_PHOTOS} photos to {}; 30 or more are better",
+                shown(&class.name)
+            ));
+        }
+        Ok(classes.iter().flat_map(|class| self.files(&class.name)).map(|(_, file)| file).collect())
+    }
+
+    /// Thread-seconds for reading the photos and for the features of the new ones; `None` for small pictures.
+    fn seconds_for_features(&self) -> Result<Option<f64>, ProjectError> {
+        let files = self.photo_files()?;
+        let timed = files
+            .iter()
+            .step_by(files.len().div_ceil(TIMED))
+            .map(|it| fs::read(it).map_err(failed(it)));
+        let timed = timed.collect::<Result<Vec<_>, _>>()?;
+        if timed.iter().all(|file| is_small(file, MIN_PHOTO_SIDE)) {
+            return Ok(None);
+        }
+        let began = Instant::now();
+        let pixels: Vec<_> = timed.iter().filter_map(|file| photo(file, None).ok()).collect();
+        let reading = began.elapsed().as_secs_f64() / timed.len() as f64;
+        let backbone = Backbone::cached(&BackboneId::resnet18()).ok();
+        let features = backbone.zip(pixels.first()).map_or(USUAL_FEATURES, |(backbone, pixels)| {
+            let began = Instant::now();
+            drop(backbone.network().features(pixels));
+            began.elapsed().as_secs_f64()
+        });
+        let modified = |file: &PathBuf| fs::metadata(file).and_then(|it| it.modified()).ok();
+        let trained = modified(&self.model_path());
+        let new = files.iter().filter(|file| modified(file) > trained).count();
+        Ok(Some(files.len() as f64 * reading + new as f64 * (reading + features)))
+    }
+}

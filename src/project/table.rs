@@ -1,0 +1,66 @@
+//! The table of a project, and its label column.
+
+use std::{fs::File, io, path::Path};
+
+use ffp2p_files::atomic_file;
+use serde::Serialize;
+
+use super::{
+    error::{ProjectError, failed, refused},
+    folder::{Project, Settings},
+    names::known,
+};
+use crate::{data::column_names, text::shown_path};
+
+/// A table as training would read it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Table {
+    /// The names of its columns.
+    pub columns: Vec<String>,
+    /// The column that is learnt, if one was chosen or found.
+    pub label: Option<String>,
+    /// What was read and left out, or why it cannot be trained on with this label.
+    pub found: String,
+}
+
+impl Project {
+    pub(super) fn set_table(&self, file: &Path) -> Result<(), ProjectError> {
+        if self.classes().iter().any(|class| !class.photos.is_empty()) {
+            return refused("this project has photos; make a new project for a table");
+        }
+        if column_names(file)?.len() < 2 {
+            return refused(format!(
+                "{}: it has only one column; separate the cells with commas",
+                shown_path(file)
+            ));
+        }
+        self.save_settings(&Settings { label: None, ..self.settings() })?;
+        let path = self.table_path();
+        atomic_file::replace_with(&path, |to| io::copy(&mut File::open(file)?, to).map(drop))
+            .map_err(failed(&path))
+    }
+
+    /// Reads its table; `None` for a project of photos.
+    #[must_use]
+    pub fn table(&self) -> Option<Table> {
+        let path = Some(self.table_path()).filter(|path| path.exists())?;
+        let columns = column_names(&path).unwrap_or_default();
+        Some(match self.source().open() {
+            Ok(data) => {
+                let label = data.conventions().label().map(str::to_owned);
+                Table { columns, label, found: data.found().unwrap_or_default() }
+            }
+            Err(error) => Table { columns, label: self.settings().label, found: error.to_string() },
+        })
+    }
+
+    /// Chooses the column that is learnt.
+    ///
+    /// # Errors
+    /// If the table has no such column.
+    pub fn set_label(&self, column: &str) -> Result<(), ProjectError> {
+        known("column", column, &column_names(&self.table_path())?)?;
+        self.save_settings(&Settings { label: Some(column.to_owned()), ..self.settings() })
+    }
+}

@@ -1,0 +1,126 @@
+//! Projects on a real disk.
+
+use std::{
+    fs,
+    io::Write as _,
+    path::{Path, PathBuf},
+};
+
+use zip::{ZipWriter, write::SimpleFileOptions};
+
+use super::*;
+use crate::data::{Source, png_file};
+
+fn png(shade: u8) -> Vec<u8> {
+    png_file([1, 8, 8], &[shade; 64]).unwrap()
+}
+
+fn zip(folder: &Path, files: impl IntoIterator<Item = (String, Vec<u8>)>) -> [PathBuf; 1] {
+    let path = folder.join("set.zip");
+    let mut zip = ZipWriter::new(fs::File::create(&path).unwrap());
+    for (name, bytes) in files {
+        zip.start_file(
+            name,
+            SimpleFileOptions::default().compression_method(zip::CompressionMethod::Stored),
+        )
+        .unwrap();
+        zip.write_all(&bytes).unwrap();
+    }
+    zip.finish().unwrap();
+    [path]
+}
+
+fn empty() -> (tempfile::TempDir, Projects, Project) {
+    let folder = tempfile::tempdir().unwrap();
+    let projects = Projects::at(folder.path().join("projects")).unwrap();
+    let project = projects.create("pets").unwrap();
+    (folder, projects, project)
+}
+
+fn counts(project: &Project) -> Vec<String> {
+    project.classes().iter().map(|it| format!("{} {}", it.name, it.photos.len())).collect()
+}
+
+#[test]
+fn a_zip_comes_in_is_edited_and_goes_out_as_the_same_set() {
+    let (folder, _, project) = empty();
+    project.add_class("Class 1").unwrap();
+    let photos = (0..20)
+        .map(|it| (format!("x\\{}\\{}.png", ["cat", "dog"][it % 2], it / 2), png(10 * it as u8)));
+    let others = [("x/cat/notes.txt", vec![1]), ("x/dog/cut.png", png(0)[..40].to_vec())];
+    let set =
+        zip(folder.path(), photos.chain(others.map(|(name, bytes)| (name.to_owned(), bytes))));
+    let added = project.add(&set, None).unwrap();
+    assert_eq!((added.photos, counts(&project)), (20, vec!["cat 10".into(), "dog 10".into()]));
+    assert!(
+        added.remarks[0].contains("1 not images") && added.remarks[1].contains("cut.png is cut"),
+        "{added:?}"
+    );
+    assert_eq!(project.add(&set, None).unwrap().remarks[2], "20 photos here already");
+
+    project.move_photo("3.png", "dog").unwrap();
+    project.remove_photo("4.png").unwrap();
+    assert_eq!(project.rename_class("dog", "<b>a/b").unwrap(), "_b_a_b");
+    assert_eq!(counts(&project), ["_b_a_b 11", "cat 8"]);
+    assert!(project.thumbnail("3.png").unwrap().starts_with(b"\x89PNG"));
+    project.write_zip(&set[0]).unwrap();
+    let [path] = set;
+    assert_eq!(Source::Folder { path }.open().unwrap().id(), project.source().open().unwrap().id());
+}
+
+#[test]
+fn refused_files_leave_no_trace() {
+    let (folder, _, project) = empty();
+    let mut huge = png(0);
+    huge[16..24].copy_from_slice([20_000_u32, 10_000].map(u32::to_be_bytes).as_flattened());
+    let mut checksum = flate2::Crc::new();
+    checksum.update(&huge[12..29]);
+    huge[29..33].copy_from_slice(&checksum.sum().to_be_bytes());
+    let good = ("a/good.png".to_owned(), png(1));
+    for (files, message) in [
+        (vec![good.clone(), ("a/../../evil.png".into(), png(2))], "has .. in it"),
+        (
+            (0..=MAX_PHOTOS).map(|it| (format!("a/{it}.png"), Vec::new())).collect(),
+            "too large for a project",
+        ),
+        (vec![("a/huge.png".into(), huge)], "is 20000 x 10000 pixels"),
+        ((0..300).map(|it| (format!("{it}/{it}.png"), png(0))).collect(), "300 classes"),
+    ] {
+        let error = project.add(&zip(folder.path(), files), None).unwrap_err().to_string();
+        assert!(error.contains(message) && !error.contains('\n'), "{error}");
+        assert_eq!(fs::read_dir(project.path()).unwrap().count(), 0);
+    }
+}
+
+#[test]
+fn no_name_leads_outside() {
+    let (_folder, projects, project) = empty();
+    project.add_class("cat").unwrap();
+    project.set_secret(Some("secret".into())).unwrap();
+    for name in ["..", ".", "", "../pets", "/", "../../../settings.json"] {
+        assert!(projects.open(name).is_err() && project.remove_class(name).is_err(), "{name}");
+        assert!(project.remove_photo(name).is_err() && project.thumbnail(name).is_err(), "{name}");
+    }
+    assert!(projects.create("..").is_err() && projects.create("PETS").is_err());
+    assert_eq!(projects.rename(&project, "../nul").unwrap().name(), "_nul");
+    assert_eq!(file_name(&format!("{}.jpg", "ä".repeat(300))), format!("{}.jpg", "ä".repeat(73)));
+}
+
+#[test]
+fn a_table_has_columns_and_a_label_to_choose() {
+    let (folder, _, project) = empty();
+    let rows: String = (0..60)
+        .map(|it| format!("{}.5,{},{}\n", it % 7, ["a", "b"][it % 2], ["x", "y", "z"][it % 3]))
+        .collect();
+    let file = folder.path().join("Rows.CSV");
+    fs::write(&file, format!("size,kind,place\n{rows}")).unwrap();
+    project.add(&[file], None).unwrap();
+    assert!(project.set_label("colour").is_err());
+    project.set_label("kind").unwrap();
+    let table = project.table().unwrap();
+    assert_eq!((table.columns.len(), table.label.as_deref()), (3, Some("kind")));
+    assert!(
+        table.found.contains("2 classes: a, b") && project.estimate().unwrap() > 0.0,
+        "{table:?}"
+    );
+}

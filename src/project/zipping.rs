@@ -1,0 +1,46 @@
+//! A project's data as a zip of folders, which `--data` and other programs read.
+
+use std::{fs::File, io, path::Path};
+
+use ffp2p_files::output_file;
+use zip::{CompressionMethod, ZipWriter, write::SimpleFileOptions};
+
+use super::{
+    error::{ProjectError, failed},
+    folder::Project,
+    names::listed,
+    photos::SPLITS,
+};
+
+impl Project {
+    /// Writes `train/CLASS/` and perhaps `test/CLASS/`, or the table.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn write_zip(&self, path: &Path) -> Result<(), ProjectError> {
+        let mut files = vec![("table.csv".to_owned(), self.table_path())];
+        files.retain(|(_, table)| table.exists());
+        for (class, split) in
+            self.class_names().iter().flat_map(|class| SPLITS.map(|split| (class, split)))
+        {
+            let folder = self.class_path(split, class);
+            files.extend(
+                listed(&folder, false)
+                    .iter()
+                    .map(|it| (format!("{split}/{class}/{it}"), folder.join(it))),
+            );
+        }
+        let fill = |file: &mut File| {
+            // Photos are compressed already.
+            let options =
+                SimpleFileOptions::default().compression_method(CompressionMethod::Stored);
+            let mut zip = ZipWriter::new(file);
+            for (name, source) in files {
+                zip.start_file(name, options)?;
+                io::copy(&mut File::open(source)?, &mut zip)?;
+            }
+            Ok(zip.finish().map(drop)?)
+        };
+        output_file::replace_with(path, fill).map_err(failed(path))
+    }
+}
