@@ -78,7 +78,9 @@ impl<R: Read> Array<R> {
     pub(super) fn open(mut input: R, size: u64) -> Result<Self, Mismatch> {
         let header = header(&mut input)?;
         let form = || Mismatch::new("an array's descr, fortran_order and shape", header.trim());
-        let descr = value(&header, "descr").ok_or_else(form)?.trim_matches('\'').to_owned();
+        let descr = value(&header, "descr").ok_or_else(form)?.trim_matches('\'');
+        // One byte has no order, but writers in C++ state one.
+        let descr = if ["<u1", ">u1", "=u1"].contains(&descr) { "|u1" } else { descr }.to_owned();
         let fortran = value(&header, "fortran_order").ok_or_else(form)? != "False";
         let shape: Vec<usize> = value(&header, "shape")
             .map(|text| text.trim_matches(['(', ')']).split(',').map(str::trim))

@@ -33,7 +33,7 @@ fn small() -> [(&'static str, Vec<u8>); 4] {
     [
         ("x_train", array("|u1", "(3, 1, 2)", &[1, 2, 3, 4, 5, 6])),
         ("y_train", array("<i8", "(3,)", &labels(&[0, 2, 1]))),
-        ("x_test", array("|u1", "(2, 1, 2)", &[7, 8, 9, 10])),
+        ("x_test", array("<u1", "(2, 1, 2)", &[7, 8, 9, 10])),
         ("y_test", array("<i8", "(2,)", &labels(&[1, 1]))),
     ]
 }
