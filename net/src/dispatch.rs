@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::access::aborted_handshakes::AbortedHandshakes;
 use crate::access::same_identity::SameIdentity;
-use crate::address::is_dialable;
+use crate::address::{self, is_dialable};
 use crate::connection::connections::{Connections, Introduction};
 use crate::connection::dialer::Dialer;
 use crate::connection::listening::{self, Listening};
@@ -262,6 +262,10 @@ impl Duties {
         self.dialer.listening(here.clone());
         self.discovery.listening(here);
         let addresses = listening::addresses(&self.io.swarm);
+        let loopback = self.io.swarm.listeners().filter_map(address::socket);
+        let loopback = loopback.filter(|at| at.ip().is_loopback() && !addresses.contains(at));
+        let all: Vec<_> = loopback.chain(addresses.iter().copied()).collect();
+        self.io.advertise(all.into_iter().map(address::tcp));
         tracing::info!(?addresses, "listening");
         self.io.emit(Event::Listening(addresses));
     }

@@ -77,6 +77,16 @@ fn a_firewall_does_not_keep_given_addresses_apart() {
     }
 }
 
+/// Each running container adds an address to its host.
+#[test]
+fn a_host_with_hundreds_of_addresses_is_met() {
+    let Some(lan) = Lan::new(2) else { return };
+    let script =
+        "for n in $(seq 250); do echo addr add fd99::$n/128 dev eth0 nodad; done | ip -batch -";
+    assert!(lan.enter(0).args(["sh", "-c", script]).status().unwrap().success());
+    meet(&lan, [&[], &[]]);
+}
+
 /// Hosts without IPv4 listen and look around by IPv6, also where only link-local addresses are.
 #[test]
 fn hosts_with_ipv6_only_meet() {

@@ -76,7 +76,7 @@ pub(crate) struct Behaviour {
     mdns6: Toggle<mdns::tokio::Behaviour>,
     pub(crate) gossip: Gossip,
     pub(crate) requests: request_response::Behaviour<PacedCodec>,
-    identify: identify::Behaviour,
+    pub(super) identify: identify::Behaviour,
     ping: ping::Behaviour,
 }
 
@@ -108,7 +108,8 @@ pub(crate) fn swarm(
         identify: identify::Behaviour::new(
             identify::Config::new(PROTOCOL_VERSION.to_owned(), key.public())
                 .with_agent_version(greeting.to_string())
-                .with_push_listen_addr_updates(true),
+                // `Io::advertise` chooses them.
+                .with_hide_listen_addrs(true),
         ),
         ping: ping::Behaviour::new(
             ping::Config::new().with_interval(PING_INTERVAL).with_timeout(PING_TIMEOUT),

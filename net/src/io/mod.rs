@@ -19,6 +19,9 @@ use crate::io::counters::Counters;
 use crate::io::outbox::Outbox;
 use crate::wire::frames::{Answer, Request};
 
+/// Peers drop a greeting of more than 4 kB, which the addresses of a host with many containers exceed. libp2p keeps 20.
+const MAX_ADVERTISED: usize = 20;
+
 /// The result of background work.
 pub(crate) enum WorkResult {
     /// The answer to a blob request.
@@ -47,6 +50,15 @@ impl Io {
     /// Queues an event for the application.
     pub(crate) fn emit(&mut self, event: Event) {
         self.outbox.push(event);
+    }
+
+    /// Tells present and future peers our addresses, which are given with the likeliest first.
+    pub(crate) fn advertise(&mut self, addresses: impl Iterator<Item = Multiaddr>) {
+        let earlier: Vec<_> = self.swarm.external_addresses().cloned().collect();
+        earlier.iter().for_each(|at| self.swarm.remove_external_address(at));
+        addresses.take(MAX_ADVERTISED).for_each(|at| self.swarm.add_external_address(at));
+        let peers: Vec<_> = self.swarm.connected_peers().copied().collect();
+        self.swarm.behaviour_mut().identify.push(peers);
     }
 
     /// Sends a request; its answer or failure comes back with the same id.
