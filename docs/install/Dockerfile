@@ -1,7 +1,9 @@
-# A node in a container. Nodes find each other by multicast, so it needs the host's network:
+# A node in a container. Nodes find each other by multicast, so it needs the network of a Linux host:
 #
 #     docker build -f docs/install/Dockerfile -t ffp2p .
-#     docker run --rm -it --network host -v ffp2p:/work ffp2p join
+#     docker run --rm -it --init --stop-timeout 30 --network host -v ffp2p:/work ffp2p join
+#
+# --init lets Ctrl-C reach every command, and a node needs up to 15 s to hand over its work.
 FROM rust:1-bookworm AS build
 WORKDIR /source
 COPY . .
