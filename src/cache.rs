@@ -1,4 +1,4 @@
-//! The user's cache folder, and the model files in it: initial models and backbones.
+//! The model files in the user's cache: initial models and backbones.
 //!
 //! Rule: a model file is used only if it has the hash that was asked for.
 
@@ -9,19 +9,12 @@ use std::{
 };
 
 use bytes::Bytes;
-use etcetera::BaseStrategy as _;
 use ffp2p_files::{atomic_file::replace_private, create_private_folder};
 use ffp2p_proto::{BlobRef, Hash};
 
-/// `ffp2p` in `$XDG_CACHE_HOME` (`~/.cache` by default).
-pub(crate) fn folder() -> io::Result<PathBuf> {
-    let home = etcetera::choose_base_strategy().map_err(io::Error::other)?;
-    Ok(home.cache_dir().join("ffp2p"))
-}
-
 /// The place of the model file with this name.
 pub(crate) fn model_path(name: &str) -> io::Result<PathBuf> {
-    Ok(folder()?.join("models").join(name))
+    Ok(crate::folders::home_cache()?.join("models").join(name))
 }
 
 /// Caches a model file under its hash.

@@ -52,6 +52,7 @@ mod description;
 pub mod diverged;
 pub mod events;
 pub mod features;
+mod folders;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 pub mod model;

@@ -10,6 +10,7 @@ mod commands {
     mod data_sets;
     mod divergence;
     mod features;
+    mod machine;
     mod models;
     mod stores;
     mod terminal;
@@ -18,6 +19,7 @@ mod commands {
 mod lan {
     mod discovery;
     mod doctor;
+    mod invite;
     mod joining;
 }
 

@@ -54,7 +54,7 @@ pub use ffp2p_files::{
 };
 pub use handle::Handle;
 pub use io::counters::{Link, Traffic};
-pub use paths::interfaces::lan_address;
+pub use paths::interfaces::{is_nearby, lan_address};
 pub use start::spawn;
 pub use survey::{Found, Survey, survey};
 pub use wire::about::{About, AboutData, Described, Progress};

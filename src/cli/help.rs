@@ -3,7 +3,8 @@
 use clap::Command;
 
 /// The flags that most people need, for each command that has many.
-const COMMON: [(&str, &str); 10] = [
+const COMMON: [(&str, &str); 11] = [
+    ("invite", "add run port secret"),
     ("open", "dashboard no-browser peer"),
     ("join", "data epochs image-size layers run wait name out dashboard threads peer secret"),
     ("up", "nodes data epochs image-size layers objective name out dashboard threads secret"),

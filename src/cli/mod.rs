@@ -1,6 +1,7 @@
 //! The commands, their flags and their help. `commands` implements them.
 
 mod help;
+mod machine;
 mod model;
 mod project;
 mod shared;
@@ -10,6 +11,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand};
 
 use crate::config::SpecArgs;
+pub use machine::{ForgetArgs, InviteArgs};
 pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
 pub use project::{OpenArgs, ProjectsArgs, ProjectsCommand};
 pub(crate) use shared::parse_name;
@@ -86,6 +88,18 @@ pub enum Command {
         after_help = "Examples:\n  ffp2p projects\n  ffp2p projects add pets --class cat photos/"
     )]
     Projects(ProjectsArgs),
+    /// Hand this program to other machines: print a line that they paste to fetch it and join
+    #[command(after_help = "Examples:\n  ffp2p invite\n  ffp2p invite --add ffp2p.exe")]
+    Invite(InviteArgs),
+    /// Pause your nodes on this machine; they hand over their work
+    #[command(after_help = "Example:\n  ffp2p pause")]
+    Pause,
+    /// Let paused nodes train again
+    #[command(after_help = "Example:\n  ffp2p resume")]
+    Resume,
+    /// List or delete everything that ffp2p keeps on this machine
+    #[command(after_help = "Examples:\n  ffp2p forget\n  ffp2p forget --all")]
+    Forget(ForgetArgs),
     /// Measure how fast this machine trains
     #[command(after_help = "Example:\n  ffp2p bench step --layers 784,1000,1000")]
     Bench(BenchArgs),

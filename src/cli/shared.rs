@@ -144,7 +144,7 @@ pub struct NodeArgs {
     /// Threads per node [default: all cores, divided among the nodes of `up`]
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<usize>,
-    /// Train at the lowest priority (nice 19)
+    /// Train at the lowest priority, and give way to other programs
     #[arg(long)]
     pub(crate) nice: bool,
     #[command(flatten)]

@@ -23,6 +23,9 @@ const FIREWALLS: [(&str, &str); 4] = [
     ),
 ];
 
+/// The placeholder in the command for Windows.
+const PROGRAM: &str = "PATH\\ffp2p.exe";
+
 pub(super) fn run(args: DoctorArgs) -> Result<(), CommandError> {
     let network = args.network.node()?;
     let machine = network.machine.id().to_string();
@@ -65,7 +68,13 @@ fn as_text(diagnosis: &Diagnosis, machine: &str) -> String {
     lines.extend(diagnosis.findings.iter().map(|finding| format!("found: {finding}")));
     if diagnosis.findings.iter().any(Finding::is_firewall) {
         lines.push("\nto open the ports:".to_owned());
-        lines.extend(FIREWALLS.iter().map(|(system, how)| format!("  {system}: {how}")));
+        let own = std::env::current_exe().ok().filter(|_| cfg!(windows));
+        let program = own.map_or_else(|| PROGRAM.to_owned(), |it| it.display().to_string());
+        lines.extend(
+            FIREWALLS
+                .iter()
+                .map(|(system, how)| format!("  {system}: {}", how.replace(PROGRAM, &program))),
+        );
     }
     lines.join("\n")
 }

@@ -6,7 +6,9 @@ mod doctor;
 mod eval;
 mod export;
 mod inspect;
+mod invite;
 mod join;
+mod machine;
 mod manual;
 mod open;
 mod predict;
@@ -30,6 +32,18 @@ use crate::cli::Command;
 /// # Errors
 /// See [`CommandError`].
 pub fn run(command: Command) -> Result<(), CommandError> {
+    // These install their own handlers, after a look at the signals that they have inherited as ignored.
+    if !matches!(
+        command,
+        Command::Join(_)
+            | Command::Up(_)
+            | Command::Train(_)
+            | Command::Verify(_)
+            | Command::Open(_)
+            | Command::Invite(_)
+    ) {
+        shared::signals::survive_pauses();
+    }
     match command {
         Command::Open(args) => open::run(args),
         Command::Projects(args) => projects::run(args),
@@ -46,6 +60,10 @@ pub fn run(command: Command) -> Result<(), CommandError> {
         Command::Doctor(args) => doctor::run(args),
         Command::Runs(args) => runs::run(args),
         Command::Data(args) => data::run(args),
+        Command::Invite(args) => invite::run(args),
+        Command::Pause => machine::pause(true),
+        Command::Resume => machine::pause(false),
+        Command::Forget(args) => machine::forget(&args),
         Command::Bench(args) => bench::run(args),
         Command::Sim(args) => sim::run(args),
         Command::Completions(args) => manual::completions(args),

@@ -37,6 +37,8 @@ pub struct Logged {
     /// The folder of runs, until the run is known.
     runs: Option<StateDir>,
     file: Option<File>,
+    /// Keeps other processes from appending to a run's log.
+    _lock: Option<File>,
     bytes_left: u64,
     /// The name of the run.
     name: Option<String>,
@@ -62,6 +64,7 @@ impl Logged {
             before: 0,
             runs: None,
             file,
+            _lock: None,
             bytes_left: u64::MAX,
             name: None,
         })
@@ -71,7 +74,16 @@ impl Logged {
     #[must_use]
     pub fn kept(sink: Box<dyn EventSink>, runs: StateDir) -> Self {
         let (began, runs) = (Instant::now(), Some(runs));
-        Self { sink, began, before: 0, runs, file: None, bytes_left: MAX_KEPT_BYTES, name: None }
+        Self {
+            sink,
+            began,
+            before: 0,
+            runs,
+            file: None,
+            _lock: None,
+            bytes_left: MAX_KEPT_BYTES,
+            name: None,
+        }
     }
 }
 
@@ -86,7 +98,7 @@ impl EventSink for Logged {
             && let Some(kept) =
                 self.runs.take().and_then(|runs| open_for_append(&runs.log(run)).ok())
         {
-            (self.file, self.before) = (Some(kept.file), kept.end);
+            (self.file, self._lock, self.before) = (Some(kept.file), Some(kept.lock), kept.end);
             self.bytes_left = self.bytes_left.saturating_sub(kept.len);
         }
         // Leaves space for the end of a long run.
@@ -136,6 +148,7 @@ pub(super) fn is_transient(event: &Event) -> bool {
 
 struct OpenLog {
     file: File,
+    lock: File,
     len: u64,
     /// The time of its last event, in milliseconds.
     end: u64,
@@ -146,7 +159,13 @@ struct OpenLog {
 fn open_for_append(path: &Path) -> io::Result<OpenLog> {
     check_own_folder(path.parent().unwrap_or(path))?;
     let mut file = open_private_file(path)?;
-    file.try_lock()?;
+    // Windows lets nobody read a locked file, and `replay` may want to.
+    let lock = if cfg!(windows) {
+        open_private_file(&path.with_extension("lock"))?
+    } else {
+        file.try_clone()?
+    };
+    lock.try_lock()?;
     let len = file.metadata()?.len();
     let mut end = 0;
     file.seek(SeekFrom::Start(len.saturating_sub(TAIL_BYTES)))?;
@@ -156,7 +175,7 @@ fn open_for_append(path: &Path) -> io::Result<OpenLog> {
         // The last line may have been cut off.
         file.write_all(b"\n")?;
     }
-    Ok(OpenLog { file, len, end })
+    Ok(OpenLog { file, lock, len, end })
 }
 
 /// Creates a log. An existing one is renamed first.

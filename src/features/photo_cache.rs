@@ -13,9 +13,9 @@ use std::{
 use ffp2p_files::{claim_private_folder, open_private_file};
 
 use crate::{
-    cache,
     data::{BackboneId, FileHash},
     ff::{ResNet, Rounding},
+    folders,
 };
 
 /// Raise this when preprocessing or quantisation changes.
@@ -35,8 +35,7 @@ impl PhotoCache {
         let key = blake3::hash(
             format!("{VERSION} {} {}", backbone.hash(), Rounding::measured()).as_bytes(),
         );
-        let folder =
-            cache::folder()?.join("data").join(format!("features-{}", &key.to_hex()[..16]));
+        let folder = folders::data_sets()?.join(format!("features-{}", &key.to_hex()[..16]));
         claim_private_folder(&folder)?;
         Self::open(&folder.join("content"))
     }

@@ -14,8 +14,11 @@ pub(crate) fn how_to_export(spec: &Spec, named: Option<&str>) -> String {
 /// A path as a shell takes it.
 pub(crate) fn quoted(path: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@%".contains(c);
-    if path.chars().all(is_plain) {
+    if path.chars().all(|c| is_plain(c) || cfg!(windows) && c == '\\') {
         path.to_owned()
+    } else if cfg!(windows) {
+        // Both of its shells know these quotes, and no path contains one.
+        format!("\"{path}\"")
     } else {
         format!("'{}'", path.replace('\'', "'\\''"))
     }

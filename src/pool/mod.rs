@@ -2,15 +2,14 @@
 //!
 //! Rule: their number and their priority change how long a step takes, never its result.
 
+mod priority;
+
 use std::num::NonZeroUsize;
 
 use rayon::iter::{IntoParallelRefIterator as _, ParallelIterator as _};
 
-use crate::ff::{Task, Workers};
-
-/// The highest `nice` value.
-#[cfg(unix)]
-const LOWEST: i32 = 19;
+use self::priority::{give_way, lower_priority};
+use crate::ff::{Mark, Task, Workers};
 
 /// A pool of training threads.
 #[derive(Debug)]
@@ -91,6 +90,12 @@ impl Pool {
 }
 
 impl Workers for Pool {
+    fn mark(&self, _: Mark) {
+        if self.nice {
+            give_way();
+        }
+    }
+
     fn count(&self) -> usize {
         self.threads.as_ref().map_or(1, rayon::ThreadPool::current_num_threads)
     }
@@ -111,26 +116,11 @@ impl Workers for Pool {
     }
 }
 
-/// On Linux this affects only the calling thread; elsewhere it may affect the process.
-#[cfg(unix)]
-fn lower_priority(nice: bool) {
-    if nice && let Err(error) = rustix::process::setpriority_process(None, LOWEST) {
-        tracing::warn!(%error, "--nice: the priority stays as it is");
-    }
-}
-
-#[cfg(not(unix))]
-fn lower_priority(nice: bool) {
-    if nice {
-        tracing::warn!("--nice: this system has no such priorities; the flag has no effect");
-    }
-}
-
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use std::sync::Mutex;
 
-    use super::*;
+    use super::{priority::LOWEST, *};
 
     fn priority() -> Option<i32> {
         rustix::process::getpriority_process(None).ok()

@@ -45,10 +45,12 @@ impl Projects {
     /// # Errors
     /// If the user has no home, or the folder cannot be made.
     pub fn of_user() -> Result<Self, ProjectError> {
-        let Ok(home) = etcetera::choose_base_strategy() else {
-            return refused("there is no folder for projects; set HOME");
-        };
-        Self::at(home.data_dir().join("ffp2p").join("projects"))
+        Self::usual_path()
+            .map_or_else(|| refused("there is no folder for projects; set HOME"), Self::at)
+    }
+
+    pub(crate) fn usual_path() -> Option<PathBuf> {
+        Some(etcetera::choose_base_strategy().ok()?.data_dir().join("ffp2p").join("projects"))
     }
 
     /// The projects in `folder`, which is made if need be.

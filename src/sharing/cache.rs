@@ -65,8 +65,8 @@ impl Cache {
     /// If the user has no home.
     pub fn of_user() -> Result<Self, SharingError> {
         let folder =
-            crate::cache::folder().map_err(|error| SharingError::NoHome(error.to_string()))?;
-        Ok(Self(folder.join("data")))
+            crate::folders::data_sets().map_err(|error| SharingError::NoHome(error.to_string()))?;
+        Ok(Self(folder))
     }
 
     /// A cache in the folder `path`.

@@ -11,7 +11,6 @@ use std::{
     time::SystemTime,
 };
 
-use etcetera::BaseStrategy as _;
 use ffp2p_files::{check_own_folder, claim_private_folder};
 use ffp2p_proto::{Checkpoint, Hash};
 
@@ -121,14 +120,12 @@ impl KeptRun {
 
 impl StateDir {
     /// The folder of this user: `ffp2p/runs` in `$XDG_STATE_HOME` (`~/.local/state` by default).
+    /// If its locks cannot be relied on, a folder on a local disk takes its place.
     ///
     /// # Errors
     /// If the user has no home.
     pub fn of_user() -> Result<Self, StoreError> {
-        let home = etcetera::choose_base_strategy()
-            .map_err(|error| StoreError::NoHome(error.to_string()))?;
-        let state = home.state_dir().unwrap_or_else(|| home.data_dir());
-        Ok(Self(state.join("ffp2p").join("runs")))
+        crate::folders::runs().map(Self).map_err(|error| StoreError::NoHome(error.to_string()))
     }
 
     /// A state directory at `path`.

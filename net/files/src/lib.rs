@@ -1,6 +1,7 @@
 //! Atomic writes and private folders. They are a package so that stores can use them without libp2p.
 
 pub mod atomic_file;
+pub mod host;
 pub mod output_file;
 mod private_folder;
 

@@ -174,6 +174,17 @@ pub fn lan_address(at: SocketAddr) -> SocketAddr {
     interfaces.best_first(usable.collect()).first().copied().unwrap_or(at)
 }
 
+/// Whether an address is private, or lies in one of this machine's subnets.
+#[must_use]
+pub fn is_nearby(ip: IpAddr) -> bool {
+    let ip = ip.to_canonical();
+    let is_private = match ip {
+        IpAddr::V4(ip) => ip.is_private(),
+        IpAddr::V6(ip) => ip.is_unique_local(),
+    };
+    is_private || ip.is_loopback() || Interfaces::read().all.iter().any(|it| it.shares_subnet(ip))
+}
+
 /// Nothing is sent: the system only chooses the route to an address that is reserved for documentation.
 fn default_source() -> Option<IpAddr> {
     let socket = UdpSocket::bind("0.0.0.0:0").ok()?;

@@ -20,15 +20,13 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ffp2p_files::atomic_file::replace_private;
 
 use crate::{
-    commands::shared::error::CommandError,
+    commands::shared::{error::CommandError, naming::random_text},
     dashboard::{add_security_headers, asset, has_local_host, query_value},
 };
 
 const TICKET: &str = ".ticket";
 /// A script of another site cannot send this header without our consent.
 const TOKEN_HEADER: HeaderName = HeaderName::from_static("x-ffp2p-token");
-/// Letters and digits that are not mistaken for each other.
-const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 const TOKEN_LENGTH: usize = 26;
 /// 80 bits: guessing needs no rate limit.
 pub(super) const PASSWORD_LENGTH: usize = 16;
@@ -40,16 +38,6 @@ pub(super) struct Access {
     /// `None` on loopback.
     password: Option<String>,
     ticket: PathBuf,
-}
-
-/// A random text that is easy to type.
-pub(super) fn random_text(length: usize) -> io::Result<String> {
-    let mut bytes = vec![0; length];
-    getrandom::fill(&mut bytes).map_err(|error| io::Error::other(error.to_string()))?;
-    Ok(bytes
-        .into_iter()
-        .map(|byte| char::from(LETTERS[usize::from(byte) % LETTERS.len()]))
-        .collect())
 }
 
 /// Makes a ticket that the server of these projects exchanges once for its token.

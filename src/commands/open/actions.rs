@@ -3,12 +3,11 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{
-    access::{PASSWORD_LENGTH, random_text},
-    listing,
-    session::Session,
+use super::{access::PASSWORD_LENGTH, listing, session::Session};
+use crate::{
+    commands::shared::{error::CommandError, naming::random_text},
+    project::Project,
 };
-use crate::{commands::shared::error::CommandError, project::Project};
 
 /// A request. Most concern the project that it names.
 #[derive(Debug, Deserialize)]

@@ -13,13 +13,13 @@ use std::{
 use ffp2p_files::create_private_folder;
 
 use super::{
-    access::{PASSWORD_LENGTH, random_text},
+    access::PASSWORD_LENGTH,
     training::{Phase, Training, locked},
     uploads::Upload,
 };
 use crate::{
     cli::NetworkArgs,
-    commands::shared::{backbone::require_backbone, error::CommandError},
+    commands::shared::{backbone::require_backbone, error::CommandError, naming::random_text},
     model::Model,
     project::{Project, Projects},
     text::{shown, shown_path},

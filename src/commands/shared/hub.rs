@@ -28,7 +28,7 @@ fn variable(name: &str) -> Option<String> {
 
 /// The file, if another program has downloaded it.
 pub(super) fn from_client_cache(blob: BlobRef) -> Option<Bytes> {
-    let home = || Some(crate::cache::folder().ok()?.with_file_name("huggingface"));
+    let home = || Some(crate::folders::home_cache().ok()?.with_file_name("huggingface"));
     let hub = || Some(variable("HF_HOME").map(PathBuf::from).or_else(home)?.join("hub"));
     let cache = variable("HF_HUB_CACHE").map(PathBuf::from).or_else(hub)?;
     let snapshots =

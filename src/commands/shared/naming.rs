@@ -1,6 +1,11 @@
-//! Default and user-given names of nodes and runs.
+//! Default and user-given names of nodes and runs, and random tokens.
+
+use std::io;
 
 use ffp2p_net::{MAX_NODE_NAME, Machine, to_node_name};
+
+/// Letters and digits that are not mistaken for each other.
+const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 
 /// The host name without its domain, as a valid node name.
 pub(crate) fn host_name() -> String {
@@ -19,6 +24,16 @@ pub(crate) fn numbered(name: &str, number: impl std::fmt::Display) -> String {
     let end = format!("-{number}");
     let kept = MAX_NODE_NAME.saturating_sub(end.len());
     name.chars().take(kept).collect::<String>() + &end
+}
+
+/// A random text that is easy to type.
+pub(crate) fn random_text(length: usize) -> io::Result<String> {
+    let mut bytes = vec![0; length];
+    getrandom::fill(&mut bytes).map_err(|error| io::Error::other(error.to_string()))?;
+    Ok(bytes
+        .into_iter()
+        .map(|byte| char::from(LETTERS[usize::from(byte) % LETTERS.len()]))
+        .collect())
 }
 
 #[cfg(test)]

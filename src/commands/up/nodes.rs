@@ -90,6 +90,7 @@ impl Nodes {
             // A node may have exited already.
             ids.for_each(|id| _ = kill_process(id, signal));
         }
+        // There only `ffp2p pause` pauses, and each node notices that by itself.
         #[cfg(not(unix))]
         let _ = paused;
     }

@@ -12,7 +12,7 @@ use std::{
 };
 
 use crate::{
-    ff::{Task, Workers},
+    ff::{Mark, Task, Workers},
     pool::Pool,
 };
 
@@ -191,6 +191,10 @@ impl Scorer<'_> {
 }
 
 impl Workers for Scorer<'_> {
+    fn mark(&self, mark: Mark) {
+        self.gate.pool.mark(mark);
+    }
+
     fn turn(&self) {
         self.end_turn();
         self.gate.begin_turn();

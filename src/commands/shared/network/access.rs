@@ -10,12 +10,14 @@ use std::{
 };
 
 use console::Term;
+use ffp2p_files::host::own_file;
 use ffp2p_net::{Allowed, Config, Machine, Secret};
 
 use crate::{
     cli::NetworkArgs,
     commands::shared::error::CommandError,
-    store::{Disk, Guard, StateDir},
+    folders::home_state,
+    store::{Disk, Guard},
     text::shown_path,
 };
 
@@ -145,9 +147,9 @@ fn prompt(question: &str) -> Result<Option<String>, CommandError> {
     }
 }
 
-/// The identity of this machine, kept next to the user's runs.
+/// The identity of this machine, kept in the user's home.
 pub(crate) fn machine_identity() -> Result<Machine, CommandError> {
-    let Ok(path) = StateDir::of_user().map(|state| state.identity()) else {
+    let Ok(path) = home_state().map(|folder| own_file(&folder, "identity")) else {
         return Ok(Machine::new());
     };
     match Machine::open(&path) {

@@ -33,13 +33,18 @@ struct Candidate {
     parent: Option<PathBuf>,
 }
 
+/// The folders that may be in use without `--rendezvous`.
+pub(crate) fn default_folders() -> impl Iterator<Item = PathBuf> {
+    candidates().into_iter().map(|it| it.folder)
+}
+
 /// In order of preference.
 fn candidates() -> Vec<Candidate> {
-    let runtime = std::env::var_os("XDG_RUNTIME_DIR").filter(|dir| !dir.is_empty());
-    let runtime = runtime.map(|dir| {
-        let parent = PathBuf::from(dir);
-        Candidate { folder: parent.join("ffp2p"), parent: Some(parent) }
-    });
+    let runtime = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
+    // The XDG specification has relative paths ignored.
+    let runtime = runtime.filter(|dir| dir.is_absolute());
+    let runtime =
+        runtime.map(|parent| Candidate { folder: parent.join("ffp2p"), parent: Some(parent) });
     let folder = std::env::temp_dir().join(format!("ffp2p-{}", user()));
     runtime.into_iter().chain([Candidate { folder, parent: None }]).collect()
 }

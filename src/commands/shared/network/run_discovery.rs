@@ -167,7 +167,7 @@ impl FoundRun {
     }
 
     /// The id that its stores and its model have.
-    fn run_id(&self) -> Hash {
+    pub(crate) fn run_id(&self) -> Hash {
         self.spec.as_ref().map_or(self.id, Spec::run_id)
     }
 

@@ -36,7 +36,7 @@ pub enum Phase {
 
 /// Runs independent pieces of work; the result never depends on how.
 pub trait Workers: Sync {
-    /// A profiling hook, called when a thread starts another kind of work.
+    /// A hook for profiling and pacing, called when a thread starts another kind of work.
     fn mark(&self, _mark: Mark) {}
 
     /// A point at which the caller may pause this thread for other work.
