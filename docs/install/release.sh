@@ -1,42 +1,64 @@
 #!/usr/bin/env bash
-# Makes an archive of the program for this kind of machine, with its manual pages and completions, and its checksum.
-# It needs what Linux and macOS have: the tar of GNU or of BSD, and sha256sum or shasum.
+# Makes the program for each system in targets.sh, and an archive of it with manual pages, completions and a checksum.
+# It runs on Linux on x86-64, with zip and the compilers that targets.sh names. PROFILE=dev makes quick trial builds.
 #
-#     docs/install/release.sh [FOLDER]        (default: target/release-archives)
+#     docs/install/release.sh [FOLDER [TARGET...]]        (default: target/release-archives, all targets)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-target=${CARGO_TARGET_DIR:-target}
-folder=${1:-$target/release-archives}
+. docs/install/targets.sh
+built=${CARGO_TARGET_DIR:-target}
+mkdir -p "${1:-$built/release-archives}"
+folder=$(realpath "${1:-$built/release-archives}")
+# The first target runs here, and writes the manual pages for all.
+native=${targets[0]}
+[ $# -le 1 ] || targets=("${@:2}")
+profile=${PROFILE:-release}
 
-cargo build --release --locked
-program=$target/release/ffp2p
+rustup target add "$native" "${targets[@]}"
+cargo build --profile "$profile" --locked --target="$native" "${targets[@]/#/--target=}"
+program=$built/$native/${profile/#dev/debug}/ffp2p
 version=$("$program" --version | cut -d' ' -f2)
-machine=$(rustc -vV | sed -n 's/^host: //p')
-name=ffp2p-$version-$machine
+
+tried_on() {
+    case $1 in
+        *windows*) echo "under Wine, not on Windows itself" ;;
+        aarch64*) echo "under qemu, not on an ARM processor" ;;
+        *) echo "on Linux on x86-64, also in an empty root folder" ;;
+    esac
+}
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-mkdir -p "$folder" "$work/$name/completions"
-cp "$program" README.md CHANGELOG.md LICENSE-APACHE LICENSE-MIT docs/install/ffp2p.service "$work/$name"
-"$program" man "$work/$name/man"
-for shell in bash zsh fish; do
-    "$program" completions "$shell" >"$work/$name/completions/ffp2p.$shell"
-done
+for target in "${targets[@]}"; do
+    name=ffp2p-$version-$target
+    case $target in
+        *windows*) ending=.exe archive=$name.zip shells=(powershell) ;;
+        *) ending='' archive=$name.tar.gz shells=(bash zsh fish) ;;
+    esac
+    mkdir -p "$work/$name/completions"
+    cp "$built/$target/${profile/#dev/debug}/ffp2p$ending" README.md CHANGELOG.md LICENSE-APACHE LICENSE-MIT "$work/$name"
+    cp "$work/$name/ffp2p$ending" "$folder/$name$ending"
+    echo "The tests of ffp2p run a build for $target $(tried_on "$target")." >"$work/$name/TESTED.txt"
+    if [ -z "$ending" ]; then
+        cp docs/install/ffp2p.service "$work/$name"
+        "$program" man "$work/$name/man"
+    fi
+    for shell in "${shells[@]}"; do
+        "$program" completions "$shell" >"$work/$name/completions/ffp2p.${shell/powershell/ps1}"
+    done
 
-# Equal programs make equal archives: sorted names, no times, nobody's files, and none that macOS adds.
-case $(tar --version) in
-    *GNU*) nobody=(--owner=0 --group=0) ;;
-    *) nobody=(--uid=0 --gid=0) ;;
-esac
-(
-    cd "$work"
-    export COPYFILE_DISABLE=1 LC_ALL=C TZ=UTC
-    find "$name" -exec touch -t 197001010000 {} +
-    find "$name" | sort >names
-    tar --format=ustar --no-recursion --numeric-owner "${nobody[@]}" -cf - -T names | gzip -n >archive
-)
-mv "$work/archive" "$folder/$name.tar.gz"
-sum=(sha256sum)
-command -v sha256sum >/dev/null || sum=(shasum -a 256)
-(cd "$folder" && "${sum[@]}" "$name.tar.gz" >"$name.tar.gz.sha256")
-echo "$folder/$name.tar.gz"
+    # Equal programs make equal archives: sorted names, no times and no owners.
+    (
+        cd "$work"
+        export LC_ALL=C TZ=UTC
+        find "$name" -exec touch -t 198001010000 {} +
+        if [ -z "$ending" ]; then
+            tar --format=ustar --sort=name --numeric-owner --owner=0 --group=0 -cf - "$name" | gzip -n >"$archive"
+        else
+            find "$name" | sort | zip -qX@ "$archive"
+        fi
+        sha256sum "$archive" >"$archive.sha256"
+        mv "$archive" "$archive.sha256" "$folder"
+    )
+    echo "$folder/$archive"
+done
