@@ -25,7 +25,7 @@ use crate::io::limit::{Limit, Metered, PacedCodec};
 use crate::io::transport::{DIAL_TIMEOUT, Tcp};
 use crate::wire::frames::PROTOCOL;
 use crate::wire::greeting::{Greeting, PROTOCOL_VERSION};
-use crate::wire::limits::{MAX_GOSSIP_FRAME, MAX_GOSSIP_NAMES};
+use crate::wire::limits::{MAX_GOSSIP_BUFFER, MAX_GOSSIP_NAMES};
 
 /// Gossipsub, restricted to the run's topic.
 pub(crate) type Gossip = gossipsub::Behaviour<IdentityTransform, WhitelistSubscriptionFilter>;
@@ -158,10 +158,10 @@ fn gossip(key: &Keypair, greeting: &Greeting) -> Result<Gossip, String> {
         .mesh_n_high(8)
         .mesh_outbound_min(1)
         .heartbeat_interval(GOSSIP_HEARTBEAT)
-        .max_transmit_size(MAX_GOSSIP_FRAME)
+        .max_transmit_size(MAX_GOSSIP_BUFFER)
         .max_control_messages_sent(MAX_GOSSIP_NAMES)
         // An IDONTWANT message costs as much as the duplicate that it prevents.
-        .idontwant_message_size_threshold(MAX_GOSSIP_FRAME)
+        .idontwant_message_size_threshold(MAX_GOSSIP_BUFFER)
         .validation_mode(ValidationMode::Strict)
         .validate_messages()
         .duplicate_cache_time(GOSSIP_MEMORY)

@@ -10,7 +10,11 @@ pub(crate) const MAX_BROADCAST: usize = 15 * 1024;
 const GOSSIP_ENVELOPE: usize = 1024;
 
 /// Bytes of one gossip frame: the largest broadcast and its envelope.
-pub(crate) const MAX_GOSSIP_FRAME: usize = MAX_BROADCAST + GOSSIP_ENVELOPE;
+const MAX_GOSSIP_FRAME: usize = MAX_BROADCAST + GOSSIP_ENVELOPE;
+
+/// The limit that gossipsub gets. Version 0.50 applies it to its whole read buffer, which holds a frame and up to
+/// 8 KiB of the next ones, and after one excess it never hears that peer again.
+pub(crate) const MAX_GOSSIP_BUFFER: usize = 2 * MAX_GOSSIP_FRAME;
 
 /// Bytes of a gossip message id: its source in base 58, a sequence number and framing.
 const GOSSIP_NAME: usize = 80;

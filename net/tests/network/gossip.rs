@@ -1,9 +1,10 @@
 //! Broadcasts reach every peer, and are relayed only when needed.
 
 use ffp2p_net::{Config, Event, Listen};
+use ffp2p_proto::{Checkpoint, Message, ShardId};
 use tempfile::tempdir;
 
-use crate::support::{Node, config, run, score, unlisted};
+use crate::support::{Blobs, Node, config, content, name, pair, run, score, unlisted};
 
 /// Rounds of broadcasts after which all nodes have the same audience.
 const MAX_ROUNDS: u64 = 100;
@@ -56,4 +57,30 @@ async fn nothing_is_relayed_in_a_full_mesh() {
         passed_on = now;
     }
     panic!("{passed_on} broadcasts were passed on in {MAX_ROUNDS} rounds");
+}
+
+/// A machine that reads slowly finds several frames in its buffer at once.
+#[tokio::test]
+async fn a_burst_of_large_broadcasts_arrives_whole() {
+    let place = tempdir().unwrap();
+    let (a, mut b) = pair(place.path(), Blobs::default()).await;
+    let (shard, blob, by) = (ShardId(0), name(&content(1)), a.id());
+    let large = |step| {
+        Message::Checkpoints(vec![
+            Checkpoint {
+                shard,
+                step,
+                blob,
+                by,
+                loss_micro: 0,
+                basis: 0,
+                from: 0
+            };
+            128
+        ])
+    };
+    (0..20).for_each(|step| a.handle.broadcast(large(step)));
+    for step in 0..20 {
+        b.wait_for(Event::Received { from: by, message: large(step) }).await;
+    }
 }
