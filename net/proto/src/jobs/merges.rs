@@ -12,6 +12,12 @@ use crate::{BlobRef, Change, Checkpoint, Hash, Merge, NodeId, Output, Parts, Rol
 
 type Cell = (u64, ShardId);
 
+/// A merger on busy Wi-Fi fetches about a megabyte a second.
+const BYTES_PER_MS: u64 = 1_000;
+
+/// The longest that a merger's transfers may keep the others waiting.
+const MAX_TRANSFER_MS: u64 = 60_000;
+
 /// A merge that the trainer has not answered.
 #[derive(Debug)]
 struct Open {
@@ -151,7 +157,7 @@ impl Merger {
         if !known.takes_work() {
             return wanted;
         }
-        let turn = |cell| self.turns.turn(cell, known.now(), known.config().silent_ms);
+        let turn = |cell| self.turns.turn(cell, known.now(), patience_ms(cell, known));
         for (chapter, shard) in self.turns.waiting().filter(|it| place(*it, known) <= turn(*it)) {
             let branches = (0..known.plan().branches_of(chapter)).map(Some);
             let entries = branches.filter_map(|it| known.changes().at(chapter, shard, it));
@@ -186,6 +192,16 @@ fn mergeable(known: &Known) -> BTreeSet<Cell> {
 fn held(known: &Known, (chapter, shard): Cell, branch: Option<u16>) -> Option<Change> {
     let entry = known.changes().at(chapter, shard, branch)?;
     entry.holders.contains(&known.me()).then_some(entry.change)
+}
+
+/// The length of a merger's turn. Peers that step in too early fetch the same changes, and slow it down further.
+fn patience_ms((chapter, shard): Cell, known: &Known) -> u64 {
+    let branches = known.plan().branches_of(chapter);
+    let entries = (0..branches).filter_map(|it| known.changes().at(chapter, shard, Some(it)));
+    // Honest changes are equally large, so one liar cannot stretch the wait.
+    let size = entries.map(|it| it.change.blob.size).min().unwrap_or(0);
+    let transfer = size.saturating_mul(branches.into()) / BYTES_PER_MS;
+    known.config().silent_ms.saturating_add(transfer.min(MAX_TRANSFER_MS))
 }
 
 /// This peer's place in the order of mergers. First comes the maker of the merging branch, then all

@@ -143,6 +143,23 @@ fn an_overdue_merge_passes_to_the_holders_of_the_start() {
 }
 
 #[test]
+fn a_merger_gets_the_time_that_the_smallest_change_suggests() {
+    for (sizes, extra_ms) in
+        [([4_000_000; 2], 8_000), ([1_000_000, 900_000_000], 2_000), ([900_000_000; 2], 60_000)]
+    {
+        let mut bench = Bench::new(plan());
+        let mut changes = all_changes(0, 0, 2);
+        changes.iter_mut().zip(sizes).for_each(|(it, size)| it.blob.size = size);
+        bench.scene.learn_changes(A, changes);
+        assert_eq!(bench.wanted(), []);
+        bench.scene.wait(bench.scene.known.config().silent_ms + extra_ms - 1);
+        assert_eq!(bench.wanted(), []);
+        bench.scene.wait(1);
+        assert_eq!(bench.wanted().len(), 2);
+    }
+}
+
+#[test]
 fn a_merge_that_is_overdue_twice_passes_to_all() {
     let mut bench = Bench::new(plan());
     bench.scene.learn(A, [checkpoint(0, 10)]);
