@@ -119,7 +119,8 @@ fn a_locked_run_stays_locked_after_a_power_cut() {
     let join = |secret: &str, flags: &[&str]| {
         let mut command = crate::support::at_home(
             home.path(),
-            &[&["join", "--json", "--no-mdns", &meet], flags].concat(),
+            // Another test could take the default port of the killed node.
+            &[&["join", "--json", "--no-mdns", "--listen=127.0.0.1:0", &meet], flags].concat(),
         );
         command.env("FFP2P_SECRET", secret);
         command

@@ -22,13 +22,13 @@ LIMIT = 300
 
 DENSE = ["--data=digits:300+50", "--layers=784,32,32", "--epochs=2"]
 CONVOLUTIONS = ["--data=digits:64+16", "--recipe=images", "--layers=1x28x28,4c3p2+4c3,8c3p2", "--epochs=1"]
-SHARED = ["--data=digits:400+50", "--layers=784,16,16,16,16", "--placement=single-layer", "--epochs=120", "--chapter-steps=20"]
+SHARED = ["--data=digits:2000+50", "--layers=784,32,32", "--objective=softmax", "--branches=2", "--delta=u8", "--epochs=150"]
 
 
 class Node:
     def __init__(self, command):
         self.process = subprocess.Popen([*command, "--json"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
-        self.events, self.news = [], threading.Condition()
+        self.events, self.news, self.is_over = [], threading.Condition(), False
         threading.Thread(target=self.read, daemon=True).start()
 
     def read(self):
@@ -36,13 +36,17 @@ class Node:
             with self.news:
                 self.events.append(json.loads(line))
                 self.news.notify_all()
+        with self.news:
+            self.is_over = True
+            self.news.notify_all()
 
     def wait(self, name, **fields):
         def found():
             return next((it for it in self.events if it["event"] == name and fields.items() <= it.items()), None)
 
         with self.news:
-            assert self.news.wait_for(found, LIMIT), f"no {name} {fields} from {self.process.args}: {self.events[-10:]}"
+            self.news.wait_for(lambda: found() or self.is_over, LIMIT)
+            assert found(), f"no {name} {fields} from {self.process.args}: {self.events[-10:]}"
             return found()
 
 
@@ -92,15 +96,16 @@ def together(systems, nodes):
         address = "--listen=127.0.0.1:4477" if name == "arm" else "--peer=127.0.0.1:4477"
         nodes[name] = Node([*systems[name], "join", *SHARED, *flags, address])
 
-    # The slowest starts, so that the run lasts until all have joined.
-    for name in reversed(sorted(systems, key="arm".__eq__)):
+    # One after the other, so that each is sure to train a part, however slow its emulator is.
+    for name in ["arm", "windows", "static", "native"]:
         join(name)
-        nodes[name].wait("ready")
-    for node in nodes.values():
-        node.wait("chapter", peer=node.wait("ready")["peer"])
-    nodes["windows"].process.kill()
+        nodes[name].wait("chapter", peer=nodes[name].wait("ready")["peer"])
+        nodes[name].process.send_signal(signal.SIGKILL if name == "windows" else signal.SIGUSR1)
     nodes["windows"].process.wait()
     join("windows")
+    nodes["windows"].wait("ready")
+    for name in ["static", "native"]:
+        nodes[name].process.send_signal(signal.SIGUSR2)
     models = {name: node.wait("done")["model"] for name, node in nodes.items()}
     print("together, with a kill and a restart:", models, flush=True)
     assert set(models.values()) == {model(*systems["native"], "train", "--store=none", *SHARED)}

@@ -14,22 +14,25 @@ use std::{
 
 use axum::{
     Router,
-    extract::ConnectInfo,
+    extract::{ConnectInfo, State},
     http::{StatusCode, Uri},
-    response::IntoResponse as _,
+    routing::get,
 };
 use bytes::Bytes;
-use ffp2p_net::{DEFAULT_PORT, is_nearby, lan_address};
-use tokio::sync::mpsc;
+use ffp2p_net::{Config, DEFAULT_PORT, is_nearby, lan_address};
 
 use self::programs::{Program, System};
 use super::shared::{
     error::CommandError,
     naming::random_text,
-    network::{run_discovery::find_run, runtime::runtime},
-    signals::{CONTROL_CAPACITY, Signals},
+    network::{
+        http::serve,
+        run_discovery::{FoundRun, find_run},
+        runtime::runtime,
+    },
+    signals::Signals,
 };
-use crate::{cli::InviteArgs, node::Control, view::line};
+use crate::{cli::InviteArgs, view::line};
 
 /// Letters of the random part of an address: 80 bits.
 const TOKEN_LENGTH: usize = 16;
@@ -53,70 +56,47 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
         Err(CommandError::NothingYet(_)) if args.run.is_none() => None,
         found => Some(found?),
     };
-    let mut join = match &run {
-        Some(run) => format!("join --run {}", run.run_id().short()),
-        None => "join --wait".to_owned(),
-    };
-    let listening = args.network.listen()?;
-    // Networks that block multicast need an address.
-    join += &format!(
-        " --peer {}:{}",
-        at.ip(),
-        listening.first().map_or(DEFAULT_PORT, SocketAddr::port)
-    );
-    if network.swarm != "default" {
-        join += &format!(" --swarm={}", network.swarm);
-    }
-    let mut token = String::new();
-    if network.secret.is_some() {
-        (join, token) =
-            (join + " --secret", format!("/{}", random_text(TOKEN_LENGTH).map_err(failed)?));
-    }
+    let token =
+        network.secret.as_ref().map(|_| random_text(TOKEN_LENGTH)).transpose().map_err(failed)?;
+    let token = token.map_or_else(String::new, |it| format!("/{it}"));
+    let port = args.network.listen()?.first().map_or(DEFAULT_PORT, SocketAddr::port);
+    let join = join_arguments(run.as_ref(), SocketAddr::new(at.ip(), port), &network);
     line(&match run {
-        Some(run) => format!(
-            "on each machine that should join run {}, paste the line for its system",
-            run.label()
-        ),
-        None => {
-            "no run was found; machines that paste the line for their system wait for the next one"
-                .to_owned()
+        Some(run) => {
+            format!("to join run {}, paste the line for each machine's system", run.label())
         }
+        None => "no run was found; machines that paste their line wait for the next one".to_owned(),
     });
     let files = Arc::new(publish(programs, at, &token, &join));
     line("\nCtrl-C ends the invitation; the run goes on");
+    let routes = Router::new().fallback(get(answer)).with_state(files);
+    runtime.block_on(serve(listener, routes, &signals)).map_err(failed)
+}
 
-    let (control, mut controls) = mpsc::channel(CONTROL_CAPACITY);
-    signals.watch(control);
-    let routes = Router::new().fallback(axum::routing::get(
-        move |ConnectInfo(peer): ConnectInfo<SocketAddr>, uri: Uri| async move {
-            match files
-                .get(blake3::hash(uri.path().as_bytes()).as_bytes())
-                .filter(|_| is_nearby(peer.ip()))
-            {
-                Some((system, bytes)) => {
-                    system.iter().for_each(|it| {
-                        line(&format!("{} fetches the program for {}", peer.ip(), it.names().1))
-                    });
-                    bytes.clone().into_response()
-                }
-                None => (
-                    StatusCode::NOT_FOUND,
-                    "use a line that `ffp2p invite` printed, on its network\n",
-                )
-                    .into_response(),
-            }
-        },
-    ));
-    let served = runtime.block_on(async {
-        listener.set_nonblocking(true)?;
-        let listener = tokio::net::TcpListener::from_std(listener)?;
-        let stopped = async { while controls.recv().await.is_some_and(|it| it != Control::Stop) {} };
-        tokio::select! {
-            served = axum::serve(listener, routes.into_make_service_with_connect_info::<SocketAddr>()) => served,
-            () = stopped => Ok(()),
-        }
-    });
-    served.map_err(failed)
+/// `peer` is for networks that block multicast.
+fn join_arguments(run: Option<&FoundRun>, peer: SocketAddr, network: &Config) -> String {
+    let which =
+        run.map_or_else(|| "--wait".to_owned(), |run| format!("--run {}", run.run_id().short()));
+    let mut text = format!("join {which} --peer {peer}");
+    if network.swarm != Config::default().swarm {
+        text += &format!(" --swarm={}", network.swarm);
+    }
+    if network.secret.is_some() { text + " --secret" } else { text }
+}
+
+async fn answer(
+    State(files): State<Arc<Files>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    uri: Uri,
+) -> Result<Bytes, (StatusCode, &'static str)> {
+    let found = files.get(blake3::hash(uri.path().as_bytes()).as_bytes());
+    let refusal =
+        (StatusCode::NOT_FOUND, "use a line that `ffp2p invite` printed, on its network\n");
+    let (system, bytes) = found.filter(|_| is_nearby(peer.ip())).ok_or(refusal)?;
+    if let Some(system) = system {
+        line(&format!("{} fetches the program for {}", peer.ip(), system.names().1));
+    }
+    Ok(bytes.clone())
 }
 
 /// Prints the lines, and returns the files that they fetch.

@@ -1,4 +1,4 @@
-//! `ffp2p pause`, `resume` and `forget`, which concern all of this user's work on this machine.
+//! `ffp2p forget`: lists or deletes everything that this user's commands keep on this machine.
 
 use std::{
     fs, io,
@@ -7,25 +7,10 @@ use std::{
 
 use ffp2p_files::{check_own_folder, host::local_folder};
 
-use super::shared::{
-    error::CommandError, network::rendezvous::default_folders, signals::ask_nodes,
-};
+use crate::commands::shared::{error::CommandError, network::rendezvous::default_folders};
 use crate::{
     cli::ForgetArgs, folders, project::Projects, store::StateDir, text::shown_path, view::line,
 };
-
-pub(super) fn pause(paused: bool) -> Result<(), CommandError> {
-    ask_nodes(paused).map_err(|error| {
-        CommandError::Failed(format!(
-            "the nodes cannot be told: {error}; check that your home folder is writable"
-        ))
-    })?;
-    line(match paused {
-        true => "your nodes on this machine hand over their work and pause until `ffp2p resume`",
-        false => "your nodes on this machine train again",
-    });
-    Ok(())
-}
 
 /// The existing folders that `forget` deletes, each with its content.
 fn traces(with_projects: bool) -> Vec<(PathBuf, &'static str)> {
@@ -45,7 +30,7 @@ fn traces(with_projects: bool) -> Vec<(PathBuf, &'static str)> {
     all.filter(|(folder, _)| folder.exists()).collect()
 }
 
-pub(super) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
+pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
     let runs = StateDir::of_user()?.runs();
     if let Some(run) = runs.iter().find(|run| run.in_use && args.all) {
         let id = run.id().short();

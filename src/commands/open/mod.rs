@@ -19,17 +19,14 @@ use std::{
 };
 
 use ffp2p_files::{atomic_file::replace_private, open_private_file};
-use tokio::sync::mpsc;
 
 use self::{access::Access, session::Session};
 use super::shared::{
     error::CommandError,
-    network::runtime::runtime,
-    signals::{CONTROL_CAPACITY, Signals},
+    network::{http::serve, runtime::runtime},
+    signals::Signals,
 };
-use crate::{
-    cli::OpenArgs, dashboard, node::Control, project::Projects, text::shown_path, view::line,
-};
+use crate::{cli::OpenArgs, dashboard, project::Projects, text::shown_path, view::line};
 pub use launch::is_started_by_a_person;
 
 /// Locked by the process that serves the projects.
@@ -62,19 +59,9 @@ pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
     announce(&access, at);
     show(&address, projects.path(), &args);
 
-    let (control, mut controls) = mpsc::channel(CONTROL_CAPACITY);
-    signals.watch(control);
     let routes = routes::routes(Arc::clone(&session), Arc::new(access));
     let runtime = runtime()?;
-    let served = runtime.block_on(async {
-        listener.set_nonblocking(true)?;
-        let listener = tokio::net::TcpListener::from_std(listener)?;
-        let stopped = async { while controls.recv().await.is_some_and(|it| it != Control::Stop) {} };
-        tokio::select! {
-            served = axum::serve(listener, routes.into_make_service_with_connect_info::<SocketAddr>()) => served,
-            () = stopped => Ok(()),
-        }
-    });
+    let served = runtime.block_on(serve(listener, routes, &signals));
     session.stop_training();
     // Requests in progress may be cut off: each change to a project is atomic.
     runtime.shutdown_background();
