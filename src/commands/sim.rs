@@ -6,9 +6,10 @@ use super::shared::{checks::thread_count, error::CommandError, protocol_config::
 use crate::{
     bench,
     cli::SimArgs,
+    ff::Delta,
     pool::Pool,
     sim::{Churn, CostModel, Link, MAX_NODES, MAX_PER_HOUR, Newcomer, Prediction, Rehearsal},
-    spec::Run,
+    spec::{Run, Spec},
     train::TrainError,
     view::line,
 };
@@ -23,7 +24,6 @@ const ROUNDS: usize = 5;
 const GFLOPS: std::ops::RangeInclusive<f64> = 0.01..=1e6;
 
 pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
-    let link: Link = args.link.parse().map_err(|error| usage("link", &args.link, error))?;
     let nodes = checked_nodes(&args.nodes)?;
     if args.joins.is_some() && nodes.first() == Some(&1) {
         return Err(usage(
@@ -38,24 +38,57 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
     if !(0.0..=MAX_PER_HOUR).contains(&args.churn) {
         return Err(usage("churn", args.churn, format!("choose 0 to {MAX_PER_HOUR} an hour")));
     }
-    let config = protocol_config(&args.keep)?;
     let checked = args.spec.clone().check()?;
-    let (costs, gflops) = machines(&args, &checked)?;
-    let churn = Churn { per_hour: args.churn };
-    let simulation = Rehearsal {
-        churn,
-        joins: args.joins,
-        config,
-        seed: args.sim_seed,
-        chapters: args.chapters,
-        ..Rehearsal::new(&checked, costs, gflops, link)
-    };
+    let simulation = rehearsal(&args, &checked)?;
     if !args.json {
         print_header(&simulation, &args);
     }
     let (found, stalled) = print_rows(&simulation, &nodes, args.json)?;
-    print_conclusion(&found, stalled, args.json);
+    let remedy = scaling_limit(&found).and_then(|limit| remedy(&args, &checked, &found, limit));
+    print_conclusion(&found, stalled, remedy.as_ref(), args.json);
     Ok(())
+}
+
+fn rehearsal(args: &SimArgs, checked: &Run) -> Result<Rehearsal, CommandError> {
+    let link: Link = args.link.parse().map_err(|error| usage("link", &args.link, error))?;
+    let config = protocol_config(&args.keep)?;
+    let (costs, gflops) = machines(args, checked)?;
+    Ok(Rehearsal {
+        churn: Churn { per_hour: args.churn },
+        joins: args.joins,
+        config,
+        seed: args.sim_seed,
+        chapters: args.chapters,
+        ..Rehearsal::new(checked, costs, gflops, link)
+    })
+}
+
+/// A flag with which more nodes than the limit are worthwhile.
+struct Remedy {
+    flag: String,
+    nodes: usize,
+    speed_up: f64,
+}
+
+/// Simulates each setting that adds parallel work or saves traffic, with the first number of nodes above the limit.
+fn remedy(args: &SimArgs, run: &Run, found: &[Prediction], limit: usize) -> Option<Remedy> {
+    let (spec, plain) = (&run.spec, Spec::builder);
+    let nodes = found.iter().map(|it| it.nodes).find(|it| *it > limit)?;
+    let best =
+        found.iter().filter(|it| it.nodes <= nodes).map(Prediction::speed_up).fold(0.0, f64::max);
+    let changes = [
+        plain().chapter_steps(spec.network.steps_per_epoch),
+        plain().branches(spec.network.branches.saturating_mul(2).max(4)),
+        plain().shards(2 * spec.network.shards_per_layer),
+        plain().delta(Delta::U4),
+    ];
+    let tried = changes.into_iter().filter_map(|change| {
+        let (flag, changed) = (change.to_flags().join(" "), run.with(change)?);
+        let simulation = rehearsal(args, Some(&changed).filter(|it| it.spec != *spec)?).ok()?;
+        Some(Remedy { flag, nodes, speed_up: simulation.predict(nodes).ok()?.speed_up() })
+    });
+    let worthwhile = tried.filter(|it| it.speed_up >= best * (1.0 + MIN_GAIN_PERCENT / 100.0));
+    worthwhile.max_by(|a, b| a.speed_up.total_cmp(&b.speed_up))
 }
 
 /// One line for each number of nodes, up to the first with which the run stalls.
@@ -196,7 +229,7 @@ fn json(found: &Prediction) -> serde_json::Value {
     })
 }
 
-fn print_conclusion(found: &[Prediction], stalled: bool, as_json: bool) {
+fn print_conclusion(found: &[Prediction], stalled: bool, remedy: Option<&Remedy>, as_json: bool) {
     if found.len() + usize::from(stalled) < 2 {
         return;
     }
@@ -206,6 +239,7 @@ fn print_conclusion(found: &[Prediction], stalled: bool, as_json: bool) {
         "event": "pays",
         "until_nodes": stops,
         "margin_percent": MIN_GAIN_PERCENT,
+        "remedy": remedy.map(|it| serde_json::json!({ "flag": it.flag, "nodes": it.nodes, "speed_up": it.speed_up })),
     });
     line(&match stops {
         _ if as_json => event.to_string(),
@@ -216,6 +250,11 @@ fn print_conclusion(found: &[Prediction], stalled: bool, as_json: bool) {
             "It pays up to the last line: twice as many always gain {MIN_GAIN_PERCENT} % or more."
         ),
     });
+    if let Some(Remedy { flag, nodes, speed_up }) = remedy.filter(|_| !as_json) {
+        line(&format!(
+            "With {flag}, {nodes} nodes reach {speed_up:.2}. That changes the model, so check its accuracy."
+        ));
+    }
 }
 
 /// The first node count at which doubling gains too little, judged by the next row.

@@ -73,11 +73,11 @@ fn all_flags_that_differ_are_named() {
          --layers 784,50 --lr 0.1 and without --seed --wire"
     );
     // A value that is equal only because of another flag must also be typed.
-    let theirs = run(base().lr(2.0));
+    let theirs = run(base().lr(1.0));
     let ours = run(base().objective(Objective::Softmax));
     assert_eq!(
         message(&theirs, &ours),
-        "--objective is goodness there, softmax here. To join that run, start again with --lr 2 \
+        "--objective is goodness there, softmax here. To join that run, start again with --lr 1 \
          and without --objective"
     );
 }

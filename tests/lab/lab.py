@@ -91,7 +91,7 @@ LONG = replace(LARGE, epochs=6)
 """Enough chapters for the first and the last, in which some wait, to weigh little."""
 
 IMAGES = Spec("1x28x28,64c3p2,64c3,256c3p2,256c3", batch=64, steps=160, epochs=3)
-"""The convolutions of `--recipe images`, in chapters of about as many samples as it has with four branches."""
+"""The convolutions of `--recipe images` without pairs, in chapters of about as many samples as it has with four branches."""
 
 BRANCHES = ("--objective=softmax", "--branches=4", "--delta=u8")
 

@@ -8,11 +8,12 @@ use serde_json::Value;
 
 use crate::support::{Node, model_of, run};
 
-const RUN: [&str; 6] = [
+const RUN: [&str; 7] = [
     "--threads=1",
     "--data=digits:2000+100",
     "--layers=784,128,128",
     "--objective=softmax",
+    "--branches=4",
     "--epochs=60",
     "--chapter-steps=20",
 ];

@@ -139,6 +139,13 @@ fn convolutions_in_every_placement() {
 }
 
 #[test]
+fn pairs_of_convolutions() {
+    let pairs = [&MAPS[..1], &["--layers=1x28x28,6c3p2+6c3,8c3p2+6c3"], &MAPS[2..]].concat();
+    check_branches_of(&[&pairs[..], &["--norm=batch", "--optimizer=muon"]].concat(), &["4"]);
+    check_placements_of(&pairs, &["single-layer"]);
+}
+
+#[test]
 #[ignore = "long: run by .ci/run"]
 fn branches_of_convolutions() {
     for (delta, head, optimizer) in
@@ -191,7 +198,7 @@ fn federated_nodes_with_the_same_data() {
     check_federated(&["--negatives=random", "--dropout=0.1", refreshed]);
     check_federated(&["--negatives=fixed", "--shards=2", refreshed]);
     check_federated(&["--objective=softmax", "--shift=2", refreshed]);
-    check_federated(&["--objective=softmax", "--shift=2"]);
+    check_federated(&["--objective=softmax", "--shift=2", "--branches=4", "--delta=u8"]);
 }
 
 #[test]

@@ -15,7 +15,9 @@ use super::shared::{
     naming::run_name,
     network::{access::machine_identity, runtime::runtime},
     output::{
-        event_sinks::event_sinks, progress_notes::note, recipe_notes::report_duration,
+        event_sinks::event_sinks,
+        progress_notes::note,
+        recipe_notes::{report_branches, report_duration},
         run_notes::RunNotes,
     },
     protocol_config::protocol_config,
@@ -71,6 +73,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
             args.output.out = Some(DEFAULT_OUT.into());
         }
     }
+    report_branches(&mut *sink, &given, &checked);
     report_duration(&mut *sink, &checked, Pool::default_threads(1));
     let runtime = runtime()?;
     // --peer and private data ask for other machines.

@@ -18,6 +18,9 @@ const CHAPTER_SAMPLES: u64 = 20_000;
 /// Averaging this many branches loses little accuracy (docs/RESULTS.md).
 const BRANCHES: u16 = 4;
 
+/// Dense layers with fewer steps need all of them in a row, so they get one branch (docs/RESULTS.md).
+const LONG_RUN: u64 = 12_000;
+
 impl SpecBuilder {
     /// The unchecked spec for `samples` training samples of `input` values. It names no data set yet.
     pub(in crate::spec) fn with_defaults(
@@ -44,9 +47,19 @@ impl SpecBuilder {
             .unwrap_or_else(|| chapter_steps(network.steps_per_epoch, batch_size));
 
         let activations = self.activations_for(objective);
-        let delta = if activations == ActivationKind::Refreshed { Delta::F32 } else { Delta::U8 };
-        network.delta = self.delta.unwrap_or(delta);
-        network.branches = self.branches_for(objective, chapter_steps);
+        let (mut branches, mut delta) = self.sharing(objective, chapter_steps);
+        // Only these runs have been measured, and federated ones need a branch for each machine.
+        if objective == Objective::Softmax
+            && !network.layers.is_convolutional()
+            && !self.is_federated()
+        {
+            branches = if network.steps < LONG_RUN { 1 } else { branches };
+            // With one branch little travels, and half a byte costs 0.1 to 0.2 points in short runs.
+            let is_merged = self.branches.unwrap_or(branches) > 1;
+            delta = if delta == Delta::U8 && is_merged { Delta::U4 } else { delta };
+        }
+        (network.branches, network.delta) =
+            (self.branches.unwrap_or(branches), self.delta.unwrap_or(delta));
         network.lr = self.lr.unwrap_or(network.lr * network.lr_scale(network.branches));
         Spec {
             format: SPEC_FORMAT,
@@ -75,6 +88,15 @@ impl SpecBuilder {
         let recomputes = self.is_federated() && objective != Objective::Softmax;
         let default = if recomputes { ActivationKind::Refreshed } else { ActivationKind::Online };
         self.activations.unwrap_or(default)
+    }
+
+    /// The branches and the encoding of changes for a run of any length and layers. Version 0.1.0 always used them.
+    pub(super) fn sharing(&self, objective: Objective, chapter_steps: u64) -> (u16, Delta) {
+        let is_refreshed = self.activations_for(objective) == ActivationKind::Refreshed;
+        (
+            self.branches_for(objective, chapter_steps),
+            if is_refreshed { Delta::F32 } else { Delta::U8 },
+        )
     }
 
     /// Goodness loses too much accuracy by averaging, and refreshed activations send uncompressed changes.
@@ -115,6 +137,21 @@ mod tests {
         assert_eq!(softmax(plain().activations(ActivationKind::Refreshed), 200), 1);
         assert_eq!(softmax(plain().placement(Placement::SingleLayer), 200), 1);
         assert_eq!(plain().branches_for(Objective::Goodness, 200), 1);
+    }
+
+    #[test]
+    fn short_dense_runs_have_one_branch() {
+        let sharing = |settings: SpecBuilder| {
+            let network =
+                settings.objective(Objective::Softmax).with_defaults(784, 10, 60_000).network;
+            (network.branches, network.delta)
+        };
+        let epochs = |epochs| Spec::builder().epochs(epochs);
+        assert_eq!([19, 20].map(epochs).map(sharing), [(1, Delta::U8), (4, Delta::U4)]);
+        assert_eq!(sharing(epochs(1).branches(2).delta(Delta::U8)), (2, Delta::U8));
+        assert_eq!(sharing(epochs(1).placement(Placement::Federated)), (4, Delta::U8));
+        let convolutions: Architecture = "1x28x28,8c3".parse().unwrap();
+        assert_eq!(sharing(epochs(1).layers(convolutions)), (4, Delta::U8));
     }
 
     #[test]

@@ -26,14 +26,16 @@ const LEAST_IMAGE_BATCH: usize = 16;
 /// How large a network of convolutions is, and how long it is trained.
 #[derive(Clone, Copy)]
 struct Effort {
-    /// Filters of the first pair of layers.
+    /// Filters of the first two convolutions.
     filters: usize,
+    /// Whether two convolutions share a head (docs/RESULTS.md, "Pairs").
+    pairs: bool,
     /// Target number of samples over all epochs.
     samples: u64,
 }
 
-/// For many images; version 0.1.0 always used it.
-const FULL: Effort = Effort { filters: 64, samples: 100_000 };
+/// For federated runs; version 0.1.0 always used it.
+const FULL: Effort = Effort { filters: 64, pairs: false, samples: 100_000 };
 
 /// Fewer images are learnt as well with half the filters (docs/RESULTS.md, "Few photos").
 const MANY_IMAGES: u32 = 1000;
@@ -41,7 +43,11 @@ const MANY_IMAGES: u32 = 1000;
 /// About 40 epochs, and more for a handful of images, whose epochs have hardly any steps.
 fn effort(images: u32) -> Effort {
     let filters = if images < MANY_IMAGES { FULL.filters / 2 } else { FULL.filters };
-    Effort { filters, samples: (40 * u64::from(images)).clamp(4000, FULL.samples) }
+    Effort {
+        filters,
+        pairs: images >= MANY_IMAGES,
+        samples: (40 * u64::from(images)).clamp(4000, FULL.samples),
+    }
 }
 
 /// Images with a shorter side are left to dense layers.
@@ -65,13 +71,14 @@ const FEATURE_UNITS: usize = 256;
 const FEATURE_BATCH: usize = 32;
 const FEATURE_STEPS: u64 = 500;
 
-/// Pairs of layers, the first of which halves the map, as in airbench (docs/SETTINGS.md, "Recipes").
-fn convolutions(shape: &Shape, filters: usize) -> Architecture {
+/// Twice two convolutions, the first of which halves the map, as in airbench (docs/SETTINGS.md, "Recipes").
+fn convolutions(shape: &Shape, filters: usize, pairs: bool) -> Architecture {
     let mut map = Map { channels: shape.channels, height: shape.height, width: shape.columns() };
-    let mut words = vec![format!("{}x{}x{}", map.channels, map.height, map.width)];
+    let mut text = format!("{}x{}x{}", map.channels, map.height, map.width);
     let mut layer = |channels: usize, halves: bool| {
         let pools = halves && map.height.min(map.width) >= SMALL_SIDE;
-        words.push(format!("{channels}c3{}", if pools { "p2" } else { "" }));
+        let separator = if pairs && !halves { '+' } else { ',' };
+        text += &format!("{separator}{channels}c3{}", if pools { "p2" } else { "" });
         if pools {
             (map.height, map.width) = (map.height / 2, map.width / 2);
         }
@@ -86,7 +93,7 @@ fn convolutions(shape: &Shape, filters: usize) -> Architecture {
         layer(channels, true);
         layer(channels, false);
     }
-    words.join(",").parse().unwrap_or_else(|_| [shape.width].into())
+    text.parse().unwrap_or_else(|_| [shape.width].into())
 }
 
 impl Recipe {
@@ -114,7 +121,9 @@ fn epochs(steps: u64, given: &SpecBuilder, samples: u32, batch_size: usize) -> u
 
 /// Convolutions, with all augmentation and normalisation that preserves the `cues` which separate the classes.
 fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> SpecBuilder {
-    let layers = given.layers.clone().unwrap_or_else(|| convolutions(shape, effort.filters));
+    // A pair cannot be split.
+    let pairs = effort.pairs && given.shards.is_none_or(|it| it == 1);
+    let layers = given.layers.clone().unwrap_or_else(|| convolutions(shape, effort.filters, pairs));
     let is_convolutional = layers.is_convolutional();
     let usual = if is_convolutional { Optimizer::Muon } else { Optimizer::Adam };
     let optimizer = given.optimizer.unwrap_or(usual);
@@ -235,7 +244,10 @@ impl SpecBuilder {
             None if data.table().is_empty() => Self::default(),
             _ => self.chosen(data),
         };
-        self.clone().or(chosen).build_without_recipe(data)
+        let (settings, shape) = (self.clone().or(chosen), data.shape());
+        let today = settings.with_defaults(shape.width, shape.classes, shape.train);
+        let (branches, delta) = settings.sharing(today.network.objective, today.chapter_steps);
+        settings.or(Self::default().branches(branches).delta(delta)).build_without_recipe(data)
     }
 
     /// Whether the data are images that dense layers learn badly.
@@ -261,7 +273,7 @@ mod tests {
     fn layers(channels: usize, side: usize, classes: usize) -> String {
         let width = channels * side * side;
         let shape = Shape { width, height: side, channels, classes, train: 100, test: 10 };
-        convolutions(&shape, FULL.filters).to_string()
+        convolutions(&shape, FULL.filters, false).to_string()
     }
 
     #[test]
@@ -269,6 +281,17 @@ mod tests {
         assert_eq!(layers(3, 32, 10), "3x32x32,64c3p2,64c3,256c3p2,256c3");
         assert_eq!(layers(3, 128, 99), "3x128x128,32c3p2,32c3p2,64c3p2,64c3,512c3p2,512c3");
         assert_eq!(layers(1, 8, 2), "1x8x8,64c3p2,64c3,256c3,256c3");
+    }
+
+    #[test]
+    fn many_images_get_pairs_unless_layers_are_split() {
+        let layers = |set, shards| {
+            let settings = Spec::builder().recipe(Recipe::Images).shards(shards);
+            settings.build(&Data::open(set).unwrap()).unwrap().network.layers.to_string()
+        };
+        assert_eq!(layers("digits:1000+10", 1), "1x28x28,64c3p2+64c3,256c3p2+256c3");
+        assert_eq!(layers("digits:1000+10", 2), "1x28x28,64c3p2,64c3,256c3p2,256c3");
+        assert_eq!(layers("digits:999+10", 1), "1x28x28,32c3p2,32c3,128c3p2,128c3");
     }
 
     #[test]
@@ -284,7 +307,7 @@ mod tests {
         let own = images().shift(0).flip(false).layers([784, 30]).optimizer(Optimizer::Sgd);
         assert_eq!(own.chosen(&data).shift, None);
         let spec = own.build(&data).unwrap();
-        assert_eq!((spec.network.shift, spec.network.views, spec.network.lr), (0, 1, 2.0));
+        assert_eq!((spec.network.shift, spec.network.views, spec.network.lr), (0, 1, 1.0));
         let digits = Spec::builder().recipe(Recipe::Digits).build(&data).unwrap();
         assert_eq!(digits, Spec::builder().build(&data).unwrap());
     }

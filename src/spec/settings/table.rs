@@ -182,7 +182,7 @@ macro_rules! settings_table {
                 /// Split each chapter into M parts, which are trained in parallel and averaged.
                 /// Needs the placement `all-layers` or `federated`. At most 64 and the chapter's steps.
                 branches(M): u16 => network.branches,
-                    rule: "1; up to 4 with the softmax objective and online activations";
+                    rule: "1; up to 4 with the softmax objective and online activations, but for dense layers only from 12,000 steps or if federated";
 
                 /// Split each layer into N groups of neurons, which different machines can train.
                 /// N must divide every layer's width.
@@ -191,7 +191,7 @@ macro_rules! settings_table {
                 /// Encoding of a chapter's weight changes.
                 /// `u8` takes a byte a weight and `u4` half a byte. `f32` is exact, and required for refreshed
                 /// activations with the placement `single-layer` or `sequential`.
-                delta(NAME): ff::Delta => network.delta, rule: "u8; f32 with refreshed activations";
+                delta(NAME): ff::Delta => network.delta, rule: "u8; u4 for several branches of dense layers with the softmax objective, unless federated; f32 with refreshed activations";
 
                 /// Encoding of activations between layers.
                 /// `u4` takes half a byte a value, for slow networks.

@@ -1,4 +1,4 @@
-//! Notes before a new run: the recipe's choices and the estimated duration.
+//! Notes before a new run: the recipe's choices, the limit on machines and the estimated duration.
 
 use super::progress_notes::note;
 use crate::{
@@ -6,13 +6,16 @@ use crate::{
     config::Given,
     data::{Cues, kind_of},
     events::EventSink,
+    ff::Objective,
     pool::Pool,
-    spec::Run,
+    spec::{Run, Spec},
     text::duration,
 };
 
 /// Timing a shorter run would delay it noticeably.
 const MIN_TIMED_STEPS: u64 = 20;
+
+const SUGGESTED_BRANCHES: u16 = 4;
 
 /// Images with a longer side are worth making smaller.
 const SMALL_SIDE: usize = 32;
@@ -61,6 +64,30 @@ pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec,
         if matters {
             note(sink, format!("{cue} may tell these classes apart, {effect}"));
         }
+    }
+}
+
+/// Says how many machines a short run can use, if the default gave it one branch for being short.
+pub(crate) fn report_branches(sink: &mut dyn EventSink, given: &Given, run: &Run) {
+    let network = &run.spec.network;
+    let is_by_default = given.settings.branches.is_none()
+        && network.branches == 1
+        && network.objective == Objective::Softmax;
+    // Tables and features take seconds on one machine.
+    let is_small = !run.data.table().is_empty() || run.data.backbone().is_some();
+    if is_by_default
+        && !is_small
+        && run.with(Spec::builder().branches(SUGGESTED_BRANCHES)).is_some()
+    {
+        let most = network.shards().len();
+        let more = most * usize::from(SUGGESTED_BRANCHES);
+        note(
+            sink,
+            format!(
+                "this run is short, so it has one branch, and machines beyond {most} add nothing. --branches {SUGGESTED_BRANCHES} raises \
+             that limit to {more}; on digits it costs 8 points of accuracy in 150 steps, and 0.4 in 5,000"
+            ),
+        );
     }
 }
 
