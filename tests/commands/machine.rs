@@ -42,7 +42,7 @@ fn a_node_pauses_on_request_and_leaves_no_trace_when_forgotten() {
     drop(node);
 
     let exists = |path| home.path().join(path).exists();
-    for folder in ["data/ffp2p/projects/pets", "cache/ffp2p/data/set", "cache/other"] {
+    for folder in ["data/ffp2p/projects/pets", "cache/ffp2p/data/set", "data/ffp2p/foreign"] {
         fs::create_dir_all(home.path().join(folder)).unwrap();
     }
     assert!(ask(&["forget"]).1.contains("identity") && exists("state/ffp2p/identity"));
@@ -54,7 +54,7 @@ fn a_node_pauses_on_request_and_leaves_no_trace_when_forgotten() {
             && exists("data/ffp2p/projects/pets")
     );
     assert_eq!(ask(&["forget", "--all", "--projects"]).0, 0);
-    assert!(!exists("data/ffp2p") && exists("cache/other"));
+    assert!(!exists("data/ffp2p/projects") && exists("data/ffp2p/foreign"));
 }
 
 #[test]

@@ -10,8 +10,15 @@ use std::{
 
 use crate::support::{Node, ffp2p, lan::Lan, process, said};
 
-const RUN: [&str; 5] =
-    ["join", "--json", "--data=digits:200+50", "--layers=784,16", "--epochs=90000"];
+/// Its chapters are slow, because nobody reads the first node's events.
+const RUN: [&str; 6] = [
+    "join",
+    "--json",
+    "--data=digits:20000+50",
+    "--layers=784,200",
+    "--threads=1",
+    "--epochs=9000",
+];
 
 struct Invitation {
     child: Child,
