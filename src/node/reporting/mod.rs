@@ -20,6 +20,7 @@ use tokio::time::Instant;
 
 use crate::{
     events::{Event, EventSink, Former, StepRate, Stopped, ready::ready},
+    ff::Objective,
     model::eval_event,
     spec::Spec,
     text::place,
@@ -203,7 +204,10 @@ impl Reporter {
             Task::Branch { chapter, branch } => {
                 let from = self.takeovers.assign_branch(lease.task, lease.owner);
                 let from = from.map(|(peer, reason)| self.former(peer, reason));
-                let branch = (self.spec.network.branches > 1).then_some(branch);
+                // Scripts expect the field in softmax runs, whose number of branches depends on their length.
+                let network = &self.spec.network;
+                let branch = (network.branches > 1 || network.objective == Objective::Softmax)
+                    .then_some(branch);
                 Event::ChapterOwner { chapter, branch, peer, name, own, term, from }
             }
         }
