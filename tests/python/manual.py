@@ -13,6 +13,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import urllib.request
 
 import numpy as np
 from PIL import Image
@@ -43,10 +44,22 @@ def commands(page):
     return found
 
 
-def start(command, program, folder, home):
+def start(command, program, folder, home, terminal=None):
     variables = {"PATH": f"{program.parent}:{os.environ['PATH']}", "HOME": str(folder / home), "XDG_RUNTIME_DIR": str(folder)}
     return subprocess.Popen(["sh", "-c", f"exec timeout --foreground -s KILL {LIMIT} {command}"], cwd=folder, env=variables, text=True,
-                            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+                            stdin=terminal or subprocess.DEVNULL, stdout=terminal or subprocess.PIPE, stderr=subprocess.STDOUT)
+
+
+def open_page(command, program, folder):
+    """Plain `ffp2p` serves its page only to a person at a terminal."""
+    screen, terminal = os.openpty()
+    process = start(command, program, folder, "machine-0", terminal)
+    os.close(terminal)
+    with open(screen) as lines:
+        address = next(found[0] for line in lines if (found := re.search(r"http://\S+", line)))
+        assert b"New project" in urllib.request.build_opener(urllib.request.ProxyHandler({})).open(address).read()
+        process.terminate()
+        process.wait()
 
 
 def follow(page, program, folder):
@@ -54,7 +67,9 @@ def follow(page, program, folder):
     try:
         for command in commands(page):
             print(f"{page}: {command}", flush=True)
-            if command.startswith("ffp2p join"):
+            if command.split("#")[0].strip() == "ffp2p":
+                open_page(command, program, folder)
+            elif command.startswith("ffp2p join"):
                 nodes.append(start(command, program, folder, f"machine-{len(nodes)}"))
                 said = ""
                 while not (done := re.search(r"done in .*?\b([0-9a-f]{64})\b", said, re.S)):

@@ -121,8 +121,8 @@ fn epochs(steps: u64, given: &SpecBuilder, samples: u32, batch_size: usize) -> u
 
 /// Convolutions, with all augmentation and normalisation that preserves the `cues` which separate the classes.
 fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> SpecBuilder {
-    // A pair cannot be split.
-    let pairs = effort.pairs && given.shards.is_none_or(|it| it == 1);
+    // Pairs have been measured only in colour, and cannot be split.
+    let pairs = effort.pairs && shape.channels == 3 && given.shards.is_none_or(|it| it == 1);
     let layers = given.layers.clone().unwrap_or_else(|| convolutions(shape, effort.filters, pairs));
     let is_convolutional = layers.is_convolutional();
     let usual = if is_convolutional { Optimizer::Muon } else { Optimizer::Adam };
@@ -284,14 +284,23 @@ mod tests {
     }
 
     #[test]
-    fn many_images_get_pairs_unless_layers_are_split() {
-        let layers = |set, shards| {
-            let settings = Spec::builder().recipe(Recipe::Images).shards(shards);
-            settings.build(&Data::open(set).unwrap()).unwrap().network.layers.to_string()
+    fn many_colour_images_get_pairs_unless_layers_are_split() {
+        let has_pairs = |channels, train, shards| {
+            let shape = Shape {
+                width: channels * 1024,
+                height: 32,
+                channels,
+                classes: 10,
+                train,
+                test: 10,
+            };
+            let chosen =
+                images(&Spec::builder().shards(shards), &shape, Cues::default(), effort(train));
+            chosen.layers.unwrap().to_string()
+                == format!("{channels}x32x32,64c3p2+64c3,256c3p2+256c3")
         };
-        assert_eq!(layers("digits:1000+10", 1), "1x28x28,64c3p2+64c3,256c3p2+256c3");
-        assert_eq!(layers("digits:1000+10", 2), "1x28x28,64c3p2,64c3,256c3p2,256c3");
-        assert_eq!(layers("digits:999+10", 1), "1x28x28,32c3p2,32c3,128c3p2,128c3");
+        assert!(has_pairs(3, 1000, 1));
+        assert!(!has_pairs(3, 1000, 2) && !has_pairs(3, 999, 1) && !has_pairs(1, 1000, 1));
     }
 
     #[test]
