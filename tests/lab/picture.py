@@ -4,7 +4,7 @@ Rule: what is drawn are the command and the last lines of the screen of a real r
 in a shorter time. Who cannot show movement shows the end.
 
     pip install pyte
-    python3 tests/lab/picture.py --kill 40 target/release/ffp2p docs/up.svg -- --objective softmax
+    python3 tests/lab/picture.py --kill 40 target/release/ffp2p docs/up.svg -- --objective softmax --branches 4
 """
 
 import argparse
