@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::{
-    archive_index::{Index, Node},
+    archive_index::{Index, MAX_PATH, Node},
     file_tree::{Entry, FileTree, OnFile},
 };
 use crate::{
@@ -23,9 +23,6 @@ use crate::{
 const MAX_UNPACKED: u64 = 2 << 30;
 
 const MAX_ENTRIES: usize = 3_000_000;
-
-/// In bytes, as on Linux.
-const MAX_PATH: usize = 4096;
 
 /// Bytes of one entry's long names and pax records, which the `tar` crate reads into memory without a limit.
 const MAX_HEADER: u64 = 1 << 20;

@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use super::file_tree::{Entry, Kind};
 use crate::limits::MAX_FOLDERS;
 
+/// The longest path in an archive. In bytes, as on Linux.
+pub(super) const MAX_PATH: usize = 4096;
+
 #[derive(Debug)]
 pub(super) enum Node {
     /// An index into the folders.

@@ -10,7 +10,7 @@ use std::{
 use zip::ZipArchive;
 
 use super::{
-    archive_index::{Index, Node},
+    archive_index::{Index, MAX_PATH, Node},
     file_tree::{Entry, FileTree, OnFile},
 };
 use crate::{
@@ -20,8 +20,8 @@ use crate::{
     text::shown,
 };
 
-/// In bytes, as on Linux.
-const MAX_PATH: usize = 4096;
+/// Files and folders.
+const MAX_ENTRIES: usize = 2 * MAX_SAMPLES;
 
 pub(super) struct ZipFile<'a> {
     path: &'a Path,
@@ -70,7 +70,7 @@ fn index(archive: &mut ZipArchive<BufReader<File>>, max_unpacked: u64) -> io::Re
         let added = match () {
             () if name.len() > MAX_PATH => return Err(io::Error::other("a path is too long")),
             () if total > max_unpacked => Err("unpacks to far more than its packed size"),
-            () if position >= 2 * MAX_SAMPLES => Err("is one file too many"),
+            () if position >= MAX_ENTRIES => Err("is one file too many"),
             () if name.ends_with('/') => index.add_folder(name.as_bytes()).map(drop),
             () if file.is_symlink() => index.add(name.as_bytes(), Node::Other),
             () => index.add(name.as_bytes(), Node::File(position)),
