@@ -16,7 +16,7 @@ const LAYERS: [usize; 4] = [500; 4];
 const CHAPTER_SAMPLES: u64 = 20_000;
 
 /// Averaging this many branches loses little accuracy (docs/RESULTS.md).
-const BRANCHES: u16 = 4;
+pub(crate) const BRANCHES: u16 = 4;
 
 /// Dense layers with fewer steps need all of them in a row, so they get one branch (docs/RESULTS.md).
 const LONG_RUN: u64 = 12_000;

@@ -1,7 +1,7 @@
 //! The settings from which a spec is built. Start with `table.rs`.
 
 pub(super) mod builder;
-mod defaults;
+pub(super) mod defaults;
 pub(super) mod flags;
 mod recipe;
 pub(super) mod table;

@@ -8,14 +8,12 @@ use crate::{
     events::EventSink,
     ff::Objective,
     pool::Pool,
-    spec::{Run, Spec},
+    spec::{ActivationKind, BRANCHES, Run, Spec},
     text::duration,
 };
 
 /// Timing a shorter run would delay it noticeably.
 const MIN_TIMED_STEPS: u64 = 20;
-
-const SUGGESTED_BRANCHES: u16 = 4;
 
 /// Images with a longer side are worth making smaller.
 const SMALL_SIDE: usize = 32;
@@ -70,21 +68,20 @@ pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec,
 /// Says how many machines a short run can use, if the default gave it one branch for being short.
 pub(crate) fn report_branches(sink: &mut dyn EventSink, given: &Given, run: &Run) {
     let network = &run.spec.network;
-    let is_by_default = given.settings.branches.is_none()
+    let is_short = given.settings.branches.is_none()
         && network.branches == 1
+        // Refreshed activations get one branch at any length.
+        && run.spec.activations == ActivationKind::Online
         && network.objective == Objective::Softmax;
     // Tables and features take seconds on one machine.
     let is_small = !run.data.table().is_empty() || run.data.backbone().is_some();
-    if is_by_default
-        && !is_small
-        && run.with(Spec::builder().branches(SUGGESTED_BRANCHES)).is_some()
-    {
+    if is_short && !is_small && run.with(Spec::builder().branches(BRANCHES)).is_some() {
         let most = network.shards().len();
-        let more = most * usize::from(SUGGESTED_BRANCHES);
+        let more = most * usize::from(BRANCHES);
         note(
             sink,
             format!(
-                "this run is short, so it has one branch, and machines beyond {most} add nothing. --branches {SUGGESTED_BRANCHES} raises \
+                "this run is short, so it has one branch, and machines beyond {most} add nothing. --branches {BRANCHES} raises \
              that limit to {more}; on digits it costs 8 points of accuracy in 150 steps, and 0.4 in 5,000"
             ),
         );
