@@ -32,7 +32,7 @@ use crate::cli::Command;
 /// # Errors
 /// See [`CommandError`].
 pub fn run(command: Command) -> Result<(), CommandError> {
-    // These install their own handlers, after a look at the signals that they have inherited as ignored.
+    // These commands install their own handlers, and first check which signals were ignored at start-up.
     if !matches!(
         command,
         Command::Join(_)

@@ -47,7 +47,7 @@ fn claim(folder: &Path, host: &str) -> bool {
     fs::read_to_string(path).map_or(true, |owner| owner.is_empty() || owner.trim() == host)
 }
 
-/// The path of a file that each host has its own of: later hosts add their name to it.
+/// The path of a per-host file. Every host but the first appends its name.
 #[must_use]
 pub fn own_file(folder: &Path, file: &str) -> PathBuf {
     let host = name(folder);
