@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
 use crate::turn::Turns;
-use crate::{BlobRef, Change, Checkpoint, Hash, Merge, NodeId, Output, Parts, Role, ShardId};
+use crate::{BlobRef, Change, Checkpoint, Hash, Merge, NodeId, Output, Parts, Role, ShardId, Task};
 
 type Cell = (u64, ShardId);
 
@@ -151,24 +151,32 @@ impl Merger {
         }
     }
 
-    /// The missing inputs of the merges that are this peer's turn, lowest chapter first.
+    /// The missing inputs of the merges that are this peer's turn, then of those that will be.
     pub(super) fn wanted(&self, known: &Known) -> Vec<(BlobRef, NodeId)> {
-        let mut wanted = Vec::new();
+        let mut inputs = Vec::new();
         if !known.takes_work() {
-            return wanted;
+            return Vec::new();
         }
         let turn = |cell| self.turns.turn(cell, known.now(), patience_ms(cell, known));
         for (chapter, shard) in self.turns.waiting().filter(|it| place(*it, known) <= turn(*it)) {
-            let branches = (0..known.plan().branches_of(chapter)).map(Some);
-            let entries = branches.filter_map(|it| known.changes().at(chapter, shard, it));
             let start = known.checkpoints().at(shard, known.plan().chapter_start(chapter));
-            let start = start.map(|it| (it.checkpoint.blob, &it.holders));
-            let all = start.into_iter().chain(entries.map(|it| (it.change.blob, &it.holders)));
-            let lacking = all.filter(|(_, holders)| !holders.contains(&known.me()));
-            wanted.extend(lacking.filter_map(|(blob, it)| known.source(blob, it)));
+            inputs.extend(start.map(|it| (it.checkpoint.blob, &it.holders)));
+            inputs.extend(changes((chapter, shard), known));
         }
-        wanted
+        inputs.extend(upcoming(known).flat_map(|cell| changes(cell, known)));
+        let lacking = inputs.into_iter().filter(|(_, holders)| !holders.contains(&known.me()));
+        lacking.filter_map(|(blob, holders)| known.source(blob, holders)).collect()
     }
+}
+
+/// The branches' changes of a cell that exist so far, with their holders.
+fn changes(
+    (chapter, shard): Cell,
+    known: &Known,
+) -> impl Iterator<Item = (BlobRef, &BTreeSet<NodeId>)> {
+    let branches = 0..known.plan().branches_of(chapter);
+    let entries = branches.filter_map(move |it| known.changes().at(chapter, shard, Some(it)));
+    entries.map(|it| (it.change.blob, &it.holders))
 }
 
 /// The cells that have a start and all changes, but no checkpoint yet.
@@ -189,6 +197,21 @@ fn mergeable(known: &Known) -> BTreeSet<Cell> {
     cells.filter(can).collect()
 }
 
+/// The cells that this peer will merge first. It fetches each change as it appears, so that only the last
+/// one's transfer delays the next chapter.
+fn upcoming(known: &Known) -> impl Iterator<Item = Cell> + '_ {
+    let plan = known.plan();
+    let next = move |shard| {
+        let step = known.checkpoints().latest(shard).map_or(0, |it| it.checkpoint.step);
+        (step < plan.end(shard) && plan.merges(shard)).then(|| (plan.chapter_of(step), shard))
+    };
+    plan.shards().filter_map(next).filter(move |&(chapter, shard)| {
+        let branch = plan.merging_branch(chapter, shard);
+        known.leases().owner(Task::Branch { chapter, branch }) == Some(known.me())
+            && !known.is_all_changed(chapter, shard)
+    })
+}
+
 fn held(known: &Known, (chapter, shard): Cell, branch: Option<u16>) -> Option<Change> {
     let entry = known.changes().at(chapter, shard, branch)?;
     entry.holders.contains(&known.me()).then_some(entry.change)
@@ -196,10 +219,9 @@ fn held(known: &Known, (chapter, shard): Cell, branch: Option<u16>) -> Option<Ch
 
 /// The length of a merger's turn. Peers that step in too early fetch the same changes, and slow it down further.
 fn patience_ms((chapter, shard): Cell, known: &Known) -> u64 {
-    let branches = known.plan().branches_of(chapter);
-    let entries = (0..branches).filter_map(|it| known.changes().at(chapter, shard, Some(it)));
     // Honest changes are equally large, so one liar cannot stretch the wait.
-    let size = entries.map(|it| it.change.blob.size).min().unwrap_or(0);
+    let size = changes((chapter, shard), known).map(|(blob, _)| blob.size).min().unwrap_or(0);
+    let branches = known.plan().branches_of(chapter);
     let transfer = size.saturating_mul(branches.into()) / BYTES_PER_MS;
     known.config().silent_ms.saturating_add(transfer.min(MAX_TRANSFER_MS))
 }

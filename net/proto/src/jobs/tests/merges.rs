@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::testing::{
-    A, B, ME, Scene, all_changes, blob, by_chapter, chain, change, checkpoint, heartbeat, merged,
-    other_checkpoint, private,
+    A, B, ME, Scene, all_changes, blob, branch_lease, by_chapter, chain, change, checkpoint,
+    heartbeat, merged, other_checkpoint, private,
 };
 use crate::{Config, Plan};
 
@@ -126,6 +126,17 @@ fn the_maker_of_the_named_branch_merges() {
     bench.scene.known.fetched_change(other.blob.hash, &mut bench.scene.out);
     assert_eq!(bench.settle(), [merge(0, 10, None, &all_changes(0, 0, 2))]);
     assert_eq!((bench.settle(), bench.wanted()), (vec![], vec![]), "once");
+}
+
+#[test]
+fn the_merger_fetches_changes_before_the_last_is_made() {
+    let mut bench = Bench::new(plan());
+    bench.scene.learn_changes(A, [0, 1].map(|shard| change(0, shard, Some(1))));
+    assert_eq!(bench.wanted(), []);
+    bench.scene.lease(&[branch_lease(&plan(), (0, 0), 1, ME)]);
+    assert_eq!(bench.wanted(), [(change(0, 0, Some(1)).blob, A)], "of shard 1, A merges");
+    bench.scene.learn(B, [checkpoint(0, 10)]);
+    assert_eq!(bench.wanted(), [], "B was faster");
 }
 
 #[test]
