@@ -3,6 +3,7 @@
 //! Rule: a lost branch restarts from its chapter's checkpoints, so they are needed until all shards are
 //! beyond that chapter.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::Known;
@@ -163,13 +164,12 @@ impl Known {
         })
     }
 
-    /// The peer that continues from `step`, and so will fetch its checkpoints anyway.
-    pub(crate) fn next_owner_at(&self, step: u64) -> Option<NodeId> {
+    /// The peers that continue from `step`, and so will fetch its checkpoints anyway.
+    pub(crate) fn next_owners_at(&self, step: u64) -> BTreeSet<NodeId> {
         let chapter = self.plan.chapter_of(step);
         let by_chapter = self.plan.is_by_chapter() && self.plan.chapter_start(chapter) == step;
-        let mut taken =
-            self.plan.tasks_of(chapter).filter(|task| by_chapter && self.is_taken(*task));
-        taken.find_map(|task| self.leases.owner(task))
+        let taken = self.plan.tasks_of(chapter).filter(|task| by_chapter && self.is_taken(*task));
+        taken.filter_map(|task| self.leases.owner(task)).collect()
     }
 }
 

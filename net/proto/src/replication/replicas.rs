@@ -3,6 +3,8 @@
 //! Rendezvous hashing gives the order, and one more peer tries with each missed turn. If a worker
 //! cannot reach any holder, a peer that reaches both holds an extra replica as a bridge.
 
+use std::collections::BTreeSet;
+
 use crate::known::Known;
 use crate::known::checkpoints::Entry;
 use crate::scores::order::scorer_at;
@@ -68,13 +70,12 @@ pub(crate) fn copy_duties(known: &Known, shortages: &Shortages) -> Vec<(ShardId,
     let stays = |id: &&NodeId| known.members().get(**id).is_none_or(|member| !member.leaving);
     let anyone_cut = anyone_is_cut(known);
     let mine = lacking.filter(|entry| {
-        // The next chapter's owner fetches it anyway.
-        let taker = known.next_owner_at(entry.checkpoint.step);
-        let taker = taker.filter(|id| !entry.holders.contains(id));
-        let holders = entry.holders.iter().filter(stays).count() + usize::from(taker.is_some());
+        // The next chapter's owners fetch it anyway.
+        let takers = &known.next_owners_at(entry.checkpoint.step) - &entry.holders;
+        let holders = entry.holders.iter().filter(stays).count() + takers.len();
         let missing = (wanted + shortages.missed(entry, known)).saturating_sub(holders);
         !(anyone_cut && known.is_cut_off(&entry.holders))
-            && is_among_first(known, entry, missing, &replica_hosts, taker)
+            && is_among_first(known, entry, missing, &replica_hosts, &takers)
     });
     let mut mine: Vec<_> = mine.map(|it| (it.checkpoint.shard, it.checkpoint.step)).collect();
     let stable = |shard| known.checkpoints().stable(shard, wanted);
@@ -96,7 +97,7 @@ pub(crate) fn bridges(known: &Known, shortages: &Shortages) -> Vec<(ShardId, u64
             entry,
             1 + shortages.missed(entry, known),
             &able.collect::<Vec<_>>(),
-            None,
+            &BTreeSet::new(),
         )
     });
     mine.map(|it| (it.checkpoint.shard, it.checkpoint.step)).collect()
@@ -113,16 +114,16 @@ fn anyone_is_cut(known: &Known) -> bool {
     known.plan().is_by_chapter() && known.anyone_avoids()
 }
 
-/// Whether this peer is among the first `missing` of `others` that lack the checkpoint, `taker` aside.
+/// Whether this peer is among the first `missing` of `others` that lack the checkpoint, `takers` aside.
 fn is_among_first(
     known: &Known,
     entry: &Entry,
     missing: usize,
     others: &[NodeId],
-    taker: Option<NodeId>,
+    takers: &BTreeSet<NodeId>,
 ) -> bool {
     let shard = entry.checkpoint.shard;
-    let lacks = |id: &NodeId| !entry.holders.contains(id) && taker != Some(*id);
+    let lacks = |id: &NodeId| !entry.holders.contains(id) && !takers.contains(id);
     if missing == 0 || !lacks(&known.me()) || !others.contains(&known.me()) {
         return false;
     }
@@ -145,12 +146,11 @@ fn at_open_chapters(known: &Known) -> impl Iterator<Item = &Entry> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
     use crate::outbox::Outbox;
     use crate::testing::{
-        A, B, C, ME, Scene, by_chapter, chain, chapter_lease, checkpoint, heartbeat, with_feedback,
+        A, B, C, ME, Scene, branch_lease, by_chapter, chain, chapter_lease, checkpoint, heartbeat,
+        merged, with_feedback,
     };
     use crate::{Config, Heartbeat, Plan, Time};
 
@@ -264,6 +264,18 @@ mod tests {
         assert_eq!(copy_duties(&scene.known), [], "B continues from all of them");
         scene.lease(&[chapter_lease(&plan, 1, 2, A)]);
         assert!((1..8).contains(&copy_duties(&scene.known).len()), "A holds them already");
+    }
+
+    #[test]
+    fn the_owners_of_two_branches_count_as_two_copies() {
+        let plan = merged(Plan::example(&[8], 40, 10), 2);
+        let mut scene = Scene::new(plan.clone());
+        scene.meet_all(&[A, B, C]);
+        scene.learn(A, (0..8).map(|shard| checkpoint(shard, 10)));
+        scene.lease(&[branch_lease(&plan, (1, 0), 1, B)]);
+        assert!(!copy_duties(&scene.known).is_empty());
+        scene.lease(&[branch_lease(&plan, (1, 1), 1, C)]);
+        assert_eq!(copy_duties(&scene.known), []);
     }
 
     #[test]

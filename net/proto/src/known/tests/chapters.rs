@@ -227,12 +227,13 @@ fn the_owner_of_a_chapter_takes_its_starts() {
     let mut scene = at(plan(), &[]);
     scene.meet(A, heartbeat());
     scene.lease(&[chapter_lease(&plan(), 1, 1, A)]);
-    assert_eq!([10, 15, 20].map(|step| scene.known.next_owner_at(step)), [Some(A), None, None]);
+    let owners = [10, 15, 20].map(|step| scene.known.next_owners_at(step));
+    assert_eq!(owners, [[A].into(), [].into(), [].into()]);
     scene.known.depart(A);
-    assert_eq!(scene.known.next_owner_at(10), None);
+    assert!(scene.known.next_owners_at(10).is_empty());
     let mut shards = Scene::with(Role::Worker, chain(2, 40, 10), crate::Config::default());
     shards.lease(&[shard_lease(0, 1, A, 0)]);
-    assert_eq!(shards.known.next_owner_at(0), None);
+    assert!(shards.known.next_owners_at(0).is_empty());
 }
 
 /// Six chapters of three shards, each cut into two branches.
@@ -321,15 +322,14 @@ fn a_shard_that_is_merged_is_taken_up_at_its_chapters_start_by_all_branches() {
 }
 
 #[test]
-fn the_owner_of_the_first_branch_that_is_taken_takes_the_shards_up() {
+fn the_owners_of_all_branches_take_the_starts() {
     let mut scene = at(cut(), &[]);
     scene.meet_all(&[A, B]);
     scene.lease(&[branch_lease(&cut(), (1, 1), 1, A)]);
-    assert_eq!([5, 10, 15].map(|step| scene.known.next_owner_at(step)), [None, Some(A), None]);
     scene.lease(&[branch_lease(&cut(), (1, 0), 1, B)]);
-    assert_eq!(scene.known.next_owner_at(10), Some(B));
+    assert_eq!(scene.known.next_owners_at(10), [A, B].into());
     scene.known.depart(B);
-    assert_eq!(scene.known.next_owner_at(10), Some(A));
+    assert_eq!(scene.known.next_owners_at(10), [A].into());
 }
 
 #[test]
