@@ -56,7 +56,9 @@ impl Fetcher {
             self.ask(source, Some(MAX_FETCH_BYTES), out);
         }
         if self.pacing.may_ask(known) {
-            for &source in &known.own().audits.sources {
+            let (rebuilt, whole) = audit_starts(known);
+            self.routes.append(&mut routes(known, rebuilt.iter()));
+            for source in sources_of(known, rebuilt).into_iter().chain(whole) {
                 self.ask(source, Some(MAX_FETCH_BYTES), out);
             }
             let cells = background(known, &self.shortages);
@@ -144,6 +146,22 @@ fn wanted_checkpoints(known: &Known, shortages: &Shortages) -> Vec<Cell> {
     }
     cells.extend(bridges(known, shortages));
     cells
+}
+
+/// The missing starts of audits: those that means can rebuild, and the rest. A whole checkpoint would
+/// occupy its holder's link while the next chapter waits for a mean.
+fn audit_starts(known: &Known) -> (Vec<Cell>, Vec<Source>) {
+    let (mut rebuilt, mut whole) = (Vec::new(), Vec::new());
+    for &(blob, from) in &known.own().audits.sources {
+        let entries = known.plan().model_shards().flat_map(|shard| known.checkpoints().of(shard));
+        let accepted = entries.map(|it| it.checkpoint).find(|it| it.blob == blob);
+        let cell = accepted.map(|it| (it.shard, it.step));
+        match cell.filter(|&(shard, step)| known.route(shard, step, blob.size).is_some()) {
+            Some(cell) => rebuilt.push(cell),
+            None => whole.push((blob, from)),
+        }
+    }
+    (rebuilt, whole)
 }
 
 /// Background fetches: checkpoints to score, and replicas.

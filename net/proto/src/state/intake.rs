@@ -93,6 +93,8 @@ impl State {
             }
             Signal::Merged(checkpoint, mean) => {
                 known.made_change(mean, out);
+                // An audit may wait for it, and must hold it before it is evicted as stale.
+                self.auditor.fetched(checkpoint.blob.hash, known.now(), out);
                 known.made(checkpoint, out);
                 out.broadcast(Message::Merged { checkpoint, mean });
             }

@@ -53,7 +53,15 @@ fn audits_that_fall_behind_check_every_chapter() {
 
 #[test]
 fn eight_machines_check_their_share() {
-    let runs = each("eight_machines_check_their_share", 2, |seed| run(seed, 8, (300, 1), 4));
+    let runs = each("eight_machines_check_their_share", 2, |seed| {
+        let mut scenario = run(seed, 8, (300, 1), 4);
+        // With changes this much smaller than checkpoints, audits rebuild their starts.
+        if seed % 2 == 0 {
+            let sizes = Shapes::new(&scenario.plan, [&[800; 2], &[800; 2]], &[1; 2], &[100; 2]);
+            scenario.mathematics = Rc::new(sizes);
+        }
+        scenario
+    });
     runs.check("about 5 % are checked", |_, it| {
         (8..=30).contains(&it.checked) && it.unchecked == 0
     });
