@@ -130,7 +130,11 @@ pub(crate) fn audit(
     let (plan, mathematics) = (&plan, Rc::clone(&stage.scenario.mathematics));
     let Node { store, id, .. } = &stage.nodes[node];
     let read = store.read(starts).map_err(|rule| format!("{id}: {rule}"))?;
-    let Some(read) = read else {
+    // Like a real node, it cannot decode the state of another step.
+    let is_start = |(shard, state): (ShardId, &&[u8])| {
+        mathematics.is_state(shard, plan.chapter_start(chapter), state)
+    };
+    let Some(read) = read.filter(|read| plan.model_shards().zip(read).all(is_start)) else {
         stage.push_input(node, Input::Audited { chapter, made: None });
         return Ok(());
     };
