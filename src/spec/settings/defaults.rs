@@ -21,6 +21,9 @@ pub(crate) const BRANCHES: u16 = 4;
 /// Dense layers with fewer steps need all of them in a row, so they get one branch (docs/RESULTS.md).
 const LONG_RUN: u64 = 12_000;
 
+/// The same for convolutions with fewer epochs. The `images` recipe never chooses fewer.
+pub(super) const LONG_RUN_EPOCHS: u64 = 14;
+
 impl SpecBuilder {
     /// The unchecked spec for `samples` training samples of `input` values. It names no data set yet.
     pub(in crate::spec) fn with_defaults(
@@ -48,15 +51,15 @@ impl SpecBuilder {
 
         let activations = self.activations_for(objective);
         let (mut branches, mut delta) = self.sharing(objective, chapter_steps);
-        // Only these runs have been measured, and federated ones need a branch for each machine.
-        if objective == Objective::Softmax
-            && !network.layers.is_convolutional()
-            && !self.is_federated()
-        {
-            branches = if network.steps < LONG_RUN { 1 } else { branches };
+        // Federated runs need a branch for each machine, however short they are.
+        if objective == Objective::Softmax && !self.is_federated() {
+            let is_dense = !network.layers.is_convolutional();
+            let is_short =
+                if is_dense { network.steps < LONG_RUN } else { epochs < LONG_RUN_EPOCHS };
+            branches = if is_short { 1 } else { branches };
             // With one branch little travels, and half a byte costs 0.1 to 0.2 points in short runs.
             let is_merged = self.branches.unwrap_or(branches) > 1;
-            delta = if delta == Delta::U8 && is_merged { Delta::U4 } else { delta };
+            delta = if delta == Delta::U8 && is_dense && is_merged { Delta::U4 } else { delta };
         }
         (network.branches, network.delta) =
             (self.branches.unwrap_or(branches), self.delta.unwrap_or(delta));
@@ -140,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn short_dense_runs_have_one_branch() {
+    fn short_runs_have_one_branch() {
         let sharing = |settings: SpecBuilder| {
             let network =
                 settings.objective(Objective::Softmax).with_defaults(784, 10, 60_000).network;
@@ -151,7 +154,8 @@ mod tests {
         assert_eq!(sharing(epochs(1).branches(2).delta(Delta::U8)), (2, Delta::U8));
         assert_eq!(sharing(epochs(1).placement(Placement::Federated)), (4, Delta::U8));
         let convolutions: Architecture = "1x28x28,8c3".parse().unwrap();
-        assert_eq!(sharing(epochs(1).layers(convolutions)), (4, Delta::U8));
+        let convolutions = [13, 14].map(|it| sharing(epochs(it).layers(convolutions.clone())));
+        assert_eq!(convolutions, [(1, Delta::U8), (4, Delta::U8)]);
     }
 
     #[test]

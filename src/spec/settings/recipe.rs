@@ -2,7 +2,10 @@
 //!
 //! Rule: a recipe only fills in missing settings. The spec records the result, so peers need not know the recipe.
 
-use super::builder::{DEFAULT, SpecBuilder};
+use super::{
+    builder::{DEFAULT, SpecBuilder},
+    defaults::LONG_RUN_EPOCHS,
+};
 use crate::{
     data::{Background, Cues, Data, Shape, kind_of},
     ff::{Architecture, Head, LabelEmbedding, LrSchedule, Map, Norm, Objective, Optimizer},
@@ -103,7 +106,12 @@ impl Recipe {
         match self {
             // Machines with private images have to agree on a spec without comparing them.
             Self::Images if given.is_federated() => images(given, shape, Cues::default(), FULL),
-            Self::Images => images(given, shape, data.cues(), effort(shape.train)),
+            Self::Images => {
+                // The batch size depends on the branches, of which a short run will get one.
+                let is_short = given.epochs.is_some_and(|epochs| epochs < LONG_RUN_EPOCHS);
+                let short = SpecBuilder { branches: is_short.then_some(1), ..Default::default() };
+                images(&given.clone().or(short), shape, data.cues(), effort(shape.train))
+            }
             Self::Digits => SpecBuilder::default(),
             Self::Tables => tables(given, shape),
         }
@@ -145,7 +153,7 @@ fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> Spe
         whiten: (is_convolutional && matches!(shape.channels, 1 | 3)).then_some(true),
         layers: Some(layers),
         objective: Some(Objective::Softmax),
-        epochs: Some(epochs(steps, given, shape.train, batch_size).clamp(14, 200)),
+        epochs: Some(epochs(steps, given, shape.train, batch_size).clamp(LONG_RUN_EPOCHS, 200)),
         batch_size: Some(batch_size),
         optimizer: Some(optimizer),
         lr: unless_sgd(if optimizer == Optimizer::Muon { 0.03 } else { 0.003 }),
@@ -347,6 +355,10 @@ mod tests {
             settings.build(&data).unwrap().network.batch_size
         };
         assert_eq!([1, 2, 4, 8].map(batch), [64, 32, 16, 16]);
+        let short = Spec::builder().recipe(Recipe::Images).epochs(5);
+        let sharing = |spec: Spec| (spec.network.branches, spec.network.batch_size);
+        assert_eq!(sharing(short.build(&data).unwrap()), (1, 64));
+        assert_eq!(sharing(short.build_legacy(&data).unwrap()), (4, 16));
     }
 
     #[test]

@@ -182,7 +182,7 @@ macro_rules! settings_table {
                 /// Split each chapter into M parts, which are trained in parallel and averaged.
                 /// Needs the placement `all-layers` or `federated`. At most 64 and the chapter's steps.
                 branches(M): u16 => network.branches,
-                    rule: "1; up to 4 with the softmax objective and online activations, but for dense layers only from 12,000 steps or if federated";
+                    rule: "1; up to 4 with the softmax objective and online activations, from 12,000 steps of dense layers or 14 epochs of convolutions, or if federated";
 
                 /// Split each layer into N groups of neurons, which different machines can train.
                 /// N must divide every layer's width.
