@@ -4,6 +4,11 @@
 
 use ffp2p_proto::{Placement, Plan};
 
+use super::MAX_SIMULATED;
+
+/// Machines that add less than the rest of this fraction do not count as useful.
+const NEARLY_ALL: f64 = 0.99;
+
 /// The largest speed-up of machines of these speeds over the first of them alone.
 #[must_use]
 pub fn ceiling(plan: &Plan, speeds: &[f64]) -> f64 {
@@ -30,6 +35,13 @@ pub fn ceiling(plan: &Plan, speeds: &[f64]) -> f64 {
         }
     };
     all / first / together
+}
+
+/// The number of equal machines beyond which more cannot speed a run up, on any network.
+pub(crate) fn useful_machines(plan: &Plan) -> usize {
+    let with = |machines| ceiling(plan, &[1.0; MAX_SIMULATED][..machines]);
+    let best = (1..=MAX_SIMULATED).map(with).fold(0.0, f64::max);
+    (1..MAX_SIMULATED).find(|it| with(*it) >= NEARLY_ALL * best).unwrap_or(MAX_SIMULATED)
 }
 
 /// The step time of the busiest machine under greedy longest-first assignment.
@@ -96,5 +108,17 @@ mod tests {
         let found = ceiling(&plan(Placement::SingleLayer, 2), &[2.0, 2.0, 1.0]);
         // Of eight shards the slow one takes two, for as long as the others could take four.
         assert!((found / 2.0 - 1.0).abs() < 0.01, "{found}");
+    }
+
+    #[test]
+    fn useful_machines_follow_from_layers_shards_and_branches() {
+        let useful = |placement, shards, branches| {
+            useful_machines(&Plan { branches, ..plan(placement, shards) })
+        };
+        assert_eq!([1, 4, 32].map(|it| useful(Placement::AllLayers, 1, it)), [4, 16, 64]);
+        assert_eq!(useful(Placement::SingleLayer, 2, 1), 8);
+        assert_eq!(useful(Placement::Sequential, 2, 1), 1);
+        let one_chapter = Plan { steps: 100, ..plan(Placement::AllLayers, 1) };
+        assert!(useful_machines(&one_chapter) < 4);
     }
 }

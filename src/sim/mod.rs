@@ -26,6 +26,7 @@ use crate::{
     spec::{Run, Spec},
 };
 pub use ceiling::ceiling;
+pub(crate) use ceiling::useful_machines;
 pub use churn::{Churn, MAX_PER_HOUR};
 pub use cost_model::CostModel;
 pub use link::{Link, LinkError};

@@ -23,7 +23,7 @@ use super::shared::{
     output::{
         event_sinks::event_sinks,
         progress_notes::{note, report_data},
-        recipe_notes::{report_branches, report_duration},
+        recipe_notes::report_duration,
         run_notes::RunNotes,
     },
     protocol_config::protocol_config,
@@ -73,7 +73,6 @@ pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     check_out(output.out.as_deref(), &selected.checked.spec)?;
     report_data(&mut *sink, &selected.checked.data);
     if selected.is_new && !leave_on_eof {
-        report_branches(&mut *sink, &given, &selected.checked);
         report_duration(&mut *sink, &selected.checked, threads);
     }
     let mut session = Session { args, given, network, config, threads, signals, runtime, moves: 0 };
@@ -170,6 +169,7 @@ impl Session {
         notes.cached_data(spec);
         if selected.is_new && self.moves == 0 {
             notes.started(spec, selected.name.as_deref());
+            notes.machine_limit(&self.given, &selected.checked);
         }
         if !self.args.exit_when_done {
             notes.stays(on_disk || output.out.is_some());

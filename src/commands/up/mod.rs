@@ -15,9 +15,7 @@ use super::shared::{
     naming::run_name,
     network::{access::machine_identity, runtime::runtime},
     output::{
-        event_sinks::event_sinks,
-        progress_notes::note,
-        recipe_notes::{report_branches, report_duration},
+        event_sinks::event_sinks, progress_notes::note, recipe_notes::report_duration,
         run_notes::RunNotes,
     },
     protocol_config::protocol_config,
@@ -73,7 +71,6 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
             args.output.out = Some(DEFAULT_OUT.into());
         }
     }
-    report_branches(&mut *sink, &given, &checked);
     report_duration(&mut *sink, &checked, Pool::default_threads(1));
     let runtime = runtime()?;
     // --peer and private data ask for other machines.
@@ -84,6 +81,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     args.name.iter().for_each(|name| sink.on_run_name(name));
     let mut notes = RunNotes::new(sink, &args.output);
     args.name.iter().for_each(|name| notes.invite(name));
+    notes.machine_limit(&given, &checked);
     if args.output.dashboard.is_none() || args.output.has_page() {
         notes.replay(&args.output, &spec, args.store.is_none());
     }

@@ -8,7 +8,8 @@ use crate::{
     events::EventSink,
     ff::Objective,
     pool::Pool,
-    spec::{ActivationKind, BRANCHES, Run, Spec},
+    sim::useful_machines,
+    spec::{ActivationKind, BRANCHES, Placement, Run, Spec, SpecBuilder},
     text::duration,
 };
 
@@ -65,27 +66,36 @@ pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec,
     }
 }
 
-/// Says how many machines a short run can use, if the default gave it one branch for being short.
-pub(crate) fn report_branches(sink: &mut dyn EventSink, given: &Given, run: &Run) {
-    let network = &run.spec.network;
-    let is_short = given.settings.branches.is_none()
-        && network.branches == 1
-        // Refreshed activations get one branch at any length.
-        && run.spec.activations == ActivationKind::Online
-        && network.objective == Objective::Softmax;
-    // Tables and features take seconds on one machine.
+/// Says how many machines can speed the run up, and which flag raises that number.
+pub(crate) fn machine_limit(given: &Given, run: &Run) -> Option<String> {
+    // Tables and features take seconds on one machine; these placements are not chosen for speed.
     let is_small = !run.data.table().is_empty() || run.data.backbone().is_some();
-    if is_short && !is_small && run.with(Spec::builder().branches(BRANCHES)).is_some() {
-        let most = network.shards().len();
-        let more = most * usize::from(BRANCHES);
-        note(
-            sink,
-            format!(
-                "this run is short, so it has one branch, and machines beyond {most} add nothing. --branches {BRANCHES} raises \
-             that limit to {more}; on digits it costs 8 points of accuracy in 150 steps, and 0.4 in 5,000"
-            ),
-        );
+    if is_small || [Placement::Federated, Placement::Sequential].contains(&run.spec.placement) {
+        return None;
     }
+    let (network, most) = (&run.spec.network, useful_machines(&run.spec.plan()));
+    let raises = |change: SpecBuilder| {
+        let flag = change.to_flags().join(" ");
+        let more = useful_machines(&run.with(change)?.spec.plan());
+        (more > most).then(|| format!("{flag} raises that to {more}"))
+    };
+    // Goodness loses too much accuracy with branches.
+    let branches = (network.objective == Objective::Softmax)
+        .then(|| Spec::builder().branches(network.branches.saturating_mul(2).max(BRANCHES)))
+        .filter(|_| run.spec.activations == ActivationKind::Online)
+        .and_then(raises);
+    let is_short = given.settings.branches.is_none() && network.branches == 1;
+    let cost = match (is_short && branches.is_some(), network.layers.is_convolutional()) {
+        (true, false) => {
+            "; on digits that costs 8 points of accuracy in 150 steps, and 0.4 in 5,000"
+        }
+        (true, true) => "; on 2,000 photos that costs 4 points of accuracy in 5 epochs",
+        (false, _) => ", at some cost in accuracy",
+    };
+    let remedy = branches.or_else(|| raises(Spec::builder().shards(2 * network.shards_per_layer)));
+    let remedy = remedy.map_or_else(String::new, |remedy| format!(". {remedy}{cost}"));
+    let machines = if most == 1 { "machine" } else { "machines" };
+    Some(format!("this run gains no speed beyond {most} {machines}{remedy}"))
 }
 
 /// Estimates the duration of a convolutional run, and suggests how to shorten it.
@@ -107,4 +117,29 @@ pub(crate) fn report_duration(sink: &mut dyn EventSink, checked: &Run, threads: 
         message += &format!("; --image-size {SMALL_SIDE} is faster, too");
     }
     note(sink, message);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::data::Data;
+
+    #[test]
+    fn the_machine_limit_names_a_flag_that_raises_it() {
+        let limit = |settings: SpecBuilder| {
+            let settings = settings.layers([784; 5]).chapter_steps(10);
+            let run = settings.check(Data::open("digits:2000+10").unwrap()).unwrap();
+            machine_limit(&Given { settings, ..Given::default() }, &run)
+        };
+        let softmax = || Spec::builder().objective(Objective::Softmax).epochs(100);
+        for (settings, expected) in [
+            (softmax(), "beyond 4 machines. --branches 4 raises that to 16; on digits"),
+            (softmax().branches(4), "beyond 16 machines. --branches 8 raises that to 32, at some"),
+            (Spec::builder().epochs(100), "--shards 2 raises that"),
+        ] {
+            let said = limit(settings).unwrap();
+            assert!(said.contains(expected), "{said}");
+        }
+        assert_eq!(limit(softmax().placement(Placement::Sequential)), None);
+    }
 }

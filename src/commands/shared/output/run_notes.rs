@@ -2,11 +2,13 @@
 //!
 //! Rule: with `--json` no note is added after the last event of a command that ends by itself.
 
+use super::recipe_notes::machine_limit;
 use crate::{
     cli::OutputArgs,
+    config::Given,
     events::{Event, EventSink},
     sharing::Cache,
-    spec::Spec,
+    spec::{Run, Spec},
     text::{megabytes, shown_path},
 };
 
@@ -17,7 +19,8 @@ const STAYS: &str = "the run is complete. This node stays so that other machines
 pub(crate) struct RunNotes {
     sink: Box<dyn EventSink>,
     is_json: bool,
-    first: Option<String>,
+    /// These follow `ready`, which scripts expect first.
+    first: Vec<String>,
     last: Vec<String>,
     stays: Option<String>,
     is_done: bool,
@@ -28,7 +31,7 @@ impl RunNotes {
         Self {
             sink,
             is_json: output.json,
-            first: None,
+            first: Vec::new(),
             last: Vec::new(),
             stays: None,
             is_done: false,
@@ -38,11 +41,15 @@ impl RunNotes {
     pub(crate) fn started(&mut self, spec: &Spec, name: Option<&str>) {
         let id = spec.run_id().short();
         let called = name.map_or_else(|| id.clone(), |name| format!("{name} ({id})"));
-        self.first = Some(format!("started run {called} on this machine"));
+        self.first.push(format!("started run {called} on this machine"));
     }
 
     pub(crate) fn invite(&mut self, name: &str) {
-        self.first = Some(format!("other machines join this run with `ffp2p join --run {name}`"));
+        self.first.push(format!("other machines join this run with `ffp2p join --run {name}`"));
+    }
+
+    pub(crate) fn machine_limit(&mut self, given: &Given, run: &Run) {
+        self.first.extend(machine_limit(given, run));
     }
 
     /// Explains at the end why the node keeps running, and whether stopping it would lose the model.
@@ -89,7 +96,9 @@ impl EventSink for RunNotes {
         }
         self.sink.on_event(event);
         self.is_done |= matches!(event, Event::Done { .. });
-        notes.extend(self.first.take_if(|_| matches!(event, Event::Ready { .. })));
+        if matches!(event, Event::Ready { .. }) {
+            notes.append(&mut self.first);
+        }
         // With the next regular event, so that it follows the node's own notes and is the last line on the screen.
         notes
             .extend(self.stays.take_if(|_| self.is_done && matches!(event, Event::Traffic { .. })));
