@@ -29,12 +29,13 @@ from process import Process
 
 @dataclass(frozen=True)
 class Spec:
-    """What is trained; an epoch is a chapter of `steps` steps of `batch` samples."""
+    """What is trained. With generated digits, an epoch is a chapter of `steps` steps of `batch` samples."""
 
     layers: str
     batch: int
     steps: int
     epochs: int
+    data: str = ""
 
 
 @dataclass(frozen=True)
@@ -54,8 +55,9 @@ class Case:
     def spec(self):
         """The flags; the model does not depend on the placement."""
         it = self.trained
+        data = it.data or f"digits:{it.batch * it.steps}+100"
         return (
-            f"--data=digits:{it.batch * it.steps}+100", f"--layers={it.layers}", f"--shards={self.shards}",
+            f"--data={data}", f"--layers={it.layers}", f"--shards={self.shards}",
             f"--epochs={it.epochs}", f"--batch-size={it.batch}", f"--chapter-steps={it.steps}", f"--wire={self.wire}",
             *self.more,
         )
@@ -93,7 +95,13 @@ LONG = replace(LARGE, epochs=6)
 IMAGES = Spec("1x28x28,64c3p2,64c3,256c3p2,256c3", batch=64, steps=160, epochs=3)
 """The convolutions of `--recipe images` without pairs, in chapters of about as many samples as it has with four branches."""
 
-BRANCHES = ("--objective=softmax", "--branches=4", "--delta=u8")
+MANY = Spec("784,1000,1000,1000,1000", batch=500, steps=40, epochs=12)
+"""Sixteen machines train four chapters at once, so they need more of them. Narrower layers keep the run alone short."""
+
+MNIST = Spec("784,1000,1000,1000,1000", batch=100, steps=200, epochs=6, data=f"mnist:{os.environ.get('MNIST', 'mnist')}")
+"""The default batches and chapters, on the files in the folder that the variable MNIST names."""
+
+BRANCHES = ("--objective=softmax", "--branches=4")
 
 EQUAL, UNEQUAL = (1, 1, 1, 1), (1, 1, 0.5, 0.25)
 
@@ -108,7 +116,9 @@ CASES = [
     Case("4 machines, 4 branches, Wi-Fi", EQUAL, "all-layers", LONG, 1, link=WIFI, more=BRANCHES),
     Case("4 machines, convolutions, 4 branches, Wi-Fi", EQUAL, "all-layers", IMAGES, 1, link=WIFI, more=("--recipe=images",)),
     Case("speeds 1, 1, 0.5, 0.25, 4 branches, LAN", UNEQUAL, "all-layers", LONG, 1, more=BRANCHES),
-    Case("8 machines, 4 branches, LAN", (1,) * 8, "all-layers", LONG, 1, quota=0.2, more=BRANCHES),
+    Case("4 machines, MNIST, LAN", EQUAL, "all-layers", MNIST, 1, more=BRANCHES),
+    Case("8 machines, 4 branches, LAN", (1,) * 8, "all-layers", MANY, 1, quota=0.2, more=BRANCHES),
+    Case("16 machines, 4 branches, LAN", (1,) * 16, "all-layers", MANY, 1, quota=0.1, more=BRANCHES),
     Case("4 machines, single-layer, one shard a layer, LAN", EQUAL, "single-layer", LARGE, 1, wire="u4"),
     Case("4 machines, single-layer, LAN", EQUAL, "single-layer", LARGE, SHARDS, wire="u4"),
     Case("speeds 1, 1, 0.5, 0.25, single-layer, LAN", UNEQUAL, "single-layer", LARGE, SHARDS, wire="u4"),
