@@ -87,7 +87,7 @@ pub(crate) fn machine_limit(given: &Given, run: &Run) -> Option<String> {
     let is_short = given.settings.branches.is_none() && network.branches == 1;
     let cost = match (is_short && branches.is_some(), network.layers.is_convolutional()) {
         (true, false) => {
-            "; on digits that costs 8 points of accuracy in 150 steps, and 0.4 in 5,000"
+            "; on MNIST that costs 1.3 points of accuracy in 1,200 steps, and 0.4 in 4,800"
         }
         (true, true) => "; on 2,000 photos that costs 4 points of accuracy in 5 epochs",
         (false, _) => ", at some cost in accuracy",
@@ -133,7 +133,7 @@ mod tests {
         };
         let softmax = || Spec::builder().objective(Objective::Softmax).epochs(100);
         for (settings, expected) in [
-            (softmax(), "beyond 4 machines. --branches 4 raises that to 16; on digits"),
+            (softmax(), "beyond 4 machines. --branches 4 raises that to 16; on MNIST"),
             (softmax().branches(4), "beyond 16 machines. --branches 8 raises that to 32, at some"),
             (Spec::builder().epochs(100), "--shards 2 raises that"),
         ] {
