@@ -3,7 +3,8 @@
 Each case trains one spec twice: alone, by `ffp2p train` on a machine of its own under the first machine's quota,
 and together, by `ffp2p join` on every machine. Both run at the same time, because a shared host is not as fast in
 one minute as in the next: while one trains alone, the others train together, again and again; the middle of those
-runs counts. Times run from the first step to the last. Prints a table and writes it as CSV and SVG.
+runs counts. Every second one has `--audit 0`, because `ffp2p sim` leaves out the processor time of audits. Times run
+from the first step to the last. Prints a table and writes it as CSV and SVG.
 
     sudo python3 tests/lab/lab.py target/release/ffp2p --out target/lab          # all cases
     sudo python3 tests/lab/lab.py target/release/ffp2p --only all-layers
@@ -114,7 +115,8 @@ CASES = [
     Case("speeds 1, 1, 0.5, 0.25, all-layers, LAN", UNEQUAL, "all-layers", SMALL, 2),
     Case("4 machines, 4 branches, LAN", EQUAL, "all-layers", LONG, 1, more=BRANCHES),
     Case("4 machines, 4 branches, Wi-Fi", EQUAL, "all-layers", LONG, 1, link=WIFI, more=BRANCHES),
-    Case("4 machines, convolutions, 4 branches, Wi-Fi", EQUAL, "all-layers", IMAGES, 1, link=WIFI, more=("--recipe=images",)),
+    Case("4 machines, convolutions, 4 branches, Wi-Fi", EQUAL, "all-layers", IMAGES, 1, link=WIFI,
+         more=("--recipe=images", "--branches=4")),
     Case("speeds 1, 1, 0.5, 0.25, 4 branches, LAN", UNEQUAL, "all-layers", LONG, 1, more=BRANCHES),
     Case("4 machines, MNIST, LAN", EQUAL, "all-layers", MNIST, 1, more=BRANCHES),
     Case("8 machines, 4 branches, LAN", (1,) * 8, "all-layers", MANY, 1, quota=0.2, more=BRANCHES),
@@ -159,9 +161,10 @@ def took(nodes):
     return min(at for at, _ in done) - began, [event for _, event in done]
 
 
-def together(case, program, machines, folder):
+def together(case, program, machines, folder, *flags):
     """All machines of a case train once: how long, which model, and what it cost each."""
-    nodes = [Process(machines, number, join(case, program, f"{folder}/{number}")) for number in range(len(case.speeds))]
+    commands = [[*join(case, program, f"{folder}/{number}"), *flags] for number in range(len(case.speeds))]
+    nodes = [Process(machines, number, command) for number, command in enumerate(commands)]
     seconds, events = took(nodes)
     used = [node.threads() for node in nodes]
     for node in nodes:
@@ -183,12 +186,14 @@ def measure(case, program):
     with tempfile.TemporaryDirectory() as folder, Machines(shares, case.link) as machines:
         single, runs = Alone(machines, len(case.speeds), program, case.spec()), []
         while not single.is_done():
-            runs.append(together(case, program, machines, f"{folder}/{len(runs)}"))
+            flags = ["--audit=0"] if len(runs) % 2 else []
+            runs.append(together(case, program, machines, f"{folder}/{len(runs)}", *flags))
         alone_s, model = single.wait()
     # The last one had the host to itself for a while, once the machine alone was done.
     runs = runs[:-1] or runs
     if any(run["model"] != model for run in runs):
         raise RuntimeError(f"{case.name}: another model than alone")
+    runs, unaudited = runs[::2], [alone_s / run["seconds"] for run in runs[1::2]]
     found = {key: statistics.median(run[key] for run in runs) for key in runs[0] if key != "model"}
     speed_ups = [alone_s / run["seconds"] for run in runs]
     told = case.foretell(program, alone_s)
@@ -198,6 +203,7 @@ def measure(case, program):
         "case": case.name, "machines": len(case.speeds), "placement": case.placement, "link": case.link.name, "wire": case.wire,
         "alone_s": round(alone_s, 1), "together_s": round(found.pop("seconds"), 1), "runs": len(runs),
         "speed_up": round(speed_up, 2), "lowest": round(min(speed_ups), 2), "highest": round(max(speed_ups), 2),
+        "without_audits": round(statistics.median(unaudited), 2) if unaudited else None,
         "predicted": round(predicted, 2), "ceiling": round(ceiling, 2), "share": round(speed_up / ceiling, 3),
         **{key: round(value, 2) for key, value in found.items()},
     }
