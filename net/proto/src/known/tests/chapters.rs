@@ -326,6 +326,8 @@ fn the_owners_of_all_branches_take_the_starts() {
     let mut scene = at(cut(), &[]);
     scene.meet_all(&[A, B]);
     scene.lease(&[branch_lease(&cut(), (1, 1), 1, A)]);
+    let owners = [5, 10, 15].map(|step| scene.known.next_owners_at(step));
+    assert_eq!(owners, [[].into(), [A].into(), [].into()]);
     scene.lease(&[branch_lease(&cut(), (1, 0), 1, B)]);
     assert_eq!(scene.known.next_owners_at(10), [A, B].into());
     scene.known.depart(B);
