@@ -6,8 +6,8 @@ use ffp2p_proto::{Placement, Plan};
 
 use super::MAX_SIMULATED;
 
-/// Machines that add less than the rest of this fraction do not count as useful.
-const NEARLY_ALL: f64 = 0.99;
+/// Once this fraction of the best speed-up is reached, more machines do not count as useful.
+const SATURATION: f64 = 0.99;
 
 /// The largest speed-up of machines of these speeds over the first of them alone.
 #[must_use]
@@ -41,7 +41,7 @@ pub fn ceiling(plan: &Plan, speeds: &[f64]) -> f64 {
 pub(crate) fn useful_machines(plan: &Plan) -> usize {
     let with = |machines| ceiling(plan, &[1.0; MAX_SIMULATED][..machines]);
     let best = (1..=MAX_SIMULATED).map(with).fold(0.0, f64::max);
-    (1..MAX_SIMULATED).find(|it| with(*it) >= NEARLY_ALL * best).unwrap_or(MAX_SIMULATED)
+    (1..MAX_SIMULATED).find(|it| with(*it) >= SATURATION * best).unwrap_or(MAX_SIMULATED)
 }
 
 /// The step time of the busiest machine under greedy longest-first assignment.

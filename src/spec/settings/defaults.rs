@@ -19,9 +19,9 @@ const CHAPTER_SAMPLES: u64 = 20_000;
 pub(crate) const BRANCHES: u16 = 4;
 
 /// Dense layers with fewer steps need all of them in a row, so they get one branch (docs/RESULTS.md).
-const LONG_RUN: u64 = 12_000;
+const LONG_RUN_STEPS: u64 = 12_000;
 
-/// The same for convolutions with fewer epochs. The `images` recipe never chooses fewer.
+/// Convolutions with fewer epochs get one branch, too. The `images` recipe never chooses fewer.
 pub(super) const LONG_RUN_EPOCHS: u64 = 14;
 
 impl SpecBuilder {
@@ -55,7 +55,7 @@ impl SpecBuilder {
         if objective == Objective::Softmax && !self.is_federated() {
             let is_dense = !network.layers.is_convolutional();
             let is_short =
-                if is_dense { network.steps < LONG_RUN } else { epochs < LONG_RUN_EPOCHS };
+                if is_dense { network.steps < LONG_RUN_STEPS } else { epochs < LONG_RUN_EPOCHS };
             branches = if is_short { 1 } else { branches };
             // With one branch little travels, and half a byte costs 0.1 to 0.2 points in short runs.
             let is_merged = self.branches.unwrap_or(branches) > 1;

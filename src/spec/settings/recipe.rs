@@ -107,7 +107,7 @@ impl Recipe {
             // Machines with private images have to agree on a spec without comparing them.
             Self::Images if given.is_federated() => images(given, shape, Cues::default(), FULL),
             Self::Images => {
-                // The batch size depends on the branches, of which a short run will get one.
+                // A short run will get one branch, so choose the batch size for that.
                 let is_short = given.epochs.is_some_and(|epochs| epochs < LONG_RUN_EPOCHS);
                 let short = SpecBuilder { branches: is_short.then_some(1), ..Default::default() };
                 images(&given.clone().or(short), shape, data.cues(), effort(shape.train))

@@ -153,10 +153,10 @@ impl Merger {
 
     /// The missing inputs of the merges that are this peer's turn, then of those that will be.
     pub(super) fn wanted(&self, known: &Known) -> Vec<(BlobRef, NodeId)> {
-        let mut inputs = Vec::new();
         if !known.takes_work() {
             return Vec::new();
         }
+        let mut inputs = Vec::new();
         let turn = |cell| self.turns.turn(cell, known.now(), patience_ms(cell, known));
         for (chapter, shard) in self.turns.waiting().filter(|it| place(*it, known) <= turn(*it)) {
             let start = known.checkpoints().at(shard, known.plan().chapter_start(chapter));
@@ -197,8 +197,8 @@ fn mergeable(known: &Known) -> BTreeSet<Cell> {
     cells.filter(can).collect()
 }
 
-/// The cells that this peer will merge first. It fetches each change as it appears, so that only the last
-/// one's transfer delays the next chapter.
+/// The cells still in training that this peer is first in line to merge. It prefetches their changes, so
+/// that only the last transfer delays the next chapter.
 fn upcoming(known: &Known) -> impl Iterator<Item = Cell> + '_ {
     let plan = known.plan();
     let next = move |shard| {
