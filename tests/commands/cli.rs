@@ -171,6 +171,28 @@ fn an_unfinished_run_is_not_exported() {
 }
 
 #[test]
+fn a_run_that_discards_checkpoints_quickly_is_exported() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let meet = path("meet");
+    let network = ["--no-mdns", "--rendezvous", &meet];
+    let long = ["--data=digits:2000+50", "--layers=784,64,64", "--epochs=1000", "--batch-size=10"];
+    let short_chapters = ["--chapter-steps=5", "--placement=single-layer"];
+    let mut node = Node::join(&[&network[..], &long, &short_chapters].concat());
+    while node.wait("chapter")["shard"] != 1 {}
+    // The first step that an export chooses is often gone, so some of these must choose again.
+    std::thread::scope(|scope| {
+        for out in ["a", "b", "c", "d"].map(path) {
+            scope.spawn(move || {
+                let export = ["export", "--now", "--out", &out];
+                let (code, said, err) = run(&[&export[..], &network].concat());
+                assert_eq!(code, 0, "{said}{err}");
+            });
+        }
+    });
+}
+
+#[test]
 fn nothing_to_export_is_said() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ffp2p_net::BlobSource;
-use ffp2p_proto::{Checkpoint, NodeId, Role, ShardId, Snapshot};
+use ffp2p_proto::{Checkpoint, Role, ShardId, Snapshot};
 
 use super::from_store::unfinished_message;
 use crate::{
@@ -24,6 +24,15 @@ const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long `--now` listens before it chooses a step.
 const LISTEN_TIME: Duration = Duration::from_secs(2);
 
+/// Steps that `--now` tries at most. Nodes discard checkpoints as training goes on.
+const MAX_TRIES: usize = 20;
+
+/// How long `--now` waits for a later step before it tries the same one again.
+const NEXT_STEP_TIMEOUT: Duration = Duration::from_secs(2);
+
+const GONE: &str = "no node delivered its checkpoints before discarding them. Export on a machine that \
+    trains, or run `ffp2p pause` on those machines first; --wait waits for the end";
+
 /// Joins as an observer until every shard's last checkpoint is here.
 pub(super) async fn from_lan(
     spec: &Spec,
@@ -34,39 +43,59 @@ pub(super) async fn from_lan(
     check_out(Some(&args.out), spec)?;
     note(sink, format!("found run {}", spec.run_id().short()));
     let mut observer = Observer::join(spec, Role::Observer, network).await?;
-    let complete = loop {
+    let model = loop {
         if let Some(complete) = observer.step().await? {
-            break complete;
+            break final_model(&observer, spec, &complete);
         }
-        let furthest = observer.snapshot().furthest;
-        if args.now && !furthest.is_empty() && observer.elapsed() > LISTEN_TIME {
-            return partial_model(observer, spec, furthest, sink).await;
+        if args.now && latest_step(&observer).is_some() && observer.elapsed() > LISTEN_TIME {
+            break partial_model(&mut observer, spec, sink).await;
         }
         let missing = missing(spec, &observer.snapshot()).filter(|_| !args.wait);
         if let Some(missing) = missing.filter(|_| observer.elapsed() > ANNOUNCE_TIMEOUT) {
-            observer.leave().await;
-            return Err(CommandError::NothingYet(missing));
+            break Err(CommandError::NothingYet(missing));
         }
     };
-    let provenance = observer.snapshot().provenance;
-    let get = |shard: ShardId| observer.store().get(&complete.get(usize::from(shard.0))?.blob.hash);
-    let model = Model::assemble(spec, spec.network.steps, provenance, get)?;
     observer.leave().await;
-    Ok(model)
+    model
 }
 
-async fn partial_model(
-    mut observer: Observer,
+fn final_model(
+    observer: &Observer,
     spec: &Spec,
-    furthest: Vec<(Checkpoint, Vec<NodeId>)>,
+    complete: &[Checkpoint],
+) -> Result<Model, CommandError> {
+    let get = |shard: ShardId| observer.store().get(&complete.get(usize::from(shard.0))?.blob.hash);
+    Ok(Model::assemble(spec, spec.network.steps, observer.snapshot().provenance, get)?)
+}
+
+/// The model of the latest step whose checkpoints can still be fetched.
+async fn partial_model(
+    observer: &mut Observer,
+    spec: &Spec,
     sink: &mut dyn EventSink,
 ) -> Result<Model, CommandError> {
-    let (step, steps) = (furthest.first().map_or(0, |(it, _)| it.step), spec.network.steps);
-    note(sink, format!("this is the model after step {} of {}", thousands(step), thousands(steps)));
-    let (provenance, mut found) =
-        (observer.snapshot().provenance, observer.gather(furthest).await?);
-    observer.leave().await;
-    Ok(Model::assemble(spec, step, provenance, |shard| found.remove(&shard))?)
+    for _ in 0..MAX_TRIES {
+        let Snapshot { furthest, provenance, .. } = observer.snapshot();
+        let Some(step) = furthest.first().map(|(it, _)| it.step) else { break };
+        if let Some(mut found) = observer.gather(furthest).await? {
+            let (done, steps) = (thousands(step), thousands(spec.network.steps));
+            note(sink, format!("this is the model after step {done} of {steps}"));
+            return Ok(Model::assemble(spec, step, provenance, |shard| found.remove(&shard))?);
+        }
+        // A step that has just been announced is the furthest from being discarded.
+        let (known, until) = (latest_step(observer), observer.elapsed() + NEXT_STEP_TIMEOUT);
+        while latest_step(observer) <= known && observer.elapsed() < until {
+            if let Some(complete) = observer.step().await? {
+                return final_model(observer, spec, &complete);
+            }
+        }
+    }
+    Err(CommandError::NothingYet(GONE.to_owned()))
+}
+
+/// The latest step for which every shard has a checkpoint.
+fn latest_step(observer: &Observer) -> Option<u64> {
+    observer.snapshot().furthest.first().map(|(it, _)| it.step)
 }
 
 /// The error message, if the run is unfinished.

@@ -30,6 +30,8 @@ pub(crate) struct Observer {
     /// Pending requests for the peers' descriptions.
     requests: JoinSet<(NodeId, Option<About>)>,
     descriptions: BTreeMap<NodeId, About>,
+    /// The final checkpoints, until [`Self::step`] returns them.
+    complete: Option<Vec<Checkpoint>>,
 }
 
 impl Observer {
@@ -58,15 +60,25 @@ impl Observer {
             started: Instant::now(),
             requests: JoinSet::new(),
             descriptions: BTreeMap::new(),
+            complete: None,
         })
     }
 
     /// Handles one event. Returns the final checkpoints once all are fetched.
     pub(crate) async fn step(&mut self) -> Result<Option<Vec<Checkpoint>>, CommandError> {
+        self.turn(Some).await?;
+        Ok(self.complete.take())
+    }
+
+    /// Handles one event, unless `filter` takes it.
+    async fn turn(
+        &mut self,
+        filter: impl FnOnce(Event) -> Option<Event>,
+    ) -> Result<(), CommandError> {
         let wakeup = self.started + Duration::from_millis(self.state.next_wakeup().0);
         let input = tokio::select! {
             event = self.events.recv() => {
-                self.receive(event.ok_or(NodeError::Stopped("network"))?)
+                filter(event.ok_or(NodeError::Stopped("network"))?).and_then(|it| self.receive(it))
             }
             Some(answer) = self.requests.join_next() => {
                 let (peer, about) = answer.map_err(|error| {
@@ -79,7 +91,8 @@ impl Observer {
         };
         let now = Time(self.elapsed().as_millis() as u64);
         let outputs = input.map_or_else(Vec::new, |input| self.state.handle(input, now));
-        Ok(self.execute(outputs))
+        self.execute(outputs);
+        Ok(())
     }
 
     fn receive(&mut self, event: Event) -> Option<Input> {
@@ -104,58 +117,52 @@ impl Observer {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "an observer does not train or store")]
-    fn execute(&mut self, outputs: Vec<Output>) -> Option<Vec<Checkpoint>> {
-        let mut complete = None;
+    fn execute(&mut self, outputs: Vec<Output>) {
         for output in outputs {
             match output {
                 Output::Broadcast(message) => self.net.broadcast(message),
                 Output::Send { to, message } => self.net.send(to, message),
                 Output::Fetch { blob, from } => self.net.fetch(blob, from),
                 Output::Drop(hash) => self.store.remove(hash),
-                Output::Notify(Notice::Complete(checkpoints)) => complete = Some(checkpoints),
+                Output::Notify(Notice::Complete(checkpoints)) => self.complete = Some(checkpoints),
                 Output::Notify(Notice::PeerJoined { peer, role: Role::Worker | Role::Paused }) => {
                     self.names.came(peer);
                 }
                 _ => {}
             }
         }
-        complete
     }
 
-    /// Fetches each checkpoint from one of its holders.
-    ///
-    /// # Errors
-    /// If all holders of a checkpoint have discarded it.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "only fetches matter here")]
+    /// Fetches each checkpoint from one of its holders. Returns `None` if no holder delivers one of them.
     pub(crate) async fn gather(
         &mut self,
         all: Vec<(Checkpoint, Vec<NodeId>)>,
-    ) -> Result<BTreeMap<ShardId, Bytes>, CommandError> {
-        let mut open: BTreeMap<Hash, (Checkpoint, Vec<NodeId>)> =
-            all.into_iter().map(|(it, holders)| (it.blob.hash, (it, holders))).collect();
-        let mut found = BTreeMap::new();
-        let lost = || {
-            let text = "the checkpoints were gone before they could be fetched; export again";
-            CommandError::NothingYet(text.to_owned())
+    ) -> Result<Option<BTreeMap<ShardId, Bytes>>, CommandError> {
+        let (net, count) = (self.net.clone(), all.len());
+        let ask = |(checkpoint, mut holders): (Checkpoint, Vec<NodeId>)| {
+            net.fetch(checkpoint.blob, holders.pop()?);
+            Some((checkpoint.blob.hash, (checkpoint, holders)))
         };
-        for (it, holders) in open.values_mut() {
-            self.net.fetch(it.blob, holders.pop().ok_or_else(lost)?);
-        }
+        let mut open: BTreeMap<Hash, _> = all.into_iter().filter_map(ask).collect();
+        let mut found = BTreeMap::new();
         while !open.is_empty() {
-            match self.events.recv().await.ok_or(NodeError::Stopped("network"))? {
-                Event::Fetched { blob, bytes } => {
-                    let shard = open.remove(&blob.hash).map(|(it, _)| it.shard);
-                    found.extend(shard.map(|shard| (shard, bytes)));
+            self.turn(|event| {
+                if let Event::Fetched { blob, bytes } = &event
+                    && let Some((checkpoint, _)) = open.remove(&blob.hash)
+                {
+                    found.insert(checkpoint.shard, bytes.clone());
+                } else if let Event::FetchFailed { hash, .. } = &event
+                    && let Some(remaining) = open.remove(hash)
+                {
+                    open.extend(ask(remaining));
+                } else {
+                    return Some(event);
                 }
-                Event::FetchFailed { hash, .. } => {
-                    if let Some((it, holders)) = open.get_mut(&hash) {
-                        self.net.fetch(it.blob, holders.pop().ok_or_else(lost)?);
-                    }
-                }
-                _ => {}
-            }
+                None
+            })
+            .await?;
         }
-        Ok(found)
+        Ok((found.len() == count).then_some(found))
     }
 
     pub(crate) fn elapsed(&self) -> Duration {
