@@ -43,7 +43,7 @@ impl Loaded {
     pub(super) fn new(load: u64, mut state: State, begin: u64, is_merged: bool) -> Self {
         let mut start = None;
         if let State::Shard(state) = &mut state {
-            start = is_merged.then(|| Box::new((**state).clone().only_weights()));
+            start = is_merged.then(|| Box::new(state.copy_weights()));
             state.step = begin;
         }
         Self { load, state, start, loss: 0.0, steps: 0 }
@@ -69,12 +69,14 @@ impl Loaded {
         let bytes = match (&mut self.state, &mut self.start) {
             (State::Shard(state), Some(start)) => {
                 let step = state.step;
-                let change = Change::between(spec, place, start, (**state).clone());
+                let end =
+                    if spec.sends_moments() { (**state).clone() } else { state.copy_weights() };
+                let change = Change::between(spec, place, start, end);
                 if by_branch {
                     checkpoint::encode_change(&change, spec, place, step, chapter.end)
                 } else {
                     **state = change.applied(spec, start, chapter, 1);
-                    **start = (**state).clone().only_weights();
+                    **start = state.copy_weights();
                     checkpoint::encode(state, spec, place)
                 }
             }

@@ -3,6 +3,7 @@
 //! Rule: quantised rows encode losslessly, and quantising is idempotent. Both hold because
 //! multiplying by a power of two is exact.
 
+use crate::numerics::reductions::{all, largest};
 use crate::spec::Delta;
 
 /// The range in which squares stay finite.
@@ -84,9 +85,9 @@ impl Grid {
         if self.per_byte == 1 {
             bytes.extend(row.iter().map(multiple));
         } else {
-            let pair =
-                |two: &[f32]| two.iter().rev().fold(0, |byte, x| byte << 4 | multiple(x) & 15);
-            bytes.extend(row.chunks(2).map(pair));
+            let (pairs, odd) = row.as_chunks();
+            bytes.extend(pairs.iter().map(|[low, high]| multiple(high) << 4 | multiple(low) & 15));
+            bytes.extend(odd.iter().map(|low| multiple(low) & 15));
         }
     }
 
@@ -99,22 +100,34 @@ impl Grid {
         if !is_zeros && !EXPONENTS.contains(&i32::from(exponent)) {
             return false;
         }
-        let half = |at: usize| bytes[at / 2] >> (4 * (at % 2)) & 15;
-        let multiple = |at: usize| match (kind, self.per_byte) {
-            (RowKind::Signed, 1) => f32::from(i8::from_le_bytes([bytes[at]])),
-            (RowKind::Squares, 1) => f32::from(bytes[at]),
-            // Sign extension from four bits.
-            (RowKind::Signed, _) => f32::from((half(at) << 4).cast_signed() >> 4),
-            (RowKind::Squares, _) => f32::from(half(at)),
-        };
-        let value = |at| match kind {
-            RowKind::Signed => multiple(at) * step,
-            RowKind::Squares => (multiple(at) * step) * (multiple(at) * step),
-        };
         let first = row.len();
-        row.extend((0..width).map(value));
-        let is_padded = self.per_byte == 1 || width.is_multiple_of(2) || half(width) == 0;
-        is_padded && row[first..].iter().all(|x| x.abs() <= self.reach(kind, step))
+        row.resize(first + width, 0.0);
+        let row = &mut row[first..];
+        let square = |multiple: u8| (f32::from(multiple) * step) * (f32::from(multiple) * step);
+        // Moving a half byte to the top and back extends its sign.
+        let spare = 8 - 8 / self.per_byte;
+        let signed = |multiple: u8| f32::from((multiple << spare).cast_signed() >> spare) * step;
+        let is_padded = match kind {
+            RowKind::Signed => self.unpack(bytes, row, signed),
+            RowKind::Squares => self.unpack(bytes, row, square),
+        };
+        let reach = self.reach(kind, step);
+        is_padded && all(row, |x| x.abs() <= reach)
+    }
+
+    /// Fills `row` with the value of each multiple. Returns false if an unused half byte is not zero.
+    fn unpack(self, bytes: &[u8], row: &mut [f32], value: impl Fn(u8) -> f32) -> bool {
+        if self.per_byte == 1 {
+            row.iter_mut().zip(bytes).for_each(|(x, byte)| *x = value(*byte));
+            return true;
+        }
+        let (pairs, odd) = row.as_chunks_mut();
+        for (pair, byte) in pairs.iter_mut().zip(bytes) {
+            *pair = [value(byte & 15), value(byte >> 4)];
+        }
+        let ([x], Some(byte)) = (odd, bytes.last()) else { return true };
+        *x = value(byte & 15);
+        byte >> 4 == 0
     }
 
     /// The largest value that a row can hold.
@@ -137,7 +150,7 @@ impl Delta {
     pub fn put_row(self, row: &[f32], kind: RowKind, bytes: &mut Vec<u8>) {
         match Grid::of(self) {
             Some(grid) => grid.put(row, kind, bytes),
-            None => row.iter().for_each(|x| bytes.extend(x.to_le_bytes())),
+            None => bytes.extend(row.iter().flat_map(|x| x.to_le_bytes())),
         }
     }
 
@@ -153,14 +166,9 @@ impl Delta {
         let first = row.len();
         let (words, _) = bytes.as_chunks();
         row.extend(words.iter().map(|word| f32::from_le_bytes(*word)));
-        let is_good = |x: &f32| x.is_finite() && (kind == RowKind::Signed || *x >= 0.0);
-        row[first..].iter().all(is_good)
+        let least = if kind == RowKind::Signed { f32::MIN } else { 0.0 };
+        all(&row[first..], |x| (least..=f32::MAX).contains(&x))
     }
-}
-
-/// The largest magnitude of a row.
-fn largest(row: &[f32]) -> f32 {
-    row.iter().fold(0.0, |most, x| if x.abs() > most { x.abs() } else { most })
 }
 
 /// The smallest e with `top` x 2^e >= `most`, or [`ZEROS`] for a negligible row.

@@ -102,20 +102,23 @@ impl Change {
         self
     }
 
-    fn numbers(&mut self) -> impl Iterator<Item = &mut f32> {
-        let parameters =
-            self.parameters.iter_mut().flat_map(|Parameter { value, first, second }| {
-                flat_mut(value).iter_mut().chain(first).chain(second)
-            });
-        parameters.chain(&mut self.statistics)
+    /// All numbers, as slices: loops over a chain of single numbers do not vectorise.
+    fn slices(&mut self) -> impl Iterator<Item = &mut [f32]> {
+        let parameters = self.parameters.iter_mut();
+        let parameters = parameters.flat_map(|Parameter { value, first, second }| {
+            [flat_mut(value), first.as_mut_slice(), second.as_mut_slice()]
+        });
+        parameters.chain([self.statistics.as_mut_slice()])
     }
 
     fn add(&mut self, other: &Self) {
-        let others = other.parameters.iter().flat_map(|Parameter { value, first, second }| {
-            flat(value).iter().chain(first).chain(second)
+        let others = other.parameters.iter();
+        let others = others.flat_map(|Parameter { value, first, second }| {
+            [flat(value), first.as_slice(), second.as_slice()]
         });
-        let others = others.chain(&other.statistics);
-        self.numbers().zip(others).for_each(|(x, y)| *x += y);
+        for (sums, others) in self.slices().zip(others.chain([other.statistics.as_slice()])) {
+            sums.iter_mut().zip(others).for_each(|(x, y)| *x += y);
+        }
     }
 }
 
@@ -161,7 +164,7 @@ impl Mean {
             return sum;
         }
         let share = 1.0 / f32::from(count);
-        sum.numbers().for_each(|x| *x *= share);
+        sum.slices().for_each(|sums| sums.iter_mut().for_each(|x| *x *= share));
         sum.rounded(spec)
     }
 }

@@ -57,18 +57,32 @@ pub(crate) fn dot(a: &[f32], b: &[f32]) -> f32 {
 
 /// The largest entry of a row without negative entries; 0 for an empty one.
 pub(crate) fn max(row: &[f32]) -> f32 {
+    max_of(row, |x| x)
+}
+
+/// The largest magnitude of a row; 0 for an empty one.
+pub(crate) fn largest(row: &[f32]) -> f32 {
+    max_of(row, f32::abs)
+}
+
+fn max_of(row: &[f32], size: impl Fn(f32) -> f32) -> f32 {
     let larger = |a: f32, b: f32| if b > a { b } else { a };
     let mut lanes = [0.0; LANES];
     let chunks = row.chunks_exact(LANES);
     for (lane, &x) in lanes.iter_mut().zip(chunks.remainder()) {
-        *lane = larger(*lane, x);
+        *lane = larger(*lane, size(x));
     }
     for chunk in chunks {
         for k in 0..LANES {
-            lanes[k] = larger(lanes[k], chunk[k]);
+            lanes[k] = larger(lanes[k], size(chunk[k]));
         }
     }
     lanes.into_iter().fold(0.0, larger)
+}
+
+/// Whether every entry passes. `Iterator::all` stops early, and so does not vectorise.
+pub(crate) fn all(row: &[f32], passes: impl Fn(f32) -> bool) -> bool {
+    row.iter().fold(true, |all, &x| all & passes(x))
 }
 
 /// `max(x, 0)`, with +0 for -0 and for a value that is not a number.
@@ -126,6 +140,9 @@ mod tests {
             let twice: Vec<f32> = row.iter().map(|x| 2.0 * x).collect();
             assert_eq!(dot(&row, &twice), 2.0 * sum_squares(&row));
             assert_eq!(max(&row), (n - 1.0).max(0.0));
+            let negated: Vec<f32> = row.iter().map(|x| -x).collect();
+            assert_eq!(largest(&negated), max(&row));
+            assert!(all(&row, |x| x < n) && all(&row, |x| x != n - 1.0) == row.is_empty());
         }
     }
 

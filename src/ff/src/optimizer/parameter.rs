@@ -3,6 +3,7 @@
 use ndarray::Array2;
 
 use crate::map::{Layout, Map};
+use crate::numerics::reductions::all;
 
 /// The largest weight allowed, 2^60. Up to here, a chapter's change can still be encoded.
 const LARGEST: f32 = (1u64 << 60) as f32;
@@ -101,8 +102,11 @@ impl Parameter {
 
     pub(crate) fn is_in_range(&self) -> bool {
         let Self { value, first, second } = self;
-        value.iter().chain(first).all(|x| x.abs() <= LARGEST)
-            && second.iter().all(|x| x.is_finite() && *x >= 0.0)
+        let is_small = |x: f32| x.abs() <= LARGEST;
+        let values = value.as_standard_layout();
+        all(values.as_slice().unwrap_or_default(), is_small)
+            && all(first, is_small)
+            && all(second, |x| (0.0..=f32::MAX).contains(&x))
     }
 
     pub(super) fn is_untouched(&self) -> bool {

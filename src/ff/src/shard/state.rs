@@ -79,6 +79,12 @@ impl ShardState {
         Self::new(parameters.into_iter().map(|it| it.value), statistics)
     }
 
+    /// As [`ShardState::only_weights`] of a clone, without copying the optimiser state.
+    #[must_use]
+    pub fn copy_weights(&self) -> Self {
+        Self::new(self.iter().map(|it| it.value.clone()), self.statistics.clone())
+    }
+
     /// A shard from parameters in the order of [`NetworkSpec::parameters`]. Use
     /// [`ShardState::fits`] to check their number and shapes.
     #[must_use]

@@ -187,6 +187,7 @@ fn extra_parameters_are_listed_merged_and_checked() {
     assert!(!start.fits(&spec, shard), "a dense layer declares none");
     assert_eq!(start.iter().nth(2), start.extra.first());
     assert_eq!(start.clone().only_weights(), start);
+    assert_eq!(start.copy_weights(), start);
 
     let (parameters, statistics) = start.clone().into_parts();
     let change = Change { parameters, statistics };
