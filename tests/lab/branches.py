@@ -10,12 +10,14 @@ import argparse
 import json
 import statistics
 import subprocess
+import sys
 
 
 def accuracy(program, flags):
     """Percent right on the test set, or None if the settings are refused, as with more branches than steps."""
     done = subprocess.run([program, "train", "--json", "--store=none", "--threads=1", *flags], capture_output=True, text=True)
     if done.returncode == 2:
+        print(done.stderr.strip(), file=sys.stderr)
         return None
     if done.returncode:
         raise SystemExit(done.stderr)
