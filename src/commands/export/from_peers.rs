@@ -24,8 +24,8 @@ const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long `--now` listens before it chooses a step.
 const LISTEN_TIME: Duration = Duration::from_secs(2);
 
-/// Steps that `--now` tries at most. Nodes discard checkpoints as training goes on.
-const MAX_TRIES: usize = 20;
+/// How long `--now` goes on choosing later steps. Nodes discard checkpoints as they train.
+const RETRY_TIME: Duration = Duration::from_secs(20);
 
 /// How long `--now` waits for a later step before it tries the same one again.
 const NEXT_STEP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -74,7 +74,8 @@ async fn partial_model(
     spec: &Spec,
     sink: &mut dyn EventSink,
 ) -> Result<Model, CommandError> {
-    for _ in 0..MAX_TRIES {
+    let last_try = observer.elapsed() + RETRY_TIME;
+    while observer.elapsed() < last_try {
         let Snapshot { furthest, provenance, .. } = observer.snapshot();
         let Some(step) = furthest.first().map(|(it, _)| it.step) else { break };
         if let Some(mut found) = observer.gather(furthest).await? {
