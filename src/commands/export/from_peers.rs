@@ -74,8 +74,8 @@ async fn partial_model(
     spec: &Spec,
     sink: &mut dyn EventSink,
 ) -> Result<Model, CommandError> {
-    let last_try = observer.elapsed() + RETRY_TIME;
-    while observer.elapsed() < last_try {
+    let deadline = observer.elapsed() + RETRY_TIME;
+    while observer.elapsed() < deadline {
         let Snapshot { furthest, provenance, .. } = observer.snapshot();
         let Some(step) = furthest.first().map(|(it, _)| it.step) else { break };
         if let Some(mut found) = observer.gather(furthest).await? {
@@ -83,7 +83,7 @@ async fn partial_model(
             note(sink, format!("this is the model after step {done} of {steps}"));
             return Ok(Model::assemble(spec, step, provenance, |shard| found.remove(&shard))?);
         }
-        // A step that has just been announced is the furthest from being discarded.
+        // Wait for a newly announced step: its checkpoints will last the longest.
         let (known, until) = (latest_step(observer), observer.elapsed() + NEXT_STEP_TIMEOUT);
         while latest_step(observer) <= known && observer.elapsed() < until {
             if let Some(complete) = observer.step().await? {

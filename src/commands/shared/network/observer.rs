@@ -66,12 +66,12 @@ impl Observer {
 
     /// Handles one event. Returns the final checkpoints once all are fetched.
     pub(crate) async fn step(&mut self) -> Result<Option<Vec<Checkpoint>>, CommandError> {
-        self.turn(Some).await?;
+        self.step_filtered(Some).await?;
         Ok(self.complete.take())
     }
 
     /// Handles one event, unless `filter` takes it.
-    async fn turn(
+    async fn step_filtered(
         &mut self,
         filter: impl FnOnce(Event) -> Option<Event>,
     ) -> Result<(), CommandError> {
@@ -146,7 +146,7 @@ impl Observer {
         let mut open: BTreeMap<Hash, _> = all.into_iter().filter_map(ask).collect();
         let mut found = BTreeMap::new();
         while !open.is_empty() {
-            self.turn(|event| {
+            self.step_filtered(|event| {
                 if let Event::Fetched { blob, bytes } = &event
                     && let Some((checkpoint, _)) = open.remove(&blob.hash)
                 {
