@@ -21,6 +21,7 @@ mod lan {
     mod doctor;
     mod invite;
     mod joining;
+    mod meeting;
 }
 
 mod library {

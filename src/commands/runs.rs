@@ -8,7 +8,9 @@ use super::shared::{
     checks::ALL,
     error::CommandError,
     network::{
-        run_discovery::{Discovery, add_details, discover_runs, locked_as_json},
+        run_discovery::{
+            Discovery, add_details, discover_runs, locked_as_json, preparation_as_json,
+        },
         runtime::runtime,
     },
     storage::saved_runs::{find_saved, saved_as_json, saved_as_text},
@@ -73,13 +75,16 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
 fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
     let network = args.network.visitor()?;
     let runtime = runtime()?;
-    let Discovery { mut runs, locked } = runtime.block_on(discover_runs(&network))?;
+    let Discovery { mut runs, locked, preparing } = runtime.block_on(discover_runs(&network))?;
     runtime.block_on(add_details(&mut runs, &network));
-    if runs.is_empty() && locked.is_empty() && !args.json {
+    if runs.is_empty() && locked.is_empty() && preparing.is_empty() && !args.json {
         line("no run is trained here now; start one with `ffp2p join`");
     }
     for run in runs {
         line(&if args.json { run.as_json() } else { run.in_words() });
+    }
+    for run in preparing {
+        line(&if args.json { preparation_as_json(&run) } else { run.to_string() });
     }
     for at in locked {
         let text = || match network.secret {

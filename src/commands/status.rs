@@ -11,9 +11,7 @@ use serde_json::json;
 use super::shared::{
     error::CommandError,
     network::{
-        observer::Observer,
-        run_discovery::{find_run, join_flags},
-        runtime::runtime,
+        observer::Observer, run_discovery::join_flags, run_search::find_run, runtime::runtime,
     },
 };
 use crate::{

@@ -3,8 +3,9 @@
 //! Rule: private data are described only by their form, never by their number of samples.
 
 pub(crate) mod difference;
+pub(crate) mod preparation;
 
-use ffp2p_net::{AboutData, Config, RunInfo};
+use ffp2p_net::{About, AboutData, Config, RunInfo};
 use ffp2p_proto::Hash;
 
 use crate::{
@@ -17,6 +18,9 @@ use crate::{
 
 /// Length of the prefix that a group's id shares with its run's id, in bytes.
 const COMMON: usize = 24;
+
+/// The kind of data of a demonstration. Its spec does not tell, because a user may ask for the same run.
+const DEMONSTRATION: &str = "digits as a demonstration";
 
 /// The network id of a group that trains a run separately. Stores and models use the run's own id.
 pub(crate) fn group_id(spec: &Spec, name: &str) -> Hash {
@@ -57,6 +61,15 @@ pub(crate) fn about_data(run: &Run) -> AboutData {
         samples: (!data.starts_with(PRIVATE)).then_some((shape.train, shape.test)),
         manifest: manifest(run).map_or(0, |manifest| manifest.len() as u32),
     }
+}
+
+/// Marks a description of data as that of a demonstration: the run that a plain `join` starts when it finds none.
+pub(crate) fn as_demonstration(data: AboutData) -> AboutData {
+    AboutData { kind: DEMONSTRATION.to_owned(), ..data }
+}
+
+pub(crate) fn is_demonstration(about: Option<&About>) -> bool {
+    about.and_then(|about| about.data.as_ref()).is_some_and(|data| data.kind == DEMONSTRATION)
 }
 
 /// The plural noun for the samples.

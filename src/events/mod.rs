@@ -290,6 +290,13 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         store: Option<String>,
     },
+    /// Another process has begun to fetch the data or the model from this node. Sent once for each.
+    Fetched {
+        /// The name that its machine gave itself.
+        by: String,
+        /// `data` or `model`; checkpoints and activations count as the model.
+        what: String,
+    },
 }
 
 impl Event {

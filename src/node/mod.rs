@@ -23,6 +23,9 @@ pub(crate) use error::MAX_MACHINES;
 pub use error::NodeError;
 pub use ffp2p_net::{Config as Network, Listen};
 pub(crate) use inputs::input_of;
-pub(crate) use peers::other_runs::{Fits, Move};
+pub(crate) use peers::{
+    announcement::{Announcement, wait_for_end},
+    departure::{Departure, Fits, Freedom, Move},
+};
 pub(crate) use reporting::Names;
 pub use types::{Control, Ending, Settings};

@@ -20,7 +20,7 @@ use super::{
     trainer::{Command, Reply, Trainer},
     types::Ending,
 };
-use crate::{diverged::Diverged, model::how_to_export, spec::Spec};
+use crate::{diverged::Diverged, model::how_to_export, sharing::FetchLog, spec::Spec};
 
 /// All components of a node except the state machine.
 pub(super) struct Shell {
@@ -34,6 +34,9 @@ pub(super) struct Shell {
     pub(super) persistence: Persistence,
     pub(super) other_runs: OtherRuns,
     pub(super) reporter: Reporter,
+    pub(super) fetches: Arc<FetchLog>,
+    /// Scripts expect `done` to be the last word of a node that ends with its run.
+    pub(super) ends_by_itself: bool,
     /// The latest divergence.
     pub(super) diverged: Option<Diverged>,
     /// The fallback file in the current folder, if the model could be stored nowhere else.
@@ -47,6 +50,14 @@ impl Shell {
         }
         restored.iter().for_each(|checkpoint| self.persistence.record_saved(checkpoint));
         self.reporter.restored(self.persistence.kept(), restored.len());
+    }
+
+    pub(super) fn report_fetches(&mut self) {
+        if !(self.ends_by_itself && self.completion.model().is_some()) {
+            for (peer, what) in self.fetches.take_new() {
+                self.reporter.fetched(peer, what);
+            }
+        }
     }
 
     /// Executes an output. Returns any inputs that result immediately.

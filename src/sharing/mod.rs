@@ -7,6 +7,7 @@
 
 mod cache;
 mod error;
+mod fetch_log;
 mod fetching;
 mod model_file;
 mod pieces;
@@ -15,6 +16,7 @@ mod serving;
 
 pub use cache::{Cache, CachedSet};
 pub use error::SharingError;
+pub(crate) use fetch_log::{FetchLog, Fetched};
 pub(crate) use fetching::{Wanted, fetch};
 pub(crate) use model_file::fetch_model;
 pub(crate) use read_cache::{read, read_for};

@@ -12,8 +12,9 @@ use std::{
 
 use bytes::Bytes;
 use ffp2p_net::{BlobSource, cut};
-use ffp2p_proto::Hash;
+use ffp2p_proto::{Hash, NodeId};
 
+use super::fetch_log::{FetchLog, Fetched};
 use crate::{
     data::{BackboneId, Data, manifest::MAX_MANIFEST},
     features::{blob_of, cached_file},
@@ -47,6 +48,7 @@ pub(crate) struct Serving {
     /// Read from the cache on the first request, because most peers never need it.
     backbone_file: OnceLock<Option<Bytes>>,
     demand: Arc<Demand>,
+    log: Arc<FetchLog>,
 }
 
 /// The manifest of the run's data set, if the set is shared.
@@ -70,7 +72,12 @@ impl Serving {
         });
         let start = checked.start.as_ref().map(|it| (Hash::of(&it.file), it.file.clone()));
         let backbone = checked.spec.form.backbone().cloned();
-        Self { store, set, start, backbone, backbone_file: OnceLock::new(), demand: Arc::default() }
+        let (demand, log) = (Arc::default(), Arc::default());
+        Self { store, set, start, backbone, backbone_file: OnceLock::new(), demand, log }
+    }
+
+    pub(crate) fn log(&self) -> Arc<FetchLog> {
+        Arc::clone(&self.log)
     }
 
     /// The demand, if a newcomer has to fetch something before it can join.
@@ -114,6 +121,14 @@ impl BlobSource for Serving {
         match self.own(hash) {
             Some(blob) => cut(&blob, offset, len),
             None => self.store.part(hash, offset, len),
+        }
+    }
+
+    fn on_served(&self, hash: &Hash, to: NodeId) {
+        if self.set.as_ref().is_some_and(|set| set.hash == *hash || set.pieces.contains_key(hash)) {
+            self.log.record(to, Fetched::Data);
+        } else if self.backbone.as_ref().is_none_or(|it| blob_of(it).hash != *hash) {
+            self.log.record(to, Fetched::Model);
         }
     }
 }

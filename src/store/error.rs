@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use crate::text::shown_path;
+
 /// How to handle a failure to persist checkpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
@@ -68,4 +70,16 @@ pub enum StoreError {
         "{0} nodes of this run keep their work on this host already; name a folder with --store DIR"
     )]
     Full(usize),
+    /// The run had a secret or an allow list, and would go on without it.
+    #[error(
+        "this run was locked with {flag}: give that again, or delete {} to do without",
+        shown_path(file)
+    )]
+    #[non_exhaustive]
+    Locked {
+        /// The flag that gives it: `--secret` or `--allow`.
+        flag: &'static str,
+        /// The file that records it.
+        file: PathBuf,
+    },
 }

@@ -1,9 +1,14 @@
 //! Records that a run was protected, so that it is not resumed unprotected. Neither the secret nor
 //! the allow list is stored.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use super::{disk::Disk, error::StoreError, files::write_atomic};
+use super::{
+    disk::Disk,
+    error::StoreError,
+    files::{RUNS, write_atomic},
+    state_dir::{KeptRun, NAME},
+};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Guard {
@@ -12,22 +17,53 @@ pub(crate) enum Guard {
 }
 
 impl Guard {
-    fn file(self, disk: &Disk) -> PathBuf {
-        disk.blobs().with_file_name(match self {
+    fn name(self) -> &'static str {
+        match self {
             Self::Secret => "needs-secret",
             Self::AllowList => "needs-allow-list",
-        })
+        }
     }
 
-    pub(crate) fn record(self, disk: &Disk) -> Result<(), StoreError> {
-        write_atomic(&self.file(disk), b"")
+    fn file(self, disk: &Disk) -> PathBuf {
+        disk.blobs().with_file_name(self.name())
     }
 
-    /// The marker file in this store or, with `siblings`, in another store of the run.
+    pub(crate) fn is_recorded_for(self, run: &KeptRun) -> bool {
+        let id = run.id().to_string();
+        run.stores.iter().any(|store| store.join(RUNS).join(&id).join(self.name()).exists())
+    }
+
+    /// Records the guards that are given, and refuses if one that the run had is missing. `siblings` also
+    /// checks the adjacent stores.
+    pub(crate) fn enforce(
+        disk: &Disk,
+        has_secret: bool,
+        has_allow_list: bool,
+        siblings: bool,
+    ) -> Result<(), StoreError> {
+        for (guard, is_given, flag) in
+            [(Self::Secret, has_secret, "--secret"), (Self::AllowList, has_allow_list, "--allow")]
+        {
+            if is_given && !guard.file(disk).exists() {
+                write_atomic(&guard.file(disk), b"")?;
+            } else if let Some(file) = guard.recorded(disk, siblings).filter(|_| !is_given) {
+                return Err(StoreError::Locked { flag, file });
+            }
+        }
+        Ok(())
+    }
+
+    /// The marker file in this store, or in another store of the run: in a state directory, or with `siblings`.
     pub(crate) fn recorded(self, disk: &Disk, siblings: bool) -> Option<PathBuf> {
         let own = self.file(disk);
         let within = own.strip_prefix(disk.store()).ok()?.to_owned();
-        let others = disk.store().parent().filter(|_| siblings).into_iter().flat_map(Disk::stores);
-        [own].into_iter().chain(others.map(|store| store.join(&within))).find(|file| file.exists())
+        // A state directory names the folder of a run's stores by the beginning of its id.
+        let id = own.parent()?.file_name()?.to_str()?;
+        let is_of_run =
+            |folder: &&Path| siblings || id.get(..NAME).is_some_and(|name| folder.ends_with(name));
+        let others = disk.store().parent().filter(is_of_run).into_iter().flat_map(Disk::stores);
+        // A marker that cannot be examined counts as present.
+        let is_present = |file: &PathBuf| file.try_exists().unwrap_or(*file == own);
+        [own.clone()].into_iter().chain(others.map(|store| store.join(&within))).find(is_present)
     }
 }

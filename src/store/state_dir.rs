@@ -23,7 +23,7 @@ use super::{
 use crate::{data::Source, spec::Spec};
 
 /// Digits of a run id that name its folder.
-const NAME: usize = 16;
+pub(super) const NAME: usize = 16;
 
 /// Name prefix of nodes' stores.
 const NODE: &str = "node";

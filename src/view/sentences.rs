@@ -53,6 +53,7 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
                 (megabytes(*bytes), megabytes(*of), megabytes(*bytes_per_second));
             format!("fetching {data}: {percent} %, {bytes} of {of}, {rate}/s from {peers} {from}")
         }
+        Event::Fetched { by, what } if what == "data" => format!("{by} fetches the data set"),
         Event::Saved { file, .. } => format!("model written to {file}"),
         Event::Restored { shards, checkpoints } => format!(
             "the store has {checkpoints} checkpoints of this run, up to step {}",

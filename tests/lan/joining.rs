@@ -1,13 +1,8 @@
 //! A plain `ffp2p join` finds the run, its settings and its data.
 
-use std::{
-    path::{Path, PathBuf},
-    process::{Command, Stdio},
-};
+use std::{path::Path, process::Command};
 
-use tempfile::TempDir;
-
-use crate::support::{Node, lan::Lan, model_of, said};
+use crate::support::{Node, lan::Lan, machines::Machines, model_of, said};
 
 /// Files in MNIST's form, of which the images need several pieces.
 fn files(folder: &Path) -> String {
@@ -29,46 +24,6 @@ fn files(folder: &Path) -> String {
 /// The network of the first machine; the others do not know it.
 const NETWORK: [&str; 5] =
     ["--layers=784,48,40", "--objective=softmax", "--branches=2", "--epochs=40", "--seed=5"];
-
-/// Machines that share nothing.
-struct Machines {
-    lan: Option<Lan>,
-    place: TempDir,
-}
-
-impl Machines {
-    fn folder(&self, name: &str) -> PathBuf {
-        let folder = self.place.path().join(name);
-        std::fs::create_dir_all(&folder).unwrap();
-        folder
-    }
-
-    /// `ffp2p` with these words on machine `number`.
-    fn command(&self, number: usize, words: &[&str]) -> Command {
-        let program = env!("CARGO_BIN_EXE_ffp2p");
-        let mut command = match &self.lan {
-            Some(lan) => lan.enter(number),
-            None => Command::new("env"),
-        };
-        command.arg(program).args(words).stdin(Stdio::null());
-        let home = self.folder(&format!("home-{number}"));
-        command.env("XDG_STATE_HOME", &home).env("XDG_CACHE_HOME", home.join("cache"));
-        let meet = match &self.lan {
-            Some(_) => home.join("meet"),
-            None => self.folder("meet"),
-        };
-        command.arg(format!("--rendezvous={}", meet.display()));
-        if self.lan.is_none() {
-            command.arg("--no-mdns");
-        }
-        command
-    }
-
-    fn join(&self, number: usize, words: &[&str]) -> Node {
-        let own = ["join", "--json", "--threads=1"];
-        Node::start(self.command(number, &[&own, words].concat()))
-    }
-}
 
 /// The first machine knows everything, the other four nothing.
 fn all_learn_it(machines: &Machines) {

@@ -6,6 +6,7 @@
 pub(crate) mod cluster;
 pub(crate) mod inside;
 pub(crate) mod lan;
+pub(crate) mod machines;
 pub(crate) mod mathematics;
 pub(crate) mod process;
 

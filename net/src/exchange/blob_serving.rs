@@ -14,7 +14,7 @@ const MAX_WORK: usize = 256;
 
 /// Provides the blobs that peers request.
 ///
-/// Both methods are called on a thread that may block.
+/// Its methods are called on a thread that may block.
 pub trait BlobSource: Send + Sync + 'static {
     /// The blob with this hash, if available.
     fn get(&self, hash: &Hash) -> Option<Bytes>;
@@ -24,6 +24,9 @@ pub trait BlobSource: Send + Sync + 'static {
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
         cut(&self.get(hash)?, offset, len)
     }
+
+    /// Learns that a part of this blob is sent to a peer.
+    fn on_served(&self, _hash: &Hash, _to: NodeId) {}
 }
 
 /// An empty source, for a node that only observes or fetches.
@@ -55,7 +58,9 @@ pub(crate) fn serve(
     }
     let blobs = Arc::clone(blobs);
     io.work.spawn_blocking(move || {
-        let give = |it: &Part| blobs.part(&it.hash, it.offset, it.len);
+        let give = |it: &Part| {
+            blobs.part(&it.hash, it.offset, it.len).inspect(|_| blobs.on_served(&it.hash, to))
+        };
         WorkResult::Answer(to, channel, Answer::Parts(parts.iter().map(give).collect()))
     });
 }

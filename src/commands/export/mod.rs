@@ -9,7 +9,10 @@ use super::shared::{
     backbone::require_backbone,
     checks::{check_writable, load_model},
     error::CommandError,
-    network::{run_discovery::find_run, runtime::runtime},
+    network::{
+        run_search::{await_run, find_run, until_real_run},
+        runtime::runtime,
+    },
     output::progress_notes::note,
     run_choice::{check_id_prefix, check_run, choose_run},
     storage::{
@@ -64,6 +67,30 @@ fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
     args.run.as_deref().map_or(Ok(()), check_run)
 }
 
+/// The model of the run on the network, or why there is no such run.
+async fn from_network(
+    args: &ExportArgs,
+    network: &mut ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<Result<Model, String>, CommandError> {
+    let asked = args.run.as_deref();
+    loop {
+        let found = match args.wait {
+            true => await_run(network, asked, sink).await,
+            false => find_run(network, asked).await,
+        };
+        let run = match found {
+            Err(CommandError::NothingYet(reason)) => return Ok(Err(reason)),
+            found => found?,
+        };
+        let may_give_way = args.wait && asked.is_none() && run.is_demonstration();
+        tokio::select! {
+            model = from_lan(run.spec()?, network.clone(), args, sink) => return model.map(Ok),
+            () = until_real_run(network), if may_give_way => {}
+        }
+    }
+}
+
 /// Tries the network, then the saved runs.
 fn from_anywhere(
     args: &ExportArgs,
@@ -71,10 +98,9 @@ fn from_anywhere(
     sink: &mut dyn EventSink,
 ) -> Result<Model, CommandError> {
     let (runtime, began) = (runtime()?, SystemTime::now());
-    let search_error = match runtime.block_on(find_run(network, args.run.as_deref())) {
-        Ok(run) => return runtime.block_on(from_lan(run.spec()?, network.clone(), args, sink)),
-        Err(CommandError::NothingYet(reason)) => reason,
-        Err(error) => return Err(error),
+    let search_error = match runtime.block_on(from_network(args, network, sink))? {
+        Ok(model) => return Ok(model),
+        Err(reason) => reason,
     };
     let kept = saved_runs();
     let nothing =

@@ -25,11 +25,7 @@ use self::programs::{Program, System};
 use super::shared::{
     error::CommandError,
     naming::random_text,
-    network::{
-        http::serve,
-        run_discovery::{FoundRun, find_run},
-        runtime::runtime,
-    },
+    network::{http::serve, run_discovery::FoundRun, run_search::await_run, runtime::runtime},
     signals::Signals,
 };
 use crate::{cli::InviteArgs, view::line};
@@ -52,7 +48,8 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     })?;
     let at = lan_address(listener.local_addr().map_err(failed)?);
     let (runtime, mut network) = (runtime()?, args.network.visitor()?);
-    let run = match runtime.block_on(find_run(&mut network, args.run.as_deref())) {
+    let mut notes = crate::view::for_stdout(false);
+    let run = match runtime.block_on(await_run(&mut network, args.run.as_deref(), &mut *notes)) {
         Err(CommandError::NothingYet(_)) if args.run.is_none() => None,
         found => Some(found?),
     };

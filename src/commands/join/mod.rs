@@ -3,6 +3,7 @@
 mod federated_tables;
 mod run_loader;
 mod run_selection;
+mod selected_run;
 mod unfinished_runs;
 
 use std::{
@@ -19,7 +20,11 @@ use super::shared::{
     backbone::require_backbone,
     checks::{check_out, thread_count},
     error::CommandError,
-    network::{access::enforce_saved_guards, config::as_visitor, runtime::runtime},
+    network::{
+        access::enforce_saved_guards,
+        config::{as_visitor, on_any_port},
+        runtime::runtime,
+    },
     output::{
         event_sinks::event_sinks,
         progress_notes::{note, report_data},
@@ -40,17 +45,18 @@ use crate::{
     description::{aim, group_id},
     events::EventSink,
     model::FileKind,
-    node::{Control, Ending, Fits, Move, Network, Node, NodeError, Settings},
+    node::{Control, Departure, Ending, Fits, Freedom, Move, Network, Node, NodeError, Settings},
     store::{StoreUser, Untrained},
 };
 use federated_tables::adopt_statistics;
-use run_selection::{SelectedRun, select_run};
+use run_selection::{select_real_run, select_run};
+use selected_run::SelectedRun;
 
-/// How often a node may switch to another run that matches its flags.
+/// How often a node may switch to another run.
 const MAX_MOVES: usize = 16;
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
-    let JoinArgs { node, limit_mbit, exit_when_done, leave_on_eof, apart, .. } = args.clone();
+    let JoinArgs { node, limit_mbit, exit_when_done, leave_on_eof, .. } = args.clone();
     let NodeArgs { spec, network, keep, output, node_name, store, threads: asked, .. } = node;
     let signals = Signals::listen()?;
     let threads = thread_count(asked, 1)?;
@@ -62,31 +68,17 @@ pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     let mut sink = event_sinks(&output, false, logs)?;
     let (runtime, given) = (runtime()?, spec.read()?);
     let mut visitor = as_visitor(network.clone());
-    let mut selected = runtime.block_on(select_run(&args, &given, &mut visitor, &mut *sink))?;
-    if output.out.as_deref().is_some_and(|out| FileKind::of(out).is_complete()) {
-        require_backbone(&selected.checked.spec, Some(&visitor))?;
-    }
-    (network.secret, network.run) = (visitor.secret, visitor.run);
-    if let Some(name) = selected.name.as_ref().filter(|_| apart) {
-        aim(&mut network, group_id(&selected.checked.spec, name));
-    }
-    check_out(output.out.as_deref(), &selected.checked.spec)?;
-    report_data(&mut *sink, &selected.checked.data);
-    if selected.is_new && !leave_on_eof {
-        report_duration(&mut *sink, &selected.checked, threads);
-    }
+    let mut selected =
+        runtime.block_on(select_run(&args, &given, &network, &mut visitor, &mut *sink))?;
     let mut session = Session { args, given, network, config, threads, signals, runtime, moves: 0 };
-    while let Some(Move { spec, id, name }) = session.train(&selected, sink)? {
+    session.prepare(&selected, visitor, &mut *sink)?;
+    while let Some(departure) = session.train(&mut selected, sink)? {
         session.moves += 1;
-        if id != spec.run_id() {
-            aim(&mut session.network, id);
-        }
-        selected.checked =
-            adopt_statistics(&spec, &selected.checked, &session.given).unwrap_or(selected.checked);
-        selected.name = name.or(selected.name);
         sink = event_sinks(&output, false, logs)?;
-        let called = selected.name.clone().unwrap_or_else(|| id.short());
-        note(&mut *sink, format!("joining run {called}, which has the same settings"));
+        match departure {
+            Departure::Move(to) => session.move_to(*to, &mut selected, &mut *sink),
+            Departure::GiveWay { to, .. } => selected = session.give_way(&to, &mut *sink)?,
+        }
     }
     Ok(())
 }
@@ -104,12 +96,64 @@ struct Session {
 }
 
 impl Session {
+    /// Checks and reports a selected run. `visitor` has what the search has learnt.
+    fn prepare(
+        &mut self,
+        selected: &SelectedRun,
+        visitor: Network,
+        sink: &mut dyn EventSink,
+    ) -> Result<(), CommandError> {
+        let (out, spec) = (self.args.node.output.out.as_deref(), &selected.checked.spec);
+        if out.is_some_and(|out| FileKind::of(out).is_complete()) {
+            require_backbone(spec, Some(&on_any_port(&visitor)))?;
+        }
+        (self.network.secret, self.network.run) = (visitor.secret, visitor.run);
+        if let Some(name) = selected.name.as_ref().filter(|_| self.args.apart) {
+            aim(&mut self.network, group_id(spec, name));
+        }
+        check_out(out, spec)?;
+        report_data(sink, &selected.checked.data);
+        if selected.is_new && !self.args.leave_on_eof {
+            report_duration(sink, &selected.checked, self.threads);
+        }
+        Ok(())
+    }
+
+    fn move_to(&mut self, to: Move, selected: &mut SelectedRun, sink: &mut dyn EventSink) {
+        let Move { spec, id, name } = to;
+        if id != spec.run_id() {
+            aim(&mut self.network, id);
+        }
+        if let Some(adopted) = adopt_statistics(&spec, &selected.checked, &self.given) {
+            selected.checked = adopted;
+        }
+        selected.name = name.or(selected.name.take());
+        selected.is_demonstration = false;
+        let called = selected.name.clone().unwrap_or_else(|| id.short());
+        note(sink, format!("joining run {called}, which has the same settings"));
+    }
+
+    fn give_way(
+        &mut self,
+        to: &str,
+        sink: &mut dyn EventSink,
+    ) -> Result<SelectedRun, CommandError> {
+        note(sink, format!("somebody has started {to}: the demonstration on digits gives way"));
+        self.network.run = None;
+        let mut visitor = as_visitor(self.network.clone());
+        let selection = select_real_run(&self.args, &self.given, &self.network, &mut visitor, sink);
+        let selected = self.runtime.block_on(selection)?;
+        self.prepare(&selected, visitor, sink)?;
+        Ok(selected)
+    }
+
     /// Runs a node until it ends or must switch runs.
     fn train(
         &mut self,
-        selected: &SelectedRun,
+        selected: &mut SelectedRun,
         mut sink: Box<dyn EventSink>,
-    ) -> Result<Option<Move>, CommandError> {
+    ) -> Result<Option<Departure>, CommandError> {
+        let announcement = selected.announcement.take();
         let JoinArgs { ref node, exit_when_done, leave_on_eof, .. } = self.args;
         let (checked, name, is_default_store) =
             (&selected.checked, selected.name.clone(), node.store.is_none());
@@ -129,33 +173,44 @@ impl Session {
             sink = self.with_notes(sink, selected, disk.is_some());
         }
         let untrained = disk.as_ref().and_then(Untrained::of);
-        let fits = self.fits(selected, disk.is_none() || untrained.is_some());
+        let freedom = self.freedom(selected, disk.is_none() || untrained.is_some());
         let config = Config { on_disk: disk.is_some(), ..self.config.clone() };
         let (threads, nice, out) = (self.threads, node.nice, node.output.out.clone());
         let settings = Settings { threads, nice, name, config, out, disk, durability };
-        let moves = self.runtime.block_on(async {
+        let departure = self.runtime.block_on(async {
+            if let Some(announcement) = announcement {
+                announcement.end().await;
+            }
+            let (run, network) = (checked.clone(), self.network.clone());
             let mut started =
-                Node::start(checked.clone(), self.network.clone(), settings, sink).await?;
+                Node::start_as(selected.is_demonstration, run, network, settings, sink).await?;
             if node.output.has_page() && !exit_when_done {
                 started.report_final_confusion();
             }
-            run_node(started, fits, &self.signals, leave_on_eof).await
+            run_node(started, freedom, &self.signals, leave_on_eof).await
         })?;
-        let abandoned =
-            untrained.filter(|_| moves.as_ref().is_some_and(|to| to.spec != checked.spec));
+        let abandoned = untrained.filter(|_| match &departure {
+            Some(Departure::Move(to)) => to.spec != checked.spec,
+            Some(Departure::GiveWay { is_complete, .. }) => !is_complete,
+            None => false,
+        });
         if let Some(Err(error)) = abandoned.map(|run| run.discard(is_default_store)) {
             tracing::debug!(%error, "a run that was given up stays on disk");
         }
-        Ok(moves)
+        Ok(departure)
     }
 
-    /// The runs that the node may switch to; `None` if it is tied to this run. Stored work is never abandoned.
-    fn fits(&self, selected: &SelectedRun, is_untrained: bool) -> Option<Fits> {
+    /// The runs that the node may switch to. Work that was stored before it started is never abandoned.
+    fn freedom(&self, selected: &SelectedRun, is_untrained: bool) -> Freedom {
         let (own, given) = (selected.checked.clone(), self.given.clone());
         let fits = Fits(Box::new(move |spec| {
             is_untrained && adopt_statistics(spec, &own, &given).is_some()
         }));
-        (self.network.run.is_none() && self.moves < MAX_MOVES).then_some(fits)
+        let may_leave = self.moves < MAX_MOVES;
+        Freedom {
+            fits: (may_leave && self.network.run.is_none()).then_some(fits),
+            gives_way: may_leave && selected.is_demonstration,
+        }
     }
 
     fn with_notes(
@@ -187,17 +242,17 @@ fn private_seed() -> u64 {
 
 async fn run_node(
     node: Node,
-    fits: Option<Fits>,
+    freedom: Freedom,
     signals: &Signals,
     leave_on_eof: bool,
-) -> Result<Option<Move>, CommandError> {
+) -> Result<Option<Departure>, CommandError> {
     let (control, controls) = mpsc::channel(CONTROL_CAPACITY);
     let reading = leave_on_eof.then(|| {
         let control = control.clone();
         thread::spawn(move || wait_for_eof(&control))
     });
     signals.watch(control);
-    let ending = match node.run_or_move(controls, fits).await? {
+    let ending = match node.run_or_leave(controls, freedom).await? {
         ControlFlow::Break(ending) => ending,
         ControlFlow::Continue(to) => {
             signals.unwatch();

@@ -8,30 +8,26 @@ use std::{
 };
 
 use super::{
-    federated_tables::find_federated_run,
-    run_loader::load_run,
+    selected_run::{Candidate, Choice, SelectedRun, load},
     unfinished_runs::{as_found, resumable_runs, saved_by_id, several_unfinished},
 };
 use crate::{
     cli::{JoinArgs, NodeArgs},
     commands::shared::{
-        backbone::check_given,
         error::CommandError,
         network::{
             access::{Unlock, locked_error, unlock},
-            run_discovery::{Discovery, FoundRun, add_details, discover_runs, find_run},
+            run_discovery::{Discovery, FoundRun, add_details, discover_runs},
+            run_search::{await_preparations, await_run},
         },
-        output::{progress_notes::note, recipe_notes::report_recipe},
+        output::progress_notes::note,
         run_choice::check_run,
-        storage::{
-            saved_runs::saved_as_text,
-            upgrades::{resume_across_upgrade, resume_chosen_run},
-        },
+        storage::saved_runs::saved_as_text,
     },
     config::Given,
     data::Reading,
     events::EventSink,
-    spec::{Run, SpecBuilder},
+    spec::SpecBuilder,
     store::KeptRun,
     view::line,
 };
@@ -42,71 +38,81 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Attempts that the user has at the prompt.
 const MAX_ANSWERS: usize = 5;
 
-pub(super) struct SelectedRun {
-    pub(super) checked: Run,
-    pub(super) name: Option<String>,
-    /// Whether the flags describe it, rather than a peer or the store.
-    pub(super) is_new: bool,
+/// Chooses a run and loads its inputs. `node` is the network of the node that will train it, and `network` that of
+/// the search. If the run is locked, this prompts for its secret and stores it in `network`.
+pub(super) async fn select_run(
+    args: &JoinArgs,
+    given: &Given,
+    node: &ffp2p_net::Config,
+    network: &mut ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<SelectedRun, CommandError> {
+    let choice = choose(args, given, network, sink).await?;
+    load(choice, args, given, node, network, sink).await
 }
 
-/// If the run is locked, this prompts for its secret and stores it in `network`.
-pub(super) async fn select_run(
+/// The run to go on with after a demonstration has given way. With several it never asks: nobody may be watching.
+pub(super) async fn select_real_run(
+    args: &JoinArgs,
+    given: &Given,
+    node: &ffp2p_net::Config,
+    network: &mut ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<SelectedRun, CommandError> {
+    let mut around = discover_runs(network).await?;
+    if !around.runs.iter().any(|run| run.is_joinable() && !run.is_demonstration()) {
+        around.runs.clear();
+        around.preparing.truncate(1);
+        let name = around.preparing.first().and_then(|it| it.name.clone());
+        around = await_preparations(network, around, name.as_deref(), sink).await?;
+    }
+    let real = around.runs.into_iter().filter(|run| run.is_joinable() && !run.is_demonstration());
+    let choice = match real.min_by_key(|run| (!run.needs_help(), run.workers())) {
+        Some(run) => (run, None).into(),
+        None if args.wait => (wait_for_run(network, sink).await?, None).into(),
+        None => Choice::Demonstration,
+    };
+    load(choice, args, given, node, network, sink).await
+}
+
+async fn choose(
     args: &JoinArgs,
     given: &Given,
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
-) -> Result<SelectedRun, CommandError> {
-    let JoinArgs { ref node, ref run, ref chosen, wait, new, .. } = *args;
-    let (name, store) = (node.name.clone(), node.store.as_deref());
+) -> Result<Choice, CommandError> {
+    let JoinArgs { ref node, ref run, wait, new, .. } = *args;
     let reads_as_usual =
         given.reading == Reading::default() || given.data.is_some() || run.is_some();
     let is_plain = reads_as_usual
         && given.settings == SpecBuilder::default()
         && (given.init.is_none() || run.is_some());
-    let found = match run {
+    match run {
+        Some(_) if !is_plain => {
+            let text = "--run: its settings come from the run; leave the other ones out";
+            Err(CommandError::Usage(text.to_owned()))
+        }
         Some(run) => {
-            if !is_plain {
-                let text = "--run: its settings come from the run; leave the other ones out";
-                return Err(CommandError::Usage(text.to_owned()));
-            }
             check_run(run)?;
-            Some(find_named(network, run).await?)
+            Ok(find_named(network, run, sink).await?.into())
         }
         None if wait && !is_plain => {
             let text = "--wait: its settings come from the run; leave the other ones out";
-            return Err(CommandError::Usage(text.to_owned()));
+            Err(CommandError::Usage(text.to_owned()))
         }
-        None if wait => Some((wait_for_run(network, sink).await?, None)),
-        None if new || !is_plain || given.data.is_some() => None,
-        None => discover_or_resume(network, node, sink).await?,
-    };
-    let Some((found, kept)) = found else {
-        let checked = check_given(given, Some(network), sink)?;
-        let checked = match chosen {
-            Some(id) => resume_chosen_run(checked, given, store, id, sink),
-            None => resume_across_upgrade(checked, given, store, sink),
-        };
-        report_recipe(sink, given, &checked);
-        let Some((found, checked)) = find_federated_run(&checked, given, network).await? else {
-            return Ok(SelectedRun { checked, name, is_new: true });
-        };
-        note(sink, format!("joining run {}", found.in_words()));
-        return Ok(SelectedRun { checked, name: name.or_else(|| found.name()), is_new: true });
-    };
-    let name = name.or_else(|| found.name());
-    Ok(SelectedRun {
-        checked: load_run(found, kept, given, network, sink).await?,
-        name,
-        is_new: false,
-    })
+        None if wait => Ok((wait_for_run(network, sink).await?, None).into()),
+        None if new || !is_plain || given.data.is_some() => Ok(Choice::Flags),
+        None => discover_or_resume(network, node, sink).await,
+    }
 }
 
-/// A run, with its saved state if it was found on disk and not on the network.
-type Candidate = (FoundRun, Option<KeptRun>);
-
 /// Looks for a run on the network, then on disk.
-async fn find_named(network: &mut ffp2p_net::Config, run: &str) -> Result<Candidate, CommandError> {
-    match find_run(network, Some(run)).await {
+async fn find_named(
+    network: &mut ffp2p_net::Config,
+    run: &str,
+    sink: &mut dyn EventSink,
+) -> Result<Candidate, CommandError> {
+    match await_run(network, Some(run), sink).await {
         Err(CommandError::NothingYet(nobody)) => {
             let kept = saved_by_id(run).ok_or(CommandError::NothingYet(nobody))?;
             Ok((as_found(&kept), Some(kept)))
@@ -122,20 +128,22 @@ async fn wait_for_run(
 ) -> Result<FoundRun, CommandError> {
     note(sink, "waiting until somebody trains here");
     loop {
-        let found = discover_runs(network).await?.runs.into_iter().filter(FoundRun::needs_help);
-        if let Some(run) = found.min_by_key(FoundRun::workers) {
+        let Discovery { runs, preparing, .. } = discover_runs(network).await?;
+        let is_wanted =
+            |run: &FoundRun| run.needs_help() && (preparing.is_empty() || !run.is_demonstration());
+        let found = runs.into_iter().filter(is_wanted);
+        if let Some(run) = found.min_by_key(|run| (run.is_demonstration(), run.workers())) {
             return Ok(run);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// `None` means that the default run starts.
 fn resume_unfinished(
     mut runs: Vec<KeptRun>,
     is_interactive: bool,
     sink: &mut dyn EventSink,
-) -> Result<Option<Candidate>, CommandError> {
+) -> Result<Choice, CommandError> {
     if runs.len() > 1 && !is_interactive {
         return Err(several_unfinished(&runs));
     }
@@ -151,7 +159,7 @@ fn resume_unfinished(
         }
     };
     note(sink, text);
-    Ok(run.map(|run| (as_found(&run), Some(run))))
+    Ok(run.map_or(Choice::Demonstration, |run| (as_found(&run), Some(run)).into()))
 }
 
 /// For a plain `join`: a run on the network, or else an unfinished run on disk.
@@ -159,19 +167,20 @@ async fn discover_or_resume(
     network: &mut ffp2p_net::Config,
     node: &NodeArgs,
     sink: &mut dyn EventSink,
-) -> Result<Option<Candidate>, CommandError> {
+) -> Result<Choice, CommandError> {
     let mut around = discover_runs(network).await?;
-    if around.runs.is_empty() {
+    if around.runs.is_empty() && around.preparing.is_empty() {
         match unlock(network, &around.locked, "starts a run of your own")? {
             Unlock::Given => around = discover_runs(network).await?,
-            Unlock::Declined => return Ok(None),
+            Unlock::Declined => return Ok(Choice::Flags),
             Unlock::NotAsked => {}
         }
     }
+    around = await_preparations(network, around, None, sink).await?;
     if around.runs.len() > 1 {
         add_details(&mut around.runs, network).await;
     }
-    let Discovery { runs: found, locked } = around;
+    let Discovery { runs: found, locked, .. } = around;
     if found.is_empty() && !locked.is_empty() {
         let text =
             format!("{}, or start one of your own with --new", locked_error(network, &locked));
@@ -183,14 +192,14 @@ async fn discover_or_resume(
         return resume_unfinished(kept, is_interactive, sink);
     }
     if found.len() > 1 && is_interactive {
-        return prompt(found, FoundRun::in_words).map(|run| Some((run, None)));
+        return prompt(found, FoundRun::in_words).map(|run| (run, None).into());
     }
     if found.len() > 1 {
         let list: Vec<_> = found.iter().map(FoundRun::in_words).collect();
         let text = format!("there are several runs; choose one with --run:\n{}", list.join("\n"));
         return Err(CommandError::Usage(text));
     }
-    Ok(found.into_iter().next().map(|run| (run, None)))
+    Ok(found.into_iter().next().map_or(Choice::Demonstration, |run| (run, None).into()))
 }
 
 fn prompt<T>(mut found: Vec<T>, in_words: impl Fn(&T) -> String) -> Result<T, CommandError> {

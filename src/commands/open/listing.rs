@@ -51,7 +51,7 @@ pub(super) fn runs(session: &Session) -> Result<Value, CommandError> {
     let found = std::thread::scope(|scope| {
         scope.spawn(|| runtime()?.block_on(discover_runs(&network))).join()
     });
-    let Discovery { runs, locked } =
+    let Discovery { runs, locked, .. } =
         found.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
     let open = runs.iter().map(|run: &FoundRun| json!({ "about": run.in_words(), "join": format!("ffp2p join --run {}", run.id.short()) }));
     let locked = locked.iter().map(

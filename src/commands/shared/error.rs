@@ -57,6 +57,9 @@ pub enum CommandError {
     /// The user stopped it before it was done.
     #[error("stopped before the run was complete")]
     Interrupted,
+    /// The run's first machine is still reading its data.
+    #[error("{0}; try again when its training has begun, or wait with `ffp2p export --wait`")]
+    Preparing(String),
 }
 
 impl CommandError {
@@ -72,7 +75,7 @@ impl CommandError {
             | Self::Usage(_)
             | Self::Store(_)
             | Self::Dashboard(_) => 2,
-            Self::Model(ModelError::Missing { .. }) | Self::NothingYet(_) => 3,
+            Self::Model(ModelError::Missing { .. }) | Self::NothingYet(_) | Self::Preparing(_) => 3,
             Self::Interrupted | Self::Abandoned | Self::Train(TrainError::Interrupted) => 130,
             Self::Node(NodeError::Network(_)) => 2,
             Self::Sharing(SharingError::Unknown(_)) => 2,

@@ -128,6 +128,8 @@ impl EventMerger {
             | Event::Takeover { .. }
             | Event::Traffic { .. }
             | Event::Ready { .. } => None,
+            // The nodes of one host fetch checkpoints from each other all the time.
+            Event::Fetched { what, .. } if what != "data" => return,
             // Concerns only one node's store.
             Event::Restored { .. } => return,
             Event::Chapter { shard, chapter, .. } => Some(format!("chapter {shard} {chapter}")),

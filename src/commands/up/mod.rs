@@ -6,7 +6,7 @@ mod nodes;
 use std::path::Path;
 
 use ffp2p_files::output_file;
-use tokio::sync::mpsc;
+use tokio::{runtime::Runtime, sync::mpsc};
 
 use super::shared::{
     backbone::check_given,
@@ -23,10 +23,12 @@ use super::shared::{
     storage::upgrades::resume_across_upgrade,
 };
 use crate::{
-    cli::UpArgs,
+    cli::{NodeArgs, UpArgs},
+    config::Given,
+    description::preparation::announcement,
     events::{Event, EventSink},
     model::Model,
-    node::Control,
+    node::{Announcement, Control},
     pool::Pool,
     spec::{Placement, Spec},
 };
@@ -54,6 +56,8 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     // A wrong spec is reported once, here, not by every node.
     let given = args.spec.clone().read()?;
     let mut sink = event_sinks(&args.output, true, args.store.is_none())?;
+    let runtime = runtime()?;
+    let announced = announce(&args, &given, secret.as_deref(), &runtime)?;
     let checked = check_given(&given, None, &mut *sink)?;
     let checked = resume_across_upgrade(checked, &given, args.store.as_deref(), &mut *sink);
     let spec = checked.spec.clone();
@@ -72,7 +76,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         }
     }
     report_duration(&mut *sink, &checked, Pool::default_threads(1));
-    let runtime = runtime()?;
+    runtime.block_on(announced.end());
     // --peer and private data ask for other machines.
     let is_apart = args.network.peer.is_empty() && spec.placement != Placement::Federated;
     if is_apart {
@@ -90,6 +94,17 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     flags.extend(is_apart.then(|| "--apart".to_owned()));
     let launch = Launch { args: &args, spec: flags, secret };
     runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))
+}
+
+/// Lets other machines know of the run while its data are being read.
+fn announce(
+    args: &NodeArgs,
+    given: &Given,
+    secret: Option<&str>,
+    runtime: &Runtime,
+) -> Result<Announcement, CommandError> {
+    let (network, _inside) = (args.network.node_with(secret)?, runtime.enter());
+    Ok(Announcement::start(&network, announcement(args.name.clone(), given.data.as_deref())))
 }
 
 /// Copies the default file aside, unless it holds this run's model.

@@ -9,10 +9,13 @@ use ffp2p_net::{AboutData, Described, FetchError, Handle};
 use ffp2p_proto::{Hash, NodeId};
 use tokio::task::{JoinError, JoinSet};
 
+use super::departure::{Departure, Fits, Freedom, Move, Stake};
 use crate::{
+    data::PRIVATE,
     description::{
         difference::{Side, difference},
-        is_id_of,
+        is_demonstration, is_id_of,
+        preparation::is_preparation,
     },
     spec::{ForeignSpecError, Spec},
 };
@@ -32,22 +35,20 @@ pub(crate) struct Answer {
     described: Result<Described, FetchError>,
 }
 
-/// Another run that matches the node's flags, and in which it should restart.
+/// What a node does about another run.
 #[derive(Debug)]
-pub(crate) struct Move {
-    pub(crate) spec: Spec,
-    /// Its id on the network.
-    pub(crate) id: Hash,
-    pub(crate) name: Option<String>,
+pub(crate) enum Reaction {
+    Leave(Departure),
+    /// The peer will move to this run.
+    ExpectPeer,
+    Describe,
 }
-
-/// Tests whether a spec matches the node's flags.
-pub(crate) struct Fits(pub(crate) Box<dyn Fn(&Spec) -> bool + Send + Sync>);
 
 #[derive(Debug)]
 pub(crate) struct OtherRuns {
     spec: Spec,
     about: AboutData,
+    is_demonstration: bool,
     known: BTreeSet<Hash>,
     requests: usize,
     asked: JoinSet<Answer>,
@@ -55,13 +56,14 @@ pub(crate) struct OtherRuns {
 
 impl OtherRuns {
     /// `spec` and `about` describe this node's run.
-    pub(crate) fn new(spec: Spec, about: AboutData) -> Self {
-        Self { spec, about, known: BTreeSet::new(), requests: 0, asked: JoinSet::new() }
+    pub(crate) fn new(spec: Spec, about: AboutData, is_demonstration: bool) -> Self {
+        let (known, asked) = (BTreeSet::new(), JoinSet::new());
+        Self { spec, about, is_demonstration, known, requests: 0, asked }
     }
 
-    /// Requests another run's spec, once per run.
+    /// Requests another run's spec, once per run. Announcements matter only to a demonstration.
     pub(crate) fn ask(&mut self, net: &Handle, peer: NodeId, run: Hash, version: String) {
-        if !self.is_new(run) {
+        if is_preparation(run) && !self.is_demonstration || !self.is_new(run) {
             return tracing::debug!(%peer, %run, "it trains another run, too");
         }
         let net = net.clone();
@@ -83,9 +85,35 @@ impl OtherRuns {
         self.asked.join_next().await
     }
 
+    pub(crate) fn reaction(&self, answer: &Answer, freedom: &Freedom, stake: Stake) -> Reaction {
+        let fits = freedom.fits.as_ref().filter(|_| stake.allows_move());
+        if let Some(to) = fits.and_then(|fits| self.better(answer, fits, stake.is_new())) {
+            return Reaction::Leave(Departure::Move(Box::new(to)));
+        }
+        if fits.is_some_and(|fits| self.will_join_us(answer, fits)) {
+            return Reaction::ExpectPeer;
+        }
+        match self.real_run(answer).filter(|_| freedom.gives_way && stake.allows_giving_way()) {
+            Some(to) => Reaction::Leave(Departure::GiveWay { to, is_complete: !stake.is_training }),
+            None => Reaction::Describe,
+        }
+    }
+
+    /// The peer's run in words, if somebody asked for it and a plain `join` could take part.
+    fn real_run(&self, answer: &Answer) -> Option<String> {
+        let Described { spec, about } = answer.described.as_ref().ok()?;
+        let about = about.as_ref();
+        let is_joinable =
+            |spec: Spec| is_id_of(answer.run, &spec) && !spec.data.starts_with(PRIVATE);
+        let is_real = is_preparation(answer.run)
+            || !is_demonstration(about) && Spec::from_canonical(spec).is_ok_and(is_joinable);
+        let name = about.and_then(|about| about.run.as_ref());
+        is_real.then(|| name.map_or_else(|| "a new run".to_owned(), |name| format!("run {name}")))
+    }
+
     /// The run to move to, if any: a group with our spec or, while the node `is_new`, a run that
     /// `fits` and has a smaller id. The ordering ensures that only one side moves.
-    pub(crate) fn better(&self, answer: &Answer, fits: &Fits, is_new: bool) -> Option<Move> {
+    fn better(&self, answer: &Answer, fits: &Fits, is_new: bool) -> Option<Move> {
         let Described { spec, about } = answer.described.as_ref().ok()?;
         let spec = Spec::from_canonical(spec).ok().filter(|spec| is_id_of(answer.run, spec))?;
         let is_better =
@@ -95,16 +123,19 @@ impl OtherRuns {
     }
 
     /// Whether the peer has just started a run that `fits`, and will leave it for this one.
-    pub(crate) fn will_join_us(&self, answer: &Answer, fits: &Fits) -> bool {
+    fn will_join_us(&self, answer: &Answer, fits: &Fits) -> bool {
         let Ok(Described { spec, about: Some(about) }) = &answer.described else { return false };
         let gives_way = |spec: Spec| spec.run_id() > self.spec.run_id() && fits.0(&spec);
         about.age_seconds < JUST_STARTED_SECONDS && Spec::from_canonical(spec).is_ok_and(gives_way)
     }
 
-    /// Describes how the peer's run differs. `None` if the peer disconnected; another may then be asked.
+    /// Describes how the peer's run differs. `None` if that is not worth a note, or if the peer
+    /// disconnected; another may then be asked.
     pub(crate) fn describe(&mut self, answer: Answer) -> Option<(NodeId, String)> {
         let Answer { peer, run, version, described } = answer;
         let text = match described {
+            _ if is_preparation(run) => return None,
+            Ok(Described { about, .. }) if is_demonstration(about.as_ref()) => return None,
             Ok(described) => {
                 self.compare(run, &version, &described).unwrap_or_else(|reason| reason)
             }
@@ -154,7 +185,7 @@ mod tests {
     fn none() -> OtherRuns {
         let checked = Spec::builder().check(Data::open("digits:200+20").unwrap()).unwrap();
         let about = about_data(&checked);
-        OtherRuns::new(checked.spec, about)
+        OtherRuns::new(checked.spec, about, false)
     }
 
     fn run(number: usize) -> Hash {

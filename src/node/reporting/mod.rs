@@ -22,6 +22,7 @@ use crate::{
     events::{Event, EventSink, Former, StepRate, Stopped, ready::ready},
     ff::Objective,
     model::eval_event,
+    sharing::Fetched,
     spec::Spec,
     text::place,
 };
@@ -241,6 +242,11 @@ impl Reporter {
 
     pub(super) fn traffic(&mut self, traffic: Traffic, links: Vec<(NodeId, Link)>) {
         self.sink.on_event(&traffic::event(self.me, self.names.of(self.me), traffic, links));
+    }
+
+    pub(super) fn fetched(&mut self, peer: NodeId, what: Fetched) {
+        let (by, what) = (self.names.of(peer), what.name().to_owned());
+        self.sink.on_event(&Event::Fetched { by, what });
     }
 
     pub(super) fn takeovers(&mut self, snapshot: &Snapshot) {

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use crate::events::{Event, EventSink};
 
-/// Limits for membership changes, owner changes and notes. Owners change with every chapter, which
-/// may take only milliseconds.
-const MAX_PER_MINUTE: [u32; 3] = [2_000, 20_000, 2_000];
+/// Limits for membership changes, owner changes, notes and fetches. Owners change with every chapter,
+/// which may take only milliseconds.
+const MAX_PER_MINUTE: [u32; 4] = [2_000, 20_000, 2_000, 2_000];
 
 /// The event's index in [`MAX_PER_MINUTE`]; `None` if it is unlimited.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all other events are unlimited")]
@@ -15,22 +15,23 @@ fn kind(event: &Event) -> Option<usize> {
         Event::Peer { .. } => Some(0),
         Event::Owner { .. } | Event::ChapterOwner { .. } => Some(1),
         Event::Note { .. } => Some(2),
+        Event::Fetched { .. } => Some(3),
         _ => None,
     }
 }
 
 pub(super) fn rate_limited(mut sink: Box<dyn EventSink>) -> Box<dyn EventSink> {
-    let (mut since, mut emitted) = (Instant::now(), [0_u32; 3]);
+    let (mut since, mut emitted) = (Instant::now(), [0_u32; 4]);
     Box::new(move |event: &Event| {
         let Some(kind) = kind(event) else { return sink.on_event(event) };
         if since.elapsed() >= Duration::from_secs(60) {
-            (since, emitted) = (Instant::now(), [0; 3]);
+            (since, emitted) = (Instant::now(), [0; 4]);
         }
         emitted[kind] = emitted[kind].saturating_add(1);
         if emitted[kind] <= MAX_PER_MINUTE[kind] {
             sink.on_event(event);
         } else if emitted[kind] == MAX_PER_MINUTE[kind] + 1 {
-            let what = ["comings and goings", "new owners", "notes"][kind];
+            let what = ["comings and goings", "new owners", "notes", "fetches"][kind];
             let message = format!("too many {what}: the others of this minute are left out");
             sink.on_event(&Event::Note { message });
         }

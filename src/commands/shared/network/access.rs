@@ -48,8 +48,12 @@ impl NetworkArgs {
     }
 
     /// Adds the secret, the list and the identity to a node's settings.
-    pub(crate) fn with_access(&self, config: Config) -> Result<Config, CommandError> {
-        let secret = self.secret()?.map(|text| derive(&text)).transpose()?;
+    pub(crate) fn with_access(
+        &self,
+        secret: Option<&str>,
+        config: Config,
+    ) -> Result<Config, CommandError> {
+        let secret = secret.map(derive).transpose()?;
         let list = |path: &Path| {
             let text = read("--allow", path)?;
             Allowed::parse(&text).map_err(|error| {
@@ -91,7 +95,7 @@ pub(crate) fn unlock(
     })
 }
 
-/// Refuses to resume a run without the secret or allow list that it had. `siblings` also checks the adjacent stores.
+/// Asks for the secret of a stored run that had one. `siblings` also checks the adjacent stores.
 pub(crate) fn enforce_saved_guards(
     network: &mut Config,
     disk: &Disk,
@@ -101,20 +105,7 @@ pub(crate) fn enforce_saved_guards(
         let typed = prompt("this run is locked; its secret: ")?.filter(|text| !text.is_empty());
         network.secret = typed.as_deref().map(derive).transpose()?;
     }
-    for (guard, is_given, flag) in [
-        (Guard::Secret, network.secret.is_some(), "--secret"),
-        (Guard::AllowList, network.allowed.is_some(), "--allow"),
-    ] {
-        if is_given {
-            guard.record(disk)?;
-        } else if let Some(file) = guard.recorded(disk, siblings) {
-            let file = shown_path(&file);
-            return Err(CommandError::Usage(format!(
-                "this run was locked with {flag}: give that again, or delete {file} to do without"
-            )));
-        }
-    }
-    Ok(())
+    Ok(Guard::enforce(disk, network.secret.is_some(), network.allowed.is_some(), siblings)?)
 }
 
 pub(crate) fn locked_error(network: &Config, locked: &[String]) -> CommandError {

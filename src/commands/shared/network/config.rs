@@ -26,19 +26,31 @@ impl NetworkArgs {
     }
 
     pub(crate) fn node(&self) -> Result<Config, CommandError> {
+        self.node_with(self.secret()?.as_deref())
+    }
+
+    /// As [`Self::node`], with a secret that has been read already.
+    pub(crate) fn node_with(&self, secret: Option<&str>) -> Result<Config, CommandError> {
         let at = self.listen()?;
-        self.with_access(Config {
-            name: host_name(),
-            swarm: self.swarm.clone(),
-            run: None,
-            visits: false,
-            listen: if at.is_empty() { Listen::Everywhere(DEFAULT_PORT) } else { Listen::At(at) },
-            peers: self.peer.clone(),
-            mdns: !self.no_mdns,
-            rendezvous: self.rendezvous()?,
-            remembered: None,
-            ..Config::default()
-        })
+        self.with_access(
+            secret,
+            Config {
+                name: host_name(),
+                swarm: self.swarm.clone(),
+                run: None,
+                visits: false,
+                listen: if at.is_empty() {
+                    Listen::Everywhere(DEFAULT_PORT)
+                } else {
+                    Listen::At(at)
+                },
+                peers: self.peer.clone(),
+                mdns: !self.no_mdns,
+                rendezvous: self.rendezvous()?,
+                remembered: None,
+                ..Config::default()
+            },
+        )
     }
 }
 
@@ -49,4 +61,18 @@ pub(crate) fn as_visitor(node: Config) -> Config {
         Listen::At(at) => Listen::At(at),
     };
     Config { visits: true, listen, ..node }
+}
+
+/// For a second connection of a process whose first one may hold the port that the user named.
+pub(crate) fn on_any_port(config: &Config) -> Config {
+    let listen = match &config.listen {
+        Listen::Everywhere(_) => Listen::Everywhere(0),
+        Listen::At(at) => Listen::At(at.iter().map(|at| with_port_zero(*at)).collect()),
+    };
+    Config { listen, ..config.clone() }
+}
+
+fn with_port_zero(mut at: SocketAddr) -> SocketAddr {
+    at.set_port(0);
+    at
 }

@@ -6,4 +6,5 @@ pub(crate) mod http;
 pub(crate) mod observer;
 pub(crate) mod rendezvous;
 pub(crate) mod run_discovery;
+pub(crate) mod run_search;
 pub(crate) mod runtime;

@@ -9,31 +9,19 @@ use ffp2p_proto::{Hash, Role};
 use futures::future::join_all;
 use serde_json::json;
 
-use super::{
-    access::{Unlock, locked_error, unlock},
-    observer::Observer,
-};
+use super::observer::Observer;
 use crate::{
-    commands::shared::{
-        error::CommandError, naming::run_name, run_choice::choose_run,
-        storage::run_summary::Summary,
-    },
+    commands::shared::{error::CommandError, storage::run_summary::Summary},
     data::{PRIVATE, kind_of},
-    description,
+    description::{self, preparation::Preparation},
     model::eval_event,
     node::{MAX_MACHINES, NodeError},
     spec::{Setting, Spec, typed_settings},
     view,
 };
 
-/// The wait for more runs after the first. It exceeds the longest delay before a peer dials.
-const GRACE_PERIOD: Duration = Duration::from_millis(1_500);
-
-/// For commands that fail without a run.
-const SEARCH_TIMEOUT: Duration = Duration::from_secs(6);
-
 /// For commands that can continue without a run.
-const LISTEN_TIME: Duration = Duration::from_secs(3);
+pub(super) const LISTEN_TIME: Duration = Duration::from_secs(3);
 
 const MAX_DETAILED: usize = 16;
 
@@ -58,15 +46,30 @@ pub(crate) struct Discovery {
     pub(crate) runs: Vec<FoundRun>,
     /// Addresses of nodes whose secret this machine lacks.
     pub(crate) locked: Vec<String>,
+    /// Runs that are about to start.
+    pub(crate) preparing: Vec<Preparation>,
 }
 
 /// Searches for `wait`, but only for `further` after the first run is found.
-async fn survey(
+pub(super) async fn survey(
     network: &ffp2p_net::Config,
     wait: Duration,
     further: Duration,
 ) -> Result<Discovery, SurveyError> {
-    let found = ffp2p_net::survey(network.clone(), wait, further).await?;
+    let mut found = ffp2p_net::survey(network.clone(), wait, further).await?;
+    let mut preparing: Vec<Preparation> = Vec::new();
+    found.runs.retain(|it| {
+        let Some(new) = Preparation::of(it.run, &it.spec, it.about.as_ref()) else { return true };
+        // Machines that type the same command prepare the same run.
+        if preparing.iter().all(|old| old.name != new.name) {
+            preparing.push(new);
+        }
+        false
+    });
+    preparing.retain(|new| {
+        let mut names = found.runs.iter().filter_map(|it| it.about.as_ref()?.run.as_ref());
+        names.all(|name| Some(name) != new.name.as_ref())
+    });
     let run = |found: ffp2p_net::Found| {
         let spec = Spec::from_canonical(&found.spec).map_err(|error| error.to_string());
         let spec = spec.and_then(|spec| match description::is_id_of(found.run, &spec) {
@@ -86,7 +89,8 @@ async fn survey(
             is_locked: network.secret.is_some(),
         }
     };
-    Ok(Discovery { runs: found.runs.into_iter().map(run).collect(), locked: found.locked })
+    let runs = found.runs.into_iter().map(run).collect();
+    Ok(Discovery { runs, locked: found.locked, preparing })
 }
 
 /// Listens for a few seconds. Finding no run is not an error.
@@ -102,39 +106,6 @@ pub(crate) async fn add_details(runs: &mut [FoundRun], network: &ffp2p_net::Conf
     let asked = runs.iter_mut().take(MAX_DETAILED).map(|run| run.observe(network.clone()));
     for error in join_all(asked).await.into_iter().filter_map(Result::err) {
         tracing::debug!(%error, "a run is listed without its accuracy");
-    }
-}
-
-/// Finds the requested run, or the only one, and points `network` at it. Prompts for the secret if needed.
-pub(crate) async fn find_run(
-    network: &mut ffp2p_net::Config,
-    asked: Option<&str>,
-) -> Result<FoundRun, CommandError> {
-    let mut around = survey(network, SEARCH_TIMEOUT, GRACE_PERIOD).await;
-    if let Ok(Discovery { runs, locked }) = &around
-        && runs.is_empty()
-        && unlock(network, locked, "cancels")? == Unlock::Given
-    {
-        around = survey(network, SEARCH_TIMEOUT, GRACE_PERIOD).await;
-    }
-    match around {
-        Ok(Discovery { runs, locked }) if runs.is_empty() => Err(locked_error(network, &locked)),
-        Ok(Discovery { mut runs, .. }) => {
-            // If several hosts run `up` with equal settings, prefer this host's run unless another is named.
-            let name = Some(run_name(&network.machine));
-            let own = runs.iter().find(|run| run.name() == name).map(FoundRun::run_id);
-            runs.retain(|run| {
-                let is_named = asked.is_some() && run.name().as_deref() == asked;
-                Some(run.run_id()) != own || run.name() == name || is_named
-            });
-            let run = choose_run(runs, |run| (run.run_id().to_string(), run.name()), asked)?;
-            description::aim(network, run.id);
-            Ok(run)
-        }
-        Err(SurveyError::Start(error)) => Err(NodeError::from(error).into()),
-        Err(error) => Err(CommandError::NothingYet(format!(
-            "{error}\nstart a node with `ffp2p join`, or name one with --peer HOST:PORT"
-        ))),
     }
 }
 
@@ -180,11 +151,22 @@ impl FoundRun {
         self.spec.as_ref().map_err(failed)
     }
 
-    /// Whether the run is unfinished, has room and needs no private data.
+    pub(crate) fn is_demonstration(&self) -> bool {
+        description::is_demonstration(self.about.as_ref())
+    }
+
+    pub(crate) fn is_unfinished(&self) -> bool {
+        self.about.as_ref().is_some_and(|it| it.progress.permille < 1000)
+    }
+
+    /// Whether the run has room and needs no private data.
+    pub(crate) fn is_joinable(&self) -> bool {
+        !self.is_full() && self.spec.as_ref().is_ok_and(|it| !it.data.starts_with(PRIVATE))
+    }
+
     pub(crate) fn needs_help(&self) -> bool {
-        let is_suitable = |it: &Spec| it.is_trainable_here() && !it.data.starts_with(PRIVATE);
-        let is_running = self.about.as_ref().is_some_and(|it| it.progress.permille < 1000);
-        is_running && !self.is_full() && self.spec.as_ref().is_ok_and(is_suitable)
+        let is_trainable = self.spec.as_ref().is_ok_and(Spec::is_trainable_here);
+        self.is_unfinished() && self.is_joinable() && is_trainable
     }
 
     /// The likely values of its `--test-share`, from its numbers of samples.
@@ -278,4 +260,10 @@ impl FoundRun {
 
 pub(crate) fn locked_as_json(at: &str) -> String {
     json!({ "event": "run", "run": null, "at": at, "locked": true }).to_string()
+}
+
+pub(crate) fn preparation_as_json(it: &Preparation) -> String {
+    let Preparation { name, machine, activity, .. } = it;
+    json!({ "event": "preparing", "name": name, "machine": machine, "activity": activity })
+        .to_string()
 }

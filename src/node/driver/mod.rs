@@ -2,10 +2,13 @@
 //!
 //! Rule: slow work (training, scoring, disk writes) runs off the loop, and is joined at shutdown.
 
-use std::{collections::VecDeque, fmt, ops::ControlFlow, sync::Arc, time::Duration};
+mod start;
+#[cfg(test)]
+mod tests;
 
-use ffp2p_net::BlobSource;
-use ffp2p_proto::{Checkpoint, Input, Message, Output, Role, State, Time};
+use std::{collections::VecDeque, fmt, ops::ControlFlow, time::Duration};
+
+use ffp2p_proto::{Input, Message, Output, State, Time};
 use tokio::{
     sync::mpsc,
     task::JoinError,
@@ -13,46 +16,24 @@ use tokio::{
 };
 
 use super::{
-    blobs::{BlobStore, StoreEvent},
-    completion::Completion,
+    blobs::StoreEvent,
     error::NodeError,
     peers::capacity::Capacity,
+    peers::departure::{Departure, Freedom, JOIN_WINDOW, Stake},
     peers::joiners::Joiners,
-    peers::other_runs::{Answer, Fits, Move, OtherRuns},
-    persistence::Persistence,
-    reporting::{Reporter, is_alone, warning},
+    peers::other_runs::{Answer, Reaction},
+    reporting::is_alone,
     shell::Shell,
-    trainer::{ComputeGate, Reply, Trainer},
-    types::{Control, Ending, Settings},
+    trainer::Reply,
+    types::{Control, Ending},
 };
-use crate::{
-    description::{about_data, run_info},
-    events::{EventSink, PROGRESS},
-    model::Model,
-    pool::Pool,
-    schedule::Schedule,
-    sharing::Serving,
-    spec::Run,
-};
-
-const REPLY_QUEUE: usize = 64;
-
-const STORE_QUEUE: usize = 8;
-
-/// How long a node counts as new: enough to find its peers, and too short to lose much work.
-const JOIN_WINDOW: Duration = Duration::from_secs(30);
-
-/// After this long a node stays with its peers: in another group it would have to trust strangers' work.
-const SETTLED: Duration = Duration::from_secs(5);
+use crate::{events::PROGRESS, model::Model};
 
 /// Shown in the run that other machines move to.
 const OTHER_TABLE: &str = "another machine started with these flags and its own table; it joins this run, or says why not";
 
 const REPLICA_ONLY: &str = "this machine's processor rounds differently from those that train this run: it keeps \
      copies and gets the model, and trains nothing";
-
-const NO_FMA: &str = "this run is for processors without a fused multiply-add, as this machine has: \
-     others can only keep copies; begin it on a newer machine if there is one";
 
 /// A running node.
 ///
@@ -89,9 +70,8 @@ pub struct Node {
     store_events: mpsc::Receiver<StoreEvent>,
     started: Instant,
     finished: bool,
-    /// `None` for a node that never moves to another run.
-    fits: Option<Fits>,
-    moves: Option<Move>,
+    freedom: Freedom,
+    departure: Option<Departure>,
 }
 
 impl fmt::Debug for Node {
@@ -101,71 +81,6 @@ impl fmt::Debug for Node {
 }
 
 impl Node {
-    /// Starts the network and the trainer, and restores stored checkpoints. Needs a Tokio runtime.
-    ///
-    /// # Errors
-    /// If the network or the store cannot be used.
-    pub async fn start(
-        checked: Run,
-        network: ffp2p_net::Config,
-        settings: Settings,
-        sink: Box<dyn EventSink>,
-    ) -> Result<Self, NodeError> {
-        let Settings { threads, nice, name, config, out, disk, durability } = settings;
-        let warning = warning(&checked, &network);
-        let (plan, about) = (checked.spec.plan(), about_data(&checked));
-        let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
-        let run = run_info(&checked.spec, &network, name, Some(about.clone()));
-        let capacity = Capacity::new(run.id);
-        let remembered = disk.as_ref().map(|disk| disk.store().join("peers"));
-        let network = ffp2p_net::Config { run: Some(run), remembered, ..network };
-        let name = network.name.clone();
-        let (store_sender, store_events) = mpsc::channel(STORE_QUEUE);
-        let (store, restored) = BlobStore::open(disk, store_sender)?;
-        let store = Arc::new(store);
-        let schedule = Schedule::new(&checked, threads)?;
-        let own = Arc::clone(&store) as Arc<dyn BlobSource>;
-        let blobs = Arc::new(Serving::new(own, &checked));
-        let joiners = Joiners::new(blobs.demand().filter(|_| config.exit_when_done));
-        let (net, events) = ffp2p_net::spawn(network, blobs).await?;
-        let (sender, answers) = mpsc::channel(REPLY_QUEUE);
-        let gate = Arc::new(ComputeGate::new(Pool::with(threads, nice)));
-        let trainer = Trainer::start(schedule, Arc::clone(&gate), sender, plan.is_by_chapter())
-            .map_err(NodeError::NoThread)?;
-        let spec = checked.spec.clone();
-        let state = State::new(net.id(), Role::Worker, plan, config, Time(0));
-        let shell = Shell {
-            completion: Completion::new(checked, out.clone(), durability, Arc::clone(&store), gate),
-            other_runs: OtherRuns::new(spec.clone(), about),
-            reporter: Reporter::new(sink, spec.clone(), net.id(), name, warning),
-            spec,
-            out,
-            net,
-            trainer,
-            store,
-            persistence,
-            diverged: None,
-            rescued: None,
-        };
-        let (started, finished) = (Instant::now(), false);
-        let mut node = Self {
-            state,
-            shell,
-            joiners,
-            capacity,
-            events,
-            answers,
-            store_events,
-            started,
-            finished,
-            fits: None,
-            moves: None,
-        };
-        node.restore(restored)?;
-        node.check_rounding()?;
-        Ok(node)
-    }
-
     /// Reports the final model's confusion matrix, even if another node scored it.
     pub(crate) fn report_final_confusion(&mut self) {
         self.shell.completion.want_confusion();
@@ -193,16 +108,16 @@ impl Node {
         Ok(self.shell.completion.read_model(self.state.snapshot().provenance).transpose()?)
     }
 
-    /// As [`Node::run`], but with `fits` the node ends early if it meets another run that its flags describe.
-    pub(crate) async fn run_or_move(
+    /// As [`Node::run`], but the node ends early if it meets another run that it is free to leave for.
+    pub(crate) async fn run_or_leave(
         mut self,
         controls: mpsc::Receiver<Control>,
-        fits: Option<Fits>,
-    ) -> Result<ControlFlow<Ending, Move>, NodeError> {
-        self.fits = fits;
+        freedom: Freedom,
+    ) -> Result<ControlFlow<Ending, Departure>, NodeError> {
+        self.freedom = freedom;
         self.work_and_close(controls).await?;
-        match self.moves.take() {
-            Some(to) => Ok(ControlFlow::Continue(to)),
+        match self.departure.take() {
+            Some(departure) => Ok(ControlFlow::Continue(departure)),
             None => self.shell.ending(&self.state).map(ControlFlow::Break),
         }
     }
@@ -261,20 +176,6 @@ impl Node {
         Ok(())
     }
 
-    /// Pauses the node if its processor rounds differently from the run's.
-    fn check_rounding(&mut self) -> Result<(), NodeError> {
-        let spec = &self.shell.spec;
-        if !spec.is_trainable_here() {
-            self.shell.reporter.note(REPLICA_ONLY);
-            self.shell.trainer.pause(true);
-            return self.handle([Input::Pause]);
-        }
-        if !spec.rounding.is_usual() {
-            self.shell.reporter.note(NO_FMA);
-        }
-        Ok(())
-    }
-
     fn on_control(&mut self, control: Control) -> Result<(), NodeError> {
         if control == Control::Resume && !self.shell.spec.is_trainable_here() {
             self.shell.reporter.note(REPLICA_ONLY);
@@ -286,7 +187,7 @@ impl Node {
                 if self.shell.completion.model().is_none() {
                     self.shell.reporter.note(note);
                 }
-                self.fits = None;
+                self.freedom = Freedom::default();
                 Input::Leave
             }
             Control::Pause => Input::Pause,
@@ -299,28 +200,23 @@ impl Node {
     }
 
     fn on_other_run(&mut self, answer: Result<Answer, JoinError>) -> Result<(), NodeError> {
-        let Shell { completion, other_runs, store, net, .. } = &self.shell;
-        let is_new = self.started.elapsed() < JOIN_WINDOW;
-        let loses_little = match is_alone(&self.state.snapshot()) {
-            true => is_new || store.is_durable(),
-            false if self.shell.spec.plan().is_private() => is_new,
-            false => self.started.elapsed() < SETTLED,
+        let Shell { completion, other_runs, store, spec, out, .. } = &self.shell;
+        let stake = Stake {
+            age: self.started.elapsed(),
+            is_alone: is_alone(&self.state.snapshot()),
+            is_durable: store.is_durable(),
+            has_private_data: spec.plan().is_private(),
+            is_training: completion.model().is_none() && !completion.is_assembling(),
+            has_out: out.is_some(),
         };
-        let is_training = completion.model().is_none() && !completion.is_assembling();
-        let fits = self.fits.as_ref().filter(|_| loses_little && is_training);
-        self.moves = fits.and_then(|fits| other_runs.better(answer.as_ref().ok()?, fits, is_new));
-        if fits
-            .zip(answer.as_ref().ok())
-            .is_some_and(|(fits, it)| other_runs.will_join_us(it, fits))
-        {
-            self.shell.reporter.note(OTHER_TABLE);
-            return Ok(());
+        match answer.as_ref().map(|answer| other_runs.reaction(answer, &self.freedom, stake)) {
+            Ok(Reaction::Leave(departure)) => {
+                self.shell.net.broadcast(Message::Goodbye);
+                (self.departure, self.finished) = (Some(departure), true);
+            }
+            Ok(Reaction::ExpectPeer) => self.shell.reporter.note(OTHER_TABLE),
+            Ok(Reaction::Describe) | Err(_) => return self.shell.on_answer(answer),
         }
-        if self.moves.is_none() {
-            return self.shell.on_answer(answer);
-        }
-        net.broadcast(Message::Goodbye);
-        self.finished = true;
         Ok(())
     }
 
@@ -341,18 +237,8 @@ impl Node {
     fn report_progress(&mut self) {
         let progress = self.shell.reporter.progress(&self.state.snapshot());
         self.shell.net.describe(progress);
+        self.shell.report_fetches();
         self.shell.reporter.traffic(self.shell.net.traffic(), self.shell.net.links());
-    }
-
-    fn restore(&mut self, restored: Vec<Checkpoint>) -> Result<(), NodeError> {
-        self.shell.restore(&restored);
-        for checkpoint in restored {
-            // Forged checkpoints may share a blob, which is removed with the first of them.
-            if self.shell.store.has(&checkpoint.blob.hash) {
-                self.handle([Input::Restored(checkpoint)])?;
-            }
-        }
-        Ok(())
     }
 
     /// The state machine's clock.
@@ -384,7 +270,3 @@ fn ticks() -> Interval {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     ticks
 }
-
-#[cfg(test)]
-#[path = "driver_tests.rs"]
-mod tests;

@@ -1,8 +1,11 @@
 //! Tests of a single node with lost blobs, a failing store or different rounding.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
-use ffp2p_proto::Hash;
+use ffp2p_proto::{Hash, Role};
 
 use super::*;
 use crate::{
@@ -10,8 +13,9 @@ use crate::{
     events::Event,
     ff::Negatives,
     model::Model,
-    spec::{Placement, Spec},
-    store::{Disk, Durability},
+    node::Settings,
+    spec::{Placement, Run, Spec},
+    store::{Disk, Durability, StateDir, StoreError, StoreUser},
     train::{TrainOptions, train},
 };
 
@@ -139,4 +143,26 @@ async fn a_named_store_that_fails_at_the_end_costs_no_model() {
     for name in ["train/model", "node/model"] {
         assert_eq!(Model::load(&folder.path().join(name)).unwrap().hash(), model.hash());
     }
+}
+
+#[tokio::test]
+async fn a_locked_run_is_not_resumed_without_its_lock() {
+    let folder = tempfile::tempdir().unwrap();
+    let run = Spec::builder().layers([784, 8]).check(Data::open("digits:200+20").unwrap()).unwrap();
+    let state = StateDir::at(folder.path().join("runs"));
+    let claim = || state.claim(&run.spec, StoreUser::Node).unwrap();
+    let start = |disk, secret| {
+        let listen = ffp2p_net::Listen::At(vec!["127.0.0.1:0".parse().unwrap()]);
+        let network = ffp2p_net::Config { listen, mdns: false, secret, ..Default::default() };
+        let settings = Settings { threads: 1, disk: Some(disk), ..Settings::default() };
+        Node::start(run.clone(), network, settings, Box::new(|_: &Event| ()))
+    };
+    let secret = ffp2p_net::Secret::derive("eight or more").unwrap();
+    let (first, second) = (claim(), claim());
+    close(start(first, Some(secret.clone())).await.unwrap()).await;
+    for disk in [claim(), second] {
+        let error = start(disk, None).await.unwrap_err();
+        assert!(matches!(error, NodeError::Store(StoreError::Locked { .. })), "{error}");
+    }
+    close(start(claim(), Some(secret)).await.unwrap()).await;
 }

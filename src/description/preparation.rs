@@ -1,0 +1,88 @@
+//! A run whose first machine still reads its data. It has no id yet, because that depends on the data.
+//!
+//! Rule: the announcement reveals only the run's name, the machine's name and the kind of data.
+
+use std::{
+    fmt,
+    hash::{BuildHasher as _, RandomState},
+};
+
+use ffp2p_net::{About, RunInfo};
+use ffp2p_proto::Hash;
+
+use super::COMMON;
+use crate::data::Source;
+
+/// What the machine is doing. Peers send one of these texts in place of a spec.
+const ACTIVITIES: [&str; 3] = ["reading photos", "reading a table", "reading its data"];
+
+/// The beginning of every announcement's id; the rest is random.
+fn mark() -> Hash {
+    Hash::of(b"ffp2p: a run in preparation")
+}
+
+/// Whether this id on the network belongs to a run in preparation.
+pub(crate) fn is_preparation(id: Hash) -> bool {
+    id.0[..COMMON] == mark().0[..COMMON]
+}
+
+/// The announcement of a run on `data`, as it is written after `--data`.
+pub(crate) fn announcement(name: Option<String>, data: Option<&str>) -> RunInfo {
+    let activity = match data.and_then(|data| data.parse().ok()) {
+        Some(Source::Folder { .. }) => ACTIVITIES[0],
+        Some(Source::Csv { .. }) => ACTIVITIES[1],
+        _ => ACTIVITIES[2],
+    };
+    let mut id = mark();
+    id.0[COMMON..].copy_from_slice(&RandomState::new().hash_one(()).to_le_bytes());
+    RunInfo { id, spec: activity.into(), name, data: None }
+}
+
+/// An announcement, as another machine sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Preparation {
+    pub(crate) id: Hash,
+    pub(crate) name: Option<String>,
+    pub(crate) machine: Option<String>,
+    pub(crate) activity: &'static str,
+}
+
+impl Preparation {
+    /// `None` if `id` is that of an ordinary run.
+    pub(crate) fn of(id: Hash, spec: &[u8], about: Option<&About>) -> Option<Self> {
+        let known = ACTIVITIES.into_iter().find(|activity| activity.as_bytes() == spec);
+        is_preparation(id).then(|| Self {
+            id,
+            name: about.and_then(|about| about.run.clone()),
+            machine: about.map(|about| about.node.clone()),
+            activity: known.unwrap_or(ACTIVITIES[2]),
+        })
+    }
+}
+
+impl fmt::Display for Preparation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.name.as_deref().unwrap_or("a new run"), self.activity)?;
+        self.machine.iter().try_for_each(|machine| write!(f, " on {machine}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ffp2p_net::Progress;
+
+    use super::*;
+
+    #[test]
+    fn an_announcement_is_recognised_and_shows_no_text_of_its_sender_but_names() {
+        let RunInfo { id, spec, name, .. } =
+            announcement(Some("pets".to_owned()), Some("folder:/home/private"));
+        let progress = Progress::default();
+        let about = About { node: "attic".into(), run: name, age_seconds: 0, progress, data: None };
+        let shown = |spec: &[u8]| Preparation::of(id, spec, Some(&about)).unwrap().to_string();
+        assert_eq!(shown(&spec), "pets: reading photos on attic");
+        assert_eq!(shown(b"\x1b[2J"), "pets: reading its data on attic");
+        assert_eq!(Preparation::of(Hash::of(b"run"), &spec, Some(&about)), None);
+        assert_ne!(announcement(None, None).id, announcement(None, None).id);
+    }
+}

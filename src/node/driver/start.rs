@@ -1,0 +1,155 @@
+//! Puts a node together, and restores its stored checkpoints.
+
+use std::sync::Arc;
+
+use ffp2p_net::BlobSource;
+use ffp2p_proto::{Checkpoint, Input, Role, State, Time};
+use tokio::{sync::mpsc, time::Instant};
+
+use super::{Node, REPLICA_ONLY};
+use crate::{
+    description::{about_data, as_demonstration, run_info},
+    events::EventSink,
+    node::{
+        blobs::BlobStore,
+        completion::Completion,
+        error::NodeError,
+        peers::{capacity::Capacity, departure::Freedom, joiners::Joiners, other_runs::OtherRuns},
+        persistence::Persistence,
+        reporting::{Reporter, warning},
+        shell::Shell,
+        trainer::{ComputeGate, Trainer},
+        types::Settings,
+    },
+    pool::Pool,
+    schedule::Schedule,
+    sharing::Serving,
+    spec::Run,
+    store::Guard,
+};
+
+const REPLY_QUEUE: usize = 64;
+
+const STORE_QUEUE: usize = 8;
+
+const NO_FMA: &str = "this run is for processors without a fused multiply-add, as this machine has: \
+     others can only keep copies; begin it on a newer machine if there is one";
+
+impl Node {
+    /// Starts the network and the trainer, and restores stored checkpoints. Needs a Tokio runtime.
+    ///
+    /// # Errors
+    /// If the network or the store cannot be used, or the stored run was locked and `network` is not.
+    pub async fn start(
+        checked: Run,
+        network: ffp2p_net::Config,
+        settings: Settings,
+        sink: Box<dyn EventSink>,
+    ) -> Result<Self, NodeError> {
+        Self::start_as(false, checked, network, settings, sink).await
+    }
+
+    /// As [`Node::start`]. Peers are told whether the run `is_demonstration`.
+    pub(crate) async fn start_as(
+        is_demonstration: bool,
+        checked: Run,
+        network: ffp2p_net::Config,
+        settings: Settings,
+        sink: Box<dyn EventSink>,
+    ) -> Result<Self, NodeError> {
+        let (has_secret, has_list) = (network.secret.is_some(), network.allowed.is_some());
+        settings.disk.iter().try_for_each(|it| Guard::enforce(it, has_secret, has_list, false))?;
+        let (mut node, restored) =
+            Self::assemble(is_demonstration, checked, network, settings, sink).await?;
+        node.restore(restored)?;
+        node.check_rounding()?;
+        Ok(node)
+    }
+
+    /// The node, and the checkpoints in its store.
+    async fn assemble(
+        is_demonstration: bool,
+        checked: Run,
+        network: ffp2p_net::Config,
+        settings: Settings,
+        sink: Box<dyn EventSink>,
+    ) -> Result<(Self, Vec<Checkpoint>), NodeError> {
+        let Settings { threads, nice, name, config, out, disk, durability } = settings;
+        let warning = warning(&checked, &network);
+        let (plan, about) = (checked.spec.plan(), about_data(&checked));
+        let about = if is_demonstration { as_demonstration(about) } else { about };
+        let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
+        let run = run_info(&checked.spec, &network, name, Some(about.clone()));
+        let capacity = Capacity::new(run.id);
+        let remembered = disk.as_ref().map(|disk| disk.store().join("peers"));
+        let network = ffp2p_net::Config { run: Some(run), remembered, ..network };
+        let name = network.name.clone();
+        let (store_sender, store_events) = mpsc::channel(STORE_QUEUE);
+        let (store, restored) = BlobStore::open(disk, store_sender)?;
+        let store = Arc::new(store);
+        let schedule = Schedule::new(&checked, threads)?;
+        let blobs = Arc::new(Serving::new(Arc::clone(&store) as Arc<dyn BlobSource>, &checked));
+        let joiners = Joiners::new(blobs.demand().filter(|_| config.exit_when_done));
+        let (fetches, ends_by_itself) = (blobs.log(), config.exit_when_done);
+        let (net, events) = ffp2p_net::spawn(network, blobs).await?;
+        let (sender, answers) = mpsc::channel(REPLY_QUEUE);
+        let gate = Arc::new(ComputeGate::new(Pool::with(threads, nice)));
+        let trainer = Trainer::start(schedule, Arc::clone(&gate), sender, plan.is_by_chapter())
+            .map_err(NodeError::NoThread)?;
+        let spec = checked.spec.clone();
+        let shell = Shell {
+            completion: Completion::new(checked, out.clone(), durability, Arc::clone(&store), gate),
+            other_runs: OtherRuns::new(spec.clone(), about, is_demonstration),
+            reporter: Reporter::new(sink, spec.clone(), net.id(), name, warning),
+            spec,
+            out,
+            net,
+            trainer,
+            store,
+            persistence,
+            fetches,
+            ends_by_itself,
+            diverged: None,
+            rescued: None,
+        };
+        let node = Self {
+            state: State::new(shell.net.id(), Role::Worker, plan, config, Time(0)),
+            shell,
+            joiners,
+            capacity,
+            events,
+            answers,
+            store_events,
+            started: Instant::now(),
+            finished: false,
+            freedom: Freedom::default(),
+            departure: None,
+        };
+        Ok((node, restored))
+    }
+
+    fn restore(&mut self, restored: Vec<Checkpoint>) -> Result<(), NodeError> {
+        self.shell.restore(&restored);
+        for checkpoint in restored {
+            // Forged checkpoints may share a blob, which is removed with the first of them.
+            if self.shell.store.has(&checkpoint.blob.hash) {
+                self.handle([Input::Restored(checkpoint)])?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Pauses the node if its processor rounds differently from the run's.
+    fn check_rounding(&mut self) -> Result<(), NodeError> {
+        let spec = &self.shell.spec;
+        if !spec.is_trainable_here() {
+            self.shell.reporter.note(REPLICA_ONLY);
+            self.shell.trainer.pause(true);
+            return self.handle([Input::Pause]);
+        }
+        if !spec.rounding.is_usual() {
+            self.shell.reporter.note(NO_FMA);
+        }
+        Ok(())
+    }
+}

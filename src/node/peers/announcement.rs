@@ -1,0 +1,93 @@
+//! Announces a run while its data are being read, and waits for the end of such an announcement.
+//!
+//! Rule: an announcement is a courtesy. If it cannot be made, the run starts all the same.
+
+use std::{sync::Arc, time::Duration};
+
+use ffp2p_net::{Config, Event, NoBlobs, RunInfo, StartError};
+use tokio::{
+    sync::oneshot,
+    task::JoinHandle,
+    time::{Instant, interval, timeout},
+};
+
+use crate::description::preparation::Preparation;
+
+/// A run that is ready sooner is never announced.
+const DELAY: Duration = Duration::from_millis(300);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// An announcement that is not confirmed for this long has ended.
+const SILENCE: Duration = Duration::from_secs(10);
+
+/// A node without work that stands in for the one that is being prepared, at the same address.
+#[derive(Debug)]
+pub(crate) struct Announcement {
+    stop: oneshot::Sender<()>,
+    task: JoinHandle<()>,
+}
+
+impl Announcement {
+    /// Needs a Tokio runtime with a thread that the caller does not block.
+    pub(crate) fn start(network: &Config, run: RunInfo) -> Self {
+        let network = Config { run: Some(run), visits: true, ..network.clone() };
+        let (stop, mut stopped) = oneshot::channel();
+        let task = tokio::spawn(async move {
+            if timeout(DELAY, &mut stopped).await.is_ok() {
+                return;
+            }
+            match ffp2p_net::spawn(network, Arc::new(NoBlobs)).await {
+                Ok((net, mut events)) => {
+                    tokio::select! {
+                        _ = stopped => {}
+                        () = async { while events.recv().await.is_some() {} } => {}
+                    }
+                    net.shutdown().await;
+                }
+                Err(error) => tracing::debug!(%error, "the run is not announced"),
+            }
+        });
+        Self { stop, task }
+    }
+
+    /// Ends it, and waits until its port is free.
+    pub(crate) async fn end(self) {
+        drop(self.stop);
+        if let Err(error) = self.task.await {
+            tracing::error!(%error, "the announcement failed");
+        }
+    }
+}
+
+/// Waits until the run has started or was given up, or for `longest`.
+pub(crate) async fn wait_for_end(
+    network: &Config,
+    awaited: &Preparation,
+    longest: Duration,
+) -> Result<(), StartError> {
+    let network = Config { run: None, ..network.clone() };
+    let (net, mut events) = ffp2p_net::spawn(network, Arc::new(NoBlobs)).await?;
+    let (began, mut polls) = (Instant::now(), interval(POLL_INTERVAL));
+    let (mut announcer, mut confirmed) = (None, began);
+    while confirmed.elapsed() < SILENCE && began.elapsed() < longest {
+        tokio::select! {
+            event = events.recv() => match event {
+                Some(Event::OtherRun { peer, run, .. }) if run == awaited.id => {
+                    announcer = Some(peer);
+                }
+                Some(_) => {}
+                None => break,
+            },
+            _ = polls.tick() => {
+                let Some(peer) = announcer else { continue };
+                match timeout(SILENCE, net.fetch_spec(peer, awaited.id)).await {
+                    Ok(Ok(_)) => confirmed = Instant::now(),
+                    _ => break,
+                }
+            }
+        }
+    }
+    net.shutdown().await;
+    Ok(())
+}

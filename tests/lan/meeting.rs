@@ -1,0 +1,100 @@
+//! Machines end up in one run, in whatever order their commands are typed.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use serde_json::Value;
+
+use crate::support::{Node, lan::Lan, machines::Machines, said};
+
+fn says(text: &str) -> impl Fn(&Value) -> bool {
+    move |event| event["message"].as_str().is_some_and(|message| message.contains(text))
+}
+
+/// Starts a run on a table that comes through a pipe, so that reading takes until [`send_table`].
+fn start_reading(machines: &Machines, number: usize) -> (Node, PathBuf) {
+    let pipe = machines.folder("files").join("marks.csv");
+    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let data = format!("--data=csv:{}", pipe.display());
+    (machines.join(number, &[&data, "--name=pets", &format!("--node-name=pc-{number}")]), pipe)
+}
+
+fn send_table(pipe: &Path) {
+    let rows: String = (0..100).map(|i| format!("{},{}\n", i * i % 47, i % 2)).collect();
+    fs::write(pipe, format!("size,label\n{rows}")).unwrap();
+}
+
+fn in_a_lan(count: usize) -> Option<Machines> {
+    Some(Machines { lan: Some(Lan::new(count)?), place: tempfile::tempdir().unwrap() })
+}
+
+#[test]
+fn others_wait_for_a_machine_that_still_reads_its_data() {
+    let Some(machines) = in_a_lan(4) else { return };
+    let (mut first, pipe) = start_reading(&machines, 0);
+    let out = format!("--out={}/pets.safetensors", machines.place.path().display());
+    let mut others = [
+        machines.join(1, &["--node-name=pc-1"]),
+        machines.join(2, &["--run=pets", "--node-name=pc-2"]),
+        Node::start(machines.command(3, &["export", "--wait", "--json", &out])),
+    ];
+    for other in &mut others {
+        other.wait_for("announcement", says("pets: reading a table on pc-0; waiting"));
+    }
+    let (code, _, err) = said(machines.command(3, &["export", &out]));
+    assert!(code == 3 && err.contains("pets: reading a table"), "{code} {err}");
+    send_table(&pipe);
+    let ready = first.wait("ready");
+    assert!(ready["listen"][0].as_str().unwrap().ends_with(":4477"), "{ready}");
+    let [plain, named, export] = &mut others;
+    let model = export.wait("saved")["model"].clone();
+    for node in [plain, named] {
+        assert_eq!(node.wait("ready")["run"], ready["run"]);
+        assert_eq!(node.wait("done")["model"], model);
+    }
+    // The second to arrive may get the data from the first.
+    let fetched = first.wait_for("who fetched the data", |it| it["what"] == "data");
+    assert!(fetched["by"] == "pc-1" || fetched["by"] == "pc-2", "{fetched}");
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_demonstration_gives_way_unless_it_was_asked_for() {
+    let Some(machines) = in_a_lan(4) else { return };
+    let mut starter = machines.join(1, &["--nice"]);
+    starter.wait_for("demonstration", says("starting the default one"));
+    let digits = starter.wait("ready")["run"].clone();
+    let mut follower = machines.join(2, &["--nice"]);
+    assert_eq!(follower.wait("ready")["run"], digits);
+    let (mut first, pipe) = start_reading(&machines, 0);
+    for node in [&mut starter, &mut follower] {
+        node.wait_for(
+            "giving way",
+            says("started run pets: the demonstration on digits gives way"),
+        );
+    }
+    send_table(&pipe);
+    let pets = first.wait("ready")["run"].clone();
+    for node in [&mut starter, &mut follower] {
+        assert_eq!(node.wait("ready")["run"], pets);
+    }
+    let (_, kept, _) = said(machines.command(1, &["runs", "--kept"]));
+    assert!(!kept.contains("digits"), "{kept}");
+    let mut asked = machines.join(3, &["--new", "--nice"]);
+    asked.wait_for("a note on the other run", says("trains another run"));
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn nobody_waits_for_a_machine_that_was_killed_while_it_read() {
+    let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
+    let (first, _) = start_reading(&machines, 0);
+    let mut second = machines.join(1, &[]);
+    second.wait_for("announcement", says("pets: reading a table"));
+    drop(first);
+    second.wait_for("its end", says("has stopped before its run began"));
+    second.wait_for("demonstration", says("starting the default one"));
+}

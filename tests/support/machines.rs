@@ -1,0 +1,50 @@
+//! Machines with a home each: in a LAN of namespaces, or meeting through a folder.
+
+use std::{
+    path::PathBuf,
+    process::{Command, Stdio},
+};
+
+use tempfile::TempDir;
+
+use super::{Node, lan::Lan};
+
+/// Machines that share nothing.
+pub(crate) struct Machines {
+    pub(crate) lan: Option<Lan>,
+    pub(crate) place: TempDir,
+}
+
+impl Machines {
+    pub(crate) fn folder(&self, name: &str) -> PathBuf {
+        let folder = self.place.path().join(name);
+        std::fs::create_dir_all(&folder).unwrap();
+        folder
+    }
+
+    /// `ffp2p` with these words on machine `number`.
+    pub(crate) fn command(&self, number: usize, words: &[&str]) -> Command {
+        let program = env!("CARGO_BIN_EXE_ffp2p");
+        let mut command = match &self.lan {
+            Some(lan) => lan.enter(number),
+            None => Command::new("env"),
+        };
+        command.arg(program).args(words).stdin(Stdio::null());
+        let home = self.folder(&format!("home-{number}"));
+        command.env("XDG_STATE_HOME", &home).env("XDG_CACHE_HOME", home.join("cache"));
+        let meet = match &self.lan {
+            Some(_) => home.join("meet"),
+            None => self.folder("meet"),
+        };
+        command.arg(format!("--rendezvous={}", meet.display()));
+        if self.lan.is_none() {
+            command.arg("--no-mdns");
+        }
+        command
+    }
+
+    pub(crate) fn join(&self, number: usize, words: &[&str]) -> Node {
+        let own = ["join", "--json", "--threads=1"];
+        Node::start(self.command(number, &[&own, words].concat()))
+    }
+}
