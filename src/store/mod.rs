@@ -4,6 +4,7 @@
 //! the user deletes it.
 
 mod checkpointer;
+mod database_file;
 mod disk;
 #[cfg(test)]
 pub(crate) mod disk_tests;

@@ -4,14 +4,21 @@
 //! target's place; the folder is synced, so that a power cut does not undo it. A failed write leaves
 //! nothing behind: a full disk gets its room back.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
+use std::time::Duration;
 
 use tempfile::NamedTempFile;
 
+use crate::sync;
+
 /// Bytes written at once by [`check_room`].
 const PIECE: usize = 1 << 20;
+
+/// Attempts at replacing a file that another program has open, and the pause between them.
+const RENAME_TRIES: usize = 40;
+const RENAME_PAUSE: Duration = Duration::from_millis(50);
 
 /// Prefix and suffix of temporary files.
 const PART: (&str, &str) = (".ffp2p-", ".part");
@@ -51,14 +58,48 @@ pub fn replace_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
     write(path, PRIVATE, |file| file.write_all(bytes))
 }
 
+/// Creates a file that only this user can read, unless it exists.
+///
+/// # Errors
+/// The system's, with the kind `AlreadyExists` if another process was faster.
+pub fn create_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut file = temporary(folder_of(path), PRIVATE)?;
+    file.as_file_mut().write_all(bytes)?;
+    sync::file(file.as_file())?;
+    file.persist_noclobber(path).map(drop).map_err(|error| error.error)
+}
+
 fn write(path: &Path, mode: u32, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
     let folder = folder_of(path);
     let mut file = temporary(folder, mode)?;
     // `NamedTempFile::write_all` would name the temporary file in an error.
     fill(file.as_file_mut())?;
-    file.as_file().sync_all()?;
-    file.persist(path).map_err(|error| error.error)?;
-    sync_folder(folder)
+    sync::file(file.as_file())?;
+    let mut part = file.into_temp_path();
+    // On Windows, `persist` fails from 260 characters on; the standard library has no such limit.
+    retry(is_busy, RENAME_PAUSE, || fs::rename(&part, path))?;
+    part.disable_cleanup(true);
+    sync::folder(folder)
+}
+
+/// Windows refuses to rename while a virus scanner or a reader has either file open.
+fn is_busy(error: &io::Error) -> bool {
+    // ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION and ERROR_LOCK_VIOLATION.
+    cfg!(windows) && matches!(error.raw_os_error(), Some(5 | 32 | 33))
+}
+
+fn retry(
+    is_busy: impl Fn(&io::Error) -> bool,
+    pause: Duration,
+    mut attempt: impl FnMut() -> io::Result<()>,
+) -> io::Result<()> {
+    for _ in 1..RENAME_TRIES {
+        match attempt() {
+            Err(error) if is_busy(&error) => std::thread::sleep(pause),
+            done => return done,
+        }
+    }
+    attempt()
 }
 
 /// Checks whether [`replace`] could put a file of `size` bytes at `path` now, by writing that many bytes
@@ -75,7 +116,7 @@ pub fn check_room(path: &Path, size: u64) -> io::Result<()> {
         file.as_file_mut().write_all(&zeros[..now as usize])?;
         left -= now;
     }
-    file.as_file().sync_data()
+    sync::data(file.as_file())
 }
 
 /// The folder that a file is in, also where its path names none.
@@ -88,28 +129,19 @@ pub fn folder_of(path: &Path) -> &Path {
 /// target's, and no other process has it.
 #[cfg_attr(not(unix), expect(unused_variables, reason = "only Unix has modes"))]
 fn temporary(folder: &Path, mode: u32) -> io::Result<NamedTempFile> {
-    let mut builder = tempfile::Builder::new();
-    builder.prefix(PART.0).suffix(PART.1);
+    let mut options = File::options();
+    options.read(true).write(true).create_new(true);
     #[cfg(unix)]
-    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(mode));
-    builder.tempfile_in(folder).map_err(|error| io::Error::new(error.kind(), cause(&error)))
-}
-
-/// The system's error, without the name of the temporary file.
-fn cause(error: &io::Error) -> String {
-    let text = error.to_string();
-    text.split(" at path ").next().unwrap_or_default().to_owned()
-}
-
-/// Syncs a folder's entries. Only Unix needs and allows that.
-fn sync_folder(folder: &Path) -> io::Result<()> {
-    if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
+    // Unlike `tempfile_in`, this does not mark the file as temporary on Windows, which a rename would keep.
+    tempfile::Builder::new()
+        .prefix(PART.0)
+        .suffix(PART.1)
+        .make_in(folder, |path| options.open(path))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
     #[test]
@@ -133,6 +165,30 @@ mod tests {
         let error = replace(&folder.path().join("none/file"), b"bytes").unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::NotFound);
         assert!(!error.to_string().contains(PART.1), "{error}");
+    }
+
+    #[test]
+    fn a_busy_file_is_tried_again_but_not_for_ever() {
+        let tries = |is_busy: bool, failures: usize| {
+            let mut count = 0;
+            let attempt = || {
+                count += 1;
+                if count > failures { Ok(()) } else { Err(io::Error::other("in use")) }
+            };
+            (retry(|_| is_busy, Duration::ZERO, attempt).is_ok(), count)
+        };
+        assert_eq!(tries(true, 3), (true, 4));
+        assert_eq!(tries(true, usize::MAX), (false, RENAME_TRIES));
+        assert_eq!(tries(false, 3), (false, 1));
+    }
+
+    #[test]
+    fn a_path_may_be_longer_than_260_characters() {
+        let place = tempfile::tempdir().unwrap();
+        let folder = place.path().join("x".repeat(200)).join("y".repeat(200));
+        fs::create_dir_all(&folder).unwrap();
+        replace(&folder.join("file"), b"bytes").unwrap();
+        assert_eq!(fs::read(folder.join("file")).unwrap(), b"bytes");
     }
 
     #[test]

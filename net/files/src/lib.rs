@@ -4,6 +4,7 @@ pub mod atomic_file;
 pub mod host;
 pub mod output_file;
 mod private_folder;
+pub mod sync;
 
 pub use private_folder::{
     check_own_folder, claim_private_folder, create_private_folder, open_private_file,

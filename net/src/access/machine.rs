@@ -5,11 +5,12 @@
 
 use std::fmt;
 use std::fs;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::Path;
 use std::str::FromStr;
 
-use ffp2p_files::{atomic_file::folder_of, create_private_folder};
+use ffp2p_files::atomic_file::{create_private, folder_of};
+use ffp2p_files::create_private_folder;
 use libp2p::PeerId;
 use libp2p::identity::{PublicKey, ed25519};
 
@@ -49,15 +50,10 @@ impl Machine {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             read => return read,
         }
-        let folder = folder_of(path);
-        create_private_folder(folder)?;
-        // Temporary files are created with owner-only permissions.
-        let mut file = tempfile::NamedTempFile::new_in(folder)?;
-        file.write_all(Self::new().0.to_bytes().as_slice())?;
-        file.as_file().sync_all()?;
-        match file.persist_noclobber(path) {
+        create_private_folder(folder_of(path))?;
+        match create_private(path, &Self::new().0.to_bytes()) {
             // Another node of this machine may have been faster.
-            Err(error) if error.error.kind() != io::ErrorKind::AlreadyExists => Err(error.error),
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
             _ => read(path),
         }
     }
