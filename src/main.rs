@@ -52,11 +52,13 @@ fn main() -> ExitCode {
     }
 }
 
-/// Re-executes the program, because glibc reads its settings before `main`. Does nothing if the user set any of them.
+/// Re-executes the program, because glibc reads its settings before `main`. Does nothing if the user set any of them,
+/// or if the executable is the loader.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn tune_allocator() {
     use std::{env, os::unix::process::CommandExt, process::Command};
     if MALLOC_SETTINGS.iter().all(|(name, _)| env::var_os(name).is_none())
+        && !commands::is_started_by_a_loader()
         && let Ok(program) = env::current_exe()
     {
         let mut args = env::args_os();

@@ -24,6 +24,8 @@ mod verify;
 
 pub use open::is_started_by_a_person;
 pub use shared::error::CommandError;
+#[doc(hidden)]
+pub use shared::own_program::is_started_by_a_loader;
 
 use crate::cli::Command;
 

@@ -10,7 +10,10 @@ use std::{
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
-use crate::{commands::shared::error::CommandError, text::shown_path};
+use crate::{
+    commands::shared::{error::CommandError, own_program},
+    text::shown_path,
+};
 
 const MAX_BYTES: u64 = 512 << 20;
 
@@ -88,7 +91,7 @@ fn released_in(folder: &Path) -> Vec<(System, Program)> {
 
 /// This program, the released ones in its folder, and the added ones. A later one replaces an earlier one.
 pub(super) fn collect(added: &[PathBuf]) -> Result<BTreeMap<System, Program>, CommandError> {
-    let own = std::env::current_exe().unwrap_or_default();
+    let own = own_program::path().unwrap_or_default();
     let mut programs: BTreeMap<_, _> = read(&own).into_iter().collect();
     programs.extend(own.parent().into_iter().flat_map(released_in));
     for path in added {

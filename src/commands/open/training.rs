@@ -54,7 +54,7 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// This program with these arguments.
 pub(super) fn ffp2p(args: &[&str]) -> io::Result<Command> {
-    let mut command = Command::new(std::env::current_exe()?);
+    let mut command = crate::commands::shared::own_program::command()?;
     command.args(args);
     Ok(command)
 }

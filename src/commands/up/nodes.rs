@@ -18,6 +18,7 @@ use crate::{
         error::CommandError,
         naming::{host_name, numbered},
         network::access::SECRET_VARIABLE,
+        own_program,
         storage::store_choice::NONE,
     },
     events::Event,
@@ -125,8 +126,7 @@ fn cannot_start(error: std::io::Error) -> CommandError {
 
 fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> {
     let Launch { args, spec, secret } = launch;
-    let program = std::env::current_exe().map_err(cannot_start)?;
-    let mut command = Command::new(program);
+    let mut command = Command::from(own_program::command().map_err(cannot_start)?);
     command.args(["join", "--new", "--json", "--exit-when-done", "--leave-on-eof"]);
     command.args(args.name.iter().flat_map(|name| ["--name", name]));
     command.args(spec);
