@@ -68,6 +68,7 @@ pub mod sharing;
 pub mod sim;
 pub mod spec;
 pub mod store;
+mod traces;
 pub mod train;
 #[cfg(feature = "cli")]
 pub mod view;

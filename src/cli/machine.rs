@@ -25,10 +25,10 @@ pub struct InviteArgs {
 /// `ffp2p forget`
 #[derive(Args, Clone, Debug)]
 pub struct ForgetArgs {
-    /// Delete all runs, data sets and this machine's identity; without it they are only listed
+    /// Delete all runs, data sets, fetched networks and this machine's identity; without it they are only listed
     #[arg(long)]
     pub(crate) all: bool,
-    /// Include your projects, with their photos
+    /// Include your projects, with everything in them; photos from the camera have no other copy
     #[arg(long)]
     pub(crate) projects: bool,
 }

@@ -1,10 +1,14 @@
 //! `ffp2p data`: lists or removes the data sets fetched from peers.
 
-use super::shared::{checks::ALL, error::CommandError};
+use super::{
+    machine::report_kept,
+    shared::{checks::ALL, error::CommandError},
+};
 use crate::{
     cli::{DataArgs, DataCommand},
     sharing::{Cache, CachedSet},
     text::megabytes,
+    traces::layouts,
     view::line,
 };
 
@@ -25,6 +29,7 @@ pub(super) fn run(args: DataArgs) -> Result<(), CommandError> {
             for name in names {
                 let removed = cache.remove(&name)?;
                 line(&describe("removed", &removed, args.json));
+                report_kept(&removed.folder, layouts::data_set, args.json);
             }
         }
     }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use super::machine::report_kept;
 use super::shared::{
     checks::ALL,
     error::CommandError,
@@ -19,6 +20,7 @@ use crate::{
     cli::{RunsArgs, RunsCommand},
     store::{Disk, StateDir, other_version},
     text::megabytes,
+    traces::layouts,
     view::line,
 };
 
@@ -68,6 +70,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
         if !args.json {
             line(&format!("removed run {}, {}", run.id().short(), megabytes(run.bytes)));
         }
+        report_kept(&run.folder, layouts::run, args.json);
     }
     Ok(())
 }

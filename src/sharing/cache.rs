@@ -19,6 +19,7 @@ use crate::data::{
     kind_of,
     manifest::{MAX_MANIFEST, Manifest, PIECE},
 };
+use crate::traces::{Traces, layouts};
 
 const MANIFEST: &str = "manifest.json";
 
@@ -126,14 +127,19 @@ impl Cache {
             let len = |file: &str| fs::metadata(folder.join(file)).map_or(0, |meta| meta.len());
             let is_complete = folder.join(CONTENT).is_file();
             let bytes = len(MANIFEST) + len(CONTENT) + len(PARTIAL);
-            (bytes > 0).then_some(CachedSet { name, folder, bytes, is_complete })
+            (bytes > 0 && layouts::is_data_set(&name)).then_some(CachedSet {
+                name,
+                folder,
+                bytes,
+                is_complete,
+            })
         };
         let mut sets: Vec<_> = entries.filter_map(set).collect();
         sets.sort_by(|a, b| a.name.cmp(&b.name));
         sets
     }
 
-    /// Removes the only set whose name starts with `name`.
+    /// Removes the only set whose name starts with `name`. Files in its folder that ffp2p did not write stay.
     ///
     /// # Errors
     /// If there is none, or several, or it cannot be removed.
@@ -141,7 +147,9 @@ impl Cache {
         let mut found = self.list().into_iter().filter(|set| set.name.starts_with(name));
         match (found.next(), found.next()) {
             (Some(set), None) => {
-                fs::remove_dir_all(&set.folder).map_err(failed(&set.folder))?;
+                Traces::find(&set.folder, layouts::data_set)
+                    .delete()
+                    .map_err(failed(&set.folder))?;
                 Ok(set)
             }
             _ => Err(SharingError::Unknown(name.to_owned())),

@@ -19,6 +19,7 @@ use crate::{
     features::{self, FeaturesError},
     spec::Spec,
     store::StateDir,
+    traces::{Traces, layouts},
 };
 
 /// Reads that take at least this long are cached.
@@ -125,7 +126,7 @@ fn evict(cache: &Cache, id: &str) -> Option<()> {
     if is_named || StateDir::of_user().is_ok_and(is_trained) {
         return Some(());
     }
-    std::fs::remove_dir_all(cache.folder(id)?).ok()
+    Traces::find(&cache.folder(id)?, layouts::data_set).delete().ok()
 }
 
 fn load(cache: &Cache, path: &Path, now: &str) -> Option<Data> {

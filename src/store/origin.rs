@@ -13,6 +13,7 @@ use super::{
 use crate::{
     spec::{ForeignSpecError, MAX_SPEC_BYTES, Spec},
     text::shown,
+    traces::{Traces, layouts},
 };
 
 /// The file with the flags that were typed, as a JSON list.
@@ -84,12 +85,12 @@ impl Untrained {
     /// directory (`is_default`), removing the last store also removes the run's folder.
     pub(crate) fn discard(self, is_default: bool) -> std::io::Result<()> {
         let Some(folder) = self.store.parent().filter(|_| is_default) else {
-            return std::fs::remove_dir_all(self.run);
+            return Traces::find(&self.run, layouts::stored_run).delete();
         };
         let _run_lock = lock_run(folder);
-        std::fs::remove_dir_all(&self.store)?;
+        Traces::find(&self.store, layouts::store).delete()?;
         let has_stores = folder.read_dir()?.flatten().any(|entry| entry.path().is_dir());
-        if has_stores { Ok(()) } else { std::fs::remove_dir_all(folder) }
+        if has_stores { Ok(()) } else { Traces::find(folder, layouts::run).delete() }
     }
 }
 

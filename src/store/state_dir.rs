@@ -20,7 +20,11 @@ use super::{
     files::{BLOBS, io, lock_run, read_small, write_atomic},
     origin::Origin,
 };
-use crate::{data::Source, spec::Spec};
+use crate::{
+    data::Source,
+    spec::Spec,
+    traces::{Traces, layouts},
+};
 
 /// Digits of a run id that name its folder.
 pub(super) const NAME: usize = 16;
@@ -224,10 +228,16 @@ impl StateDir {
             name.len() == NAME && name.chars().all(|c| c.is_ascii_hexdigit())
         };
         let is_read = |folder: &PathBuf| runs.iter().any(|run| run.folder == *folder);
-        folders(&self.0).into_iter().filter(|folder| is_run(folder) && !is_read(folder)).collect()
+        // A removed run leaves its folder behind if the user has put files there.
+        let is_removed = |folder: &PathBuf| {
+            let traces = Traces::find(folder, layouts::run);
+            traces.is_empty() && !traces.foreign().is_empty()
+        };
+        let all = folders(&self.0).into_iter();
+        all.filter(|folder| is_run(folder) && !is_read(folder) && !is_removed(folder)).collect()
     }
 
-    /// Deletes a run's folder.
+    /// Deletes a run's folder, except for files in it that ffp2p did not write.
     ///
     /// # Errors
     /// If the run is in use, or a file cannot be removed.
@@ -235,7 +245,7 @@ impl StateDir {
         if run.in_use {
             return Err(StoreError::InUse(run.folder.clone()));
         }
-        fs::remove_dir_all(&run.folder).map_err(io(&run.folder))
+        Traces::find(&run.folder, layouts::run).delete().map_err(io(&run.folder))
     }
 }
 

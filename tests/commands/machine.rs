@@ -1,8 +1,13 @@
-//! Commands that concern the whole machine: `pause`, `resume` and `forget`.
+//! Commands that concern the whole machine: `pause`, `resume` and `forget`; and unusual machines.
 
 #![cfg(target_os = "linux")]
 
-use std::{fs, path::Path, process::Command};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use crate::support::{Node, at_home, said};
 
@@ -42,7 +47,9 @@ fn a_node_pauses_on_request_and_leaves_no_trace_when_forgotten() {
     drop(node);
 
     let exists = |path| home.path().join(path).exists();
-    for folder in ["data/ffp2p/projects/pets", "cache/ffp2p/data/set", "data/ffp2p/foreign"] {
+    for folder in
+        ["data/ffp2p/projects/pets", "cache/ffp2p/data/npz-0123456789abcdef", "data/ffp2p/foreign"]
+    {
         fs::create_dir_all(home.path().join(folder)).unwrap();
     }
     assert!(ask(&["forget"]).1.contains("identity") && exists("state/ffp2p/identity"));
@@ -55,6 +62,110 @@ fn a_node_pauses_on_request_and_leaves_no_trace_when_forgotten() {
     );
     assert_eq!(ask(&["forget", "--all", "--projects"]).0, 0);
     assert!(!exists("data/ffp2p/projects") && exists("data/ffp2p/foreign"));
+}
+
+/// The files and links below a folder.
+fn files(folder: &Path) -> BTreeSet<PathBuf> {
+    let entries = fs::read_dir(folder).unwrap().map(|it| it.unwrap().path());
+    let inner =
+        |it: PathBuf| if it.is_dir() && !it.is_symlink() { files(&it) } else { [it].into() };
+    entries.flat_map(inner).collect()
+}
+
+fn put(path: PathBuf) -> PathBuf {
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(&path, "mine").unwrap();
+    path
+}
+
+#[test]
+fn nothing_that_the_user_put_into_our_folders_is_deleted() {
+    let (home, work) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let ask = |args: &[&str]| {
+        let (code, out, complaint) = said(inside(home.path(), args));
+        assert_eq!(code, 0, "{args:?}: {complaint}");
+        out
+    };
+    let join = ["join", "--epochs=1", "--exit-when-done", "--no-mdns", "--listen=127.0.0.1:0"];
+    let train = |flags: &[&str]| ask(&[&join, flags, &RUN[..]].concat());
+    let (first, second) = (work.path().join("first"), work.path().join("second"));
+    let models = home.path().join("cache/ffp2p/models");
+    train(&["--out", first.to_str().unwrap()]);
+    // A starting model is cached. The user replaces the first one, and leaves the second.
+    train(&["--init", first.to_str().unwrap(), "--out", second.to_str().unwrap()]);
+    let replaced = put(files(&models).pop_first().unwrap());
+    train(&["--init", second.to_str().unwrap()]);
+    assert_eq!(files(&models).len(), 4);
+
+    let set = "cache/ffp2p/data/npz-0123456789abcdef";
+    let content = put(home.path().join(set).join("content"));
+    let folders: BTreeSet<_> = files(home.path())
+        .iter()
+        .flat_map(|it| it.ancestors().skip(1).map(Path::to_owned))
+        .collect();
+    let ours = folders
+        .into_iter()
+        .filter(|it| it.strip_prefix(home.path()).is_ok_and(|it| it.iter().count() > 1));
+    let mut mine: BTreeSet<_> = ours.map(|it| put(it.join("notes.txt"))).collect();
+    let others = [
+        "cache/ffp2p/data/own/content",
+        "state/ffp2p/identity-notes.txt",
+        "data/ffp2p/projects/list.txt",
+    ];
+    mine.extend(others.map(|it| put(home.path().join(it))));
+    std::os::unix::fs::symlink(work.path(), models.join("link")).unwrap();
+    let copied =
+        ["resnet18.safetensors", &"a".repeat(64), "shop.receipt"].map(|it| put(models.join(it)));
+    mine.extend(copied.into_iter().chain([replaced, models.join("link")]));
+    put(home.path().join("data/ffp2p/projects/pets/train/cat/1.jpg"));
+
+    let before = files(home.path());
+    let list = ask(&["forget"]);
+    assert!(list.contains(" MB, in ") && list.contains("camera"), "{list}");
+    assert!(files(home.path()).is_superset(&before));
+    assert!(ask(&["data", "rm", "all"]).contains(&format!("{set}/notes.txt")) && !content.exists());
+    assert!(ask(&["runs", "rm", "all"]).contains("blobs/notes.txt"));
+    assert!(ask(&["runs", "--kept"]).starts_with("no run is kept"));
+    train(&[]);
+    let out = ask(&["forget", "--all", "--projects"]);
+    assert!(out.contains("models/resnet18.safetensors") && out.contains("list.txt"), "{out}");
+    assert_eq!(files(home.path()), mine);
+    assert_eq!(files(work.path()).len(), 2);
+}
+
+#[cfg(target_env = "gnu")]
+#[test]
+fn models_and_stores_are_written_where_nothing_can_be_synced_but_not_to_a_failing_disk() {
+    for (error, works) in [("ENOTSUP", true), ("EINVAL", true), ("EIO", false), ("ENOSPC", false)] {
+        let home = tempfile::tempdir().unwrap();
+        let [source, shim, model] = ["shim.c", "shim.so", "model"].map(|it| home.path().join(it));
+        let body = format!("(int file) {{ errno = {error}; return -1; }}");
+        fs::write(&source, format!("#include <errno.h>\nint fsync{body}\nint fdatasync{body}\n"))
+            .unwrap();
+        let mut compile = Command::new("cc");
+        compile.args(["-shared", "-fPIC", "-o"]).args([&shim, &source]);
+        assert_eq!(said(compile).0, 0);
+        let args = ["train", "--epochs=1", "--out", model.to_str().unwrap()];
+        let mut train = inside(home.path(), &[&args[..], &RUN[..]].concat());
+        train.env("LD_PRELOAD", shim);
+        let (code, _, complaint) = said(train);
+        assert_eq!((code == 0, model.exists()), (works, works), "{error}: {complaint}");
+        let runs = said(inside(home.path(), &["runs", "--kept"])).1;
+        assert_eq!(runs.contains("complete"), works, "{error}: {runs}");
+    }
+}
+
+#[cfg(all(target_env = "gnu", target_arch = "x86_64"))]
+#[test]
+fn the_program_and_its_nodes_start_through_the_loader() {
+    let home = tempfile::tempdir().unwrap();
+    let up = ["up", "-n2", "--epochs=1", "--no-mdns", "--listen=127.0.0.1:0"];
+    let plain = inside(home.path(), &[&up[..], &RUN[..]].concat());
+    let mut loader = Command::new("/lib64/ld-linux-x86-64.so.2");
+    loader.arg("--inhibit-cache").arg(plain.get_program()).args(plain.get_args());
+    loader.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    let (code, out, complaint) = said(loader);
+    assert!(code == 0 && out.contains("done in"), "{out}{complaint}");
 }
 
 #[test]

@@ -1,79 +1,110 @@
 //! `ffp2p forget`: lists or deletes everything that this user's commands keep on this machine.
 //!
-//! Rule: only entries with our names are deleted. A folder called `ffp2p` may be a link, or hold other things.
+//! Rule: only what ffp2p wrote is deleted, and the rest is named. A folder called `ffp2p` may be a link.
 
-use std::{fs, io, path::PathBuf};
+use std::path::{Path, PathBuf};
 
-use ffp2p_files::{check_own_folder, host::local_folder};
+use ffp2p_files::{
+    check_own_folder,
+    host::{is_record, local_folder},
+};
 
+use super::kept_files;
 use crate::{
+    cache,
     cli::ForgetArgs,
     commands::shared::{error::CommandError, network::rendezvous::default_folders},
     folders,
     project::Projects,
     store::StateDir,
-    text::shown_path,
+    text::{megabytes, shown_path},
+    traces::{Kind, Layout, Traces, layouts},
     view::line,
 };
 
-/// A folder with entries of ours.
-struct Trace {
+/// The size of a machine's key.
+const IDENTITY_BYTES: u64 = 64;
+
+/// One of ffp2p's folders.
+struct Place {
     folder: PathBuf,
     content: &'static str,
-    entries: Vec<PathBuf>,
+    traces: Traces,
 }
 
-impl Trace {
-    /// `names` are separated by spaces; a `*` at the end of one stands for any ending.
-    fn find(folder: PathBuf, names: &str, content: &'static str) -> Option<Self> {
-        let is_ours = |entry: &fs::DirEntry| {
-            let found = entry.file_name().to_string_lossy().into_owned();
-            names.split(' ').any(|name| {
-                name.strip_suffix('*').map_or(found == name, |start| found.starts_with(start))
-            })
-        };
-        let entries: Vec<_> =
-            fs::read_dir(&folder).ok()?.flatten().filter(is_ours).map(|it| it.path()).collect();
-        (!entries.is_empty()).then_some(Self { folder, content, entries })
-    }
-
-    fn delete(&self) -> io::Result<()> {
-        for entry in &self.entries {
-            match fs::symlink_metadata(entry) {
-                Ok(found) if found.is_dir() => fs::remove_dir_all(entry)?,
-                Ok(_) => fs::remove_file(entry)?,
-                // Two of the folders may be the same.
-                Err(_) => {}
-            }
-        }
-        // It stays if it holds anything else.
-        let _ = fs::remove_dir(&self.folder);
-        Ok(())
+fn state(name: &str, path: &Path) -> Option<Kind> {
+    let is_host = |host: &str| host.chars().all(|it| it.is_ascii_alphanumeric() || it == '-');
+    let is_identity = name.strip_prefix("identity-").is_some_and(is_host)
+        && path.metadata().is_ok_and(|it| it.len() == IDENTITY_BYTES);
+    match name {
+        "runs" => Some(Kind::Folder(layouts::runs)),
+        "identity" | "pause" => Some(Kind::File),
+        _ => (is_identity || is_record(name)).then_some(Kind::File),
     }
 }
 
-fn traces(with_projects: bool) -> Vec<Trace> {
-    let projects = Projects::usual_path().and_then(|it| Some(it.parent()?.to_owned()));
+fn cache(name: &str, _: &Path) -> Option<Kind> {
+    match name {
+        "data" => Some(Kind::Folder(layouts::data_sets)),
+        "models" => Some(Kind::Folder(|_, path| cache::is_ours(path).then_some(Kind::File))),
+        _ => is_record(name).then_some(Kind::File),
+    }
+}
+
+fn local(name: &str, _: &Path) -> Option<Kind> {
+    match name {
+        "state" => Some(Kind::Folder(state)),
+        "cache" => Some(Kind::Folder(cache)),
+        _ => is_record(name).then_some(Kind::File),
+    }
+}
+
+fn user_data(name: &str, _: &Path) -> Option<Kind> {
+    (name == "projects").then_some(Kind::Folder(projects))
+}
+
+/// Every folder is a project, and the files are those of a running page.
+fn projects(name: &str, path: &Path) -> Option<Kind> {
+    (path.is_dir() || [".address", ".lock", ".ticket"].contains(&name)).then_some(Kind::Whole)
+}
+
+/// The files are named by peer id.
+fn addresses(name: &str, _: &Path) -> Option<Kind> {
+    let is_id = name.starts_with("12D3KooW") && name.chars().all(|it| it.is_ascii_alphanumeric());
+    is_id.then_some(Kind::File)
+}
+
+fn places(with_projects: bool) -> Vec<Place> {
     // Anybody can make these names, so another user's folder is left alone.
     let if_own = |folder: PathBuf| check_own_folder(&folder).is_ok().then_some(folder);
-    let places = [
-        (
-            folders::home_state().ok(),
-            "runs identity identity-* host pause",
-            "runs with their models, and the identity",
-        ),
-        (
-            folders::home_cache().ok(),
-            "data models host",
-            "data sets, features and the pretrained network",
-        ),
-        (if_own(local_folder()), "state cache", "runs and data sets"),
-        (projects.filter(|_| with_projects), "projects", "projects"),
+    let around_projects = Projects::usual_path().and_then(|it| Some(it.parent()?.to_owned()));
+    let mut all: Vec<(_, Layout, _)> = vec![
+        (folders::home_state().ok(), state, "runs with their models, and the identity"),
+        (folders::home_cache().ok(), cache, "data sets, features and fetched networks"),
+        (if_own(local_folder()), local, "runs, data sets or names of this host"),
+        (around_projects.filter(|_| with_projects), user_data, "projects with their photos"),
     ];
-    // Those files are named by peer id.
-    let addresses = default_folders().map(|it| (if_own(it), "12D3KooW*", "addresses of nodes"));
-    let all = places.into_iter().chain(addresses);
-    all.filter_map(|(folder, names, content)| Trace::find(folder?, names, content)).collect()
+    for folder in default_folders() {
+        all.push((if_own(folder), addresses, "addresses of nodes"));
+    }
+    let place = |(folder, layout, content): (Option<PathBuf>, Layout, _)| {
+        folder.map(|folder| Place { traces: Traces::find(&folder, layout), folder, content })
+    };
+    all.into_iter().filter_map(place).collect()
+}
+
+/// Two places may be one folder, as on Windows, and then each finds the other's files.
+fn foreign(places: &[Place], with_projects: bool) -> Vec<PathBuf> {
+    // They get a line of their own.
+    let projects = Projects::usual_path().filter(|_| !with_projects);
+    let is_ours = |path: &PathBuf| {
+        Some(path) == projects.as_ref() || places.iter().any(|it| it.traces.contains(path))
+    };
+    let all = places.iter().flat_map(|it| it.traces.foreign());
+    let mut foreign: Vec<_> = all.filter(|path| !is_ours(path)).cloned().collect();
+    foreign.sort();
+    foreign.dedup();
+    foreign
 }
 
 pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
@@ -84,30 +115,49 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
             "run {id} is in use: stop the process that trains it first"
         )));
     }
-    let traces = traces(args.projects);
-    for trace in &traces {
-        let (folder, content) = (shown_path(&trace.folder), trace.content);
+    let places = places(args.projects);
+    for Place { folder, content, traces } in &places {
+        let (folder, size) = (shown_path(folder), megabytes(traces.bytes()));
         if args.all {
-            trace.delete().map_err(|error| {
+            traces.delete().map_err(|error| {
                 CommandError::Failed(format!("{folder}: {error}; delete it yourself"))
             })?;
         }
-        line(&format!("{}{content}, in {folder}", if args.all { "deleted " } else { "" }));
+        if !traces.is_empty() {
+            line(&format!(
+                "{}{content}, {size}, in {folder}",
+                if args.all { "deleted " } else { "" }
+            ));
+        }
     }
-    if args.all {
-        // Nodes that ended cleanly have left these empty.
-        default_folders().chain([local_folder()]).for_each(|it| _ = fs::remove_dir(it));
-    }
-    if traces.is_empty() {
+    if places.iter().all(|it| it.traces.is_empty()) {
         line("no runs and no data sets are kept on this machine");
     } else if !args.all {
-        line("`ffp2p forget --all` deletes these; export the models that you need first");
-    }
-    if let Some(folder) = Projects::usual_path().filter(|it| !args.projects && it.exists()) {
+        let flags = if args.projects { "--all --projects" } else { "--all" };
         line(&format!(
-            "your projects stay in {}; add --projects to delete them too",
-            shown_path(&folder)
+            "`ffp2p forget {flags}` deletes these; export the models that you need first"
         ));
     }
+    let verb = if args.all { "kept" } else { "keeps" };
+    kept_files::in_words(verb, &foreign(&places, args.projects)).iter().for_each(|text| line(text));
+    warn_of_projects(args);
     Ok(())
+}
+
+/// Says what deleting the projects would cost.
+fn warn_of_projects(args: &ForgetArgs) {
+    const WARNING: &str = "photos from the camera have no other copy";
+    let Some(folder) = Projects::usual_path() else { return };
+    let traces = Traces::find(&folder, projects);
+    if traces.is_empty() {
+        return;
+    }
+    if !args.projects {
+        let (folder, size) = (shown_path(&folder), megabytes(traces.bytes()));
+        line(&format!(
+            "your projects stay in {folder}, {size}; --projects deletes them too, and {WARNING}"
+        ));
+    } else if !args.all {
+        line(&format!("deleted projects cannot be restored, and {WARNING}"));
+    }
 }
