@@ -208,6 +208,13 @@ impl DiscoveredPeers {
         self.blocked.insert(peer)
     }
 
+    /// Multicast and other nodes also report the nodes of this host, such as a command that only looked for a run.
+    fn is_on_this_host(&self, entry: &Candidate) -> bool {
+        let ip = |at: &Multiaddr| address::socket(at).map(|at| at.ip());
+        let is_own = |at| self.own_addresses.iter().any(|own| ip(own) == ip(at));
+        entry.via != Via::Met && entry.addresses.iter().all(is_own)
+    }
+
     /// The unreachable peers, those discovered by mDNS first.
     pub(crate) fn unreached(&self) -> Vec<UnreachablePeer> {
         let mut all: Vec<_> = self
@@ -215,7 +222,7 @@ impl DiscoveredPeers {
             .values()
             .filter(|entry| !entry.errors.is_empty())
             .map(|entry| UnreachablePeer {
-                via: entry.via,
+                via: if self.is_on_this_host(entry) { Via::Rendezvous } else { entry.via },
                 tried: entry.errors.iter().map(|(at, why)| (shown(at), why.clone())).collect(),
             })
             .collect();

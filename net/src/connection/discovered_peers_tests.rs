@@ -147,3 +147,15 @@ fn dials_from_peer_exchange_are_rate_limited() {
     discovered.add(large, Via::Mdns, [address()], now);
     assert!(discovered.due(now + TIE_BREAK, |_| false).iter().any(|(peer, _)| *peer == large));
 }
+
+#[test]
+fn a_peer_at_our_own_address_is_not_behind_a_firewall() {
+    let at = |ip: &str, port: u16| format!("/ip4/{ip}/tcp/{port}").parse::<Multiaddr>().unwrap();
+    for (ip, port) in [("10.0.0.7", None), ("10.0.0.8", Some("42956"))] {
+        let (mut table, peer) = (DiscoveredPeers::new(PeerId::random()), PeerId::random());
+        table.listening(vec![at("10.0.0.7", 4477)]);
+        table.add(peer, Via::Mdns, [at(ip, 42956)], Instant::now());
+        table.failed(&peer, vec![(at(ip, 42956), "timed out".to_owned())]);
+        assert_eq!(table.unreached()[0].behind_firewall(), port);
+    }
+}

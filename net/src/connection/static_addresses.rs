@@ -1,6 +1,6 @@
 //! The dial schedule for static addresses, from `--peer` and the address book. Performs no I/O.
 //!
-//! A `--peer` address is retried for ever with backoff, and each new error is reported once. An
+//! A `--peer` address is retried for ever with backoff, and each error is reported once per outage. An
 //! address book entry gets a few attempts.
 
 use std::collections::HashMap;
@@ -23,6 +23,9 @@ const MAX_STATIC: usize = MAX_GIVEN + MAX_REMEMBERED;
 
 const REMEMBERED_ATTEMPTS: u32 = 3;
 
+/// Different errors that are reported for one address in one outage.
+const MAX_REPORTED: usize = 4;
+
 const FIRST_BACKOFF: Duration = Duration::from_secs(2);
 
 /// An address is retried after a refusal, because another node may take it over.
@@ -43,6 +46,8 @@ struct Entry {
     target: Target,
     remembered: bool,
     error: Option<String>,
+    /// The errors reported since it was last reached. Those of an unplugged host alternate.
+    reported: Vec<String>,
     state: DialState,
     due: Instant,
     attempts: u32,
@@ -65,7 +70,17 @@ impl StaticAddresses {
     pub(crate) fn add(&mut self, text: String, target: Target, remembered: bool, now: Instant) {
         if self.all.len() < MAX_STATIC {
             let (error, state, due, attempts) = (None, DialState::Idle, now, 0);
-            self.all.push(Entry { text, target, remembered, error, state, due, attempts });
+            let reported = Vec::new();
+            self.all.push(Entry {
+                text,
+                target,
+                remembered,
+                error,
+                reported,
+                state,
+                due,
+                attempts,
+            });
         }
     }
 
@@ -112,6 +127,7 @@ impl StaticAddresses {
             entry.state = DialState::Reached(peer);
             entry.attempts = 0;
             entry.error = None;
+            entry.reported.clear();
             entry.due = now + FIRST_BACKOFF;
         }
     }
@@ -127,7 +143,10 @@ impl StaticAddresses {
         let over = entry.remembered && entry.attempts >= REMEMBERED_ATTEMPTS;
         entry.state = if over { DialState::Abandoned } else { DialState::Idle };
         entry.due = now + backoff(FIRST_BACKOFF, entry.attempts, self.own, index);
-        let is_new = entry.error.as_ref() != Some(&error);
+        let is_new = entry.reported.len() < MAX_REPORTED && !entry.reported.contains(&error);
+        if is_new {
+            entry.reported.push(error.clone());
+        }
         entry.error = Some(error);
         (is_new && !entry.remembered).then(|| entry.text.clone())
     }
@@ -190,6 +209,18 @@ mod tests {
         }
         assert_eq!(reports, ["there:1"]);
         assert_eq!(table.given(), [("there:1".to_owned(), Some("refused".to_owned()))]);
+    }
+
+    #[test]
+    fn alternating_errors_are_reported_once_in_each_outage() {
+        let now = Instant::now();
+        let mut table = one(false, now);
+        for _ in 0..2 {
+            let errors = ["timed out", "no route to host"].into_iter().cycle().take(20);
+            let reports = errors.filter_map(|why| table.mark_failed(0, why.to_owned(), now));
+            assert_eq!(reports.count(), 2);
+            table.reached(0, PeerId::random(), now);
+        }
     }
 
     #[test]

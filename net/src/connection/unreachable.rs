@@ -9,7 +9,7 @@ use std::fmt;
 pub enum Via {
     /// Multicast DNS.
     Mdns,
-    /// The rendezvous folder.
+    /// The rendezvous folder, or any way if the peer is on this host.
     Rendezvous,
     /// Peer exchange.
     Peer,
@@ -27,6 +27,12 @@ pub struct UnreachablePeer {
 }
 
 impl UnreachablePeer {
+    /// Whether its host answers that nothing listens there: the peer has exited.
+    #[must_use]
+    pub fn has_left(&self) -> bool {
+        !self.tried.is_empty() && self.tried.iter().all(|(_, why)| why.contains("refused"))
+    }
+
     /// An address of a live peer, if this host has no route to any of them.
     pub(crate) fn without_route(&self) -> Option<&str> {
         let no_route = |(_, why): &(String, String)| why.contains("unreachable");
@@ -36,7 +42,7 @@ impl UnreachablePeer {
 
     /// The port to open on a live peer that seems to be firewalled.
     pub(crate) fn behind_firewall(&self) -> Option<&str> {
-        let (at, _) = self.tried.first().filter(|_| self.via == Via::Mdns)?;
+        let (at, _) = self.tried.first().filter(|_| self.via == Via::Mdns && !self.has_left())?;
         at.rsplit_once(':').map(|(_, port)| port)
     }
 }
@@ -66,6 +72,8 @@ mod tests {
         assert_eq!((heard.without_route(), heard.behind_firewall()), (None, Some("4478")));
         let away = UnreachablePeer { tried: tried("network is unreachable"), ..heard.clone() };
         assert_eq!(away.without_route(), Some("10.0.0.8:4478"));
+        let left = UnreachablePeer { tried: tried("connection refused"), ..heard.clone() };
+        assert!(left.has_left() && left.behind_firewall().is_none() && !heard.has_left());
         for via in [Via::Rendezvous, Via::Peer, Via::Met] {
             let other = UnreachablePeer { via, ..away.clone() };
             assert_eq!((other.without_route(), other.behind_firewall()), (None, None));

@@ -55,5 +55,8 @@ fn has_fault(report: &Report) -> bool {
     is_hidden
         || !report.peers.is_empty()
         || !report.refused.is_empty()
-        || report.unreached.iter().any(|peer| matches!(peer.via, Via::Mdns | Via::Peer))
+        || report
+            .unreached
+            .iter()
+            .any(|peer| matches!(peer.via, Via::Mdns | Via::Peer) && !peer.has_left())
 }
