@@ -127,8 +127,15 @@ async fn wait_for_run(
     sink: &mut dyn EventSink,
 ) -> Result<FoundRun, CommandError> {
     note(sink, "waiting until somebody trains here");
+    let mut may_be_mistyped = network.secret.is_some();
     loop {
-        let Discovery { runs, preparing, .. } = discover_runs(network).await?;
+        let Discovery { runs, preparing, locked, .. } = discover_runs(network).await?;
+        // A question would end the waiting of a machine that nobody watches.
+        if may_be_mistyped && runs.is_empty() && preparing.is_empty() && !locked.is_empty() {
+            may_be_mistyped = false;
+            let why = locked_error(network, &locked);
+            note(sink, format!("{why}; if you mistyped it, press Ctrl-C and start again"));
+        }
         let is_wanted =
             |run: &FoundRun| run.needs_help() && (preparing.is_empty() || !run.is_demonstration());
         let found = runs.into_iter().filter(is_wanted);
@@ -169,11 +176,11 @@ async fn discover_or_resume(
     sink: &mut dyn EventSink,
 ) -> Result<Choice, CommandError> {
     let mut around = discover_runs(network).await?;
-    if around.runs.is_empty() && around.preparing.is_empty() {
+    while around.runs.is_empty() && around.preparing.is_empty() {
         match unlock(network, &around.locked, "starts a run of your own")? {
             Unlock::Given => around = discover_runs(network).await?,
             Unlock::Declined => return Ok(Choice::Flags),
-            Unlock::NotAsked => {}
+            Unlock::NotAsked => break,
         }
     }
     around = await_preparations(network, around, None, sink).await?;

@@ -7,6 +7,7 @@ use std::{
     fs,
     io::{self, IsTerminal as _, Read as _},
     path::Path,
+    sync::atomic::{AtomicUsize, Ordering},
 };
 
 use console::Term;
@@ -25,6 +26,16 @@ pub(crate) const SECRET_VARIABLE: &str = "FFP2P_SECRET";
 
 /// The size limit of a secret file or an allow list.
 const MAX_FILE: u64 = 1 << 20;
+
+/// Attempts that the user has at typing the secret.
+const MAX_TYPED: usize = 5;
+
+/// The secrets typed at this process's terminal. Only a typed secret is asked for again, so that no script waits.
+static TYPED: AtomicUsize = AtomicUsize::new(0);
+
+fn may_type_again() -> bool {
+    (1..MAX_TYPED).contains(&TYPED.load(Ordering::Relaxed))
+}
 
 impl NetworkArgs {
     /// Prompts if `--secret` names no file.
@@ -71,22 +82,29 @@ pub(crate) enum Unlock {
     Given,
     /// The user pressed Enter alone.
     Declined,
-    /// Nothing is locked, there is no terminal, or a secret was given already.
+    /// Nothing is locked, there is no terminal, or the secret cannot be typed again.
     NotAsked,
 }
 
 /// Prompts for the secret of a locked run and stores it in `network`. `otherwise` describes an empty answer's effect.
+/// After a typed secret has failed, it asks again.
 pub(crate) fn unlock(
     network: &mut Config,
     locked: &[String],
     otherwise: &str,
 ) -> Result<Unlock, CommandError> {
-    let Some(at) = locked.first().filter(|_| network.secret.is_none()) else {
+    let Some(at) = locked.first().filter(|_| network.secret.is_none() || may_type_again()) else {
         return Ok(Unlock::NotAsked);
     };
-    let question = format!("(Enter alone {otherwise})\nthe run at {at} is locked; its secret: ");
+    let question = match network.secret {
+        None => format!("(Enter alone {otherwise})\nthe run at {at} is locked; its secret: "),
+        Some(_) => {
+            format!("that is not the secret of the run at {at}; try again (Enter alone cancels): ")
+        }
+    };
     Ok(match prompt(&question)? {
         None => Unlock::NotAsked,
+        Some(text) if text.is_empty() && network.secret.is_some() => Unlock::NotAsked,
         Some(text) if text.is_empty() => Unlock::Declined,
         Some(text) => {
             network.secret = Some(derive(&text)?);
@@ -120,8 +138,17 @@ pub(crate) fn locked_error(network: &Config, locked: &[String]) -> CommandError 
     })
 }
 
+/// Asks again if a typed secret is too short.
 fn derive(text: &str) -> Result<Secret, CommandError> {
-    Secret::derive(text).map_err(|error| CommandError::Usage(error.to_string()))
+    let mut derived = Secret::derive(text);
+    while let Err(error) = &derived
+        && may_type_again()
+        && let Some(text) = prompt(&format!("{error}\ntry again (Enter alone cancels): "))?
+        && !text.is_empty()
+    {
+        derived = Secret::derive(&text);
+    }
+    derived.map_err(|error| CommandError::Usage(error.to_string()))
 }
 
 /// Reads a line without echo; `None` without a terminal.
@@ -130,6 +157,7 @@ fn prompt(question: &str) -> Result<Option<String>, CommandError> {
     if !(terminal.is_term() && io::stdin().is_terminal()) {
         return Ok(None);
     }
+    TYPED.fetch_add(1, Ordering::Relaxed);
     let typed = terminal.write_str(question).and_then(|()| terminal.read_secure_line());
     match typed {
         Ok(text) => Ok(Some(text)),

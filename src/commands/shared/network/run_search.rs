@@ -139,7 +139,7 @@ pub(crate) async fn until_real_run(network: &Config) {
 async fn search_or_unlock(network: &mut Config) -> Result<Discovery, CommandError> {
     let is_empty = |around: &Discovery| around.runs.is_empty() && around.preparing.is_empty();
     let mut around = search(network).await;
-    if let Ok(found) = &around
+    while let Ok(found) = &around
         && is_empty(found)
         && unlock(network, &found.locked, "cancels")? == Unlock::Given
     {
