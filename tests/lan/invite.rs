@@ -1,9 +1,10 @@
-//! A machine without ffp2p pastes one line, and trains. It needs curl.
+//! A machine without ffp2p pastes one line, and trains. It needs curl and `script`.
 
 #![cfg(target_os = "linux")]
 
 use std::{
-    io::{BufRead as _, BufReader},
+    fs,
+    io::{BufRead as _, BufReader, Read as _, Write as _},
     path::Path,
     process::{Child, Command, Stdio},
 };
@@ -24,6 +25,8 @@ struct Invitation {
     child: Child,
     /// The line for this system.
     line: String,
+    /// Everything that it printed.
+    lines: Vec<String>,
 }
 
 impl Drop for Invitation {
@@ -43,15 +46,15 @@ fn invite(lan: &Lan, secret: &str) -> (Node, Invitation) {
     };
     let mut node = Node::start(on_first(&RUN));
     node.wait("training");
-    let mut child =
-        process::spawn(on_first(&["invite", "--peer=127.0.0.1:4477"]).stdout(Stdio::piped()));
+    (node, start(on_first(&["invite", "--peer=127.0.0.1:4477"])))
+}
+
+fn start(mut command: Command) -> Invitation {
+    let mut child = process::spawn(command.stdout(Stdio::piped()));
     let lines = BufReader::new(child.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
-    let line = lines
-        .take_while(|it| !it.starts_with("Ctrl-C"))
-        .filter(|it| it.starts_with("s="))
-        .last()
-        .unwrap();
-    (node, Invitation { child, line })
+    let lines: Vec<_> = lines.take_while(|it| !it.starts_with("Ctrl-C")).collect();
+    let line = lines.iter().rfind(|it| it.starts_with("s=")).unwrap().clone();
+    Invitation { child, line, lines }
 }
 
 fn shell(lan: &Lan, home: &Path, line: &str) -> Command {
@@ -96,4 +99,80 @@ fn a_locked_run_gives_nothing_to_strangers() {
         !invitation.line.contains("horse") && code == 2 && complaint.contains("--secret"),
         "{complaint}"
     );
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn each_downloader_works_behind_a_proxy_and_beside_a_folder_ffp2p() {
+    let Some(lan) = Lan::new(2) else { return };
+    let (_first, invitation) = invite(&lan, "");
+    let installed = |tool: &str| Some(Path::new("/usr/bin").join(tool)).filter(|it| it.exists());
+    for tool in ["curl", "wget", "python3"].into_iter().filter(|it| installed(it).is_some()) {
+        let short = invitation.lines.iter().filter(|it| it.starts_with(&format!("{tool} ")));
+        for line in short.chain([&invitation.line]) {
+            let home = tempfile::tempdir().unwrap();
+            let folder = home.path().join("ffp2p");
+            fs::create_dir(&folder).unwrap();
+            for name in [tool, "sha256sum", "chmod", "mv", "rm", "uname", "sed", "sh"] {
+                std::os::unix::fs::symlink(installed(name).unwrap(), folder.join(name)).unwrap();
+            }
+            let line = line.replace("| sh", "| sed 's/ join / --version /' | sh");
+            let line = line.replace("$x join ", "$x --version ");
+            let line = format!("PATH=$HOME/ffp2p; export http_proxy=http://127.0.0.1:9; {line}");
+            let (code, out, complaint) = said(shell(&lan, home.path(), &line));
+            assert!(code == 0 && out.contains(env!("CARGO_PKG_VERSION")), "{tool}: {complaint}");
+            assert_eq!(fs::read_dir(home.path()).unwrap().count(), 2);
+        }
+    }
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_mistyped_secret_is_asked_for_again() {
+    let (Some(lan), home) = (Lan::new(2), tempfile::tempdir().unwrap()) else { return };
+    let (_first, invitation) = invite(&lan, "correct horse");
+    fs::write(
+        home.path().join("line"),
+        invitation.line.replace("&& ./ffp2p", "&& exec ./ffp2p") + " --json",
+    )
+    .unwrap();
+    let mut terminal =
+        shell(&lan, home.path(), "exec timeout 120 script -qec 'tty >tty; exec sh line' /dev/null");
+    let mut child = process::spawn(terminal.stdin(Stdio::piped()).stdout(Stdio::piped()));
+    let (mut keys, mut screen) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
+    for (question, answer) in [
+        ("secret of the run: ", "co\n"),
+        ("try again", "correct hrose\n"),
+        ("that is not the secret", "correct horse\n"),
+        ("\"joined\"", "\x03"),
+    ] {
+        let (mut seen, mut byte) = (String::new(), [0]);
+        while !seen.ends_with(question) {
+            assert!(screen.read_exact(&mut byte).is_ok(), "no {question} in:\n{seen}");
+            seen.push(byte[0].into());
+        }
+        // Turning the echo off discards what was typed before.
+        let tty = fs::read_to_string(home.path().join("tty")).unwrap();
+        let settings = || Command::new("stty").args(["-F", tty.trim()]).output().unwrap().stdout;
+        let echoes =
+            || !String::from_utf8_lossy(&settings()).split_whitespace().any(|it| it == "-echo");
+        while answer.ends_with('\n') && echoes() {
+            assert!(child.try_wait().unwrap().is_none(), "{seen}");
+        }
+        keys.write_all(answer.as_bytes()).unwrap();
+    }
+    std::io::copy(&mut screen, &mut std::io::sink()).unwrap();
+    child.wait().unwrap();
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn without_a_network_the_lines_name_this_host() {
+    let Some(lan) = Lan::new(1) else { return };
+    let mut flush = lan.enter(0);
+    flush.args(["ip", "-4", "address", "flush", "scope", "global"]);
+    assert_eq!(said(flush).0, 0);
+    let invitation = start(lan.command(0, &ffp2p(&["invite", "--no-mdns", "--swarm=offline"])));
+    assert!(invitation.line.contains("--peer 127.0.0.1:4477"), "{}", invitation.line);
+    assert!(invitation.lines.iter().any(|it| it.contains("no IPv4 network")));
 }

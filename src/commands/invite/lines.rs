@@ -2,29 +2,59 @@
 //!
 //! Rule: nothing runs before its checksum is right, and no text from a peer enters a line.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, net::SocketAddr};
 
 use super::programs::{Program, System};
+
+// Each of these writes to standard output and ignores proxies, which cannot reach this network.
+const CURL_FLAGS: &str = "-fsS --noproxy '*'";
+// BusyBox does not know `--no-proxy`.
+const WGET: &str = "wget -nv -O- --proxy=off";
+const PYTHON: &str = "no_proxy='*' python3 -c \
+    'import sys,urllib.request as r;sys.stdout.buffer.write(r.urlopen(sys.argv[1]).read())'";
 
 /// `base` is the address of the server, and `join` the arguments of the program.
 pub(super) fn line(system: System, sum: &str, base: &str, join: &str) -> String {
     let from = format!("{base}/{}", system.names().1);
-    let checker = match system {
-        System::Windows => {
-            // Every Windows 10 and 11 has curl.exe, which is much faster than Invoke-WebRequest.
-            return format!(
-                "curl.exe -fsS --noproxy '*' -o ffp2p.new {from}; if ((Get-FileHash ffp2p.new).Hash -eq '{sum}') \
-                 {{ Move-Item -Force ffp2p.new ffp2p.exe; .\\ffp2p.exe {join} }} else {{ 'the download is damaged; try again' }}"
-            );
-        }
-        System::Linux | System::LinuxArm => "sha256sum",
-        System::Mac | System::MacArm => "shasum -a 256",
+    let (checker, fetch) = match system {
+        System::Windows => return powershell_line(sum, &from, join),
+        // Ubuntu's desktop has wget and no curl.
+        System::Linux | System::LinuxArm => (
+            "sha256sum",
+            format!(
+                "if command -v curl >/dev/null; then curl {CURL_FLAGS} $u; elif command -v wget >/dev/null; then {WGET} $u; \
+                 elif command -v python3 >/dev/null; then {PYTHON} $u; else echo 'install curl or wget' >&2; false; fi"
+            ),
+        ),
+        System::Mac | System::MacArm => ("shasum -a 256", format!("curl {CURL_FLAGS} $u")),
     };
     // Machines may share a home folder: each downloads to its own name, and none replaces a program that is right.
+    // Beside a folder `ffp2p`, the program is called `ffp2p.bin`.
     format!(
-        "s={sum}; (echo \"$s  ffp2p\" | {checker} -c >/dev/null 2>&1 || (curl -fsS --noproxy '*' -o ffp2p.$$ {from} && \
-         echo \"$s  ffp2p.$$\" | {checker} -c && chmod +x ffp2p.$$ && mv ffp2p.$$ ffp2p)) && ./ffp2p {join}"
+        "s={sum}; u={from}; x=; while [ -d ffp2p$x ]; do x=$x.bin; done; \
+         ([ -x ffp2p$x ] && echo \"$s  ffp2p$x\" | {checker} -c >/dev/null 2>&1 || (trap 'rm -f ffp2p.$$' EXIT; \
+         {fetch} >ffp2p.$$ && echo \"$s  ffp2p.$$\" | {checker} -c && chmod +x ffp2p.$$ && mv ffp2p.$$ ffp2p$x)) && \
+         ./ffp2p$x {join}"
     )
+}
+
+/// Windows has had curl.exe since 2018. Both ways are much faster than Invoke-WebRequest.
+fn powershell_line(sum: &str, from: &str, join: &str) -> String {
+    format!(
+        "if (Get-Command curl.exe -ErrorAction Ignore) {{ curl.exe {CURL_FLAGS} -o ffp2p.new {from} }} else \
+         {{ $w = New-Object Net.WebClient; $w.Proxy = $null; $w.DownloadFile('{from}', (Join-Path $PWD.ProviderPath ffp2p.new)) }}; \
+         if ((Get-FileHash ffp2p.new).Hash -eq '{sum}') \
+         {{ Move-Item -Force ffp2p.new ffp2p.exe; .\\ffp2p.exe {join} }} else {{ 'the download is damaged; try again' }}"
+    )
+}
+
+/// The lines that fetch and run the [`script`], with curl and with wget.
+pub(super) fn short_lines(at: SocketAddr) -> Vec<String> {
+    vec![format!("curl {CURL_FLAGS} {at} | sh"), format!("{WGET} {at} | sh")]
+}
+
+pub(super) fn short_powershell_line(at: SocketAddr) -> String {
+    format!("curl.exe {CURL_FLAGS} {at}/windows | iex")
 }
 
 /// A script for `sh` that chooses the line of its system.

@@ -46,7 +46,11 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, args.port)).map_err(|error| {
         CommandError::Usage(format!("--port {}: {error}; name another port", args.port))
     })?;
-    let at = lan_address(listener.local_addr().map_err(failed)?);
+    let mut at = lan_address(listener.local_addr().map_err(failed)?);
+    let is_offline = at.ip().is_unspecified();
+    if is_offline {
+        at.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
     let (runtime, mut network) = (runtime()?, args.network.visitor()?);
     let mut notes = crate::view::for_stdout(false);
     let run = match runtime.block_on(await_run(&mut network, args.run.as_deref(), &mut *notes)) {
@@ -56,7 +60,8 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let token =
         network.secret.as_ref().map(|_| random_text(TOKEN_LENGTH)).transpose().map_err(failed)?;
     let token = token.map_or_else(String::new, |it| format!("/{it}"));
-    let port = args.network.listen()?.first().map_or(DEFAULT_PORT, SocketAddr::port);
+    let port = args.network.listen()?.first().map(SocketAddr::port).filter(|port| *port != 0);
+    let port = port.unwrap_or(DEFAULT_PORT);
     let join = join_arguments(run.as_ref(), SocketAddr::new(at.ip(), port), &network);
     line(&match run {
         Some(run) => {
@@ -65,6 +70,11 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
         None => "no run was found; machines that paste their line wait for the next one".to_owned(),
     });
     let files = Arc::new(publish(programs, at, &token, &join));
+    if is_offline {
+        line(
+            "\nthis machine has no IPv4 network, so these lines work only here; connect it and run `ffp2p invite` again",
+        );
+    }
     line("\nCtrl-C ends the invitation; the run goes on");
     let routes = Router::new().fallback(get(answer)).with_state(files);
     runtime.block_on(serve(listener, routes, &signals)).map_err(failed)
@@ -104,7 +114,7 @@ fn publish(programs: BTreeMap<System, Program>, at: SocketAddr, token: &str, joi
     };
     // A script on standard input could not ask for the secret.
     let is_open = token.is_empty();
-    let mut short = vec![format!("curl -fsS {at} | sh")];
+    let mut short = lines::short_lines(at);
     if is_open {
         add("", None, lines::script(&programs, &base, join).into());
     }
@@ -114,12 +124,12 @@ fn publish(programs: BTreeMap<System, Program>, at: SocketAddr, token: &str, joi
         add(system.names().1, Some(system), bytes);
         if is_open && system == System::Windows {
             add("windows", None, text.into());
-            short.push(format!("curl.exe -fsS {at}/windows | iex"));
+            short.push(lines::short_powershell_line(at));
         }
     }
     if is_open {
         line(&format!(
-            "\nshorter to type, but anybody who controls this network could change what they run:\n{}",
+            "\nshorter to type (any one of them), but anybody who controls this network could change what they run:\n{}",
             short.join("\n")
         ));
     }
