@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, mem, path::Path};
 
 use super::{backbone::Backbone, error::FeaturesError, photo_cache::PhotoCache};
 use crate::{
-    data::{BackboneId, Data, FileHash, Source, Watch, images_below, photo},
+    data::{BackboneId, Data, FileHash, Source, Turn, Watch, images_below, is_turned, photo_turned},
     ff::{ResNet, Workers as _},
     pool::Pool,
 };
@@ -27,30 +27,54 @@ pub fn extract(
     backbone: &BackboneId,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
+    extract_turned(images, source, backbone, Turn::First, watch)
+}
+
+/// As [`extract`], with a choice of when photos get their Exif orientation.
+pub(crate) fn extract_turned(
+    images: Data,
+    source: Option<&Source>,
+    backbone: &BackboneId,
+    turn: Turn,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
     if !images.are_images() {
         return Err(FeaturesError::NotImages);
     }
     let backbone = Backbone::cached(backbone)?;
     let features = match source {
         Some(Source::Folder { path }) if !images.files().is_empty() => {
-            of_files(&images, path, &backbone, watch)?
+            of_files(&images, path, &backbone, turn, watch)?
         }
         _ => of_pixels(&images, &backbone, watch),
     };
     Ok(images.with_features(backbone.id().clone(), ResNet::FEATURES, features))
 }
 
+/// The cache key of a file's features. Those of [`Turn::Last`] are the keys of version 0.2.0.
+fn file_key(file: &FileHash, bits: Option<u8>, turn: Turn) -> FileHash {
+    let suffix: &[u8] = if turn == Turn::Last { b"" } else { b"upright" };
+    *blake3::keyed_hash(file, &[&[bits.unwrap_or(16)], suffix].concat()).as_bytes()
+}
+
 fn of_files(
     images: &Data,
     path: &Path,
     backbone: &Backbone,
+    turn: Turn,
     watch: &mut Watch<'_>,
 ) -> Result<Vec<u8>, FeaturesError> {
     let bits = images.conventions().bits;
-    let key = |file: &FileHash| *blake3::keyed_hash(file, &[bits.unwrap_or(16)]).as_bytes();
-    let prepare = |file: &[u8]| photo(file, bits).ok();
+    // Without turned files both orders give the same features, and older caches serve as they are.
+    let [own, other] = match turn == Turn::First && images.has_turned_files() {
+        true => [Turn::First, Turn::Last],
+        false => [Turn::Last, Turn::First],
+    };
+    let key = |file: &FileHash| file_key(file, bits, own);
+    let prepare = |file: &[u8]| photo_turned(file, bits, own).ok();
     let mut work = Extraction::new(images.files().iter().map(key), backbone, &prepare, watch);
     if !work.missing.is_empty() {
+        work.find_twins(images.files().iter().map(|file| [key(file), file_key(file, bits, other)]));
         // An unreadable file matters only if it is a sample, which the count below reveals.
         let _ = images_below(path, &mut |_, file| {
             file.into_iter().for_each(|file| work.offer(key(blake3::hash(file).as_bytes()), file));
@@ -85,6 +109,8 @@ struct Extraction<'a, 'w> {
     missing: BTreeMap<FileHash, Vec<usize>>,
     /// The number of images that the cache lacked.
     total: usize,
+    /// Cached features of missing images, which are right if the image has no Exif orientation.
+    twins: BTreeMap<FileHash, Vec<u8>>,
     batch: BTreeMap<FileHash, Vec<u8>>,
     features: Vec<u8>,
 }
@@ -112,6 +138,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             cache: None,
             missing,
             total: 0,
+            twins: BTreeMap::new(),
             batch,
             features,
         };
@@ -129,7 +156,25 @@ impl<'a, 'w> Extraction<'a, 'w> {
         }
     }
 
+    /// Looks up the missing images by their other keys: `keys` has pairs of an image's own and its other one.
+    fn find_twins(&mut self, keys: impl Iterator<Item = [FileHash; 2]>) {
+        let wanted = keys.filter(|[own, _]| self.missing.contains_key(own));
+        let wanted: BTreeMap<_, _> = wanted.map(|[own, other]| (other, own)).collect();
+        let Some(cache) = &self.cache else { return };
+        cache.read(|key, features| {
+            self.twins.extend(wanted.get(key).map(|own| (*own, features.to_vec())));
+        });
+    }
+
+    fn put_and_cache(&mut self, key: &FileHash, features: &[u8]) {
+        self.put(key, features);
+        self.cache.take_if(|cache| cache.add(key, features).is_err());
+    }
+
     fn offer(&mut self, key: FileHash, image: &[u8]) {
+        if let Some(features) = self.twins.remove(&key).filter(|_| !is_turned(image)) {
+            self.put_and_cache(&key, &features);
+        }
         if self.missing.contains_key(&key) {
             self.batch.insert(key, image.to_vec());
         }
@@ -144,8 +189,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         let found =
             self.pool.map(&batch, |(key, image)| Some((*key, network.features(&prepare(image)?))));
         for (key, features) in found.into_iter().flatten() {
-            self.put(&key, &features);
-            self.cache.take_if(|cache| cache.add(&key, &features).is_err());
+            self.put_and_cache(&key, &features);
         }
         (self.watch)(self.total - self.missing.len(), self.total);
     }

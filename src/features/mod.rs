@@ -26,3 +26,4 @@ pub(crate) use backbone::{HUB_FILE, HUB_REPOSITORY, blob_of, cached_file, resolv
 pub(crate) use default_choice::{MIN_PHOTO_SIDE, is_default};
 pub use error::FeaturesError;
 pub use extraction::extract;
+pub(crate) use extraction::extract_turned;

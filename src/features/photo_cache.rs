@@ -18,7 +18,7 @@ use crate::{
     folders,
 };
 
-/// Raise this when preprocessing or quantisation changes.
+/// Raise this when preprocessing or quantisation changes for all photos.
 const VERSION: u32 = 1;
 const HASH: usize = size_of::<FileHash>();
 /// A record is the photo's hash, its features, and the hash of both.
@@ -51,6 +51,9 @@ impl PhotoCache {
     /// Visits the intact records.
     pub(super) fn read(&self, mut each: impl FnMut(&FileHash, &[u8])) {
         let (mut file, mut record) = (BufReader::new(&self.0), [0; RECORD]);
+        if file.rewind().is_err() {
+            return;
+        }
         while file.read_exact(&mut record).is_ok() {
             let (body, checksum) = record.split_at(RECORD - HASH);
             if let Some((photo, features)) =

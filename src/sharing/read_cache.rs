@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cache::{Cache, Opened};
 use crate::{
-    data::{Conventions, Data, DataError, FileHash, Hints, Reading, Source, Watch, kind_of},
+    data::{BackboneId, Conventions, Data, DataError, FileHash, Hints, Reading, Source, Turn, Watch, kind_of},
     features::{self, FeaturesError},
     spec::Spec,
     store::StateDir,
@@ -66,7 +66,7 @@ pub(crate) fn read_for(
     let (reading, hints) = (reading.or(spec.form.reading(source)), spec.hints());
     let found = read(source, &reading, &hints, watch);
     if let Some(backbone) = spec.form.backbone() {
-        return features::extract(found?, Some(source), backbone, watch);
+        return features_for(spec, found?, source, backbone, watch);
     }
     // Only a second read can tell a legacy split from other files of the same kind.
     let is_settled = |data: &Data| {
@@ -80,6 +80,26 @@ pub(crate) fn read_for(
     let legacy =
         may_be_legacy.then(|| read(source, &reading, &Hints { is_legacy: true, ..hints }, watch));
     Ok(legacy.and_then(Result::ok).filter(|data| data.has_id(&spec.data)).map_or(found, Ok)?)
+}
+
+/// The features of photos. A run of version 0.2.0 gets those that its data id names, so that it can go on.
+fn features_for(
+    spec: &Spec,
+    photos: Data,
+    source: &Source,
+    backbone: &BackboneId,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    let data = features::extract(photos.clone(), Some(source), backbone, watch)?;
+    let steps = u64::from(data.shape().train).checked_div(spec.network.batch_size as u64);
+    let may_be_own = kind_of(data.id()) == kind_of(&spec.data)
+        && steps == Some(spec.network.steps_per_epoch)
+        && data.names() == spec.form.names(spec.network.classes);
+    if data.has_id(&spec.data) || !may_be_own || !photos.has_turned_files() {
+        return Ok(data);
+    }
+    let earlier = features::extract_turned(photos, Some(source), backbone, Turn::Last, watch)?;
+    Ok(if earlier.has_id(&spec.data) { earlier } else { data })
 }
 
 fn read_with(

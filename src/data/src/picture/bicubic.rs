@@ -27,14 +27,15 @@ fn cubic(x: f64) -> f64 {
     }
 }
 
-/// The taps for an axis of `length` pixels, stored as means of `block`. `short` is the image's shorter side.
-fn taps(length: usize, short: usize, block: usize) -> Vec<Taps> {
+/// The taps for an axis of `length` pixels, stored as means of `block`, of which the first lacks `margin` pixels.
+/// `short` is the image's shorter side.
+fn taps(length: usize, short: usize, block: usize, margin: usize) -> Vec<Taps> {
     let resized = (RESIZED_SIDE as u64 * length as u64 / short as u64) as f64;
     let offset = ((resized - PHOTO_SIDE as f64) / 2.0).round_ties_even();
     let scale = length as f64 / block as f64 / resized;
     let width = scale.max(1.0);
     let taps = |at: usize| {
-        let centre = (offset + at as f64 + 0.5) * scale;
+        let centre = (offset + at as f64 + 0.5) * scale + margin as f64 / block as f64;
         let first = (centre - 2.0 * width + 0.5) as usize;
         let end = ((centre + 2.0 * width + 0.5) as usize).min(length.div_ceil(block));
         let weights = (first..end).map(|x| cubic((x as f64 - centre + 0.5) * (1.0 / width)));
@@ -49,10 +50,12 @@ fn byte(sum: i32) -> u8 {
     ((sum + (1 << (PRECISION - 1))) >> PRECISION).clamp(0, 255) as u8
 }
 
-/// Channels are interleaved in the input and the output.
-pub(super) fn square(image: &Raster) -> (Dims, Vec<u8>) {
+/// Channels are interleaved in the input and the output. `margins` are the pixels that the blocks at the left and at
+/// the top lack.
+pub(super) fn square(image: &Raster, margins: [usize; 2]) -> (Dims, Vec<u8>) {
     let Dims { height, columns, channels } = image.dims;
-    let [across, down] = [columns, height].map(|it| taps(it, height.min(columns), image.scale));
+    let [across, down] = [(columns, margins[0]), (height, margins[1])]
+.map(|(length, margin)| taps(length, height.min(columns), image.scale, margin));
     let (top, last) = (down[0].first, &down[PHOTO_SIDE - 1]);
     let rows = image.pixels.chunks_exact(columns.div_ceil(image.scale) * channels);
     let mut narrow = Vec::new();
@@ -92,7 +95,7 @@ mod tests {
         for (height, columns, scale) in [(1, 1, 1), (1, 5000, 1), (700, 3, 1), (3001, 4003, 8)] {
             let dims = Dims { height, columns, channels: 1 };
             let pixels = vec![200; height.div_ceil(scale) * columns.div_ceil(scale)];
-            let (_, found) = square(&Raster { dims, scale, pixels });
+            let (_, found) = square(&Raster { dims, scale, pixels }, [0, 0]);
             assert_eq!(found, vec![200; PHOTO_SIDE * PHOTO_SIDE], "{dims}");
         }
     }
@@ -101,7 +104,7 @@ mod tests {
     fn an_image_of_the_right_size_is_only_cropped() {
         let dims = Dims { height: RESIZED_SIDE, columns: 244, channels: 1 };
         let pixels = (0..dims.values()).map(|at| (at % 244 + 3 * (at / 244)) as u8).collect();
-        let (_, found) = square(&Raster { dims, scale: 1, pixels });
+        let (_, found) = square(&Raster { dims, scale: 1, pixels }, [0, 0]);
         assert_eq!([found[0], found[1], found[PHOTO_SIDE]], [28, 29, 31]);
     }
 }

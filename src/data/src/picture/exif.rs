@@ -1,7 +1,11 @@
 //! The Exif orientation of a photo.
 
-use image::{DynamicImage, GrayImage, metadata::Orientation};
+use image::{DynamicImage, GrayImage, RgbImage, metadata::Orientation};
 
+use super::{
+    flaw::ImageFlaw,
+    raster::{Raster, damaged},
+};
 use crate::shape::Dims;
 
 /// The tag of the orientation.
@@ -45,6 +49,36 @@ pub(super) fn apply(orientation: Orientation, dims: Dims, pixels: &mut [u8]) -> 
         (upright.height, upright.columns) = (image.height() as usize, image.width() as usize);
     }
     upright
+}
+
+/// Rotates or mirrors a raster. Its partial blocks may then come first, so this also returns the pixels that they
+/// lack at the left and at the top.
+pub(super) fn upright(
+    orientation: Orientation,
+    Raster { dims, scale, pixels }: Raster,
+) -> Result<(Raster, [usize; 2]), ImageFlaw> {
+    let [across, down] = [dims.columns, dims.height].map(|it| it.div_ceil(scale) as u32);
+    let image = match dims.channels {
+        1 => GrayImage::from_raw(across, down, pixels).map(DynamicImage::from),
+        _ => RgbImage::from_raw(across, down, pixels).map(DynamicImage::from),
+    };
+    let mut image = image.ok_or_else(|| damaged("too few pixels"))?;
+    image.apply_orientation(orientation);
+    let (is_transposed, [from_right, from_bottom]) = match orientation {
+        Orientation::NoTransforms => (false, [false, false]),
+        Orientation::FlipHorizontal => (false, [true, false]),
+        Orientation::Rotate180 => (false, [true, true]),
+        Orientation::FlipVertical => (false, [false, true]),
+        Orientation::Rotate90FlipH => (true, [false, false]),
+        Orientation::Rotate90 => (true, [true, false]),
+        Orientation::Rotate270FlipH => (true, [true, true]),
+        Orientation::Rotate270 => (true, [false, true]),
+    };
+    let dims =
+        if is_transposed { Dims { height: dims.columns, columns: dims.height, ..dims } } else { dims };
+    let margins = [(dims.columns, from_right), (dims.height, from_bottom)]
+        .map(|(length, is_reversed)| usize::from(is_reversed) * (length.next_multiple_of(scale) - length));
+    Ok((Raster { dims, scale, pixels: image.into_bytes() }, margins))
 }
 
 #[cfg(test)]

@@ -29,7 +29,8 @@ pub use bicubic::{PHOTO_SIDE, RESIZED_SIDE};
 pub use encode::png_file;
 pub use flaw::ImageFlaw;
 pub(crate) use model_input::enlarged;
-pub use model_input::{is_small, photo, picture};
+pub use model_input::{is_small, photo, photo_turned, picture};
+pub use raster::Turn;
 use raster::{Raster, Target, damaged, on_white};
 
 /// Memory that the PNG decoder may allocate besides the pixels, bytes.
@@ -78,16 +79,34 @@ fn decode_for(bytes: &[u8], target: Target, bits: Option<u8>) -> Result<Picture,
             file_type::of(bytes).map_or("of another kind", |form| form.is),
         ));
     };
+    let mut orientation = exif::orientation(container::exif(&exif));
+    let rotated = orientation.is_some();
+    let (image, margins) = match orientation.take_if(|_| target == Target::Photo(Turn::First)) {
+        Some(orientation) => exif::upright(orientation, image)?,
+        None => (image, [0, 0]),
+    };
     let (dims, interleaved) = match target {
         Target::Resized(side) => resize::square(&image, side),
-        Target::Photo => bicubic::square(&image),
+        Target::Photo(_) => bicubic::square(&image, margins),
         Target::AsIs => (image.dims, image.pixels),
     };
     let mut pixels = Vec::with_capacity(dims.values());
     dims.planes(&interleaved, &mut pixels);
-    let orientation = exif::orientation(container::exif(&exif));
     let dims = orientation.map_or(dims, |it| exif::apply(it, dims, &mut pixels));
-    Ok(Picture { dims, pixels, rotated: orientation.is_some(), bits: depth.needed() })
+    Ok(Picture { dims, pixels, rotated, bits: depth.needed() })
+}
+
+/// Whether a file asks to be rotated or mirrored. No pixel is decoded.
+pub fn is_turned(bytes: &[u8]) -> bool {
+    let exif = if bytes.starts_with(PNG) {
+        container::png(bytes).map(|it| it.exif).ok()
+    } else if bytes.starts_with(JPEG) {
+        container::jpeg(bytes).map(|it| it.exif).ok()
+    } else {
+        other_formats::format(bytes).and_then(|format| other_formats::exif(bytes, format))
+    };
+    // A TIFF file is its own Exif block.
+    exif::orientation(container::exif(exif.as_deref().unwrap_or(bytes))).is_some()
 }
 
 fn decode_png(bytes: &[u8], target: Target, depth: &mut Depth) -> Result<Raster, ImageFlaw> {
@@ -143,7 +162,7 @@ fn decode_jpeg(bytes: &[u8], target: Target) -> Result<Raster, ImageFlaw> {
     let enough = match target {
         Target::AsIs => usize::MAX,
         Target::Resized(side) => side * MIN_REDUCTION,
-        Target::Photo => RESIZED_SIDE * MIN_PHOTO_REDUCTION,
+        Target::Photo(_) => RESIZED_SIDE * MIN_PHOTO_REDUCTION,
     };
     if height.min(columns) >= enough
         && matches!(stored, Some(ColorSpace::Luma | ColorSpace::YCbCr))

@@ -2,7 +2,7 @@
 
 use super::{
     ImageFlaw, bicubic, decode, decode_for,
-    raster::{Raster, Target},
+    raster::{Raster, Target, Turn},
 };
 use crate::{limits::MAX_FILE, shape::Dims};
 
@@ -37,10 +37,18 @@ pub fn picture(
 /// # Errors
 /// If it is not an image.
 pub fn photo(bytes: &[u8], bits: Option<u8>) -> Result<Vec<u8>, ImageFlaw> {
+    photo_turned(bytes, bits, Turn::First)
+}
+
+/// As [`photo`], with a choice of when the Exif orientation is applied.
+///
+/// # Errors
+/// If it is not an image.
+pub fn photo_turned(bytes: &[u8], bits: Option<u8>, turn: Turn) -> Result<Vec<u8>, ImageFlaw> {
     if bytes.len() as u64 > MAX_FILE {
         return Err(ImageFlaw::Heavy);
     }
-    let found = decode_for(bytes, Target::Photo, bits)?;
+    let found = decode_for(bytes, Target::Photo(turn), bits)?;
     Ok(found.pixels.repeat(3 / found.dims.channels))
 }
 
@@ -52,12 +60,8 @@ pub fn is_small(bytes: &[u8], side: usize) -> bool {
 /// As [`photo`], for the planes of an image in memory.
 pub(crate) fn enlarged(dims: Dims, planes: &[u8]) -> Vec<u8> {
     let resized = |plane: &[u8]| {
-        bicubic::square(&Raster {
-            dims: Dims { channels: 1, ..dims },
-            scale: 1,
-            pixels: plane.to_vec(),
-        })
-        .1
+        let plane = Raster { dims: Dims { channels: 1, ..dims }, scale: 1, pixels: plane.to_vec() };
+        bicubic::square(&plane, [0, 0]).1
     };
     let planes: Vec<u8> =
         planes.chunks_exact(dims.height * dims.columns).flat_map(resized).collect();

@@ -2,11 +2,11 @@
 
 use std::io::Cursor;
 
-use image::{DynamicImage, ImageDecoder as _, ImageFormat, ImageReader, Limits};
+use image::{DynamicImage, ImageDecoder, ImageFormat, ImageReader, Limits};
 
 use super::{
     flaw::ImageFlaw,
-    raster::{Raster, Target, damaged, on_white},
+    raster::{Raster, Target, Turn, damaged, on_white},
 };
 
 /// Bytes that a decoder may allocate for a pixel of the largest image.
@@ -22,17 +22,29 @@ pub(super) fn format(bytes: &[u8]) -> Option<ImageFormat> {
     }
 }
 
+fn decoder(
+    bytes: &[u8],
+    format: ImageFormat,
+    target: Target,
+) -> Result<impl ImageDecoder, ImageFlaw> {
+    let mut reader = ImageReader::with_format(Cursor::new(bytes), format);
+    let mut limits = Limits::no_limits();
+    limits.max_alloc = Some(target.most() as u64 * PER_PIXEL + (1 << 20));
+    reader.limits(limits);
+    reader.into_decoder().map_err(damaged)
+}
+
+pub(super) fn exif(bytes: &[u8], format: ImageFormat) -> Option<Vec<u8>> {
+    decoder(bytes, format, Target::Photo(Turn::First)).ok()?.exif_metadata().ok()?
+}
+
 /// The image on a white background, and its Exif block.
 pub(super) fn decode(
     bytes: &[u8],
     format: ImageFormat,
     target: Target,
 ) -> Result<(Raster, Vec<u8>), ImageFlaw> {
-    let mut reader = ImageReader::with_format(Cursor::new(bytes), format);
-    let mut limits = Limits::no_limits();
-    limits.max_alloc = Some(target.most() as u64 * PER_PIXEL + (1 << 20));
-    reader.limits(limits);
-    let mut decoder = reader.into_decoder().map_err(damaged)?;
+    let mut decoder = decoder(bytes, format, target)?;
     let (columns, height) = decoder.dimensions();
     let (height, columns) = (height as usize, columns as usize);
     target.check(height, columns, 1)?;

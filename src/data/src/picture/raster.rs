@@ -15,14 +15,24 @@ pub(super) struct Raster {
     pub(super) pixels: Vec<u8>,
 }
 
+/// When a photo gets its Exif orientation. The crop is not symmetric, so the order matters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Turn {
+    /// Before it is resized and cropped.
+    First,
+    /// After that, as in version 0.2.0, whose runs name such features in their data ids.
+    Last,
+}
+
 /// The use of an image, which determines its size limit.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Target {
     AsIs,
     /// A square of this side.
     Resized(usize),
     /// The input of a backbone.
-    Photo,
+    Photo(Turn),
 }
 
 impl Target {
@@ -30,7 +40,7 @@ impl Target {
     pub(super) fn most(self) -> usize {
         match self {
             Self::AsIs => MAX_PIXELS,
-            Self::Resized(_) | Self::Photo => MAX_AREA,
+            Self::Resized(_) | Self::Photo(_) => MAX_AREA,
         }
     }
 
@@ -44,10 +54,10 @@ impl Target {
         let area = height.checked_mul(columns).ok_or_else(large)?;
         match self {
             Self::AsIs => Dims::new(height, columns, channels).ok_or_else(large),
-            Self::Resized(_) | Self::Photo if (1..=MAX_AREA).contains(&area) => {
+            Self::Resized(_) | Self::Photo(_) if (1..=MAX_AREA).contains(&area) => {
                 Ok(Dims { height, columns, channels })
             }
-            Self::Resized(_) | Self::Photo => Err(large()),
+            Self::Resized(_) | Self::Photo(_) => Err(large()),
         }
     }
 }

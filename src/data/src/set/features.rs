@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::{Data, Split, manifest::Manifest, pieces};
 use crate::{
     backbone_id::BackboneId, images::Images, picture::enlarged, shape::Dims, source::kind_of,
-    source::reading::RESIZED_REMARK,
+    source::reading::{RESIZED_REMARK, TURNED_REMARK},
 };
 
 /// BLAKE3 of an image file.
@@ -28,6 +28,12 @@ impl Data {
     #[doc(hidden)]
     pub fn with_files(self, files: Vec<FileHash>) -> Self {
         Self { files: files.into(), ..self }
+    }
+
+    /// Whether any of its files asks to be rotated or mirrored.
+    #[doc(hidden)]
+    pub fn has_turned_files(&self) -> bool {
+        self.remarks.iter().any(|remark| remark.ends_with(TURNED_REMARK))
     }
 
     /// The set with images that can be shown: itself, or the photos behind its features.

@@ -7,6 +7,8 @@ pub(crate) const SIDE: usize = 64;
 
 /// The start of the remark on such images.
 pub(crate) const RESIZED_REMARK: &str = "images of several sizes, or large ones";
+/// The end of the remark on images with an Exif orientation. Cached sets have it in these words.
+pub(crate) const TURNED_REMARK: &str = "turned upright as the Exif orientation says";
 /// The default test share.
 const SHARE: f64 = 0.1;
 

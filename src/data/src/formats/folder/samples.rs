@@ -20,7 +20,7 @@ use crate::{
     shape::Dims,
     source::{
         hints::Hints,
-        reading::{RESIZED_REMARK, Reading, SIDE, Watch},
+        reading::{RESIZED_REMARK, Reading, SIDE, TURNED_REMARK, Watch},
     },
     split::{
         self,
@@ -80,7 +80,7 @@ pub(super) fn load<T: FileTree>(
     }
     if buffer.rotated > 0 {
         let rotated = counted(buffer.rotated, "image");
-        remarks.push(format!("{rotated} turned upright as the Exif orientation says"));
+        remarks.push(format!("{rotated} {TURNED_REMARK}"));
     }
     if !has_test_split && !splits[0].is_empty() {
         remarks.push("the test images are held out of each class (--test-share)".to_owned());

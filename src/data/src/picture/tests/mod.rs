@@ -1,6 +1,7 @@
 //! Intact, truncated and corrupted images.
 
 mod block_means;
+mod upright;
 
 use super::*;
 use crate::fixtures::corrupted;
