@@ -15,26 +15,51 @@ const call = (message) => new Promise((resolve, reject) => {
   waiting.push({ resolve, reject });
   worker.postMessage(message);
 });
-addEventListener('unhandledrejection', ({ reason }) => ($('status').textContent = `That did not work: ${reason.message}`));
+addEventListener('unhandledrejection', (event) => {
+  const { reason } = event;
+  if (reason instanceof Refusal) event.preventDefault();
+  $('status').textContent = reason instanceof Refusal ? reason.message : `That did not work: ${reason.message}`;
+});
 
 const metadata = await call({ model: $('model').textContent });
 const classes = JSON.parse(metadata['ffp2p.classes']);
 const table = JSON.parse(metadata['ffp2p.table'] ?? 'null');
 
+/** Counts the questions, so that a slow answer is never shown for a later question. */
+let asked = 0;
+
+/** Takes the last answer away. */
+function begin() {
+  $('status').textContent = 'Computing';
+  $('bars').replaceChildren();
+  $('photo').hidden = true;
+  return ++asked;
+}
+
 async function ask(name, input) {
+  const own = asked;
   const ranked = (await call({ name, input })).map((share, label) => [classes[label], share]).sort((a, b) => b[1] - a[1]);
+  if (own !== asked) return;
   const percent = (share) => `${(100 * share).toFixed(1)} %`;
   $('status').textContent = `${ranked[0][0]}, ${percent(ranked[0][1])}`;
   $('bars').replaceChildren(...ranked.slice(0, 10).map(([label, value]) =>
     make('li', {}, make('span', {}, label), make('meter', { value, ariaHidden: 'true' }), percent(value))));
 }
 
-function askAbout(picture, width, height) {
-  const context = Object.assign($('photo'), { width, height, hidden: false }).getContext('2d', { willReadFrequently: true });
-  context.fillStyle = 'white';
-  context.fillRect(0, 0, width, height);
-  context.drawImage(picture, 0, 0);
-  return ask('image', imageInput($('photo'), metadata));
+/** The longer side of the picture that is shown, at most. */
+const SHOWN_SIDE = 1024;
+
+function askAbout(raster) {
+  const shrink = Math.max(1, Math.max(raster.width, raster.height) / SHOWN_SIDE);
+  const [width, height] = [raster.width, raster.height].map((it) => Math.ceil(it / shrink));
+  const image = new ImageData(width, height);
+  const stored = (at) => Math.floor((at * shrink) / raster.scale);
+  for (let at = 0; at < width * height; at++) {
+    const from = raster.origin + stored(at % width) * raster.across + stored(Math.floor(at / width)) * raster.down;
+    for (let channel = 0; channel < 4; channel++) image.data[4 * at + channel] = channel < 3 ? raster.data[from + channel] : 255;
+  }
+  Object.assign($('photo'), { width, height, hidden: false }).getContext('2d').putImageData(image, 0, 0);
+  return ask('image', imageInput(raster, metadata));
 }
 
 let stream = null;
@@ -48,9 +73,9 @@ function stopCamera() {
 async function open(file) {
   if (!file || table) return;
   stopCamera();
-  $('status').textContent = 'Computing';
-  const picture = await createImageBitmap(file, { colorSpaceConversion: 'none' });
-  await askAbout(picture, picture.width, picture.height);
+  const own = begin();
+  const raster = await pictureIn(file, metadata).catch((error) => own === asked && Promise.reject(error));
+  if (own === asked) await askAbout(raster);
 }
 
 $('file').addEventListener('change', () => open($('file').files[0]));
@@ -66,19 +91,32 @@ $('camera').addEventListener('click', async () => {
   const video = make('video', { srcObject: own, muted: true, playsInline: true });
   $('camera').ariaPressed = 'true';
   await video.play();
-  while (stream === own) await askAbout(video, video.videoWidth, video.videoHeight);
+  begin();
+  while (stream === own) await askAbout(rasterOf(video, video.videoWidth, video.videoHeight));
 });
 
-for (const name of new Set(table?.map(([column]) => column))) {
-  const categories = table.filter(([column, , , category]) => column === name && category !== null).map((it) => it[3]);
-  const field = categories.length > 0
-    ? make('select', { name }, ...categories.map((it) => new Option(it)))
-    : make('input', { name, type: 'number', step: 'any' });
-  $('row').lastElementChild.before(make('label', {}, name, field));
-}
-$('row').addEventListener('submit', (event) => {
+// Fields come last, because their names hide the form's own properties.
+const [columns, button] = [[], $('row').lastElementChild];
+$('row').addEventListener('submit', async (event) => {
   event.preventDefault();
-  ask('row', rowInput(new FormData($('row')), table));
+  begin();
+  await ask('row', rowInput(columns));
 });
 $(table ? 'row' : 'photos').hidden = false;
+for (const input of table ?? []) {
+  const [name, , , category] = input;
+  const last = columns.at(-1);
+  if (category !== null && last?.name === name) last.inputs.push(input);
+  else columns.push({ name, inputs: [input] });
+}
+for (const column of columns) {
+  const { name, inputs } = column;
+  const categories = inputs.map((it) => it[3]).filter((it) => it !== null);
+  // A list shows repeated spaces as one, unless they are of the kind that does not break.
+  const options = categories.map((it) => new Option(it.replace(/\s\s+/g, (spaces) => '\xa0'.repeat(spaces.length)) || '(missing)', it));
+  column.field = categories.length > 0
+    ? make('select', { name }, ...options, new Option(categories.includes('') ? '(another)' : '(another, or missing)', ''))
+    : make('input', { name, autocomplete: 'off' });
+  button.before(make('label', {}, name, column.field));
+}
 $('status').textContent = `It knows ${classes.length} classes.`;

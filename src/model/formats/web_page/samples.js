@@ -2,31 +2,19 @@
 
 const [BYTE, DOUBLE] = [2, 11];
 
-/** The red, green and blue planes of a canvas. */
-function planesOf(canvas) {
-  const { width, height } = canvas;
-  const { data: pixels } = canvas.getContext('2d').getImageData(0, 0, width, height);
-  const data = new Uint8Array(3 * width * height);
-  for (let at = 0; at < width * height; at++) {
-    for (let plane = 0; plane < 3; plane++) data[plane * width * height + at] = pixels[4 * at + plane];
-  }
-  return { shape: [1, 3, height, width], type: BYTE, data };
-}
+/** A JPEG that shrinks by this factor is seen by its block means: for a model on pixels, and for a backbone. */
+const [MIN_REDUCTION, MIN_PHOTO_REDUCTION] = [20, 12];
 
-/** The central square, resized by averaging areas. A model that is not square sees the whole picture. */
-function resized({ shape: [, , height, width], data }, rows, columns) {
-  const spans = (length, count) => Array.from({ length: count }, (_, at) => {
-    const used = rows === columns ? Math.min(height, width) : length;
-    const [from, to] = [at, at + 1].map((it) => (length - used) / 2 + (it * used) / count);
-    const pixels = Array.from({ length: Math.min(length, Math.ceil(to)) - Math.floor(from) }, (_, step) => Math.floor(from) + step);
-    return pixels.map((pixel) => [pixel, (Math.min(to, pixel + 1) - Math.max(from, pixel)) / (to - from)]);
-  });
-  const [down, across] = [spans(height, rows), spans(width, columns)];
-  return [0, 1, 2].map((plane) => down.flatMap((ys) => across.map((xs) => {
-    let mean = 0;
-    for (const [y, tall] of ys) for (const [x, wide] of xs) mean += data[(plane * height + y) * width + x] * tall * wide;
-    return Math.round(mean);
-  })));
+const measuresOf = (metadata) => metadata['ffp2p.image'].split('x').map(Number);
+
+/** The picture in a file, unless the model cannot be asked about it. */
+async function pictureIn(file, metadata) {
+  const [, rows, columns] = measuresOf(metadata);
+  const bits = JSON.parse(metadata['ffp2p.spec']).form.conventions?.bits ?? 16;
+  if (metadata['ffp2p.backbone']) return decodePicture(file, { bits, largeSide: RESIZED_SIDE * MIN_PHOTO_REDUCTION });
+  const raster = await decodePicture(file, { bits, largeSide: rows === columns ? rows * MIN_REDUCTION : Infinity });
+  if (rows === columns || (raster.width === columns && raster.height === rows)) return raster;
+  throw new Refusal(`This picture is ${raster.width} x ${raster.height} pixels, and the model sees ${columns} x ${rows}. Scale it to that.`);
 }
 
 /** Inverts a drawing whose background is the opposite of the one that the model learnt. */
@@ -43,21 +31,19 @@ function onBackground(planes, columns, { dark, light }) {
   return planes.map((plane) => plane.map((pixel) => newPaper + Math.trunc(((newInk - newPaper) * strength(pixel)) / 255)));
 }
 
-/** The input `image`. A model with a backbone crops and resizes by itself. */
-function imageInput(canvas, metadata) {
-  if (metadata['ffp2p.backbone']) return planesOf(canvas);
-  const [channels, rows, columns] = metadata['ffp2p.image'].split('x').map(Number);
-  const [red, green, blue] = resized(planesOf(canvas), rows, columns);
+/** The input `image`. */
+function imageInput(raster, metadata) {
+  if (metadata['ffp2p.backbone']) return { shape: [1, 3, RESIZED_SIDE, RESIZED_SIDE], type: BYTE, data: forBackbone(raster) };
+  const [channels, rows, columns] = measuresOf(metadata);
+  const [red, green, blue] = byAreas(raster, rows, columns);
   const grey = red.map((_, at) => Math.round((299 * red[at] + 587 * green[at] + 114 * blue[at]) / 1000));
   const planes = onBackground(channels === 1 ? [grey] : [red, green, blue], columns, JSON.parse(metadata['ffp2p.background'] ?? '{}'));
   return { shape: [1, channels, rows, columns], type: BYTE, data: Uint8Array.from(planes.flat()) };
 }
 
-/** The input `row`, from the text typed for each column. */
-function rowInput(form, table) {
-  const data = Float64Array.from(table, ([name, , , category]) => {
-    const typed = form.get(name);
-    return category === null ? parseFloat(typed) : Number(typed === category);
-  });
-  return { shape: [1, table.length], type: DOUBLE, data };
+/** The input `row`, from each column's inputs and its field. A list has its categories first, in their order. */
+function rowInput(columns) {
+  const values = columns.flatMap(({ inputs, field }) =>
+    inputs.map((input, at) => (input[3] === null ? readNumber(field.value, input) : Number(field.selectedIndex === at))));
+  return { shape: [1, values.length], type: DOUBLE, data: Float64Array.from(values) };
 }
