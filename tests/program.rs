@@ -12,6 +12,7 @@ mod commands {
     mod features;
     mod machine;
     mod models;
+    mod orientation;
     mod stores;
     mod terminal;
 }

@@ -6,7 +6,9 @@ use std::{collections::BTreeMap, mem, path::Path};
 
 use super::{backbone::Backbone, error::FeaturesError, photo_cache::PhotoCache};
 use crate::{
-    data::{BackboneId, Data, FileHash, Source, Turn, Watch, images_below, is_turned, photo_turned},
+    data::{
+        BackboneId, Data, FileHash, Source, Turn, Watch, images_below, is_turned, photo_turned,
+    },
     ff::{ResNet, Workers as _},
     pool::Pool,
 };

@@ -167,7 +167,7 @@ fn read_manifest(folder: &Path, id: &str) -> Option<Manifest> {
 
 /// Reads a set piece by piece; `None` if a piece does not match the manifest.
 fn assemble(id: &str, manifest: &Manifest, mut file: File) -> io::Result<Option<Data>> {
-    let mut assembly = Assembly::new(manifest);
+    let mut assembly = Assembly::reserved(manifest)?;
     let mut piece = Vec::with_capacity(PIECE);
     for number in 0..manifest.hashes().count() {
         piece.resize(manifest.piece_len(number), 0);

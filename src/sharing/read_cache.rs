@@ -15,7 +15,10 @@ use serde::{Deserialize, Serialize};
 
 use super::cache::{Cache, Opened};
 use crate::{
-    data::{BackboneId, Conventions, Data, DataError, FileHash, Hints, Reading, Source, Turn, Watch, kind_of},
+    data::{
+        BackboneId, Conventions, Data, DataError, FileHash, Hints, Reading, Source, Turn, Watch,
+        kind_of,
+    },
     features::{self, FeaturesError},
     spec::Spec,
     store::StateDir,

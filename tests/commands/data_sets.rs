@@ -217,3 +217,40 @@ fn a_model_too_large_for_onnx_is_refused_before_training() {
         run(&["train", "--data=digits:100+10", "--layers=784,24000,24000", "--out=large.onnx"]);
     assert!(code == 2 && err.contains("at most 2 GiB"), "{err}");
 }
+
+/// A file that begins with these bytes, and takes no room on the disk for the rest.
+fn sparse(path: &Path, start: &[u8], length: u64) {
+    fs::write(path, start).unwrap();
+    fs::OpenOptions::new().write(true).open(path).unwrap().set_len(length).unwrap();
+}
+
+#[test]
+fn input_past_a_limit_is_refused_by_the_name_of_the_limit() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name);
+    for (stem, count) in [("train", 5_u32), ("t10k", 1_100_000)] {
+        let header =
+            |rank: u8| [[0, 0, 8, rank], count.to_be_bytes(), [0, 0, 0, 28], [0, 0, 0, 28]];
+        fs::write(path(&format!("{stem}-images-idx3-ubyte")), header(3).as_flattened()).unwrap();
+        fs::write(path(&format!("{stem}-labels-idx1-ubyte")), header(1).as_flattened()).unwrap();
+    }
+    sparse(&path("large.csv"), b"x,label\n", (1 << 30) + 1);
+    sparse(&path("large.tar.gz"), b"\x1f\x8b", (2 << 30) + 1);
+    fs::write(path("long.csv"), format!("x,label\n{}", "1,a\n2,b\n".repeat(600_000))).unwrap();
+    fs::write(path("longer.csv"), "1,a\n2,b\n".repeat(1_000_001)).unwrap();
+    let wide = format!("{}1\n", "1,".repeat(999)).repeat(1001);
+    fs::write(path("cells.csv"), wide + &"1\n".repeat(270_000)).unwrap();
+    fs::write(path("wide.csv"), format!("{}1\n", "1,".repeat(65_536)).repeat(2)).unwrap();
+    for (kind, name, says) in [
+        ("mnist", "", "1,100,000 samples in a split, where the limit is 1,000,000"),
+        ("csv", "large.csv", "more than 1 GiB of text"),
+        ("folder", "large.tar.gz", "the limit of a tar archive is 2 GiB; unpack it"),
+        ("csv", "long.csv", "1,080,000 rows in a split, where the limit is 1,000,000"),
+        ("csv", "longer.csv", "more than 2,000,000 rows"),
+        ("csv", "cells.csv", "more than 268,435,456 cells"),
+        ("csv", "wide.csv", "more than 65,536 columns"),
+    ] {
+        let (code, _, err) = run(&["train", &format!("--data={kind}:{}", path(name).display())]);
+        assert!(code == 2 && err.contains(says) && err.lines().count() == 1, "{name}: {err}");
+    }
+}

@@ -14,7 +14,7 @@ use safetensors::{Dtype, tensor::TensorView};
 use crate::support::{Node, events, ffp2p, grey_png, said};
 
 /// Writes a ResNet-18 with timm's names.
-fn write_backbone(path: &Path) {
+pub(crate) fn write_backbone(path: &Path) {
     let (mut stream, mut tensors) = (Key::new(1, Purpose::Data).stream(), Vec::new());
     let mut add = |name: String, norm: String, shape: [usize; 4]| {
         let deviation = ((shape[1] * shape[2] * shape[3]) as f32).sqrt().recip();

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::{
     file_type::{self, Form},
+    limits::is_exceeded,
     picture::ImageFlaw,
     source::{MOST_DIGITS, Source},
     summary::counted,
@@ -17,6 +18,24 @@ const MAX_QUOTED: usize = 120;
 fn start_of(text: &str) -> String {
     let text = text.split("when getting").next().unwrap_or_default();
     shown(text.trim_end()).chars().take(MAX_QUOTED).collect()
+}
+
+fn unreadable_because(source: &std::io::Error) -> String {
+    match is_exceeded(source) {
+        true => source.to_string(),
+        false => format!("{source}; check that the file may be read"),
+    }
+}
+
+fn archive_refused_because(source: &std::io::Error) -> String {
+    match is_exceeded(source) {
+        true => source.to_string(),
+        false => format!(
+            "it is not an archive that can be read ({}); pack train/ and test/ again as a .tar or a \
+             .tar.gz",
+            start_of(&source.to_string())
+        ),
+    }
 }
 
 /// The reason why a data set cannot be named or opened.
@@ -78,12 +97,12 @@ pub enum DataError {
         /// The suggested fix.
         way: &'static str,
     },
-    /// The system refused to open a file.
-    #[error("{}: {source}; check that the file may be read", shown_path(file))]
+    /// The system refused to open a file, or its content exceeds a limit or this machine's memory.
+    #[error("{}: {}", shown_path(file), unreadable_because(source))]
     Unreadable {
         /// The file.
         file: PathBuf,
-        /// The system's error.
+        /// The system's error, or the limit.
         source: std::io::Error,
     },
     /// A file violates its format.
@@ -164,11 +183,7 @@ pub enum DataError {
     #[error("--image-size is for images in files, as in --data folder:PATH; leave it out")]
     Resized,
     /// An archive is truncated, damaged or too large.
-    #[error(
-        "{}: it is not an archive that can be read ({}); pack train/ and test/ again as a .tar or a \
-         .tar.gz",
-        shown_path(file), start_of(&source.to_string())
-    )]
+    #[error("{}: {}", shown_path(file), archive_refused_because(source))]
     Archive {
         /// The archive.
         file: PathBuf,

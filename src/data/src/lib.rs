@@ -53,7 +53,9 @@ pub use crate::{
         folder::{FoundImage, images_below, is_container, visit_images},
     },
     limits::MAX_FILE,
-    picture::{PHOTO_SIDE, RESIZED_SIDE, Turn, is_small, is_turned, photo, photo_turned, picture, png_file},
+    picture::{
+        PHOTO_SIDE, RESIZED_SIDE, Turn, is_small, is_turned, photo, photo_turned, picture, png_file,
+    },
     probes::Cues,
     set::{assembly, features::FileHash, manifest},
     source::{PRIVATE, UNKNOWN, hints::Hints, kind_of},

@@ -4,8 +4,9 @@ use std::path::Path;
 
 use super::input::{Mismatch, read_file};
 use crate::{
-    error::DataError,
+    error::{DataError, unreadable},
     images::Images,
+    limits::{self, memory},
     set::{Data, Split},
     shape::Dims,
 };
@@ -82,7 +83,10 @@ pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
 }
 
 fn split(dir: &Path, names: &[&str]) -> Result<Split, DataError> {
-    let (mut labels, mut pixels) = (Vec::new(), Vec::new());
+    let lengths = names.iter().filter_map(|name| dir.join(name).metadata().ok());
+    let records: u64 = lengths.map(|it| (it.len() / RECORD as u64).min(MAX_RECORDS as u64)).sum();
+    let mut pixels = memory::reserved(records as usize * PIXELS).map_err(unreadable(dir))?;
+    let mut labels = Vec::new();
     for name in names {
         let file = dir.join(name);
         if !file.is_file() {
@@ -101,8 +105,11 @@ fn split(dir: &Path, names: &[&str]) -> Result<Split, DataError> {
 /// Reads a file and checks that it consists of whole records with valid labels.
 fn read(file: &Path) -> Result<Vec<u8>, DataError> {
     let limit = (MAX_RECORDS * RECORD) as u64;
-    let too_long = || Mismatch::at(limit, format!("at most {MAX_RECORDS} records"), "more");
-    let bytes = read_file(file, limit)?.ok_or_else(|| too_long().in_file(file))?;
+    let too_long = format!(
+        "it has more than {MAX_RECORDS} records, the limit of a batch; save larger sets as npz:FILE"
+    );
+    let bytes =
+        read_file(file, limit)?.ok_or_else(|| unreadable(file)(limits::exceeded(too_long)))?;
     let rest = bytes.len() % RECORD;
     if bytes.is_empty() || rest > 0 {
         let (at, expected) = (bytes.len() - rest, format!("a record of {RECORD} bytes"));
@@ -213,6 +220,6 @@ mod tests {
         fill(dir.path());
         let file = fs::File::create(dir.path().join("data_batch_1.bin")).unwrap();
         file.set_len((MAX_RECORDS * RECORD) as u64 + 9).unwrap();
-        assert!(message(dir.path()).contains("at most 50000 records, found more"));
+        assert!(message(dir.path()).contains("more than 50000 records, the limit"));
     }
 }

@@ -27,6 +27,10 @@ impl<R: BufRead> MaybeGzip<R> {
         Ok(Self { plain, member, has_trailing_bytes: false })
     }
 
+    pub(super) fn is_packed(&self) -> bool {
+        self.plain.is_none()
+    }
+
     /// Whether anything but padding followed the last member. Known only at the end.
     pub(super) fn has_trailing_bytes(&self) -> bool {
         self.has_trailing_bytes

@@ -6,7 +6,7 @@ use super::{
     gunzip::MaybeGzip,
     input::{Mismatch, read_exactly},
 };
-use crate::limits::{self, MAX_BYTES};
+use crate::limits::{self, MAX_SAMPLES};
 
 #[derive(Debug)]
 pub(crate) struct Layout {
@@ -28,16 +28,32 @@ pub(crate) struct Idx {
     pub(crate) has_trailing_bytes: bool,
 }
 
-/// Reads a file, gzipped or not. Its `length` limits how much it may unpack to.
-pub(crate) fn read(input: impl BufRead, length: u64, layout: &Layout) -> Result<Idx, Mismatch> {
-    let most = limits::max_unpacked(length).min(MAX_BYTES as u64);
-    let input = &mut MaybeGzip::new(input)
+/// Checks the header of a file as [`read`] does, without reading its content.
+pub(crate) fn check(input: impl BufRead, length: u64, layout: &Layout) -> Result<(), Mismatch> {
+    open(input, length, layout).map(drop)
+}
+
+/// The input after its header, the length of that, and the number of content bytes.
+fn open<R: BufRead>(
+    input: R,
+    length: u64,
+    layout: &Layout,
+) -> Result<(MaybeGzip<R>, u64, u64), Mismatch> {
+    let mut input = MaybeGzip::new(input)
         .map_err(|error| Mismatch::at(0, "a readable file", format!("\"{error}\"")))?;
     let rank = 1 + layout.item.len();
-    let header = read_exactly(input, 0, 4 + 4 * rank as u64, "IDX header")?;
-    let total = check_header(&header, layout, most)?;
-    let start = header.len() as u64;
-    let body = read_exactly(input, start, total, layout.noun)?;
+    let header = read_exactly(&mut input, 0, 4 + 4 * rank as u64, "IDX header")?;
+    let total = check_header(&header, layout)?;
+    if input.is_packed() && total > limits::max_unpacked(length) {
+        return Err(Mismatch::beyond(limits::unpacks_too_far(length)));
+    }
+    Ok((input, header.len() as u64, total))
+}
+
+/// Reads a file, gzipped or not. Its `length` limits how much it may unpack to.
+pub(crate) fn read(input: impl BufRead, length: u64, layout: &Layout) -> Result<Idx, Mismatch> {
+    let (mut input, start, total) = open(input, length, layout)?;
+    let body = read_exactly(&mut input, start, total, layout.noun)?;
     let found = match input.read(&mut [0]) {
         Ok(0) => return Ok(Idx { body, has_trailing_bytes: input.has_trailing_bytes() }),
         Ok(_) => "more bytes".to_owned(),
@@ -46,8 +62,8 @@ pub(crate) fn read(input: impl BufRead, length: u64, layout: &Layout) -> Result<
     Err(Mismatch::at(start + total, "the end of the file", found))
 }
 
-/// Checks magic bytes and lengths; gives the number of content bytes, at most `most`.
-fn check_header(header: &[u8], layout: &Layout, most: u64) -> Result<u64, Mismatch> {
+/// Checks magic bytes and lengths; gives the number of content bytes.
+fn check_header(header: &[u8], layout: &Layout) -> Result<u64, Mismatch> {
     let magic = [0, 0, 8, 1 + layout.item.len() as u8];
     if header[..4] != magic {
         let expected = format!("the magic bytes {} of {}", hex(&magic), layout.noun);
@@ -65,11 +81,13 @@ fn check_header(header: &[u8], layout: &Layout, most: u64) -> Result<u64, Mismat
         }
     }
     let size: u64 = layout.item.iter().map(|&length| u64::from(length)).product();
-    let (count, most) = (u64::from(number(4)), most / size);
-    if (1..=most).contains(&count) {
-        return Ok(count * size);
+    let count = number(4);
+    if count == 0 {
+        return Err(Mismatch::at(4, format!("a count from 1 to {MAX_SAMPLES}"), count));
     }
-    Err(Mismatch::at(4, format!("a count from 1 to {most}"), count.to_string()))
+    limits::check_split(count as usize, size as usize, "samples", "use a part of the set")
+        .map_err(Mismatch::beyond)?;
+    Ok(u64::from(count) * size)
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -104,7 +122,7 @@ mod tests {
     }
 
     fn mismatch(bytes: &[u8], layout: &Layout) -> (u64, String, String) {
-        let Mismatch { at, expected, found } = read(bytes, layout).unwrap_err();
+        let Mismatch { at, expected, found, .. } = read(bytes, layout).unwrap_err();
         (at, expected, found)
     }
 
@@ -156,14 +174,15 @@ mod tests {
         let mut wide = one.clone();
         wide[15] = 32;
         assert_eq!(mismatch(&wide, &IMAGES), says(12, "a side of 28 pixels", "32"));
-        assert_eq!(mismatch(&images(0, 0), &IMAGES), says(4, "a count from 1 to 8217411", "0"));
+        assert_eq!(mismatch(&images(0, 0), &IMAGES), says(4, "a count from 1 to 1000000", "0"));
     }
 
     #[test]
     fn a_huge_declared_count_is_refused_before_any_content_is_read() {
-        let huge = images(u32::MAX, 10);
-        assert_eq!(mismatch(&huge, &IMAGES), says(4, "a count from 1 to 8217411", "4294967295"));
-        assert_eq!(mismatch(&gzip(&huge), &IMAGES).0, 4);
+        for huge in [images(u32::MAX, 10), gzip(&images(1_000_001, 10))] {
+            let limit = read(&huge, &IMAGES).unwrap_err().limit.unwrap().to_string();
+            assert!(limit.contains("samples in a split, where the limit is 1,000,000"), "{limit}");
+        }
         // As many as EMNIST ByClass has.
         let largest = images(697_932, 10);
         assert_eq!(mismatch(&largest, &IMAGES), says(16, "547178688 bytes of pixels", "10"));
@@ -173,7 +192,7 @@ mod tests {
     fn a_small_file_may_declare_no_more_than_fits_its_length() {
         let packed = gzip(&images(90_000, 10));
         let mismatch = super::read(packed.as_slice(), packed.len() as u64, &IMAGES).unwrap_err();
-        assert_eq!((mismatch.at, mismatch.found.as_str()), (4, "90000"));
+        assert!(mismatch.limit.unwrap().to_string().contains("256 times its packed size"));
     }
 
     #[test]

@@ -1,8 +1,15 @@
 //! Bounded reads, and the mismatches that readers of binary formats report.
 
-use std::{fs::File, io::Read, path::Path};
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::Path,
+};
 
-use crate::error::{DataError, unreadable};
+use crate::{
+    error::{DataError, unreadable},
+    limits::memory,
+};
 
 /// A difference between a file and its format.
 #[derive(Debug)]
@@ -11,6 +18,8 @@ pub(super) struct Mismatch {
     pub(super) at: u64,
     pub(super) expected: String,
     pub(super) found: String,
+    /// If the file is sound but too large, the limit that it exceeds; the other fields are empty then.
+    pub(super) limit: Option<io::Error>,
 }
 
 impl Mismatch {
@@ -19,12 +28,17 @@ impl Mismatch {
     }
 
     pub(super) fn at(at: u64, expected: impl Into<String>, found: impl ToString) -> Self {
-        Self { at, expected: expected.into(), found: found.to_string() }
+        Self { at, expected: expected.into(), found: found.to_string(), limit: None }
+    }
+
+    pub(super) fn beyond(limit: io::Error) -> Self {
+        Self { limit: Some(limit), ..Self::new("", "") }
     }
 
     pub(super) fn in_file(self, file: &Path) -> DataError {
-        let Self { at, expected, found } = self;
-        DataError::Malformed { file: file.to_owned(), at, expected, found }
+        let Self { at, expected, found, limit } = self;
+        let malformed = || DataError::Malformed { file: file.to_owned(), at, expected, found };
+        limit.map_or_else(malformed, unreadable(file))
     }
 }
 
@@ -32,19 +46,23 @@ impl Mismatch {
 pub(super) fn read_file(file: &Path, limit: u64) -> Result<Option<Vec<u8>>, DataError> {
     let input = File::open(file).map_err(unreadable(file))?;
     let length = input.metadata().map_or(0, |it| it.len());
-    let mut bytes = Vec::with_capacity(length.min(limit + 1) as usize);
+    if length > limit {
+        return Ok(None);
+    }
+    let mut bytes = memory::reserved(length as usize).map_err(unreadable(file))?;
+    // A pipe has no length, and a file may grow.
     input.take(limit + 1).read_to_end(&mut bytes).map_err(unreadable(file))?;
     Ok((bytes.len() as u64 <= limit).then_some(bytes))
 }
 
-/// The next `count` bytes, which start at offset `at`. Memory grows only with the bytes that arrive.
+/// The next `count` bytes, which start at offset `at`. The caller bounds `count`.
 pub(super) fn read_exactly(
     input: &mut impl Read,
     at: u64,
     count: u64,
     noun: &str,
 ) -> Result<Vec<u8>, Mismatch> {
-    let mut bytes = Vec::new();
+    let mut bytes = memory::reserved(count as usize).map_err(Mismatch::beyond)?;
     let found = match input.take(count).read_to_end(&mut bytes) {
         Ok(length) if length as u64 == count => return Ok(bytes),
         Ok(length) => length.to_string(),

@@ -39,6 +39,13 @@ pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
     if !dir.is_dir() {
         return Err(DataError::no_folder(dir, FOLDER));
     }
+    // No file is read before all are known to be within the limits.
+    for stem in ["train", "t10k"] {
+        for (file, layout) in files(dir, stem)?.iter().zip([&idx::IMAGES, &idx::LABELS]) {
+            let (input, length) = opened(file)?;
+            idx::check(input, length, layout).map_err(|it| it.in_file(file))?;
+        }
+    }
     let mut remarks = Vec::new();
     let train = split(dir, "train", MAX_CLASSES, &mut remarks)?;
     let classes = CLASSES.max(class_count(train.labels()));
@@ -53,8 +60,7 @@ fn split(
     classes: usize,
     remarks: &mut Vec<String>,
 ) -> Result<Split, DataError> {
-    let images_file = find(dir, &format!("{stem}-images"), 3)?;
-    let labels_file = find(dir, &format!("{stem}-labels"), 1)?;
+    let [images_file, labels_file] = files(dir, stem)?;
     let images = Images::new(PIXELS, load(&images_file, &idx::IMAGES, remarks)?);
     let labels = load(&labels_file, &idx::LABELS, remarks)?;
     if images.count() != labels.len() {
@@ -74,6 +80,11 @@ fn split(
     Ok(Split::new(images, labels))
 }
 
+/// The images and the labels of a split.
+fn files(dir: &Path, stem: &str) -> Result<[PathBuf; 2], DataError> {
+    Ok([find(dir, &format!("{stem}-images"), 3)?, find(dir, &format!("{stem}-labels"), 1)?])
+}
+
 /// The file of the given stem and number of axes, under whichever known name it has.
 fn find(dir: &Path, stem: &str, axes: u8) -> Result<PathBuf, DataError> {
     let plain = [format!("{stem}-idx{axes}-ubyte"), format!("{stem}.idx{axes}-ubyte")];
@@ -86,10 +97,16 @@ fn find(dir: &Path, stem: &str, axes: u8) -> Result<PathBuf, DataError> {
     })
 }
 
-fn load(file: &Path, layout: &Layout, remarks: &mut Vec<String>) -> Result<Vec<u8>, DataError> {
+/// A file and its length.
+fn opened(file: &Path) -> Result<(BufReader<File>, u64), DataError> {
     let input = File::open(file).map_err(unreadable(file))?;
     let length = input.metadata().map_err(unreadable(file))?.len();
-    let idx = idx::read(BufReader::new(input), length, layout).map_err(|it| it.in_file(file))?;
+    Ok((BufReader::new(input), length))
+}
+
+fn load(file: &Path, layout: &Layout, remarks: &mut Vec<String>) -> Result<Vec<u8>, DataError> {
+    let (input, length) = opened(file)?;
+    let idx = idx::read(input, length, layout).map_err(|it| it.in_file(file))?;
     remarks
         .extend(idx.has_trailing_bytes.then(|| format!("{}: {TRAILING_BYTES}", shown_path(file))));
     Ok(idx.body)

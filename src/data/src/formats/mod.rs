@@ -8,6 +8,7 @@ mod idx;
 mod input;
 mod mnist;
 mod npz;
+mod zip_archive;
 
 use crate::{
     error::DataError,

@@ -55,7 +55,7 @@ fn byte(sum: i32) -> u8 {
 pub(super) fn square(image: &Raster, margins: [usize; 2]) -> (Dims, Vec<u8>) {
     let Dims { height, columns, channels } = image.dims;
     let [across, down] = [(columns, margins[0]), (height, margins[1])]
-.map(|(length, margin)| taps(length, height.min(columns), image.scale, margin));
+        .map(|(length, margin)| taps(length, height.min(columns), image.scale, margin));
     let (top, last) = (down[0].first, &down[PHOTO_SIDE - 1]);
     let rows = image.pixels.chunks_exact(columns.div_ceil(image.scale) * channels);
     let mut narrow = Vec::new();

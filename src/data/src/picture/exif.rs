@@ -74,10 +74,15 @@ pub(super) fn upright(
         Orientation::Rotate270FlipH => (true, [true, true]),
         Orientation::Rotate270 => (true, [false, true]),
     };
-    let dims =
-        if is_transposed { Dims { height: dims.columns, columns: dims.height, ..dims } } else { dims };
-    let margins = [(dims.columns, from_right), (dims.height, from_bottom)]
-        .map(|(length, is_reversed)| usize::from(is_reversed) * (length.next_multiple_of(scale) - length));
+    let dims = if is_transposed {
+        Dims { height: dims.columns, columns: dims.height, ..dims }
+    } else {
+        dims
+    };
+    let margins =
+        [(dims.columns, from_right), (dims.height, from_bottom)].map(|(length, is_reversed)| {
+            usize::from(is_reversed) * (length.next_multiple_of(scale) - length)
+        });
     Ok((Raster { dims, scale, pixels: image.into_bytes() }, margins))
 }
 

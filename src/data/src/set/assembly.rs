@@ -1,10 +1,12 @@
 //! Reassembles a fetched set, verifying each piece against the manifest.
 
+use std::io;
+
 use super::{
     Data, Split,
     manifest::{Manifest, PieceHash},
 };
-use crate::{images::Images, shape::Shape};
+use crate::{images::Images, limits::memory, shape::Shape};
 
 /// A set whose pieces arrive in order.
 #[derive(Debug)]
@@ -22,13 +24,24 @@ impl Assembly {
     pub fn new(manifest: &Manifest) -> Self {
         let Shape { width, train, test, .. } = manifest.shape();
         let (train, test) = (train as usize, test as usize);
-        let part = |len: usize| (Vec::with_capacity(len), len);
         Self {
             hashes: manifest.hashes().collect(),
             manifest: manifest.clone(),
             count: 0,
-            parts: [part(train), part(test), part(train * width), part(test * width)],
+            parts: [train, test, train * width, test * width].map(|len| (Vec::new(), len)),
         }
+    }
+
+    /// As [`Assembly::new`], with the memory for all pieces.
+    ///
+    /// # Errors
+    /// If this machine has not enough.
+    pub fn reserved(manifest: &Manifest) -> io::Result<Self> {
+        let mut assembly = Self::new(manifest);
+        for (part, len) in &mut assembly.parts {
+            *part = memory::reserved(*len)?;
+        }
+        Ok(assembly)
     }
 
     /// Adds the next piece, and returns whether it matches the manifest.

@@ -6,7 +6,11 @@ use std::sync::Arc;
 
 use super::{Data, Split, manifest::Manifest, pieces};
 use crate::{
-    backbone_id::BackboneId, images::Images, picture::enlarged, shape::Dims, source::kind_of,
+    backbone_id::BackboneId,
+    images::Images,
+    picture::enlarged,
+    shape::Dims,
+    source::kind_of,
     source::reading::{RESIZED_REMARK, TURNED_REMARK},
 };
 

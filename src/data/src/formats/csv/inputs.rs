@@ -6,9 +6,9 @@ use super::{identifiers::is_row_id, sheet::Sheet};
 use crate::{
     column::Column,
     error::DataError,
-    limits::{MAX_BYTES, MAX_PIXELS, MAX_SAMPLES},
+    limits::{self, MAX_PIXELS},
     summary::counted,
-    text::shown,
+    text::{shown, thousands},
 };
 
 /// Categories of one column; each becomes an input.
@@ -103,13 +103,13 @@ fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
     numbers > FEW_NUMBERS.min(sheet.rows() / 2) && numbers > 3 * odd
 }
 
-/// Checks that a split with this many rows is within the limits.
-pub(super) fn check_size(sheet: &Sheet, inputs: &[Column], rows: usize) -> Result<(), DataError> {
-    let most = (MAX_BYTES / inputs.len().max(1)).min(MAX_SAMPLES);
-    if inputs.len() <= MAX_PIXELS && rows <= most {
-        return Ok(());
+/// Checks that a split with this many rows and inputs is within the limits.
+pub(super) fn check_size(sheet: &Sheet, inputs: usize, rows: usize) -> Result<(), DataError> {
+    let refused = |reason| sheet.error_at(None, None, reason);
+    if inputs > MAX_PIXELS {
+        let (inputs, most) = (counted(inputs, "input"), thousands(MAX_PIXELS as u64));
+        return Err(refused(format!("{inputs}, where the limit is {most}; use fewer columns")));
     }
-    let (inputs, rows) = (counted(inputs.len(), "input"), counted(sheet.rows(), "row"));
-    let reason = format!("{inputs} in {rows}; choose at most {MAX_PIXELS} inputs and {most} rows");
-    Err(sheet.error_at(None, None, reason))
+    limits::check_split(rows, inputs, "rows", "use a part of the table")
+        .map_err(|limit| refused(limit.to_string()))
 }

@@ -89,6 +89,11 @@ fn by_position(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
 /// Whether a column has a few texts or whole numbers that repeat.
 fn holds_classes(sheet: &Sheet, column: usize) -> bool {
     let texts: BTreeSet<&str> = sheet.cells(column).filter(|cell| !cell.is_empty()).collect();
+    // Asking for a number parses the whole table, which may yet be refused for its size.
+    let is_plain = |text: &&str| {
+        text.bytes().all(|it| it.is_ascii_digit()) || !text.contains(char::is_numeric)
+    };
+    let is_whole = |row| sheet.number(row, column).is_none_or(|it| it.fract() == 0.0);
     (2..=MAX_CLASSES.min(sheet.rows() / 2)).contains(&texts.len())
-        && (0..sheet.rows()).all(|row| sheet.number(row, column).is_none_or(|it| it.fract() == 0.0))
+        && (texts.iter().all(is_plain) || (0..sheet.rows()).all(is_whole))
 }

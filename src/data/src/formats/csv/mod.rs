@@ -23,6 +23,7 @@ use crate::{
     conventions::Conventions,
     error::DataError,
     images::Images,
+    limits::larger_split,
     set::{Data, Split},
     source::{hints::Hints, reading::Reading},
     split::{
@@ -82,7 +83,7 @@ pub(crate) fn open(
         (inputs, left) = inputs::fit(sheet, *column, group, &rows)?;
         remarks.extend(left);
     }
-    inputs::check_size(sheet, &inputs, train.len().max(tested.len()))?;
+    inputs::check_size(sheet, inputs.len(), train.len().max(tested.len()))?;
     let parts = [(sheet, &train[..]), (&test.as_ref().unwrap_or(&first).sheet, &tested[..])];
     let splits = encode(parts, &inputs, &mut remarks)?;
     if test.is_none() && !train.is_empty() {
@@ -150,15 +151,26 @@ fn tables(
     for (file, other) in others {
         let has_labels = |it: &usize| other.cells(*it).any(|cell| !["", "?"].contains(&cell));
         if let Some(column) = other.find(&sheet.names()[column]).filter(has_labels) {
-            test = Some(LabelledRows::of(other, column, hints)?);
+            check_rows(&other, column, 1.0)?;
+            test = Some((other, column));
             break;
         }
         remarks.push(format!("{} has no labels (`ffp2p predict` answers it)", shown_path(file)));
     }
+    if test.is_none() || !reading.test_only {
+        check_rows(&sheet, column, if is_test || test.is_some() { 1.0 } else { reading.share() })?;
+    }
+    let test = test.map(|(other, column)| LabelledRows::of(other, column, hints)).transpose()?;
     Ok(match test {
         Some(first) if reading.test_only => Tables { first, test: None, is_test: true, remarks },
         _ => Tables { first: LabelledRows::of(sheet, column, hints)?, test, is_test, remarks },
     })
+}
+
+/// Checks the number of labelled rows, of which a `share` is held out, before any cell is parsed.
+fn check_rows(sheet: &Sheet, label: usize, share: f64) -> Result<(), DataError> {
+    let rows = sheet.cells(label).filter(|cell| !cell.is_empty()).count();
+    inputs::check_size(sheet, 1, larger_split(rows, share))
 }
 
 /// Encodes both splits, and adds remarks on bad cells and short rows.
@@ -170,7 +182,7 @@ fn encode(
     let (mut count, mut first, mut short) = (0, None::<(BadCell, &Sheet)>, Vec::new());
     let [train, test] = splits.map(|(sheet, rows)| {
         let encoder = Encoder::new(sheet, inputs)?;
-        let mut pixels = Vec::with_capacity(rows.len() * inputs.len());
+        let mut pixels = sheet.reserved(rows.len() * inputs.len())?;
         for &Sample { row, .. } in rows {
             short.extend(encoder.is_short(row).then(|| sheet.line(row)));
             encoder.encode(row, &mut pixels, |odd| {

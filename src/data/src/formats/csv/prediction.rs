@@ -28,9 +28,9 @@ impl Questions {
     /// If it is not a table, or lacks a column.
     pub fn read(file: &Path, inputs: &[Column]) -> Result<Self, DataError> {
         let sheet = Sheet::open(file, None, inputs, &[])?;
-        super::inputs::check_size(&sheet, inputs, sheet.rows().div_ceil(2))?;
+        super::inputs::check_size(&sheet, inputs.len(), sheet.rows().div_ceil(2))?;
         let encoder = Encoder::new(&sheet, inputs)?;
-        let (mut bytes, mut notes) = (Vec::new(), Vec::new());
+        let (mut bytes, mut notes) = (sheet.reserved(sheet.rows() * inputs.len())?, Vec::new());
         for row in 0..sheet.rows() {
             let mut flaws = Vec::new();
             if encoder.is_short(row) || sheet.surplus(row).next().is_some() {

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
+    sync::OnceLock,
 };
 
 use super::{
@@ -10,7 +11,13 @@ use super::{
     number::notation::Notation,
     vocabulary::{is_missing, loose_name},
 };
-use crate::{column::Column, error::DataError, summary::listed_names, text::shown};
+use crate::{
+    column::Column,
+    error::{DataError, unreadable},
+    limits::memory,
+    summary::listed_names,
+    text::shown,
+};
 
 #[derive(Debug)]
 pub(super) struct Sheet {
@@ -21,7 +28,10 @@ pub(super) struct Sheet {
     by_name: BTreeMap<String, usize>,
     /// By name without case and punctuation; `None` where that fits several.
     by_loose_name: BTreeMap<String, Option<usize>>,
-    notations: Vec<Notation>,
+    /// The columns that a model reads as numbers, and the size of those in training.
+    sizes: Vec<(usize, f64)>,
+    /// Detected on first use, so that a table past a limit is refused before its cells are parsed.
+    notations: OnceLock<Vec<Notation>>,
 }
 
 impl Sheet {
@@ -60,17 +70,29 @@ impl Sheet {
             names,
             by_name,
             by_loose_name,
-            notations: Vec::new(),
+            sizes: Vec::new(),
+            notations: OnceLock::new(),
         };
-        let columns = 0..sheet.names.len();
-        let mut notations: Vec<_> = columns.map(|it| Notation::of(sheet.cells(it))).collect();
-        Notation::resolve(&mut notations, sheet.separator());
-        for input in inputs.iter().filter(|input| input.text.is_none()) {
-            if let Some(column) = sheet.find(&input.name) {
-                notations[column].fit(sheet.cells(column), input.mean.abs().max(input.deviation));
+        let size = |it: &Column| Some((sheet.find(&it.name)?, it.mean.abs().max(it.deviation)));
+        let sizes = inputs.iter().filter(|input| input.text.is_none()).filter_map(size).collect();
+        Ok(Self { sizes, ..sheet })
+    }
+
+    fn notations(&self) -> &[Notation] {
+        self.notations.get_or_init(|| {
+            let columns = 0..self.names.len();
+            let mut notations: Vec<_> = columns.map(|it| Notation::of(self.cells(it))).collect();
+            Notation::resolve(&mut notations, self.separator());
+            for &(column, size) in &self.sizes {
+                notations[column].fit(self.cells(column), size);
             }
-        }
-        Ok(Self { notations, ..sheet })
+            notations
+        })
+    }
+
+    /// Room for the encoded inputs of its rows.
+    pub(super) fn reserved(&self, bytes: usize) -> Result<Vec<u8>, DataError> {
+        memory::reserved(bytes).map_err(unreadable(&self.file))
     }
 
     pub(super) fn names(&self) -> &[String] {
@@ -88,7 +110,7 @@ impl Sheet {
 
     /// Remarks on guesses and skipped rows.
     pub(super) fn remarks(&self) -> Vec<String> {
-        let guess = self.notations.iter().zip(&self.names).find_map(|(notation, name)| {
+        let guess = self.notations().iter().zip(&self.names).find_map(|(notation, name)| {
             let (cell, value) = notation.guess()?;
             Some(format!("`{cell}` in `{}` is read as {value}", shown(name)))
         });
@@ -125,7 +147,7 @@ impl Sheet {
     }
 
     pub(super) fn number(&self, row: usize, column: usize) -> Option<f64> {
-        self.notations[column].read(self.cell(row, column))
+        self.notations()[column].read(self.cell(row, column))
     }
 
     /// The column of this name, or the only one that differs from it in case and punctuation alone.

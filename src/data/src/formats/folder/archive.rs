@@ -31,7 +31,7 @@ const MAX_HEADER: u64 = 1 << 20;
 pub(super) struct Archive<'a> {
     path: &'a Path,
     index: Index,
-    max_unpacked: u64,
+    length: u64,
     has_trailing_bytes: bool,
 }
 
@@ -39,7 +39,8 @@ pub(super) struct Archive<'a> {
 struct Input<'a> {
     inner: MaybeGzip<BufReader<File>>,
     position: u64,
-    max_unpacked: u64,
+    /// Of the file as it is stored.
+    length: u64,
     /// The position by which the next entry's content must start.
     header_limit: &'a Cell<u64>,
 }
@@ -48,9 +49,7 @@ impl Read for Input<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.inner.read(buffer)?;
         self.position += count as u64;
-        if self.position > self.max_unpacked {
-            return refuse(format!("it unpacks to more than {} bytes", self.max_unpacked));
-        }
+        check_unpacked(self.position, self.length)?;
         if self.position > self.header_limit.get() {
             return refuse("a path or a record is too long");
         }
@@ -58,32 +57,49 @@ impl Read for Input<'_> {
     }
 }
 
+/// Checks that an archive of `length` bytes may unpack to `unpacked`.
+fn check_unpacked(unpacked: u64, length: u64) -> io::Result<()> {
+    if unpacked > MAX_UNPACKED {
+        return Err(limits::exceeded(format!(
+            "it unpacks to more than {MAX_UNPACKED} bytes, where the limit of a tar archive is {} \
+             GiB; unpack it, and name its folder",
+            MAX_UNPACKED >> 30
+        )));
+    }
+    match unpacked > limits::max_unpacked(length) {
+        true => Err(limits::unpacks_too_far(length)),
+        false => Ok(()),
+    }
+}
+
 impl<'a> Archive<'a> {
     pub(super) fn open(path: &'a Path) -> Result<Self, DataError> {
         let length = path.metadata().map_err(unreadable(path))?.len();
-        let max_unpacked = limits::max_unpacked(length).min(MAX_UNPACKED);
         let mut index = Index::new();
-        let has_trailing_bytes = scan(path, max_unpacked, |position, entry| {
+        let has_trailing_bytes = scan(path, length, |position, entry| {
             add_entry(&mut index, position, entry).map(|()| true)
         })?;
-        Ok(Self { path, index, max_unpacked, has_trailing_bytes })
+        Ok(Self { path, index, length, has_trailing_bytes })
     }
 }
 
 /// Visits the entries until `visit` returns false. Returns whether it saw bytes after the gzip stream.
 fn scan(
     path: &Path,
-    max_unpacked: u64,
+    length: u64,
     mut visit: impl FnMut(usize, &mut tar::Entry<'_, Input<'_>>) -> io::Result<bool>,
 ) -> Result<bool, DataError> {
     let damaged = |source| DataError::Archive { file: path.to_owned(), source };
+    // No archive unpacks to less than its own size.
+    check_unpacked(length, length).map_err(damaged)?;
     let file = File::open(path).map(BufReader::new);
     let inner = file.and_then(MaybeGzip::new).map_err(unreadable(path))?;
     let header_limit = &Cell::new(MAX_HEADER);
-    let mut archive = tar::Archive::new(Input { inner, position: 0, max_unpacked, header_limit });
+    let mut archive = tar::Archive::new(Input { inner, position: 0, length, header_limit });
     for (position, entry) in archive.entries().map_err(damaged)?.enumerate() {
         let mut entry = entry.map_err(damaged)?;
         let size = stored_size(&mut entry).map_err(damaged)?;
+        check_unpacked(size.saturating_add(entry.raw_file_position()), length).map_err(damaged)?;
         header_limit.set(size.saturating_add(entry.raw_file_position() + MAX_HEADER));
         if !visit(position, &mut entry).map_err(damaged)? {
             return Ok(false);
@@ -125,7 +141,7 @@ fn add_entry(
     let is_folder = kind.is_dir() || kind.as_byte() == b'D' || path.ends_with(b"/");
     let is_file = kind.is_file() || kind.is_contiguous() || kind.is_gnu_sparse();
     let added = match () {
-        () if position >= MAX_ENTRIES => Err("is one file too many"),
+        () if position >= MAX_ENTRIES => return Err(limits::too_many_entries(MAX_ENTRIES)),
         // Global records and volume labels describe the archive itself.
         () if kind.is_pax_global_extensions() || kind.as_byte() == b'V' => Ok(()),
         () if kind.is_symlink() => index.add_symlink(&path, &target),
@@ -165,7 +181,7 @@ impl FileTree for Archive<'_> {
         let mut pending: Vec<(usize, usize)> = files.iter().map(|it| **it).zip(0..).collect();
         pending.sort_unstable_by(|a, b| b.cmp(a));
         let mut bytes = Vec::new();
-        scan(self.path, self.max_unpacked, |position, entry| {
+        scan(self.path, self.length, |position, entry| {
             let is_too_large = entry.size() > MAX_FILE;
             if !is_too_large && pending.last().is_some_and(|(next, _)| *next == position) {
                 bytes.resize(entry.size() as usize, 0);
@@ -186,7 +202,7 @@ impl FileTree for Archive<'_> {
     }
 
     fn max_bytes(&self) -> u64 {
-        self.max_unpacked
+        limits::max_unpacked(self.length).min(MAX_UNPACKED)
     }
 
     fn remark(&self) -> Option<String> {

@@ -42,7 +42,7 @@ impl Index {
             let next = self.folders.len();
             folder = match self.folders[folder].entry(name.to_vec()).or_insert(Node::Folder(next)) {
                 _ if name == b".." => return Err("has .. in it"),
-                Node::Folder(MAX_FOLDERS) => return Err("is one folder too many"),
+                Node::Folder(MAX_FOLDERS) => return Err("is past the limit of 100,000 folders"),
                 Node::Folder(inner) => *inner,
                 Node::File(_) | Node::Link(_) | Node::Other => {
                     return Err("is inside a file or a link");

@@ -19,15 +19,16 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Decodes the files, as squares of `side` pixels if that is given.
+/// Decodes the files, as squares of `side` pixels if that is given. `split` is the size of the larger split.
 pub(super) fn decode_all<T: FileTree>(
     tree: &T,
     locations: &[&T::Location],
+    split: usize,
     side: Option<usize>,
     bits: Option<u8>,
     watch: &mut Watch<'_>,
 ) -> Result<PixelBuffer, DataError> {
-    let buffer = Mutex::new(PixelBuffer::new(locations.len(), tree.max_bytes()));
+    let buffer = Mutex::new(PixelBuffer::new(locations.len(), split, tree.max_bytes()));
     let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get).min(MAX_THREADS);
     let (sender, receiver) = mpsc::sync_channel::<File>(threads);
     let receiver = Arc::new(Mutex::new(receiver));

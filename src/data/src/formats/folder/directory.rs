@@ -11,7 +11,7 @@ use super::file_tree::{Entry, FileTree, Kind, OnFile};
 use crate::{
     error::{DataError, unreadable},
     formats::input::read_file,
-    limits::{MAX_BYTES, MAX_FILE, MAX_SAMPLES},
+    limits::{MAX_FILE, MAX_SAMPLES},
     picture::ImageFlaw,
     text::shown_path,
 };
@@ -87,7 +87,7 @@ impl FileTree for Directory<'_> {
     }
 
     fn max_bytes(&self) -> u64 {
-        2 * MAX_BYTES as u64
+        u64::MAX
     }
 
     fn remark(&self) -> Option<String> {

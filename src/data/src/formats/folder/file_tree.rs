@@ -44,7 +44,7 @@ pub(super) trait FileTree {
     /// Passes the files to `each`, in any order.
     fn read(&self, files: &[&Self::Location], each: &mut OnFile<'_>) -> Result<(), DataError>;
 
-    /// The limit for the decoded images.
+    /// The bytes that an archive may unpack to, which also bound its decoded images.
     fn max_bytes(&self) -> u64;
 
     fn remark(&self) -> Option<String>;

@@ -1,7 +1,9 @@
 //! Collects decoded images in any order, each directly in its row, so that no pixel is stored twice.
 
+use std::io;
+
 use crate::{
-    limits::MAX_BYTES,
+    limits::{self, in_units, memory},
     picture::{ImageFlaw, Picture},
     shape::Dims,
 };
@@ -9,6 +11,8 @@ use crate::{
 #[derive(Debug, Default)]
 pub(super) struct PixelBuffer {
     count: usize,
+    /// The images of the larger split.
+    split: usize,
     max_bytes: u64,
     /// Known after the first image.
     pub(super) dims: Option<Dims>,
@@ -25,17 +29,23 @@ pub(super) struct PixelBuffer {
 }
 
 /// A reason to stop decoding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) enum Abort {
     /// The images have several sizes, or are too large.
     NeedsResizing,
-    /// The set exceeds the memory limit.
-    TooLarge,
+    /// The set exceeds this limit, or the machine's memory.
+    TooLarge(io::Error),
+}
+
+/// Checks a split of `count` images.
+pub(super) fn check_split(count: usize, dims: Dims) -> io::Result<()> {
+    let way = "use fewer images, or smaller ones with --image-size";
+    limits::check_split(count, dims.values(), &format!("images of {dims}"), way)
 }
 
 impl PixelBuffer {
-    pub(super) fn new(count: usize, max_bytes: u64) -> Self {
-        Self { count, max_bytes, hashes: vec![None; count], ..Self::default() }
+    pub(super) fn new(count: usize, split: usize, max_bytes: u64) -> Self {
+        Self { count, split, max_bytes, hashes: vec![None; count], ..Self::default() }
     }
 
     /// Stores an image, or counts its flaw.
@@ -79,18 +89,20 @@ impl PixelBuffer {
         if self.dims == Some(dims) {
             return true;
         }
-        let total = self.count.saturating_mul(dims.values());
-        // The buffer holds both splits.
-        if total > 2 * MAX_BYTES || total as u64 > self.max_bytes {
-            self.abort = Some(Abort::TooLarge);
+        if self.abort.is_some() {
             return false;
         }
         if Dims::new(dims.height, dims.columns, dims.channels).is_none() {
             self.abort = Some(Abort::NeedsResizing);
             return false;
         }
-        // Zeroed pages take no memory until they are written.
-        let grey = std::mem::replace(&mut self.pixels, vec![0; total]);
+        let grey = match self.zeroed(dims) {
+            Ok(pixels) => std::mem::replace(&mut self.pixels, pixels),
+            Err(error) => {
+                self.abort = Some(Abort::TooLarge(error));
+                return false;
+            }
+        };
         let old = self.dims.replace(dims).map_or(dims.values(), Dims::values);
         for (row, plane) in grey.chunks_exact(old).enumerate() {
             if self.hashes[row].is_some() {
@@ -99,5 +111,20 @@ impl PixelBuffer {
             }
         }
         true
+    }
+
+    /// Room for both splits.
+    fn zeroed(&self, dims: Dims) -> io::Result<Vec<u8>> {
+        check_split(self.split, dims)?;
+        let total = self.count.saturating_mul(dims.values());
+        if total as u64 > self.max_bytes {
+            return Err(limits::exceeded(format!(
+                "its images take {}, where the limit that it may unpack to is {}; unpack it, and \
+                 name its folder",
+                in_units(total as u64),
+                in_units(self.max_bytes)
+            )));
+        }
+        memory::zeroed(total)
     }
 }

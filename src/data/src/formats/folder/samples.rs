@@ -8,14 +8,14 @@ use std::collections::BTreeSet;
 use super::{
     decode::decode_all,
     file_tree::FileTree,
-    pixel_buffer::{Abort, PixelBuffer},
+    pixel_buffer::{Abort, PixelBuffer, check_split},
     walk::{Image, Inventory, inventory},
 };
 use crate::{
     conventions::Conventions,
-    error::{DataError, also_unusable},
+    error::{DataError, also_unusable, unreadable},
     images::Images,
-    limits::MAX_BYTES,
+    limits::{larger_split, memory},
     set::{Data, Split},
     shape::Dims,
     source::{
@@ -33,9 +33,11 @@ use crate::{
 const RELATED: &str = "are near copies or frames of a series, and are held out only as groups";
 const TOO_FEW: &str = "too few images to hold some out: give --test-share 0.5, or a folder test/";
 
+/// Images that are looked at, to tell a set that is too large from one of mixed sizes, which will be resized.
+const PROBES: usize = 256;
+
 pub(super) fn load<T: FileTree>(
     tree: &T,
-
     reading: &Reading,
     hints: &Hints,
     watch: &mut Watch<'_>,
@@ -43,9 +45,11 @@ pub(super) fn load<T: FileTree>(
     let Inventory { classes, splits: [train, test], prefixes, has_test_split, mut remarks } =
         inventory(tree, reading.test_only, hints)?;
     let train_count = train.len();
+    let share = if has_test_split { 0.0 } else { reading.share() };
+    let split = larger_split(train_count, share).max(test.len());
     let images: Vec<Image<T::Location>> = train.into_iter().chain(test).collect();
-    let locations: Vec<_> = images.iter().map(|image| &image.location).collect();
-    let (mut buffer, bits) = decode_uniform(tree, &locations, reading, hints, &mut remarks, watch)?;
+    let (mut buffer, bits) =
+        decode_uniform(tree, &images, split, reading, hints, &mut remarks, watch)?;
     let hashes = std::mem::take(&mut buffer.hashes);
     let place = |row: usize| {
         let Image { class, name, .. } = &images[row];
@@ -78,71 +82,88 @@ pub(super) fn load<T: FileTree>(
         let count = counted(buffer.unusable, "image");
         remarks.push(format!("{count} left out: {name} {flaw}{}", also_unusable(more)));
     }
-    if buffer.rotated > 0 {
-        let rotated = counted(buffer.rotated, "image");
-        remarks.push(format!("{rotated} {TURNED_REMARK}"));
-    }
+    let rotated = Some(buffer.rotated).filter(|count| *count > 0);
+    remarks.extend(rotated.map(|count| format!("{} {TURNED_REMARK}", counted(count, "image"))));
     if !has_test_split && !splits[0].is_empty() {
         remarks.push("the test images are held out of each class (--test-share)".to_owned());
     }
     let splits = splits.map(interleave);
     let files = splits.iter().flatten().filter_map(|sample| hashes[sample.row]).collect();
-    let (dims, splits) = into_splits(buffer, splits).map_err(|it| tree.layout_error(it))?;
+    let (dims, splits) = into_splits(tree, buffer, splits)?;
     remarks.extend(split::image_leak_warning(&splits, dims));
     let data =
         Data::of_images("folder", dims, &classes, classes.len(), splits).with_remarks(remarks);
     Ok(data.with_files(files).with_conventions(Conventions { bits, ..Conventions::default() }))
 }
 
-/// The images at one size and depth, and the bits that 16-bit images use if fewer than all.
+/// The images at one size and depth, and the bits that 16-bit images use if fewer than all. `split` is the
+/// size of the larger split.
 fn decode_uniform<T: FileTree>(
     tree: &T,
-    locations: &[&T::Location],
+    images: &[Image<T::Location>],
+    split: usize,
     reading: &Reading,
     hints: &Hints,
     remarks: &mut Vec<String>,
     watch: &mut Watch<'_>,
 ) -> Result<(PixelBuffer, Option<u8>), DataError> {
     let mut side = reading.image_size;
-    let mut buffer = decode_all(tree, locations, side, hints.bits, watch)?;
-    if buffer.abort == Some(Abort::NeedsResizing) {
+    let locations: Vec<_> = images.iter().map(|image| &image.location).collect();
+    let mut decode = |side, bits| decode_all(tree, &locations, split, side, bits, watch);
+    let mut buffer = decode(side, hints.bits)?;
+    let needs_resizing = match buffer.abort {
+        Some(Abort::TooLarge(_)) if side.is_none() => {
+            let some: Vec<_> =
+                locations.iter().copied().step_by(images.len().div_ceil(PROBES)).collect();
+            let probed = decode_all(tree, &some, 0, None, hints.bits, &mut |_, _| {})?;
+            matches!(probed.abort, Some(Abort::NeedsResizing))
+        }
+        ref abort => matches!(abort, Some(Abort::NeedsResizing)),
+    };
+    if needs_resizing {
         side = Some(SIDE);
-        buffer = decode_all(tree, locations, side, hints.bits, watch)?;
+        drop(buffer);
+        buffer = decode(side, hints.bits)?;
         remarks.push(format!(
             "{RESIZED_REMARK}: cut to squares and resized to {SIDE} x {SIDE} \
              (--image-size N chooses another size)"
         ));
     }
     let bits = hints.bits.or(buffer.bits).filter(|bits| *bits < 16);
-    if let (Some(used), None) = (bits, hints.bits) {
-        buffer = decode_all(tree, locations, side, bits, watch)?;
+    if let (Some(used), None, None) = (bits, hints.bits, &buffer.abort) {
+        drop(buffer);
+        buffer = decode(side, bits)?;
         remarks.push(format!("the 16-bit images use {used} bits"));
     }
     if let Some(dims) = buffer.dims.filter(|_| reading.colour && buffer.abort.is_none()) {
         buffer.allocate(Dims { channels: 3, ..dims });
     }
-    match buffer.abort {
-        Some(_) => Err(tree.layout_error("its images take too much room; choose fewer".to_owned())),
+    match buffer.abort.take() {
+        Some(Abort::TooLarge(limit)) => Err(unreadable(tree.path())(limit)),
+        Some(Abort::NeedsResizing) => {
+            let reason = "its images are too large in colour; choose an --image-size";
+            Err(tree.layout_error(reason.to_owned()))
+        }
         None => Ok((buffer, bits)),
     }
 }
 
 /// Sorts the pixels into sample order, in place, and divides them.
 fn into_splits(
+    tree: &impl FileTree,
     buffer: PixelBuffer,
     [train, test]: [Vec<Sample<'_>>; 2],
-) -> Result<(Dims, [Split; 2]), String> {
+) -> Result<(Dims, [Split; 2]), DataError> {
     let PixelBuffer { dims, mut pixels, .. } = buffer;
-    let dims = dims.filter(|_| !test.is_empty()).ok_or(TOO_FEW)?;
+    let dims =
+        dims.filter(|_| !test.is_empty()).ok_or_else(|| tree.layout_error(TOO_FEW.to_owned()))?;
     let width = dims.values();
-    let most = MAX_BYTES / width;
-    if train.len().max(test.len()) > most {
-        return Err(format!("more than {most} images of {dims} in a split"));
-    }
+    check_split(train.len().max(test.len()), dims).map_err(unreadable(tree.path()))?;
+    let mut test_pixels = memory::reserved(test.len() * width).map_err(unreadable(tree.path()))?;
     let rows: Vec<usize> = train.iter().chain(&test).map(|image| image.row).collect();
     permute_rows(&mut pixels, width, &rows);
-    pixels.truncate(rows.len() * width);
-    let test_pixels = pixels.split_off(train.len() * width);
+    test_pixels.extend_from_slice(&pixels[train.len() * width..rows.len() * width]);
+    pixels.truncate(train.len() * width);
     let splits = [(train, pixels), (test, test_pixels)].map(|(samples, pixels)| {
         Split::new(Images { width, pixels }, samples.iter().map(|it| it.label).collect())
     });

@@ -3,11 +3,9 @@
 use std::{
     cell::RefCell,
     fs::File,
-    io::{self, BufReader, Read as _},
+    io::{self, Read as _},
     path::Path,
 };
-
-use zip::ZipArchive;
 
 use super::{
     archive_index::{Index, MAX_PATH, Node},
@@ -15,17 +13,15 @@ use super::{
 };
 use crate::{
     error::{DataError, unreadable},
-    limits::{self, MAX_BYTES, MAX_FILE, MAX_SAMPLES},
+    formats::zip_archive::{self, Archive},
+    limits::{self, MAX_FILE},
     picture::ImageFlaw,
     text::shown,
 };
 
-/// Files and folders.
-const MAX_ENTRIES: usize = 2 * MAX_SAMPLES;
-
 pub(super) struct ZipFile<'a> {
     path: &'a Path,
-    archive: RefCell<ZipArchive<BufReader<File>>>,
+    archive: RefCell<Archive>,
     index: Index,
     max_unpacked: u64,
 }
@@ -33,10 +29,10 @@ pub(super) struct ZipFile<'a> {
 impl<'a> ZipFile<'a> {
     pub(super) fn open(path: &'a Path) -> Result<Self, DataError> {
         let file = File::open(path).map_err(unreadable(path))?;
-        let max_unpacked = limits::max_unpacked(file.metadata().map_err(unreadable(path))?.len());
-        let mut archive =
-            ZipArchive::new(BufReader::new(file)).map_err(|it| damaged(path, it.into()))?;
-        let index = index(&mut archive, max_unpacked).map_err(|it| damaged(path, it))?;
+        let length = file.metadata().map_err(unreadable(path))?.len();
+        let mut archive = zip_archive::open(file).map_err(|it| damaged(path, it))?;
+        let index = index(&mut archive, length).map_err(|it| damaged(path, it))?;
+        let max_unpacked = limits::max_unpacked(length);
         Ok(Self { path, archive: RefCell::new(archive), index, max_unpacked })
     }
 
@@ -60,7 +56,7 @@ fn damaged(path: &Path, source: io::Error) -> DataError {
     DataError::Archive { file: path.to_owned(), source }
 }
 
-fn index(archive: &mut ZipArchive<BufReader<File>>, max_unpacked: u64) -> io::Result<Index> {
+fn index(archive: &mut Archive, length: u64) -> io::Result<Index> {
     let (mut index, mut total) = (Index::new(), 0_u64);
     for position in 0..archive.len() {
         let file = archive.by_index_raw(position)?;
@@ -69,8 +65,9 @@ fn index(archive: &mut ZipArchive<BufReader<File>>, max_unpacked: u64) -> io::Re
         total = total.saturating_add(file.size());
         let added = match () {
             () if name.len() > MAX_PATH => return Err(io::Error::other("a path is too long")),
-            () if total > max_unpacked => Err("unpacks to far more than its packed size"),
-            () if position >= MAX_ENTRIES => Err("is one file too many"),
+            () if total > limits::max_unpacked(length) => {
+                return Err(limits::unpacks_too_far(length));
+            }
             () if name.ends_with('/') => index.add_folder(name.as_bytes()).map(drop),
             () if file.is_symlink() => index.add(name.as_bytes(), Node::Other),
             () => index.add(name.as_bytes(), Node::File(position)),
@@ -110,7 +107,7 @@ impl FileTree for ZipFile<'_> {
     }
 
     fn max_bytes(&self) -> u64 {
-        self.max_unpacked.min(2 * MAX_BYTES as u64)
+        self.max_unpacked
     }
 
     fn remark(&self) -> Option<String> {

@@ -5,20 +5,17 @@
 mod npy;
 mod table;
 
-use std::{
-    fs::File,
-    io::{BufReader, Read},
-    path::Path,
+use std::{fs::File, io::Read, path::Path};
+
+use super::{
+    input::Mismatch,
+    zip_archive::{self, Archive},
 };
-
-use zip::ZipArchive;
-
-use super::input::Mismatch;
 use crate::{
     error::{DataError, expect_type, unreadable},
     file_type,
     images::Images,
-    limits::{self, MAX_BYTES, MAX_PIXELS, MAX_SAMPLES},
+    limits::{self, MAX_PIXELS, memory},
     set::{Data, Split, class_count},
     shape::Dims,
     source::reading::Reading,
@@ -30,28 +27,36 @@ use npy::Array;
 /// A mismatch, with the name of its array.
 type ArrayMismatch = (&'static str, Mismatch);
 
-type Archive = ZipArchive<BufReader<File>>;
-
 const ARRAYS: [[&str; 2]; 2] = [["x_train", "y_train"], ["x_test", "y_test"]];
-
-/// The largest array of labels, in bytes.
-const LABELS: u64 = 8 * MAX_SAMPLES as u64;
 
 pub(crate) fn open(file: &Path, reading: &Reading) -> Result<Data, DataError> {
     expect_type(file, &[file_type::ZIP])?;
     let refused = |reason| DataError::Npz { file: file.to_owned(), reason };
     let input = File::open(file).map_err(unreadable(file))?;
     let length = input.metadata().map_err(unreadable(file))?.len();
-    let mut archive = ZipArchive::new(BufReader::new(input))
-        .map_err(|error| refused(format!("it is no .npz ({error})")))?;
-    check_sizes(&mut archive, length).map_err(refused)?;
-    set(&mut archive, reading).map_err(|(name, Mismatch { expected, found, .. })| {
-        refused(format!("{name}: expected {expected}, found {found}"))
-    })
+    let mut archive =
+        zip_archive::open(input).map_err(|error| match limits::is_exceeded(&error) {
+            true => unreadable(file)(error),
+            false => refused(format!("it is no .npz ({error})")),
+        })?;
+    let in_file = |(name, Mismatch { expected, found, limit, .. }): ArrayMismatch| {
+        let mismatch = || refused(format!("{name}: expected {expected}, found {found}"));
+        limit.map_or_else(mismatch, unreadable(file))
+    };
+    let total = unpacked_size(&mut archive).map_err(refused)?;
+    // No array is read before all are known to be within the limits.
+    for name in ARRAYS.concat() {
+        let checked = array(&mut archive, name).and_then(|array| table::check_size(&array));
+        checked.map_err(|mismatch| in_file((name, mismatch)))?;
+    }
+    if total > limits::max_unpacked(length) {
+        return Err(unreadable(file)(limits::unpacks_too_far(length)));
+    }
+    set(&mut archive, reading).map_err(in_file)
 }
 
-/// Checks that the arrays exist, and that their unpacked size is plausible for a file of `length` bytes.
-fn check_sizes(archive: &mut Archive, length: u64) -> Result<(), String> {
+/// The bytes of the four arrays. Fails if one is missing.
+fn unpacked_size(archive: &mut Archive) -> Result<u64, String> {
     let mut total = 0_u64;
     for name in ARRAYS.concat() {
         let Some(index) = archive.index_for_name(&format!("{name}.npy")) else {
@@ -66,13 +71,7 @@ fn check_sizes(archive: &mut Archive, length: u64) -> Result<(), String> {
         let member = archive.by_index(index).map_err(|error| format!("{name}: {error}"))?;
         total = total.saturating_add(member.size());
     }
-    let most = limits::max_unpacked(length).min(2 * (MAX_BYTES as u64 + LABELS));
-    match total > most {
-        true => Err(format!(
-            "its arrays would take {total} bytes, more than the {most} that fit its packed size"
-        )),
-        false => Ok(()),
-    }
+    Ok(total)
 }
 
 fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMismatch> {
@@ -163,8 +162,7 @@ fn images(array: Array<impl Read>) -> Result<(Dims, Images), Mismatch> {
         );
         Mismatch::new(expected, format!("the shape {:?}", array.shape))
     })?;
-    // The size was checked, and unwritten pages take no memory.
-    let mut pixels = Vec::with_capacity(array.shape[0] * dims.values());
+    let mut pixels = memory::reserved(array.shape[0] * dims.values()).map_err(Mismatch::beyond)?;
     array.rows(1, |image| dims.planes(image, &mut pixels))?;
     Ok((dims, Images { width: dims.values(), pixels }))
 }

@@ -4,7 +4,7 @@ use std::io::Read;
 
 use crate::{
     formats::input::{Mismatch, read_exactly},
-    limits::{MAX_BYTES, MAX_SAMPLES},
+    limits::{self, MAX_BYTES, MAX_SAMPLES, memory},
 };
 
 /// NumPy writes 128 bytes for plain arrays.
@@ -86,6 +86,11 @@ impl<R: Read> Array<R> {
             .map(|text| text.trim_matches(['(', ')']).split(',').map(str::trim))
             .and_then(|axes| axes.filter(|axis| !axis.is_empty()).map(|a| a.parse().ok()).collect())
             .ok_or_else(form)?;
+        if let Some((count, axes)) = shape.split_first() {
+            let width = axes.iter().fold(1_usize, |all, axis| all.saturating_mul(*axis));
+            limits::check_split(*count, width, "samples", "save a part of the set")
+                .map_err(Mismatch::beyond)?;
+        }
         let total = shape.iter().try_fold(1_usize, |sum, &axis| sum.checked_mul(axis));
         let fits = (1..=MAX_AXES).contains(&shape.len())
             && shape[0] <= MAX_SAMPLES
@@ -114,7 +119,8 @@ impl<R: Read> Array<R> {
     pub(super) fn numbers(self) -> Result<Vec<f64>, Mismatch> {
         let dtype = Dtype::named(&self.descr)
             .ok_or_else(|| Mismatch::new("numbers", format!("'{}'", self.descr)))?;
-        let mut numbers = Vec::new();
+        let mut numbers =
+            memory::reserved(self.shape.iter().product()).map_err(Mismatch::beyond)?;
         self.rows(dtype.bytes, |row| {
             numbers.extend(row.chunks(dtype.bytes).map(|it| dtype.number(it)))
         })?;

@@ -7,7 +7,7 @@ use crate::{
     column::Column,
     formats::input::Mismatch,
     images::Images,
-    limits::MAX_PIXELS,
+    limits::{self, MAX_PIXELS, memory},
     set::{Data, Split},
     source::reading::Reading,
     summary::counted,
@@ -18,6 +18,24 @@ const MAX_NUMBERS: usize = 1 << 27;
 
 pub(super) fn is_table(array: &Array<impl Read>) -> bool {
     array.descr != "|u1" && array.is_numeric() && array.shape.len() == 2
+}
+
+/// Checks an array against the limits of tables, if it is one.
+pub(super) fn check_size(array: &Array<impl Read>) -> Result<(), Mismatch> {
+    match array.shape[..] {
+        [count, width] if is_table(array) => check_cells(count, width),
+        _ => Ok(()),
+    }
+}
+
+fn check_cells(count: usize, width: usize) -> Result<(), Mismatch> {
+    if width <= MAX_PIXELS && count * width <= MAX_NUMBERS {
+        return Ok(());
+    }
+    Err(Mismatch::beyond(limits::exceeded(format!(
+        "a table of {count} x {width} numbers, where the limit is {MAX_PIXELS} columns and \
+         {MAX_NUMBERS} numbers; save a part of it"
+    ))))
 }
 
 pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMismatch> {
@@ -37,22 +55,23 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Arra
         (x_train, Mismatch::new(expected, counted(width, "column")))
     })?;
     let split = |numbers: &[f64], labels: Vec<u8>| {
-        let mut pixels = Vec::with_capacity(numbers.len() / width * places.len());
+        let mut pixels = memory::reserved(numbers.len() / width * places.len())
+            .map_err(|error| (x_train, Mismatch::beyond(error)))?;
         for row in numbers.chunks_exact(width) {
             let number = |at: usize| Some(row[at - 1]).filter(|number| !number.is_nan());
             pixels.extend(places.iter().zip(&columns).map(|(&at, it)| it.byte(number(at))));
         }
-        Split::new(Images { width: places.len(), pixels }, labels)
+        Ok::<_, ArrayMismatch>(Split::new(Images { width: places.len(), pixels }, labels))
     };
     let train_labels = labels_for(archive, [x_train, y_train], train.len() / width, "row")?;
-    let first = split(&train, train_labels);
+    let first = split(&train, train_labels)?;
     drop(train);
     let (other, test) = rows(archive, x_test)?;
     if other != width {
         let expected = format!("{} like x_train", counted(width, "column"));
         return Err((x_test, Mismatch::new(expected, other)));
     }
-    let second = split(&test, labels_for(archive, [x_test, y_test], test.len() / width, "row")?);
+    let second = split(&test, labels_for(archive, [x_test, y_test], test.len() / width, "row")?)?;
     let classes = classes(&first, &second)?;
     let left = width - columns.len();
     let remark = (left > 0 && reading.table.is_empty())
@@ -71,10 +90,7 @@ fn rows(archive: &mut Archive, name: &'static str) -> Result<(usize, Vec<f64>), 
             format!("{:?}", array.shape),
         )));
     };
-    if width > MAX_PIXELS || count * width > MAX_NUMBERS {
-        let expected = format!("at most {MAX_PIXELS} columns and {MAX_NUMBERS} numbers");
-        return Err(named(Mismatch::new(expected, format!("the shape {:?}", array.shape))));
-    }
+    check_cells(count, width).map_err(named)?;
     Ok((width, array.numbers().map_err(named)?))
 }
 

@@ -118,9 +118,19 @@ fn an_array_that_does_not_fit_is_named() {
 
 #[test]
 fn a_huge_declared_shape_is_refused_before_allocating() {
-    for shape in ["(18446744073709551615, 2)", "(1000000, 65536)", "(1000001, 1)", "(0, 1, 2)"] {
-        refused("x_train", array("|u1", shape, &[]), "1 to 1000000 samples");
+    for (shape, says) in [
+        ("(18446744073709551615, 2)", "the limit is 1,000,000"),
+        ("(1000000, 65536)", "the limit is 6 GiB"),
+        ("(1000001, 1)", "the limit is 1,000,000"),
+    ] {
+        let mut arrays = small();
+        // The damage would be found first if the training images were read.
+        arrays[0].1.pop();
+        arrays[2].1 = array("|u1", shape, &[]);
+        let message = open(save(&arrays).path(), &Reading::default()).unwrap_err().to_string();
+        assert!(message.contains(says), "{message}");
     }
+    refused("x_train", array("|u1", "(0, 1, 2)", &[]), "1 to 1000000 samples");
     refused("x_train", array("|u1", "(18446744073709551616,)", &[]), "descr");
     refused("x_train", array("|u1", "(3, 1, -2)", &[]), "descr");
     refused("x_train", array("|u1", "(2, 65537)", &[0; 131_074]), "at most 65536");
@@ -182,7 +192,7 @@ fn a_zip_bomb_is_refused_before_allocating() {
     }
     writer.finish().unwrap();
     let message = open(file.path(), &Reading::default()).unwrap_err().to_string();
-    assert!(message.contains("that fit its packed size"), "{message}");
+    assert!(message.contains("256 times its packed size"), "{message}");
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn grey_png(dims: Dims, pixels: &[u8], orientation: u16) -> Vec<u8> {
 
 #[test]
 fn the_stored_orientation_does_not_change_a_photo() {
-    let dims = Dims { height: 41, columns: 58, channels: 1 };
+    let dims = Dims { height: 41, columns: 60, channels: 1 };
     let mut random = crate::digits::random::Stream::new(6, 0, 0);
     let pixels: Vec<u8> = (0..dims.values()).map(|_| random.below(256) as u8).collect();
     let plain = grey_png(dims, &pixels, 1);
@@ -39,9 +39,11 @@ fn partial_blocks_do_not_shift_a_turned_photo() {
     let raster = |scale: usize| {
         let columns = dims.columns.div_ceil(scale);
         let is_lit = |at: usize| {
-            (200..320).contains(&(at % columns * scale)) && (96..240).contains(&(at / columns * scale))
+            (200..320).contains(&(at % columns * scale))
+                && (96..240).contains(&(at / columns * scale))
         };
-        let pixels = (0..columns * dims.height.div_ceil(scale)).map(|at| 200 * u8::from(is_lit(at)));
+        let pixels =
+            (0..columns * dims.height.div_ceil(scale)).map(|at| 200 * u8::from(is_lit(at)));
         Raster { dims, scale, pixels: pixels.collect() }
     };
     for number in 2..=8 {
@@ -50,10 +52,18 @@ fn partial_blocks_do_not_shift_a_turned_photo() {
             let (image, margins) = exif::upright(orientation, raster(scale)).unwrap();
             let pixels = bicubic::square(&image, margins).1;
             let moment = |weight: fn(usize) -> usize| {
-                pixels.iter().enumerate().map(|(at, it)| weight(at) * usize::from(*it)).sum::<usize>() as f64
+                pixels
+                    .iter()
+                    .enumerate()
+                    .map(|(at, it)| weight(at) * usize::from(*it))
+                    .sum::<usize>() as f64
             };
-            [moment(|at| at % PHOTO_SIDE), moment(|at| at / PHOTO_SIDE)].map(|it| it / moment(|_| 1))
+            [moment(|at| at % PHOTO_SIDE), moment(|at| at / PHOTO_SIDE)]
+                .map(|it| it / moment(|_| 1))
         });
-        assert!((0..2).all(|axis| (fine[axis] - coarse[axis]).abs() < 0.2), "{number}: {fine:?} {coarse:?}");
+        assert!(
+            (0..2).all(|axis| (fine[axis] - coarse[axis]).abs() < 0.2),
+            "{number}: {fine:?} {coarse:?}"
+        );
     }
 }

@@ -8,15 +8,16 @@ mod separator;
 use std::{collections::BTreeSet, path::Path};
 
 use crate::{
-    error::DataError,
+    error::{DataError, unreadable},
     file_type::{self, Form},
     formats::input::read_file,
     limits::{MAX_PIXELS, MAX_SAMPLES},
     summary::counted,
+    text::thousands,
 };
 use header::Layout;
 pub(super) use records::Records;
-use records::{MAX_CELLS, NO_SEPARATOR};
+use records::{MAX_CELLS, NO_SEPARATOR, least_rows};
 
 const MAX_TEXT: u64 = 1 << 30;
 
@@ -58,10 +59,13 @@ pub(super) fn parse(file: &Path, expected: &Expected<'_>) -> Result<Parsed, Data
     check_text(file, &bytes, &text)?;
     // DOS ends a file with Ctrl-Z.
     let (syntax, text) = separator::detect(text.trim_end_matches('\u{1a}'), &expected.names);
-    let records = Records::of(text, syntax, MAX_ROWS);
-    if records.is_truncated() || records.count() * syntax.width > MAX_CELLS {
-        let most = format!("{MAX_ROWS} rows, {MAX_PIXELS} columns or {MAX_CELLS} cells");
-        return Err(too_large(file, &most));
+    let rows = least_rows(text, syntax, MAX_ROWS);
+    check_counts(file, rows, rows * syntax.width)?;
+    let records = Records::reserved(text.len(), rows * syntax.width).map_err(unreadable(file))?;
+    let records = records.split(text, syntax, MAX_ROWS);
+    check_counts(file, records.count(), records.cell_count().max(records.count() * syntax.width))?;
+    if records.is_truncated() {
+        return Err(too_large(file, &format!("{} columns", thousands(MAX_PIXELS as u64))));
     }
     let layout = Layout::of(&records, syntax.width, &expected.names, &expected.texts);
     let encoding = guessed
@@ -85,11 +89,21 @@ fn content(file: &Path) -> Result<Vec<u8>, DataError> {
     if !file.exists() {
         return Err(DataError::Absent { path: file.to_owned() });
     }
-    read_file(file, MAX_TEXT)?.ok_or_else(|| too_large(file, &format!("{MAX_TEXT} bytes")))
+    read_file(file, MAX_TEXT)?
+        .ok_or_else(|| too_large(file, &format!("{} GiB of text", MAX_TEXT >> 30)))
+}
+
+fn check_counts(file: &Path, rows: usize, cells: usize) -> Result<(), DataError> {
+    for (count, most, noun) in [(rows, MAX_ROWS, "rows"), (cells, MAX_CELLS, "cells")] {
+        if count > most {
+            return Err(too_large(file, &format!("{} {noun}", thousands(most as u64))));
+        }
+    }
+    Ok(())
 }
 
 fn too_large(file: &Path, most: &str) -> DataError {
-    let reason = format!("it has more than {most}; use a part of it");
+    let reason = format!("it has more than {most}, the limit of a table; use a part of it");
     DataError::Table { file: file.to_owned(), place: String::new(), reason }
 }
 

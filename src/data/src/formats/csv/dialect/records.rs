@@ -3,11 +3,11 @@
 //! CSV libraries let a stray quote swallow all rows up to the next quote. Here a cell spans lines only if it
 //! is closed properly and those lines do not look like rows.
 
-use std::ops::Range;
+use std::{io, ops::Range};
 
-use memchr::{memchr, memchr3};
+use memchr::{memchr, memchr_iter, memchr2_iter, memchr3};
 
-use crate::limits::MAX_PIXELS;
+use crate::limits::{MAX_PIXELS, memory};
 
 /// The offsets of this many cells take 1 GiB.
 pub(super) const MAX_CELLS: usize = 1 << 28;
@@ -37,10 +37,32 @@ pub(crate) struct Records {
     is_truncated: bool,
 }
 
+/// A lower bound of the rows of `text`, counted without memory and to just above `most`.
+pub(super) fn least_rows(text: &str, syntax: Syntax, most: usize) -> usize {
+    let (bytes, mut start) = (text.as_bytes(), 0);
+    let ends = memchr2_iter(b'\n', b'\r', bytes).chain([bytes.len()]);
+    let lines = ends.map(|end| &bytes[std::mem::replace(&mut start, end + 1)..end]);
+    // After an open quote, lines may belong to one cell.
+    let lines = lines.take_while(|line| memchr_iter(syntax.quote, line).count().is_multiple_of(2));
+    lines.filter(|line| line.iter().any(u8::is_ascii_alphanumeric)).take(most + 1).count()
+}
+
 impl Records {
+    /// No rows yet, and room for so many bytes and cells.
+    pub(super) fn reserved(bytes: usize, cells: usize) -> io::Result<Self> {
+        // An empty vector is valid UTF-8.
+        let text = String::from_utf8(memory::reserved(bytes)?).unwrap_or_default();
+        Ok(Self { text, ends: memory::reserved(cells)?, ..Self::default() })
+    }
+
     /// Splits `text`, up to `most` rows.
     pub(super) fn of(text: &str, syntax: Syntax, most: usize) -> Self {
-        let mut all = Self::default();
+        Self::default().split(text, syntax, most)
+    }
+
+    /// As [`Records::of`], in reserved memory.
+    pub(super) fn split(self, text: &str, syntax: Syntax, most: usize) -> Self {
+        let mut all = self;
         let mut cursor = Cursor { rest: text, syntax, line: 1, stray_quote: None };
         while !cursor.rest.is_empty() && !all.is_truncated {
             let (line, first, length) = (cursor.line, all.ends.len(), all.text.len());
@@ -65,6 +87,10 @@ impl Records {
 
     pub(super) fn count(&self) -> usize {
         self.rows.len()
+    }
+
+    pub(super) fn cell_count(&self) -> usize {
+        self.ends.len()
     }
 
     /// Whether a bound was reached before the end of the text.

@@ -1,6 +1,7 @@
 //! Sets of tiny images, in a folder and packed, whole and broken.
 
 mod layouts;
+mod limits;
 mod oddities;
 
 use std::fs;

@@ -1,0 +1,80 @@
+//! A file whose end can be replaced in memory.
+
+use std::{
+    fs::File,
+    io::{self, BufReader, Read, Seek, SeekFrom},
+    sync::{Arc, Mutex, PoisonError},
+};
+
+/// Clones share the content, and each has its own position.
+#[derive(Clone, Debug)]
+pub(crate) struct Patched {
+    /// The file, and the position of its reader unless that is unknown.
+    file: Arc<Mutex<(BufReader<File>, Option<u64>)>>,
+    /// The bytes that come from the file.
+    kept: u64,
+    tail: Arc<Vec<u8>>,
+    position: u64,
+}
+
+impl Patched {
+    pub(super) fn new(file: File) -> io::Result<Self> {
+        let kept = file.metadata()?.len();
+        let file = Arc::new(Mutex::new((BufReader::new(file), None)));
+        Ok(Self { file, kept, tail: Arc::default(), position: 0 })
+    }
+
+    pub(super) fn length(&self) -> u64 {
+        self.kept + self.tail.len() as u64
+    }
+
+    pub(super) fn replace_from(&mut self, start: u64, tail: Vec<u8>) {
+        (self.kept, self.tail) = (start, Arc::new(tail));
+    }
+
+    /// The `count` bytes at `start`; `None` if there are fewer.
+    pub(super) fn bytes_at(&mut self, start: u64, count: usize) -> io::Result<Option<Vec<u8>>> {
+        if start.saturating_add(count as u64) > self.length() {
+            return Ok(None);
+        }
+        let mut bytes = vec![0; count];
+        self.position = start;
+        self.read_exact(&mut bytes)?;
+        Ok(Some(bytes))
+    }
+
+    fn read_file(&self, buffer: &mut [u8]) -> io::Result<usize> {
+        let (file, at) = &mut *self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        match at.take() {
+            // This keeps what is buffered.
+            Some(at) => file.seek_relative(self.position as i64 - at as i64)?,
+            None => drop(file.seek(SeekFrom::Start(self.position))?),
+        }
+        let count = file.take(self.kept - self.position).read(buffer)?;
+        *at = Some(self.position + count as u64);
+        Ok(count)
+    }
+}
+
+impl Read for Patched {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = match self.position.checked_sub(self.kept) {
+            Some(at) => (&self.tail[at.min(self.tail.len() as u64) as usize..]).read(buffer)?,
+            None => self.read_file(buffer)?,
+        };
+        self.position += count as u64;
+        Ok(count)
+    }
+}
+
+impl Seek for Patched {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        let position = match to {
+            SeekFrom::Start(position) => Some(position),
+            SeekFrom::End(step) => self.length().checked_add_signed(step),
+            SeekFrom::Current(step) => self.position.checked_add_signed(step),
+        };
+        self.position = position.ok_or(io::ErrorKind::InvalidInput)?;
+        Ok(self.position)
+    }
+}

@@ -1,0 +1,63 @@
+//! Photos with an Exif orientation, and the cache of their features.
+
+use std::{fs, io::Write as _, path::Path};
+
+use crate::{
+    commands::features::write_backbone,
+    support::{events, ffp2p, said},
+};
+
+const SIDE: usize = 20;
+
+/// A noisy photo. A turned one is stored upside down, and says so.
+fn photo(seed: usize, is_turned: bool) -> Vec<u8> {
+    let mut pixels: Vec<u8> =
+        (0..SIDE * SIDE).map(|at| (at * at * (seed + 3) % 251) as u8).collect();
+    let mut file = Vec::new();
+    let mut writer = png::Encoder::new(&mut file, SIDE as u32, SIDE as u32).write_header().unwrap();
+    if is_turned {
+        pixels.reverse();
+        let exif = b"MM\0*\0\0\0\x08\0\x01\x01\x12\0\x03\0\0\0\x01\0\x03\0\0";
+        writer.write_chunk(png::chunk::eXIf, exif).unwrap();
+    }
+    writer.write_image_data(&pixels).unwrap();
+    writer.finish().unwrap();
+    file
+}
+
+/// Replaces the cache with wrong features for one file, as version 0.2.0 would have recorded them.
+fn plant(folder: &Path, file: &[u8]) {
+    let cache = fs::read_dir(folder.join("ffp2p/data")).unwrap().flatten();
+    let mut cache = cache.filter(|it| it.file_name().to_string_lossy().starts_with("features-"));
+    let key = blake3::keyed_hash(blake3::hash(file).as_bytes(), &[16]);
+    let record = [&key.as_bytes()[..], &[99; 512]].concat();
+    let mut content = fs::File::create(cache.next().unwrap().path().join("content")).unwrap();
+    content.write_all(&[&record[..], blake3::hash(&record).as_bytes()].concat()).unwrap();
+}
+
+#[test]
+fn turned_photos_get_the_features_of_upright_ones_whatever_is_cached() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_backbone(&folder.join("net.safetensors"));
+    let run = |is_turned: bool| {
+        for (seed, class) in ["train/a", "train/b", "test/a"].into_iter().enumerate() {
+            let class = folder.join("set").join(class);
+            fs::create_dir_all(&class).unwrap();
+            fs::write(class.join("1.png"), photo(seed, is_turned && seed == 0)).unwrap();
+        }
+        let flags =
+            ["--data=folder:set", "--features=net.safetensors", "--epochs=1", "--store=none"];
+        let mut train = ffp2p(&[&["train", "--json"], &flags[..]].concat());
+        train.current_dir(folder).env("XDG_CACHE_HOME", folder);
+        let (code, out, err) = said(train);
+        assert_eq!(code, 0, "{err}");
+        let ready = events(&out).into_iter().find(|event| event["event"] == "ready").unwrap();
+        ready["run"].as_str().unwrap().to_owned()
+    };
+    let upright = run(false);
+    plant(folder, &photo(0, true));
+    assert_eq!(run(true), upright, "an old record of a turned photo is not used");
+    plant(folder, &photo(1, false));
+    assert_ne!(run(true), upright, "an old record of another photo is");
+}
