@@ -15,6 +15,9 @@ pub struct OpenArgs {
     /// Only print the address
     #[arg(long)]
     pub(crate) no_browser: bool,
+    /// Continue the training that the page has begun for this project: for the page
+    #[arg(long, hide = true, value_name = "PROJECT")]
+    pub(crate) train: Option<String>,
     #[command(flatten)]
     pub(crate) network: NetworkArgs,
 }
@@ -106,5 +109,17 @@ pub enum ProjectsCommand {
         /// The zip file
         #[arg(value_name = "FILE")]
         out: PathBuf,
+    },
+    /// Take back the latest deletion or move, also of a whole project
+    #[command(after_help = "Example:\n  ffp2p projects undo pets")]
+    Undo {
+        /// The project [default: the one with the latest such change]
+        project: Option<String>,
+    },
+    /// Delete for good what is kept for `undo`
+    #[command(after_help = "Example:\n  ffp2p projects purge pets")]
+    Purge {
+        /// The project, which may be a deleted one [default: all]
+        project: Option<String>,
     },
 }

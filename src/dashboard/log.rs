@@ -70,6 +70,24 @@ impl Logged {
         })
     }
 
+    /// Only logs, after the events that `path` has already.
+    pub(crate) fn appending(path: &Path) -> Result<Self, DashboardError> {
+        let file = open_private_file(path).and_then(|mut it| it.seek(SeekFrom::End(0)).map(|_| it));
+        let file =
+            Some(file.map_err(|source| DashboardError::Log { path: path.to_owned(), source })?);
+        let (sink, began) = (Box::new(|_: &Event| ()), Instant::now());
+        Ok(Self {
+            sink,
+            began,
+            before: 0,
+            runs: None,
+            file,
+            _lock: None,
+            bytes_left: u64::MAX,
+            name: None,
+        })
+    }
+
     /// Appends to the log in the run's folder, if that folder exists when the run starts.
     #[must_use]
     pub fn kept(sink: Box<dyn EventSink>, runs: StateDir) -> Self {

@@ -59,6 +59,14 @@ fn file_key(file: &FileHash, bits: Option<u8>, turn: Turn) -> FileHash {
     *blake3::keyed_hash(file, &[&[bits.unwrap_or(16)], suffix].concat()).as_bytes()
 }
 
+/// Removes the features of these image files from the cache, however they were read.
+#[cfg(feature = "cli")]
+pub(crate) fn forget_photos(files: &std::collections::BTreeSet<FileHash>) {
+    let ways = (1..=16).flat_map(|bits| [Turn::First, Turn::Last].map(|turn| (Some(bits), turn)));
+    let keys = ways.flat_map(|(bits, turn)| files.iter().map(move |it| file_key(it, bits, turn)));
+    super::photo_cache::erase(&keys.collect());
+}
+
 fn of_files(
     images: &Data,
     path: &Path,

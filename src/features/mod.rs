@@ -27,3 +27,5 @@ pub(crate) use default_choice::{MIN_PHOTO_SIDE, is_default};
 pub use error::FeaturesError;
 pub use extraction::extract;
 pub(crate) use extraction::extract_turned;
+#[cfg(feature = "cli")]
+pub(crate) use extraction::forget_photos;

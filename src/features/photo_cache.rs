@@ -72,6 +72,28 @@ impl PhotoCache {
     }
 }
 
+/// Overwrites the records with these keys, for every backbone. Records never move, so this needs no lock.
+#[cfg(feature = "cli")]
+pub(super) fn erase(keys: &std::collections::BTreeSet<FileHash>) {
+    let erase = |path: &Path| -> io::Result<()> {
+        let mut file = File::options().write(true).open(path)?;
+        let (mut records, mut record) = (BufReader::new(File::open(path)?), [0; RECORD]);
+        for at in (0..MAX_BYTES).step_by(RECORD) {
+            records.read_exact(&mut record)?;
+            if record.first_chunk().is_some_and(|key: &FileHash| keys.contains(key)) {
+                file.seek(SeekFrom::Start(at))?;
+                file.write_all(&[0; RECORD])?;
+            }
+        }
+        Ok(())
+    };
+    let sets = folders::data_sets().and_then(std::fs::read_dir).into_iter().flatten().flatten();
+    for set in sets.filter(|it| it.file_name().as_encoded_bytes().starts_with(b"features-")) {
+        // The end of the file is an error too.
+        drop(erase(&set.path().join("content")));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

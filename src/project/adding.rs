@@ -5,7 +5,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, File},
-    io::Read as _,
+    io::{Read as _, Write as _},
     mem,
     path::{Path, PathBuf},
 };
@@ -15,10 +15,11 @@ use serde::Serialize;
 use tempfile::TempDir;
 
 use super::{
+    classes::{MAX_CLASSES, Mark, SPLITS, find},
     error::{ProjectError, failed, refused},
     folder::Project,
-    names::visible,
-    photos::{MAX_CLASSES, SPLITS, thumbnail_of},
+    names::{class_name, class_of_folder, visible},
+    photos::thumbnail_of,
 };
 use crate::{
     data::{FoundImage, ImageFlaw, MAX_FILE, counted, is_container, visit_images},
@@ -87,8 +88,9 @@ impl Project {
             let room = MAX_PHOTOS.saturating_sub(incoming.names.len() + incoming.batch.len());
             let mut each = |found: FoundImage<'_>, file: Result<&[u8], ImageFlaw>| {
                 let name = String::from_utf8_lossy(found.name);
+                let of_folder = found.class.map(class_of_folder);
                 incoming.offer(
-                    class.or(found.class).unwrap_or_default(),
+                    class.or(of_folder.as_deref()).unwrap_or_default(),
                     found.is_test,
                     &name,
                     file,
@@ -111,6 +113,52 @@ impl Project {
         }
         incoming.commit(remarks, class.is_none())
     }
+
+    /// Makes those of the classes that are missing, and returns the folder of each. Where folders named them, the
+    /// empty classes of a new project go.
+    fn make_classes<'a>(
+        &self,
+        names: impl Iterator<Item = &'a String>,
+        by_folders: bool,
+    ) -> Result<BTreeMap<&'a String, String>, ProjectError> {
+        let (names, old) = (names.collect::<BTreeSet<_>>(), self.marks());
+        let is_empty = |class: &Mark| {
+            let entries =
+                SPLITS.iter().flat_map(|it| fs::read_dir(self.class_path(it, &class.folder)));
+            entries
+                .flatten()
+                .flatten()
+                .all(|it| it.file_name().as_encoded_bytes().starts_with(b"."))
+        };
+        let is_new = by_folders && old.iter().all(is_empty);
+        let is_named = |class: &Mark| names.iter().any(|it| find(&old, it) == Some(class));
+        let (mut marks, unused): (Vec<_>, Vec<_>) =
+            old.iter().cloned().partition(|it| !is_new || is_named(it));
+        let (kept, mut folders) = (marks.len(), BTreeMap::new());
+        let count = kept + names.iter().filter(|it| find(&marks, it).is_none()).count();
+        if count > MAX_CLASSES {
+            return refused(format!(
+                "that makes {} classes; add at most {MAX_CLASSES}",
+                thousands(count as u64)
+            ));
+        }
+        for name in names {
+            if find(&marks, name).is_none() {
+                marks.push(Mark::new(name, &marks)?);
+            }
+            folders.extend(find(&marks, name).map(|it| (name, it.folder.clone())));
+        }
+        self.before_change();
+        for folder in
+            unused.iter().flat_map(|class| SPLITS.map(|it| self.class_path(it, &class.folder)))
+        {
+            if folder.exists() {
+                fs::remove_dir_all(&folder).map_err(failed(&folder))?;
+            }
+        }
+        marks[kept..].iter().try_for_each(|mark| self.write_mark(&mark.folder, mark))?;
+        Ok(folders)
+    }
 }
 
 impl<'a> Incoming<'a> {
@@ -118,7 +166,7 @@ impl<'a> Incoming<'a> {
         let folder = tempfile::Builder::new().prefix(".incoming-").tempdir_in(project.path());
         let folder = folder.map_err(failed(project.path()))?;
         fs::create_dir(folder.path().join(".small")).map_err(failed(folder.path()))?;
-        let files = project.class_names().into_iter().flat_map(|class| project.files(&class));
+        let files = project.class_folders().into_iter().flat_map(|class| project.files(&class));
         Ok(Self {
             project,
             folder,
@@ -134,7 +182,7 @@ impl<'a> Incoming<'a> {
 
     fn offer(&mut self, class: &str, is_test: bool, path: &str, file: Result<&[u8], ImageFlaw>) {
         let name = path.rsplit('/').next().unwrap_or_default();
-        match (visible(class), visible(name), file) {
+        match (class_name(class), visible(name), file) {
             (Ok(class), Ok(name), Ok(file)) => {
                 self.batch.push((
                     Place { split: SPLITS[usize::from(is_test)], class, name },
@@ -195,16 +243,19 @@ impl<'a> Incoming<'a> {
             return Ok(());
         };
         place.name = name.clone();
-        let path = self.folder.path().join(name);
-        atomic_file::replace(&path, file).map_err(failed(&path))?;
-        fs::write(self.folder.path().join(".small").join(name), thumbnail)
+        // A number keeps the path short, however long the names are.
+        let number = self.accepted.len().to_string();
+        let path = self.folder.path().join(&number);
+        File::create_new(&path)
+            .and_then(|mut to| to.write_all(file).and_then(|()| to.sync_all()))
+            .and_then(|()| fs::write(self.folder.path().join(".small").join(number), thumbnail))
             .map_err(failed(&path))?;
         self.names.insert(folded(name), path);
         self.accepted.push(place);
         Ok(())
     }
 
-    /// Moves the photos into the project. Where folders named the classes, the empty ones of a new project go.
+    /// Moves the photos into the project.
     fn commit(mut self, mut remarks: Vec<String>, by_folders: bool) -> Result<Added, ProjectError> {
         self.flush();
         self.failure.map_or(Ok(()), Err)?;
@@ -225,34 +276,18 @@ impl<'a> Incoming<'a> {
                     .join("; "),
             );
         }
-        let (project, old) = (self.project, self.project.classes());
-        let is_new = by_folders && old.iter().all(|class| class.photos.is_empty());
-        let all = old
-            .iter()
-            .filter(|_| !is_new)
-            .map(|it| &it.name)
-            .chain(self.accepted.iter().map(|it| &it.class));
-        let count = all.collect::<BTreeSet<_>>().len();
-        if count > MAX_CLASSES {
-            return refused(format!(
-                "that makes {} classes; add at most {MAX_CLASSES}",
-                thousands(count as u64)
-            ));
-        }
-        old.iter().filter(|_| is_new).try_for_each(|class| project.remove_class(&class.name))?;
-        for Place { split, class, name } in &self.accepted {
+        let project = self.project;
+        let classes = project.make_classes(self.accepted.iter().map(|it| &it.class), by_folders)?;
+        for (number, Place { split, class, name }) in self.accepted.iter().enumerate() {
             let (folder, thumbnail) =
-                (project.class_path(split, class), project.thumbnail_path(name));
-            let folders = [
-                &project.class_path(SPLITS[0], class),
-                &folder,
-                atomic_file::folder_of(&thumbnail),
-            ];
-            folders
+                (project.class_path(split, &classes[class]), project.thumbnail_path(name));
+            let [photo, small] =
+                ["", ".small"].map(|it| self.folder.path().join(it).join(number.to_string()));
+            [&folder, atomic_file::folder_of(&thumbnail)]
                 .into_iter()
                 .try_for_each(fs::create_dir_all)
-                .and_then(|()| fs::rename(self.folder.path().join(".small").join(name), &thumbnail))
-                .and_then(|()| fs::rename(self.folder.path().join(name), folder.join(name)))
+                .and_then(|()| fs::rename(small, &thumbnail))
+                .and_then(|()| fs::rename(photo, folder.join(name)))
                 .map_err(failed(&folder))?;
         }
         Ok(Added { photos: self.accepted.len(), remarks })

@@ -31,6 +31,7 @@ impl Project {
     /// # Errors
     /// If the project cannot be trained yet; the message says what it lacks.
     pub fn estimate(&self) -> Result<f64, ProjectError> {
+        self.settings()?;
         let threads = Pool::default_threads(1);
         if !self.has_table()
             && let Some(seconds) = self.seconds_for_features()?
@@ -61,7 +62,11 @@ impl Project {
                 shown(&class.name)
             ));
         }
-        Ok(classes.iter().flat_map(|class| self.files(&class.name)).map(|(_, file)| file).collect())
+        Ok(classes
+            .iter()
+            .flat_map(|class| self.files(&class.folder))
+            .map(|(_, file)| file)
+            .collect())
     }
 
     /// Thread-seconds for reading the photos and for the features of the new ones; `None` for small pictures.

@@ -1,8 +1,11 @@
 //! The user's projects, and the files and settings of one.
 
 use std::{
-    fs, io,
+    fs,
+    hash::{BuildHasher as _, RandomState},
+    io,
     path::{Path, PathBuf},
+    time::{SystemTime, UNIX_EPOCH},
 };
 
 use etcetera::BaseStrategy as _;
@@ -13,10 +16,21 @@ use super::{
     error::{ProjectError, failed, refused},
     names::{known, listed, unused},
 };
-use crate::{config::Given, data::Source, model::Model};
+use crate::{config::Given, data::Source, text::shown_path};
 
 const MAX_PROJECTS: usize = 1000;
 const SETTINGS: &str = "settings.json";
+const ID: &str = ".id";
+const ID_DIGITS: usize = 12;
+
+/// Microseconds since 1970.
+pub(super) fn now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |it| it.as_micros() as u64)
+}
+
+fn id_from(text: &str) -> String {
+    blake3::hash(text.as_bytes()).to_hex()[..ID_DIGITS].to_owned()
+}
 
 /// The folder of projects.
 #[derive(Clone, Debug)]
@@ -31,7 +45,7 @@ pub struct Project {
 
 /// The choices that are not files.
 #[derive(Default, Deserialize, Serialize)]
-#[serde(default)]
+#[serde(default, deny_unknown_fields)]
 pub(super) struct Settings {
     /// The label column of a table, if the user chose it.
     pub(super) label: Option<String>,
@@ -87,6 +101,29 @@ impl Projects {
         Ok(self.named(name.to_owned()))
     }
 
+    /// The project with this [`Project::id`], which was called `name` when it was last seen.
+    ///
+    /// # Errors
+    /// If it was deleted.
+    pub fn with_id(&self, id: &str, name: &str) -> Result<Project, ProjectError> {
+        // A folder that was copied by hand has the id of its original.
+        let mut all = self.open(name).into_iter().chain(self.list());
+        let gone =
+            || refused("this project was deleted; Undo under All projects may bring it back");
+        all.find(|it| it.id() == id).map_or_else(gone, Ok)
+    }
+
+    /// Takes back [`Projects::create`]. A project that has anything in it stays.
+    pub(crate) fn discard_empty(&self, project: &Project) {
+        let _ = fs::remove_file(project.folder.join(ID))
+            .and_then(|()| fs::remove_dir(self.0.join(&project.name)));
+    }
+
+    /// The place for a further project.
+    pub(super) fn free(&self, name: &str) -> Result<Project, ProjectError> {
+        Ok(self.named(unused(name, listed(&self.0, true).iter())?))
+    }
+
     /// An empty project. Characters that a file name cannot have are replaced.
     ///
     /// # Errors
@@ -98,6 +135,7 @@ impl Projects {
         }
         let project = self.named(unused(name, others.iter())?);
         fs::create_dir(&project.folder).map_err(failed(&project.folder))?;
+        project.write_id(&id_from(&format!("{}/{name}", now())))?;
         Ok(project)
     }
 
@@ -108,16 +146,10 @@ impl Projects {
     pub fn rename(&self, project: &Project, name: &str) -> Result<Project, ProjectError> {
         let others = listed(&self.0, true);
         let renamed = self.named(unused(name, others.iter().filter(|it| **it != project.name))?);
+        project.pin_id()?;
         fs::rename(&project.folder, &renamed.folder).map_err(failed(&project.folder))?;
+        project.hand_runs_to(&renamed);
         Ok(renamed)
-    }
-
-    /// Deletes a project with its photos and its model.
-    ///
-    /// # Errors
-    /// If the disk refuses.
-    pub fn remove(&self, project: &Project) -> Result<(), ProjectError> {
-        fs::remove_dir_all(&project.folder).map_err(failed(&project.folder))
     }
 }
 
@@ -132,6 +164,48 @@ impl Project {
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.folder
+    }
+
+    /// The folder of projects.
+    pub(super) fn root(&self) -> &Path {
+        self.folder.parent().unwrap_or(&self.folder)
+    }
+
+    /// Identifies it, also after a rename. A new project of the same name has another id.
+    #[must_use]
+    pub fn id(&self) -> String {
+        let is_id =
+            |it: &String| it.len() == ID_DIGITS && it.bytes().all(|it| it.is_ascii_hexdigit());
+        let kept = fs::read_to_string(self.folder.join(ID)).ok().filter(is_id);
+        kept.unwrap_or_else(|| id_from(&self.name))
+    }
+
+    /// Keeps an id that only follows from the name.
+    pub(super) fn pin_id(&self) -> Result<(), ProjectError> {
+        if self.folder.join(ID).exists() { Ok(()) } else { self.write_id(&self.id()) }
+    }
+
+    fn write_id(&self, id: &str) -> Result<(), ProjectError> {
+        replace_private(&self.folder.join(ID), id.as_bytes()).map_err(failed(&self.folder))
+    }
+
+    /// The modification times of its folders and files. They are quick to read, and differ after a change.
+    pub(crate) fn stamp(&self) -> String {
+        let folders = |folder: PathBuf| {
+            let inner: Vec<_> = listed(&folder, true).iter().map(|it| folder.join(it)).collect();
+            inner.into_iter().chain([folder])
+        };
+        let own = ["", ".undo", SETTINGS].map(|it| self.folder.join(it));
+        let paths = folders(self.photos_path()).flat_map(folders).chain(own);
+        let paths = paths.chain([self.table_path(), self.model_path()]);
+        let times: Vec<_> =
+            paths.map(|it| it.metadata().and_then(|it| it.modified()).ok()).collect();
+        id_from(&format!("{} {times:?}", self.name))
+    }
+
+    /// The folder of its latest training. Paths in a store are long, and so may be the project's name.
+    pub(super) fn attempt_path(&self) -> PathBuf {
+        self.root().join(".runs").join(self.id())
     }
 
     /// The file of its model, which exists after the first training.
@@ -159,22 +233,13 @@ impl Project {
         self.table_path().exists()
     }
 
-    /// Its model.
-    ///
-    /// # Errors
-    /// If it was never trained.
-    pub fn model(&self) -> Result<Model, ProjectError> {
-        if !self.model_path().exists() {
-            return refused("this project has no model yet; train it first");
-        }
-        Ok(Model::load(&self.model_path())?)
-    }
-
     /// Its data set, as `--data` names it.
     #[must_use]
     pub fn source(&self) -> Source {
         match self.table_path() {
-            path if path.exists() => Source::Csv { path, label: self.settings().label },
+            path if path.exists() => {
+                Source::Csv { path, label: self.settings().ok().and_then(|it| it.label) }
+            }
             _ => Source::Folder { path: self.photos_path() },
         }
     }
@@ -188,23 +253,49 @@ impl Project {
         Given { data: Some(self.source().to_string()), init, ..Given::default() }
     }
 
-    /// The secret that locks its runs, if any.
+    /// The secret that locks its runs, if any. If the settings cannot be read, it is one that nobody else has;
+    /// [`Project::read_secret`] fails instead.
     #[must_use]
     pub fn secret(&self) -> Option<String> {
-        self.settings().secret
+        // `RandomState` has random keys.
+        let random = || format!("{:016x}", RandomState::new().hash_one(()));
+        self.read_secret().unwrap_or_else(|_| Some(random() + &random()))
+    }
+
+    /// The secret that locks its runs, if any.
+    ///
+    /// # Errors
+    /// If the settings cannot be read.
+    pub fn read_secret(&self) -> Result<Option<String>, ProjectError> {
+        Ok(self.settings()?.secret)
     }
 
     /// Locks or opens its later runs.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If the settings cannot be read or written.
     pub fn set_secret(&self, secret: Option<String>) -> Result<(), ProjectError> {
-        self.save_settings(&Settings { secret, ..self.settings() })
+        self.save_settings(&Settings { secret, ..self.settings()? })
     }
 
-    pub(super) fn settings(&self) -> Settings {
-        let file = fs::read(self.folder.join(SETTINGS)).unwrap_or_default();
-        serde_json::from_slice(&file).unwrap_or_default()
+    /// Only a missing file gives the defaults: a damaged one may have held a secret.
+    pub(super) fn settings(&self) -> Result<Settings, ProjectError> {
+        let path = self.folder.join(SETTINGS);
+        if path.symlink_metadata().is_err_and(|it| it.kind() == io::ErrorKind::NotFound) {
+            return Ok(Settings::default());
+        }
+        let read = || -> io::Result<Settings> {
+            let fields: serde_json::Map<_, _> = serde_json::from_slice(&fs::read(&path)?)?;
+            let settings: Settings = serde_json::from_value(fields.into())?;
+            let is_blank = settings.secret.as_deref() == Some("");
+            if is_blank { Err(io::Error::other("the secret is empty")) } else { Ok(settings) }
+        };
+        read().or_else(|error| {
+            refused(format!(
+                "{} cannot be read ({error}); repair it, or delete it and then choose the lock and the label column again",
+                shown_path(&path)
+            ))
+        })
     }
 
     pub(super) fn save_settings(&self, settings: &Settings) -> Result<(), ProjectError> {

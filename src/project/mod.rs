@@ -4,12 +4,13 @@
 //!
 //! ```text
 //! photos/train/CLASS/NAME   photos/test/CLASS/NAME   thumbnails/NAME.png   table.csv
-//! settings.json   model.safetensors   events.jsonl   review.json
+//! settings.json   model.safetensors   trained.json   events.jsonl   review.json   fetched.json   .id   .undo/
 //! ```
 //!
 //! Rule: the folder is the only state, and every change is an atomic write or a rename.
 
 mod adding;
+mod classes;
 mod error;
 mod estimate;
 mod folder;
@@ -19,12 +20,17 @@ mod review;
 mod table;
 #[cfg(test)]
 mod tests;
+mod trained;
+mod undo;
 mod zipping;
 
 pub use adding::{Added, MAX_PHOTOS};
+pub use classes::Class;
 pub use error::ProjectError;
 pub use folder::{Project, Projects};
-pub(crate) use names::file_name;
-pub use photos::Class;
+pub(crate) use names::{class_folder, file_name, is_hidden};
 pub use review::Guess;
 pub use table::Table;
+pub use trained::Trained;
+pub(crate) use trained::{Attempt, Examples};
+pub use undo::{MAX_UNDO_STEPS, Step, UNDO_DAYS};

@@ -3,7 +3,10 @@
 //! A model agrees with the labels that it was trained on, right or wrong. So each training photo is judged by a model
 //! that has not seen it (cross-validation). That takes seconds on features; on pixels, only test photos are judged.
 
-use std::{collections::BTreeMap, fs};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+};
 
 use ffp2p_files::atomic_file;
 use ndarray::ArrayView1;
@@ -12,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
+    trained::Trained,
 };
 use crate::{
     config::SpecArgsError,
@@ -34,9 +38,15 @@ pub struct Guess {
     pub class: String,
     /// Its probability.
     pub probability: f32,
+    /// The model's label for that class.
+    #[serde(default)]
+    pub label: usize,
+    /// The label of the class that the photo was in when the model was trained.
+    #[serde(default)]
+    pub truth: usize,
 }
 
-/// The guesses by photo, and the hash of the model that they belong to.
+/// The guesses by photo, with ids for classes, and the hash of the model that they belong to.
 #[derive(Default, Deserialize, Serialize)]
 struct Review {
     model: String,
@@ -44,38 +54,81 @@ struct Review {
 }
 
 impl Project {
-    /// A guess for each photo, by its name. It is computed once for each model.
+    /// A guess for each photo that the model was trained or tested on, by its name. It is computed once for each model,
+    /// and is empty if the project changed before that.
     ///
     /// # Errors
     /// If there is no model of photos, or they cannot be read.
     pub fn review(&self) -> Result<BTreeMap<String, Guess>, ProjectError> {
-        let (model, path) = (self.model()?, self.path().join(FILE));
-        if !model.spec.form.table.is_empty() {
+        let trained = self.trained()?;
+        if !trained.model().spec.form.table.is_empty() {
             return refused(
                 "only photos are reviewed; `ffp2p eval --worst` shows a table's mistakes",
             );
         }
-        let hash = model.hash().to_string();
-        let kept: Review =
-            serde_json::from_slice(&fs::read(&path).unwrap_or_default()).unwrap_or_default();
-        if kept.model == hash {
-            return Ok(kept.guesses);
-        }
+        let review = match self.kept_review(trained.model()) {
+            Some(kept) => kept,
+            None if trained.is_changed() => Review::default(),
+            None => self.compute_review(&trained)?,
+        };
+        let (names, ids) = (trained.names(), trained.class_ids());
+        let named = trained.photos().filter_map(|(photo, truth)| {
+            let Guess { class, probability, .. } = review.guesses.get(photo)?;
+            // Version 0.2.0 noted the class's name.
+            let label =
+                [ids, &names].iter().find_map(|all| all.iter().position(|it| it == class))?;
+            let class = names.get(label)?.clone();
+            Some((photo.clone(), Guess { class, probability: *probability, label, truth }))
+        });
+        Ok(named.collect())
+    }
+
+    fn kept_review(&self, model: &Model) -> Option<Review> {
+        let kept: Review = serde_json::from_slice(&fs::read(self.path().join(FILE)).ok()?).ok()?;
+        Some(kept).filter(|it| it.model == model.hash().to_string())
+    }
+
+    /// On features, a review lists every photo.
+    pub(super) fn has_review_of_other_photos(&self, model: &Model) -> bool {
+        let photos: BTreeSet<_> = self.classes().into_iter().flat_map(|it| it.photos).collect();
+        let kept = model.spec.form.backbone().and_then(|_| self.kept_review(model));
+        kept.is_some_and(|kept| !kept.guesses.keys().eq(&photos))
+    }
+
+    fn compute_review(&self, trained: &Trained) -> Result<Review, ProjectError> {
+        let (model, marks, path) = (trained.model(), self.marks(), self.path().join(FILE));
         let data =
             sharing::read_for(&model.spec, &self.source(), Reading::default(), &mut |_, _| {})?;
-        let by_content = guesses(&model, &data)?;
-        let files = self.class_names().into_iter().flat_map(|class| self.files(&class));
+        let id =
+            |folder: &String| marks.iter().find(|it| it.folder == *folder).map(|it| it.id.clone());
+        let ids: Vec<_> = data.names().iter().map(|it| id(it).unwrap_or_default()).collect();
+        let by_content = guesses(model, trained.class_ids(), &data, &ids)?;
+        let files = marks.iter().flat_map(|class| self.files(&class.folder));
         let named = files.filter_map(|(name, file)| {
             Some((name, by_content.get(blake3::hash(&fs::read(file).ok()?).as_bytes())?.clone()))
         });
-        let review = Review { model: hash, guesses: named.collect() };
+        let review = Review { model: model.hash().to_string(), guesses: named.collect() };
+        if trained.is_changed() || marks != self.marks() {
+            return refused("the project changed while its photos were checked; try again");
+        }
         atomic_file::replace(&path, &serde_json::to_vec(&review).unwrap_or_default())
             .map_err(failed(&path))?;
-        Ok(review.guesses)
+        Ok(review)
+    }
+
+    pub(super) fn forget_review(&self) {
+        // There may be none.
+        let _ = fs::remove_file(self.path().join(FILE));
     }
 }
 
-fn guesses(model: &Model, data: &Data) -> Result<BTreeMap<FileHash, Guess>, ProjectError> {
+/// The model and the data each have their own order of class ids.
+fn guesses(
+    model: &Model,
+    model_ids: &[String],
+    data: &Data,
+    data_ids: &[String],
+) -> Result<BTreeMap<FileHash, Guess>, ProjectError> {
     let pool = Pool::new(Pool::default_threads(1));
     let (train_files, test_files) = data.files().split_at(data.train_labels().len());
     if !SampleForm::of(data).has_samples_of(&model.spec.form) {
@@ -85,7 +138,7 @@ fn guesses(model: &Model, data: &Data) -> Result<BTreeMap<FileHash, Guess>, Proj
     let mut all: BTreeMap<_, _> = test_files
         .iter()
         .zip(answers.rows())
-        .map(|(file, row)| (*file, best(model, row)))
+        .map(|(file, row)| (*file, best(model, model_ids, row)))
         .collect();
     if data.backbone().is_none() || train_files.len() < 2 * FOLDS as usize {
         return Ok(all);
@@ -109,13 +162,14 @@ fn guesses(model: &Model, data: &Data) -> Result<BTreeMap<FileHash, Guess>, Proj
             of(true)
                 .into_iter()
                 .zip(answers.rows())
-                .map(|(it, row)| (train_files[it as usize], best(&judge, row))),
+                .map(|(it, row)| (train_files[it as usize], best(&judge, data_ids, row))),
         );
     }
     Ok(all)
 }
 
-fn best(model: &Model, probabilities: ArrayView1<'_, f32>) -> Guess {
+fn best(model: &Model, ids: &[String], probabilities: ArrayView1<'_, f32>) -> Guess {
     let answer = model.prediction(probabilities.to_vec());
-    Guess { probability: answer.probabilities[answer.label], class: answer.class }
+    let class = ids.get(answer.label).cloned().unwrap_or_default();
+    Guess { probability: answer.probabilities[answer.label], class, label: 0, truth: 0 }
 }

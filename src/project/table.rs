@@ -1,6 +1,10 @@
 //! The table of a project, and its label column.
 
-use std::{fs::File, io, path::Path};
+use std::{
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+};
 
 use ffp2p_files::atomic_file;
 use serde::Serialize;
@@ -9,6 +13,7 @@ use super::{
     error::{ProjectError, failed, refused},
     folder::{Project, Settings},
     names::known,
+    undo::{Act, CONTENT, record},
 };
 use crate::{data::column_names, text::shown_path};
 
@@ -35,10 +40,36 @@ impl Project {
                 shown_path(file)
             ));
         }
-        self.save_settings(&Settings { label: None, ..self.settings() })?;
+        let (settings, path) = (self.settings()?, self.table_path());
+        self.before_change();
+        let copy = |from: &Path, to: &Path| {
+            atomic_file::replace_with(to, |to| io::copy(&mut File::open(from)?, to).map(drop))
+        };
+        let replaced = path.exists();
+        // Earlier steps bring photos back, which cannot be beside a table.
+        if replaced || !self.steps().is_empty() {
+            let act = Act::SetTable { replaced, label: settings.label.clone() };
+            let keep =
+                |step: &Path| if replaced { copy(&path, &step.join(CONTENT)) } else { Ok(()) };
+            record(self.path(), &act, keep)?;
+        }
+        self.save_settings(&Settings { label: None, ..settings })?;
+        copy(file, &path).map_err(failed(&path))
+    }
+
+    /// Puts an earlier table, or none, in place of the present one.
+    pub(super) fn restore_table(
+        &self,
+        table: Option<PathBuf>,
+        label: Option<String>,
+    ) -> Result<(), ProjectError> {
+        self.save_settings(&Settings { label, ..self.settings()? })?;
         let path = self.table_path();
-        atomic_file::replace_with(&path, |to| io::copy(&mut File::open(file)?, to).map(drop))
-            .map_err(failed(&path))
+        match table {
+            Some(table) => fs::rename(table, &path).map_err(failed(&path)),
+            None if path.exists() => fs::remove_file(&path).map_err(failed(&path)),
+            None => Ok(()),
+        }
     }
 
     /// Reads its table; `None` for a project of photos.
@@ -51,7 +82,10 @@ impl Project {
                 let label = data.conventions().label().map(str::to_owned);
                 Table { columns, label, found: data.found().unwrap_or_default() }
             }
-            Err(error) => Table { columns, label: self.settings().label, found: error.to_string() },
+            Err(error) => {
+                let label = self.settings().ok().and_then(|it| it.label);
+                Table { columns, label, found: error.to_string() }
+            }
         })
     }
 
@@ -61,6 +95,7 @@ impl Project {
     /// If the table has no such column.
     pub fn set_label(&self, column: &str) -> Result<(), ProjectError> {
         known("column", column, &column_names(&self.table_path())?)?;
-        self.save_settings(&Settings { label: Some(column.to_owned()), ..self.settings() })
+        self.before_change();
+        self.save_settings(&Settings { label: Some(column.to_owned()), ..self.settings()? })
     }
 }

@@ -11,7 +11,7 @@ use zip::{ZipWriter, write::SimpleFileOptions};
 use super::*;
 use crate::data::{Source, png_file};
 
-fn png(shade: u8) -> Vec<u8> {
+pub(super) fn png(shade: u8) -> Vec<u8> {
     png_file([1, 8, 8], &[shade; 64]).unwrap()
 }
 
@@ -30,14 +30,27 @@ fn zip(folder: &Path, files: impl IntoIterator<Item = (String, Vec<u8>)>) -> [Pa
     [path]
 }
 
-fn empty() -> (tempfile::TempDir, Projects, Project) {
+pub(super) fn empty() -> (tempfile::TempDir, Projects, Project) {
     let folder = tempfile::tempdir().unwrap();
     let projects = Projects::at(folder.path().join("projects")).unwrap();
     let project = projects.create("pets").unwrap();
     (folder, projects, project)
 }
 
-fn counts(project: &Project) -> Vec<String> {
+/// Adds classes of eight small pictures, one after the other.
+pub(super) fn fill(project: &Project, classes: &[&str]) {
+    let folder = tempfile::tempdir().unwrap();
+    for (number, class) in (0..).zip(classes) {
+        let write = |at: u8| {
+            let file = folder.path().join(format!("{}-{at}.png", file_name(class)));
+            fs::write(&file, png(16 * number + at)).unwrap();
+            file
+        };
+        project.add(&(0..8).map(write).collect::<Vec<_>>(), Some(class)).unwrap();
+    }
+}
+
+pub(super) fn counts(project: &Project) -> Vec<String> {
     project.classes().iter().map(|it| format!("{} {}", it.name, it.photos.len())).collect()
 }
 
@@ -60,8 +73,8 @@ fn a_zip_comes_in_is_edited_and_goes_out_as_the_same_set() {
 
     project.move_photo("3.png", "dog").unwrap();
     project.remove_photo("4.png").unwrap();
-    assert_eq!(project.rename_class("dog", "<b>a/b").unwrap(), "_b_a_b");
-    assert_eq!(counts(&project), ["_b_a_b 11", "cat 8"]);
+    assert_eq!(project.rename_class("dog", "Dog").unwrap(), "Dog");
+    assert_eq!(counts(&project), ["cat 8", "Dog 11"]);
     assert!(project.thumbnail("3.png").unwrap().starts_with(b"\x89PNG"));
     project.write_zip(&set[0]).unwrap();
     let [path] = set;
@@ -88,7 +101,7 @@ fn refused_files_leave_no_trace() {
     ] {
         let error = project.add(&zip(folder.path(), files), None).unwrap_err().to_string();
         assert!(error.contains(message) && !error.contains('\n'), "{error}");
-        assert_eq!(fs::read_dir(project.path()).unwrap().count(), 0);
+        assert_eq!(fs::read_dir(project.path()).unwrap().count(), 1, "only its id");
     }
 }
 
@@ -123,4 +136,69 @@ fn a_table_has_columns_and_a_label_to_choose() {
         table.found.contains("2 classes: a, b") && project.estimate().unwrap() > 0.0,
         "{table:?}"
     );
+}
+
+#[test]
+fn classes_keep_their_order_and_any_name_also_through_a_zip() {
+    let (folder, projects, project) = empty();
+    let mut names = [
+        "zebra",
+        "Who? A: B",
+        "a/b",
+        "\"it's\"",
+        ".hidden",
+        "..",
+        "a%2Fb",
+        "100%",
+        "nul .x",
+        "__MACOSX",
+        "test",
+        "train",
+    ];
+    fill(&project, &names);
+    let of =
+        |project: &Project| project.classes().into_iter().map(|it| it.name).collect::<Vec<_>>();
+    assert_eq!(of(&project), names);
+    assert_eq!(project.source().open().unwrap().names().len(), names.len());
+    let file = folder.path().join("out.zip");
+    project.write_zip(&file).unwrap();
+    let copy = projects.create("copy").unwrap();
+    copy.add(&[file], None).unwrap();
+    names.sort_unstable();
+    assert_eq!(of(&copy), names);
+
+    let long = "\u{732b}".repeat(100);
+    assert_eq!(project.rename_class("zebra", &long).unwrap(), long);
+    assert!(of(&project)[0] == long && project.classes()[0].folder.len() <= 150);
+    assert!(project.add_class(" ").is_err() && project.add_class("A/B").is_err());
+}
+
+#[test]
+fn no_name_is_a_device_of_windows() {
+    for name in ["nul .x", "CONIN$", "conout$.txt", "COM\u{b9}", "lpt0"] {
+        assert!(file_name(name).starts_with('_') && class_folder(name).starts_with('%'), "{name}");
+    }
+    assert_eq!([file_name("common"), class_folder("com10")], ["common", "com10"]);
+}
+
+#[test]
+fn unreadable_settings_never_mean_no_secret() {
+    let (_folder, _, project) = empty();
+    assert_eq!(project.read_secret().unwrap(), None);
+    let path = project.path().join("settings.json");
+    for text in [
+        "",
+        "[]",
+        r#"{"secret":"abc"#,
+        r#"{"secret":7}"#,
+        r#"{"secret":""}"#,
+        r#"{"secrat":"abc"}"#,
+    ] {
+        fs::write(&path, text).unwrap();
+        assert!(project.read_secret().unwrap_err().to_string().contains("repair it"), "{text}");
+        assert!(project.secret().is_some() && project.set_secret(None).is_err());
+        assert!(
+            project.begin_attempt(false).is_err() && fs::read_to_string(&path).unwrap() == text
+        );
+    }
 }

@@ -6,10 +6,10 @@ use ffp2p_files::output_file;
 use zip::{CompressionMethod, ZipWriter, write::SimpleFileOptions};
 
 use super::{
+    classes::SPLITS,
     error::{ProjectError, failed},
     folder::Project,
     names::listed,
-    photos::SPLITS,
 };
 
 impl Project {
@@ -21,7 +21,7 @@ impl Project {
         let mut files = vec![("table.csv".to_owned(), self.table_path())];
         files.retain(|(_, table)| table.exists());
         for (class, split) in
-            self.class_names().iter().flat_map(|class| SPLITS.map(|split| (class, split)))
+            self.class_folders().iter().flat_map(|class| SPLITS.map(|split| (class, split)))
         {
             let folder = self.class_path(split, class);
             files.extend(

@@ -195,6 +195,24 @@ fn save(cache: &Cache, path: &Path, stamp: String, data: &Data) -> Option<()> {
     evict(cache, &before.id)
 }
 
+/// Removes the cached sets that have one of these image files, or one of these ids.
+#[cfg(feature = "cli")]
+pub(crate) fn forget_sets(images: &std::collections::BTreeSet<FileHash>, ids: &[String]) {
+    let Ok(cache) = Cache::of_user() else { return };
+    for path in
+        cache.path().join(FOLDER).read_dir().into_iter().flatten().flatten().map(|it| it.path())
+    {
+        let Some(Entry { id, stamp, .. }) = entry_at(&path) else { continue };
+        let Some(folder) = cache.folder(&id) else { continue };
+        let files = std::fs::read(folder.join(files_name(&stamp))).unwrap_or_default();
+        if ids.contains(&id) || files.as_chunks().0.iter().any(|it: &FileHash| images.contains(it))
+        {
+            // Two entries may name one set.
+            let _ = (std::fs::remove_dir_all(folder), std::fs::remove_file(path));
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;

@@ -6,7 +6,7 @@
 
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -53,6 +53,7 @@ async function train(page, button = 'Train') {
   await click(page, button);
   await page.locator('#stop').waitFor();
   await until(page, 'the training ends', () => document.getElementById('stop').hidden);
+  await shows(page, 'phase', 'Trained: ', 'the result has its figure');
   const said = await page.locator('#phase').textContent();
   check(said.startsWith('Trained: '), said);
   return parseFloat(said.slice('Trained: '.length));
@@ -139,7 +140,8 @@ async function cameraAndFiles(browser, page) {
   const ask = (page) => page.locator('#file').setInputFiles(unseen);
   agree(await exported(browser, await download(page, 'Web page'), ask), model, unseen, 'the exported page');
 
-  await page.getByText('Other machines').click();
+  await click(page, 'Share');
+  await shows(page, 'share-state', 'Shared on this network.', 'the finished run is shared');
   const line = await page.locator('#join').textContent();
   ffp2p(...line.split(' ').slice(1), ...network, '--store=none', '--out=copy.safetensors', '--exit-when-done');
   const hash = (file) => JSON.parse(ffp2p('inspect', file, '--json')).model;
@@ -241,6 +243,10 @@ await main(async () => {
     check(await page.locator('#projects li').count() === (photos ? 3 : 2), 'refused requests have made none');
     await accessible(page, 'light');
     await picture(page, join(out, 'home-overview.png'), DESKTOP);
+    const sets = join(home, '.cache/ffp2p/data');
+    const features = join(sets, readdirSync(sets).find((name) => name.startsWith('features-')), 'content');
+    for (const name of readdirSync(join(home, '.local/share/ffp2p/projects'))) if (!name.startsWith('.')) ffp2p('projects', 'rm', name);
+    check(readFileSync(features).every((byte) => byte === 0), 'deleted projects leave no features in the cache');
     check(wrong.length === 0, `no errors, and no request that leaves the host ${wrong.join('; ')}`);
   } catch (error) {
     await page.screenshot({ path: join(out, 'home-failed.png'), fullPage: true });

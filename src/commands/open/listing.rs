@@ -8,40 +8,66 @@ use std::{
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde_json::{Value, json};
 
-use super::{session::Session, training::run_name};
+use super::{fetches::fetches, session::Session, training::run_name};
 use crate::{
     commands::shared::{
         error::CommandError,
         network::{
-            access::SECRET_VARIABLE,
             run_discovery::{Discovery, FoundRun, discover_runs},
             runtime::runtime,
         },
         storage::{run_summary::Summary, saved_runs::saved_runs},
     },
-    data::{BackboneId, Column},
+    data::{BackboneId, Column, listed_names},
     features::{HUB_REPOSITORY, cached_file},
-    project::Project,
+    project::{MAX_UNDO_STEPS, Project, Step, Trained},
     store::KeptRun,
     text::megabytes,
 };
 
-/// The projects, and the models in stored runs.
+/// A text that differs whenever the page must show these projects anew.
+pub(super) fn pulse(session: &Session, projects: &[Project]) -> String {
+    let project = |it: &Project| json!([it.stamp(), session.trainer().state(it)]);
+    let deleted: Vec<_> = session.projects().steps().iter().map(Step::id).collect();
+    let all = json!([session.changes(), deleted, projects.iter().map(project).collect::<Vec<_>>()]);
+    blake3::hash(all.to_string().as_bytes()).to_string()
+}
+
+fn step(step: &Step) -> Value {
+    json!({ "id": step.id(), "words": step.in_words(), "days": step.days_left(), "project": step.deleted_project() })
+}
+
+/// The projects, their models, and the models in other stored runs.
 pub(super) fn overview(session: &Session) -> Value {
-    let project = |project: Project| {
-        let classes = project.classes();
+    let (projects, runs) = (session.projects().list(), saved_runs());
+    let pulse = pulse(session, &projects);
+    let project = |project: &Project| {
+        let (classes, state) = (project.classes(), session.trainer().state(project));
         let photos: usize = classes.iter().map(|class| class.photos.len()).sum();
         json!({
-            "name": project.name(), "classes": classes.len(), "photos": photos, "table": project.has_table(),
-            "trained": project.model_path().exists(), "process": session.phase(project.name()),
+            "name": project.name(), "id": project.id(), "classes": classes.len(), "photos": photos, "table": project.has_table(),
+            "trained": project.model_path().exists(), "process": state.process, "shared": state.shared,
         })
     };
-    let model = |run: KeptRun| {
-        let summary = Summary::of(&run);
+    let of_project = |project: &Project| {
+        let trained = project.trained().ok()?;
+        let changed = if trained.is_changed() { "; changed since training" } else { "" };
+        let about = format!("classes {}{changed}", listed_names(&trained.names()));
+        let run = trained.model().spec.run_id().short();
+        Some(json!({ "run": run, "name": project.name(), "project": project.id(), "about": about }))
+    };
+    let of_run = |run: &KeptRun| {
+        let summary = Summary::of(run);
         json!({ "run": run.id().short(), "name": summary.name, "about": summary.in_words(&run.spec) })
     };
-    let models: Vec<_> = saved_runs().into_iter().filter(KeptRun::is_complete).map(model).collect();
-    json!({ "projects": session.projects().list().into_iter().map(project).collect::<Vec<_>>(), "models": models })
+    let owned: Vec<_> =
+        projects.iter().flat_map(|it| it.own_runs(&runs)).map(KeptRun::id).collect();
+    let others = runs.iter().filter(|run| run.is_complete() && !owned.contains(&run.id()));
+    json!({
+        "pulse": pulse, "projects": projects.iter().map(project).collect::<Vec<_>>(),
+        "models": projects.iter().filter_map(of_project).chain(others.map(of_run)).collect::<Vec<_>>(),
+        "deleted": session.projects().steps().iter().map(step).collect::<Vec<_>>(),
+    })
 }
 
 /// The runs on this network. Listening takes a few seconds.
@@ -60,21 +86,39 @@ pub(super) fn runs(session: &Session) -> Result<Value, CommandError> {
     Ok(open.chain(locked).collect())
 }
 
-pub(super) fn project(session: &Session, project: &Project) -> Value {
-    let model = project.model().ok().map(|model| {
-        let column = |inputs: &[Column]| {
-            json!({ "name": inputs[0].name, "categories": inputs.iter().filter_map(|it| it.text.as_ref()).collect::<Vec<_>>() })
-        };
-        json!({ "hash": model.hash().to_string(), "inputs": Column::grouped(&model.spec.form.table).map(column).collect::<Vec<_>>() })
-    });
-    let secret = project.secret();
-    let unlock =
-        secret.as_ref().map_or_else(String::new, |secret| format!("{SECRET_VARIABLE}={secret} "));
-    let join = format!("{unlock}ffp2p join --run={}", run_name(project));
+fn model(trained: &Trained) -> Value {
+    let column = |inputs: &[Column]| json!({ "name": inputs[0].name, "categories": inputs.iter().filter_map(|it| it.text.as_ref()).collect::<Vec<_>>() });
+    let form = &trained.model().spec.form;
     json!({
-        "name": project.name(), "folder": project.path().display().to_string(), "classes": project.classes(),
-        "table": project.table(), "model": model, "process": session.phase(project.name()),
-        "secret": secret, "qr": qr_code(&join), "join": join,
+        "hash": trained.model().hash().to_string(), "inputs": Column::grouped(&form.table).map(column).collect::<Vec<_>>(),
+        "classes": trained.names(), "ids": trained.class_ids(), "changed": trained.is_changed(),
+        "features": form.backbone().is_some(),
+    })
+}
+
+pub(super) fn project(session: &Session, project: &Project) -> Value {
+    // It comes first, so that a change during the rest shows in the next one.
+    let pulse = pulse(session, std::slice::from_ref(project));
+    let trainer = session.trainer();
+    let (state, is_shareable) = (trainer.state(project), trainer.is_shareable(project));
+    drop(trainer);
+    let problem = project.read_secret().err().map(|error| error.to_string());
+    let secret = project.read_secret().unwrap_or_default();
+    let inherits_secret =
+        secret.is_none() && session.network().secret().is_ok_and(|it| it.is_some());
+    // Each shell sets a variable in its own way, so `join` asks for the secret.
+    let unlock = if secret.is_some() || inherits_secret { " --secret" } else { "" };
+    let join = format!("ffp2p join --run={}{unlock}", run_name(project));
+    let steps = project.steps();
+    let undo = steps.first().map(
+        |latest| json!({ "latest": step(latest), "count": steps.len(), "most": MAX_UNDO_STEPS }),
+    );
+    json!({
+        "name": project.name(), "id": project.id(), "pulse": pulse, "folder": project.path().display().to_string(),
+        "classes": project.classes(), "table": project.table(), "model": project.trained().ok().as_ref().map(model),
+        "process": state.process, "sharing": state, "shareable": is_shareable, "fetched": fetches(project),
+        "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
+        "undo": undo, "log": project.attempt_id(),
     })
 }
 
@@ -99,12 +143,12 @@ pub(super) fn estimate(project: &Project) -> Result<Value, CommandError> {
 pub(super) fn events(session: &Session, project: &Project, from: u64) -> Value {
     /// Bytes in one answer. Each line is much shorter.
     const MAX_BYTES: u64 = 4 << 20;
-    let (process, mut bytes) = (session.phase(project.name()), Vec::new());
+    let (process, mut bytes) = (session.trainer().state(project).process, Vec::new());
     // A project that was never trained here has no log.
     let _ = fs::File::open(project.log_path()).and_then(|mut file| {
         file.seek(SeekFrom::Start(from))?;
         file.take(MAX_BYTES).read_to_end(&mut bytes)
     });
     bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1));
-    json!({ "process": process, "lines": String::from_utf8_lossy(&bytes), "next": from.saturating_add(bytes.len() as u64) })
+    json!({ "process": process, "log": project.attempt_id(), "lines": String::from_utf8_lossy(&bytes), "next": from.saturating_add(bytes.len() as u64) })
 }

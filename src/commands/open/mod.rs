@@ -1,15 +1,18 @@
 //! `ffp2p open`, also plain `ffp2p`: serves this machine's page, where projects are made, trained and tried.
 //!
-//! Rule: the page has no logic of its own. It calls [`crate::project`], and runs `ffp2p join` and `ffp2p export`.
+//! Rule: the page has no logic of its own. It calls [`crate::project`], and trains in a process of its own.
 
 mod access;
 mod actions;
+mod fetches;
 mod launch;
 mod listing;
 mod routes;
 mod session;
+mod sharing;
 mod training;
 mod uploads;
+mod worker;
 
 use std::{
     fs::{self, TryLockError},
@@ -37,6 +40,9 @@ const ADDRESS: &str = ".address";
 pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
     let signals = Signals::listen()?;
     let projects = Projects::of_user()?;
+    if let Some(project) = &args.train {
+        return worker::run(&projects.open(project)?, &args.network);
+    }
     let path = projects.path().join(ADDRESS);
     let failed = |error| CommandError::Failed(format!("{}: {error}", shown_path(&path)));
     let lock = open_private_file(&projects.path().join(LOCK)).map_err(failed)?;
@@ -56,13 +62,14 @@ pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
     let address = access.own_address();
     replace_private(&path, address.as_bytes()).map_err(failed)?;
     let session = Arc::new(Session::new(projects.clone(), args.network.clone())?);
+    session.watch();
     announce(&access, at);
     show(&address, projects.path(), &args);
 
     let routes = routes::routes(Arc::clone(&session), Arc::new(access));
     let runtime = runtime()?;
     let served = runtime.block_on(serve(listener, routes, &signals));
-    session.stop_training();
+    session.trainer().end("the page was closed");
     // Requests in progress may be cut off: each change to a project is atomic.
     runtime.shutdown_background();
     served.map_err(|error| CommandError::Failed(format!("the page has ended: {error}")))

@@ -39,6 +39,7 @@ use crate::{
     data::{MAX_FILE, Questions},
     ff::Inline,
     model::{Model, Prediction},
+    project::Project,
 };
 
 const MAX_ACTION_BYTES: usize = 64 << 10;
@@ -51,6 +52,7 @@ const DOWNLOADS: [&str; 5] = ["html", "npz", "onnx", "safetensors", "zip"];
 #[serde(default)]
 struct Parameters {
     project: String,
+    id: Option<String>,
     photo: String,
     upload: String,
     path: String,
@@ -134,9 +136,10 @@ async fn thumbnail(
     State(session): Shared,
     Query(asked): Query<Parameters>,
 ) -> Result<Response, Refusal> {
-    let png =
-        blocking(move || Ok(session.projects().open(&asked.project)?.thumbnail(&asked.photo)?))
-            .await?;
+    let png = blocking(move || {
+        Ok(session.project(&asked.project, asked.id.as_deref())?.thumbnail(&asked.photo)?)
+    })
+    .await?;
     Ok(([(header::CONTENT_TYPE, "image/png")], png).into_response())
 }
 
@@ -147,7 +150,7 @@ async fn predict(
     body: Bytes,
 ) -> Result<Response, Refusal> {
     let answer = blocking(move || {
-        let model = session.model(&session.projects().open(&asked.project)?)?;
+        let model = session.model(&session.project(&asked.project, asked.id.as_deref())?)?;
         let (found, note) = match model.spec.form.table.is_empty() {
             true => (
                 model
@@ -208,7 +211,14 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Comm
     }
     let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
     let path = folder.path().join(format!("download.{}", asked.format));
-    if let Some(run) = &asked.run {
+    let has_run = |project: &Project| {
+        project.model().is_ok_and(|it| Some(it.spec.run_id().short()) == asked.run)
+    };
+    let owner =
+        asked.run.as_ref().and_then(|_| session.projects().list().into_iter().find(has_run));
+    if let Some(project) = owner {
+        session.model(&project)?.save(&path)?;
+    } else if let Some(run) = &asked.run {
         let store = find_saved(&saved_runs(), run)?.folder.clone();
         let mut command = ffp2p(&["export", "--store"]).map_err(failed)?;
         let output = command
@@ -220,9 +230,9 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Comm
             .map_err(failed)?;
         output.status.success().then_some(()).ok_or_else(|| failed(last_line(&output.stderr)))?;
     } else if asked.format == "zip" {
-        session.projects().open(&asked.project)?.write_zip(&path)?;
+        session.project(&asked.project, asked.id.as_deref())?.write_zip(&path)?;
     } else {
-        session.model(&session.projects().open(&asked.project)?)?.save(&path)?;
+        session.model(&session.project(&asked.project, asked.id.as_deref())?)?.save(&path)?;
     }
     Ok((File::open(path).map_err(failed)?, folder))
 }

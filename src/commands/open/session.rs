@@ -6,15 +6,20 @@ use std::{
     collections::VecDeque,
     fs,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
-    time::SystemTime,
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicU64, Ordering},
+    },
+    thread,
+    time::Duration,
 };
 
 use ffp2p_files::create_private_folder;
 
 use super::{
     access::PASSWORD_LENGTH,
-    training::{Phase, Training, locked},
+    sharing::Trainer,
+    training::{Phase, locked},
     uploads::Upload,
 };
 use crate::{
@@ -22,11 +27,13 @@ use crate::{
     commands::shared::{backbone::require_backbone, error::CommandError, naming::random_text},
     model::Model,
     project::{Project, Projects},
-    text::{shown, shown_path},
+    text::shown_path,
 };
 
 /// A further upload replaces the oldest, which a closed tab has probably left.
 const MAX_UPLOADS: usize = 8;
+/// How often the shared project is checked for changes that other programs made.
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug)]
 pub(super) struct Session {
@@ -35,15 +42,17 @@ pub(super) struct Session {
     /// The folder for uploads and downloads.
     scratch: PathBuf,
     changing: Mutex<()>,
-    training: Mutex<Option<Training>>,
+    /// The number of changes so far.
+    changes: AtomicU64,
+    trainer: Mutex<Trainer>,
     uploads: Mutex<VecDeque<(String, Arc<Upload>)>>,
     model: Mutex<Option<LoadedModel>>,
 }
 
 #[derive(Debug)]
 struct LoadedModel {
-    /// Its path, and the time of its last change.
-    file: (PathBuf, Option<SystemTime>),
+    /// The stamp of its project, and the number of changes, when it was read.
+    state: (String, u64),
     model: Arc<Model>,
 }
 
@@ -62,12 +71,29 @@ impl Session {
         let _ = fs::remove_dir_all(&scratch);
         create_private_folder(&scratch)
             .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(&scratch))))?;
-        let (changing, training, uploads, model) = Default::default();
-        Ok(Self { projects, network, scratch, changing, training, uploads, model })
+        let (changing, changes, uploads, model) = Default::default();
+        let trainer = Mutex::new(Trainer::new(network.clone()));
+        Ok(Self { projects, network, scratch, changing, changes, trainer, uploads, model })
+    }
+
+    /// Lets changes from a terminal or a file manager end the sharing too, even if no page is open.
+    pub(super) fn watch(self: &Arc<Self>) {
+        let session = Arc::downgrade(self);
+        thread::spawn(move || {
+            while let Some(session) = session.upgrade() {
+                session.trainer().check(&session.projects);
+                thread::sleep(WATCH_INTERVAL);
+            }
+        });
     }
 
     pub(super) fn projects(&self) -> &Projects {
         &self.projects
+    }
+
+    /// The project with this id, or without one, of this name.
+    pub(super) fn project(&self, name: &str, id: Option<&str>) -> Result<Project, CommandError> {
+        Ok(id.map_or_else(|| self.projects.open(name), |id| self.projects.with_id(id, name))?)
     }
 
     pub(super) fn network(&self) -> &NetworkArgs {
@@ -78,49 +104,28 @@ impl Session {
         &self.scratch
     }
 
-    /// The phase of a project's process, if it has one.
-    pub(super) fn phase(&self, project: &str) -> Option<Phase> {
-        locked(&self.training).as_ref().filter(|it| it.project() == project).map(Training::phase)
+    pub(super) fn trainer(&self) -> MutexGuard<'_, Trainer> {
+        locked(&self.trainer)
     }
 
-    /// Changes a project.
-    pub(super) fn change<T, E: Into<CommandError>>(
-        &self,
-        project: &str,
-        change: impl FnOnce(&Project) -> Result<T, E>,
-    ) -> Result<T, CommandError> {
+    pub(super) fn changes(&self) -> u64 {
+        self.changes.load(Ordering::Relaxed)
+    }
+
+    /// Makes a change while no other is made.
+    pub(super) fn change<T>(&self, change: impl FnOnce() -> T) -> T {
         let _changing = locked(&self.changing);
-        if self.phase(project) == Some(Phase::Training) {
+        let result = change();
+        self.trainer().check_anew(&self.projects);
+        self.changes.fetch_add(1, Ordering::Relaxed);
+        result
+    }
+
+    pub(super) fn require_idle(&self, project: &Project) -> Result<(), CommandError> {
+        if self.trainer().state(project).process == Some(Phase::Training) {
             return usage("this project is training; wait for the end, or stop it");
         }
-        change(&self.projects.open(project)?).map_err(Into::into)
-    }
-
-    pub(super) fn train(&self, project: &Project, afresh: bool) -> Result<(), CommandError> {
-        let other = locked(&self.training)
-            .as_ref()
-            .filter(|it| it.phase() == Phase::Training)
-            .map(|it| it.project().to_owned());
-        if let Some(other) = other {
-            return usage(format!("{} is training; wait for the end, or stop it", shown(&other)));
-        }
-        self.stop_training();
-        let training = Training::start(project, afresh, &self.network)?;
-        *locked(&self.training) = Some(training);
         Ok(())
-    }
-
-    pub(super) fn stop_training(&self) {
-        let training = locked(&self.training).take();
-        // Leaving takes a moment, during which the lock is free.
-        drop(training);
-    }
-
-    /// Stops the project's process, if it has one.
-    pub(super) fn release(&self, project: &str) {
-        if self.phase(project).is_some() {
-            self.stop_training();
-        }
     }
 
     /// Returns the id of a new upload.
@@ -147,16 +152,13 @@ impl Session {
 
     /// A project's model, with its backbone. A camera asks several times a second, so the latest stays loaded.
     pub(super) fn model(&self, project: &Project) -> Result<Arc<Model>, CommandError> {
-        let file = (
-            project.model_path(),
-            fs::metadata(project.model_path()).and_then(|it| it.modified()).ok(),
-        );
+        let state = (project.stamp(), self.changes());
         let mut loaded = locked(&self.model);
-        if let Some(loaded) = loaded.as_ref().filter(|it| it.file == file) {
+        if let Some(loaded) = loaded.as_ref().filter(|it| it.state == state) {
             return Ok(Arc::clone(&loaded.model));
         }
         let model = Arc::new(project.model()?);
         require_backbone(&model.spec, Some(&self.network.visitor()?))?;
-        Ok(Arc::clone(&loaded.insert(LoadedModel { file, model }).model))
+        Ok(Arc::clone(&loaded.insert(LoadedModel { state, model }).model))
     }
 }

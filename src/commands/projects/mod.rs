@@ -6,10 +6,13 @@ use crate::{
     commands::shared::{backbone::require_backbone, network::access::SECRET_VARIABLE},
     data::counted,
     model::quoted,
-    project::{Project, Projects},
+    project::{Project, Projects, Step, UNDO_DAYS},
     text::{duration, shown, shown_path},
     view::line,
 };
+
+const CHANGED: &str =
+    "changed since training: the model knows only the earlier examples; train again";
 
 pub(super) fn run(args: ProjectsArgs) -> Result<(), CommandError> {
     let projects = Projects::of_user()?;
@@ -25,7 +28,7 @@ pub(super) fn run(args: ProjectsArgs) -> Result<(), CommandError> {
             let project = existing.or_else(|_| projects.create(&project))?;
             let added = project.add(&sources, class.as_deref());
             if added.is_err() && is_new {
-                projects.remove(&project)?;
+                projects.discard_empty(&project);
             }
             added?.remarks.iter().for_each(|remark| line(remark));
             show(&project);
@@ -50,10 +53,60 @@ pub(super) fn run(args: ProjectsArgs) -> Result<(), CommandError> {
                 (_, Some(photo)) => project.remove_photo(&photo)?,
                 (None, None) => projects.remove(&project)?,
             }
+            line(&format!(
+                "deleted; `ffp2p projects undo` brings it back within {UNDO_DAYS} days, and `ffp2p projects purge` deletes it for good"
+            ));
         }
         Command::Zip { project, out } => projects.open(&project)?.write_zip(&out)?,
+        Command::Undo { project } => undo(&projects, project.as_deref())?,
+        Command::Purge { project } => purge(&projects, project.as_deref())?,
     }
     Ok(())
+}
+
+/// The steps of the projects of this name, or of all, each with its project unless it deleted that.
+fn steps(
+    projects: &Projects,
+    name: Option<&str>,
+) -> Result<Vec<(Step, Option<Project>)>, CommandError> {
+    let mut deleted = projects.steps();
+    deleted.retain(|it| name.is_none() || it.deleted_project() == name);
+    let present = match name.map(|name| projects.open(name)) {
+        None => projects.list(),
+        Some(Err(error)) if deleted.is_empty() => return Err(error.into()),
+        Some(project) => project.into_iter().collect(),
+    };
+    let own =
+        present.iter().flat_map(|it| it.steps().into_iter().map(|step| (step, Some(it.clone()))));
+    Ok(own.chain(deleted.into_iter().map(|step| (step, None))).collect())
+}
+
+fn undo(projects: &Projects, name: Option<&str>) -> Result<(), CommandError> {
+    let latest = steps(projects, name)?.into_iter().max_by_key(|it| it.0.id());
+    let nothing = || CommandError::Usage("there is nothing to undo".to_owned());
+    let (step, project) = match latest.ok_or_else(nothing)? {
+        (_, Some(project)) => (project.undo()?, project),
+        (step, None) => (step.clone(), projects.undo(&step)?),
+    };
+    line(&format!("undone in {}: {}", shown(project.name()), step.in_words()));
+    Ok(())
+}
+
+fn purge(projects: &Projects, name: Option<&str>) -> Result<(), CommandError> {
+    let steps = steps(projects, name)?;
+    match name {
+        None => projects.purge()?,
+        Some(_) => steps.iter().filter(|it| it.1.is_none()).try_for_each(|it| it.0.purge())?,
+    }
+    let mut named =
+        projects.list().into_iter().filter(|it| name.is_none_or(|name| it.name() == name));
+    named.try_for_each(|project| project.purge())?;
+    line(&format!("{} can no longer be undone", counted(steps.len(), "change")));
+    Ok(())
+}
+
+fn is_changed(project: &Project) -> bool {
+    project.trained().is_ok_and(|it| it.is_changed())
 }
 
 fn list(projects: &Projects) {
@@ -72,12 +125,20 @@ fn list(projects: &Projects) {
         } else {
             format!("{photos} in {}", counted(classes.len(), "class"))
         };
-        let state = if project.model_path().exists() { "trained" } else { "not trained" };
+        let state = match project.model_path().exists() {
+            true if is_changed(&project) => "trained, changed since training",
+            true => "trained",
+            false => "not trained",
+        };
         line(&format!(
             "{}  {data}, {state}, in {}",
             shown(project.name()),
             shown_path(project.path())
         ));
+    }
+    for step in projects.steps() {
+        let days = counted(step.days_left() as usize, "day");
+        line(&format!("kept for `ffp2p projects undo`, for {days}: {}", step.in_words()));
     }
 }
 
@@ -90,6 +151,9 @@ fn show(project: &Project) {
             line(&format!("{}: {}", shown(&it.name), counted(it.photos.len(), "photo")))
         }),
     }
+    if is_changed(project) {
+        line(CHANGED);
+    }
     let seconds = match project.estimate() {
         Ok(seconds) => seconds,
         Err(error) => return line(&format!("before training: {error}")),
@@ -97,22 +161,38 @@ fn show(project: &Project) {
     let out = ["--out".to_owned(), project.model_path().display().to_string()];
     let flags: Vec<_> =
         project.given(false).to_flags().iter().chain(&out).map(|it| quoted(it)).collect();
-    let secret = project
-        .secret()
-        .map_or_else(String::new, |secret| format!("{SECRET_VARIABLE}={} ", quoted(&secret)));
+    let (secret, flag, audience) = match project.secret() {
+        // Its shells have no way to set a variable for one command.
+        Some(secret) if cfg!(windows) => {
+            (String::new(), "--secret ", format!("those who type the secret {}", shown(&secret)))
+        }
+        Some(secret) => (
+            format!("{SECRET_VARIABLE}={} ", quoted(&secret)),
+            "",
+            "those who have the secret".to_owned(),
+        ),
+        None => (String::new(), "", "anybody on this network".to_owned()),
+    };
+    line(&format!(
+        "`join` shares the data and the model with {audience}; `train` in its place does not"
+    ));
     line(&format!("this trains it in about {}:", duration(seconds)));
-    line(&shown(&format!("{secret}ffp2p join {}", flags.join(" "))));
+    line(&shown(&format!("{secret}ffp2p join {flag}{}", flags.join(" "))));
 }
 
 fn review(project: &Project) -> Result<(), CommandError> {
-    require_backbone(&project.model()?.spec, None)?;
-    let (guesses, classes) = (project.review()?, project.classes());
+    let trained = project.trained()?;
+    require_backbone(&trained.model().spec, None)?;
+    let (guesses, classes, ids) = (project.review()?, project.classes(), trained.class_ids());
     let photos =
-        classes.iter().flat_map(|class| class.photos.iter().map(move |photo| (&class.name, photo)));
-    let judged: Vec<_> =
-        photos.filter_map(|(class, photo)| Some((class, photo, guesses.get(photo)?))).collect();
-    let mut doubtful: Vec<_> =
-        judged.iter().filter(|(class, _, guess)| guess.class != **class).collect();
+        classes.iter().flat_map(|class| class.photos.iter().map(move |photo| (class, photo)));
+    // A photo that was moved or deleted since has been dealt with.
+    let mut doubtful: Vec<_> = photos
+        .filter_map(|(class, photo)| {
+            let guess = guesses.get(photo).filter(|it| it.label != it.truth)?;
+            (ids.get(guess.truth) == Some(&class.id)).then_some((&class.name, photo, guess))
+        })
+        .collect();
     doubtful.sort_by(|a, b| b.2.probability.total_cmp(&a.2.probability));
     for (class, photo, guess) in &doubtful {
         line(&shown(&format!(
@@ -121,10 +201,17 @@ fn review(project: &Project) -> Result<(), CommandError> {
             100.0 * guess.probability
         )));
     }
-    line(&format!(
-        "{} of {} agree with their class",
-        judged.len() - doubtful.len(),
-        counted(judged.len(), "photo")
-    ));
+    let (right, all) = (
+        guesses.values().filter(|it| it.label == it.truth).count(),
+        counted(guesses.len(), "photo"),
+    );
+    if !trained.is_changed() {
+        line(&format!("{right} of {all} agree with their class"));
+        return Ok(());
+    }
+    if !guesses.is_empty() {
+        line(&format!("{right} of {all} agreed with their class when it was trained"));
+    }
+    line(CHANGED);
     Ok(())
 }

@@ -15,6 +15,12 @@ const SCORES = [
 // On a logarithmic axis, only powers of ten have a line and a number.
 const decades = (_, ticks) => ticks.map((tick) => (Math.abs(Math.log10(tick) % 1) < 1e-6 ? tick : null));
 
+// An accuracy lies between 0 and 100 %, and so does its axis.
+function shares(_, least, most) {
+  const [low, high] = window.uPlot.rangeNum(least, most, 0.1, true);
+  return [Math.max(0, low), Math.min(1, high)];
+}
+
 const charts = new Map();
 
 /** Draws a chart, and reuses the existing one if `names` and `theme` are unchanged. */
@@ -53,7 +59,7 @@ function plot(id, { names, theme, data, x, log, show }) {
       width: box.clientWidth,
       height: HEIGHT,
       cursor: { drag: { x: false, y: false }, y: false },
-      scales: { x: { time: false }, y: log ? { distr: 3 } : {} },
+      scales: { x: { time: false }, y: log ? { distr: 3 } : { range: shares } },
       axes: [
         { ...axis, size: 30, incrs: [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10000, 100000] },
         { ...axis, ...only, size: 52, values: (_, ticks) => ticks.map((tick) => (tick === null ? '' : show(tick))) },

@@ -14,6 +14,9 @@ export async function post(path, parameters, body) {
   return response.json();
 }
 
-export const ask = (project, action, fields = {}) => post('do', {}, JSON.stringify({ project, [action]: fields }));
+/** `project` is a name, or { name, id }. With ids, the program finds what was renamed, and refuses what was deleted. */
+export const naming = (project) => (typeof project === 'string' ? { project } : { project: project.name, ...(project.id && { id: project.id }) });
 
-export const change = (project, action, fields = {}) => ask(project, 'change', { [action]: fields });
+export const ask = (project, action, fields = {}, ids = {}) => post('do', {}, JSON.stringify({ ...naming(project), ...ids, [action]: fields }));
+
+export const change = (project, action, { class_id, within, ...fields } = {}) => ask(project, 'change', { [action]: fields }, { class_id, within });

@@ -3,6 +3,7 @@
 // Rule: only the preview is mirrored, by the style sheet. Frames are as the camera sees them.
 
 import { $ } from './dom.js';
+import { guarded } from './files.js';
 import { count } from '../format.js';
 
 const INTERVAL = 200; // milliseconds between two photos of a series
@@ -40,11 +41,13 @@ export async function record(className, save) {
     const [own, stamp] = [(series = []), Date.now()];
     hold.ariaPressed = 'true';
     // Frames that share the part of their name before "frame" are held out for testing together.
-    do {
-      own.push({ path: `camera-${stamp}-frame${own.length + 1}.jpg`, file: await frame(video) });
-      hold.textContent = count(own.length, 'photo');
-      await new Promise((resume) => setTimeout(resume, INTERVAL));
-    } while (series === own && own.length < MAX_SERIES);
+    await guarded({}, async () => {
+      do {
+        own.push({ path: `camera-${stamp}-frame${own.length + 1}.jpg`, file: await frame(video) });
+        hold.textContent = count(own.length, 'photo');
+        await new Promise((resume) => setTimeout(resume, INTERVAL));
+      } while (series === own && own.length < MAX_SERIES);
+    });
     hold.textContent = 'Hold to take photos';
     $('taken').textContent = `${className} has ${count(await save(own), 'photo')}`;
   };

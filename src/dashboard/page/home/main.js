@@ -1,24 +1,33 @@
 // The entry point of the home page: shows the view that the address names, and routes dropped files.
 
+import { ask } from './api.js';
 import { drawClasses } from './classes.js';
 import { $, trouble } from './dom.js';
-import { dropped } from './files.js';
-import { create, drawOverview, drawRuns, link } from './overview.js';
+import { dropped, guarded, interrupted } from './files.js';
+import { create, drawOverview, drawRuns, link, overviewPulse } from './overview.js';
 import { Project } from './project.js';
 import { drawReview } from './review.js';
 import { drawTraining } from './training.js';
 import { drawTrying, stopTrying, tryPhoto } from './trying.js';
+import { drawUndo } from './undo.js';
 import { darkness } from '../colours.js';
 import { startCurves } from '../curves.js';
 
 const TITLE = $('title').textContent;
+const PULSE_INTERVAL = 600; // milliseconds
 
 let project = null;
 
 function draw(shown) {
   $('project').hidden = false;
+  if ($('title').textContent !== shown.name) {
+    history.replaceState(null, '', link(shown.name));
+    $('title').textContent = shown.name;
+    document.title = `${shown.name} - ffp2p`;
+  }
   $('about').textContent = `Everything is saved as you go, in ${shown.shown.folder}`;
-  for (const part of [drawClasses, drawTraining, drawReview, drawTrying]) part(shown);
+  for (const part of [drawClasses, drawReview, drawTraining, drawTrying]) part(shown);
+  drawUndo(() => shown.shown.undo, (action, fields) => shown.change(action, fields));
 }
 
 async function show() {
@@ -37,6 +46,23 @@ async function show() {
   $('about').textContent = 'Give examples of each class, train, and try the model. Nothing is sent to the internet.';
   document.title = name ? `${name} - ffp2p` : 'ffp2p';
   await (project ? project.refresh() : Promise.all([drawOverview(), drawRuns()]));
+}
+
+/** Shows what other tabs and the terminal have changed. */
+async function follow() {
+  const own = project;
+  const seen = own ? own.shown?.pulse : overviewPulse();
+  const pulse = await ask(own ?? '', 'pulse').catch(() => null);
+  $('lost').hidden = pulse !== null;
+  if (pulse === null || pulse === seen || own !== project) return;
+  if (!own) return drawOverview();
+  if (await own.refresh().then(() => true, () => false)) return;
+  const { projects } = await ask('', 'overview');
+  if (projects.some(({ id, name }) => (own.id ? id === own.id : name === own.name))) return;
+  if (own !== project) return;
+  history.replaceState(null, '', '#');
+  show();
+  trouble(`There is no project ${own.name} any more: it was ${own.id ? '' : 'renamed or '}deleted.`);
 }
 
 async function openNew() {
@@ -59,13 +85,14 @@ addEventListener('drop', async (event) => {
   unmark();
   const zone = zoneOf(event.target);
   if (zone.id === 'try') return tryPhoto(project, event.dataTransfer.files[0]);
-  const files = await dropped(event.dataTransfer);
-  if (files.length === 0) return;
+  const [target, hadFiles] = [project, event.dataTransfer.files.length > 0];
+  const files = await guarded({}, () => dropped(event.dataTransfer));
+  if (files.length === 0) return hadFiles && trouble('Nothing was added: there are only hidden files, or none.');
   const isLoose = ({ path = '', file }) => !path.includes('/') && file.type?.startsWith('image/');
   const hasClass = zone.dataset.class !== undefined;
-  if (!project) await openNew();
+  if (!target) await openNew();
   if (!hasClass && files.every(isLoose)) return trouble('Drop single photos on the class that they belong to.');
-  await project.add(zone.dataset.class ?? null, files);
+  await (target ?? project).add(zone.dataset.class ?? null, files);
 });
 
 $('new').addEventListener('submit', (event) => {
@@ -84,3 +111,9 @@ addEventListener('hashchange', show);
 darkness.addEventListener('change', () => project?.refresh());
 startCurves();
 show();
+interrupted().then((text) => text && trouble(text));
+for (;;) {
+  await new Promise((resume) => setTimeout(resume, PULSE_INTERVAL));
+  // The next round tries again.
+  await follow().catch(() => {});
+}

@@ -1,7 +1,7 @@
 // The first view: projects, the runs on this network, and the models kept here.
 
 import { address, ask, change } from './api.js';
-import { $, button, freeName, hint, make, refill, trouble } from './dom.js';
+import { $, button, freeName, hint, keyed, make, refill, trouble } from './dom.js';
 import { count } from '../format.js';
 
 export const link = (name) => `#${encodeURIComponent(name)}`;
@@ -16,10 +16,10 @@ export async function create(typed) {
   return name;
 }
 
-function item({ name, classes, photos, table, trained, process }) {
+function item({ name, id, classes, photos, table, trained, process, shared }) {
   const act = async (action, fields) => {
     trouble('');
-    await change(name, action, fields);
+    await change({ name, id }, action, fields);
     await drawOverview();
   };
   const rename = () => {
@@ -28,19 +28,37 @@ function item({ name, classes, photos, table, trained, process }) {
   };
   const data = table ? 'a table' : `${count(photos, 'photo')} in ${classes} ${classes === 1 ? 'class' : 'classes'}`;
   const state = process?.phase === 'training' ? 'training' : trained ? 'trained' : 'not trained';
-  return make('li', {}, make('a', { href: link(name) }, name), hint(`${data}, ${state}`), button('Rename', `Rename ${name}`, rename),
-    button('Delete', `Delete ${name}`, () => confirm(`Delete ${name} with its examples and its model?`) && act('remove')));
+  const question = `Delete ${name} with its examples and its model?`;
+  return keyed(id, make('li', {}, make('a', { href: link(name) }, name), hint(`${data}, ${state}${shared ? ', shared on this network' : ''}`),
+    button('Rename', `Rename ${name}`, rename), button('Delete', `Delete ${name}`, () => confirm(question) && act('remove'))));
 }
 
-function model({ run, name, about }) {
-  const download = (format) => make('a', { href: address('download', { run, format }), download: `${name ?? run}.${format}` }, format);
-  return make('li', {}, make('strong', {}, name ?? run), hint(about), ...['html', 'onnx', 'safetensors'].map(download));
+function deleted({ id, project, days }) {
+  const act = async (action) => {
+    trouble('');
+    await ask('', action, { step: id }).finally(drawOverview);
+  };
+  return keyed(id, make('li', {}, hint(`You deleted ${project}. Its examples and its model are kept on this machine for ${count(days, 'day')}, only for Undo.`),
+    button('Undo', `Undo the deletion of ${project}`, () => act('undo-project')),
+    button('Delete for good', `Delete for good: ${project}`, () => confirm(`Delete ${project} for good? This cannot be undone.`) && act('purge-project'))));
 }
+
+function model({ run, name, project, about }) {
+  const source = project ? { project: name, id: project } : { run };
+  const download = (format) => make('a', { href: address('download', { ...source, format }), download: `${name ?? run}.${format}` }, format);
+  return keyed(project ?? run, make('li', {}, make('strong', {}, name ?? run), hint(about), ...['html', 'onnx', 'safetensors'].map(download)));
+}
+
+let pulse = null;
+
+export const overviewPulse = () => pulse;
 
 export async function drawOverview() {
-  const { projects, models } = await ask('', 'overview');
-  refill($('projects'), projects.map(item));
-  refill($('models'), orElse(models.map(model), 'No run has been completed on this machine.'));
+  const answer = await ask('', 'overview');
+  pulse = answer.pulse;
+  refill($('projects'), answer.projects.map(item));
+  refill($('deleted'), answer.deleted.map(deleted));
+  refill($('models'), orElse(answer.models.map(model), 'No run has been completed on this machine.'));
 }
 
 export async function drawRuns() {

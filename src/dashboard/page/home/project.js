@@ -8,32 +8,38 @@ import { count } from '../format.js';
 export class Project {
   /** `draw` is called with the project whenever `shown` is new. */
   constructor(name, draw) {
-    Object.assign(this, { name, draw, shown: null, isOpen: true, asked: 0 });
+    Object.assign(this, { name, id: null, draw, shown: null, isOpen: true, asked: 0, drawn: 0, queue: Promise.resolve() });
   }
 
   async refresh() {
     const number = ++this.asked;
-    const shown = await ask(this.name, 'show');
-    if (!this.isOpen || number !== this.asked) return;
-    this.shown = shown;
+    const shown = await ask(this, 'show');
+    if (!this.isOpen || number < this.drawn) return;
+    Object.assign(this, { shown, name: shown.name, id: shown.id, drawn: number });
     this.draw(this);
   }
 
-  async change(action, fields) {
+  /** Changes are made in the order of the clicks. `fields` may be a function, which is called when its turn comes. */
+  change(action, fields) {
     trouble('');
-    try {
-      return await change(this.name, action, fields);
-    } finally {
-      await this.refresh();
-    }
+    const done = this.queue.then(async () => {
+      const given = typeof fields === 'function' ? fields() : fields;
+      try {
+        return given === null ? null : await change(this, action, given);
+      } finally {
+        await this.refresh();
+      }
+    });
+    this.queue = done.catch(() => {});
+    return done;
   }
 
-  /** Adds files to a class; with a `className` of null, their folders name the classes. */
-  async add(className, files) {
+  /** Adds files to the class with this id; with null, their folders name the classes. */
+  async add(classId, files) {
     if (files.length === 0) return;
     trouble('');
     const report = (text) => this.isOpen && ($('added').textContent = text);
-    const { photos, remarks } = await upload(this.name, className, files, report);
+    const { photos, remarks } = await upload(this, classId, files, report);
     await this.refresh();
     report([!this.shown.table && `${count(photos, 'photo')} added`, ...remarks].filter(Boolean).join('; '));
   }
@@ -42,7 +48,7 @@ export class Project {
     return this.shown.process?.phase === 'training';
   }
 
-  photosOf(className) {
-    return this.shown.classes.find(({ name }) => name === className)?.photos ?? [];
+  classOf(id) {
+    return this.shown.classes.find((it) => it.id === id);
   }
 }

@@ -2,59 +2,72 @@
 
 import { ask } from './api.js';
 import { thumbnail } from './classes.js';
-import { $, button, make, refill } from './dom.js';
+import { $, button, keyed, make, refill } from './dom.js';
 import { matrix } from '../confusion.js';
 import { count, percent } from '../format.js';
 
 const MAX_SHOWN = 200;
 
-// The guesses of one model, and the chosen cell as [class, guess].
+// The guesses of one model, and the chosen cell as [label, guessed label].
 let review = {};
 
-function doubt(project, own, { photo, guess }) {
-  const move = (to) => project.change('move-photo', { photo, class: to });
-  const others = project.shown.classes.map((it) => it.name).filter((name) => name !== own && name !== guess.class);
-  const choice = make('select', { ariaLabel: `Another class for ${photo}` }, ...others.map((name) => new Option(name, name)));
-  return make('li', {}, thumbnail(project, photo), make('span', {}, photo), make('span', { className: 'hint' }, `${percent(guess.probability)} sure`),
-    guess.class !== own && button(`Move to ${guess.class}`, `Move to ${guess.class}: ${photo}`, () => move(guess.class)),
-    others.length > 0 && choice,
-    others.length > 0 && button('Move there', `Move there: ${photo}`, () => move(choice.value)),
-    button('Delete', `Delete ${photo}`, () => project.change('remove-photo', { photo })));
+/** How many photos the model's review got right, and of how many; null until that is known. */
+export function score(project) {
+  const guesses = review.project === project && review.model === project.shown.model?.hash && review.guesses;
+  return guesses?.length > 0 ? { right: guesses.filter((it) => it.label === it.truth).length, all: guesses.length } : null;
 }
 
+function doubt(project, own, { photo, label, probability }) {
+  const move = (id) => project.change('move-photo', { photo, class: id, class_id: id, within: own.id });
+  const seen = project.classOf(project.shown.model.ids[label]);
+  const others = project.shown.classes.filter((it) => it !== own && it !== seen);
+  const choice = make('select', { ariaLabel: `Another class for ${photo}` }, ...others.map(({ name, id }) => new Option(name, id)));
+  return keyed(`${own.id} ${label} ${photo}`, make('li', {}, thumbnail(project, photo), make('span', {}, photo), make('span', { className: 'hint' }, `${percent(probability)} sure`),
+    seen !== undefined && seen !== own && button(`Move to ${seen.name}`, `Move to ${seen.name}: ${photo}`, () => move(seen.id)),
+    others.length > 0 && choice,
+    others.length > 0 && button('Move there', `Move there: ${photo}`, () => move(choice.value)),
+    button('Delete', `Delete ${photo}`, () => project.change('remove-photo', { photo, within: own.id }))));
+}
+
+/** The numbers stay those of the training. Only the list of photos follows later changes. */
 function draw(project) {
-  const names = project.shown.classes.map((it) => it.name);
-  const judged = (name) => project.photosOf(name).map((photo) => ({ photo, guess: review.guesses.get(photo) })).filter((it) => it.guess);
-  const cells = names.map(judged).map((photos) => names.map((name) => photos.filter((it) => it.guess.class === name)));
-  const counts = cells.map((row) => row.map((cell) => cell.length));
-  const [all, right] = [counts.flat(), counts.map((row, at) => row[at])].map((it) => it.reduce((sum, times) => sum + times, 0));
-  $('review-words').textContent = all === 0 ? 'The classes have changed: train again.'
-    : `${right} of ${count(all, 'photo')} are recognised by a model that has not seen them. Choose a number to see its photos: some may be in the wrong class.`;
+  const { classes: names, ids, changed, features } = project.shown.model;
+  const cells = names.map(() => names.map(() => []));
+  for (const guess of review.guesses) cells[guess.truth][guess.label].push(guess);
+  const how = features ? 'Each photo was judged by a model that had not seen it.' : 'These are the test pictures, which the model was not trained on.';
+  $('review-words').textContent = review.guesses.length === 0 ? 'Changed since training: train again to see this.'
+    : `${changed ? 'Changed since training: these numbers are those of the training. ' : ''}${how} Choose a number to see its photos: some may be in the wrong class.`;
   const choose = (truth, taken) => {
-    review.cell = [names[truth], names[taken]];
+    review.cell = [truth, taken];
     draw(project);
     $('cell-title').focus();
   };
-  $('review-table').replaceChildren(matrix(counts, (at) => names[at], choose));
-  const [own, seen] = review.cell ?? [];
-  const photos = (cells[names.indexOf(own)]?.[names.indexOf(seen)] ?? []).sort((a, b) => b.guess.probability - a.guess.probability);
+  const counts = cells.map((row) => row.map((cell) => cell.length));
+  refill($('review-table'), review.guesses.length === 0 ? [] : [keyed('matrix', matrix(counts, (at) => names[at], choose))]);
+  const [truth, seen] = review.cell ?? [];
+  const [own, all] = [project.classOf(ids[truth]), cells[truth]?.[seen] ?? []];
+  const here = new Set(own?.photos);
+  const photos = all.filter((it) => here.has(it.photo)).sort((a, b) => b.probability - a.probability);
+  const gone = all.length > photos.length ? `; ${all.length - photos.length} moved or deleted since` : '';
   $('cell-title').hidden = !review.cell;
-  $('cell-title').textContent = `${count(photos.length, 'photo')} in ${own}, seen as ${seen}`;
+  $('cell-title').textContent = `${count(all.length, 'photo')} in ${names[truth]}, seen as ${names[seen]}${gone}`;
   refill($('cell-photos'), photos.slice(0, MAX_SHOWN).map((it) => doubt(project, own, it)));
 }
 
 export async function drawReview(project) {
   const { model, table } = project.shown;
-  $('review').hidden = !model || Boolean(table) || project.isTraining;
-  if ($('review').hidden) return;
-  if (review.project === project && review.model === model.hash) return review.guesses && draw(project);
-  const own = (review = { project, model: model.hash });
+  $('review').hidden = !model || model.inputs.length > 0 || Boolean(table) || project.isTraining;
+  if ($('review').hidden) return void (review = {});
+  // An undo may have made a review possible.
+  const isDue = review.wasChanged && !model.changed && !score(project);
+  if (review.project === project && review.model === model.hash && !isDue) return review.guesses && draw(project);
+  const own = (review = { project, model: model.hash, wasChanged: model.changed });
   $('review-words').textContent = 'Checking every photo';
   for (const id of ['review-table', 'cell-photos']) $(id).replaceChildren();
   $('cell-title').hidden = true;
   try {
-    own.guesses = new Map(Object.entries(await ask(project.name, 'review')));
-    if (review === own) draw(project);
+    own.guesses = Object.entries(await ask(project, 'review')).map(([photo, guess]) => ({ photo, ...guess }));
+    if (review === own && project.isOpen) project.draw(project);
   } catch (error) {
     if (review === own) $('review-words').textContent = error.message;
   }

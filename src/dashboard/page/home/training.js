@@ -2,6 +2,8 @@
 
 import { ask } from './api.js';
 import { $ } from './dom.js';
+import { score } from './review.js';
+import { drawSharing } from './sharing.js';
 import { confusion } from '../confusion.js';
 import { darkness } from '../colours.js';
 import { curves } from '../curves.js';
@@ -16,96 +18,115 @@ const WORTH_SHARING = 120; // seconds
 
 // The events read so far, and whose they are.
 let log = { project: null };
-
-function reset(project) {
-  log = { project, state: fresh(), next: 0, notes: [] };
-}
+// Whether the project can be trained, and the state of it that this was asked for.
+let estimate = {};
 
 /** Reads new events until the training has ended. */
 async function follow(own) {
   const { project } = own;
-  for (;;) {
-    const { process, lines, next } = await ask(project.name, 'events', { from: own.next });
-    if (log !== own || !project.isOpen) return;
-    own.next = next;
-    for (const event of lines.split('\n').filter(Boolean).map((line) => JSON.parse(line))) {
-      apply(own.state, event);
-      if (event.event === 'note') own.notes.push(event.message);
+  own.isFollowed = true;
+  try {
+    for (;;) {
+      const { process, lines, next, log: id } = await ask(project, 'events', { from: own.next });
+      if (log !== own || !project.isOpen) return;
+      if (id !== own.id) break;
+      own.next = next;
+      if (lines) own.isRead = false;
+      for (const event of lines.split('\n').filter(Boolean).map((line) => JSON.parse(line))) {
+        apply(own.state, event);
+        if (event.event === 'note') own.notes.push(event.message);
+        if (event.event === 'done') own.model = event.model;
+      }
+      drawRun(project);
+      if (process?.phase === 'training') await new Promise((resume) => setTimeout(resume, POLL_INTERVAL));
+      else if (!lines) break;
     }
-    drawRun(project);
-    if (process?.phase === 'training') await new Promise((resume) => setTimeout(resume, POLL_INTERVAL));
-    else if (!lines) break;
+    own.isRead = true;
+  } finally {
+    own.isFollowed = false;
   }
   if (project.isTraining) await project.refresh();
 }
 
-function sentence({ shown: { process, model } }, state) {
-  const last = state.evals.at(-1);
+/** One figure: for photos that of the review, and otherwise that of the test rows. */
+function sentence(project, state) {
+  const { process, model } = project.shown;
+  const [last, photos] = [state.evals.at(-1), score(project)];
   if (process?.phase === 'failed') return `The training has failed: ${process.reason}`;
-  if (process?.phase === 'training') return state.run ? 'Training' : 'Preparing';
-  if (state.phase === 'done' && last) return `Trained: ${percent(last.softmax_accuracy, 1)} right, of ${count(last.samples, 'test example')}`;
-  if (log.next > 0 && state.phase !== 'done') return 'The training was interrupted. Train continues it.';
+  if (process?.phase === 'training') return state.phase === 'done' ? 'Checking the model' : state.run ? 'Training' : 'Preparing';
+  if (log.next > 0 && state.phase !== 'done' && log.isRead) return 'The training was interrupted. Train continues it.';
+  if (photos) {
+    const of = model.features ? `${count(photos.all, 'photo')}, each judged by a model that had not seen it` : `${count(photos.all, 'test picture')} that it was not trained on`;
+    return `Trained: ${percent(photos.right / photos.all, 1)} right (${photos.right} of ${of})`;
+  }
+  if (model?.inputs.length > 0 && last && log.model === model.hash) {
+    return `Trained: ${percent(last.softmax_accuracy, 1)} right, of ${count(last.samples, 'test row')} that it was not trained on`;
+  }
   return model ? 'Trained' : '';
 }
 
 export function drawRun(project) {
-  const { state, notes } = log;
-  setText($('phase'), sentence(project, state));
-  const found = notes.find((note) => note.startsWith('found '));
-  setText($('notes'), (project.isTraining && !state.run ? notes.at(-1) : !project.shown.table && found) || '');
+  const { model, table, sharing, classes } = project.shown;
+  setText($('phase'), sentence(project, log.state));
+  // The log may be that of another model than the project has.
+  const state = project.isTraining || (model && log.model === model.hash) ? log.state : fresh();
+  const isCurrent = project.isTraining || (state.run && !model.changed && String(model.classes) === String(state.classes));
+  const found = log.notes.filter((note) => note.startsWith('found ') || /\bpixels\b/.test(note))
+    .map((note) => classes.reduce((text, { folder, name }) => text.replace(folder, () => name), note));
+  setText($('notes'), (project.isTraining && !state.run ? log.notes.at(-1) : !table && isCurrent && [...new Set(found)].join('\n')) || '');
   $('progress').hidden = !project.isTraining;
   if (state.run) $('bar').value = fraction(state);
   else $('bar').removeAttribute('value');
   for (const section of document.querySelectorAll('.curve')) section.hidden = !state.run;
   const options = { theme: darkness.matches, work: tally(state), chosen: 0, choose() {} };
   curves(state, options);
+  if (!table && state.evals.length > 0) setText($('accuracy-words'), `How the training went, on only ${count(state.evals.at(-1).samples, 'test photo')}`);
+  $('machines').hidden = !(project.isTraining && sharing.shared);
   machines(state, options);
-  // Once photos are trained, their review takes the place of this matrix.
-  confusion(project.isTraining || project.shown.table ? state : fresh(), options);
+  // The review takes the place of this matrix for photos.
+  confusion(table ? state : fresh(), options);
+}
+
+function drawButtons(project) {
+  const isReady = estimate.project === project && estimate.isReady;
+  $('train').disabled = $('afresh').disabled = !isReady;
+  drawSharing(project.shown, isReady, (action, fields) => project.change(action, fields));
 }
 
 async function drawEstimate(project) {
-  const { shown } = project;
-  const answer = await ask(project.name, 'estimate').catch((error) => ({ problem: error.message }));
-  if (project.shown !== shown || !project.isOpen) return;
+  const { classes, table, model, problem: unreadable } = project.shown;
+  const state = JSON.stringify([classes.map((it) => [it.name, it.photos.length]), table, model?.hash, unreadable]);
+  if (estimate.project === project && estimate.state === state) return;
+  const own = (estimate = { project, state, isReady: estimate.project === project && estimate.isReady });
+  const answer = await ask(project, 'estimate').catch((error) => ({ problem: error.message }));
+  if (estimate !== own || !project.isOpen) return;
   const { seconds, download, problem } = answer;
-  $('train').disabled = $('afresh').disabled = Boolean(problem);
+  own.isReady = !problem;
+  // A failure may pass, so the next redraw asks again.
+  if (problem) own.state = null;
+  drawButtons(project);
   const first = download ? ` Photos need a pretrained network, which is downloaded once from huggingface.co: ${download}.` : '';
   $('estimate').textContent = problem ? `Not ready yet: ${problem}.` : `Takes about ${duration(seconds)}.${first}`;
   $('others-words').textContent = seconds >= WORTH_SHARING
-    ? 'While it trains, type this line on other machines of this network. Where they can take over a part, it ends sooner.'
-    : 'This machine is enough for this run. Another one of this network that types this line after Train gets a copy of the model.';
-}
-
-/** A QR code, with the light margin that readers need. */
-function drawCode(rows) {
-  const context = Object.assign($('qr'), { width: rows.length + 8, height: rows.length + 8 }).getContext('2d');
-  context.fillStyle = 'white';
-  context.fillRect(0, 0, rows.length + 8, rows.length + 8);
-  context.fillStyle = 'black';
-  rows.forEach((row, y) => [...row].forEach((module, x) => module === '#' && context.fillRect(x + 4, y + 4, 1, 1)));
+    ? 'Type this line on other machines of this network. While it trains, they can take over a part.'
+    : 'Another machine of this network that types this line gets a copy of the model and the data.';
 }
 
 export function drawTraining(project) {
-  const { model, table, join, qr, secret } = project.shown;
-  const train = (afresh) => async () => {
-    $('train').disabled = $('afresh').disabled = true;
-    await project.change('train', { afresh });
-    reset(project);
-    await follow(log);
-  };
-  if (log.project !== project) {
-    reset(project);
-    $('estimate').textContent = '';
-    $('train').disabled = true;
-    follow(log);
-  }
+  const { model, table, log: id } = project.shown;
+  const train = (afresh) => () => project.change('train', () => (project.isTraining ? null : { afresh }));
+  if (log.project !== project) $('estimate').textContent = '';
+  const isNew = log.project !== project || log.id !== id;
+  // Another tab may have begun and ended a training between two redraws.
+  if (isNew) log = { project, id, state: fresh(), next: 0, notes: [] };
+  const own = log;
+  if (!own.isFollowed && (isNew || project.isTraining || own.pulse !== project.shown.pulse)) follow(own).then(() => log === own && project.isOpen && drawRun(project));
+  own.pulse = project.shown.pulse;
   Object.assign($('train'), { hidden: project.isTraining, textContent: model ? 'Train again' : 'Train', onclick: train(false) });
   Object.assign($('afresh'), { hidden: project.isTraining || !model || Boolean(table), onclick: train(true) });
-  Object.assign($('stop'), { hidden: !project.isTraining, onclick: () => ask(project.name, 'stop').then(() => project.refresh()) });
-  Object.assign($('lock'), { checked: secret !== null, disabled: project.isTraining, onchange: () => project.change('lock', { locked: $('lock').checked }) });
-  $('join').textContent = join;
-  drawCode(qr);
+  Object.assign($('stop'), { hidden: !project.isTraining, onclick: () => ask(project, 'stop').then(() => project.refresh()) });
+  for (const note of document.querySelectorAll('.changed')) note.hidden = !model?.changed || (project.isTraining && note.id === 'changed');
+  drawButtons(project);
   drawRun(project);
   if (!project.isTraining) drawEstimate(project);
 }

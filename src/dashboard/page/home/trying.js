@@ -1,8 +1,8 @@
 // Asks the model about a photo, the camera or a row, and lists the downloads.
 
-import { address, post } from './api.js';
+import { address, naming, post } from './api.js';
 import { frame, startCamera, stopCamera } from './camera.js';
-import { $, hint, make, trouble } from './dom.js';
+import { $, hint, keyed, make, refill, trouble } from './dom.js';
 import { percent } from '../format.js';
 import { setText } from '../header.js';
 
@@ -17,11 +17,19 @@ const MODEL_FILES = [
 
 // Counts the questions, so that a late answer about the camera does not replace that about a photo.
 let asked = 0;
+// The answer on the screen, and the hash of the model that the page shows.
+let [latest, shownModel] = [null, null];
 
 async function answer(project, body) {
   const number = ++asked;
-  const { classes, probabilities, note } = await post('predict', { project: project.name }, body);
+  const { classes, probabilities, note } = await post('predict', naming(project), body);
   if (!project.isOpen || number !== asked) return;
+  latest = { probabilities, note };
+  drawAnswer(classes);
+}
+
+function drawAnswer(classes) {
+  const { probabilities, note } = latest;
   const all = classes.map((name, label) => ({ name, value: probabilities[label] }));
   const best = all.toSorted((a, b) => b.value - a.value).slice(0, MAX_BARS);
   // Only the class is announced, and the bars keep their order, so that a camera does not make them flicker.
@@ -33,6 +41,7 @@ async function answer(project, body) {
 /** Switches the camera off, and forgets the last answer. */
 export function stopTrying() {
   asked++;
+  latest = null;
   stopCamera($('try-video'));
   URL.revokeObjectURL($('try-image').src);
   $('try-video').hidden = $('try-image').hidden = true;
@@ -76,11 +85,19 @@ function drawFields(project) {
 export function drawTrying(project) {
   const { model, table, classes } = project.shown;
   const isTable = model?.inputs.length > 0;
+  if (shownModel !== model?.hash) stopTrying();
+  shownModel = model?.hash;
+  if (latest) drawAnswer(model.classes);
   $('try').hidden = !model;
   $('try-photo').hidden = isTable;
   $('try-row').hidden = !isTable;
   if (isTable) drawFields(project);
-  $('try-file').onchange = () => tryPhoto(project, $('try-file').files[0]);
+  $('try-file').onchange = () => {
+    const [file] = $('try-file').files;
+    // The same photo can then be tried on the next model.
+    $('try-file').value = '';
+    return tryPhoto(project, file);
+  };
   $('try-camera').onclick = () => toggleCamera(project);
   $('try-row').onsubmit = (event) => {
     event.preventDefault();
@@ -90,6 +107,6 @@ export function drawTrying(project) {
   };
   const data = ['zip', 'Zip', table ? 'The table' : 'The photos, in a folder for each class'];
   $('take').hidden = !model && !table && classes.every((it) => it.photos.length === 0);
-  $('downloads').replaceChildren(...[...(model ? MODEL_FILES : []), data].map(([format, name, words]) =>
-    make('li', {}, make('a', { href: address('download', { project: project.name, format }), download: `${project.name}.${format}` }, name), hint(words))));
+  refill($('downloads'), [...(model ? MODEL_FILES : []), data].map(([format, name, words]) =>
+    keyed(format, make('li', {}, make('a', { href: address('download', { ...naming(project), format }), download: `${project.name}.${format}` }, name), hint(words)))));
 }

@@ -1,0 +1,61 @@
+//! The process that trains a project privately, as `ffp2p train` would.
+//!
+//! Rule: it starts no node. It uses the network only to ask for the pretrained network, if that is missing.
+
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread,
+    time::Duration,
+};
+
+use crate::{
+    cli::NetworkArgs,
+    commands::shared::{
+        backbone::check_given,
+        checks::{check_out, thread_count},
+        error::CommandError,
+        output::{progress_notes::report_data, recipe_notes::report_recipe},
+    },
+    project::Project,
+    store::{Disk, Durability},
+    train::{TrainOptions, train},
+    view,
+};
+
+/// The time to finish a step and to save, after the page has gone.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), CommandError> {
+    let changed = || CommandError::Usage("the project has changed; train again".to_owned());
+    let attempt = project.attempt().ok_or_else(changed)?;
+    let (stop, has_begun) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+    let flags = [&stop, &has_begun].map(Arc::clone);
+    thread::spawn(move || {
+        let [stop, has_begun] = flags;
+        // An error also means that the page has gone.
+        let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
+        stop.store(true, Ordering::Relaxed);
+        if has_begun.load(Ordering::Relaxed) {
+            thread::sleep(LEAVE_TIMEOUT);
+        }
+        std::process::exit(CommandError::Interrupted.exit_code().into());
+    });
+    let (given, mut sink) = (attempt.given(), view::for_stdout(true));
+    let checked = check_given(&given, Some(&network.visitor()?), &mut *sink)?;
+    check_out(Some(&attempt.out()), &checked.spec)?;
+    report_data(&mut *sink, &checked.data);
+    report_recipe(&mut *sink, &given, &checked);
+    let options = TrainOptions {
+        threads: thread_count(None, 1)?,
+        out: Some(attempt.out()),
+        disk: Some(Disk::open(&attempt.store(), &checked.spec)?),
+        durability: Durability::BestEffort,
+        stop,
+    };
+    has_begun.store(true, Ordering::Relaxed);
+    Ok(train(&checked, options, &mut *sink).map(drop)?)
+}

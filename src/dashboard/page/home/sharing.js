@@ -1,0 +1,95 @@
+// Says who can get what of a project, and has the buttons that begin and end the sharing.
+
+/**
+ * @typedef {object} Shown The parts of the program's answer that concern sharing.
+ * @property {{ shared: boolean, listening: boolean, ended: string | null }} sharing
+ * @property {{ phase: string } | null} process
+ * @property {{ features: boolean } | null} model
+ * @property {object | null} table
+ * @property {boolean} shareable Whether there is a run on the present examples.
+ * @property {string | null} secret
+ * @property {boolean} inherits_secret Whether FFP2P_SECRET locks it.
+ * @property {string | null} problem Why its settings cannot be read.
+ * @property {string} join
+ * @property {string[]} qr
+ * @property {{ by: string, what: string, at: number }[]} fetched
+ */
+
+/** @param {string} id */
+const element = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
+
+/**
+ * Leaves equal text alone, so that it stays selected and is not announced again.
+ * @param {string} id
+ * @param {string} text
+ */
+function say(id, text) {
+  if (element(id).textContent !== text) element(id).textContent = text;
+}
+
+/** @param {Shown} shown */
+function dataInWords({ table, model, shareable, process }) {
+  if (table) return 'the rows of the table, with every column that is learnt from';
+  const features = '512 numbers that describe each photo';
+  if (!model || !shareable || process?.phase === 'training') return `${features}, or the pictures themselves if they are trained on pixels, as small ones are`;
+  return model.features ? `${features} (not the photos)` : 'the pictures themselves';
+}
+
+/** @param {Shown} shown */
+function stateInWords({ sharing: { shared, listening, ended } }) {
+  if (shared) return listening ? 'Shared on this network.' : 'Shared on this network, as soon as the examples are read.';
+  return `Private: no other machine can see this project.${ended ? ` The sharing has ended: ${ended}.` : ''}`;
+}
+
+/**
+ * A QR code, with the light margin that readers need.
+ * @param {string[]} rows
+ */
+function drawCode(rows) {
+  const canvas = /** @type {HTMLCanvasElement} */ (element('qr'));
+  const context = Object.assign(canvas, { width: rows.length + 8, height: rows.length + 8 }).getContext('2d');
+  if (!context) return;
+  context.fillStyle = 'white';
+  context.fillRect(0, 0, rows.length + 8, rows.length + 8);
+  context.fillStyle = 'black';
+  rows.forEach((row, y) => [...row].forEach((module, x) => module === '#' && context.fillRect(x + 4, y + 4, 1, 1)));
+}
+
+/** @param {Shown} shown */
+function drawFetches({ fetched, sharing }) {
+  const when = (/** @type {number} */ at) => new Date(1000 * at).toLocaleString([], { dateStyle: 'medium', timeStyle: 'short' });
+  const lines = fetched.map(({ by, what, at }) => `${by} fetched the ${what} (${when(at)})`);
+  say('fetched', lines.join('\n') || (sharing.shared ? 'Nobody has fetched anything yet.' : ''));
+}
+
+/**
+ * @param {Shown} shown
+ * @param {boolean} isReady Whether the project can be trained.
+ * @param {(action: string, fields?: object) => Promise<unknown>} change
+ */
+export function drawSharing(shown, isReady, change) {
+  const { sharing: { shared }, shareable, secret, inherits_secret: inherits, problem } = shown;
+  const who = secret || inherits ? 'anybody on this network who has the secret' : 'anybody on this network';
+  const what = `the model, the names of the project and its classes, and ${dataInWords(shown)}`;
+  say('share-state', stateInWords(shown));
+  say('share-words', problem ?? (shared
+    ? `Now ${who} can fetch ${what}. This ends when you change the project or end ffp2p. Others keep what they have fetched, and can pass it on.`
+    : `Sharing lets ${who} fetch ${what}.`));
+  element('others').classList.toggle('shared', shared);
+  // Two buttons, so that a second click or a change in another tab never turns "end" into "begin".
+  Object.assign(element('share'), {
+    disabled: shared || problem !== null || !(shareable || isReady),
+    textContent: shareable || shared ? 'Share' : 'Train and share',
+    onclick: () => change('share', { train: !shareable }),
+  });
+  Object.assign(element('unshare'), { hidden: !shared, onclick: () => change('unshare') });
+  const lock = /** @type {HTMLInputElement} */ (element('lock'));
+  Object.assign(lock, { checked: secret !== null || inherits, disabled: inherits || problem !== null, onchange: () => change('lock', { locked: lock.checked }) });
+  say('lock-words', inherits ? 'Locked with the secret in FFP2P_SECRET' : 'Lock with a secret');
+  element('joining').hidden = !shared;
+  element('secret-line').hidden = secret === null;
+  say('join', shown.join);
+  say('secret', secret ?? '');
+  drawCode(shown.qr);
+  drawFetches(shown);
+}

@@ -1,0 +1,153 @@
+//! The latest training of a project from the page: its store, and the model that it began with.
+//!
+//! With these, the same run continues after a crash, and is served to other machines after its end.
+//!
+//! Rule: they are kept apart from the user's other runs, so no other command lists, resumes or serves them.
+
+use std::{fs, io, path::PathBuf};
+
+use ffp2p_files::{atomic_file, create_private_folder};
+use serde::{Deserialize, Serialize};
+
+use super::examples::Examples;
+use crate::{
+    config::Given,
+    model::Model,
+    project::{
+        error::{ProjectError, failed},
+        folder::{Project, now},
+    },
+};
+
+const NOTE: &str = "attempt.json";
+const ID: &str = "id";
+const START: &str = "start.safetensors";
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+struct Note {
+    /// Another version may have other defaults.
+    version: String,
+    examples: Examples,
+    /// The hash of the project's model: the earlier one until the end, and then the result.
+    model: Option<String>,
+    is_finished: bool,
+}
+
+/// A training, finished or not.
+#[derive(Clone, Debug)]
+pub(crate) struct Attempt {
+    project: Project,
+    folder: PathBuf,
+    note: Note,
+}
+
+fn model_hash(project: &Project) -> Option<String> {
+    project.model().ok().map(|model| model.hash().to_string())
+}
+
+impl Project {
+    /// The latest training, unless the examples or the model have changed since.
+    pub(crate) fn attempt(&self) -> Option<Attempt> {
+        let folder = self.attempt_path();
+        let note: Note = serde_json::from_slice(&fs::read(folder.join(NOTE)).ok()?).ok()?;
+        let is_current = note.version == env!("CARGO_PKG_VERSION")
+            && note.examples == Examples::of(self)
+            && note.model == model_hash(self);
+        is_current.then(|| Attempt { project: self.clone(), folder, note })
+    }
+
+    /// Tells the latest training, and so its log, from earlier ones.
+    pub(crate) fn attempt_id(&self) -> Option<String> {
+        fs::read_to_string(self.attempt_path().join(ID)).ok()
+    }
+
+    /// The training that was interrupted, or else a new one, whose log is empty.
+    pub(crate) fn begin_attempt(&self, afresh: bool) -> Result<Attempt, ProjectError> {
+        self.settings()?;
+        let continues = |it: &Attempt| !it.is_finished() && (!afresh || it.given().init.is_none());
+        if let Some(attempt) = self.attempt().filter(continues) {
+            return Ok(attempt);
+        }
+        let (folder, model) = (self.attempt_path(), model_hash(self));
+        self.forget_attempt()?;
+        // There may be none.
+        let _ = fs::remove_file(self.log_path());
+        create_private_folder(&folder).map_err(failed(&folder))?;
+        fs::write(folder.join(ID), now().to_string()).map_err(failed(&folder))?;
+        if let Some(start) = self.given(afresh).init {
+            fs::copy(&start, folder.join(START)).map_err(failed(&folder))?;
+        }
+        let (version, examples) = (env!("CARGO_PKG_VERSION").to_owned(), Examples::of(self));
+        let note = Note { version, examples, model, is_finished: false };
+        let attempt = Attempt { project: self.clone(), folder, note };
+        attempt.save()?;
+        Ok(attempt)
+    }
+
+    pub(in crate::project) fn forget_attempt(&self) -> Result<(), ProjectError> {
+        let folder = self.attempt_path();
+        // Without its note, the rest is never used.
+        let _ = fs::remove_file(folder.join(NOTE));
+        match fs::remove_dir_all(&folder) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(&folder)(error)),
+            _ => Ok(()),
+        }
+    }
+
+    /// A training on other examples is of use only after an undo.
+    pub(in crate::project) fn forget_stale_attempt(&self) {
+        if self.attempt().is_none() {
+            // The next training tries again.
+            drop(self.forget_attempt());
+        }
+    }
+}
+
+impl Attempt {
+    pub(crate) fn project(&self) -> &Project {
+        &self.project
+    }
+
+    pub(crate) fn examples(&self) -> &Examples {
+        &self.note.examples
+    }
+
+    pub(crate) fn is_finished(&self) -> bool {
+        self.note.is_finished
+    }
+
+    pub(crate) fn given(&self) -> Given {
+        let init = Some(self.folder.join(START)).filter(|it| it.exists());
+        Given { init, ..self.project.given(true) }
+    }
+
+    pub(crate) fn store(&self) -> PathBuf {
+        self.folder.join("store")
+    }
+
+    /// Where training writes the model, for [`Attempt::finish`].
+    pub(crate) fn out(&self) -> PathBuf {
+        self.folder.join("model.safetensors")
+    }
+
+    /// Lets a node serve the store without the secret that it had, after the owner has removed the lock.
+    pub(crate) fn unlock(&self) {
+        let runs = fs::read_dir(self.store().join("runs")).into_iter().flatten().flatten();
+        // If the marker stays, the node refuses to start and names it.
+        runs.for_each(|run| drop(fs::remove_file(run.path().join("needs-secret"))));
+    }
+
+    /// Makes the result the project's model.
+    pub(crate) fn finish(&mut self) -> Result<(), ProjectError> {
+        let model = Model::load(&self.out())?;
+        self.project.adopt(&model, self.note.examples.clone())?;
+        (self.note.model, self.note.is_finished) = (Some(model.hash().to_string()), true);
+        self.save()?;
+        fs::remove_file(self.out()).map_err(failed(&self.folder))
+    }
+
+    fn save(&self) -> Result<(), ProjectError> {
+        let (path, json) = (self.folder.join(NOTE), serde_json::json!(self.note));
+        atomic_file::replace(&path, json.to_string().as_bytes()).map_err(failed(&path))
+    }
+}

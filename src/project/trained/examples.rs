@@ -1,0 +1,59 @@
+//! A snapshot of what a project teaches, to tell later whether that has changed.
+
+use std::{collections::BTreeMap, fs::File, path::Path};
+
+use serde::{Deserialize, Serialize};
+
+use crate::project::{classes::Mark, folder::Project};
+
+/// Two are equal if they give the same run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Examples {
+    /// Each class, with the size of each photo.
+    classes: Vec<(Mark, BTreeMap<String, u64>)>,
+    /// The hash of the table.
+    table: Option<String>,
+    /// The label column, if the user chose it.
+    label: Option<String>,
+}
+
+fn hash_of(path: &Path) -> Option<String> {
+    let mut hasher = blake3::Hasher::new();
+    std::io::copy(&mut File::open(path).ok()?, &mut hasher).ok()?;
+    Some(hasher.finalize().to_string())
+}
+
+impl Examples {
+    pub(crate) fn of(project: &Project) -> Self {
+        if project.has_table() {
+            let label = project.settings().ok().and_then(|it| it.label);
+            return Self { classes: Vec::new(), table: hash_of(&project.table_path()), label };
+        }
+        let class = |mark: Mark| {
+            let files = project.files(&mark.folder).into_iter();
+            (
+                mark,
+                files
+                    .map(|(name, file)| (name, file.metadata().map_or(0, |it| it.len())))
+                    .collect(),
+            )
+        };
+        Self { classes: project.marks().into_iter().map(class).collect(), table: None, label: None }
+    }
+
+    pub(super) fn marks(&self) -> Vec<Mark> {
+        self.classes.iter().map(|it| it.0.clone()).collect()
+    }
+
+    pub(super) fn photos_of(&self, id: &str) -> Option<impl Iterator<Item = &String> + use<'_>> {
+        self.classes.iter().find(|it| it.0.id == id).map(|it| it.1.keys())
+    }
+
+    /// Whether `later` differs at most in the names of classes, or in choosing the column that was learnt anyway.
+    pub(super) fn teach_the_same(&self, later: &Self, learnt: Option<&str>) -> bool {
+        let [old, new] = [self, later].map(|it| it.classes.iter().map(|it| (&it.0.id, &it.1)));
+        old.eq(new)
+            && self.table == later.table
+            && (self.label == later.label || later.label.as_deref() == learnt)
+    }
+}

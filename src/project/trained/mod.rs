@@ -1,0 +1,191 @@
+//! A project's model, and how the project has changed since it was trained.
+//!
+//! Rule: the model's labels follow the names of the classes. Any other change shows in [`Trained::is_changed`].
+
+mod attempt;
+mod examples;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    fs,
+    sync::{Mutex, PoisonError},
+};
+
+use ffp2p_files::atomic_file;
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::attempt::Attempt;
+pub(crate) use self::examples::Examples;
+use super::{
+    classes::{Mark, find},
+    error::{ProjectError, failed, refused},
+    folder::Project,
+};
+use crate::{data::Reading, model::Model, sharing, spec::MAX_SPEC_BYTES};
+
+const FILE: &str = "trained.json";
+
+/// Keeps a reader from writing an old model over a new one.
+static WRITING: Mutex<()> = Mutex::new(());
+
+/// What a model was trained on.
+#[derive(Debug, Deserialize, Serialize)]
+struct Record {
+    /// The hash of the model.
+    model: String,
+    /// The id of each label's class; empty for a table.
+    labels: Vec<String>,
+    examples: Examples,
+}
+
+/// A project's model, with the present names of its classes.
+#[derive(Debug)]
+pub struct Trained {
+    model: Model,
+    record: Record,
+    project: Project,
+}
+
+impl Trained {
+    /// The model.
+    #[must_use]
+    pub fn model(&self) -> &Model {
+        &self.model
+    }
+
+    /// The names of its classes, by label.
+    #[must_use]
+    pub fn names(&self) -> Vec<String> {
+        self.model.spec.form.names(self.model.spec.network.classes)
+    }
+
+    /// The ids of its classes, by label; empty for a table.
+    #[must_use]
+    pub fn class_ids(&self) -> &[String] {
+        &self.record.labels
+    }
+
+    /// Whether the project has other classes, photos, table or label column than the model was trained on.
+    #[must_use]
+    pub fn is_changed(&self) -> bool {
+        let label = self.model.spec.form.conventions.label();
+        !self.record.examples.teach_the_same(&Examples::of(&self.project), label)
+            || self.record.labels.iter().any(|id| self.record.examples.photos_of(id).is_none())
+    }
+
+    /// Each photo that it was trained or tested on, with its label.
+    pub(super) fn photos(&self) -> impl Iterator<Item = (&String, usize)> {
+        self.record.labels.iter().enumerate().flat_map(|(label, id)| {
+            self.record.examples.photos_of(id).into_iter().flatten().map(move |it| (it, label))
+        })
+    }
+}
+
+impl Record {
+    /// Training names each label after its class's folder.
+    fn new(model: &Model, examples: Examples, marks: &[Mark]) -> Self {
+        let id = |name: String| {
+            let mark = marks.iter().find(|it| it.folder == name).or_else(|| find(marks, &name));
+            mark.map_or_else(|| format!("//{name}"), |it| it.id.clone())
+        };
+        let form = &model.spec.form;
+        let names = form.table.is_empty().then(|| form.names(model.spec.network.classes));
+        let labels = names.into_iter().flatten().map(id).collect();
+        Self { model: model.hash().to_string(), labels, examples }
+    }
+
+    /// Gives the labels the names of their classes, and returns whether any has changed. A deleted class keeps its
+    /// name, unless another class has taken it.
+    fn relabel(&self, model: &mut Model, marks: &[Mark]) -> bool {
+        let old = model.spec.form.names(model.spec.network.classes);
+        let mut names = old.clone();
+        for (label, id) in self.labels.iter().enumerate().take(old.len()) {
+            if let Some(mark) = marks.iter().find(|it| it.id == *id) {
+                names[label].clone_from(&mark.name);
+                continue;
+            }
+            while marks.iter().any(|it| it.name == names[label])
+                || names[..label].contains(&names[label])
+            {
+                names[label] += " (deleted)";
+            }
+        }
+        let is_new = names != old;
+        if is_new {
+            model.spec.form.classes = names;
+        }
+        is_new
+    }
+}
+
+impl Project {
+    /// Its model.
+    ///
+    /// # Errors
+    /// If it was never trained.
+    pub fn model(&self) -> Result<Model, ProjectError> {
+        Ok(self.trained()?.model)
+    }
+
+    /// Its model, and what that was trained on.
+    ///
+    /// # Errors
+    /// If it was never trained.
+    pub fn trained(&self) -> Result<Trained, ProjectError> {
+        let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
+        if !self.model_path().exists() {
+            return refused("this project has no model yet; train it first");
+        }
+        let (mut model, marks) = (Model::load(&self.model_path())?, self.marks());
+        let file = fs::read(self.path().join(FILE)).unwrap_or_default();
+        let kept = serde_json::from_slice::<Record>(&file).ok();
+        // A folder that cannot be written still has a model, so both writes may fail.
+        let record = kept.filter(|it| it.model == model.hash().to_string()).unwrap_or_else(|| {
+            let record = Record::new(&model, self.presumed_examples(&model), &marks);
+            drop(self.write_record(&record));
+            record
+        });
+        if record.relabel(&mut model, &marks) && model.spec.canonical().len() <= MAX_SPEC_BYTES {
+            drop(model.save(&self.model_path()));
+        }
+        Ok(Trained { model, record, project: self.clone() })
+    }
+
+    /// For a model that another command wrote: the present examples, as far as the model does not rule them out.
+    fn presumed_examples(&self, model: &Model) -> Examples {
+        let spec = &model.spec;
+        let fits = if self.has_table() {
+            let data = sharing::read_for(spec, &self.source(), Reading::default(), &mut |_, _| {});
+            data.is_ok_and(|it| it.has_id(&spec.data))
+        } else {
+            // Reading the photos would take too long, so only names are compared.
+            let (names, marks) = (spec.form.names(spec.network.classes), self.marks());
+            names.len() == marks.len()
+                && marks.iter().all(|it| names.contains(&it.folder) || names.contains(&it.name))
+                && !self.has_review_of_other_photos(model)
+        };
+        if fits { Examples::of(self) } else { Examples::default() }
+    }
+
+    /// Makes sure that the model has a record, against which the coming change will show.
+    pub(super) fn before_change(&self) {
+        drop(self.trained());
+    }
+
+    fn write_record(&self, record: &Record) -> Result<(), ProjectError> {
+        let (path, json) = (self.path().join(FILE), serde_json::json!(record));
+        atomic_file::replace(&path, json.to_string().as_bytes()).map_err(failed(&path))
+    }
+
+    /// Makes this the project's model.
+    pub(super) fn adopt(&self, model: &Model, examples: Examples) -> Result<(), ProjectError> {
+        let writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
+        model.save(&self.model_path())?;
+        let marks = examples.marks();
+        self.write_record(&Record::new(model, examples, &marks))?;
+        self.forget_review();
+        drop(writing);
+        self.trained().map(drop)
+    }
+}

@@ -1,0 +1,100 @@
+//! How a model follows its project.
+
+use std::fs;
+
+use crate::{
+    model::Model,
+    project::{
+        Project,
+        tests::{empty, fill},
+    },
+    spec::Spec,
+    train::{TrainOptions, train},
+};
+
+/// Trains as a command outside the page would, and writes the model to `out`.
+fn train_to(project: &Project, out: std::path::PathBuf) {
+    let data = project.source().open().unwrap();
+    let builder =
+        if project.has_table() { Spec::builder() } else { Spec::builder().layers([64, 8]) };
+    let run = builder.epochs(1).batch_size(4).check(data).unwrap();
+    let options = TrainOptions { threads: 1, out: Some(out), ..TrainOptions::default() };
+    train(&run, options, &mut |_: &_| ()).unwrap();
+}
+
+fn is_changed(project: &Project) -> bool {
+    project.trained().unwrap().is_changed()
+}
+
+#[test]
+fn a_rename_carries_over_and_any_other_change_shows() {
+    let (_folder, _, project) = empty();
+    fill(&project, &["b", "a/b"]);
+    let mut attempt = project.begin_attempt(false).unwrap();
+    train_to(&project, attempt.out());
+    attempt.finish().unwrap();
+    let in_file = || Model::load(&project.model_path()).unwrap().spec.form.classes;
+    assert_eq!(in_file(), ["a/b", "b"]);
+    assert!(project.attempt().is_some_and(|it| it.is_finished()));
+    let labels = || {
+        project.review().unwrap().into_values().map(|it| (it.truth, it.label)).collect::<Vec<_>>()
+    };
+    let before = labels();
+
+    for (from, to) in [("b", "x"), ("a/b", "b"), ("x", "..")] {
+        project.rename_class(from, to).unwrap();
+    }
+    assert_eq!(in_file(), ["b", ".."]);
+    assert!(!is_changed(&project) && !before.is_empty() && labels() == before);
+    assert!(project.review().unwrap().values().all(|it| it.class == in_file()[it.label]));
+
+    let changes: [&dyn Fn() -> Result<(), _>; 3] =
+        [&|| project.move_photo("b-0.png", "b"), &|| project.remove_photo("b-0.png"), &|| {
+            project.remove_class("b")
+        }];
+    for change in changes {
+        change().unwrap();
+        assert!(is_changed(&project) && labels() == before && project.attempt().is_none());
+        project.undo().unwrap();
+        assert!(!is_changed(&project));
+    }
+    project.remove_class("b").unwrap();
+    project.rename_class("..", "b").unwrap();
+    assert_eq!(in_file(), ["b (deleted)", "b"]);
+}
+
+#[test]
+fn a_model_without_a_record_follows_too() {
+    let (_folder, _, project) = empty();
+    fill(&project, &["0", "1"]);
+    for class in ["0", "1"] {
+        fs::remove_file(project.class_path("train", class).join(".class.json")).unwrap();
+    }
+    train_to(&project, project.model_path());
+    project.rename_class("0", "zero").unwrap();
+    assert_eq!(project.trained().unwrap().names(), ["zero", "1"]);
+    assert!(!is_changed(&project));
+    project.add_class("0").unwrap();
+    assert!(is_changed(&project) && project.review().unwrap().is_empty());
+}
+
+#[test]
+fn another_table_or_label_column_shows() {
+    let (folder, _, project) = empty();
+    let file = [folder.path().join("rows.csv")];
+    let add = |rows: usize| {
+        let rows: String = (0..rows)
+            .map(|it| format!("{it}.5,{},{}\n", ["x", "y", "z"][it % 3], ["a", "b"][it % 2]))
+            .collect();
+        fs::write(&file[0], format!("size,place,label\n{rows}")).unwrap();
+        project.add(&file, None).unwrap();
+    };
+    add(60);
+    train_to(&project, project.model_path());
+    for (column, is_other) in [("label", false), ("place", true), ("label", false)] {
+        project.set_label(column).unwrap();
+        assert_eq!(is_changed(&project), is_other, "{column}");
+    }
+    add(61);
+    assert!(is_changed(&project));
+}

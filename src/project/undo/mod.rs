@@ -1,0 +1,210 @@
+//! Undo: each deletion or move leaves a step, a folder with a note and with what was deleted.
+//!
+//! A project's steps are in its folder, and deleted projects are in the folder of projects.
+//!
+//! Rule: the note is written first, and files are only renamed, so a crash at any point loses none.
+
+mod restoring;
+#[cfg(test)]
+mod tests;
+mod traces;
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use ffp2p_files::atomic_file;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    classes::{Mark, SPLITS},
+    error::{ProjectError, failed},
+    folder::{Project, Projects, now},
+    names::listed,
+};
+use crate::text::shown;
+
+/// The steps that a project keeps, and the deleted projects that are kept. A further one replaces the oldest.
+pub const MAX_UNDO_STEPS: usize = 200;
+/// The days for which a step is kept.
+pub const UNDO_DAYS: u64 = 30;
+const KEPT: Duration = Duration::from_secs(UNDO_DAYS * 24 * 3600);
+
+const FOLDER: &str = ".undo";
+const NOTE: &str = "step.json";
+/// The name of a deleted project or a replaced table in its step.
+pub(super) const CONTENT: &str = "content";
+
+/// What a step did.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Act {
+    RemovedPhoto { photo: String, class: Mark },
+    MovedPhoto { photo: String, from: Mark, to: Mark },
+    RemovedClass { class: Mark },
+    SetTable { replaced: bool, label: Option<String> },
+    RemovedProject { name: String },
+}
+
+/// A deletion or a move that can be undone.
+#[derive(Clone, Debug)]
+pub struct Step {
+    /// When it was done, in microseconds since 1970.
+    id: u64,
+    folder: PathBuf,
+    act: Act,
+}
+
+impl Step {
+    /// Identifies it. A later step has a higher id.
+    #[must_use]
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// What was done, as in "deleted the class cat".
+    #[must_use]
+    pub fn in_words(&self) -> String {
+        let words = match &self.act {
+            Act::RemovedPhoto { photo, .. } => format!("deleted the photo {photo}"),
+            Act::MovedPhoto { photo, to, .. } => format!("moved {photo} to {}", to.name),
+            Act::RemovedClass { class } => format!("deleted the class {}", class.name),
+            Act::SetTable { replaced: true, .. } => "replaced the table".to_owned(),
+            Act::SetTable { replaced: false, .. } => "added the table".to_owned(),
+            Act::RemovedProject { name } => format!("deleted the project {name}"),
+        };
+        shown(&words).into_owned()
+    }
+
+    /// The days for which it is still kept, rounded up.
+    #[must_use]
+    pub fn days_left(&self) -> u64 {
+        KEPT.saturating_sub(age(self.id)).as_secs().div_ceil(24 * 3600)
+    }
+
+    /// The name of the project that it deleted, if it did.
+    #[must_use]
+    pub fn deleted_project(&self) -> Option<&str> {
+        if let Act::RemovedProject { name } = &self.act { Some(name) } else { None }
+    }
+
+    /// Deletes it for good, with what it keeps.
+    ///
+    /// # Errors
+    /// If the disk refuses.
+    pub fn purge(&self) -> Result<(), ProjectError> {
+        traces::forget_photos(&self.folder);
+        discard(&self.folder)
+    }
+
+    /// False if a crash came between the note and the deletion.
+    fn is_done(&self) -> bool {
+        let has = |name: &str| self.folder.join(name).exists();
+        match &self.act {
+            Act::RemovedPhoto { photo, .. } => {
+                SPLITS.iter().any(|it| has(&format!("{it}/{photo}")))
+            }
+            Act::RemovedClass { .. } => SPLITS.into_iter().any(has),
+            Act::SetTable { replaced: true, .. } | Act::RemovedProject { .. } => has(CONTENT),
+            Act::SetTable { replaced: false, .. } | Act::MovedPhoto { .. } => true,
+        }
+    }
+}
+
+fn age(id: u64) -> Duration {
+    Duration::from_micros(now().saturating_sub(id))
+}
+
+/// The note goes first, so that half a step is never restored.
+fn discard(step: &Path) -> Result<(), ProjectError> {
+    // It is missing if an earlier attempt was cut short.
+    let _ = fs::remove_file(step.join(NOTE));
+    fs::remove_dir_all(step).map_err(failed(step))
+}
+
+/// The ids and folders of the steps in `owner`, oldest first. Those beyond the limits are deleted.
+fn folders(owner: &Path) -> Vec<(u64, PathBuf)> {
+    let folder = owner.join(FOLDER);
+    let names = listed(&folder, true).into_iter();
+    let mut all: Vec<_> =
+        names.filter_map(|it| Some((it.parse().ok()?, folder.join(it)))).collect();
+    all.sort();
+    let expired = all.iter().take_while(|it| age(it.0) > KEPT).count();
+    for (_, step) in all.drain(..expired.max(all.len().saturating_sub(MAX_UNDO_STEPS))) {
+        // The next listing tries again.
+        let _ = discard(&step);
+    }
+    all
+}
+
+fn steps(owner: &Path) -> Vec<Step> {
+    let read = |(id, folder): (u64, PathBuf)| {
+        let act = serde_json::from_slice(&fs::read(folder.join(NOTE)).ok()?).ok()?;
+        Some(Step { id, folder, act }).filter(Step::is_done)
+    };
+    folders(owner).into_iter().rev().filter_map(read).collect()
+}
+
+/// Notes a step in `owner`, and then lets `change` do it. That receives the step's folder.
+pub(super) fn record(
+    owner: &Path,
+    act: &Act,
+    change: impl FnOnce(&Path) -> io::Result<()>,
+) -> Result<(), ProjectError> {
+    let id = folders(owner).last().map_or(0, |it| it.0.saturating_add(1)).max(now());
+    let (folder, note) = (owner.join(FOLDER).join(id.to_string()), serde_json::json!(act));
+    fs::create_dir_all(&folder)
+        .and_then(|()| atomic_file::replace(&folder.join(NOTE), note.to_string().as_bytes()))
+        .and_then(|()| change(&folder))
+        .map_err(failed(owner))?;
+    folders(owner);
+    Ok(())
+}
+
+impl Project {
+    /// What can be undone in it, the latest first.
+    #[must_use]
+    pub fn steps(&self) -> Vec<Step> {
+        steps(self.path())
+    }
+
+    /// Deletes for good all that it keeps for undo.
+    ///
+    /// # Errors
+    /// If the disk refuses.
+    pub fn purge(&self) -> Result<(), ProjectError> {
+        self.forget_stale_attempt();
+        traces::forget_photos(&self.path().join(FOLDER));
+        folders(self.path()).iter().try_for_each(|it| discard(&it.1))
+    }
+}
+
+impl Projects {
+    /// The deleted projects that can be brought back, the latest first.
+    #[must_use]
+    pub fn steps(&self) -> Vec<Step> {
+        steps(self.path())
+    }
+
+    /// Deletes the deleted projects for good.
+    ///
+    /// # Errors
+    /// If the disk refuses.
+    pub fn purge(&self) -> Result<(), ProjectError> {
+        folders(self.path()).iter().try_for_each(|it| discard(&it.1))
+    }
+
+    /// Deletes a project with its photos and its model; [`Projects::undo`] brings these back. Its stored runs and the
+    /// cached copies of its data go for good.
+    ///
+    /// # Errors
+    /// If a process trains or serves it, or the disk refuses.
+    pub fn remove(&self, project: &Project) -> Result<(), ProjectError> {
+        project.pin_id()?;
+        project.forget_traces()?;
+        let act = Act::RemovedProject { name: project.name().to_owned() };
+        record(self.path(), &act, |step| fs::rename(project.path(), step.join(CONTENT)))
+    }
+}

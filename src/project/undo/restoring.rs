@@ -1,0 +1,115 @@
+//! Takes a step back.
+//!
+//! Rule: nothing is overwritten. A project, class or photo whose name was taken meanwhile gets a number.
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+use super::{Act, CONTENT, Step, discard};
+use crate::{
+    project::{
+        classes::{MARK, Mark, SPLITS},
+        error::{ProjectError, failed, refused},
+        folder::{Project, Projects},
+    },
+    text::folded,
+};
+
+/// More than there can be names in use.
+const MAX_NUMBER: usize = 100_000;
+
+/// The first of "name", "name 2", "name 3" that `attempt` does not find taken.
+fn numbered<T>(
+    name: &str,
+    attempt: impl Fn(&str) -> Result<T, ProjectError>,
+) -> Result<T, ProjectError> {
+    let names =
+        (1..MAX_NUMBER).map(|it| if it == 1 { name.to_owned() } else { format!("{name} {it}") });
+    let found = names.map(|it| attempt(&it)).find(|it| !matches!(it, Err(ProjectError::Taken(_))));
+    found.unwrap_or_else(|| Err(ProjectError::Taken(name.to_owned())))
+}
+
+impl Projects {
+    /// Brings back the project that one of [`Projects::steps`] deleted.
+    ///
+    /// # Errors
+    /// If the step is of another kind, or the disk refuses.
+    pub fn undo(&self, step: &Step) -> Result<Project, ProjectError> {
+        let Some(name) = step.deleted_project() else {
+            return refused("this step belongs to a project; undo it there");
+        };
+        let project = numbered(name, |name| self.free(name))?;
+        fs::rename(step.folder.join(CONTENT), project.path()).map_err(failed(project.path()))?;
+        discard(&step.folder)?;
+        Ok(project)
+    }
+}
+
+impl Project {
+    /// Takes the latest of [`Project::steps`] back, and returns it.
+    ///
+    /// # Errors
+    /// If there is none, or the disk refuses.
+    pub fn undo(&self) -> Result<Step, ProjectError> {
+        let Some(step) = self.steps().into_iter().next() else {
+            return refused("there is nothing to undo in this project");
+        };
+        self.before_change();
+        match &step.act {
+            Act::RemovedPhoto { class, .. } | Act::RemovedClass { class } => {
+                self.restore_photos(&step.folder, &self.revived(class)?)?;
+            }
+            // A photo that was deleted by hand must not block the earlier steps.
+            Act::MovedPhoto { photo, from, to } => {
+                let to = self.marks().into_iter().find(|it| it.id == to.id);
+                if let Some(place) = to.and_then(|to| self.place_in(to, photo)) {
+                    let target = self.free_path(&place, &self.revived(from)?)?;
+                    fs::rename(&place.file, &target).map_err(failed(&target))?;
+                }
+            }
+            Act::SetTable { replaced, label } => {
+                self.restore_table(replaced.then(|| step.folder.join(CONTENT)), label.clone())?;
+            }
+            Act::RemovedProject { .. } => {}
+        }
+        discard(&step.folder)?;
+        // Reading the model brings the names in its file up to date.
+        drop(self.trained());
+        Ok(step)
+    }
+
+    /// The class as it is called today. If it is gone, it is made again, in its old place.
+    fn revived(&self, class: &Mark) -> Result<Mark, ProjectError> {
+        let marks = self.marks();
+        if let Some(found) = marks.iter().find(|it| it.id == class.id) {
+            return Ok(found.clone());
+        }
+        let mark = numbered(&class.name, |name| class.renamed(name, &marks))?;
+        self.write_mark(&mark.folder, &mark)?;
+        Ok(mark)
+    }
+
+    fn restore_photos(&self, step: &Path, class: &Mark) -> Result<(), ProjectError> {
+        let files = self.class_folders().into_iter().flat_map(|it| self.files(&it));
+        let mut taken: BTreeSet<_> = files.map(|(name, _)| folded(&name)).collect();
+        for split in SPLITS.into_iter().filter(|it| step.join(it).exists()) {
+            let (from, to) = (step.join(split), self.class_path(split, &class.folder));
+            let entries = fs::read_dir(&from).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+            for entry in entries.map_err(failed(&from))?.iter().filter(|it| it.file_name() != MARK)
+            {
+                let name = entry.file_name().to_string_lossy().into_owned();
+                let (stem, ending) = name.split_at(name.rfind('.').unwrap_or(name.len()));
+                let name = numbered(stem, |stem| match format!("{stem}{ending}") {
+                    name if taken.contains(&folded(&name)) || to.join(&name).exists() => {
+                        Err(ProjectError::Taken(name))
+                    }
+                    name => Ok(name),
+                })?;
+                fs::create_dir_all(&to)
+                    .and_then(|()| fs::rename(entry.path(), to.join(&name)))
+                    .map_err(failed(&to))?;
+                taken.insert(folded(&name));
+            }
+        }
+        Ok(())
+    }
+}

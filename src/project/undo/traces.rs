@@ -1,0 +1,112 @@
+//! What a project leaves outside its folder: runs in the state folder, and cached copies of its data.
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    io,
+    path::{MAIN_SEPARATOR, Path},
+};
+
+use crate::{
+    cache::model_path,
+    data::FileHash,
+    features,
+    project::{
+        error::{ProjectError, refused},
+        folder::Project,
+    },
+    sharing,
+    spec::StartName,
+    store::{KeptRun, Origin, StateDir},
+};
+
+/// The hashes of all files below a folder.
+fn hashes(folder: &Path) -> BTreeSet<FileHash> {
+    let (mut open, mut all) = (vec![folder.to_owned()], BTreeSet::new());
+    while let Some(folder) = open.pop() {
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+            let mut hasher = blake3::Hasher::new();
+            match entry.file_type() {
+                Ok(kind) if kind.is_dir() => open.push(entry.path()),
+                Ok(kind) if kind.is_file() => {
+                    let read =
+                        File::open(entry.path()).and_then(|mut it| io::copy(&mut it, &mut hasher));
+                    all.extend(read.ok().map(|_| *hasher.finalize().as_bytes()));
+                }
+                _ => {}
+            }
+        }
+    }
+    all
+}
+
+/// Removes the features and the decoded copies of the photos below a folder from the caches.
+pub(super) fn forget_photos(folder: &Path) {
+    let photos = hashes(folder);
+    if !photos.is_empty() {
+        features::forget_photos(&photos);
+        sharing::forget_sets(&photos, &[]);
+    }
+}
+
+/// The name of the project in `projects` whose files a run was trained on.
+fn owner(run: &KeptRun, projects: &Path) -> Option<String> {
+    let flags = run.stores.iter().flat_map(|it| Origin::all(it)).filter_map(|it| it.flags);
+    let data = run.data().or_else(|| flags.flatten().skip_while(|it| it != "--data").nth(1))?;
+    let within =
+        data.split_once(':')?.1.strip_prefix(std::path::absolute(projects).ok()?.to_str()?)?;
+    Some(within.strip_prefix(MAIN_SEPARATOR)?.split(MAIN_SEPARATOR).next()?.to_owned())
+}
+
+impl Project {
+    /// Those of `runs` that were trained on its files.
+    pub(crate) fn own_runs<'a>(&self, runs: &'a [KeptRun]) -> Vec<&'a KeptRun> {
+        let data = self.model().ok().map(|model| model.spec.data);
+        let is_own = |run: &&KeptRun| {
+            // The folder may have been renamed since.
+            owner(run, self.root()).is_some_and(|name| {
+                name == self.name()
+                    || !self.root().join(name).exists() && data.as_ref() == Some(&run.spec.data)
+            })
+        };
+        runs.iter().filter(is_own).collect()
+    }
+
+    /// Tells its runs where their data lie after a rename.
+    pub(in crate::project) fn hand_runs_to(&self, renamed: &Self) {
+        let (Ok(state), Some(source)) = (StateDir::of_user(), renamed.source().anywhere()) else {
+            return;
+        };
+        let runs = state.runs();
+        for run in runs.iter().filter(|run| owner(run, self.root()).as_deref() == Some(self.name()))
+        {
+            // `own_runs` still knows the latest ones by their data.
+            drop(state.note_data(&run.spec, &source));
+        }
+    }
+
+    pub(super) fn forget_traces(&self) -> Result<(), ProjectError> {
+        let state = StateDir::of_user().ok();
+        let all = state.as_ref().map(StateDir::runs).unwrap_or_default();
+        let runs = self.own_runs(&all);
+        if let Some(run) = runs.iter().find(|run| run.in_use) {
+            let id = run.id().short();
+            return refused(format!("run {id} of this project is in use; stop its process first"));
+        }
+        self.forget_attempt()?;
+        let specs = runs.iter().map(|run| run.spec.clone());
+        let specs: Vec<_> = specs.chain(self.model().ok().map(|model| model.spec)).collect();
+        for run in runs {
+            let removed = state.as_ref().map_or(Ok(()), |state| state.remove(run));
+            removed.or_else(|error| refused(error.to_string()))?;
+        }
+        for start in specs.iter().filter_map(|spec| spec.start.as_ref().and_then(StartName::blob)) {
+            // Only a node that used the default store has cached it.
+            drop(model_path(&start.hash.to_string()).and_then(fs::remove_file));
+        }
+        forget_photos(self.path());
+        let sets: Vec<_> = specs.into_iter().map(|spec| spec.data).collect();
+        sharing::forget_sets(&BTreeSet::new(), &sets);
+        Ok(())
+    }
+}
