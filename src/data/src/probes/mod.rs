@@ -6,6 +6,7 @@ mod background;
 mod brightness;
 mod handedness;
 mod position;
+pub(crate) mod shading;
 
 #[cfg(test)]
 mod tests;

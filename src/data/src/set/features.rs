@@ -7,8 +7,10 @@ use std::sync::Arc;
 use super::{Data, Split, manifest::Manifest, pieces};
 use crate::{
     backbone_id::BackboneId,
+    conventions::Background,
     images::Images,
     picture::enlarged,
+    probes::{examples, shading::is_shaded},
     shape::Dims,
     source::kind_of,
     source::reading::{RESIZED_REMARK, TURNED_REMARK},
@@ -44,6 +46,13 @@ impl Data {
     #[doc(hidden)]
     pub fn previews(&self) -> &Self {
         self.previews.as_deref().unwrap_or(self)
+    }
+
+    /// Whether the images are colourless drawings on a plain background, rather than photos.
+    #[doc(hidden)]
+    pub fn are_drawings(&self) -> bool {
+        self.background() != Background::Varied
+            && !is_shaded(self.shape().dims(), &examples(self.train(1), self.train_labels()))
     }
 
     /// One of this set's images as the input of a backbone.
