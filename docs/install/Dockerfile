@@ -10,6 +10,8 @@ COPY . .
 RUN cargo install --path . --locked --root /ffp2p
 
 FROM debian:bookworm-slim
+# The download of the pretrained network needs the certificates, which the slim image lacks.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 COPY --from=build /ffp2p/bin/ffp2p /usr/local/bin/ffp2p
 RUN useradd --create-home --uid 1000 ffp2p && install -d -o ffp2p /work
 USER ffp2p

@@ -1,6 +1,6 @@
 //! `ffp2p bench`: measures how fast this machine trains.
 
-use super::shared::{checks::thread_count, error::CommandError};
+use super::shared::{backbone::check_to_measure, checks::thread_count, error::CommandError};
 use crate::{
     bench::{StepCost, peak_memory, step},
     cli::{BenchArgs, BenchCommand},
@@ -25,7 +25,7 @@ const PHASES: [(Phase, &str); 7] = [
 pub(super) fn run(args: BenchArgs) -> Result<(), CommandError> {
     let BenchCommand::Step(args) = args.command;
     let threads = thread_count(args.threads, 1)?;
-    let checked = args.spec.check()?;
+    let checked = check_to_measure(args.spec)?;
     let pool = Pool::new(threads);
     let rounds = usize::from(args.rounds);
     let cost = pool.inside(|| step(&checked, threads, rounds, &pool)).map_err(TrainError::from)?;

@@ -2,7 +2,10 @@
 
 use std::{fmt::Display, time::Instant};
 
-use super::shared::{checks::thread_count, error::CommandError, protocol_config::protocol_config};
+use super::shared::{
+    backbone::check_to_measure, checks::thread_count, error::CommandError,
+    protocol_config::protocol_config,
+};
 use crate::{
     bench,
     cli::SimArgs,
@@ -38,7 +41,7 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
     if !(0.0..=MAX_PER_HOUR).contains(&args.churn) {
         return Err(usage("churn", args.churn, format!("choose 0 to {MAX_PER_HOUR} an hour")));
     }
-    let checked = args.spec.clone().check()?;
+    let checked = check_to_measure(args.spec.clone())?;
     let simulation = rehearsal(&args, &checked)?;
     if !args.json {
         print_header(&simulation, &args);

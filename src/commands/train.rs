@@ -27,7 +27,7 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let threads = thread_count(args.threads, 1)?;
     let given = args.spec.read()?;
     let mut sink = event_sinks(&args.output, false, args.store.is_none())?;
-    let checked = check_given(&given, None, &mut *sink)?;
+    let checked = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
     let checked = resume_across_upgrade(checked, &given, args.store.as_deref(), &mut *sink);
     check_out(args.output.out.as_deref(), &checked.spec)?;
     report_data(&mut *sink, &checked.data);

@@ -41,7 +41,7 @@ macro_rules! args {
     ($($group:literal {$(
         #[doc = $help:literal] $(#[doc = $note:literal])*
         $name:ident($placeholder:ident): $type:ty $(= $default:expr)? $(=> $part:ident.$field:ident)?
-        $(, rule: $rule:literal)? $(, inherited: $inherited:literal)?;
+        $(, rule: $rule:literal)? $(, inherited: $inherited:literal)? $(, pixels: $pixels:expr)?;
     )*})*) => {
         /// The unchecked settings from flags or from a TOML file.
         #[derive(Args, Clone, Debug, Default, Deserialize)]

@@ -4,16 +4,18 @@ mod args;
 #[cfg(test)]
 mod page_tests;
 #[cfg(test)]
+mod photo_tests;
+#[cfg(test)]
 mod tests;
 
 use std::path::{Path, PathBuf};
 
 use crate::{
     data::{BackboneId, Data, DataError, Hints, Reading, Source, Watch},
-    features::{self, FeaturesError},
+    features::{self, FeaturesError, PixelCause, pixel_causes},
     model::{Model, ModelError, begin_with},
     sharing,
-    spec::{Recipe, Run, SpecBuilder, SpecError, shape_of},
+    spec::{Problem, Recipe, Run, SpecBuilder, SpecError, shape_of},
     text::shown_path,
 };
 pub use args::SpecArgs;
@@ -127,8 +129,7 @@ impl Given {
     pub fn check_watched(&self, watch: &mut Watch<'_>) -> Result<Run, SpecArgsError> {
         let source: Source = self.data.as_deref().unwrap_or(DEFAULT_DATA).parse()?;
         let Some(path) = &self.init else {
-            let data = self.read_samples(&source, watch)?;
-            return self.settings.check(data).map_err(SpecArgsError::Spec);
+            return self.check_samples(self.read_samples(&source, watch)?);
         };
         let unreadable = |source| ModelError::Io { path: path.display().to_string(), source };
         let file = std::fs::read(path).map_err(unreadable)?;
@@ -138,26 +139,44 @@ impl Given {
             return Err(FeaturesError::Inherited.into());
         }
         let data = sharing::read_for(&model.spec, &source, self.reading.clone(), watch)?;
-        let mut settings = self.settings.clone().or(shape_of(&model.spec));
-        if model.spec.network.layers.is_convolutional() && settings.wants_convolutions(&data) {
-            settings.recipe.get_or_insert(Recipe::Images);
+        let mut inherited = shape_of(&model.spec);
+        if model.spec.network.layers.is_convolutional() && self.settings.wants_convolutions(&data) {
+            inherited.recipe = Some(Recipe::Images);
         }
-        let run = settings.check(data).map_err(SpecArgsError::Spec)?;
-        Ok(begin_with(run, path, file.into())?)
+        let spec = self.settings.build_over(inherited, &data).map_err(SpecArgsError::Spec)?;
+        Ok(begin_with(Run { spec, data, start: None }, path, file.into())?)
+    }
+
+    /// The run on these samples. Where only `--layers` led to pixels, an error names both possible inputs.
+    fn check_samples(&self, data: Data) -> Result<Run, SpecArgsError> {
+        self.settings.check(data.clone()).map_err(|mut error| {
+            if matches!(error.problem, Problem::Input { .. })
+                && pixel_causes(&self.settings, &self.reading, &data) == [PixelCause::DenseLayers]
+                && data.are_images()
+            {
+                error.problem = Problem::PhotoInput { pixels: data.shape().width };
+            }
+            SpecArgsError::Spec(error)
+        })
     }
 
     /// The data set of a run without an initial model: as it is read, or its features.
-    fn read_samples(&self, source: &Source, watch: &mut Watch<'_>) -> Result<Data, FeaturesError> {
+    fn read_samples(&self, source: &Source, watch: &mut Watch<'_>) -> Result<Data, SpecArgsError> {
         let asked = self.settings.features.as_ref().map(features::resolve).transpose()?;
-        if self.reading.image_size.is_some() && matches!(asked, Some(Some(_))) {
-            return Err(FeaturesError::ImageSize);
+        if matches!(asked, Some(Some(_))) {
+            if self.reading.image_size.is_some() {
+                return Err(FeaturesError::ImageSize.into());
+            }
+            // Before the download and the features, which take long.
+            self.settings.check_for_features().map_err(SpecArgsError::Spec)?;
         }
         let data = sharing::read(source, &self.reading, &Hints::default(), watch)?;
         let by_default = || {
-            features::is_default(&self.settings, &self.reading, &data).then(BackboneId::resnet18)
+            let causes = pixel_causes(&self.settings, &self.reading, &data);
+            causes.is_empty().then(BackboneId::resnet18)
         };
         match asked.unwrap_or_else(by_default) {
-            Some(backbone) => features::extract(data, Some(source), &backbone, watch),
+            Some(backbone) => Ok(features::extract(data, Some(source), &backbone, watch)?),
             None => Ok(data),
         }
     }

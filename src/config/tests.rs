@@ -5,7 +5,7 @@ use clap::{Args as _, FromArgMatches as _};
 use super::*;
 use crate::{
     ff::Encoding,
-    spec::{Problem, Spec, settings},
+    spec::{Spec, settings},
 };
 
 /// The arguments that these flags give.

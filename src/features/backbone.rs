@@ -1,6 +1,7 @@
 //! The backbone's file: reading it, and finding it in the cache.
 
 use std::{
+    fmt::Display,
     fs::File,
     io::Read as _,
     path::Path,
@@ -8,23 +9,25 @@ use std::{
 };
 
 use bytes::Bytes;
-use ffp2p_proto::{BlobRef, Hash};
+use ffp2p_proto::Hash;
 use safetensors::{Dtype, SafeTensors};
 
-use super::error::FeaturesError;
+use super::{
+    error::FeaturesError,
+    hub_file::{HUB, HUB_REPOSITORY, HubFile, blob_of},
+};
 use crate::{
     cache,
     data::{BackboneId, PHOTO_SIDE},
     ff::{ResNet, Tensor},
     spec::Features,
-    text::{megabytes, shown_path},
+    text::{megabytes, shown, shown_path},
 };
 
-/// The default backbone on the Hugging Face hub.
-pub(crate) const HUB_REPOSITORY: &str = "timm/resnet18.a1_in1k";
-pub(crate) const HUB_FILE: &str = "model.safetensors";
 /// The name under which users copy it into the cache by hand.
 const COPIED_NAME: &str = "resnet18.safetensors";
+/// Characters shown of a tensor's name.
+const MAX_SHOWN: usize = 100;
 const _: () = assert!(PHOTO_SIDE == ResNet::INPUT.height);
 
 /// A pretrained network that turns photos into features.
@@ -51,6 +54,7 @@ impl Backbone {
             .map_err(|error| {
                 wrong(format!("{error}; write resnet18, none, or the path of a safetensors file"))
             })?;
+        check_all_used(&bytes).map_err(wrong)?;
         let backbone = Self::parse(&bytes).map_err(wrong)?;
         cache::keep_model(blob_of(&backbone.id), &bytes).map_err(|error| {
             wrong(format!(
@@ -60,7 +64,7 @@ impl Backbone {
         Ok(backbone)
     }
 
-    /// The backbone with this id, from the user's cache.
+    /// The backbone with this id, from the user's cache. Unused tensors are ignored, so that its models keep their answers.
     ///
     /// # Errors
     /// If it is not there.
@@ -74,12 +78,7 @@ impl Backbone {
     }
 
     fn parse(bytes: &[u8]) -> Result<Arc<Self>, String> {
-        let wrong = |error: String| {
-            format!(
-                "not a ResNet-18 as safetensors with 32-bit floats ({error}); name one like {HUB_REPOSITORY}"
-            )
-        };
-        let file = SafeTensors::deserialize(bytes).map_err(|error| wrong(error.to_string()))?;
+        let file = SafeTensors::deserialize(bytes).map_err(|error| not_a_resnet(&error))?;
         // Batch normalisation also stores an integer, which inference does not need.
         let tensors =
             file.iter().filter(|(_, view)| view.dtype() == Dtype::F32).map(|(name, view)| {
@@ -87,12 +86,8 @@ impl Backbone {
                     view.data().as_chunks().0.iter().copied().map(f32::from_le_bytes).collect();
                 Tensor { name: name.to_owned(), shape: view.shape().to_vec(), data }
             });
-        // A ResNet-34 has every tensor of a ResNet-18, and would silently lose its other blocks.
-        if file.names().iter().any(|name| name.starts_with("layer1.2.")) {
-            return Err(wrong("it has more blocks".to_owned()));
-        }
         let network = ResNet::from_tensors(&tensors.collect::<Vec<_>>());
-        let network = network.map_err(|error| wrong(error.to_string()))?;
+        let network = network.map_err(|error| not_a_resnet(&error))?;
         let backbone = Arc::new(Self { id: BackboneId::of(bytes), network });
         *LATEST.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&backbone));
         Ok(backbone)
@@ -123,8 +118,41 @@ pub(crate) fn resolve(features: &Features) -> Result<Option<BackboneId>, Feature
     Ok(Some(Backbone::import(cached.as_ref().unwrap_or(path))?.id.clone()))
 }
 
-pub(crate) fn blob_of(id: &BackboneId) -> BlobRef {
-    BlobRef { hash: Hash::from_hex(id.hash()).unwrap_or(Hash([0; 32])), size: id.size() }
+/// Whether a ResNet-18 without its classifier has a tensor of this name.
+fn is_used(name: &str) -> bool {
+    let Some((module, part)) = name.rsplit_once('.') else { return false };
+    let is_in = |convolution: &str, norm: &str| {
+        module == convolution && part == "weight"
+            || module == norm && ["weight", "bias", "running_mean", "running_var"].contains(&part)
+    };
+    let is_in_block = |at: usize| {
+        let named = |name: &str| format!("layer{}.{}.{name}", at / 2 + 1, at % 2);
+        let pairs = [["conv1", "bn1"], ["conv2", "bn2"], ["downsample.0", "downsample.1"]];
+        let has_shortcut = [2, 4, 6].contains(&at);
+        pairs.iter().take(2 + usize::from(has_shortcut)).any(|[a, b]| is_in(&named(a), &named(b)))
+    };
+    is_in("conv1", "bn1") || (0..8).any(is_in_block)
+}
+
+/// A ResNet-34 or an SE-ResNet-18 has every tensor of a ResNet-18, and would silently give wrong features.
+fn check_all_used(bytes: &[u8]) -> Result<(), String> {
+    let file = SafeTensors::deserialize(bytes).map_err(|error| not_a_resnet(&error))?;
+    let floats = [Dtype::F16, Dtype::BF16, Dtype::F32, Dtype::F64, Dtype::F8_E4M3, Dtype::F8_E5M2];
+    let names =
+        file.iter().filter(|(_, view)| floats.contains(&view.dtype())).map(|(name, _)| name);
+    let is_spare = |name: &str| name.starts_with("fc.") || name.ends_with(".num_batches_tracked");
+    let unused: Vec<_> = names.filter(|name| !is_spare(name) && !is_used(name)).collect();
+    let Some(first) = unused.iter().min() else { return Ok(()) };
+    let first: String = shown(first).chars().take(MAX_SHOWN).collect();
+    let more =
+        if unused.len() > 1 { format!(" and {} more", unused.len() - 1) } else { String::new() };
+    Err(not_a_resnet(&format!("a ResNet-18 has no use for its tensor {first}{more}")))
+}
+
+fn not_a_resnet(error: &dyn Display) -> String {
+    format!(
+        "not a ResNet-18 as safetensors with 32-bit floats ({error}); name one like {HUB_REPOSITORY}"
+    )
 }
 
 /// The backbone's file, if the cache has it.
@@ -134,12 +162,9 @@ pub(crate) fn cached_file(id: &BackboneId) -> Option<Bytes> {
 }
 
 fn missing(id: &BackboneId) -> FeaturesError {
-    let (what, name) = match id.is_resnet18() {
-        true => (
-            format!("https://huggingface.co/{HUB_REPOSITORY}/resolve/main/{HUB_FILE}"),
-            COPIED_NAME,
-        ),
-        false => ("the file that --features named for the training".to_owned(), id.hash()),
+    let (what, name) = match HubFile::of(id) {
+        Some(file) => (file.address(HUB, file.revision), COPIED_NAME),
+        None => ("the file that --features named for the training".to_owned(), id.hash()),
     };
     let place = cache::model_path(name).map_or_else(|_| name.to_owned(), |it| shown_path(&it));
     let advice = format!("copy {what} ({}) to {place}", megabytes(id.size()));

@@ -1,13 +1,13 @@
 //! When images get features without `--features`. The borders are measured in docs/RESULTS.md, "Photos".
+//!
+//! Rule: images get features unless there is a cause for pixels, so that the user can be told the cause.
 
 use crate::{
-    data::{Background, Data, Reading, kind_of},
-    spec::SpecBuilder,
+    data::{Data, Reading, kind_of},
+    ff::ResNet,
+    spec::{Features, Recipe, SpecBuilder},
 };
 
-/// Settings that suit any network. All others describe one that is trained on pixels.
-const NEUTRAL: &str = "batch-size branches chapter-steps classes delta dropout epochs head-lr head-weight-decay \
-                       label-smoothing lr placement schedule seed warmup weight-decay wire";
 /// From this side on, a picture is a photo. Large and mixed sizes have been read at this size.
 pub(crate) const MIN_PHOTO_SIDE: usize = 64;
 /// Smaller pictures gain nothing.
@@ -15,20 +15,61 @@ const SMALL_SIDE: usize = 32;
 /// Between the two sides, training on pixels catches up beyond this many images a class.
 const FEW_PER_CLASS: u32 = 200;
 
-/// Whether these settings train on the features of these images.
-pub(crate) fn is_default(settings: &SpecBuilder, reading: &Reading, images: &Data) -> bool {
-    let is_neutral = |flag: &String| NEUTRAL.split(' ').any(|it| it == flag);
-    // Federated machines must choose alike without comparing their images.
-    let is_open = !settings.is_federated()
-        && reading.image_size.is_none()
-        && settings.by_flag().keys().all(is_neutral);
-    if !is_open || kind_of(images.id()) != "folder" {
-        return false;
-    }
+/// Why images are trained on as pixels.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum PixelCause {
+    /// A setting, as it is typed, that needs pixels or asks for them.
+    Setting(String),
+    /// Dense layers whose input is not the features.
+    DenseLayers,
+    /// Federated machines must choose alike without comparing their images.
+    Federated,
+    /// Arrays rather than image files.
+    NoFolder,
+    /// Pictures whose shorter side has this many pixels.
+    Small(usize),
+    /// The backbone has never seen drawings, and convolutions learn them from few examples.
+    Drawings,
+}
+
+/// The causes that lie in the settings alone.
+pub(crate) fn causes_in_settings(settings: &SpecBuilder, reading: &Reading) -> Vec<PixelCause> {
+    let needing = settings.needing_pixels().into_iter().map(|(name, value)| {
+        let flag = format!("--{}", name.replace('_', "-"));
+        if value == "true" { flag } else { format!("{flag} {value}") }
+    });
+    let asking = [
+        (settings.features == Some(Features::None)).then(|| "--features none".to_owned()),
+        (settings.recipe == Some(Recipe::Digits)).then(|| "--recipe none".to_owned()),
+        reading.image_size.map(|side| format!("--image-size {side}")),
+    ];
+    let dense = settings.layers.as_ref().filter(|it| !it.is_convolutional());
+    let names_pixels = dense.is_some_and(|it| it.map(0).values() != ResNet::FEATURES);
+    (asking.into_iter().flatten().chain(needing).map(PixelCause::Setting))
+        .chain(names_pixels.then_some(PixelCause::DenseLayers))
+        .chain(settings.is_federated().then_some(PixelCause::Federated))
+        .collect()
+}
+
+/// All causes. Without any, these settings train on the features of these images.
+pub(crate) fn pixel_causes(
+    settings: &SpecBuilder,
+    reading: &Reading,
+    images: &Data,
+) -> Vec<PixelCause> {
     let shape = images.shape();
     let side = shape.height.min(shape.columns());
     let are_few = shape.train <= FEW_PER_CLASS * shape.classes as u32;
     let gains = side >= MIN_PHOTO_SIDE || side >= SMALL_SIDE && are_few && shape.channels == 3;
-    // The backbone has never seen drawings, and convolutions learn them from few examples.
-    gains && images.background() == Background::Varied
+    let in_images = if kind_of(images.id()) != "folder" {
+        Some(PixelCause::NoFolder)
+    } else if reading.image_size.is_some() {
+        // Resized pictures say little about their files.
+        None
+    } else if !gains {
+        Some(PixelCause::Small(side))
+    } else {
+        images.are_drawings().then_some(PixelCause::Drawings)
+    };
+    causes_in_settings(settings, reading).into_iter().chain(in_images).collect()
 }

@@ -2,8 +2,8 @@
 //!
 //! The features are the run's data set, so peers need neither the photos nor the backbone.
 //!
-//! Rule: nothing here uses the network. A backbone that is not in the cache is an error, never a reason to train on
-//! pixels instead.
+//! Rule: the library downloads nothing; only the program calls `download`. A backbone that is not in the cache is an
+//! error, never a reason to train on pixels instead.
 //!
 //! ```no_run
 //! use ffp2p::{data::Source, features::{Backbone, extract}, spec::Spec};
@@ -17,15 +17,19 @@
 
 mod backbone;
 mod default_choice;
+#[cfg(feature = "cli")]
+pub(crate) mod download;
 mod error;
 mod extraction;
+mod hub_file;
 mod photo_cache;
 
 pub use backbone::Backbone;
-pub(crate) use backbone::{HUB_FILE, HUB_REPOSITORY, blob_of, cached_file, resolve};
-pub(crate) use default_choice::{MIN_PHOTO_SIDE, is_default};
+pub(crate) use backbone::{cached_file, resolve};
+pub(crate) use default_choice::{MIN_PHOTO_SIDE, PixelCause, causes_in_settings, pixel_causes};
 pub use error::FeaturesError;
 pub use extraction::extract;
 pub(crate) use extraction::extract_turned;
 #[cfg(feature = "cli")]
 pub(crate) use extraction::forget_photos;
+pub(crate) use hub_file::{HUB_REPOSITORY, HubFile, blob_of};

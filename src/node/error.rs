@@ -43,4 +43,7 @@ pub enum NodeError {
     /// A thread or a task of the node panicked.
     #[error("the {0} failed, which is a bug in ffp2p; start the node again")]
     Panicked(&'static str),
+    /// Peers cannot share a run of this spec.
+    #[error(transparent)]
+    Spec(crate::spec::SpecError),
 }

@@ -62,6 +62,7 @@ impl SpecBuilder {
                 Problem::Features,
             )?;
         }
+        // Not even a stored spec has these.
         let for_pixels = [
             ("recipe", self.recipe == Some(Recipe::Images)),
             ("layers", network.layers.is_convolutional()),

@@ -3,7 +3,7 @@
 use ffp2p_proto::MAX_SHARDS;
 
 use super::canonical::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_WEIGHTS, SPEC_FORMAT};
-use crate::ff;
+use crate::{ff, text::megabytes};
 
 /// An invalid setting.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -128,6 +128,62 @@ pub enum Problem {
     /// A setting for pixels in a run on features.
     #[error("this setting is for training on pixels; leave it out, or write --features none")]
     Pixels,
+    /// A setting for images in a run on a table, or on other rows of numbers.
+    #[error("this setting is for images, and these samples are rows of numbers; leave it out")]
+    Rows,
+    /// Dense layers on photos that begin with neither the features nor the pixels.
+    #[error(
+        "they must begin with {} to train on features, or with {pixels} to train on pixels",
+        ff::ResNet::FEATURES
+    )]
+    PhotoInput {
+        /// The values of a photo.
+        pixels: usize,
+    },
+    /// Batch normalisation of a single value.
+    #[error(
+        "--norm batch turns the values of a single sample into zeros, so nothing is learnt; choose 2 or more"
+    )]
+    BatchOfOne,
+    /// Contrast normalisation of one or two values.
+    #[error("it erases samples of one or two values; leave it out")]
+    FewInputs,
+    /// A label that covers every input.
+    #[error("the label would cover every input; choose append")]
+    HiddenInputs,
+    /// A goodness classifier for a network that sees no label.
+    #[error("the goodness classifier needs to see the label; choose more than 0")]
+    NoLabel,
+    /// A checkpoint or a change that no peer can fetch.
+    #[error(
+        "a checkpoint would have {}, and peers can fetch at most {}; {}, or train alone with `ffp2p train`",
+        megabytes(*bytes),
+        megabytes(*limit),
+        shards.map_or_else(
+            || "choose narrower layers, or ones that --shards can split".to_owned(),
+            |it| format!("split the layers with --shards {it}")
+        )
+    )]
+    LargeShard {
+        /// Its length in bytes.
+        bytes: u64,
+        /// The most that a peer fetches.
+        limit: u64,
+        /// The least number of shards a layer that would do, if any.
+        shards: Option<usize>,
+    },
+    /// An activation batch that no peer can fetch.
+    #[error(
+        "a layer's outputs for a batch would have {}, and peers can fetch at most {}; choose less, or more --shards",
+        megabytes(*bytes),
+        megabytes(*limit)
+    )]
+    LargeBatch {
+        /// Its length in bytes.
+        bytes: u64,
+        /// The most that a peer fetches.
+        limit: u64,
+    },
 }
 
 /// Why bytes are not a spec that this program can run.

@@ -25,6 +25,19 @@ impl SpecBuilder {
     /// # Errors
     /// The first invalid setting, with the values that it accepts.
     pub fn build(&self, data: &Data) -> Result<Spec, SpecError> {
+        self.build_over(Self::default(), data)
+    }
+
+    /// Like [`SpecBuilder::build`], and takes the settings that are not given from `inherited`.
+    pub(crate) fn build_over(&self, inherited: Self, data: &Data) -> Result<Spec, SpecError> {
+        self.check_for_samples(data)?;
+        let spec = self.clone().or(inherited).build_valid(data)?;
+        spec.check_learns()?;
+        Ok(spec)
+    }
+
+    /// Like [`SpecBuilder::build`], but accepts useless settings, which a stored spec may have.
+    pub(super) fn build_valid(&self, data: &Data) -> Result<Spec, SpecError> {
         let settings = self.clone().or(self.chosen(data));
         let spec = settings.build_without_recipe(data)?.with_conventions(data);
         require(spec.canonical().len() <= MAX_SPEC_BYTES, "data", data.id(), Problem::ClassNames)?;
@@ -61,7 +74,7 @@ impl Run {
 
 /// Builds `original` again, and keeps the parts that follow neither from settings nor from samples.
 fn rebuild(original: &Spec, changed: SpecBuilder, data: &Data) -> Result<Spec, SpecError> {
-    let mut spec = changed.or(SpecBuilder::of(original)).build(data)?;
+    let mut spec = changed.or(SpecBuilder::of(original)).build_valid(data)?;
     spec.form.conventions = original.form.conventions.clone();
     spec.rounding = original.rounding;
     spec.start = original.start.clone();

@@ -8,13 +8,24 @@ use std::{
     process::Command,
 };
 
-use ffp2p::ff::{Key, Purpose};
+use ffp2p::{
+    data::Data,
+    events::Event,
+    ff::{Key, Purpose},
+    node::{self, Network, Settings},
+    spec::Spec,
+};
 use safetensors::{Dtype, tensor::TensorView};
 
 use crate::support::{Node, events, ffp2p, grey_png, said};
 
 /// Writes a ResNet-18 with timm's names.
 pub(crate) fn write_backbone(path: &Path) {
+    write_backbone_with(path, &["fc.bias"]);
+}
+
+/// The same, with these tensors more.
+fn write_backbone_with(path: &Path, others: &[&str]) {
     let (mut stream, mut tensors) = (Key::new(1, Purpose::Data).stream(), Vec::new());
     let mut add = |name: String, norm: String, shape: [usize; 4]| {
         let deviation = ((shape[1] * shape[2] * shape[3]) as f32).sqrt().recip();
@@ -47,6 +58,7 @@ pub(crate) fn write_backbone(path: &Path) {
             );
         }
     }
+    tensors.extend(others.iter().map(|name| ((*name).to_owned(), vec![1], vec![0; 4])));
     let views = tensors.iter().map(|(name, shape, data)| {
         (name, TensorView::new(Dtype::F32, shape.clone(), data).unwrap())
     });
@@ -72,7 +84,13 @@ fn on(folder: &Path, machine: &str, args: &[&str]) -> Command {
         .current_dir(folder)
         .env("XDG_CACHE_HOME", folder.join(machine))
         .env("XDG_RUNTIME_DIR", folder);
-    command.env_remove("HF_HOME").env_remove("HF_HUB_CACHE").env("FFP2P_SECRET", folder);
+    for name in ["HF_HOME", "HF_HUB_CACHE", "HUGGINGFACE_HUB_CACHE"] {
+        command.env_remove(name);
+    }
+    command
+        .env("HF_HUB_DISABLE_IMPLICIT_TOKEN", "1")
+        .env("no_proxy", "*")
+        .env("FFP2P_SECRET", folder);
     command
 }
 
@@ -152,28 +170,30 @@ fn photos_without_a_backbone_get_one_message_and_no_other_training() {
     write_photos(folder.path());
     let hub = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = format!("http://{}", hub.local_addr().unwrap());
-    // The first request gets a wrong file, and the second no answer at all.
+    // The first command gets a wrong file, and the second its beginning and then a refusal.
     std::thread::spawn(move || {
-        let mut stream = hub.accept().unwrap().0;
-        BufReader::new(&stream)
-            .lines()
-            .map_while(Result::ok)
-            .take_while(|line| !line.is_empty())
-            .count();
-        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nwrong").unwrap();
-        BufReader::new(hub.accept().unwrap().0).lines().map_while(Result::ok).count()
+        for reply in [
+            "200 OK\r\ncontent-length: 5\r\n\r\nwrong",
+            "200 OK\r\ncontent-length: 46807446\r\n\r\nfirst",
+            "403 Forbidden\r\n\r\n",
+        ] {
+            let mut stream = hub.accept().unwrap().0;
+            let head = BufReader::new(&stream).lines().map_while(Result::ok);
+            head.take_while(|line| !line.is_empty()).for_each(drop);
+            write!(stream, "HTTP/1.1 {reply}").unwrap();
+        }
     });
-    for (offline, why) in [("1", "HF_HUB_OFFLINE"), ("0", "another file"), ("0", "timeout")] {
-        let mut train = on(folder.path(), "cache", &["train", "--data=folder:pets"]);
-        train
-            .env("HF_ENDPOINT", &endpoint)
-            .env("HF_HUB_OFFLINE", offline)
-            .env("HF_HUB_DOWNLOAD_TIMEOUT", "2");
+    for (offline, why) in [("1", "HF_HUB_OFFLINE"), ("0", "another file"), ("0", "status 403")] {
+        let mut train =
+            on(folder.path(), "cache", &["train", "--data=folder:pets", "--optimizer=adam"]);
+        train.env("HF_ENDPOINT", &endpoint).env("HF_HUB_OFFLINE", offline);
         let (code, out, err) = said(train);
         assert!(code == 1 && err.lines().count() == 1 && !out.contains("epoch"), "{out}{err}");
         for part in [why, "cache/ffp2p/models/resnet18.safetensors", "--features none"] {
             assert!(err.contains(part), "{err}");
         }
+        let names_mirror = out.contains(&endpoint.replace("http://", "from "));
+        assert_eq!(names_mirror, why == "status 403", "{out}");
     }
 }
 
@@ -181,7 +201,11 @@ fn photos_without_a_backbone_get_one_message_and_no_other_training() {
 fn a_file_that_is_no_backbone_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     write_photos(folder.path());
+    write_backbone_with(&folder.path().join("se"), &["layer4.1.se.fc1.weight"]);
+    write_backbone_with(&folder.path().join("34"), &["layer1.2.conv1.weight", "layer1.2.bn1.bias"]);
     for (flag, message) in [
+        ("--features=se", "no use for its tensor layer4.1.se.fc1.weight)"),
+        ("--features=34", "layer1.2.bn1.bias and 1 more"),
         ("--features=pets/cat/0.png", "not a ResNet-18"),
         ("--features=resnet50", "write resnet18, none"),
     ] {
@@ -189,4 +213,65 @@ fn a_file_that_is_no_backbone_is_refused() {
             said(on(folder.path(), "cache", &["train", "--data=folder:pets", flag]));
         assert!(code == 2 && err.contains(message), "{err}");
     }
+}
+
+#[test]
+fn pixels_come_with_their_cause_and_the_way_to_features() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_photos(folder);
+    fs::write(folder.join("run.toml"), "flip = true").unwrap();
+    for (flags, cause, way) in [
+        (
+            "--layers=8000,4 --out=m",
+            "--layers begins with the number of pixels",
+            "begin --layers with 512",
+        ),
+        ("--init=m", "the model of --init reads pixels", "start without --init"),
+        (
+            "--image-size=4 --spec=run.toml",
+            "--flip means pixels",
+            "leave --image-size 4 --flip out",
+        ),
+    ] {
+        let mut train = on(folder, "cache", &["train", "--data=folder:pets", "--epochs=1"]);
+        train.args(flags.split(' '));
+        let (code, out, err) = said(train);
+        assert!(code == 0 && out.contains(cause) && out.contains(way), "{out}{err}");
+    }
+}
+
+/// The stored flags are edited into those of a command that gave pixels in version 0.2.0.
+#[test]
+fn an_unfinished_run_on_pixels_goes_on_without_the_backbone() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_photos(folder);
+    let command = ["train", "--json", "--store=store", "--data=folder:pets", "--epochs=100000"];
+    let mut first =
+        Node::start(on(folder, "cache", &[&command[..], &["--layers=8000,4"]].concat()));
+    let run = first.wait("ready")["run"].clone();
+    drop(first);
+    let mut runs = fs::read_dir(folder.join("store/runs")).unwrap().flatten();
+    let path =
+        runs.find_map(|it| Some(it.path().join("flags.json")).filter(|it| it.exists())).unwrap();
+    fs::write(&path, fs::read_to_string(&path).unwrap().replace(r#","--layers","8000,4""#, ""))
+        .unwrap();
+    assert_eq!(Node::start(on(folder, "cache", &command)).wait("ready")["run"], run);
+}
+
+#[test]
+fn nodes_refuse_a_checkpoint_that_no_peer_can_fetch() {
+    for command in ["join", "up"] {
+        let spec = ["--no-mdns", "--data=digits:200+10", "--layers=784,16384,16384"];
+        let (code, _, err) = said(ffp2p(&[&[command], &spec[..]].concat()));
+        assert!(code == 2 && err.contains("split the layers with --shards"), "{err}");
+    }
+    let run =
+        Spec::builder().layers([784, 16384, 16384]).check(Data::open("digits:200+10").unwrap());
+    let network = Network { mdns: false, ..Network::default() };
+    let start =
+        node::Node::start(run.unwrap(), network, Settings::default(), Box::new(|_: &Event| ()));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    assert!(runtime.block_on(start).unwrap_err().to_string().contains("--shards"));
 }

@@ -41,7 +41,7 @@ use super::shared::{
 };
 use crate::{
     cli::{JoinArgs, NodeArgs},
-    config::Given,
+    config::{Given, SpecArgsError},
     description::{aim, group_id},
     events::EventSink,
     model::FileKind,
@@ -104,6 +104,7 @@ impl Session {
         sink: &mut dyn EventSink,
     ) -> Result<(), CommandError> {
         let (out, spec) = (self.args.node.output.out.as_deref(), &selected.checked.spec);
+        spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
         if out.is_some_and(|out| FileKind::of(out).is_complete()) {
             require_backbone(spec, Some(&on_any_port(&visitor)))?;
         }

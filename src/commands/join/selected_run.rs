@@ -77,7 +77,10 @@ pub(super) async fn load(
     let is_demonstration = matches!(choice, Choice::Demonstration) && name.is_none();
     let announcement = (!is_demonstration).then(|| announce(&name, given.data.as_deref()));
     let beside = on_any_port(network);
-    let checked = check_given(given, Some(&beside), sink)?;
+    // A node of `up` may have a new store beside those that hold the run.
+    let stores =
+        if args.chosen.is_some() { store.and_then(std::path::Path::parent) } else { store };
+    let checked = check_given(given, stores, Some(&beside), sink)?;
     let checked = match &args.chosen {
         Some(id) => resume_chosen_run(checked, given, store, id, sink),
         None => resume_across_upgrade(checked, given, store, sink),

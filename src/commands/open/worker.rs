@@ -45,7 +45,8 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
         std::process::exit(CommandError::Interrupted.exit_code().into());
     });
     let (given, mut sink) = (attempt.given(), view::for_stdout(true));
-    let checked = check_given(&given, Some(&network.visitor()?), &mut *sink)?;
+    let checked =
+        check_given(&given, Some(&attempt.store()), Some(&network.visitor()?), &mut *sink)?;
     check_out(Some(&attempt.out()), &checked.spec)?;
     report_data(&mut *sink, &checked.data);
     report_recipe(&mut *sink, &given, &checked);

@@ -2,7 +2,10 @@
 //!
 //! Rule: the user is told what is downloaded, and is asked first if there is a terminal.
 
-use std::io::{self, IsTerminal as _};
+use std::{
+    io::{self, IsTerminal as _},
+    path::Path,
+};
 
 use bytes::Bytes;
 use console::Term;
@@ -10,18 +13,25 @@ use ffp2p_net::Config;
 
 use super::{
     error::CommandError,
-    hub,
     network::{run_discovery::discover_runs, runtime::runtime},
-    output::progress_notes::{file_progress, note},
+    output::{
+        download_notes::download_notes,
+        pixel_notes::pixel_note,
+        progress_notes::{file_progress, note},
+    },
+    storage::upgrades::begun_under_other_rules,
 };
 use crate::{
     cache::keep_model,
     cli::NetworkArgs,
-    config::{Given, SpecArgsError},
+    config::{Given, SpecArgs, SpecArgsError},
     data::BackboneId,
     description::{aim, run_info},
     events::{Event, EventSink},
-    features::{Backbone, FeaturesError, HUB_REPOSITORY, blob_of},
+    features::{
+        Backbone, FeaturesError, HubFile, blob_of,
+        download::{DownloadError, Hub},
+    },
     sharing::fetch_model,
     spec::{Run, Spec},
     text::megabytes,
@@ -31,24 +41,37 @@ use crate::{
 /// Runs whose peers are asked.
 const MAX_RUNS: usize = 3;
 
-/// Reads the data and builds the run that the flags describe.
+/// Reads the data and builds the run that the flags describe, unless they began another one that `store` holds.
 pub(crate) fn check_given(
     given: &Given,
+    store: Option<&Path>,
     network: Option<&Config>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, CommandError> {
+    if let Some(run) = begun_under_other_rules(given, store, sink) {
+        return Ok(run);
+    }
     with_backbone(network, sink, |sink| given.check_watched(&mut file_progress(sink)))
+}
+
+/// The run that the flags describe, for a command that only measures it. Notes go to standard error.
+pub(crate) fn check_to_measure(args: SpecArgs) -> Result<Run, CommandError> {
+    let given = args.read()?;
+    let run = with_backbone(None, &mut to_stderr, |_| given.check())?;
+    pixel_note(&given, &run.data).into_iter().for_each(|message| note(&mut to_stderr, message));
+    Ok(run)
 }
 
 /// Makes sure that the backbone of a model is here, if it has one. Notes go to standard error.
 pub(crate) fn require_backbone(spec: &Spec, network: Option<&Config>) -> Result<(), CommandError> {
-    let mut sink = |event: &Event| {
-        if let Event::Note { message } = event {
-            complain(&format!("note: {message}"));
-        }
-    };
-    with_backbone(network, &mut sink, |_| spec.form.backbone().map(Backbone::cached).transpose())
-        .map(drop)
+    let load = |_: &mut dyn EventSink| spec.form.backbone().map(Backbone::cached).transpose();
+    with_backbone(network, &mut to_stderr, load).map(drop)
+}
+
+fn to_stderr(event: &Event) {
+    if let Event::Note { message } = event {
+        complain(&format!("note: {message}"));
+    }
 }
 
 /// Runs `work`; if it lacks a backbone, gets that and runs it again. Peers are searched on `network`, or on the
@@ -89,11 +112,13 @@ fn get(id: &BackboneId, network: Option<&Config>, sink: &mut dyn EventSink) -> R
         );
         Some(file)
     };
-    let file = match hub::from_client_cache(blob_of(id)).or_else(from_peers) {
-        Some(file) => file,
-        None => from_hub(id, sink)?,
-    };
-    keep_model(blob_of(id), &file).map_err(|error| format!("it cannot be cached ({error})"))
+    let (hub, on_hub) = (Hub::of_user(), HubFile::of(id));
+    match on_hub.and_then(|file| hub.cached_by_client(&file)).or_else(from_peers) {
+        Some(file) => {
+            keep_model(blob_of(id), &file).map_err(|error| format!("it cannot be cached ({error})"))
+        }
+        None => from_hub(&hub, &on_hub.ok_or("no peer has it")?, sink),
+    }
 }
 
 fn from_peers(id: &BackboneId, network: Option<&Config>) -> Option<Bytes> {
@@ -115,24 +140,18 @@ fn from_peers(id: &BackboneId, network: Option<&Config>) -> Option<Bytes> {
     })
 }
 
-fn from_hub(id: &BackboneId, sink: &mut dyn EventSink) -> Result<Bytes, String> {
-    if !id.is_resnet18() {
-        return Err("no peer has it".to_owned());
+fn from_hub(hub: &Hub, file: &HubFile, sink: &mut dyn EventSink) -> Result<(), String> {
+    if let Some(variable) = hub.forbidden_by() {
+        return Err(format!("{variable} forbids downloading it"));
     }
-    if hub::is_offline() {
-        return Err("HF_HUB_OFFLINE forbids downloading it".to_owned());
-    }
-    let what = format!(
-        "ResNet-18 ({HUB_REPOSITORY}, {}, Apache 2.0 licence) from huggingface.co",
-        megabytes(id.size())
-    );
+    let failed = |error: DownloadError| format!("it cannot be downloaded ({error})");
+    let HubFile { title, repository, licence, blob, .. } = file;
+    let (size, host) = (megabytes(blob.size), hub.host().map_err(failed)?);
+    let what = format!("{title} ({repository}, {size}, {licence} licence) from {host}");
     if is_declined(&format!("Photos need a pretrained network, once. Download {what}? [Y/n] ")) {
         return Err("its download was declined".to_owned());
     }
-    hub::download(blob_of(id), || {
-        note(sink, format!("downloading {what}; it is kept for later runs"))
-    })
-    .map_err(|error| format!("it cannot be downloaded ({error})"))
+    hub.download(file, &mut download_notes(sink, &what, blob.size)).map_err(failed)
 }
 
 fn is_declined(question: &str) -> bool {

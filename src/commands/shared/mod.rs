@@ -3,7 +3,6 @@
 pub(super) mod backbone;
 pub(super) mod checks;
 pub(crate) mod error;
-mod hub;
 pub(crate) mod naming;
 pub(crate) mod network;
 pub(crate) mod output;

@@ -24,7 +24,7 @@ use super::shared::{
 };
 use crate::{
     cli::{NodeArgs, UpArgs},
-    config::Given,
+    config::{Given, SpecArgsError},
     description::preparation::announcement,
     events::{Event, EventSink},
     model::Model,
@@ -58,9 +58,10 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let mut sink = event_sinks(&args.output, true, args.store.is_none())?;
     let runtime = runtime()?;
     let announced = announce(&args, &given, secret.as_deref(), &runtime)?;
-    let checked = check_given(&given, None, &mut *sink)?;
+    let checked = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
     let checked = resume_across_upgrade(checked, &given, args.store.as_deref(), &mut *sink);
     let spec = checked.spec.clone();
+    spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
     match &args.output.out {
         Some(_) => check_out(args.output.out.as_deref(), &spec)?,
         None => {

@@ -39,7 +39,8 @@ impl Node {
     /// Starts the network and the trainer, and restores stored checkpoints. Needs a Tokio runtime.
     ///
     /// # Errors
-    /// If the network or the store cannot be used, or the stored run was locked and `network` is not.
+    /// If the network or the store cannot be used, no peer could fetch a checkpoint of the spec, or the stored run was
+    /// locked and `network` is not.
     pub async fn start(
         checked: Run,
         network: ffp2p_net::Config,
@@ -57,6 +58,7 @@ impl Node {
         settings: Settings,
         sink: Box<dyn EventSink>,
     ) -> Result<Self, NodeError> {
+        checked.spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(NodeError::Spec)?;
         let (has_secret, has_list) = (network.secret.is_some(), network.allowed.is_some());
         settings.disk.iter().try_for_each(|it| Guard::enforce(it, has_secret, has_list, false))?;
         let (mut node, restored) =

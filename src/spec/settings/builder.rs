@@ -30,7 +30,7 @@ macro_rules! builder {
         $(#[$doc:meta])*
         $name:ident($placeholder:ident): $type:ty $(= $default:expr)?
         $(=> network.$network_field:ident)? $(=> spec.$spec_field:ident)?
-        $(, rule: $rule:literal)? $(, inherited: $inherited:literal)?;
+        $(, rule: $rule:literal)? $(, inherited: $inherited:literal)? $(, pixels: $pixels:expr)?;
     )*})*) => {
         /// Builds a [`Spec`]. Settings that are not given come from the recipe, or take their defaults.
         ///
@@ -93,6 +93,18 @@ macro_rules! builder {
                     flags.insert(stringify!($name).replace('_', "-"), as_text!($placeholder, value));
                 })*)*
                 flags
+            }
+
+            /// The given settings that need pixels, with their values as texts.
+            pub(crate) fn needing_pixels(&self) -> Vec<(&'static str, String)> {
+                let mut found = Vec::new();
+                $($($(
+                    let needs_pixels: fn(&$type) -> bool = $pixels;
+                    if let Some(value) = self.$name.as_ref().filter(|it| needs_pixels(it)) {
+                        found.push((stringify!($name), as_text!($placeholder, value)));
+                    }
+                )?)*)*
+                found
             }
 
             /// Writes the given settings and the constant defaults to their fields.

@@ -2,6 +2,7 @@
 
 pub(super) mod builder;
 pub(super) mod defaults;
+mod dense_recipes;
 pub(super) mod flags;
 mod recipe;
 pub(super) mod table;

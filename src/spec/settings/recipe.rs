@@ -3,12 +3,13 @@
 //! Rule: a recipe only fills in missing settings. The spec records the result, so peers need not know the recipe.
 
 use super::{
-    builder::{DEFAULT, SpecBuilder},
+    builder::SpecBuilder,
     defaults::LONG_RUN_EPOCHS,
+    dense_recipes::{epochs, for_features, tables},
 };
 use crate::{
     data::{Background, Cues, Data, Shape, kind_of},
-    ff::{Architecture, Head, LabelEmbedding, LrSchedule, Map, Norm, Objective, Optimizer},
+    ff::{Architecture, Head, LrSchedule, Map, Norm, Objective, Optimizer},
     spec::{Features, Recipe, Spec, SpecError},
 };
 
@@ -60,20 +61,6 @@ const LEAST_SIDE: usize = 8;
 const DRAWING_SIDE: usize = 32;
 const MANY_DRAWINGS: u32 = 30_000;
 
-/// The layers of a table.
-const TABLE_LAYERS: [usize; 2] = [128; 2];
-
-/// Target number of steps for a table.
-const TABLE_STEPS: u64 = 3000;
-
-/// Tables with at least this many rows get larger batches.
-const MANY_ROWS: u32 = 10_000;
-
-/// The layer on features, its batch size, and the target number of steps (docs/RESULTS.md, "Photos").
-const FEATURE_UNITS: usize = 256;
-const FEATURE_BATCH: usize = 32;
-const FEATURE_STEPS: u64 = 500;
-
 /// Twice two convolutions, the first of which halves the map, as in airbench (docs/SETTINGS.md, "Recipes").
 fn convolutions(shape: &Shape, filters: usize, pairs: bool) -> Architecture {
     let mut map = Map { channels: shape.channels, height: shape.height, width: shape.columns() };
@@ -116,15 +103,6 @@ impl Recipe {
             Self::Tables => tables(given, shape),
         }
     }
-}
-
-/// The number of epochs that gives about `steps` steps.
-fn epochs(steps: u64, given: &SpecBuilder, samples: u32, batch_size: usize) -> u64 {
-    let steps_per_epoch = match given.is_federated() {
-        true => given.epoch_steps.unwrap_or(DEFAULT.epoch_steps),
-        false => u64::from(samples).div_ceil(batch_size.max(1) as u64),
-    };
-    steps / steps_per_epoch.max(1)
 }
 
 /// Convolutions, with all augmentation and normalisation that preserves the `cues` which separate the classes.
@@ -175,49 +153,6 @@ fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> Spe
     }
 }
 
-/// A small network and many epochs, because tables have few rows.
-fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
-    if given.objective == Some(Objective::Goodness) {
-        // A label over the first columns would hide them.
-        let label_embedding = Some(LabelEmbedding::Append);
-        return SpecBuilder { label_embedding, ..SpecBuilder::default() };
-    }
-    let layers = [&[shape.width][..], &TABLE_LAYERS].concat().into();
-    let is_adam = given.optimizer.is_none_or(|optimizer| optimizer == Optimizer::Adam);
-    let is_small = given.is_federated() || shape.train < MANY_ROWS;
-    let usual = if is_small { 32 } else { 128 };
-    let batch_size = given.batch_size_or(usual, shape.train);
-    SpecBuilder {
-        layers: Some(layers),
-        objective: Some(Objective::Softmax),
-        epochs: Some(epochs(TABLE_STEPS, given, shape.train, batch_size).clamp(10, 200)),
-        batch_size: Some(batch_size),
-        optimizer: Some(Optimizer::Adam),
-        lr: is_adam.then_some(0.002),
-        head_lr: is_adam.then_some(0.002),
-        schedule: Some(LrSchedule::Linear),
-        ..SpecBuilder::default()
-    }
-}
-
-/// One small layer and one branch: the features need little, and the run takes seconds.
-fn features(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
-    if given.objective == Some(Objective::Goodness) {
-        return tables(given, shape);
-    }
-    let batch_size = given.batch_size_or(FEATURE_BATCH, shape.train);
-    SpecBuilder {
-        layers: Some([shape.width, FEATURE_UNITS].into()),
-        epochs: Some(epochs(FEATURE_STEPS, given, shape.train, batch_size).clamp(10, 100)),
-        batch_size: Some(batch_size),
-        branches: (!given.is_federated()).then_some(1),
-        dropout: Some(0.5),
-        label_smoothing: Some(0.1),
-        contrast_normalization: Some(given.keep_brightness != Some(true)),
-        ..tables(given, shape)
-    }
-}
-
 impl SpecBuilder {
     /// The settings that the recipe chooses for this data set. By default tables get [`Recipe::Tables`], and photos
     /// get [`Recipe::Images`] unless the given settings describe another kind of network.
@@ -228,7 +163,7 @@ impl SpecBuilder {
             return of(recipe);
         }
         if let Some(backbone) = data.backbone() {
-            let chosen = features(self, &data.shape());
+            let chosen = for_features(self, &data.shape());
             return Self { features: Some(Features::of(backbone)), ..chosen }.except(self);
         }
         let allows_recipe =

@@ -7,12 +7,13 @@
 //! ```text
 //! /// The help, in one line.
 //! /// Further lines are notes, which `-h` leaves out.
-//! name(PLACEHOLDER): type = default => field, rule: "text", inherited: true;
+//! name(PLACEHOLDER): type = default => field, rule: "text", inherited: true, pixels: |value| test;
 //! ```
 //!
 //! - The placeholder `NAME` marks an enum, whose values are its serde names. `BOOL` marks a switch.
 //! - `rule` describes a default that depends on other settings or on the data. `defaults.rs` computes it.
 //! - `inherited` settings come from the model that `--init` names.
+//! - `pixels` picks the values that need pixels. With them photos get no features, and `--features` is refused.
 //! - A row needs a `default` or a `rule`.
 
 /// Passes the table to the macro `$consumer`, which needs `ff` and `spec` in scope.
@@ -22,7 +23,8 @@ macro_rules! settings_table {
             "Data and length" {
                 /// Preset for the settings that you leave out.
                 /// `none`, also called `digits`, keeps the plain defaults.
-                recipe(NAME): spec::Recipe, rule: "by the data";
+                recipe(NAME): spec::Recipe, rule: "by the data",
+                    pixels: |it| *it == spec::Recipe::Images;
 
                 /// Train on the outputs of a pretrained network, not on pixels.
                 /// `resnet18`, `none`, or a safetensors file with other weights for a ResNet-18. Other machines
@@ -46,11 +48,12 @@ macro_rules! settings_table {
 
             "Layers and objective" {
                 /// Layer widths, starting with the input.
-                /// For example `784,500,500`. Convolutions start with channels x height x width, as in
+                /// For example `784,500,500`, or `512,256` on features. Convolutions start with channels x height x width, as in
                 /// `3x32x32,64c3p2,500`: `64c3` is 64 filters of 3 x 3, and `p2` adds 2 x 2 pooling. They need
                 /// the softmax objective. `64c3p2+64c3` is a pair of convolutions that share one head.
                 layers(LIST): ff::Architecture => network.layers,
-                    rule: "the input, then 500,500,500,500", inherited: true;
+                    rule: "the input, then 500,500,500,500", inherited: true,
+                    pixels: |it| it.is_convolutional();
 
                 /// Loss of each layer.
                 /// `goodness` is Forward-Forward, and `softmax` a local cross-entropy.
@@ -99,7 +102,7 @@ macro_rules! settings_table {
                 /// Rule for updating the weights.
                 /// `sgd` uses momentum. `muon` needs convolutions.
                 optimizer(NAME): ff::Optimizer = ff::Optimizer::Sgd => network.optimizer,
-                    inherited: true;
+                    inherited: true, pixels: |it| *it == ff::Optimizer::Muon;
 
                 /// Learning rate of the layers.
                 /// With the softmax objective, the default is multiplied by the square root of `--branches`.
@@ -135,22 +138,22 @@ macro_rules! settings_table {
             "Images" {
                 /// Shift each image at random by up to N pixels in each direction.
                 /// Less than the image's side, and at most 64.
-                shift(N): usize = 0 => network.shift;
+                shift(N): usize = 0 => network.shift, pixels: |it| *it > 0;
 
                 /// Fill the border of shifted images with their reflection, not with black.
                 /// Needs `--shift`.
-                reflect(BOOL): bool = false => network.reflect;
+                reflect(BOOL): bool = false => network.reflect, pixels: |on| *on;
 
                 /// Mirror a random half of the images left to right in each epoch.
-                flip(BOOL): bool = false => network.flip;
+                flip(BOOL): bool = false => network.flip, pixels: |on| *on;
 
                 /// Mirror each image in every second epoch, not at random.
                 /// Needs `--flip`.
-                alternate_flip(BOOL): bool = false => network.alternate_flip;
+                alternate_flip(BOOL): bool = false => network.alternate_flip, pixels: |on| *on;
 
                 /// Blank a random square of N x N pixels in each image.
                 /// Less than the image's side, and at most 128.
-                cutout(N): usize = 0 => network.cutout;
+                cutout(N): usize = 0 => network.cutout, pixels: |it| *it > 0;
 
                 /// Subtract each image's mean and divide by its standard deviation.
                 contrast_normalization(BOOL): bool = false => network.contrast_normalization,
@@ -158,15 +161,16 @@ macro_rules! settings_table {
 
                 /// Use one scale for all images, so that the network sees their brightness.
                 /// Needs the softmax objective, and excludes `--contrast-normalization`.
-                keep_brightness(BOOL): bool = false => network.standardized, inherited: true;
+                keep_brightness(BOOL): bool = false => network.standardized, inherited: true,
+                    pixels: |on| *on;
 
                 /// Decorrelate patches of 2 x 2 pixels before the first layer.
                 /// Needs convolutions, and grey or RGB images.
-                whiten(BOOL): bool = false => network.whiten, inherited: true;
+                whiten(BOOL): bool = false => network.whiten, inherited: true, pixels: |on| *on;
 
                 /// Average the predictions for N versions of each image.
                 /// 1, or with convolutions 2 (also mirrored) or 6 (both also shifted by a pixel).
-                views(N): u8 = 1 => network.views;
+                views(N): u8 = 1 => network.views, pixels: |it| *it > 1;
             }
 
             "Sharing the work" {

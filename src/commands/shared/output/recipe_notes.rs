@@ -1,6 +1,6 @@
 //! Notes before a new run: the recipe's choices, the limit on machines and the estimated duration.
 
-use super::progress_notes::note;
+use super::{pixel_notes::pixel_note, progress_notes::note};
 use crate::{
     bench,
     config::Given,
@@ -35,6 +35,7 @@ pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec,
         };
         note(sink, advice);
     }
+    pixel_note(given, data).into_iter().for_each(|message| note(sink, message));
     if !network.layers.is_convolutional() {
         if given.settings.recipe.is_none() && given.settings.wants_convolutions(data) {
             note(

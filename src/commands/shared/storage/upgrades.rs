@@ -8,8 +8,9 @@ use super::{run_inputs::with_local_start_model, store_choice::NONE};
 use crate::{
     commands::shared::output::progress_notes::{file_progress, note},
     config::Given,
-    data::{PRIVATE, Source, kind_of},
+    data::{Hints, PRIVATE, Source, kind_of},
     events::EventSink,
+    features::causes_in_settings,
     ff::Delta,
     sharing,
     spec::{Placement, Run, Spec, shape_of},
@@ -37,6 +38,40 @@ pub(crate) fn resume_across_upgrade(
         format!("continuing run {id}, {why}; to start again with today's defaults, use {way}");
     note(sink, message);
     earlier
+}
+
+/// The unfinished run that these very flags began, where they would lead to features today, or be refused.
+///
+/// It is looked for first, because it needs neither the backbone nor a valid fresh run.
+pub(crate) fn begun_under_other_rules(
+    given: &Given,
+    store: Option<&Path>,
+    sink: &mut dyn EventSink,
+) -> Option<Run> {
+    let (typed, mut kept) = (flags(given), origins(store));
+    let may_get_features = given.init.is_none()
+        && given.settings.features.is_none()
+        && causes_in_settings(&given.settings, &given.reading).is_empty();
+    let has_pixels =
+        |spec: &Spec| kind_of(&spec.data) == "folder" && spec.form.backbone().is_none();
+    let is_refused = |spec: &Spec| {
+        spec.check_learns().is_err()
+            || spec.form.backbone().is_some() && given.settings.check_for_features().is_err()
+    };
+    kept.sort_by_key(|run| Reverse(run.opened));
+    let is_complete = |spec: &Spec| kept.iter().any(|it| it.spec == *spec && it.is_complete());
+    let specs = kept.iter().filter(|run| run.flags.as_ref() == Some(&typed)).map(|run| &run.spec);
+    let spec = specs
+        .filter(|spec| may_get_features && has_pixels(spec) || is_refused(spec))
+        .find(|spec| !is_complete(spec))?;
+    let source = given.data.as_ref().map_or(Some(Source::DIGITS), |data| data.parse().ok())?;
+    let watch = &mut file_progress(sink);
+    // Small pictures take this path at every resume, so they are read as a fresh run reads them, from the same cache.
+    let data = match is_refused(spec) {
+        true => sharing::read_for(spec, &source, given.reading.clone(), watch).ok()?,
+        false => sharing::read(&source, &given.reading, &Hints::default(), watch).ok()?,
+    };
+    with_local_start_model(Run::of(spec.clone(), data).ok()?, given.init.as_deref()).ok()
 }
 
 /// For a node of `up`: the run that `up` chose. The node's store may be new, so the adjacent stores are searched.

@@ -1,0 +1,92 @@
+//! What a download reports: its progress, and why it failed.
+
+use std::{io, time::Duration};
+
+use url::Url;
+
+use crate::text::{duration, shown};
+
+/// News of a download.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    /// Another process downloads the file, and this one waits for it.
+    OtherProcess,
+    /// The server has begun to send. An earlier command left the first `kept` bytes.
+    Begun { kept: u64 },
+    /// This many bytes of the file are here.
+    Received(u64),
+    /// A request failed, and the next one follows after `wait`.
+    Retry { why: String, wait: Duration },
+}
+
+/// Why a request or a whole download failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DownloadError {
+    #[error("{0} is not a valid address; correct it")]
+    Variable(String),
+    #[error("{host} cannot be reached: {why}")]
+    Unreachable { host: String, why: String },
+    #[error(
+        "the certificate of {host} cannot be verified: {why}; install ca-certificates, or name your proxy's certificate in SSL_CERT_FILE"
+    )]
+    Certificate { host: String, why: String },
+    #[error("{host} answered with status {code}{}", advice(*code, *wait))]
+    Status { host: String, code: u16, wait: Option<Duration> },
+    #[error("{0}")]
+    Broken(String),
+    #[error("it sent another file")]
+    OtherFile,
+    #[error("its redirects lead nowhere")]
+    Redirects,
+    #[error("it cannot be cached: {0}")]
+    Disk(#[from] io::Error),
+}
+
+fn advice(code: u16, wait: Option<Duration>) -> String {
+    let wait = wait.map(|it| format!(" and asks to wait {}", duration(it.as_secs_f64())));
+    let token = match code {
+        401 | 403 => "; it may need a valid HF_TOKEN",
+        429 => "; HF_TOKEN raises its limit on requests",
+        _ => "",
+    };
+    wait.unwrap_or_default() + token
+}
+
+impl DownloadError {
+    /// The error of a request to `host` that got no answer.
+    pub(super) fn of_request(error: &ureq::Error, host: String) -> Self {
+        use ureq::{Error, Timeout};
+        let why = shown(&error.to_string()).into_owned();
+        let is_cut = |error: &io::Error| {
+            use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+            [BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof].contains(&error.kind())
+        };
+        #[expect(clippy::wildcard_enum_match_arm, reason = "the rest are failures to connect")]
+        match error {
+            _ if why.contains("certificate") => {
+                // The details in braces can be long lists of bytes.
+                let why = why.split(" {").next().unwrap_or_default().to_owned();
+                Self::Certificate { host, why }
+            }
+            Error::Timeout(Timeout::Resolve | Timeout::Connect) => Self::Unreachable { host, why },
+            Error::Timeout(_) => Self::Broken(format!("timeout: {host} did not answer")),
+            Error::Io(error) if is_cut(error) => Self::Broken(format!("{host} hung up")),
+            _ => Self::Unreachable { host, why },
+        }
+    }
+
+    /// The error of reading an answer's body.
+    pub(super) fn of_body(error: &io::Error) -> Self {
+        let inner = error.get_ref().and_then(|it| it.downcast_ref());
+        Self::Broken(match matches!(inner, Some(ureq::Error::Timeout(_))) {
+            true => "timeout: the server stopped sending".to_owned(),
+            false => format!("the connection broke: {}", shown(&error.to_string())),
+        })
+    }
+}
+
+/// The host and any unusual port of an address.
+pub(super) fn host_of(url: &Url) -> String {
+    let host = shown(url.host_str().unwrap_or_default()).into_owned();
+    url.port().map_or_else(|| host.clone(), |port| format!("{host}:{port}"))
+}

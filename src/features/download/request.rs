@@ -1,0 +1,149 @@
+//! One request for the rest of a file, through its redirects.
+//!
+//! Rule: the token goes only to the endpoint's own scheme, host and port.
+
+use std::{
+    io::Read,
+    time::{Duration, SystemTime},
+};
+
+use ureq::{
+    Body,
+    http::Response,
+    tls::{RootCerts, TlsConfig},
+};
+use url::Url;
+
+use super::{
+    environment::Environment,
+    failure::{DownloadError, host_of},
+    proxy,
+};
+
+const MAX_REDIRECTS: usize = 10;
+
+/// The bytes of a file from `start` on.
+pub(super) struct Answer {
+    pub(super) start: u64,
+    /// The length of the whole file, if the server states it.
+    pub(super) size: Option<u64>,
+    pub(super) body: Box<dyn Read>,
+}
+
+/// Asks for the bytes from `offset` on. The server may send earlier ones, too.
+pub(super) fn get(
+    environment: &Environment,
+    address: &Url,
+    token: Option<&str>,
+    offset: u64,
+) -> Result<Answer, DownloadError> {
+    let mut url = address.clone();
+    // Each hop has its own proxy and its own right to the token, so redirects are followed here.
+    for _ in 0..=MAX_REDIRECTS {
+        let token = token.filter(|_| url.origin() == address.origin());
+        let response = send(environment, &url, token, offset)?;
+        match response.status().as_u16() {
+            200 | 206 => return answer(response),
+            301..=303 | 307 | 308 => {
+                let next = header(&response, "location").and_then(|it| url.join(it).ok());
+                let next = next.filter(|it| ["http", "https"].contains(&it.scheme()));
+                url = next.ok_or(DownloadError::Redirects)?;
+            }
+            code => {
+                let wait = asked_wait(&response, SystemTime::now());
+                return Err(DownloadError::Status { host: host_of(&url), code, wait });
+            }
+        }
+    }
+    Err(DownloadError::Redirects)
+}
+
+fn send(
+    environment: &Environment,
+    url: &Url,
+    token: Option<&str>,
+    offset: u64,
+) -> Result<Response<Body>, DownloadError> {
+    let (proxy, timeout) = (proxy::for_url(environment, url)?, Some(environment.timeout()));
+    let through = proxy.as_ref().map(|it| format!(" (through {}:{})", it.host(), it.port()));
+    let config = ureq::Agent::config_builder()
+        .tls_config(TlsConfig::builder().root_certs(RootCerts::PlatformVerifier).build())
+        .proxy(proxy)
+        .max_redirects(0)
+        .http_status_as_error(false)
+        .timeout_resolve(timeout)
+        .timeout_connect(timeout)
+        .timeout_per_read(timeout)
+        .timeout_per_write(timeout)
+        .user_agent(concat!("ffp2p/", env!("CARGO_PKG_VERSION")));
+    let mut request =
+        config.build().new_agent().get(url.as_str()).header("accept-encoding", "identity");
+    if let Some(token) = token {
+        request = request.header("authorization", format!("Bearer {token}"));
+    }
+    if offset > 0 {
+        request = request.header("range", format!("bytes={offset}-"));
+    }
+    let host = host_of(url) + &through.unwrap_or_default();
+    request.call().map_err(|error| DownloadError::of_request(&error, host))
+}
+
+fn header<'a, B>(response: &'a Response<B>, name: &str) -> Option<&'a str> {
+    Some(response.headers().get(name)?.to_str().ok()?.trim())
+}
+
+fn answer(response: Response<Body>) -> Result<Answer, DownloadError> {
+    // The login page of a guest network may state no length.
+    if response.body().mime_type() == Some("text/html")
+        && response.body().content_length().is_none()
+    {
+        return Err(DownloadError::OtherFile);
+    }
+    let (start, size) = match response.status().as_u16() {
+        // A range that cannot be read counts as one that was not asked for.
+        206 => header(&response, "content-range").and_then(range).unwrap_or((u64::MAX, None)),
+        _ => (0, response.body().content_length()),
+    };
+    Ok(Answer { start, size, body: Box::new(response.into_body().into_reader()) })
+}
+
+/// The first byte and the whole length in `bytes 5-9/10`.
+fn range(text: &str) -> Option<(u64, Option<u64>)> {
+    let (start, rest) = text.strip_prefix("bytes")?.split_once('-')?;
+    Some((start.trim().parse().ok()?, rest.split_once('/')?.1.parse().ok()))
+}
+
+/// The pause that the server asks for: in `Retry-After`, or with status 429 in the hub's `RateLimit: "api";r=0;t=55`.
+fn asked_wait<B>(response: &Response<B>, now: SystemTime) -> Option<Duration> {
+    let seconds = |text: &str| text.parse().ok().map(Duration::from_secs);
+    let date = |text| httpdate::parse_http_date(text).ok();
+    // The server's clock may differ from ours.
+    let now = header(response, "date").and_then(date).unwrap_or(now);
+    let until = |text| Some(date(text)?.duration_since(now).unwrap_or_default());
+    let reset = || {
+        let limit = header(response, "ratelimit").filter(|_| response.status() == 429)?;
+        limit.split([';', ',']).find_map(|it| seconds(it.trim().strip_prefix("t=")?))
+    };
+    header(response, "retry-after").and_then(|it| seconds(it).or_else(|| until(it))).or_else(reset)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pause_is_a_number_a_date_or_the_end_of_a_limit() {
+        let now = httpdate::parse_http_date("Sun, 06 Nov 1994 08:49:37 GMT").unwrap();
+        for (status, name, value, expected) in [
+            (503, "retry-after", "7", Some(7)),
+            (503, "retry-after", "Sun, 06 Nov 1994 08:50:00 GMT", Some(23)),
+            (503, "retry-after", "Sun, 06 Nov 1994 08:00:00 GMT", Some(0)),
+            (503, "retry-after", "-1", None),
+            (429, "ratelimit", "\"resolvers\";r=0;t=55", Some(55)),
+            (500, "ratelimit", "\"resolvers\";r=9;t=55", None),
+        ] {
+            let response = Response::builder().status(status).header(name, value).body(()).unwrap();
+            assert_eq!(asked_wait(&response, now).map(|it| it.as_secs()), expected, "{value}");
+        }
+    }
+}

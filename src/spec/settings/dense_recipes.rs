@@ -1,0 +1,98 @@
+//! The recipes of dense layers: for tables, and for the features of photos.
+
+use super::builder::{DEFAULT, SpecBuilder};
+use crate::{
+    data::Shape,
+    ff::{Head, LabelEmbedding, LrSchedule, Negatives, Norm, Objective, Optimizer},
+    spec::Classifier,
+};
+
+const ADAM_RATE: f32 = 0.002;
+
+/// The layers of a table.
+const TABLE_LAYERS: [usize; 2] = [128; 2];
+
+/// Target number of steps for a table.
+const TABLE_STEPS: u64 = 3000;
+
+/// Tables with at least this many rows get larger batches.
+const MANY_ROWS: u32 = 10_000;
+
+/// The layer on features, its batch size, and the target number of steps (docs/RESULTS.md, "Photos").
+const FEATURE_UNITS: usize = 256;
+const FEATURE_BATCH: usize = 32;
+const FEATURE_STEPS: u64 = 500;
+
+/// A weaker label drowns among 512 normalised features.
+const FEATURE_LABEL_STRENGTH: f32 = 5.0;
+
+/// The number of epochs that gives about `steps` steps.
+pub(super) fn epochs(steps: u64, given: &SpecBuilder, samples: u32, batch_size: usize) -> u64 {
+    let steps_per_epoch = match given.is_federated() {
+        true => given.epoch_steps.unwrap_or(DEFAULT.epoch_steps),
+        false => u64::from(samples).div_ceil(batch_size.max(1) as u64),
+    };
+    steps / steps_per_epoch.max(1)
+}
+
+/// A small network and many epochs, because tables have few rows.
+pub(super) fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
+    if given.objective == Some(Objective::Goodness) {
+        // A label over the first columns would hide them.
+        let label_embedding = Some(LabelEmbedding::Append);
+        return SpecBuilder { label_embedding, ..SpecBuilder::default() };
+    }
+    let layers = [&[shape.width][..], &TABLE_LAYERS].concat().into();
+    let is_adam = given.optimizer.is_none_or(|optimizer| optimizer == Optimizer::Adam);
+    let is_small = given.is_federated() || shape.train < MANY_ROWS;
+    let usual = if is_small { 32 } else { 128 };
+    let batch_size = given.batch_size_or(usual, shape.train);
+    SpecBuilder {
+        layers: Some(layers),
+        objective: Some(Objective::Softmax),
+        epochs: Some(epochs(TABLE_STEPS, given, shape.train, batch_size).clamp(10, 200)),
+        batch_size: Some(batch_size),
+        optimizer: Some(Optimizer::Adam),
+        lr: is_adam.then_some(ADAM_RATE),
+        head_lr: is_adam.then_some(ADAM_RATE),
+        schedule: Some(LrSchedule::Linear),
+        ..SpecBuilder::default()
+    }
+}
+
+/// One small layer and one branch: the features need little, and the run takes seconds.
+pub(super) fn for_features(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
+    let batch_size = given.batch_size_or(FEATURE_BATCH, shape.train);
+    let units = given.shards.and_then(|shards| FEATURE_UNITS.checked_next_multiple_of(shards));
+    let common = SpecBuilder {
+        layers: Some([shape.width, units.unwrap_or(FEATURE_UNITS)].into()),
+        epochs: Some(epochs(FEATURE_STEPS, given, shape.train, batch_size).clamp(10, 100)),
+        batch_size: Some(batch_size),
+        branches: (!given.is_federated()).then_some(1),
+        contrast_normalization: Some(true),
+        ..SpecBuilder::default()
+    };
+    if wants_goodness(given) {
+        let adam_rate = (given.optimizer == Some(Optimizer::Adam)).then_some(ADAM_RATE);
+        return SpecBuilder {
+            objective: Some(Objective::Goodness),
+            label_embedding: Some(LabelEmbedding::Append),
+            label_strength: Some(FEATURE_LABEL_STRENGTH),
+            lr: adam_rate,
+            head_lr: adam_rate,
+            ..common
+        };
+    }
+    let norm = given.head.is_some_and(|it| it != Head::Linear).then_some(Norm::Batch);
+    SpecBuilder { dropout: Some(0.5), label_smoothing: Some(0.1), norm, ..common }
+        .or(tables(given, shape))
+}
+
+/// Whether the objective is goodness, or a setting is given that only goodness has.
+fn wants_goodness(given: &SpecBuilder) -> bool {
+    let is_implied = given.classifier == Some(Classifier::Goodness)
+        || given.negatives.is_some_and(|it| it != Negatives::None)
+        || given.label_embedding.is_some_and(|it| it != LabelEmbedding::None)
+        || [given.label_strength, given.peer_normalization].iter().flatten().any(|it| *it != 0.0);
+    given.objective.map_or(is_implied, |it| it == Objective::Goodness)
+}
