@@ -247,7 +247,7 @@ impl<'a> Incoming<'a> {
         let number = self.accepted.len().to_string();
         let path = self.folder.path().join(&number);
         File::create_new(&path)
-            .and_then(|mut to| to.write_all(file).and_then(|()| to.sync_all()))
+            .and_then(|mut to| to.write_all(file).and_then(|()| ffp2p_files::sync::file(&to)))
             .and_then(|()| fs::write(self.folder.path().join(".small").join(number), thumbnail))
             .map_err(failed(&path))?;
         self.names.insert(folded(name), path);
