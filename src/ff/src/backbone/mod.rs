@@ -1,17 +1,21 @@
-//! The pretrained backbone: a ResNet-18 (He et al. 2016) that turns a photo into 512 features.
+//! The pretrained backbone: a ResNet-18 (He et al. 2016) that turns a photo into features.
 //!
 //! Rule: it uses the ordered matrix product, so features are the same bytes wherever models are.
 
 mod convolution;
 
-use self::convolution::Activations;
+use ndarray::Array2;
+
 pub use self::convolution::FoldedConvolution;
+use self::convolution::Maps;
+use crate::layer::pooling::pool_overlapping;
+use crate::layer::units::STEM_POOLING;
 use crate::map::Map;
 use crate::network::{NetworkError, Tensor};
+use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::reductions::relu;
-
-/// The channels of the four stages, which have two blocks each.
-const STAGES: [usize; 4] = [64, 128, 256, 512];
+use crate::numerics::{Buffers, Inline};
+use crate::samples::photo::{DEVIATIONS, MEANS, normalize_photo};
 
 /// Two convolutions, whose result is added to their input.
 #[derive(Debug)]
@@ -37,10 +41,14 @@ impl ResNet {
     pub const INPUT: Map = Map { channels: 3, height: 224, width: 224 };
     /// The features of a photo.
     pub const FEATURES: usize = 512;
+    /// The channels of the four stages, which have two blocks each.
+    pub const STAGES: [usize; 4] = [64, 128, 256, 512];
+    /// The features of a photo from all stages.
+    pub const STAGE_FEATURES: usize = 960;
     /// The means of red, green and blue in ImageNet, on a scale of 0 to 1.
-    pub const MEANS: [f32; 3] = [0.485, 0.456, 0.406];
+    pub const MEANS: [f32; 3] = MEANS;
     /// Their standard deviations.
-    pub const DEVIATIONS: [f32; 3] = [0.229, 0.224, 0.225];
+    pub const DEVIATIONS: [f32; 3] = DEVIATIONS;
     /// A feature x becomes the byte nearest to `SCALE * sqrt(x)`. Most features are small, and the root gives them
     /// finer steps.
     pub const SCALE: f32 = 64.0;
@@ -50,10 +58,19 @@ impl ResNet {
     /// # Errors
     /// If a tensor is missing, has the wrong shape or is not finite.
     pub fn from_tensors(tensors: &[Tensor]) -> Result<Self, NetworkError> {
-        let stem = FoldedConvolution::load(tensors, ["conv1", "bn1"], [STAGES[0], 3, 7, 7], 2)?;
-        let (mut blocks, mut inputs) = (Vec::new(), STAGES[0]);
-        for at in 0..2 * STAGES.len() {
-            let channels = STAGES[at / 2];
+        Self::with_stages(tensors, &Self::STAGES)
+    }
+
+    /// As [`ResNet::from_tensors`], for stages with these channels.
+    ///
+    /// # Errors
+    /// As [`ResNet::from_tensors`].
+    pub fn with_stages(tensors: &[Tensor], stages: &[usize]) -> Result<Self, NetworkError> {
+        let mut inputs = stages.first().copied().unwrap_or(Self::STAGES[0]);
+        let stem = FoldedConvolution::load(tensors, ["conv1", "bn1"], [inputs, 3, 7, 7], 2)?;
+        let mut blocks = Vec::new();
+        for at in 0..2 * stages.len() {
+            let channels = stages[at / 2];
             let load = |names: [&str; 2], inputs, side, stride| {
                 let [name, norm] = names.map(|it| format!("layer{}.{}.{it}", at / 2 + 1, at % 2));
                 FoldedConvolution::load(
@@ -63,7 +80,7 @@ impl ResNet {
                     stride,
                 )
             };
-            let stride = channels / inputs;
+            let stride = if at > 0 && at % 2 == 0 { 2 } else { 1 };
             let shortcut =
                 (stride > 1).then(|| load(["downsample.0", "downsample.1"], inputs, 1, stride));
             blocks.push(ResidualBlock {
@@ -95,49 +112,61 @@ impl ResNet {
     #[must_use]
     pub fn features(&self, pixels: &[u8]) -> Vec<u8> {
         assert_eq!(pixels.len(), Self::INPUT.values(), "the photo has the shape of the input");
-        let normalized = |at: usize| {
-            let (position, channel) = (at / 3, at % 3);
-            let pixel = f32::from(pixels[channel * Self::INPUT.positions() + position]);
-            (pixel / 255.0 - Self::MEANS[channel]) / Self::DEVIATIONS[channel]
-        };
-        let photo =
-            Activations { map: Self::INPUT, values: (0..pixels.len()).map(normalized).collect() };
-        let patches = &mut Vec::new();
-        let mut below = rectified_and_pooled(&self.stem.apply(&photo, patches));
-        for ResidualBlock { first, second, shortcut } in &self.blocks {
-            let mut inner = first.apply(&below, patches);
-            inner.values.iter_mut().for_each(|x| *x = relu(*x));
-            let mut sum = second.apply(&inner, patches);
-            let skipped = shortcut.as_ref().map(|it| it.apply(&below, patches)).unwrap_or(below);
-            sum.values.iter_mut().zip(skipped.values).for_each(|(x, y)| *x = relu(*x + y));
-            below = sum;
+        let all = self.stage_features(&[pixels], Self::INPUT.height).concat();
+        all[all.len().saturating_sub(Self::FEATURES)..].to_vec()
+    }
+
+    /// For each photo of `side` x `side` pixels, the mean of every channel of every stage, from the lowest. Several
+    /// small photos take less time together than one by one.
+    ///
+    /// # Panics
+    /// If a photo is not three planes of that size.
+    #[must_use]
+    pub fn stage_features(&self, photos: &[&[u8]], side: usize) -> Vec<Vec<u8>> {
+        let (map, buffers) =
+            (Map { channels: 3, height: side, width: side }, &mut Buffers::default());
+        let mut values = Array2::zeros((photos.len(), map.values()));
+        for (photo, to) in photos.iter().zip(flat_mut(&mut values).chunks_exact_mut(map.values())) {
+            assert_eq!(photo.len(), map.values(), "the photo has the shape of the input");
+            let planes: Vec<f32> = photo.iter().map(|pixel| f32::from(*pixel) / 255.0).collect();
+            normalize_photo(&planes, to);
         }
-        let byte = |channel: usize| {
-            let sum: f32 = below.values[channel..].iter().step_by(Self::FEATURES).sum();
-            (Self::SCALE * (sum / below.map.positions() as f32).sqrt() + 0.5) as u8
-        };
-        (0..Self::FEATURES).map(byte).collect()
+        let stem = self.stem.apply(&Maps { map, values }, buffers);
+        let map = STEM_POOLING.over(stem.map);
+        let mut below = Maps { map, values: buffers.take((photos.len(), map.values())) };
+        pool_overlapping(stem.map, &stem.values, &mut below.values, &Inline);
+        below.values.mapv_inplace(relu);
+        let mut features = vec![Vec::new(); photos.len()];
+        for stage in self.blocks.chunks(2) {
+            below = stage.iter().fold(below, |below, block| block.apply(below, buffers));
+            for (features, map) in
+                features.iter_mut().zip(flat(&below.values).chunks(below.map.values()))
+            {
+                let mut sums = vec![0.0; below.map.channels];
+                for position in map.chunks_exact(sums.len()) {
+                    sums.iter_mut().zip(position).for_each(|(sum, x)| *sum += x);
+                }
+                let mean = |sum: f32| sum / below.map.positions() as f32;
+                features.extend(
+                    sums.into_iter().map(|sum| (Self::SCALE * mean(sum).sqrt() + 0.5) as u8),
+                );
+            }
+        }
+        features
     }
 }
 
-/// ReLU, and 3 x 3 max pooling with stride 2.
-fn rectified_and_pooled(input: &Activations) -> Activations {
-    let Map { channels, height, width } = input.map;
-    let map = Map { channels, height: height / 2, width: width / 2 };
-    let mut values = vec![0.0_f32; map.values()];
-    let window = |at: usize| (2 * at).saturating_sub(1)..2 * at + 2;
-    for (position, maxima) in values.chunks_exact_mut(channels).enumerate() {
-        for y in window(position / map.width) {
-            for x in window(position % map.width) {
-                let from = &input.values[(y * width + x) * channels..][..channels];
-                maxima
-                    .iter_mut()
-                    .zip(from)
-                    .for_each(|(most, x)| *most = if *x > *most { *x } else { *most });
-            }
-        }
+impl ResidualBlock {
+    fn apply(&self, below: Maps, buffers: &mut Buffers) -> Maps {
+        let mut inner = self.first.apply(&below, buffers);
+        inner.values.mapv_inplace(relu);
+        let mut sum = self.second.apply(&inner, buffers);
+        let skipped = self.shortcut.as_ref().map(|it| it.apply(&below, buffers)).unwrap_or(below);
+        sum.values.zip_mut_with(&skipped.values, |x, y| *x = relu(*x + y));
+        buffers.give(inner.values);
+        buffers.give(skipped.values);
+        sum
     }
-    Activations { map, values }
 }
 
 #[cfg(test)]
@@ -159,10 +188,12 @@ mod tests {
                     .map(|it| tensor(it, &[3])),
             );
             let map = Map { channels: 2, height: 42, width: 40 };
-            let input = Activations { map, values: tensor("", &[map.values()]).data };
+            let values = tensor("", &[map.values()]).data;
+            let input =
+                Maps { map, values: Array2::from_shape_vec((1, map.values()), values).unwrap() };
             let folded =
                 FoldedConvolution::load(&tensors, ["c", "n"], [3, 2, side, side], stride).unwrap();
-            let found = folded.apply(&input, &mut Vec::new());
+            let found = folded.apply(&input, &mut Buffers::default());
             assert_eq!((found.map.height, found.map.width), (42 / stride, 40 / stride));
             for (at, found) in found.values.iter().enumerate() {
                 let (filter, y, x) = (at % 3, at / 3 / (40 / stride), at / 3 % (40 / stride));
@@ -171,7 +202,7 @@ mod tests {
                         .checked_sub(side / 2)
                         .filter(|y| *y < 42)?;
                     let x = (x * stride + tap % side).checked_sub(side / 2).filter(|x| *x < 40)?;
-                    let value = input.values[(y * 40 + x) * 2 + tap / (side * side)];
+                    let value = input.values[[0, (y * 40 + x) * 2 + tap / (side * side)]];
                     Some(value * tensors[0].data[filter * 2 * side * side + tap])
                 };
                 let sum: f32 = (0..2 * side * side).filter_map(term).sum();

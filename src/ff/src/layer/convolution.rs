@@ -1,34 +1,35 @@
-//! The 3 x 3 convolution with optional pooling, as a product of patches and filters (im2col).
-//!
-//! Patches are built for one tile of samples at a time, so they stay in the cache.
+//! The convolution with optional 2 x 2 pooling, as a product of patches and filters.
 //!
 //! Rule: a gradient is summed tile by tile in batch order, and the tile size depends only on the
 //! layer.
 
-use std::ops::Range;
+use ndarray::Array2;
 
-use ndarray::{Array2, ArrayView2, Axis};
-
-use super::kind::{Gradient, Kind};
-use super::patches::{FILTER_SIDE, gather};
+use super::kind::{Gradient, Kind, Picks};
+use super::padding::{Padded, Window};
 use super::pooling::{pool, unpool};
 use crate::limits::{MAX_MAP, SpecError};
 use crate::map::{Layout, Map};
 use crate::numerics::Buffers;
-use crate::numerics::matrix::{flat, flat_mut, matrix, matrix_mut};
-use crate::numerics::multiply::{multiply, multiply_add};
-use crate::numerics::product::EDGE;
+use crate::numerics::kernel::ROWS;
+use crate::numerics::matrix::{flat, flat_mut};
+use crate::numerics::patches::Filters;
 use crate::numerics::workers::{Mark, Phase, Workers, each, share};
 use crate::optimizer::{Group, Parameter, ParameterSpec, Rule};
 
-/// Minimum positions per tile, memory permitting. The matrix product sums this many at once.
+/// Minimum positions per tile, unless its patches would have too many values. The matrix product sums this many
+/// at once.
 const TILE_POSITIONS: usize = 256;
 
-/// Maximum values in a tile's patches (4 MiB), unless a single sample has more.
+/// Maximum values in a tile's patches, unless a single sample has more.
 const TILE_VALUES: usize = 1 << 20;
+
+/// Values of a gradient that are computed and applied at a time, so that they stay in the cache.
+const GRADIENT_VALUES: usize = 96 << 10;
 
 pub(super) struct Convolution {
     input: Layout,
+    window: Window,
     /// The inputs of a filter at one position.
     filter: Layout,
     unpooled: Map,
@@ -76,95 +77,74 @@ impl Kind for Convolution {
     fn forward(
         &self,
         weights: &Array2<f32>,
-        _: &[Parameter],
         samples: &Array2<f32>,
-        h: &mut Array2<f32>,
+        outputs: &mut Array2<f32>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
-    ) {
-        let (n_in, n_out) = (self.input.map.values(), self.output().values());
-        let (tile, rows) = (self.tile(), self.filter.map.values());
-        let count = share(samples.nrows(), tile, workers);
-        let positions = if self.pools { tile * self.unpooled.positions() } else { 0 };
-        let sizes = [tile * self.unpooled.positions() * rows, positions * self.unpooled.channels];
-        let Buffers { picks, blocks, .. } = buffers;
-        // Never shrink: a head's convolutions run between the layer's forward and backward pass.
-        picks.resize(picks.len().max(h.len()), 0);
-        let blocks = blocks.reserve(samples.nrows().div_ceil(count), sizes.iter().sum());
-        let outputs = flat_mut(h).chunks_mut(count * n_out).zip(picks.chunks_mut(count * n_out));
-        let parts = flat(samples).chunks(count * n_in).zip(outputs).zip(blocks);
-        each(workers, parts, |((samples, (h, picks)), block)| {
-            let (patches, products) = block.split_at_mut(sizes[0]);
-            let outputs = h.chunks_mut(tile * n_out).zip(picks.chunks_mut(tile * n_out));
-            for (samples, (h, picks)) in samples.chunks(tile * n_in).zip(outputs) {
-                let patches = self.patches(samples, 0..rows, patches);
-                if !self.pools {
-                    multiply(patches, weights.view(), matrix_mut(h, self.unpooled.channels));
-                    continue;
-                }
-                let products = &mut products[..patches.nrows() * self.unpooled.channels];
-                multiply(patches, weights.view(), matrix_mut(products, self.unpooled.channels));
-                let pooled = h.chunks_exact_mut(n_out).zip(picks.chunks_exact_mut(n_out));
-                for (map, (h, picks)) in products.chunks_exact(self.unpooled.values()).zip(pooled) {
-                    pool(self.unpooled, map, h, picks);
-                }
-            }
-        });
+    ) -> Picks {
+        let filters = Filters::Plain(flat(weights), self.unpooled.channels);
+        self.convolve(filters, flat(samples), flat_mut(outputs), buffers, workers)
     }
 
+    /// Only for a stride of 1: the others read a layer's input, where the gradient stops.
     fn input_directions(
         &self,
         weights: &Array2<f32>,
-        directions: &Array2<f32>,
+        gradient: Gradient<'_>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Array2<f32> {
-        let samples = directions.nrows();
+        assert_eq!(self.window.stride, 1, "no gradient crosses a stride");
+        let (samples, directions) = (gradient.directions.nrows(), flat(&gradient.directions));
         let unpooled = self.pools.then(|| {
             let mut maps = buffers.take((samples, self.unpooled.values()));
-            self.unpool(flat(directions), &buffers.picks, flat_mut(&mut maps));
+            self.unpool(directions, gradient.picks, flat_mut(&mut maps));
             maps
         });
-        let mut inputs = buffers.take((samples, self.input.map.values()));
-        let transposed = Self::new(Layout::of(self.unpooled), self.input.map.channels, false);
-        let directions = unpooled.as_ref().unwrap_or(directions);
-        transposed.forward(&rotated(weights), &[], directions, &mut inputs, buffers, workers);
+        let mut found = buffers.take((samples, self.input.map.values()));
+        let (inputs, outputs) = (self.input.map.channels, self.unpooled.channels);
+        let filters = Filters::Rotated { weights: flat(weights), inputs, outputs };
+        let directions = unpooled.as_ref().map_or(directions, |it| flat(it));
+        let backwards = Self::new(Layout::of(self.unpooled), self.window, inputs, false);
+        backwards.convolve(filters, directions, flat_mut(&mut found), buffers, workers);
         buffers.give(unpooled.unwrap_or_default());
-        inputs
+        found
     }
 
     fn backward(
         &self,
         weights: &mut Parameter,
-        _: &mut [Parameter],
         gradient: Gradient<'_>,
         rule: &Rule,
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) {
-        let rows = share(self.filter.map.values(), EDGE, workers);
-        let parts = rule.parts(weights, rows);
-        let positions = self.tile() * self.unpooled.positions();
-        let spread = if self.pools { positions * self.unpooled.channels } else { 0 };
-        let size = rows * self.unpooled.channels + positions * rows + spread;
-        let blocks = buffers.blocks.reserve(parts.len(), size);
+        let padded = Padded::new(flat(&gradient.inputs), self.input, self.window, buffers, workers);
+        let (channels, all) = (self.unpooled.channels, self.filter.map.values());
+        let parts = rule.parts(weights, share(all, ROWS, workers));
+        let rows = (GRADIENT_VALUES / channels).max(1).next_multiple_of(ROWS).min(all);
+        let spread = if self.pools { self.tile() * self.unpooled.values() } else { 0 };
+        let blocks = buffers.blocks.reserve(parts.len(), rows * channels + spread);
         each(workers, parts.into_iter().zip(blocks), |(part, block)| {
-            workers.mark(Mark::Phase(Phase::Gradient));
-            let (sums, block) = block.split_at_mut(part.value.len());
-            self.gradient_rows(gradient, &buffers.picks, part.first_row, sums, block);
-            workers.mark(Mark::Phase(Phase::Optimizer));
-            rule.apply(part, sums);
+            for part in part.split(rows) {
+                workers.mark(Mark::Phase(Phase::Gradient));
+                let (sums, spread) = block.split_at_mut(part.value.len());
+                self.gradient_rows(&padded, gradient, part.first_row, sums, spread);
+                workers.mark(Mark::Phase(Phase::Optimizer));
+                rule.apply(part, sums);
+            }
         });
+        padded.recycle(buffers);
         workers.mark(Mark::Phase(Phase::Optimizer));
         rule.finish(weights, workers);
     }
 }
 
 impl Convolution {
-    pub(super) fn new(input: Layout, channels: usize, pools: bool) -> Self {
-        let map = Map { height: FILTER_SIDE, width: FILTER_SIDE, ..input.map };
-        let unpooled = Map { channels, ..input.map };
-        Self { input, filter: Layout { map, ..input }, unpooled, pools }
+    pub(super) fn new(input: Layout, window: Window, channels: usize, pools: bool) -> Self {
+        let map = Map { height: window.side, width: window.side, ..input.map };
+        let unpooled = Map { channels, ..window.over(input.map) };
+        Self { input, window, filter: Layout { map, ..input }, unpooled, pools }
     }
 
     /// Samples per tile.
@@ -174,70 +154,70 @@ impl Convolution {
         TILE_POSITIONS.div_ceil(positions).min(most).max(1)
     }
 
+    fn convolve(
+        &self,
+        filters: Filters<'_>,
+        samples: &[f32],
+        outputs: &mut [f32],
+        buffers: &mut Buffers,
+        workers: &dyn Workers,
+    ) -> Picks {
+        let padded = Padded::new(samples, self.input, self.window, buffers, workers);
+        let (size, tile) = (self.output().values(), self.tile());
+        let count = share(outputs.len() / size, 1, workers);
+        let mut picks = vec![0; if self.pools { outputs.len() } else { 0 }];
+        let parts = outputs.chunks_mut(count * size).enumerate();
+        if self.pools {
+            let blocks = buffers.blocks.reserve(parts.len(), tile * self.unpooled.values());
+            let parts = parts.zip(picks.chunks_mut(count * size)).zip(blocks);
+            each(workers, parts, |(((part, outputs), picks), block)| {
+                let tiles = outputs.chunks_mut(tile * size).zip(picks.chunks_mut(tile * size));
+                for (at, (outputs, picks)) in tiles.enumerate() {
+                    let maps = &mut block[..outputs.len() / size * self.unpooled.values()];
+                    let patches = padded.patches(part * count + at * tile, outputs.len() / size);
+                    patches.times(filters, maps);
+                    let pooled = outputs.chunks_exact_mut(size).zip(picks.chunks_exact_mut(size));
+                    for (map, (to, picks)) in maps.chunks_exact(self.unpooled.values()).zip(pooled)
+                    {
+                        pool(self.unpooled, map, to, picks);
+                    }
+                }
+            });
+        } else {
+            each(workers, parts, |(part, outputs)| {
+                padded.patches(part * count, outputs.len() / size).times(filters, outputs);
+            });
+        }
+        padded.recycle(buffers);
+        picks
+    }
+
     /// Fills `sums` with the rows of `patches^T directions` that start at row `first`.
     fn gradient_rows(
         &self,
-        factors: Gradient<'_>,
-        picks: &[u8],
+        padded: &Padded,
+        gradient: Gradient<'_>,
         first: usize,
         sums: &mut [f32],
-        block: &mut [f32],
+        spread: &mut [f32],
     ) {
-        let (samples, h) = (flat(&factors.inputs), flat(&factors.directions));
-        let rows = sums.len() / self.unpooled.channels;
-        let (tile, n_in, n_out) = (self.tile(), self.input.map.values(), self.output().values());
-        let (patches, spread) = block.split_at_mut(tile * self.unpooled.positions() * rows);
-        let mut gradient = matrix_mut(sums, self.unpooled.channels);
-        let directions = h.chunks(tile * n_out).zip(picks.chunks(tile * n_out));
-        let tiles = samples.chunks(tile * n_in).zip(directions);
-        for (at, (samples, (directions, picks))) in tiles.enumerate() {
-            let patches = self.patches(samples, first..first + rows, patches);
-            let directions = if self.pools {
-                let spread = &mut spread[..patches.nrows() * self.unpooled.channels];
-                self.unpool(directions, picks, spread);
-                matrix(spread, self.unpooled.channels)
-            } else {
-                matrix(directions, self.unpooled.channels)
-            };
-            let into = if at == 0 { multiply } else { multiply_add };
-            into(patches.t(), directions, gradient.view_mut());
+        let (tile, size) = (self.tile(), self.output().values());
+        for (at, mut directions) in flat(&gradient.directions).chunks(tile * size).enumerate() {
+            let samples = directions.len() / size;
+            if self.pools {
+                let spread = &mut spread[..samples * self.unpooled.values()];
+                self.unpool(directions, &gradient.picks[at * tile * size..], spread);
+                directions = spread;
+            }
+            padded.patches(at * tile, samples).transposed_times(directions, first, sums, at > 0);
         }
     }
 
     /// Routes the directions of some samples back to the positions that pooling chose.
     fn unpool(&self, directions: &[f32], picks: &[u8], maps: &mut [f32]) {
-        let n_out = self.output().values();
-        let pooled = directions.chunks_exact(n_out).zip(picks.chunks_exact(n_out));
+        let size = self.output().values();
+        let pooled = directions.chunks_exact(size).zip(picks.chunks_exact(size));
         let maps = maps.chunks_exact_mut(self.unpooled.values());
         maps.zip(pooled).for_each(|(map, (d, picks))| unpool(self.unpooled, d, picks, map));
     }
-
-    /// Some columns of the patches of samples: positions x columns.
-    fn patches<'a>(
-        &self,
-        samples: &[f32],
-        columns: Range<usize>,
-        buffer: &'a mut [f32],
-    ) -> ArrayView2<'a, f32> {
-        let samples = samples.chunks_exact(self.input.map.values());
-        let size = self.unpooled.positions() * columns.len();
-        let patches = &mut buffer[..samples.len() * size];
-        for (sample, patches) in samples.zip(patches.chunks_exact_mut(size)) {
-            gather(self.input, sample, &columns, patches);
-        }
-        matrix(patches, columns.len())
-    }
-}
-
-/// The filters of the backward convolution: rotated by 180 degrees, channels transposed.
-fn rotated(weights: &Array2<f32>) -> Array2<f32> {
-    let positions = FILTER_SIDE * FILTER_SIDE;
-    let (n_in, n_out) = (weights.nrows() / positions, weights.ncols());
-    let mut rotated = Array2::zeros((positions * n_out, n_in));
-    let taps = weights.axis_chunks_iter(Axis(0), n_in).rev();
-    rotated
-        .axis_chunks_iter_mut(Axis(0), n_out)
-        .zip(taps)
-        .for_each(|(mut to, tap)| to.assign(&tap.t()));
-    rotated
 }

@@ -4,7 +4,7 @@
 
 use ndarray::Array2;
 
-use super::kind::{Gradient, Kind};
+use super::kind::{Gradient, Kind, Picks};
 use crate::map::{Layout, Map};
 use crate::numerics::matrix::{self, matrix_mut};
 use crate::numerics::multiply::multiply;
@@ -33,19 +33,30 @@ impl Kind for Dense {
     fn forward(
         &self,
         weights: &Array2<f32>,
-        _: &[Parameter],
         inputs: &Array2<f32>,
         outputs: &mut Array2<f32>,
         _: &mut Buffers,
         workers: &dyn Workers,
-    ) {
+    ) -> Picks {
         product(inputs.view(), weights.view(), outputs.view_mut(), workers);
+        Picks::new()
+    }
+
+    fn input_directions(
+        &self,
+        weights: &Array2<f32>,
+        gradient: Gradient<'_>,
+        buffers: &mut Buffers,
+        workers: &dyn Workers,
+    ) -> Array2<f32> {
+        let mut found = buffers.take(gradient.inputs.dim());
+        product(gradient.directions, weights.t(), found.view_mut(), workers);
+        found
     }
 
     fn backward(
         &self,
         weights: &mut Parameter,
-        _: &mut [Parameter],
         gradient: Gradient<'_>,
         rule: &Rule,
         buffers: &mut Buffers,

@@ -1,23 +1,33 @@
-//! The interface of a layer type.
+//! The interface of a product: what turns a unit's inputs into its pre-activations.
 
 use ndarray::{Array2, ArrayView2};
 
 use crate::limits::SpecError;
 use crate::map::Map;
-use crate::numerics::product::times;
 use crate::numerics::{Buffers, Workers};
 use crate::optimizer::{Parameter, ParameterSpec, Rule};
 
-/// The two factors of a weight gradient, with a row per sample.
+/// With max pooling, the position in its window that each output came from; otherwise empty.
+pub(crate) type Picks = Vec<u8>;
+
+/// What the backward pass of a product needs. Matrices have a row per sample.
 #[derive(Clone, Copy)]
 pub(crate) struct Gradient<'a> {
     pub(crate) inputs: ArrayView2<'a, f32>,
     /// Ascent directions of the pre-activations.
     pub(crate) directions: ArrayView2<'a, f32>,
+    /// What the forward pass returned.
+    pub(crate) picks: &'a [u8],
 }
 
-/// A layer type, sized for one shard. It computes pre-activations; normalisation, bias, ReLU,
-/// dropout and the head are common to all types.
+impl<'a> Gradient<'a> {
+    /// For a product that does not pool.
+    pub(crate) fn new(inputs: ArrayView2<'a, f32>, directions: ArrayView2<'a, f32>) -> Self {
+        Self { inputs, directions, picks: &[] }
+    }
+}
+
+/// A kind of product, sized for one shard. Normalisation, bias, ReLU, dropout and the head are common to all.
 pub(crate) trait Kind {
     fn output(&self) -> Map;
 
@@ -26,13 +36,7 @@ pub(crate) trait Kind {
         Ok(())
     }
 
-    /// The main parameter, named `weight`.
     fn weights(&self) -> ParameterSpec;
-
-    /// Further parameters, in the order in which `forward` and `backward` receive them.
-    fn extra(&self) -> Vec<ParameterSpec> {
-        Vec::new()
-    }
 
     /// Adjusts the random initial weights of shard number `_index`.
     fn init(&self, _index: usize, _weights: &mut Array2<f32>) {}
@@ -46,30 +50,25 @@ pub(crate) trait Kind {
     fn forward(
         &self,
         weights: &Array2<f32>,
-        extra: &[Parameter],
         inputs: &Array2<f32>,
         outputs: &mut Array2<f32>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
-    );
+    ) -> Picks;
 
-    /// The directions of the inputs, from those of the pre-activations of the last `forward`. Only the upper
-    /// convolution of a pair and the hidden layers of a head need them.
+    /// The directions of the inputs. Only products inside a layer or a head need them.
     fn input_directions(
         &self,
         weights: &Array2<f32>,
-        directions: &Array2<f32>,
-        _buffers: &mut Buffers,
+        gradient: Gradient<'_>,
+        buffers: &mut Buffers,
         workers: &dyn Workers,
-    ) -> Array2<f32> {
-        times(directions.view(), weights.t(), workers)
-    }
+    ) -> Array2<f32>;
 
-    /// Updates the parameters. `rule` is for `weights`; [`Rule::for_group`] gives the others.
+    /// Updates the weights.
     fn backward(
         &self,
         weights: &mut Parameter,
-        extra: &mut [Parameter],
         gradient: Gradient<'_>,
         rule: &Rule,
         buffers: &mut Buffers,

@@ -1,15 +1,17 @@
-//! Layer types. Each implements [`Kind`] in its own file and is registered here.
+//! Layers. Each kind of product implements [`Kind`] in its own file and is registered here; `units` combines them.
 
 pub(crate) mod averages;
 mod convolution;
 pub(crate) mod dense;
 mod kind;
-mod patches;
-mod pooling;
+mod padding;
+pub(crate) mod pooling;
+pub(crate) mod units;
 
 use self::convolution::Convolution;
 use self::dense::Dense;
-pub(crate) use self::kind::{Gradient, Kind};
+pub(crate) use self::kind::{Gradient, Kind, Picks};
+pub(crate) use self::padding::Window;
 use crate::map::{Layout, Map};
 
 /// A layer above the input.
@@ -47,6 +49,13 @@ impl Layer {
         }
     }
 
+    /// Its units or filters.
+    pub(crate) fn channels(self) -> usize {
+        match self {
+            Self::Dense(channels) | Self::Convolution { channels, .. } => channels,
+        }
+    }
+
     /// All other types need a map as input, the softmax objective and batch normalisation.
     pub(crate) fn is_dense(self) -> bool {
         matches!(self, Self::Dense(_))
@@ -54,7 +63,7 @@ impl Layer {
 
     /// The whole layer, applied to an input.
     pub(crate) fn on(self, input: Map) -> Operator {
-        Operator { layer: self, input: Layout::of(input), shards: 1 }
+        Operator { layer: self, input: Layout::of(input), shards: 1, window: Window::USUAL }
     }
 }
 
@@ -64,16 +73,18 @@ pub(crate) struct Operator {
     pub(crate) layer: Layer,
     pub(crate) input: Layout,
     pub(crate) shards: usize,
+    /// What a convolution reads at each position.
+    pub(crate) window: Window,
 }
 
 impl Operator {
     /// Calls `f` with the layer's implementation, which lives on the stack.
     pub(crate) fn with<T>(self, f: impl FnOnce(&dyn Kind) -> T) -> T {
-        let Self { layer, input, shards } = self;
+        let Self { layer, input, shards, window } = self;
         match layer {
             Layer::Dense(units) => f(&Dense { input, units: units / shards }),
             Layer::Convolution { channels, pools } => {
-                f(&Convolution::new(input, channels / shards, pools))
+                f(&Convolution::new(input, window, channels / shards, pools))
             }
         }
     }

@@ -1,7 +1,14 @@
-//! 2 x 2 max pooling. Ties go to the first in row order; an odd last row or column is dropped.
+//! Max pooling: 2 x 2, which drops an odd last row or column, and the overlapping one of a ResNet. Ties go to the
+//! first in row order.
 
+use ndarray::Array2;
+
+use super::kind::Picks;
+use super::units::STEM_POOLING;
 use crate::map::Map;
+use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::reductions::keep;
+use crate::numerics::workers::{Workers, each, share};
 
 /// The four input positions of output `at`.
 fn corners(map: Map, at: usize) -> [usize; 4] {
@@ -42,6 +49,76 @@ pub(super) fn unpool(map: Map, pooled: &[f32], picks: &[u8], values: &mut [f32])
             }
         }
     }
+}
+
+/// The input positions of output `at` of the overlapping pooling. Those outside the map repeat the nearest one.
+fn window(map: Map, at: usize) -> [usize; 9] {
+    let across = STEM_POOLING.over(map).width;
+    let near = |centre: usize, step: usize, size: usize| (2 * centre + step).clamp(1, size) - 1;
+    std::array::from_fn(|tap| {
+        near(at / across, tap / 3, map.height) * map.width + near(at % across, tap % 3, map.width)
+    })
+}
+
+/// Pools each row of `maps` with [`STEM_POOLING`].
+pub(crate) fn pool_overlapping(
+    map: Map,
+    maps: &Array2<f32>,
+    pooled: &mut Array2<f32>,
+    workers: &dyn Workers,
+) -> Picks {
+    let (channels, size, count) = (map.channels, pooled.ncols(), share(maps.nrows(), 1, workers));
+    let mut picks = vec![0; pooled.len()];
+    let outputs = flat_mut(pooled).chunks_mut(count * size).zip(picks.chunks_mut(count * size));
+    each(
+        workers,
+        flat(maps).chunks(count * map.values()).zip(outputs),
+        |(maps, (pooled, picks))| {
+            // As wide as the values, so that both are chosen by one vector comparison.
+            let mut taps = vec![0_u32; channels];
+            let positions = pooled.chunks_exact_mut(channels).zip(picks.chunks_exact_mut(channels));
+            for (at, (maxima, picks)) in positions.enumerate() {
+                let values = &maps[at * channels / size * map.values()..];
+                let window = window(map, at % (size / channels));
+                maxima.copy_from_slice(&values[window[0] * channels..][..channels]);
+                taps.fill(0);
+                for (tap, position) in (1..).zip(&window[1..]) {
+                    let all = maxima.iter_mut().zip(&mut taps).zip(&values[position * channels..]);
+                    for ((most, pick), x) in all {
+                        (*most, *pick) = if *x > *most { (*x, tap) } else { (*most, *pick) };
+                    }
+                }
+                picks.iter_mut().zip(&taps).for_each(|(pick, tap)| *pick = *tap as u8);
+            }
+        },
+    );
+    picks
+}
+
+/// Overwrites `maps` with the sum of the directions whose maximum each position was, in the order of the outputs.
+pub(crate) fn unpool_overlapping(
+    map: Map,
+    pooled: &Array2<f32>,
+    picks: &[u8],
+    maps: &mut Array2<f32>,
+    workers: &dyn Workers,
+) {
+    let (channels, size, count) = (map.channels, pooled.ncols(), share(maps.nrows(), 1, workers));
+    let outputs = flat(pooled).chunks(count * size).zip(picks.chunks(count * size));
+    let parts = flat_mut(maps).chunks_mut(count * map.values()).zip(outputs);
+    each(workers, parts, |(maps, (pooled, picks))| {
+        let samples = pooled.chunks_exact(size).zip(picks.chunks_exact(size));
+        for (values, (pooled, picks)) in maps.chunks_exact_mut(map.values()).zip(samples) {
+            values.fill(0.0);
+            let positions = pooled.chunks_exact(channels).zip(picks.chunks_exact(channels));
+            for (at, (directions, picks)) in positions.enumerate() {
+                let starts = window(map, at).map(|position| position * channels);
+                for (channel, (direction, pick)) in directions.iter().zip(picks).enumerate() {
+                    values[starts[usize::from(*pick)] + channel] += direction;
+                }
+            }
+        }
+    });
 }
 
 #[cfg(test)]

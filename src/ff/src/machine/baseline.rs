@@ -46,11 +46,11 @@ fn tiles(count: usize, most: usize) -> impl Iterator<Item = usize> {
 
 impl ShardProducts {
     fn new(spec: &NetworkSpec, shard: Shard) -> Self {
-        // The error passes back through the upper convolution of a pair, as it does through a head.
-        let first = spec.first_of_pair(shard.layer);
-        let name = if first.is_some() { "first.weight" } else { "weight" };
-        let lowest = first.unwrap_or_else(|| spec.operator(shard.layer));
-        let (main, tile) = lowest.with(|it| (it.weights(), it.tile_rows()));
+        // The error passes back through the other units of a layer, as it does through a head.
+        let lowest = spec.units(shard.layer)[0];
+        let (name, product) = (lowest.names.weight, lowest.product);
+        let product = product.unwrap_or_else(|| spec.operator(shard.layer));
+        let (main, tile) = product.with(|it| (it.weights(), it.tile_rows()));
         let batch = spec.batch_size;
         let is_goodness = spec.objective == Objective::Goodness;
         // The first layer multiplies an image once for all passes.

@@ -22,6 +22,10 @@ const BLOCK: usize = 192;
 /// Images per load of a layer. Their activations are in memory together.
 const GROUP: usize = 256;
 
+/// With large maps, fewer images make a block and a group: this many values of the largest map.
+const BLOCK_VALUES: usize = 1 << 22;
+const GROUP_VALUES: usize = 1 << 25;
+
 /// Class scores for N images. Higher means more likely.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Answers {
@@ -115,7 +119,11 @@ fn forward<L: Layers>(
     mut done: impl FnMut(&NetworkSpec, &Block),
 ) -> Result<(), L::Error> {
     let spec = layers.spec().clone();
-    let images = (BLOCK / (1 + hypotheses) / usize::from(spec.views)).max(1);
+    let maps = (0..spec.depth()).flat_map(|layer| spec.units(layer)).map(|unit| unit.map.values());
+    let largest = maps.max().unwrap_or(1);
+    let images =
+        (BLOCK.min(BLOCK_VALUES / largest) / (1 + hypotheses) / usize::from(spec.views)).max(1);
+    let group = (GROUP_VALUES / largest).clamp(1, GROUP);
     let block = |start: usize, end: usize| {
         let mut block = Array2::zeros((end - start, pixels.ncols()));
         block.assign(&rows(pixels, start..end));
@@ -130,8 +138,8 @@ fn forward<L: Layers>(
         Block::new(&spec, prepare(&spec, block), hypotheses)
     };
     let mut buffers = Buffers::default();
-    for start in (0..pixels.nrows()).step_by(GROUP) {
-        let end = pixels.nrows().min(start + GROUP);
+    for start in (0..pixels.nrows()).step_by(group) {
+        let end = pixels.nrows().min(start + group);
         let starts = (start..end).step_by(images);
         let mut blocks: Vec<Block> = starts.map(|it| block(it, end.min(it + images))).collect();
         for layer in 0..spec.depth() {
@@ -178,6 +186,10 @@ impl Block {
         let mut shards = Vec::with_capacity(shards_of.len());
         for (index, state) in shards_of.iter().enumerate() {
             let cx = &mut Context { spec, shard: Shard { layer, index }, buffers, workers };
+            if let (Input::Layer(below), false) = (&self.below, spec.norm.is_rms()) {
+                shards.push(state.infer_units(cx, &below.states));
+                continue;
+            }
             self.pre_activations(cx, state);
             let states = state.infer(cx);
             if spec.objective == Objective::Goodness && spec.counts(layer) {
@@ -189,8 +201,7 @@ impl Block {
                 }
                 _ => &zeros,
             };
-            let pass = state.head_pass(cx, &states, true);
-            let logits = state.logits(cx, rows(&pass.features(), 0..self.images), below);
+            let logits = state.logits(cx, rows(&states, 0..self.images), below);
             shards.push(Activations { states, logits });
         }
         let layer = concat_in(shards, buffers);
@@ -219,7 +230,7 @@ impl Block {
     /// Writes to `buffers.h`.
     fn pre_activations(&self, cx: &mut Context<'_>, state: &ShardState) {
         let (pixels, scales) = match &self.below {
-            Input::Layer(below) => return state.multiply(cx, &below.states, true),
+            Input::Layer(below) => return state.multiply(cx, &below.states),
             Input::Images(pixels, scales) => (pixels, scales),
         };
         let weights = &state.weights.value;

@@ -205,6 +205,21 @@ impl Network {
         }
         Self::from_shards(spec, shards)
     }
+
+    /// The same network with the values that `find` returns for a tensor's name and shape.
+    pub(super) fn with_tensors<'a>(
+        mut self,
+        find: impl Fn(&str, &[usize]) -> Result<Option<&'a [f32]>, NetworkError>,
+    ) -> Result<Self, NetworkError> {
+        for (layer, shards) in self.shards.chunks_mut(self.spec.shards_per_layer).enumerate() {
+            for entry in entries(&self.spec, layer) {
+                if let Some(values) = find(&entry.name, &entry.shape)? {
+                    entry.load(values, shards);
+                }
+            }
+        }
+        Ok(self)
+    }
 }
 
 /// The values of the tensor with this name and shape.

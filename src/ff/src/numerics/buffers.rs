@@ -4,8 +4,11 @@
 
 use ndarray::Array2;
 
-/// The maximum number of spare matrices: enough for the shards of two layers.
-const SPARE: usize = 32;
+/// The maximum number of spare matrices: enough for the four stages of a ResNet.
+const SPARE: usize = 96;
+
+/// The same for matrices of one shape: enough for a stage, or for the shards of a layer.
+const SPARE_ALIKE: usize = 16;
 
 /// Memory for the steps of any shards, one after the other.
 #[derive(Debug, Default)]
@@ -19,12 +22,10 @@ pub struct Buffers {
     /// One for each row of `h`.
     pub(crate) goodness: Vec<f32>,
     pub(crate) blocks: Blocks,
-    /// With max pooling, the corner that each value of `h` came from.
-    pub(crate) picks: Vec<u8>,
     spare: Vec<Array2<f32>>,
 }
 
-/// Scratch memory for each thread: part of a gradient, or patches of a map.
+/// Scratch memory for each thread: part of a gradient, or a map before its pooling.
 #[derive(Debug, Default)]
 pub(crate) struct Blocks(Vec<Vec<f32>>);
 
@@ -62,7 +63,8 @@ impl Buffers {
 
     /// Recycles a row-major matrix.
     pub fn give(&mut self, matrix: Array2<f32>) {
-        if matrix.is_empty() {
+        let alike = self.spare.iter().filter(|it| it.dim() == matrix.dim()).count();
+        if matrix.is_empty() || alike >= SPARE_ALIKE {
             return;
         }
         if self.spare.len() >= SPARE {

@@ -1,9 +1,11 @@
 //! The base of every computation: matrices, sums, memory and threads.
 
 mod buffers;
+pub(crate) mod kernel;
 pub(crate) mod matrix;
 pub(crate) mod multiply;
 pub(crate) mod orthogonal;
+pub(crate) mod patches;
 pub(crate) mod product;
 pub(crate) mod reductions;
 pub(crate) mod workers;

@@ -7,19 +7,11 @@ use std::ops::Range;
 
 use ndarray::linalg::general_mat_mul;
 use ndarray::{ArrayView2, ArrayViewMut2, Axis};
-use pulp::{Arch, NullaryFnOnce, Simd, WithSimd};
+use pulp::{Arch, Simd, WithSimd};
 
-/// Terms per partial sum.
-const DEPTH: usize = 256;
-
-/// Rows of the left factor that are multiplied at a time; their sums stay in registers.
-const ROWS: usize = 6;
-
-/// Columns of the right factor that are packed at a time, at most: four registers of AVX-512.
-const COLUMNS: usize = 64;
-
-/// Floats per cache line.
-const LINE: usize = 16;
+use super::kernel::{
+    DEPTH, Left, Panel, ROWS, Sums, add_products, add_rows, multiply_tile, panels, ranges,
+};
 
 /// Rows of the left factor per packed panel, sized for the L2 cache.
 const BLOCK: usize = 32 * ROWS;
@@ -90,35 +82,54 @@ impl WithSimd for Product<'_> {
 
     #[inline(always)]
     fn with_simd<S: Simd>(mut self, simd: S) {
-        let columns = self.c.first().map_or(0, |row| row.len().next_multiple_of(S::F32_LANES));
-        let mut buffer = vec![0.0; self.inner.min(DEPTH) * columns.min(COLUMNS) + LINE];
-        // A load that spans two cache lines costs two reads.
-        let aligned = buffer.as_ptr().align_offset(size_of::<f32>() * LINE).min(LINE);
-        let panel = &mut buffer[aligned..];
-        let mut packed = Vec::new();
-        for first in (0..self.inner).step_by(DEPTH) {
-            let inner = first..self.inner.min(first + DEPTH);
-            let add = self.add || first > 0;
+        let columns = self.c.first().map_or(0, |row| row.len());
+        let (mut panel, mut packed) = (Panel::new(self.inner, columns), Vec::new());
+        for inner in ranges(0..self.inner, DEPTH) {
+            let add = self.add || inner.start > 0;
             for (block, c) in self.c.chunks_mut(BLOCK).enumerate() {
-                let a = match &self.a {
-                    Factor::Rows(rows) => Left::Rows(&rows[block * BLOCK..][..c.len()]),
-                    Factor::Columns(columns) => {
-                        pack_rows(&columns[inner.clone()], block * BLOCK, c.len(), &mut packed);
-                        Left::Packed(&packed)
+                if let Factor::Columns(all) = &self.a {
+                    pack_rows(&all[inner.clone()], block * BLOCK, c.len(), &mut packed);
+                }
+                for columns in panels::<S>(columns) {
+                    let b = panel.rows::<S>(inner.len(), columns.len());
+                    pack_columns(&self.b, &inner, &columns, b);
+                    for (at, c) in c.chunks_mut(ROWS).enumerate() {
+                        if let Factor::Rows(rows) = &self.a {
+                            let rows = &rows[block * BLOCK + at * ROWS..][..c.len()];
+                            multiply_tile(simd, Rows(rows, inner.start), b, c, &columns, add);
+                        } else {
+                            let a = Packed(&packed[at * inner.len()..][..inner.len()]);
+                            multiply_tile(simd, a, b, c, &columns, add);
+                        }
                     }
-                };
-                block_product(simd, a, &self.b, panel, c, add, &inner);
+                }
             }
         }
     }
 }
 
-/// Some rows of the left factor.
-#[derive(Clone, Copy)]
-enum Left<'a> {
-    Rows(&'a [&'a [f32]]),
-    /// For each group of [`ROWS`] rows, one array per inner index.
-    Packed(&'a [[f32; ROWS]]),
+/// Some rows of the left factor, and the first inner index.
+struct Rows<'a>(&'a [&'a [f32]], usize);
+
+impl Left for Rows<'_> {
+    #[inline(always)]
+    fn add_to<S: Simd, const V: usize>(self, simd: S, b: &[[S::f32s; V]], sums: &mut Sums<S, V>) {
+        // Missing rows repeat the last one; their sums are discarded.
+        let row = |at: usize| &self.0[at.min(self.0.len() - 1)][self.1..];
+        add_rows(simd, [row(0), row(1), row(2), row(3), row(4), row(5)], b, sums);
+    }
+}
+
+/// Some rows of the left factor, as one array per inner index.
+struct Packed<'a>(&'a [[f32; ROWS]]);
+
+impl Left for Packed<'_> {
+    #[inline(always)]
+    fn add_to<S: Simd, const V: usize>(self, simd: S, b: &[[S::f32s; V]], sums: &mut Sums<S, V>) {
+        for (a, b) in self.0.iter().zip(b) {
+            add_products(simd, *a, b, sums);
+        }
+    }
 }
 
 /// Packs rows of a column-major factor.
@@ -132,7 +143,7 @@ fn pack_rows(columns: &[&[f32]], first: usize, count: usize, packed: &mut Vec<[f
     }
 }
 
-/// Packs columns of the right factor. Padding after the last column is stale and unused.
+/// Packs columns of the right factor.
 fn pack_columns(b: &Factor<'_>, inner: &Range<usize>, columns: &Range<usize>, panel: &mut [f32]) {
     let width = panel.len() / inner.len();
     match b {
@@ -146,112 +157,6 @@ fn pack_columns(b: &Factor<'_>, inner: &Range<usize>, columns: &Range<usize>, pa
                 let packed = panel[at..].iter_mut().step_by(width);
                 packed.zip(&column[inner.clone()]).for_each(|(packed, value)| *packed = *value);
             }
-        }
-    }
-}
-
-/// The products of some rows with all columns, over a part of the inner dimension.
-#[inline(always)]
-fn block_product<S: Simd>(
-    simd: S,
-    a: Left<'_>,
-    b: &Factor<'_>,
-    panel: &mut [f32],
-    c: &mut [&mut [f32]],
-    add: bool,
-    inner: &Range<usize>,
-) {
-    let widest = S::F32_LANES * if S::REGISTER_COUNT < 32 { 2 } else { 4 };
-    let last = c.first().map_or(0, |row| row.len());
-    for from in (0..last).step_by(widest) {
-        let columns = from..last.min(from + widest);
-        let registers = columns.len().div_ceil(S::F32_LANES);
-        let panel = &mut panel[..inner.len() * registers * S::F32_LANES];
-        pack_columns(b, inner, &columns, panel);
-        for (at, c) in c.chunks_mut(ROWS).enumerate() {
-            let a = match a {
-                Left::Rows(rows) => Left::Rows(&rows[at * ROWS..][..c.len()]),
-                Left::Packed(packed) => Left::Packed(&packed[at * inner.len()..][..inner.len()]),
-            };
-            let tile = Tile { a, b: panel, c, inner, columns: &columns, add };
-            match registers {
-                1 => simd.vectorize(Sums::<S, 1> { simd, tile }),
-                2 => simd.vectorize(Sums::<S, 2> { simd, tile }),
-                3 => simd.vectorize(Sums::<S, 3> { simd, tile }),
-                _ => simd.vectorize(Sums::<S, 4> { simd, tile }),
-            }
-        }
-    }
-}
-
-/// The operands of the kernel.
-struct Tile<'a, 'c> {
-    a: Left<'a>,
-    b: &'a [f32],
-    c: &'a mut [&'c mut [f32]],
-    inner: &'a Range<usize>,
-    columns: &'a Range<usize>,
-    add: bool,
-}
-
-/// A tile's sums, in `V` registers a row.
-struct Sums<'a, 'c, S, const V: usize> {
-    simd: S,
-    tile: Tile<'a, 'c>,
-}
-
-impl<S: Simd, const V: usize> NullaryFnOnce for Sums<'_, '_, S, V> {
-    type Output = ();
-
-    #[inline(always)]
-    fn call(self) {
-        let Self { simd, tile: Tile { a, b, c, inner, columns, add } } = self;
-        let b = S::as_simd_f32s(b).0.as_chunks::<V>().0;
-        let mut sums = [[simd.splat_f32s(0.0); V]; ROWS];
-        match a {
-            Left::Rows(rows) => {
-                // Missing rows repeat the last one; their sums are discarded.
-                let row = |at: usize| &rows[at.min(rows.len() - 1)][inner.clone()];
-                let [r, s, t, u, v, w] = [row(0), row(1), row(2), row(3), row(4), row(5)];
-                for (at, b) in b[..inner.len()].iter().enumerate() {
-                    let a = [r[at], s[at], t[at], u[at], v[at], w[at]];
-                    add_products(simd, a, b, &mut sums);
-                }
-            }
-            Left::Packed(a) => {
-                for (a, b) in a.iter().zip(b) {
-                    add_products(simd, *a, b, &mut sums);
-                }
-            }
-        }
-        // Without this copy, dynamic indexing would force the sums out of the registers.
-        let sums = sums;
-        for (row, sums) in c.iter_mut().zip(&sums) {
-            let (whole, rest) = S::as_mut_simd_f32s(&mut row[columns.clone()]);
-            for (c, sum) in whole.iter_mut().zip(sums) {
-                *c = if add { simd.add_f32s(*c, *sum) } else { *sum };
-            }
-            if let Some(sum) = sums.get(whole.len()) {
-                let before = simd.partial_load_f32s(rest);
-                let all = if add { simd.add_f32s(before, *sum) } else { *sum };
-                simd.partial_store_f32s(rest, all);
-            }
-        }
-    }
-}
-
-/// A rank-one update: a column of the left factor times a row of the right one.
-#[inline(always)]
-fn add_products<S: Simd, const V: usize>(
-    simd: S,
-    a: [f32; ROWS],
-    b: &[S::f32s; V],
-    sums: &mut [[S::f32s; V]; ROWS],
-) {
-    for (a, sums) in a.into_iter().zip(sums) {
-        let a = simd.splat_f32s(a);
-        for (b, sum) in b.iter().zip(sums) {
-            *sum = simd.mul_add_f32s(a, *b, *sum);
         }
     }
 }

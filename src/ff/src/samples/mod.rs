@@ -6,6 +6,7 @@
 pub(crate) mod augment;
 mod feedback;
 mod negatives;
+pub(crate) mod photo;
 pub(crate) mod whitening;
 
 pub use augment::augment;

@@ -1,4 +1,4 @@
-//! Batch normalisation without a learnt scale (Ioffe and Szegedy 2015), then bias and ReLU.
+//! Batch normalisation (Ioffe and Szegedy 2015), then gain, bias, shortcut and ReLU.
 //!
 //! Rule: each sample is summed over its positions in order, then the samples are summed in order in
 //! double precision, so threads cannot change the result.
@@ -25,12 +25,26 @@ pub(crate) struct BatchNorm {
     count: usize,
 }
 
+/// What follows the normalisation, in this order.
+pub(super) struct Activation<'a> {
+    pub(super) gain: &'a [f32],
+    pub(super) bias: &'a [f32],
+    /// Shaped like the outputs.
+    pub(super) shortcut: Option<&'a [f32]>,
+    pub(super) rectifies: bool,
+    pub(super) dropout: &'a Dropout,
+}
+
+/// One over the standard deviation.
+pub(crate) fn scale(variance: f32) -> f32 {
+    (1.0 / (f64::from(variance) + EPSILON).sqrt()) as f32
+}
+
 impl BatchNorm {
     /// From means followed by variances.
     pub(crate) fn of(statistics: &[f32]) -> Self {
         let (means, variances) = statistics.split_at(statistics.len() / 2);
-        let scale = |variance: &f32| (1.0 / (f64::from(*variance) + EPSILON).sqrt()) as f32;
-        let scales = variances.iter().map(scale).collect();
+        let scales = variances.iter().copied().map(scale).collect();
         Self { means: means.to_vec(), scales, statistics: statistics.to_vec(), count: 0 }
     }
 
@@ -69,15 +83,15 @@ impl BatchNorm {
         self.statistics[self.means.len()..].iter().sum()
     }
 
-    /// Normalises `products` in place, and writes dropout(relu(normalised + bias)) to `outputs`.
-    pub(crate) fn activate(
+    /// Normalises `products` in place, and writes their activations to `outputs`.
+    pub(super) fn activate(
         &self,
         products: &mut Array2<f32>,
-        bias: &[f32],
-        dropout: &Dropout,
+        activation: &Activation<'_>,
         outputs: &mut Array2<f32>,
         workers: &dyn Workers,
     ) {
+        let Activation { gain, bias, shortcut, rectifies, dropout } = *activation;
         let (samples, width) = products.dim();
         let (products, outputs) = (flat_mut(products), flat_mut(outputs));
         let rows = share(samples, 1, workers);
@@ -85,40 +99,41 @@ impl BatchNorm {
         each(workers, parts.enumerate(), |(part, (products, outputs))| {
             let mut mask = dropout.mask(bias.len());
             let rows_of = products.chunks_exact_mut(width).zip(outputs.chunks_exact_mut(width));
-            for (row, (products, outputs)) in rows_of.enumerate() {
+            for (row, (products, outputs)) in (part * rows..).zip(rows_of) {
                 let positions = products.chunks_exact_mut(bias.len());
-                for (z, y) in positions.zip(outputs.chunks_exact_mut(bias.len())) {
-                    let channels = z.iter_mut().zip(y).zip(bias);
+                for (at, (z, y)) in positions.zip(outputs.chunks_exact_mut(bias.len())).enumerate()
+                {
+                    let channels = z.iter_mut().zip(&mut *y).zip(gain.iter().zip(bias));
                     let moments = self.means.iter().zip(&self.scales);
-                    for (((z, y), bias), (mean, scale)) in channels.zip(moments) {
+                    for (((z, y), (gain, bias)), (mean, scale)) in channels.zip(moments) {
                         *z = (*z - mean) * scale;
-                        *y = relu(*z + bias);
+                        *y = *z * gain + bias;
+                    }
+                    if let Some(all) = shortcut {
+                        let added = &all[row * width + at * bias.len()..];
+                        y.iter_mut().zip(added).for_each(|(y, x)| *y += x);
+                    }
+                    if rectifies {
+                        y.iter_mut().for_each(|y| *y = relu(*y));
                     }
                 }
-                mask.apply(part * rows + row, outputs);
+                mask.apply(row, outputs);
             }
         });
     }
 
-    /// Turns the outputs' `directions` into the products' in place, and returns the bias gradient.
-    /// With g the directions of the normalised products z: (g - mean(g) - z mean(g z)) / deviation.
-    pub(crate) fn backward(
+    /// Turns the `directions` after gain and bias into the products' in place. Returns the gradient of the bias,
+    /// then that of the gain. With z the normalised products: gain (d - mean(d) - z mean(d z)) / deviation.
+    pub(super) fn backward(
         &self,
         normalized: &Array2<f32>,
-        outputs: &Array2<f32>,
-        slope: f32,
+        gain: &[f32],
         directions: &mut Array2<f32>,
         workers: &dyn Workers,
     ) -> Vec<f32> {
-        let (channels, (samples, width)) = (self.means.len(), outputs.dim());
+        let (channels, (samples, width)) = (self.means.len(), normalized.dim());
         let (normalized, directions) = (flat(normalized), flat_mut(directions));
         let values = share(samples, 1, workers) * width;
-        let parts = directions.chunks_mut(values).zip(flat(outputs).chunks(values));
-        each(workers, parts, |(directions, outputs)| {
-            for (d, y) in directions.iter_mut().zip(outputs) {
-                *d = keep(slope * *d, *y > 0.0);
-            }
-        });
         let sums = batch_sums(samples, 2 * channels, workers, &|sample, sums| {
             let (sums, along) = sums.split_at_mut(channels);
             let own = sample * width..(sample + 1) * width;
@@ -131,21 +146,40 @@ impl BatchNorm {
             }
         });
         let mean = |sum: &f64| (sum / self.count.max(1) as f64) as f32;
-        let (sums, along) = sums.split_at(channels);
-        let means: Vec<[f32; 2]> =
-            sums.iter().zip(along).map(|(sum, along)| [mean(sum), mean(along)]).collect();
+        let means: Vec<f32> = sums.iter().map(mean).collect();
+        let (means, along) = means.split_at(channels);
+        let scales: Vec<f32> =
+            self.scales.iter().zip(gain).map(|(scale, gain)| scale * gain).collect();
         let parts = directions.chunks_mut(values).zip(normalized.chunks(values));
         each(workers, parts, |(directions, normalized)| {
             let positions = directions.chunks_exact_mut(channels);
             for (directions, normalized) in positions.zip(normalized.chunks_exact(channels)) {
-                let channels = directions.iter_mut().zip(normalized).zip(&means).zip(&self.scales);
-                for (((d, z), [mean, along]), scale) in channels {
+                let factors = means.iter().zip(along).zip(&scales);
+                for ((d, z), ((mean, along), scale)) in
+                    directions.iter_mut().zip(normalized).zip(factors)
+                {
                     *d = (*d - mean - z * along) * scale;
                 }
             }
         });
         sums.iter().map(|sum| *sum as f32).collect()
     }
+}
+
+/// Takes `directions` back through dropout, whose scale is `slope`, and ReLU.
+pub(super) fn rectify_directions(
+    outputs: &Array2<f32>,
+    slope: f32,
+    directions: &mut Array2<f32>,
+    workers: &dyn Workers,
+) {
+    let values = share(outputs.nrows(), 1, workers) * outputs.ncols();
+    let parts = flat_mut(directions).chunks_mut(values).zip(flat(outputs).chunks(values));
+    each(workers, parts, |(directions, outputs)| {
+        for (d, y) in directions.iter_mut().zip(outputs) {
+            *d = keep(slope * *d, *y > 0.0);
+        }
+    });
 }
 
 /// Sums over a mini-batch: `add` adds up a sample's positions.

@@ -2,21 +2,19 @@
 //!
 //! Rule: its gradient never reaches another shard.
 
-use std::borrow::Cow;
-
 use ndarray::{Array2, ArrayView2};
 
 use super::Context;
-use super::batch_norm::BatchNorm;
-use super::dropout::Dropout;
+use super::block::{Mode, Pass};
 use super::state::ShardState;
 use crate::layer::averages::Averages;
-use crate::layer::{Gradient, Operator, dense};
+use crate::layer::{Gradient, dense};
 use crate::numerics::matrix::flat_mut;
 use crate::numerics::product::times;
 use crate::numerics::reductions::argmax;
 use crate::numerics::workers::Phase;
 use crate::optimizer::{Group, Rule};
+use crate::spec::Wiring;
 
 pub(crate) struct Outcome {
     /// Mean cross-entropy, in nats.
@@ -52,106 +50,59 @@ pub(crate) fn directions(logits: &mut Array2<f32>, labels: &[u8], smoothing: f32
     Outcome { loss: (loss / labels.len() as f64) as f32, correct }
 }
 
-/// The forward pass of a head's hidden layer. Matrices have a row per sample.
-struct Hidden {
-    operator: Operator,
-    /// The pooling that produced `inputs`.
-    averages: Option<Averages>,
-    inputs: Array2<f32>,
-    norm: BatchNorm,
-    /// Normalised pre-activations; after the backward pass, their directions.
-    products: Array2<f32>,
-    outputs: Array2<f32>,
-}
-
 /// The forward pass of a head, up to its output layer.
-pub(crate) struct HeadPass<'a> {
-    /// The shard's outputs.
-    states: &'a Array2<f32>,
-    hidden: Vec<Hidden>,
-    /// The pooling that produced `features`.
-    averages: Option<Averages>,
-    features: Cow<'a, Array2<f32>>,
+pub(super) struct HeadPass<'a> {
+    hidden: Pass<'a>,
+    /// The pooling after the hidden layers, and its result.
+    averaged: Option<(Averages, Array2<f32>)>,
 }
 
-impl HeadPass<'_> {
-    /// The inputs of the head's output layer.
-    pub(crate) fn features(&self) -> ArrayView2<'_, f32> {
-        self.features.view()
-    }
-
-    /// Backpropagates the errors (N x classes) to the shard's outputs. Call it before the head's
-    /// weights are updated.
-    pub(super) fn backward(
-        &mut self,
+impl<'a> HeadPass<'a> {
+    pub(super) fn new(
         cx: &mut Context<'_>,
         state: &ShardState,
+        wiring: &'a Wiring,
+        states: &'a Array2<f32>,
+        mode: Mode<'_>,
+    ) -> Self {
+        cx.mark(Phase::Head);
+        let hidden = Pass::of_head(&wiring.head, states).forward(cx, state, mode);
+        let averaged = wiring.features.1.map(|it| (it, it.forward(hidden.outputs(), cx.workers)));
+        Self { hidden, averaged }
+    }
+
+    /// The inputs of the head's output layer.
+    pub(super) fn features(&self) -> ArrayView2<'_, f32> {
+        self.averaged.as_ref().map_or(self.hidden.outputs(), |(_, means)| means).view()
+    }
+
+    /// Trains the head on its errors (N x classes), and returns the directions of the shard's outputs.
+    pub(super) fn backward(
+        self,
+        cx: &mut Context<'_>,
+        state: &mut ShardState,
+        rule: &Rule,
         errors: &Array2<f32>,
     ) -> Array2<f32> {
-        let mut directions = times(errors.view(), state.head.value.t(), cx.workers);
-        let mut averages = self.averages;
-        for (hidden, weights) in self.hidden.iter_mut().zip(&state.hidden).rev() {
-            let Hidden { operator, norm, products, outputs, .. } = hidden;
-            if let Some(averages) = averages {
-                let mut maps = Array2::zeros(outputs.dim());
-                averages.backward(&directions, &mut maps, cx.workers);
-                directions = maps;
-            }
-            norm.backward(products, outputs, 1.0, &mut directions, cx.workers);
-            *products = directions;
-            directions = operator.with(|kind| {
-                kind.input_directions(&weights.value, products, cx.buffers, cx.workers)
-            });
-            averages = hidden.averages;
+        let features = times(errors.view(), state.head.value.t(), cx.workers);
+        state.train_output(cx, rule, self.features(), errors);
+        let mut directions = cx.buffers.take(self.hidden.outputs().dim());
+        match &self.averaged {
+            Some((averages, _)) => averages.backward(&features, &mut directions, cx.workers),
+            None => directions.assign(&features),
         }
-        let mut maps = cx.buffers.take(self.states.dim());
-        match averages {
-            Some(averages) => averages.backward(&directions, &mut maps, cx.workers),
-            None => maps.assign(&directions),
-        }
-        maps
+        let directions = self.hidden.backward(cx, state, rule, directions);
+        self.recycle(cx);
+        directions.expect("a head reads its input")
+    }
+
+    pub(super) fn recycle(self, cx: &mut Context<'_>) {
+        let outputs = self.hidden.finish(cx);
+        cx.buffers.give(outputs);
     }
 }
 
 impl ShardState {
-    /// Runs the head's hidden layers on the shard's outputs. Inference uses the running statistics.
-    pub(crate) fn head_pass<'a>(
-        &self,
-        cx: &mut Context<'_>,
-        states: &'a Array2<f32>,
-        is_inference: bool,
-    ) -> HeadPass<'a> {
-        cx.mark(Phase::Head);
-        let (layers, features) = cx.spec.head_layers(cx.shard);
-        let (mut map, mut hidden) = (cx.spec.output(cx.shard), Vec::<Hidden>::new());
-        for (at, operator) in layers.into_iter().flatten().enumerate() {
-            let below = hidden.last().map_or(states, |it| &it.outputs);
-            let averages = Averages::between(map, operator.input.map);
-            let inputs = averages.map_or_else(|| below.clone(), |it| it.forward(below, cx.workers));
-            map = operator.output();
-            let mut products = cx.buffers.take((states.nrows(), map.values()));
-            let weights = &self.hidden[at].value;
-            operator.with(|kind| {
-                kind.forward(weights, &[], &inputs, &mut products, cx.buffers, cx.workers);
-            });
-            let norm = if is_inference {
-                BatchNorm::of(&self.statistics[self.hidden_statistics(at)])
-            } else {
-                BatchNorm::measure(&products, map.channels, cx.workers)
-            };
-            let (no_bias, mut outputs) = (vec![0.0; map.channels], Array2::zeros(products.dim()));
-            norm.activate(&mut products, &no_bias, &Dropout::none(), &mut outputs, cx.workers);
-            hidden.push(Hidden { operator, averages, inputs, norm, products, outputs });
-        }
-        let averages = Averages::between(map, features);
-        let features = match (averages, hidden.last().map(|it| &it.outputs)) {
-            (Some(it), last) => Cow::Owned(it.forward(last.unwrap_or(states), cx.workers)),
-            (None, Some(last)) => Cow::Owned(last.clone()),
-            (None, None) => Cow::Borrowed(states),
-        };
-        HeadPass { states, hidden, averages, features }
-    }
-
     /// This shard's logits plus `below`: N x classes.
     pub(crate) fn logits(
         &self,
@@ -170,25 +121,9 @@ impl ShardState {
         features: ArrayView2<'_, f32>,
         errors: &Array2<f32>,
     ) {
-        let gradient = Gradient { inputs: features.view(), directions: errors.view() };
+        let gradient = Gradient::new(features.view(), errors.view());
         let rule = rule.for_group(Group::Output);
         dense::update(&mut self.head, gradient, &[], &rule, &mut cx.buffers.blocks, cx.workers);
-    }
-
-    /// Updates the hidden layers, after [`HeadPass::backward`].
-    pub(super) fn train_hidden(&mut self, cx: &mut Context<'_>, rule: &Rule, pass: HeadPass<'_>) {
-        for (at, hidden) in pass.hidden.into_iter().enumerate() {
-            let Hidden { operator, inputs, norm, products, .. } = hidden;
-            let running = self.hidden_statistics(at);
-            norm.update_running(&mut self.statistics[running]);
-            let gradient = Gradient { inputs: inputs.view(), directions: products.view() };
-            let weights = &mut self.hidden[at];
-            operator.with(|kind| {
-                let rule = rule.for_group(kind.weights().group.in_head());
-                kind.backward(weights, &mut [], gradient, &rule, cx.buffers, cx.workers);
-            });
-            cx.buffers.give(products);
-        }
     }
 }
 

@@ -3,14 +3,14 @@
 //! Rule: a step reads the shard, the spec, the step's input and nothing of any other shard.
 
 pub(crate) mod activations;
-mod batch_norm;
+pub(crate) mod batch_norm;
+mod block;
 pub(crate) mod dropout;
 mod fault;
 pub(crate) mod first_layer;
 mod goodness;
 mod head;
 mod objectives;
-mod pair;
 mod state;
 mod step;
 

@@ -3,9 +3,10 @@
 use ndarray::Array2;
 
 use super::activations::Activations;
-use super::batch_norm::BatchNorm;
+use super::block::{Mode, Pass};
 use super::dropout::Dropout;
 use super::fault::Fault;
+use super::head::{HeadPass, Outcome};
 use super::state::ShardState;
 use super::{Context, goodness, head};
 use crate::numerics::Buffers;
@@ -35,17 +36,16 @@ pub struct StepReport {
     pub fault: Option<Fault>,
 }
 
-/// A shard's outputs, and the values that the backward pass needs.
+/// The outputs of a shard that scales each sample.
 pub(super) struct Outputs {
     pub(super) states: Array2<f32>,
-    norm: Option<BatchNorm>,
     /// Dropout's scale for the remaining units.
     slope: f32,
 }
 
 impl ShardState {
-    /// Replaces the pre-activations in `buffers.h` with their directions, and trains bias and head.
-    /// `below` are the logits of the lower layers.
+    /// For a shard that scales each sample: replaces the pre-activations in `buffers.h` with their directions,
+    /// and trains bias and head. `below` are the logits of the lower layers.
     pub(super) fn objective(
         &mut self,
         cx: &mut Context<'_>,
@@ -53,48 +53,68 @@ impl ShardState {
         below: &Array2<f32>,
         labels: &[u8],
     ) -> (Activations, StepReport) {
-        let outputs = self.activate(cx, &Dropout::new(cx.spec, cx.shard, self.step), None);
-        if let Some(norm) = &outputs.norm {
-            norm.update_running(&mut self.statistics);
-        }
-        let (logits, mut report) = match cx.spec.objective {
+        let outputs = self.activate(cx, &Dropout::new(cx.spec, cx.shard, self.step));
+        let (logits, report) = match cx.spec.objective {
             Objective::Goodness => self.goodness(cx, rule, &outputs, below, labels),
             Objective::Softmax => (below.clone(), self.softmax(cx, rule, &outputs, labels)),
         };
         let logits = if cx.spec.counts(cx.shard.layer) { logits } else { below.clone() };
-        let outputs = Activations { states: outputs.states, logits };
-        report.fault = report.find_fault(cx.spec.objective, &outputs);
-        (outputs, report)
+        report.with(cx.spec.objective, Activations { states: outputs.states, logits })
     }
 
-    /// As [`ShardState::activate`], for inference: running statistics and no dropout.
-    pub(crate) fn infer(&self, cx: &mut Context<'_>) -> Array2<f32> {
-        let running = || BatchNorm::of(&self.statistics[..2 * self.bias.value.len()]);
-        let norm = (!cx.spec.norm.is_rms()).then(running);
-        self.activate(cx, &Dropout::none(), norm).states
-    }
-
-    /// The outputs for the pre-activations in `buffers.h`. RMS normalisation leaves the unscaled
-    /// outputs there and fills `buffers.goodness`. Batch normalisation leaves the normalised
-    /// pre-activations, and measures the mini-batch unless `norm` is given.
-    pub(super) fn activate(
-        &self,
+    /// A whole step of a shard with batch normalisation: the head's error is backpropagated through its units.
+    pub(super) fn train_units(
+        &mut self,
         cx: &mut Context<'_>,
-        dropout: &Dropout,
-        norm: Option<BatchNorm>,
-    ) -> Outputs {
+        rule: &Rule,
+        inputs: &Array2<f32>,
+        below: &Array2<f32>,
+        labels: &[u8],
+    ) -> (Activations, StepReport) {
+        let (wiring, dropout) =
+            (cx.spec.wiring(cx.shard), Dropout::new(cx.spec, cx.shard, self.step));
+        let layer =
+            Pass::of_layer(&wiring.layer, inputs).forward(cx, self, Mode::Training(&dropout));
+        let head =
+            HeadPass::new(cx, self, &wiring, layer.outputs(), Mode::Training(&Dropout::none()));
+        let mut errors =
+            self.logits(cx, head.features(), &Array2::zeros((labels.len(), cx.spec.classes)));
+        let outcome = head::directions(&mut errors, labels, cx.spec.label_smoothing);
+        let directions = head.backward(cx, self, rule, &errors);
+        layer.backward(cx, self, rule, directions);
+        let report = StepReport::of_softmax(&outcome, layer.variance());
+        report.with(
+            Objective::Softmax,
+            Activations { states: layer.finish(cx), logits: below.clone() },
+        )
+    }
+
+    /// The outputs and logits of a shard with batch normalisation, by its running statistics.
+    pub(crate) fn infer_units(&self, cx: &mut Context<'_>, inputs: &Array2<f32>) -> Activations {
+        let wiring = cx.spec.wiring(cx.shard);
+        let states =
+            Pass::of_layer(&wiring.layer, inputs).forward(cx, self, Mode::Inference).finish(cx);
+        let head = HeadPass::new(cx, self, &wiring, &states, Mode::Inference);
+        let logits =
+            self.logits(cx, head.features(), &Array2::zeros((states.nrows(), cx.spec.classes)));
+        head.recycle(cx);
+        Activations { states, logits }
+    }
+
+    /// As [`ShardState::activate`], without dropout.
+    pub(crate) fn infer(&self, cx: &mut Context<'_>) -> Array2<f32> {
+        self.activate(cx, &Dropout::none()).states
+    }
+
+    /// The outputs for the pre-activations in `buffers.h`, each scaled to mean square 1. Leaves the unscaled
+    /// outputs there, and fills `buffers.goodness`.
+    pub(super) fn activate(&self, cx: &mut Context<'_>, dropout: &Dropout) -> Outputs {
         cx.mark(Phase::Normalization);
         let mut states = cx.buffers.take(cx.buffers.h.dim());
         let Buffers { h, goodness, .. } = cx.buffers;
-        let (bias, slope) = (flat(&self.bias.value), dropout.scale());
-        if cx.spec.norm.is_rms() {
-            goodness::activate(flat_mut(h), bias, dropout, goodness, cx.workers);
-            goodness::normalize(flat(h), goodness, flat_mut(&mut states), cx.workers);
-            return Outputs { states, norm: None, slope };
-        }
-        let norm = norm.unwrap_or_else(|| BatchNorm::measure(h, bias.len(), cx.workers));
-        norm.activate(h, bias, dropout, &mut states, cx.workers);
-        Outputs { states, norm: Some(norm), slope }
+        goodness::activate(flat_mut(h), flat(&self.bias.value), dropout, goodness, cx.workers);
+        goodness::normalize(flat(h), goodness, flat_mut(&mut states), cx.workers);
+        Outputs { states, slope: dropout.scale() }
     }
 
     /// Raises the goodness of the positive pass and lowers that of the negative one. The head reads
@@ -140,29 +160,25 @@ impl ShardState {
         outputs: &Outputs,
         labels: &[u8],
     ) -> StepReport {
-        let Outputs { states, norm, slope } = outputs;
+        let Outputs { states, slope } = outputs;
         let zeros = Array2::zeros((labels.len(), cx.spec.classes));
-        let mut pass = self.head_pass(cx, states, false);
-        let mut errors = self.logits(cx, pass.features(), &zeros);
+        let mut errors = self.logits(cx, states.view(), &zeros);
         let outcome = head::directions(&mut errors, labels, cx.spec.label_smoothing);
-        let (sums, magnitude) = if let Some(norm) = norm {
-            let mut directions = pass.backward(cx, self, &errors);
-            cx.mark(Phase::Directions);
-            let sums = norm.backward(&cx.buffers.h, states, *slope, &mut directions, cx.workers);
-            let normalized = std::mem::replace(&mut cx.buffers.h, directions);
-            cx.buffers.give(normalized);
-            (sums, norm.variance())
-        } else {
-            product(errors.view(), self.head.value.t(), cx.buffers.h.view_mut(), cx.workers);
-            cx.mark(Phase::Directions);
-            let Buffers { h, goodness, .. } = cx.buffers;
-            goodness::unnormalize(flat(states), goodness, *slope, flat_mut(h), cx.workers);
-            (goodness::column_sums(flat(h), h.ncols()), goodness::mean(goodness))
-        };
-        self.train_output(cx, rule, pass.features(), &errors);
-        self.train_hidden(cx, rule, pass);
+        product(errors.view(), self.head.value.t(), cx.buffers.h.view_mut(), cx.workers);
+        cx.mark(Phase::Directions);
+        let Buffers { h, goodness, .. } = cx.buffers;
+        goodness::unnormalize(flat(states), goodness, *slope, flat_mut(h), cx.workers);
+        let (sums, magnitude) =
+            (goodness::column_sums(flat(h), h.ncols()), goodness::mean(goodness));
+        self.train_output(cx, rule, states.view(), &errors);
         rule.for_group(Group::Bias).update(&mut self.bias, &sums, cx.workers);
-        StepReport {
+        StepReport::of_softmax(&outcome, magnitude)
+    }
+}
+
+impl StepReport {
+    fn of_softmax(outcome: &Outcome, magnitude: f32) -> Self {
+        Self {
             // Outputs that overflow are normalised to zero, which would hide them from the loss.
             loss: if magnitude.is_finite() { outcome.loss } else { f32::INFINITY },
             head_loss: outcome.loss,
@@ -172,9 +188,13 @@ impl ShardState {
             fault: None,
         }
     }
-}
 
-impl StepReport {
+    /// The result of a step.
+    fn with(self, objective: Objective, outputs: Activations) -> (Activations, Self) {
+        let fault = self.find_fault(objective, &outputs);
+        (outputs, Self { fault, ..self })
+    }
+
     fn find_fault(&self, objective: Objective, outputs: &Activations) -> Option<Fault> {
         let is_finite = self.positive_goodness.is_finite() && self.negative_goodness.is_finite();
         if !is_finite || objective == Objective::Goodness && !self.loss.is_finite() {

@@ -3,8 +3,6 @@
 //! Rule: only this file maps fields to the list of [`NetworkSpec::parameters`]. Code that stores,
 //! sends or checks a shard walks that list.
 
-use std::ops::Range;
-
 use ndarray::Array2;
 
 use super::fault::Fault;
@@ -22,7 +20,7 @@ pub struct ShardState {
     pub weights: Parameter,
     /// 1 x units.
     pub bias: Parameter,
-    /// Any further parameters of the layer type, then weights and bias of the lower convolution of a pair.
+    /// The further parameters of a pair or of a stage.
     pub extra: Vec<Parameter>,
     /// The head's hidden layers, shaped like `weights`; 0 x 0 if absent.
     pub hidden: [Parameter; 2],
@@ -36,8 +34,8 @@ pub struct ShardState {
 }
 
 impl ShardState {
-    /// A shard before its first step: weights N(0, 1/fan-in), biases and head 0 (ffnew.m). The first
-    /// filters of a convolution start as the identity.
+    /// A shard before its first step: weights N(0, 1/fan-in), gains 1, biases and head 0 (ffnew.m). Outside a
+    /// stage, the first filters of a convolution start as the identity.
     #[must_use]
     pub fn init(spec: &NetworkSpec, shard: Shard) -> Self {
         let key = Key::new(spec.seed, Purpose::Weights);
@@ -50,10 +48,14 @@ impl ShardState {
                 parameter.value.iter_mut().for_each(|x| *x = deviation * stream.normal());
             }
         }
-        spec.operator(shard.layer).with(|kind| kind.init(shard.index, &mut state.weights.value));
-        let pair = spec.first_of_pair(shard.layer).zip(state.extra.last_chunk_mut());
-        if let Some((first, [weights, _])) = pair {
-            first.with(|kind| kind.init(0, &mut weights.value));
+        for wired in spec.wiring(shard).layer {
+            match (wired.gain, wired.unit.product.zip(wired.weights)) {
+                (Some(gain), _) => state.parameter_mut(gain).value.fill(1.0),
+                (None, Some((product, (at, _)))) => {
+                    product.with(|kind| kind.init(shard.index, &mut state.parameter_mut(at).value));
+                }
+                (None, None) => {}
+            }
         }
         state
     }
@@ -129,12 +131,13 @@ impl ShardState {
         [&self.weights, &self.bias, &self.hidden[0], &self.hidden[1], &self.head]
     }
 
-    /// The range of `statistics` that belongs to a hidden layer of the head.
-    pub(super) fn hidden_statistics(&self, at: usize) -> Range<usize> {
-        let len =
-            |layers: &[Parameter]| layers.iter().map(|it| 2 * it.value.ncols()).sum::<usize>();
-        let end = self.statistics.len();
-        end - len(&self.hidden[at..])..end - len(&self.hidden[at + 1..])
+    /// The parameter with this index in [`NetworkSpec::parameters`].
+    pub(crate) fn parameter(&self, at: usize) -> &Parameter {
+        self.iter().nth(at).expect("the shard has the parameters of its spec")
+    }
+
+    pub(crate) fn parameter_mut(&mut self, at: usize) -> &mut Parameter {
+        self.iter_mut().nth(at).expect("the shard has the parameters of its spec")
     }
 
     /// Whether all parameters and statistics have the spec's shapes.

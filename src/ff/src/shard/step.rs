@@ -6,6 +6,7 @@ use ndarray::Array2;
 
 use super::Context;
 use super::activations::Activations;
+use super::block::{Mode, Pass};
 use super::dropout::Dropout;
 use super::first_layer::{FirstInput, Labels, Scales};
 use super::objectives::StepReport;
@@ -15,7 +16,6 @@ use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::product::product;
 use crate::numerics::workers::{Phase, Workers};
-use crate::optimizer::Group;
 use crate::spec::{NetworkSpec, Objective, Shard};
 
 impl ShardState {
@@ -38,13 +38,13 @@ impl ShardState {
             return self.train_on(cx, &input.pixels, &below, &input.labels);
         }
         let scales = self.multiply_labelled(cx, input);
-        let rule = spec.rule(self.step, batch, Group::Weights);
+        let rule = spec.rule(shard.layer, self.step, batch);
         let result = self.objective(cx, &rule, &below, &input.labels);
         cx.mark(Phase::Directions);
         let Buffers { h, shared, slots, blocks, .. } = buffers;
         let directions = &flat(h)[..2 * batch * h.ncols()];
         scales.gather(directions, input, spec.label_strength, shared, slots);
-        let gradient = Gradient { inputs: input.pixels.view(), directions: shared.view() };
+        let gradient = Gradient::new(input.pixels.view(), shared.view());
         dense::update(&mut self.weights, gradient, flat(slots), &rule, blocks, workers);
         self.step += 1;
         result
@@ -75,28 +75,19 @@ impl ShardState {
         below: &Array2<f32>,
         labels: &[u8],
     ) -> (Activations, StepReport) {
-        let lower = self.lower_pass(cx, inputs, false);
-        let read = lower.as_ref().map_or(inputs, |lower| &lower.outputs);
-        self.multiply_upper(cx, read);
-        let (result, rule, inner) = cx.spec.operator(cx.shard.layer).with(|kind| {
-            let rule = cx.spec.rule(self.step, labels.len(), kind.weights().group);
+        let rule = cx.spec.rule(cx.shard.layer, self.step, labels.len());
+        let result = if cx.spec.norm.is_rms() {
+            self.multiply(cx, inputs);
             let result = self.objective(cx, &rule, below, labels);
-            let h = std::mem::take(&mut cx.buffers.h);
-            let count = cx.spec.objective.trained_passes() * labels.len();
-            let gradient =
-                Gradient { inputs: rows(read, 0..count), directions: rows(&h, 0..count) };
-            let Self { weights, extra, .. } = self;
             cx.mark(Phase::Gradient);
-            let inner = lower
-                .is_some()
-                .then(|| kind.input_directions(&weights.value, &h, cx.buffers, cx.workers));
-            kind.backward(weights, extra, gradient, &rule, cx.buffers, cx.workers);
-            cx.buffers.h = h;
-            (result, rule, inner)
-        });
-        if let Some((lower, directions)) = lower.zip(inner) {
-            self.train_lower(cx, &rule, inputs, lower, directions);
-        }
+            let count = cx.spec.objective.trained_passes() * labels.len();
+            let Buffers { h, blocks, .. } = cx.buffers;
+            let gradient = Gradient::new(rows(inputs, 0..count), rows(h, 0..count));
+            dense::update(&mut self.weights, gradient, &[], &rule, blocks, cx.workers);
+            result
+        } else {
+            self.train_units(cx, &rule, inputs, below, labels)
+        };
         self.step += 1;
         result
     }
@@ -115,11 +106,12 @@ impl ShardState {
         workers: &dyn Workers,
     ) -> Activations {
         let cx = &mut Context { spec, shard, buffers, workers };
-        match spec.objective {
-            Objective::Goodness => _ = self.multiply_labelled(cx, input),
-            Objective::Softmax => self.multiply(cx, &input.pixels, false),
+        let below = Array2::zeros((input.labels.len(), spec.output_logits()));
+        if spec.objective == Objective::Softmax {
+            return self.forward_on(cx, step, &input.pixels, &below);
         }
-        self.finish_forward(cx, step, &Array2::zeros((input.labels.len(), spec.output_logits())))
+        self.multiply_labelled(cx, input);
+        self.finish_forward(cx, step, &below)
     }
 
     /// As [`ShardState::forward_first`], for an upper layer.
@@ -136,12 +128,28 @@ impl ShardState {
         workers: &dyn Workers,
     ) -> Activations {
         let cx = &mut Context { spec, shard, buffers, workers };
-        self.multiply(cx, &input.states, false);
-        self.finish_forward(cx, step, &input.logits)
+        self.forward_on(cx, step, &input.states, &input.logits)
+    }
+
+    fn forward_on(
+        &self,
+        cx: &mut Context<'_>,
+        step: u64,
+        inputs: &Array2<f32>,
+        below: &Array2<f32>,
+    ) -> Activations {
+        if cx.spec.norm.is_rms() {
+            self.multiply(cx, inputs);
+            return self.finish_forward(cx, step, below);
+        }
+        let (wiring, dropout) = (cx.spec.wiring(cx.shard), Dropout::new(cx.spec, cx.shard, step));
+        let pass =
+            Pass::of_layer(&wiring.layer, inputs).forward(cx, self, Mode::Training(&dropout));
+        Activations { states: pass.finish(cx), logits: below.clone() }
     }
 
     fn finish_forward(&self, cx: &mut Context<'_>, step: u64, below: &Array2<f32>) -> Activations {
-        let states = self.activate(cx, &Dropout::new(cx.spec, cx.shard, step), None).states;
+        let states = self.activate(cx, &Dropout::new(cx.spec, cx.shard, step)).states;
         let batch = below.nrows();
         let logits = if cx.spec.counts(cx.shard.layer) && cx.spec.objective == Objective::Goodness {
             self.logits(cx, rows(&states, 2 * batch..3 * batch), below)
@@ -151,24 +159,11 @@ impl ShardState {
         Activations { states, logits }
     }
 
-    /// Writes the pre-activations, without bias, to `buffers.h`.
-    pub(crate) fn multiply(&self, cx: &mut Context<'_>, inputs: &Array2<f32>, is_inference: bool) {
-        let Some(lower) = self.lower_pass(cx, inputs, is_inference) else {
-            return self.multiply_upper(cx, inputs);
-        };
-        self.multiply_upper(cx, &lower.outputs);
-        lower.recycle(cx);
-    }
-
-    /// As [`ShardState::multiply`], without the lower convolution of a pair.
-    fn multiply_upper(&self, cx: &mut Context<'_>, inputs: &Array2<f32>) {
+    /// Writes the pre-activations of a shard that scales each sample, without bias, to `buffers.h`.
+    pub(crate) fn multiply(&self, cx: &mut Context<'_>, inputs: &Array2<f32>) {
         cx.mark(Phase::Forward);
-        cx.buffers.fit(inputs.nrows(), cx.spec.width(cx.shard));
-        let mut h = std::mem::take(&mut cx.buffers.h);
-        cx.spec.operator(cx.shard.layer).with(|kind| {
-            kind.forward(&self.weights.value, &self.extra, inputs, &mut h, cx.buffers, cx.workers);
-        });
-        cx.buffers.h = h;
+        cx.buffers.fit(inputs.nrows(), self.weights.value.ncols());
+        product(inputs.view(), self.weights.value.view(), cx.buffers.h.view_mut(), cx.workers);
     }
 
     /// As [`ShardState::multiply`], for the three passes over images with label slots.

@@ -1,7 +1,7 @@
 //! The architecture of a network: the shape of its input, and its layers.
 //!
-//! Rule: equal networks have one notation, such as `784,500,500` or `3x32x32,64c3p2+64c3,500`, because
-//! it is hashed into the run id. The input keeps its shape only if there is a convolution.
+//! Rule: equal networks have one notation, such as `784,500,500`, `3x32x32,64c3p2+64c3,500` or
+//! `3x96x96,64r/2,128r`, because it is hashed into the run id. The input keeps its shape only if there is a convolution.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,7 +9,8 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::layer::Layer;
-use crate::map::Map;
+use crate::layer::units::{Body, Unit};
+use crate::map::{Layout, Map};
 
 /// The shape of the input, and the layers above it.
 ///
@@ -28,31 +29,52 @@ use crate::map::Map;
 pub struct Architecture {
     input: Map,
     layers: Vec<Layer>,
-    /// For each layer, the convolution below it that shares its objective.
-    firsts: Vec<Option<Layer>>,
+    /// For each layer, the rest of it.
+    bodies: Vec<Body>,
 }
 
-/// A layer, after the lower convolution if it is a pair.
-type Entry = (Option<Layer>, Layer);
+/// A layer's last product, after the rest of it.
+type Entry = (Body, Layer);
 
 impl Architecture {
     fn new(input: Map, entries: impl Iterator<Item = Entry>) -> Self {
-        let (firsts, layers) = entries.unzip();
-        let new = Self { input, layers, firsts };
+        let (bodies, layers) = entries.unzip();
+        let new = Self { input, layers, bodies };
         if new.is_convolutional() { new } else { Self { input: Map::flat(input.values()), ..new } }
     }
 
     fn entries(&self) -> impl Iterator<Item = Entry> {
-        self.firsts.iter().copied().zip(self.layers.iter().copied())
+        self.bodies.iter().copied().zip(self.layers.iter().copied())
     }
 
     /// The lower convolution, if layer `at` is a pair such as `64c3p2+64c3`.
     #[must_use]
     pub fn first_of_pair(&self, at: usize) -> Option<Layer> {
-        self.firsts.get(at).copied().flatten()
+        if let Some(Body::Pair(first)) = self.bodies.get(at) { Some(*first) } else { None }
     }
 
-    /// The layers above the input, from the first. A pair is represented by its upper convolution.
+    /// Whether a layer is a stage of a ResNet, such as `64r`. In a valid network, all are then.
+    #[must_use]
+    pub fn has_stages(&self) -> bool {
+        (0..self.layers.len()).any(|at| self.is_stage(at))
+    }
+
+    pub(crate) fn is_stage(&self, at: usize) -> bool {
+        matches!(self.bodies.get(at), Some(Body::Stage { .. }))
+    }
+
+    /// What the learning rate of layer `at` is divided by: the 4 of `64r/4`.
+    pub(crate) fn slowdown(&self, at: usize) -> u16 {
+        if let Some(Body::Stage { slowdown }) = self.bodies.get(at) { *slowdown } else { 1 }
+    }
+
+    /// The units of one of the `shards` of layer `at`; `None` above the last layer.
+    pub(crate) fn units(&self, at: usize, input: Layout, shards: usize) -> Option<Vec<Unit>> {
+        let (body, last) = self.entries().nth(at)?;
+        Some(body.units(last, input, shards, at == 0))
+    }
+
+    /// The layers above the input, from the first. A pair or a stage is represented by its last convolution.
     #[must_use]
     pub fn layers(&self) -> &[Layer] {
         &self.layers
@@ -67,9 +89,10 @@ impl Architecture {
     /// The map after `layers` layers; 0 gives the input.
     #[must_use]
     pub fn map(&self, layers: usize) -> Map {
-        let all =
-            self.entries().take(layers).flat_map(|(first, last)| first.into_iter().chain([last]));
-        all.fold(self.input, |map, layer| layer.on(map).output())
+        self.entries()
+            .take(layers)
+            .enumerate()
+            .fold(self.input, |map, (at, (body, last))| body.output(last, map, at == 0))
     }
 
     /// The same layers on a different input.
@@ -89,7 +112,10 @@ impl Architecture {
 impl From<Vec<usize>> for Architecture {
     fn from(widths: Vec<usize>) -> Self {
         let input = widths.first().copied().unwrap_or(0);
-        Self::new(Map::flat(input), widths.into_iter().skip(1).map(|it| (None, Layer::Dense(it))))
+        Self::new(
+            Map::flat(input),
+            widths.into_iter().skip(1).map(|it| (Body::Single, Layer::Dense(it))),
+        )
     }
 }
 
@@ -104,7 +130,8 @@ impl<const N: usize> From<[usize; N]> for Architecture {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is neither a width (500), nor filters (64c3, or 64c3p2 to pool 2x2 places), nor two sets of \
-     filters with one head (64c3p2+64c3), nor, at the start, an image's planes x height x width (3x32x32)"
+     filters with one head (64c3p2+64c3), nor a stage of a ResNet (64r, or 64r/4 to learn at a quarter of \
+     the rate), nor, at the start, an image's planes x height x width (3x32x32)"
 )]
 pub struct ArchitectureError(String);
 
@@ -142,13 +169,22 @@ impl Word {
     fn layer(&self) -> Result<Entry, ArchitectureError> {
         let parse = |text: &str| Layer::parse(text.trim()).ok_or_else(|| self.error());
         match self {
-            Self::Width(units) => Ok((None, Layer::Dense(*units))),
-            Self::Text(text) => match text.split_once('+') {
-                Some((first, last)) => Ok((Some(parse(first)?), parse(last)?)),
-                None => Ok((None, parse(text)?)),
+            Self::Width(units) => Ok((Body::Single, Layer::Dense(*units))),
+            Self::Text(text) => match (text.split_once('+'), stage(text)) {
+                (Some((first, last)), _) => Ok((Body::Pair(parse(first)?), parse(last)?)),
+                (None, Some(stage)) => Ok(stage),
+                (None, None) => Ok((Body::Single, parse(text)?)),
             },
         }
     }
+}
+
+/// Parses `64r` or `64r/4`.
+fn stage(text: &str) -> Option<Entry> {
+    let (stage, slowdown) = text.split_once('/').unwrap_or((text, "1"));
+    let channels = stage.strip_suffix('r')?.parse().ok()?;
+    let slowdown = slowdown.parse().ok().filter(|it| *it > 0)?;
+    Some((Body::Stage { slowdown }, Layer::Convolution { channels, pools: false }))
 }
 
 impl fmt::Display for Word {
@@ -178,9 +214,11 @@ impl From<Architecture> for Vec<Word> {
         } else {
             Word::Width(channels)
         };
-        let layer = |(first, last): Entry| match first {
-            Some(first) => Word::Text(format!("{}+{}", first.notation(), last.notation())),
-            None => Word::of(&last.notation()),
+        let layer = |(body, last): Entry| match body {
+            Body::Single => Word::of(&last.notation()),
+            Body::Pair(first) => Word::Text(format!("{}+{}", first.notation(), last.notation())),
+            Body::Stage { slowdown: 1 } => Word::Text(format!("{}r", last.channels())),
+            Body::Stage { slowdown } => Word::Text(format!("{}r/{slowdown}", last.channels())),
         };
         std::iter::once(input).chain(from.entries().map(layer)).collect()
     }
@@ -207,13 +245,25 @@ mod tests {
 
     #[test]
     fn the_notation_round_trips_and_is_canonical() {
-        for text in ["784,500,500", "3x32x32,64c3p2,64c3,500", "1x28x28,8c3"] {
+        for text in ["784,500,500", "3x32x32,64c3p2,64c3,500", "1x28x28,8c3", "3x96x96,64r/4,128r"]
+        {
             let network: Architecture = text.parse().unwrap();
             assert_eq!(network.to_string(), text);
         }
         let flat: Architecture = "3x32x32,500".parse().unwrap();
         assert_eq!(flat, Architecture::from([3072, 500]));
-        for wrong in ["", "784,,5", "784,64c5", "784,c3", "784,64c3p3", "3x32,64c3", "784,-5"] {
+        for wrong in [
+            "",
+            "784,,5",
+            "784,64c5",
+            "784,c3",
+            "784,64c3p3",
+            "3x32,64c3",
+            "784,-5",
+            "3x9x9,8r/0",
+            "3x9x9,8r+8r",
+            "3x9x9,8c3/2",
+        ] {
             assert!(wrong.parse::<Architecture>().is_err(), "{wrong}");
         }
     }

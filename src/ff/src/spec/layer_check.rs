@@ -2,7 +2,7 @@
 
 use super::{NetworkSpec, Norm, Objective};
 use crate::limits::{MAX_BATCH_MAP, MAX_LAYERS, MAX_MAP, MAX_WIDTH, SpecError};
-use crate::map::Map;
+use crate::map::{Layout, Map};
 
 impl NetworkSpec {
     /// Units or channels of the layers.
@@ -39,21 +39,44 @@ impl NetworkSpec {
         if !fits(self.input(0).map) {
             return Err(SpecError::Map);
         }
-        let operators = self.layers.layers().iter().enumerate().flat_map(|(at, layer)| {
-            let input = self.layers.map(at);
-            let first = self.layers.first_of_pair(at).map(|first| first.on(input));
-            first.into_iter().chain([layer.on(first.map_or(input, |it| it.output()))])
-        });
-        for operator in operators.filter(|it| !it.layer.is_dense()) {
-            if operator.input.map.positions() <= 1 {
-                return Err(SpecError::NoMap);
-            }
-            operator.with(|kind| kind.check())?;
-            if !fits(operator.output()) {
-                return Err(SpecError::Map);
+        self.check_stages()?;
+        for at in 0..self.depth() {
+            let units = self.layers.units(at, Layout::of(self.layers.map(at)), 1);
+            let operators = units.into_iter().flatten().filter_map(|unit| unit.product);
+            for operator in operators.filter(|it| !it.layer.is_dense()) {
+                if operator.input.map.positions() <= 1 && !self.layers.is_stage(at) {
+                    return Err(SpecError::NoMap);
+                }
+                operator.with(|kind| kind.check())?;
+                if !fits(operator.output()) {
+                    return Err(SpecError::Map);
+                }
             }
         }
         Ok(())
+    }
+
+    /// Stages read a photo as a pretrained ResNet does, and must remain one.
+    fn check_stages(&self) -> Result<(), SpecError> {
+        let is_mixed = !(0..self.depth()).all(|at| self.layers.is_stage(at));
+        let fixed = "a ResNet has its own way of scaling photos; leave it out";
+        let wrong = [
+            ("layers", "stages of a ResNet do not mix with other layers", is_mixed),
+            ("layers", "a ResNet reads 3 channels", self.layers.map(0).channels != 3),
+            (
+                "shards",
+                "a stage of a ResNet is one shard; try --branches",
+                self.shards_per_layer > 1,
+            ),
+            ("whiten", fixed, self.whiten),
+            ("contrast_normalization", fixed, self.contrast_normalization),
+            ("keep_brightness", fixed, self.standardized),
+            ("views", "a ResNet looks at a photo once; leave it out", self.views != 1),
+        ];
+        match wrong.into_iter().find(|(.., is_wrong)| *is_wrong && self.layers.has_stages()) {
+            Some((name, reason, _)) => Err(SpecError::Alone(name, reason)),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn check_norm(&self) -> Result<(), SpecError> {

@@ -1,52 +1,25 @@
 //! The list of a shard's parameters, and the sizes that follow from it.
-//!
-//! Rule: the order of the list is the order in checkpoints, changes and initialisation.
 
 use std::ops::Range;
 
 use super::{NetworkSpec, Objective, Shard};
-use crate::map::{Layout, Map};
-use crate::optimizer::{Group, Optimizer, ParameterSpec};
+use crate::optimizer::{Optimizer, ParameterSpec};
+
+/// The parameters of a head: two hidden layers and the output.
+const OF_HEAD: usize = 3;
 
 impl NetworkSpec {
-    /// A shard's parameters: weights, bias, any extra ones of its layer type, weights and bias of
-    /// the lower convolution of a pair, the head's two hidden layers (0 x 0 if absent) and the head's output.
+    /// A shard's parameters: weights and bias of its last product, the others of a pair or a stage, the head's
+    /// two hidden layers (0 x 0 if absent) and the head's output.
     pub fn parameters(&self, shard: Shard) -> impl Iterator<Item = ParameterSpec> + use<> {
-        self.layer_parameters(shard).chain(self.head_parameters(shard))
+        self.wiring(shard).parameters.into_iter()
     }
 
-    fn layer_parameters(&self, shard: Shard) -> impl Iterator<Item = ParameterSpec> + use<> {
-        let bias = ParameterSpec::bias("bias", self.output(shard).channels);
-        let bias = ParameterSpec { has_statistics: !self.norm.is_rms(), ..bias };
-        let own = self
-            .operator(shard.layer)
-            .with(|kind| [kind.weights(), bias].into_iter().chain(kind.extra()));
-        let first = self.first_of_pair(shard.layer).map(|first| {
-            let weights = ParameterSpec { name: "first.weight", ..first.with(|it| it.weights()) };
-            [weights, ParameterSpec { name: "first.bias", columns: weights.columns, ..bias }]
-        });
-        own.chain(first.into_iter().flatten())
-    }
-
-    fn head_parameters(&self, shard: Shard) -> [ParameterSpec; 3] {
-        let (layers, features) = self.head_layers(shard);
-        let hidden = |name, at: usize| {
-            let Some(layer) = layers[at] else {
-                return ParameterSpec::new(name, Group::HeadWeights, Layout::of(Map::flat(0)), 0);
-            };
-            let weights = layer.with(|kind| kind.weights());
-            ParameterSpec { name, group: weights.group.in_head(), has_statistics: true, ..weights }
-        };
-        let output =
-            ParameterSpec::new("output", Group::Output, Layout::of(features), self.classes);
-        [hidden("head.weight", 0), hidden("head.next.weight", 1), output]
-    }
-
-    /// The five parameters that every layer type has.
+    /// The five parameters that every layer has.
     fn common_parameters(&self, shard: Shard) -> [ParameterSpec; 5] {
-        let layer: Vec<_> = self.layer_parameters(shard).collect();
-        let [first, second, output] = self.head_parameters(shard);
-        [layer[0], layer[1], first, second, output]
+        let all = self.wiring(shard).parameters;
+        let head = all.len() - OF_HEAD;
+        [0, 1, head, head + 1, head + 2].map(|at| all[at])
     }
 
     /// The shapes of [`NetworkSpec::parameters`], without the extra ones.
@@ -101,7 +74,7 @@ impl NetworkSpec {
     /// Multiply-accumulates of a shard's forward pass for one sample, without the head.
     #[must_use]
     pub fn product_macs(&self, shard: Shard) -> u64 {
-        self.layer_parameters(shard).map(|it| it.macs()).sum()
+        self.wiring(shard).parameters.iter().rev().skip(OF_HEAD).map(ParameterSpec::macs).sum()
     }
 
     /// Multiply-accumulates of one training step of a shard.
@@ -113,10 +86,12 @@ impl NetworkSpec {
             (Objective::Goodness, _) => (5, 2),
             (Objective::Softmax, _) => (2, 3),
         };
-        let head: u64 = self.head_parameters(shard).iter().map(ParameterSpec::macs).sum();
-        let is_pair = self.layers.first_of_pair(shard.layer).is_some();
-        let inside =
-            if is_pair { self.operator(shard.layer).with(|it| it.weights().macs()) } else { 0 };
+        let head: u64 =
+            self.wiring(shard).parameters.iter().rev().take(OF_HEAD).map(ParameterSpec::macs).sum();
+        // These also pass the gradient on.
+        let inner = self.units(shard.layer).into_iter().filter(|unit| unit.input > 0);
+        let inside: u64 =
+            inner.filter_map(|unit| unit.product).map(|it| it.with(|it| it.weights().macs())).sum();
         let layer = layer_products * self.product_macs(shard) + inside;
         self.batch_size as u64 * (layer + head_products * head)
     }

@@ -1,22 +1,11 @@
-//! The shapes of a shard's inputs, outputs and head.
+//! The shapes of a shard's inputs and outputs.
 
-use super::choices::{Head, LabelEmbedding, Negatives, Norm, Objective};
+use super::choices::{LabelEmbedding, Negatives, Norm, Objective};
 use super::{NetworkSpec, Shard};
+use crate::layer::units::{Body, Unit};
 use crate::layer::{Layer, Operator};
 use crate::map::{Layout, Map};
 use crate::samples::whitening::whitened_map;
-
-/// Maps are average-pooled to this side for a head's output layer. It learns faster than 1 or 2.
-const HEAD_SIDE: usize = 4;
-
-/// The same for a head's first convolution, which benefits from more detail.
-const FILTERED_SIDE: usize = 7;
-
-/// Filters of each of a head's convolutions.
-const HEAD_FILTERS: usize = 64;
-
-/// Units of a head's hidden layer. More would cost more than the layer itself.
-const HEAD_UNITS: usize = 256;
 
 impl NetworkSpec {
     /// Number of layers above the input.
@@ -63,6 +52,8 @@ impl NetworkSpec {
         let map = self.layers.map(layer);
         if layer > 0 {
             Layout { map, groups: self.shards_per_layer }
+        } else if self.layers.has_stages() {
+            Layout::of(map)
         } else if let Some(whitened) = whitened_map(map).filter(|_| self.whiten) {
             Layout::of(whitened)
         } else if self.label_embedding == LabelEmbedding::Append {
@@ -72,19 +63,17 @@ impl NetworkSpec {
         }
     }
 
-    /// The operator of each shard of a layer. The feedback shard counts as dense.
-    pub(crate) fn operator(&self, layer: usize) -> Operator {
-        let first = self.first_of_pair(layer);
-        let input = first.map_or_else(|| self.input(layer), |it| Layout::of(it.output()));
-        let layer = self.layers.layers().get(layer).copied();
-        let layer = layer.unwrap_or(Layer::Dense(input.map.channels));
-        Operator { layer, input, shards: self.shards_per_layer }
+    /// The units of each shard of a layer. The feedback shard counts as dense.
+    pub(crate) fn units(&self, layer: usize) -> Vec<Unit> {
+        let (input, shards) = (self.input(layer), self.shards_per_layer);
+        let feedback =
+            || Body::Single.units(Layer::Dense(input.map.channels), input, shards, false);
+        self.layers.units(layer, input, shards).unwrap_or_else(feedback)
     }
 
-    /// The lower convolution, if the layer is a pair. Its outputs are the inputs of [`NetworkSpec::operator`].
-    pub(crate) fn first_of_pair(&self, layer: usize) -> Option<Operator> {
-        let first = self.layers.first_of_pair(layer)?;
-        Some(Operator { layer: first, input: self.input(layer), shards: 1 })
+    /// The last product of each shard of a layer.
+    pub(crate) fn operator(&self, layer: usize) -> Operator {
+        self.units(layer).pop().and_then(|unit| unit.product).expect("a layer ends with a product")
     }
 
     /// The output map of a shard.
@@ -92,32 +81,6 @@ impl NetworkSpec {
     pub fn output(&self, shard: Shard) -> Map {
         let map = self.layers.map(shard.layer + 1);
         Map { channels: map.channels / self.shards_per_layer, ..map }
-    }
-
-    /// The hidden layers of a shard's head, and the input of its output layer.
-    pub(crate) fn head_layers(&self, shard: Shard) -> ([Option<Operator>; 2], Map) {
-        let map = self.output(shard);
-        let pooled = map.within(HEAD_SIDE);
-        match self.head {
-            Head::Linear => ([None, None], pooled),
-            Head::Mlp => ([Some(Layer::Dense(HEAD_UNITS).on(pooled)), None], Map::flat(HEAD_UNITS)),
-            Head::Conv => {
-                let layer = if self.operator(shard.layer).layer.is_dense() {
-                    Layer::Dense(HEAD_FILTERS)
-                } else {
-                    Layer::Convolution { channels: HEAD_FILTERS, pools: false }
-                };
-                let filtered = Map { channels: HEAD_FILTERS, ..pooled };
-                ([map.within(FILTERED_SIDE), filtered].map(|it| Some(layer.on(it))), filtered)
-            }
-        }
-    }
-
-    /// The inputs of a head's hidden layers and of its output layer, after average pooling.
-    #[must_use]
-    pub fn head_maps(&self, shard: Shard) -> (Vec<Map>, Map) {
-        let (layers, features) = self.head_layers(shard);
-        (layers.iter().flatten().map(|it| it.input.map).collect(), features)
     }
 
     /// The number of values that a shard reads per sample and pass.

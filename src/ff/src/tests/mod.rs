@@ -5,13 +5,14 @@ mod local;
 mod maps;
 mod pairs;
 mod runs;
+mod stages;
 
 use ndarray::Array2;
 
 use crate::shard::dropout::Dropout;
 use crate::{
-    Buffers, Encoding, FirstInput, Inline, Key, Network, NetworkSpec, Objective, Optimizer,
-    Purpose, Shard, Task, Workers, concat, decode, encode, negative_labels,
+    Below, Buffers, Encoding, FirstInput, Inline, Key, Network, NetworkSpec, Objective, Optimizer,
+    Purpose, Shard, ShardState, Task, Workers, concat, decode, encode, negative_labels,
 };
 
 /// Threads in this number, started again for every call.
@@ -124,4 +125,35 @@ fn assert_shards_match_network(spec: &NetworkSpec) {
         }
     }
     assert_eq!(Network::from_shards(spec.clone(), states).unwrap(), trained(spec, &Inline));
+}
+
+/// The gradient of each parameter of a layer is the slope of its loss, by finite differences. For plain SGD.
+fn assert_gradients_are_slopes(spec: &NetworkSpec, layer: usize) {
+    let (input, shard) = (batch(spec, 500), Shard { layer, index: 0 });
+    let mut network = trained(&NetworkSpec { steps: 5, lr: 0.3, ..spec.clone() }, &Inline);
+    let below =
+        (layer > 0).then(|| network.forward(0, 0, &Below::Images(&input), &Inline).remove(0));
+    let step = |mut state: ShardState| {
+        let buffers = &mut Buffers::default();
+        let (_, report) = match &below {
+            None => state.train_first(spec, shard, &input, buffers, &Inline),
+            Some(below) => state.train(spec, shard, below, &input.labels, buffers, &Inline),
+        };
+        (state, report.loss)
+    };
+    let before = network.into_shards().remove(layer).only_weights();
+    let (after, _) = step(before.clone());
+    for (at, parameter) in after.iter().enumerate().filter(|(_, it)| !it.value.is_empty()) {
+        // The first step leaves a tenth of the gradient as momentum.
+        let length = parameter.first.iter().map(|it| it * it).sum::<f32>().sqrt();
+        let loss = |by: f32| {
+            let mut state = before.clone();
+            let values = state.parameter_mut(at).value.iter_mut();
+            values.zip(&parameter.first).for_each(|(x, d)| *x += by * d / length);
+            step(state).1
+        };
+        let slope = (loss(-0.0005) - loss(0.0005)) / 0.001;
+        let is_near = (slope / (10.0 * length) - 1.0).abs() < 0.03;
+        assert!(is_near, "{} {at}: {slope} {length}", spec.layers);
+    }
 }

@@ -1,14 +1,10 @@
 //! Pairs of convolutions with one head.
 
 use super::{
-    assert_independent_of_threads, assert_shards_match_network, batch, images, tiny_for, trained,
+    assert_gradients_are_slopes, assert_independent_of_threads, assert_shards_match_network,
+    images, tiny_for, trained,
 };
-use crate::{
-    Buffers, Encoding, Head, Inline, Network, NetworkSpec, Norm, Objective, Optimizer, Shard,
-    ShardState, SpecError,
-};
-
-const FIRST: Shard = Shard { layer: 0, index: 0 };
+use crate::{Encoding, Head, Inline, Network, NetworkSpec, Norm, Objective, Optimizer, SpecError};
 
 fn spec(layers: &str, optimizer: Optimizer) -> NetworkSpec {
     let spec = tiny_for(Objective::Softmax, optimizer, Encoding::U8, 1);
@@ -37,35 +33,10 @@ fn a_pair_computes_what_its_two_layers_do() {
     }
 }
 
-/// Compares the gradient of each parameter with the slope of the loss along it.
 #[test]
 fn the_gradient_crosses_the_pair() {
     for layers in ["2x7x6,4c3p2+6c3", "2x7x6,4c3+6c3p2", "2x9x8,4c3p2+6c3p2"] {
-        let spec = spec(layers, Optimizer::Sgd);
-        let input = batch(&spec, 500);
-        let step = |mut state: ShardState| {
-            let (_, report) =
-                state.train_first(&spec, FIRST, &input, &mut Buffers::default(), &Inline);
-            (state, report.loss)
-        };
-        let short = NetworkSpec { steps: 5, lr: 0.3, ..spec.clone() };
-        let before = trained(&short, &Inline).into_shards().remove(0).only_weights();
-        let (after, _) = step(before.clone());
-        for (at, parameter) in after.iter().enumerate().filter(|(_, it)| !it.value.is_empty()) {
-            // The first step leaves a tenth of the gradient as momentum.
-            let length = parameter.first.iter().map(|it| it * it).sum::<f32>().sqrt();
-            let loss = |by: f32| {
-                let mut state = before.clone();
-                let values = state.iter_mut().nth(at).unwrap().value.iter_mut();
-                values.zip(&parameter.first).for_each(|(x, d)| *x += by * d / length);
-                step(state).1
-            };
-            let slope = (loss(-0.0005) - loss(0.0005)) / 0.001;
-            assert!(
-                (slope / (10.0 * length) - 1.0).abs() < 0.03,
-                "{layers} {at}: {slope} {length}"
-            );
-        }
+        assert_gradients_are_slopes(&spec(layers, Optimizer::Sgd), 0);
     }
 }
 
