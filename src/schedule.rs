@@ -7,7 +7,7 @@ use ffp2p_proto::Plan;
 use ndarray::Array2;
 
 use crate::{
-    data::{Batches, Data, gather_in},
+    data::{Batches, Data},
     ff::{
         Fault, FeedbackTable, FirstInput, Map, Network, NetworkSpec, Shard, ShardState, augment,
         epoch_order, negative_labels,
@@ -72,7 +72,14 @@ impl Schedule {
 
     /// Renders the training images of a generated data set, which takes seconds.
     pub fn draw(&self, threads: usize) {
-        self.data.train(threads);
+        if self.data.is_drawn() {
+            self.data.train(threads);
+        }
+    }
+
+    /// A sample that could not be read spoils the first layer. [`Data::check`] then gives the cause.
+    pub(crate) fn fault(&self) -> Option<Fault> {
+        self.data.check().err().map(|_| Fault::Weights)
     }
 
     /// The right labels of a step.
@@ -106,7 +113,7 @@ impl Schedule {
     }
 
     /// The first layer's input at a step. `table` supplies adaptive negatives. The memory of `old`
-    /// is reused if its shape matches.
+    /// is reused if its shape matches. Afterwards, [`Data::check`] tells whether all samples could be read.
     pub fn first_input(
         &mut self,
         step: u64,
@@ -118,7 +125,7 @@ impl Schedule {
         let labels = labels_of(&self.data, &samples);
         let epoch = self.batches.epoch(step);
         let negatives = negative_labels(network, epoch, &samples, &labels, table);
-        let mut pixels = gather_in(old, self.data.train(self.threads), &samples);
+        let mut pixels = self.data.train_batch(&samples, self.threads, old);
         let shape = self.data.shape();
         let image = Map { channels: shape.channels, height: shape.height, width: shape.columns() };
         augment(network, epoch, &samples, image, &mut pixels);

@@ -12,7 +12,7 @@ use std::{
 };
 
 use crate::{
-    data::BatchSizeError,
+    data::{BatchSizeError, LostSampleError},
     diverged::Diverged,
     events::{Event, EventSink, PROGRESS, StepRate, Stopped, ready::ready},
     model::{Model, ModelError, eval_event, how_to_export, score},
@@ -58,6 +58,9 @@ pub enum TrainError {
     /// The data set and the spec do not fit.
     #[error(transparent)]
     Schedule(#[from] BatchSizeError),
+    /// A sample cannot be read.
+    #[error(transparent)]
+    Sample(#[from] LostSampleError),
     /// The store cannot be used.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -122,7 +125,9 @@ pub(crate) fn train_and_store(
     let mut training =
         Training { checked, run, pool, sink, rate, chapters: 0, checkpointing, stop };
     training.report_resumed();
-    training.run()?;
+    let trained = training.run();
+    checked.data.check()?;
+    trained?;
     let Training { run, mut checkpointing, sink, chapters, .. } = training;
     checkpointing.close(sink);
     let store = checkpointing.folder();
@@ -247,8 +252,10 @@ impl Training<'_> {
     fn score(&mut self, epoch: u64) {
         let Run { spec, data, .. } = self.checked;
         let Ok((score, counts)) = score(&mut self.run.network(), spec, data, epoch, &self.pool);
-        self.sink.on_event(&Event::Confusion { epoch, counts });
-        self.sink.on_event(&eval_event(spec, &score));
+        if data.check().is_ok() {
+            self.sink.on_event(&Event::Confusion { epoch, counts });
+            self.sink.on_event(&eval_event(spec, &score));
+        }
     }
 
     fn report_progress(&mut self, done: &[u64]) {

@@ -15,6 +15,7 @@ mod commands {
     mod orientation;
     mod stores;
     mod terminal;
+    mod tuning;
 }
 
 mod lan {

@@ -91,6 +91,10 @@ impl Duties {
                 peer_id(node).into_iter().for_each(|id| self.close(id));
             }
             Command::Describe(progress) => self.inbound.describe(progress),
+            Command::SetContribution(own) => self.inbound.set_contribution(own),
+            Command::FetchContribution(from, reply) => {
+                self.outbound.fetch_contribution(io, peers, from, reply);
+            }
             Command::Report(reply) => {
                 let report = self.report();
                 self.io.work.spawn_blocking(move || {

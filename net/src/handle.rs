@@ -15,7 +15,7 @@ use crate::discovery::report::Report;
 use crate::error::FetchError;
 use crate::exchange::outbound::SpecReply;
 use crate::io::counters::{Counters, Link, Traffic};
-use crate::wire::about::{Described, Progress};
+use crate::wire::about::{Contribution, Described, Progress};
 
 const COMMAND_QUEUE: usize = 4096;
 
@@ -30,6 +30,8 @@ pub(crate) enum Command {
     FetchSpec(NodeId, Hash, SpecReply),
     Disconnect(NodeId),
     Describe(Progress),
+    SetContribution(Contribution),
+    FetchContribution(NodeId, oneshot::Sender<Contribution>),
     Report(oneshot::Sender<Report>),
 }
 
@@ -132,6 +134,18 @@ impl Handle {
     /// Sets the progress that is reported to peers.
     pub fn describe(&self, progress: Progress) {
         self.queue(Command::Describe(progress));
+    }
+
+    /// Sets the contribution that is reported to peers.
+    pub fn set_contribution(&self, contribution: Contribution) {
+        self.queue(Command::SetContribution(contribution));
+    }
+
+    /// Waits for the contribution of a member of the run; `None` if it gives none.
+    pub async fn fetch_contribution(&self, from: NodeId) -> Option<Contribution> {
+        let (reply, answer) = oneshot::channel();
+        self.commands.send(Command::FetchContribution(from, reply)).await.ok()?;
+        answer.await.ok()
     }
 
     /// Payload bytes so far.

@@ -3,6 +3,8 @@
 //! The two are timed alternately and the median counts, so a busy machine slows both alike.
 
 mod clock;
+#[cfg(feature = "cli")]
+mod tuning;
 
 use std::time::{Duration, Instant};
 
@@ -19,12 +21,17 @@ use crate::{
     spec::Run,
 };
 use clock::Clocked;
+#[cfg(feature = "cli")]
+pub(crate) use tuning::tuning_seconds;
 
 /// The minimum duration of one measurement.
 const TURN: Duration = Duration::from_millis(250);
 
 /// Steps timed to estimate the duration of a run.
 const TIMED_STEPS: usize = 5;
+
+/// Slow steps are timed only this long.
+const LONG_TIMING: Duration = Duration::from_secs(2);
 
 /// The cost of scoring a sample, in units of training on one.
 const SCORING: f64 = 0.3;
@@ -131,7 +138,12 @@ pub(crate) fn whole_run(
     workers: &dyn Workers,
 ) -> Result<f64, BatchSizeError> {
     let mut bench = Bench::new(checked, threads)?;
-    let step = median((0..TIMED_STEPS).map(|_| timed(1, || bench.steps(1, workers))).collect());
+    let (began, mut steps) = (Instant::now(), Vec::new());
+    // The first step is slow, because it is the first to use its memory.
+    while steps.len() < TIMED_STEPS && (steps.len() < 2 || began.elapsed() < LONG_TIMING) {
+        steps.push(timed(1, || bench.steps(1, workers)));
+    }
+    let step = median(steps.split_off(1));
     let (spec, test) = (&checked.spec, checked.data.shape().test as usize);
     let between = (spec.epochs - 1) as f64 * scored_samples(spec, 0).min(test) as f64;
     let scored = between + (test * usize::from(spec.network.views)) as f64;

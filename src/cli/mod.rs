@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 
-use crate::config::SpecArgs;
+use crate::config::SpecFlags;
 pub use machine::{ForgetArgs, InviteArgs};
 pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
 pub use project::{OpenArgs, ProjectsArgs, ProjectsCommand};
@@ -161,7 +161,7 @@ pub struct UpArgs {
 #[derive(Args, Clone, Debug)]
 pub struct TrainArgs {
     #[command(flatten)]
-    pub(crate) spec: SpecArgs,
+    pub(crate) spec: SpecFlags,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
     /// Store checkpoints in this folder and resume from them; `none` stores nothing [default: a folder in
@@ -300,7 +300,7 @@ pub enum BenchCommand {
 #[derive(Args, Clone, Debug)]
 pub struct BenchStepArgs {
     #[command(flatten)]
-    pub(crate) spec: SpecArgs,
+    pub(crate) spec: SpecFlags,
     /// Threads to train with [default: all cores]
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<usize>,
@@ -316,7 +316,7 @@ pub struct BenchStepArgs {
 #[derive(Args, Clone, Debug)]
 pub struct SimArgs {
     #[command(flatten)]
-    pub(crate) spec: SpecArgs,
+    pub(crate) spec: SpecFlags,
     /// Numbers of nodes to simulate
     #[arg(long, value_name = "N,N,...", value_delimiter = ',', default_value = "1,2,4,8")]
     pub(crate) nodes: Vec<usize>,

@@ -8,7 +8,7 @@ use clap::Args;
 use ffp2p_net::{MAX_NODE_NAME, is_node_name};
 use ffp2p_proto::AUDIT_ALL;
 
-use crate::config::SpecArgs;
+use crate::config::SpecFlags;
 
 /// The output of a command.
 #[derive(Args, Clone, Debug, Default)]
@@ -128,7 +128,7 @@ impl KeepArgs {
 #[derive(Args, Clone, Debug)]
 pub struct NodeArgs {
     #[command(flatten)]
-    pub(crate) spec: SpecArgs,
+    pub(crate) spec: SpecFlags,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
     /// Name the run, so that others can choose it

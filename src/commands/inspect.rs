@@ -6,7 +6,7 @@ use super::shared::{checks::load_model, error::CommandError};
 use crate::{
     cli::InspectArgs,
     data::{Column, kind_of, listed_names},
-    features::HUB_REPOSITORY,
+    features::{HubFile, initial_weights},
     model::{Model, ModelError, Trainers, trainers},
     spec::{Setting, typed_settings},
     text::{megabytes, shown, thousands},
@@ -83,8 +83,11 @@ fn describe(model: &Model) {
     line(&format!("tells     {} classes apart: {listed}{rest}", names.len()));
     line(&format!("sees      {}", spec.form));
     if let Some(backbone) = spec.form.backbone() {
-        let name = if backbone.is_resnet18() { HUB_REPOSITORY } else { backbone.hash() };
-        line(&format!("backbone  ResNet-18 ({name}), which turns a photo into these features"));
+        let name = HubFile::of(backbone).map_or(backbone.hash(), |it| it.repository);
+        let side = backbone.frame().side();
+        line(&format!(
+            "backbone  ResNet-18 ({name}), which turns a photo of {side} x {side} into these features"
+        ));
     }
     if let Some([learnt, opposite]) = spec.background().in_words() {
         line(&format!("drawn     {learnt}; images that are {opposite} are inverted"));
@@ -105,7 +108,9 @@ fn describe(model: &Model) {
         thousands(weights),
         megabytes(weights * size_of::<f32>() as u64)
     ));
-    if let Some(start) = &spec.start {
+    if let Some(file) = initial_weights(spec).as_ref().and_then(HubFile::of) {
+        line(&format!("began     with {} ({})", file.title, file.repository));
+    } else if let Some(start) = &spec.start {
         line(&format!("began     with the model in a file with the hash {}", start.file));
     }
     if model.step < spec.network.steps {

@@ -153,7 +153,9 @@ fn machines(args: &SimArgs, checked: &Run) -> Result<(CostModel, Vec<f64>), Comm
     let threads = thread_count(args.threads, 1)?;
     let pool = Pool::new(threads);
     let began = Instant::now();
-    checked.data.train(threads);
+    if checked.data.is_drawn() {
+        checked.data.train(threads);
+    }
     let drawing = began.elapsed().as_secs_f64() / f64::from(checked.data.shape().train);
     let cost = pool.inside(|| bench::step(checked, threads, ROUNDS, &pool));
     let cost = cost.map_err(TrainError::from)?;

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use ffp2p_net::AboutData;
+use ffp2p_net::{AboutData, Contribution};
 use ffp2p_proto::{Audits, Config, Kept, MAX_MEMBERS, PeerView, Role, Snapshot};
 use serde_json::json;
 
@@ -21,7 +21,7 @@ use crate::{
     model::eval_event,
     spec::{Setting, Spec, typed_settings},
     text::duration,
-    view::{line, sentence},
+    view::{line, sentence, trained},
 };
 
 const HEARTBEATS: u64 = 3;
@@ -137,6 +137,7 @@ impl Status<'_> {
     }
 
     fn peer(&self, peer: &PeerView) -> serde_json::Value {
+        let contribution = self.observer.contribution(peer.id);
         json!({
             "peer": peer.id.to_string(),
             "name": self.observer.name(peer.id),
@@ -148,6 +149,8 @@ impl Status<'_> {
             "leaving": peer.leaving,
             "age_seconds": self.age_of(peer),
             "mmacs_per_second": peer.speed,
+            "share": contribution.map(Contribution::share),
+            "speedup": contribution.and_then(Contribution::speedup),
             "batch_bytes": peer.kept.batches,
             "checkpoint_bytes": peer.kept.checkpoints,
             "on_disk": peer.kept.on_disk,
@@ -172,6 +175,10 @@ impl Status<'_> {
                 "node {name:width$}  {role:7}  {speed:6.1} GFLOP/s{}",
                 storage(&peer.kept)
             ));
+            let done = self.observer.contribution(peer.id);
+            lines.extend(
+                done.map(|it| format!("     {:width$}  {}", "", trained(it.share(), it.speedup()))),
+            );
         }
         for shard in &snapshot.shards {
             let owner =

@@ -1,7 +1,7 @@
 //! `ffp2p verify`: retrains a model's run locally and compares the bytes.
 
 use super::shared::{
-    backbone::require_backbone,
+    backbone::{require_backbone, require_initial_weights},
     checks::{load_model, thread_count},
     error::CommandError,
     output::progress_notes::{file_progress, note, report_data},
@@ -34,6 +34,9 @@ pub(super) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     report_data(&mut *sink, &data);
     let checked = Run::of(model.spec.clone(), data)
         .map_err(|error| CommandError::Usage(format!("{}: {error}", shown_path(&args.model))))?;
+    if args.init.is_none() {
+        require_initial_weights(&model.spec)?;
+    }
     let checked = with_local_start_model(checked, args.init.as_deref())?;
     let message = "training the run again, to compare; this takes as long as on one machine";
     note(&mut *sink, message);

@@ -1,6 +1,9 @@
-//! [`SpecArgs`]: the table of settings as flags and TOML keys, and the flags that name input files.
+//! [`SpecFlags`]: the table of settings as flags and TOML keys, and the flags that name input files.
 
-use std::{fmt, path::PathBuf};
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+};
 
 use clap::{
     Arg, Args,
@@ -11,9 +14,11 @@ use serde::{
     de::{self, DeserializeOwned, value::StrDeserializer},
 };
 
+use super::{Given, SpecArgsError};
 use crate::{
+    data::Reading,
     ff,
-    spec::{self, SpecBuilder, as_text, settings_table},
+    spec::{self, Run, SpecBuilder, as_text, first_settings, settings_table},
 };
 
 /// The heading of the table's first group.
@@ -38,15 +43,15 @@ fn data_help() -> String {
 }
 
 macro_rules! args {
-    ($($group:literal {$(
+    ($(#[$about:meta])* struct $args:ident; $($group:literal {$(
         #[doc = $help:literal] $(#[doc = $note:literal])*
         $name:ident($placeholder:ident): $type:ty $(= $default:expr)? $(=> $part:ident.$field:ident)?
         $(, rule: $rule:literal)? $(, inherited: $inherited:literal)? $(, pixels: $pixels:expr)?;
     )*})*) => {
-        /// The unchecked settings from flags or from a TOML file.
+        $(#[$about])*
         #[derive(Args, Clone, Debug, Default, Deserialize)]
         #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
-        pub struct SpecArgs {
+        pub struct $args {
             /// Read settings from a TOML file
             ///
             /// Flags override it. Machines with equal specs train the same run.
@@ -63,7 +68,7 @@ macro_rules! args {
             pub init: Option<PathBuf>,
             /// Crop and resize images to N x N pixels [default: their size; 64 if large or mixed]
             ///
-            /// For `folder:` data. At most 147.
+            /// For `folder:` data. At most 147; with `--tune`, 32 to 224.
             #[arg(long, value_name = "N", help_heading = DATA)]
             pub image_size: Option<usize>,
             /// Share of each class held out for testing [default: 0.1]
@@ -84,15 +89,69 @@ macro_rules! args {
             )*)*
         }
 
-        impl SpecArgs {
-            pub(super) fn settings(&self) -> SpecBuilder {
-                SpecBuilder { $($($name: self.$name.clone(),)*)* }
+        impl $args {
+            /// These arguments, without the spec file.
+            pub(super) fn given(self) -> Given {
+                let Self { data, init, image_size, test_share, .. } = self;
+                let mut settings = SpecBuilder::default();
+                $($(settings.$name = self.$name;)*)*
+                let reading = Reading { image_size, test_share, ..Reading::default() };
+                Given { data, init, reading, settings }
+            }
+
+            /// Reads the spec file, if any, and overrides it with the flags.
+            ///
+            /// # Errors
+            /// If the file cannot be read or contains an unknown key or value.
+            pub fn read(mut self) -> Result<Given, SpecArgsError> {
+                let file = self.spec.take().map(|path| read_toml(&path)).transpose()?;
+                Ok(self.given().or(file.map(SpecFlags::given).unwrap_or_default()))
+            }
+
+            /// Opens the data set and builds the spec.
+            ///
+            /// # Errors
+            /// The first invalid file or setting.
+            pub fn check(self) -> Result<Run, SpecArgsError> {
+                self.read()?.check()
+            }
+
+            /// These arguments as flags, without the spec file.
+            #[must_use]
+            pub fn to_flags(&self) -> Vec<String> {
+                self.clone().given().to_flags()
             }
         }
     };
 }
 
-settings_table!(args);
+macro_rules! all_flags {
+    ($($rows:tt)*) => {
+        args! {
+            /// The unchecked settings from flags or from a TOML file.
+            #[non_exhaustive]
+            struct SpecFlags; $($rows)*
+        }
+    };
+}
+
+macro_rules! first_flags {
+    ($($rows:tt)*) => {
+        args! {
+            /// As [`SpecFlags`], without the flags that came after version 0.2.0.
+            struct SpecArgs; $($rows)*
+        }
+    };
+}
+
+settings_table!(all_flags);
+first_settings!(first_flags);
+
+fn read_toml(path: &Path) -> Result<SpecFlags, SpecArgsError> {
+    let error = |reason: String| SpecArgsError::File { path: path.to_owned(), reason };
+    let text = std::fs::read_to_string(path).map_err(|e| error(e.to_string()))?;
+    toml::from_str(&text).map_err(|e| error(e.to_string().trim().replace('\n', " ")))
+}
 
 /// Further methods for `#[arg(...)]`.
 trait SettingArg {

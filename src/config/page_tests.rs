@@ -2,7 +2,7 @@
 
 use clap::{Arg, Args as _, Command};
 
-use super::{SpecArgs, tests::parse};
+use super::{SpecFlags, tests::parse};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/SETTINGS.md");
 const BEGIN: &str = "<!-- Generated from src/spec/settings/table.rs. -->\n";
@@ -47,7 +47,7 @@ fn rate_table(flags: &[&Arg]) -> String {
             let spec = ["784,10", "1x28x28,4c3"].into_iter().find_map(|layers| {
                 let flags =
                     [("layers", layers), ("objective", objective), ("optimizer", optimizer)];
-                parse(&flags).settings().branches(1).build(&data).ok()
+                parse(&flags).given().settings.branches(1).build(&data).ok()
             });
             if let Some(it) = spec.map(|spec| spec.network) {
                 let rates = [it.lr, it.head_lr, it.weight_decay, it.head_weight_decay];
@@ -61,7 +61,7 @@ fn rate_table(flags: &[&Arg]) -> String {
 
 #[test]
 fn the_settings_page_is_current() {
-    let command = SpecArgs::augment_args(Command::new("test"));
+    let command = SpecFlags::augment_args(Command::new("test"));
     let flags: Vec<_> = command.get_arguments().collect();
     let page = std::fs::read_to_string(PAGE).unwrap();
     let (before, after) = (page.split_once(BEGIN).unwrap().0, page.split_once(END).unwrap().1);

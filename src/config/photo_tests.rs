@@ -4,6 +4,11 @@ use std::{fs, path::Path};
 
 use super::{tests::parse, *};
 use crate::ff::{Key, Purpose, ResNet};
+use crate::{
+    data::{BackboneId, Data, Source},
+    features::{PixelCause, pixel_causes},
+    spec::Problem,
+};
 
 /// Forty grey pictures in two classes. `draw` gets a pixel's place from the centre, and a random tone.
 fn pictures(folder: &Path, side: u32, draw: impl Fn(i32, i32, u8) -> u8) -> Data {
@@ -38,10 +43,10 @@ fn causes(flags: &str, images: &Data) -> Vec<PixelCause> {
 fn harmless_settings_keep_features_and_build() {
     let folder = tempfile::tempdir().unwrap();
     let photos = pictures(folder.path(), 64, |_, _, tone| tone);
-    let values = vec![0; 40 * ResNet::FEATURES];
-    let features = photos.clone().with_features(BackboneId::resnet18(), ResNet::FEATURES, values);
+    let (backbone, width) = (BackboneId::torchvision().with_stages(96), ResNet::STAGE_FEATURES);
+    let features = photos.clone().with_features(backbone, width, vec![0; 40 * width]);
     let harmless = "optimizer=adam optimizer=sgd objective=softmax objective=goodness shards=2 shards=5 \
-                    activations=refreshed layers=512,64,64 recipe=tables norm=batch norm=rms head=mlp head=conv \
+                    activations=refreshed layers=960,64,64 recipe=tables norm=batch norm=rms head=mlp head=conv \
                     classifier=goodness negatives=adaptive label-embedding=overlay label-strength=3 \
                     peer-normalization=0.1 flip=false shift=0 views=1 contrast-normalization=false \
                     placement=single-layer test-share=0.2";
@@ -63,7 +68,7 @@ fn harmless_settings_keep_features_and_build() {
         assert_eq!(causes(flag, &photos).len(), 1, "{flag}");
     }
     let error = given("layers=100,8").check_samples(photos).unwrap_err().to_string();
-    assert!(error.contains("512 to train on features, or with 4096"), "{error}");
+    assert!(error.contains("960 to train on features, or with 4096"), "{error}");
 }
 
 #[test]

@@ -4,16 +4,17 @@ use clap::{Args as _, FromArgMatches as _};
 
 use super::*;
 use crate::{
+    data::Data,
     ff::Encoding,
-    spec::{Spec, settings},
+    spec::{Problem, Spec, settings},
 };
 
 /// The arguments that these flags give.
-pub(super) fn parse(flags: &[(&str, &str)]) -> SpecArgs {
+pub(super) fn parse(flags: &[(&str, &str)]) -> SpecFlags {
     let words = flags.iter().map(|(flag, value)| format!("--{flag}={value}"));
     let words = ["test".to_owned()].into_iter().chain(words);
-    let matches = SpecArgs::augment_args(clap::Command::new("test")).get_matches_from(words);
-    SpecArgs::from_arg_matches(&matches).unwrap()
+    let matches = SpecFlags::augment_args(clap::Command::new("test")).get_matches_from(words);
+    SpecFlags::from_arg_matches(&matches).unwrap()
 }
 
 fn spec(flags: &[(&str, &str)]) -> Spec {
@@ -110,7 +111,7 @@ fn help_shows_the_defaults() {
     let data = Data::open("digits").unwrap();
     let spec = Spec::builder().build(&data).unwrap();
     let found = settings(&spec, None);
-    let command = SpecArgs::augment_args(clap::Command::new("test"));
+    let command = SpecFlags::augment_args(clap::Command::new("test"));
     let mut compared = 0;
     for argument in command.get_arguments() {
         let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
@@ -127,24 +128,24 @@ fn help_shows_the_defaults() {
     assert_eq!(spec.chapter_steps * spec.network.batch_size as u64, 20_000);
 }
 
-fn small() -> SpecArgs {
-    SpecArgs { data: Some("digits:400+50".to_owned()), ..SpecArgs::default() }
+fn small() -> SpecFlags {
+    SpecFlags { data: Some("digits:400+50".to_owned()), ..SpecFlags::default() }
 }
 
 #[test]
 fn a_wrong_value_names_the_flag_and_its_range() {
-    let text = |args: SpecArgs| args.check().unwrap_err().to_string();
-    let layers = text(SpecArgs { layers: Some([700, 10].into()), ..small() });
+    let text = |args: SpecFlags| args.check().unwrap_err().to_string();
+    let layers = text(SpecFlags { layers: Some([700, 10].into()), ..small() });
     assert!(layers.contains("--layers 700,10") && layers.contains("784"), "{layers}");
-    let batch = text(SpecArgs { batch_size: Some(401), ..small() });
+    let batch = text(SpecFlags { batch_size: Some(401), ..small() });
     assert!(batch.contains("--batch-size 401") && batch.contains("400"), "{batch}");
-    let error = SpecArgs { epochs: Some(0), ..small() }.check().unwrap_err();
+    let error = SpecFlags { epochs: Some(0), ..small() }.check().unwrap_err();
     assert!(matches!(error, SpecArgsError::Spec(SpecError { problem: Problem::Epochs, .. })));
 }
 
 #[test]
 fn choices_are_listed_in_the_help() {
-    let mut command = SpecArgs::augment_args(clap::Command::new("test"));
+    let mut command = SpecFlags::augment_args(clap::Command::new("test"));
     let help = command.render_long_help().to_string();
     for values in [
         "[possible values: f32, u8, u4",
@@ -153,7 +154,7 @@ fn choices_are_listed_in_the_help() {
     ] {
         assert!(help.contains(values), "{help}");
     }
-    let wrong = SpecArgs::augment_args(clap::Command::new("test"));
+    let wrong = SpecFlags::augment_args(clap::Command::new("test"));
     let error = wrong.try_get_matches_from(["test", "--wire=u7"]).unwrap_err().to_string();
     assert!(error.contains("'u7'") && error.contains("--wire"), "{error}");
 }
@@ -164,13 +165,13 @@ fn flags_override_the_file() {
     let path = folder.path().join("run.toml");
     let text = "data = \"digits:400+50\"\nepochs = 3\nbatch-size = 50\nwire = \"u4\"\n";
     std::fs::write(&path, text).unwrap();
-    let args = SpecArgs { spec: Some(path.clone()), epochs: Some(2), ..SpecArgs::default() };
+    let args = SpecFlags { spec: Some(path.clone()), epochs: Some(2), ..SpecFlags::default() };
     let spec = args.check().unwrap().spec;
     assert_eq!((spec.epochs, spec.network.batch_size), (2, 50));
     assert_eq!(spec.network.encoding, Encoding::U4);
     for (text, says) in [("epoch = 3\n", "epoch"), ("wire = \"u7\"\n", "u8")] {
         std::fs::write(&path, text).unwrap();
-        let args = SpecArgs { spec: Some(path.clone()), ..SpecArgs::default() };
+        let args = SpecFlags { spec: Some(path.clone()), ..SpecFlags::default() };
         let error = args.check().unwrap_err().to_string();
         assert!(error.contains(says) && error.contains("run.toml"), "{error}");
     }
@@ -179,6 +180,6 @@ fn flags_override_the_file() {
 #[test]
 fn flags_are_as_short_as_a_user_would_type_them() {
     let args =
-        SpecArgs { dropout: Some(0.3), layers: Some([784, 10].into()), ..SpecArgs::default() };
+        SpecFlags { dropout: Some(0.3), layers: Some([784, 10].into()), ..SpecFlags::default() };
     assert_eq!(args.to_flags(), ["--dropout", "0.3", "--layers", "784,10"]);
 }

@@ -297,6 +297,19 @@ pub enum Event {
         /// `data` or `model`; checkpoints and activations count as the model.
         what: String,
     },
+    /// What a node that had peers has done for the run; comes before `done`.
+    Contribution {
+        /// Its display name.
+        name: String,
+        /// Whether it is the reporting node.
+        #[serde(default, skip_serializing_if = "is_false")]
+        own: bool,
+        /// Its part of the whole run's work, from 0 to 1.
+        share: f64,
+        /// How many times as fast as this node alone the run advanced while the node trained.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        speedup: Option<f64>,
+    },
 }
 
 impl Event {

@@ -14,7 +14,7 @@ use safetensors::{Dtype, SafeTensors};
 
 use super::{
     error::FeaturesError,
-    hub_file::{HUB, HUB_REPOSITORY, HubFile, blob_of},
+    hub_file::{HUB, HUB_REPOSITORY, HubFile, blob_of, weights_with_hash},
 };
 use crate::{
     cache,
@@ -70,23 +70,15 @@ impl Backbone {
     /// If it is not there.
     pub fn cached(id: &BackboneId) -> Result<Arc<Self>, FeaturesError> {
         let latest = LATEST.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if let Some(latest) = latest.filter(|it| it.id == *id) {
+        if let Some(latest) = latest.filter(|it| it.id == id.weights()) {
             return Ok(latest);
         }
-        let file = cached_file(id).ok_or_else(|| missing(id))?;
+        let file = weights_file(id)?;
         Self::parse(&file).map_err(|reason| FeaturesError::File { path: id.hash().into(), reason })
     }
 
     fn parse(bytes: &[u8]) -> Result<Arc<Self>, String> {
-        let file = SafeTensors::deserialize(bytes).map_err(|error| not_a_resnet(&error))?;
-        // Batch normalisation also stores an integer, which inference does not need.
-        let tensors =
-            file.iter().filter(|(_, view)| view.dtype() == Dtype::F32).map(|(name, view)| {
-                let data =
-                    view.data().as_chunks().0.iter().copied().map(f32::from_le_bytes).collect();
-                Tensor { name: name.to_owned(), shape: view.shape().to_vec(), data }
-            });
-        let network = ResNet::from_tensors(&tensors.collect::<Vec<_>>());
+        let network = ResNet::from_tensors(&tensors_in(bytes)?);
         let network = network.map_err(|error| not_a_resnet(&error))?;
         let backbone = Arc::new(Self { id: BackboneId::of(bytes), network });
         *LATEST.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&backbone));
@@ -104,18 +96,59 @@ impl Backbone {
     pub fn network(&self) -> &ResNet {
         &self.network
     }
+
+    /// The features of decoded photos, as `id` defines them.
+    pub(crate) fn features(&self, id: &BackboneId, photos: &[&[u8]]) -> Vec<u8> {
+        let Some(side) = id.side() else {
+            return photos.iter().flat_map(|photo| self.network.features(photo)).collect();
+        };
+        // Small photos share their products, as far as their maps fit the processor's cache.
+        let together = photos.chunks((PHOTO_SIDE * PHOTO_SIDE / (side * side)).max(1));
+        together.flat_map(|photos| self.network.stage_features(photos, side).concat()).collect()
+    }
 }
 
-/// The backbone that `--features` names. A hash names a file in the cache.
-pub(crate) fn resolve(features: &Features) -> Result<Option<BackboneId>, FeaturesError> {
+/// The floating-point tensors of a file. Batch normalisation also stores an integer, which nothing needs.
+pub(crate) fn tensors_in(bytes: &[u8]) -> Result<Vec<Tensor>, String> {
+    let file = SafeTensors::deserialize(bytes).map_err(|error| not_a_resnet(&error))?;
+    let tensors = file.iter().filter(|(_, view)| view.dtype() == Dtype::F32).map(|(name, view)| {
+        let data = view.data().as_chunks().0.iter().copied().map(f32::from_le_bytes).collect();
+        Tensor { name: name.to_owned(), shape: view.shape().to_vec(), data }
+    });
+    Ok(tensors.collect())
+}
+
+/// Whether the weights of version 0.2.0 may stand in for the default ones, if only they are in the cache.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fallback {
+    Allowed,
+    Refused,
+}
+
+/// The weights that `--features` names. A hash names a file in the cache.
+pub(crate) fn resolve(
+    features: &Features,
+    fallback: Fallback,
+) -> Result<Option<BackboneId>, FeaturesError> {
     let path = match features {
         Features::None => return Ok(None),
-        Features::Resnet18 => return Ok(Some(BackboneId::resnet18())),
+        Features::Resnet18 => return Ok(Some(default_weights(fallback))),
         Features::File(path) => path,
     };
     let hash = path.to_str().filter(|name| Hash::from_hex(name).is_some());
+    if let Some(id) = hash.and_then(weights_with_hash) {
+        return Ok(Some(id));
+    }
     let cached = hash.and_then(|hash| cache::model_path(hash).ok()).filter(|it| it.exists());
     Ok(Some(Backbone::import(cached.as_ref().unwrap_or(path))?.id.clone()))
+}
+
+pub(crate) fn default_weights(fallback: Fallback) -> BackboneId {
+    let (best, earlier) = (BackboneId::torchvision(), BackboneId::resnet18());
+    let falls_back = fallback == Fallback::Allowed
+        && cached_file(&best).is_none()
+        && cached_file(&earlier).is_some();
+    if falls_back { earlier } else { best }
 }
 
 /// Whether a ResNet-18 without its classifier has a tensor of this name.
@@ -159,6 +192,11 @@ fn not_a_resnet(error: &dyn Display) -> String {
 pub(crate) fn cached_file(id: &BackboneId) -> Option<Bytes> {
     let copied = || cache::read_verified(&cache::model_path(COPIED_NAME).ok()?, blob_of(id));
     cache::kept_model(blob_of(id)).or_else(copied)
+}
+
+/// As [`cached_file`], with advice if it is missing.
+pub(crate) fn weights_file(id: &BackboneId) -> Result<Bytes, FeaturesError> {
+    cached_file(id).ok_or_else(|| missing(&id.weights()))
 }
 
 fn missing(id: &BackboneId) -> FeaturesError {

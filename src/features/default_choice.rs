@@ -1,9 +1,13 @@
-//! When images get features without `--features`. The borders are measured in docs/RESULTS.md, "Photos".
+//! When images get features without `--features`, and which. The borders are measured in docs/RESULTS.md, "Photos".
 //!
 //! Rule: images get features unless there is a cause for pixels, so that the user can be told the cause.
 
+use super::{
+    backbone::{Fallback, resolve},
+    error::FeaturesError,
+};
 use crate::{
-    data::{Data, Reading, kind_of},
+    data::{BackboneId, Data, PHOTO_SIDE, Reading, kind_of},
     ff::ResNet,
     spec::{Features, Recipe, SpecBuilder},
 };
@@ -14,6 +18,9 @@ pub(crate) const MIN_PHOTO_SIDE: usize = 64;
 const SMALL_SIDE: usize = 32;
 /// Between the two sides, training on pixels catches up beyond this many images a class.
 const FEW_PER_CLASS: u32 = 200;
+
+/// Smaller photos are enlarged to this side, and gain nothing from more.
+const ENLARGED_SIDE: usize = 96;
 
 /// Why images are trained on as pixels.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +51,9 @@ pub(crate) fn causes_in_settings(settings: &SpecBuilder, reading: &Reading) -> V
         reading.image_size.map(|side| format!("--image-size {side}")),
     ];
     let dense = settings.layers.as_ref().filter(|it| !it.is_convolutional());
-    let names_pixels = dense.is_some_and(|it| it.map(0).values() != ResNet::FEATURES);
+    let names_pixels = dense.is_some_and(|it| {
+        ![ResNet::FEATURES, ResNet::STAGE_FEATURES].contains(&it.map(0).values())
+    });
     (asking.into_iter().flatten().chain(needing).map(PixelCause::Setting))
         .chain(names_pixels.then_some(PixelCause::DenseLayers))
         .chain(settings.is_federated().then_some(PixelCause::Federated))
@@ -72,4 +81,30 @@ pub(crate) fn pixel_causes(
         images.are_drawings().then_some(PixelCause::Drawings)
     };
     causes_in_settings(settings, reading).into_iter().chain(in_images).collect()
+}
+
+/// The side at which the backbone sees photos whose files usually have this shorter side.
+pub(crate) fn feature_side(of_files: usize) -> usize {
+    ((of_files + 16) / 32 * 32).clamp(ENLARGED_SIDE, PHOTO_SIDE)
+}
+
+/// The backbone that `--features` means for these images.
+pub(crate) fn backbone_for(
+    asked: &Features,
+    settings: &SpecBuilder,
+    images: &Data,
+    fallback: Fallback,
+) -> Result<Option<BackboneId>, FeaturesError> {
+    // Layers for 512 features mean those of version 0.2.0.
+    if settings.layers.as_ref().is_some_and(|it| it.map(0).values() == ResNet::FEATURES) {
+        let is_default = *asked == Features::Resnet18;
+        return if is_default {
+            Ok(Some(BackboneId::resnet18()))
+        } else {
+            resolve(asked, fallback)
+        };
+    }
+    // Federated machines must choose alike without comparing their images.
+    let side = if settings.is_federated() { PHOTO_SIDE } else { feature_side(images.usual_side()) };
+    Ok(resolve(asked, fallback)?.map(|weights| weights.with_stages(side)))
 }

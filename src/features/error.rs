@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::{
-    data::{BackboneId, DataError},
+    data::{BackboneId, DataError, PHOTO_SIDE},
     text::shown_path,
 };
 
@@ -31,7 +31,9 @@ pub enum FeaturesError {
         reason: String,
     },
     /// The samples are not images.
-    #[error("--features is for images, and these samples are rows of numbers; leave it out")]
+    #[error(
+        "--features and --tune are for images, and these samples are rows of numbers; leave them out"
+    )]
     NotImages,
     /// An image size was given.
     #[error(
@@ -41,6 +43,23 @@ pub enum FeaturesError {
     /// The initial model reads other features.
     #[error("--features: the model of --init determines the features; leave it out")]
     Inherited,
+    /// The initial model is not of the kind that `--tune` says.
+    #[error(
+        "--tune: only a tuned model can be tuned further, and it stays one; leave --tune or --init out"
+    )]
+    TuningInherited,
+    /// Tuning was asked for without a pretrained network.
+    #[error("--tune starts from a pretrained network; leave --features none out")]
+    NothingToTune,
+    /// Tuning was asked for at an impossible size.
+    #[error("--image-size {side}: with --tune, choose {} to {PHOTO_SIDE}", BackboneId::MIN_SIDE)]
+    TuningSide {
+        /// The size that was given.
+        side: usize,
+    },
+    /// The reduced photos cannot be written.
+    #[error("the reduced photos cannot be kept: {0}")]
+    Disk(String),
     /// A photo disappeared or changed between listing and reading.
     #[error("{}: a photo changed while it was read; run the command again", shown_path(.0))]
     Changed(PathBuf),

@@ -6,17 +6,16 @@ use std::{collections::BTreeMap, mem, path::Path};
 
 use super::{backbone::Backbone, error::FeaturesError, photo_cache::PhotoCache};
 use crate::{
-    data::{
-        BackboneId, Data, FileHash, Source, Turn, Watch, images_below, is_turned, photo_turned,
-    },
-    ff::{ResNet, Workers as _},
+    data::{BackboneId, Data, FileHash, Source, Turn, Watch, images_below, is_turned, photo},
+    ff::Workers as _,
     pool::Pool,
+    spec::feature_count,
 };
 
 /// Each thread may hold a photo of 64 megapixels.
-const MAX_THREADS: usize = 8;
+pub(super) const MAX_THREADS: usize = 8;
 /// Files in memory at a time, per thread.
-const BATCH: usize = 4;
+pub(super) const BATCH: usize = 4;
 
 /// Replaces each image of a set with its features. `source` is where the set was read; without it, or for sets that
 /// are not image files, the set's own pixels are enlarged. `watch` receives the images done, and their total.
@@ -43,14 +42,14 @@ pub(crate) fn extract_turned(
     if !images.are_images() {
         return Err(FeaturesError::NotImages);
     }
-    let backbone = Backbone::cached(backbone)?;
+    let (id, backbone) = (backbone, Backbone::cached(backbone)?);
     let features = match source {
         Some(Source::Folder { path }) if !images.files().is_empty() => {
-            of_files(&images, path, &backbone, turn, watch)?
+            of_files(&images, path, (id, &backbone), turn, watch)?
         }
-        _ => of_pixels(&images, &backbone, watch),
+        _ => of_pixels(&images, (id, &backbone), watch),
     };
-    Ok(images.with_features(backbone.id().clone(), ResNet::FEATURES, features))
+    Ok(images.with_features(id.clone(), feature_count(id), features))
 }
 
 /// The cache key of a file's features. Those of [`Turn::Last`] are the keys of version 0.2.0.
@@ -70,18 +69,19 @@ pub(crate) fn forget_photos(files: &std::collections::BTreeSet<FileHash>) {
 fn of_files(
     images: &Data,
     path: &Path,
-    backbone: &Backbone,
+    backbone: Loaded<'_>,
     turn: Turn,
     watch: &mut Watch<'_>,
 ) -> Result<Vec<u8>, FeaturesError> {
     let bits = images.conventions().bits;
     // Without turned files both orders give the same features, and older caches serve as they are.
-    let [own, other] = match turn == Turn::First && images.has_turned_files() {
-        true => [Turn::First, Turn::Last],
-        false => [Turn::Last, Turn::First],
-    };
+    let [own, other] =
+        match backbone.0.side().is_some() || turn == Turn::First && images.has_turned_files() {
+            true => [Turn::First, Turn::Last],
+            false => [Turn::Last, Turn::First],
+        };
     let key = |file: &FileHash| file_key(file, bits, own);
-    let prepare = |file: &[u8]| photo_turned(file, bits, own).ok();
+    let prepare = |file: &[u8]| photo(file, bits, backbone.0.frame().turned(own)).ok();
     let mut work = Extraction::new(images.files().iter().map(key), backbone, &prepare, watch);
     if !work.missing.is_empty() {
         work.find_twins(images.files().iter().map(|file| [key(file), file_key(file, bits, other)]));
@@ -93,24 +93,27 @@ fn of_files(
     work.finish().ok_or_else(|| FeaturesError::Changed(path.to_owned()))
 }
 
-fn of_pixels(images: &Data, backbone: &Backbone, watch: &mut Watch<'_>) -> Vec<u8> {
+fn of_pixels(images: &Data, backbone: Loaded<'_>, watch: &mut Watch<'_>) -> Vec<u8> {
     let threads = Pool::default_threads(1);
     let splits = [images.train(threads), images.test(threads).0];
     let rows = || splits.into_iter().flat_map(|split| (0..split.count()).map(|at| split.row(at)));
     let shape = images.shape();
     let salt = blake3::hash(format!("{} {}", shape.channels, shape.height).as_bytes());
     let key = |row: &[u8]| *blake3::keyed_hash(salt.as_bytes(), row).as_bytes();
-    let prepare = |row: &[u8]| Some(images.as_photo(row));
+    let prepare = |row: &[u8]| Some(images.as_photo(row, backbone.0.frame()));
     let mut work = Extraction::new(rows().map(key), backbone, &prepare, watch);
     rows().for_each(|row| work.offer(key(row), row));
     work.finish().unwrap_or_default()
 }
 
+/// The kind of features, and the network that computes them.
+type Loaded<'a> = (&'a BackboneId, &'a Backbone);
+
 /// Turns a file or an image into the backbone's input.
 type Prepare<'a> = dyn Fn(&[u8]) -> Option<Vec<u8>> + Sync + 'a;
 
 struct Extraction<'a, 'w> {
-    backbone: &'a Backbone,
+    backbone: Loaded<'a>,
     prepare: &'a Prepare<'a>,
     watch: &'a mut Watch<'w>,
     pool: Pool,
@@ -129,7 +132,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
     /// Starts with the features that the cache has for the samples' `keys`.
     fn new(
         keys: impl Iterator<Item = FileHash>,
-        backbone: &'a Backbone,
+        backbone: Loaded<'a>,
         prepare: &'a Prepare<'a>,
         watch: &'a mut Watch<'w>,
     ) -> Self {
@@ -139,7 +142,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             count += 1;
         }
         let pool = Pool::new(Pool::default_threads(1).min(MAX_THREADS));
-        let (batch, features) = (BTreeMap::new(), vec![0; count * ResNet::FEATURES]);
+        let (batch, features) = (BTreeMap::new(), vec![0; count * feature_count(backbone.0)]);
         let mut work = Self {
             backbone,
             prepare,
@@ -152,7 +155,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             batch,
             features,
         };
-        let cache = PhotoCache::of_user(backbone.id());
+        let cache = PhotoCache::of_user(backbone.0);
         let cache =
             cache.inspect_err(|error| tracing::debug!(%error, "features are not cached")).ok();
         cache.iter().for_each(|cache| cache.read(|key, features| work.put(key, features)));
@@ -161,8 +164,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
 
     fn put(&mut self, key: &FileHash, features: &[u8]) {
         for sample in self.missing.remove(key).unwrap_or_default() {
-            self.features[sample * ResNet::FEATURES..][..ResNet::FEATURES]
-                .copy_from_slice(features);
+            self.features[sample * features.len()..][..features.len()].copy_from_slice(features);
         }
     }
 
@@ -194,12 +196,18 @@ impl<'a, 'w> Extraction<'a, 'w> {
     }
 
     fn flush(&mut self) {
-        let (prepare, network) = (self.prepare, self.backbone.network());
+        let (prepare, (id, backbone)) = (self.prepare, self.backbone);
         let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
-        let found =
-            self.pool.map(&batch, |(key, image)| Some((*key, network.features(&prepare(image)?))));
-        for (key, features) in found.into_iter().flatten() {
-            self.put_and_cache(&key, &features);
+        let parts: Vec<_> = batch.chunks(batch.len().div_ceil(self.pool.count()).max(1)).collect();
+        let found = self.pool.map(&parts, |part| {
+            let photos = part.iter().filter_map(|(key, image)| Some((*key, prepare(image)?)));
+            let (keys, photos): (Vec<_>, Vec<_>) = photos.unzip();
+            (keys, backbone.features(id, &photos.iter().map(Vec::as_slice).collect::<Vec<_>>()))
+        });
+        for (keys, features) in found {
+            for (key, features) in keys.iter().zip(features.chunks_exact(feature_count(id))) {
+                self.put_and_cache(key, features);
+            }
         }
         (self.watch)(self.total - self.missing.len(), self.total);
     }

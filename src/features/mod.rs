@@ -10,7 +10,7 @@
 //!
 //! let backbone = Backbone::import("model.safetensors")?;
 //! let source: Source = "folder:pets".parse()?;
-//! let data = extract(source.open()?, Some(&source), backbone.id(), &mut |_, _| {})?;
+//! let data = extract(source.open()?, Some(&source), &backbone.id().clone().with_stages(224), &mut |_, _| {})?;
 //! let run = Spec::builder().check(data)?;
 //! # Ok::<_, Box<dyn std::error::Error>>(())
 //! ```
@@ -23,13 +23,19 @@ mod error;
 mod extraction;
 mod hub_file;
 mod photo_cache;
+mod reduction;
 
 pub use backbone::Backbone;
-pub(crate) use backbone::{cached_file, resolve};
-pub(crate) use default_choice::{MIN_PHOTO_SIDE, PixelCause, causes_in_settings, pixel_causes};
+pub(crate) use backbone::{
+    Fallback, cached_file, default_weights, resolve, tensors_in, weights_file,
+};
+pub(crate) use default_choice::{
+    MIN_PHOTO_SIDE, PixelCause, backbone_for, causes_in_settings, feature_side, pixel_causes,
+};
 pub use error::FeaturesError;
 pub use extraction::extract;
 pub(crate) use extraction::extract_turned;
 #[cfg(feature = "cli")]
 pub(crate) use extraction::forget_photos;
-pub(crate) use hub_file::{HUB_REPOSITORY, HubFile, blob_of};
+pub(crate) use hub_file::{HubFile, blob_of, initial_weights};
+pub(crate) use reduction::reduce;

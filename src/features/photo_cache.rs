@@ -21,41 +21,51 @@ use crate::{
 /// Raise this when preprocessing or quantisation changes for all photos.
 const VERSION: u32 = 1;
 const HASH: usize = size_of::<FileHash>();
+/// A larger file starts again empty.
+const MAX_RECORDS: u64 = 2_000_000;
+/// How the names of the folders begin, and the features in each of their records. The longer name comes last.
+const KINDS: [(&str, usize); 2] =
+    [("features-", ResNet::FEATURES), ("features-stages-", ResNet::STAGE_FEATURES)];
+
 /// A record is the photo's hash, its features, and the hash of both.
-const RECORD: usize = HASH + ResNet::FEATURES + HASH;
-/// A larger file starts again empty: two million photos.
-const MAX_BYTES: u64 = RECORD as u64 * 2_000_000;
+fn record_len(features: usize) -> usize {
+    HASH + features + HASH
+}
 
 /// The open cache of one backbone. Other processes wait for it, and then find the features there.
-pub(super) struct PhotoCache(File);
+pub(super) struct PhotoCache {
+    file: File,
+    record_len: usize,
+}
 
 impl PhotoCache {
     /// It lies among the data sets, so `ffp2p data` lists and removes it.
     pub(super) fn of_user(backbone: &BackboneId) -> io::Result<Self> {
-        let key = blake3::hash(
-            format!("{VERSION} {} {}", backbone.hash(), Rounding::measured()).as_bytes(),
-        );
-        let folder = folders::data_sets()?.join(format!("features-{}", &key.to_hex()[..16]));
+        let (kind, features) = KINDS[usize::from(backbone.side().is_some())];
+        let side = backbone.side().map_or_else(String::new, |side| format!(" {side}"));
+        let key = format!("{VERSION} {} {}{side}", backbone.hash(), Rounding::measured());
+        let name = format!("{kind}{}", &blake3::hash(key.as_bytes()).to_hex()[..16]);
+        let folder = folders::data_sets()?.join(name);
         claim_private_folder(&folder)?;
-        Self::open(&folder.join("content"))
+        Self::open(&folder.join("content"), features)
     }
 
-    fn open(path: &Path) -> io::Result<Self> {
-        let file = open_private_file(path)?;
+    fn open(path: &Path, features: usize) -> io::Result<Self> {
+        let (file, record_len) = (open_private_file(path)?, record_len(features));
         file.lock()?;
-        let length = file.metadata()?.len();
-        file.set_len(if length > MAX_BYTES { 0 } else { length - length % RECORD as u64 })?;
-        Ok(Self(file))
+        let records = file.metadata()?.len() / record_len as u64;
+        file.set_len(if records > MAX_RECORDS { 0 } else { records * record_len as u64 })?;
+        Ok(Self { file, record_len })
     }
 
     /// Visits the intact records.
     pub(super) fn read(&self, mut each: impl FnMut(&FileHash, &[u8])) {
-        let (mut file, mut record) = (BufReader::new(&self.0), [0; RECORD]);
+        let (mut file, mut record) = (BufReader::new(&self.file), vec![0; self.record_len]);
         if file.rewind().is_err() {
             return;
         }
         while file.read_exact(&mut record).is_ok() {
-            let (body, checksum) = record.split_at(RECORD - HASH);
+            let (body, checksum) = record.split_at(self.record_len - HASH);
             if let Some((photo, features)) =
                 body.split_first_chunk().filter(|_| blake3::hash(body) == *checksum)
             {
@@ -67,30 +77,33 @@ impl PhotoCache {
     pub(super) fn add(&mut self, photo: &FileHash, features: &[u8]) -> io::Result<()> {
         let mut record = [photo, features].concat();
         record.extend(*blake3::hash(&record).as_bytes());
-        self.0.seek(SeekFrom::End(0))?;
-        self.0.write_all(&record)
+        self.file.seek(SeekFrom::End(0))?;
+        self.file.write_all(&record)
     }
 }
 
 /// Overwrites the records with these keys, for every backbone. Records never move, so this needs no lock.
 #[cfg(feature = "cli")]
 pub(super) fn erase(keys: &std::collections::BTreeSet<FileHash>) {
-    let erase = |path: &Path| -> io::Result<()> {
+    let erase = |path: &Path, len: usize| -> io::Result<()> {
         let mut file = File::options().write(true).open(path)?;
-        let (mut records, mut record) = (BufReader::new(File::open(path)?), [0; RECORD]);
-        for at in (0..MAX_BYTES).step_by(RECORD) {
+        let (mut records, mut record) = (BufReader::new(File::open(path)?), vec![0; len]);
+        for at in (0..MAX_RECORDS).map(|record| record * len as u64) {
             records.read_exact(&mut record)?;
             if record.first_chunk().is_some_and(|key: &FileHash| keys.contains(key)) {
                 file.seek(SeekFrom::Start(at))?;
-                file.write_all(&[0; RECORD])?;
+                file.write_all(&vec![0; len])?;
             }
         }
         Ok(())
     };
     let sets = folders::data_sets().and_then(std::fs::read_dir).into_iter().flatten().flatten();
-    for set in sets.filter(|it| it.file_name().as_encoded_bytes().starts_with(b"features-")) {
-        // The end of the file is an error too.
-        drop(erase(&set.path().join("content")));
+    for set in sets {
+        let is_of = |kind: &str| set.file_name().as_encoded_bytes().starts_with(kind.as_bytes());
+        if let Some((_, features)) = KINDS.into_iter().rfind(|(kind, _)| is_of(kind)) {
+            // The end of the file is an error too.
+            drop(erase(&set.path().join("content"), record_len(features)));
+        }
     }
 }
 
@@ -103,7 +116,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("content");
         let add = |number: u8| {
-            PhotoCache::open(&path)
+            PhotoCache::open(&path, ResNet::FEATURES)
                 .unwrap()
                 .add(&[number; HASH], &[number; ResNet::FEATURES])
                 .unwrap();
@@ -111,10 +124,10 @@ mod tests {
         (1..=3).for_each(add);
         let mut bytes = std::fs::read(&path).unwrap();
         bytes[100] ^= 1;
-        std::fs::write(&path, &bytes[..3 * RECORD - 1]).unwrap();
+        std::fs::write(&path, &bytes[..3 * record_len(ResNet::FEATURES) - 1]).unwrap();
         add(4);
         let mut found = Vec::new();
-        PhotoCache::open(&path)
+        PhotoCache::open(&path, ResNet::FEATURES)
             .unwrap()
             .read(|photo, features| found.push((photo[0], features[511])));
         assert_eq!(found, [(2, 2), (4, 4)]);

@@ -5,11 +5,13 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use safetensors::SafeTensors;
 
 use super::{error::ModelError, trained_network::Model};
 use crate::{
+    features::tensors_in,
     ff::{Network, Tensor},
-    spec::{Run, Start, StartName},
+    spec::{Run, Spec, Start, StartName},
 };
 
 /// Whether a tensor belongs to a head, which knows the classes.
@@ -17,14 +19,30 @@ fn is_of_head(tensor: &Tensor) -> bool {
     tensor.name.starts_with("heads.") || tensor.name.contains(".head.")
 }
 
-/// The same run, beginning with the model in `file`, which is called `name` in errors.
+/// The same run, beginning with the model or the pretrained ResNet in `file`, which is called `name` in errors.
 ///
 /// # Errors
-/// If the file is not a model, or has other layers.
+/// If the file is neither, or has other layers.
 pub(crate) fn begin_with(mut checked: Run, name: &Path, file: Bytes) -> Result<Run, ModelError> {
-    let model = Model::read(name, &file)?;
-    let spec = &checked.spec;
-    let names = |of: &crate::spec::Spec| of.form.names(of.network.classes);
+    let (spec, start) = (&checked.spec, StartName::of(&file));
+    let is_resnet =
+        SafeTensors::deserialize(&file).is_ok_and(|it| it.tensor("conv1.weight").is_ok());
+    let wrong = |reason: String| ModelError::File { path: name.display().to_string(), reason };
+    let network = match is_resnet && spec.form.conventions.has_photos() {
+        true => Network::from_resnet(spec.network.clone(), &tensors_in(&file).map_err(wrong)?)?,
+        false => of_model(spec, name, &file)?,
+    };
+    if start.blob().is_none() {
+        return Err(wrong("a run cannot begin with one of more than 1 GiB".to_owned()));
+    }
+    checked.spec.start = Some(start);
+    checked.start = Some(Start { file, network: network.into() });
+    Ok(checked)
+}
+
+fn of_model(spec: &Spec, name: &Path, file: &[u8]) -> Result<Network, ModelError> {
+    let model = Model::read(name, file)?;
+    let names = |of: &Spec| of.form.names(of.network.classes);
     let same_classes = names(spec) == names(&model.spec);
     let known = model.network.tensors();
     let same = |tensor: &Tensor| {
@@ -41,13 +59,5 @@ pub(crate) fn begin_with(mut checked: Run, name: &Path, file: Bytes) -> Result<R
         })
     });
     let tensors = tensors.collect::<Result<Vec<_>, _>>()?;
-    let network = Network::from_tensors(spec.network.clone(), &tensors)?;
-    let start = StartName::of(&file);
-    if start.blob().is_none() {
-        let reason = "a run cannot begin with one of more than 1 GiB".to_owned();
-        return Err(ModelError::File { path: name.display().to_string(), reason });
-    }
-    checked.spec.start = Some(start);
-    checked.start = Some(Start { file, network: network.into() });
-    Ok(checked)
+    Ok(Network::from_tensors(spec.network.clone(), &tensors)?)
 }

@@ -9,7 +9,7 @@ use ndarray::Array2;
 
 use super::judgement::Judgement;
 use crate::{
-    data::{Data, Images, gather},
+    data::Data,
     events::Event,
     ff::{self, Answers, Evaluation, Layers, NetworkSpec, Objective, ShardState, Workers},
     spec::Spec,
@@ -22,8 +22,9 @@ const PROGRESS_SAMPLES: usize = 2_000;
 const MIN_DENSE: usize = 1_200;
 const MIN_CONVOLUTIONAL: usize = 50;
 
-/// Test samples in memory as floating point at once.
+/// Test samples in memory as floating point at once, and their values.
 const BLOCK: usize = 1_000;
+const BLOCK_VALUES: usize = 1 << 22;
 
 /// Returns the score and confusion matrix after `epoch`.
 ///
@@ -40,7 +41,8 @@ pub(crate) fn score<L: Layers>(
     let count = scored_samples(spec, epoch).min(labels.len());
     let views = if epoch == spec.epochs { spec.network.views } else { 1 };
     let mut layers = WithViews { layers, spec: NetworkSpec { views, ..spec.network.clone() } };
-    each_block(&mut layers, data.test(workers.count()).0, count, workers, |samples, answers| {
+    let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
+    each_block(&mut layers, pixels, count, workers, |samples, answers| {
         judged.add(spec, &samples, labels, answers);
     })?;
     let found = judged.evaluation;
@@ -62,6 +64,9 @@ pub(crate) fn scored_samples(spec: &Spec, epoch: u64) -> usize {
     let trained = batch_size.saturating_mul(steps_per_epoch as usize);
     // Scoring a sample costs about a third of training on one.
     match spec.network.layers.is_convolutional() {
+        true if spec.network.layers.has_stages() => {
+            (trained / 10).clamp(MIN_CONVOLUTIONAL, PROGRESS_SAMPLES)
+        }
         true => (trained / 4).clamp(MIN_CONVOLUTIONAL, PROGRESS_SAMPLES),
         false => (trained / 2).clamp(MIN_DENSE, PROGRESS_SAMPLES),
     }
@@ -98,23 +103,23 @@ pub fn other_correct(spec: &Spec, found: &Evaluation) -> u32 {
     }
 }
 
-/// The indices of `count` samples, in blocks.
-pub(super) fn blocks(count: usize) -> impl Iterator<Item = Vec<u32>> {
-    let block = move |start: usize| (start as u32..(start + BLOCK).min(count) as u32).collect();
-    (0..count).step_by(BLOCK).map(block)
+/// The indices of `count` samples of a network, in blocks.
+pub(super) fn blocks(spec: &NetworkSpec, count: usize) -> impl Iterator<Item = Vec<u32>> + use<> {
+    let size = (BLOCK_VALUES / spec.layers.map(0).values().max(1)).clamp(1, BLOCK);
+    let block = move |start: usize| (start as u32..(start + size).min(count) as u32).collect();
+    (0..count).step_by(size).map(block)
 }
 
 /// Asks a network about the first `count` test samples; `done` gets their numbers and the answers.
 pub(super) fn each_block<L: Layers>(
     layers: &mut L,
-    images: &Images,
+    pixels: impl Fn(&[u32]) -> Array2<f32>,
     count: usize,
     workers: &dyn Workers,
     mut done: impl FnMut(Vec<u32>, &Answers),
 ) -> Result<(), L::Error> {
-    for samples in blocks(count) {
-        let pixels = gather(images, &samples);
-        let answers = ff::answer(layers, &pixels, true, workers)?;
+    for samples in blocks(layers.spec(), count) {
+        let answers = ff::answer(layers, &pixels(&samples), true, workers)?;
         done(samples, &answers);
     }
     Ok(())

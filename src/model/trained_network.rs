@@ -14,12 +14,13 @@ use ffp2p_files::output_file;
 use ffp2p_proto::{Hash, ShardId, Span};
 use ndarray::{Array2, Axis};
 use safetensors::SafeTensors;
+use serde_json::json;
 
 use super::{
     error::ModelError,
     formats::{
         FileKind, Format, from_safetensors, only_written, to_onnx, write_npz, write_safetensors,
-        write_web_page,
+        write_timm, write_web_page,
     },
     from_checkpoints::Stored,
     judgement::Judgement,
@@ -29,7 +30,7 @@ use super::{
 };
 use crate::{
     checkpoint::encoded_len,
-    data::{Background, Data, Images, gather, lfs_pointer},
+    data::{Background, Data, Frame, Images, gather, lfs_pointer},
     features::Backbone,
     ff::{Answers, Evaluation, Layers as _, Network, Workers, model_hash},
     spec::{Classifier, MAX_SPEC_BYTES, Spec},
@@ -128,20 +129,24 @@ impl Model {
     ) -> Result<Judgement, MismatchError> {
         let labels = labels_in(&self.spec, data)?;
         let mut found = Judgement::new(&self.spec);
-        let (images, _) = data.test(workers.count());
-        let adapted = (data.id() != self.spec.data).then(|| self.adapted(images)).flatten();
-        let images = adapted.as_ref().unwrap_or(images);
+        let threads = workers.count();
+        let adapted = (data.id() != self.spec.data).then(|| self.adapted(data, threads)).flatten();
+        let pixels = |samples: &[u32]| match &adapted {
+            Some(images) => gather(images, samples),
+            None => data.test_batch(samples, threads),
+        };
         let Ok(()) =
-            each_block(&mut &self.network, images, labels.len(), workers, |samples, answers| {
+            each_block(&mut &self.network, pixels, labels.len(), workers, |samples, answers| {
                 found.add(&self.spec, &samples, &labels, answers);
                 progress(found.evaluation.samples as usize, labels.len());
             });
         Ok(found)
     }
 
-    /// The images on the background of the training images, if those agree on one.
-    fn adapted(&self, images: &Images) -> Option<Images> {
+    /// The test images on the background of the training images, if those agree on one.
+    fn adapted(&self, data: &Data, threads: usize) -> Option<Images> {
         let background = Some(self.spec.background()).filter(|it| *it != Background::Varied)?;
+        let (images, _) = data.test(threads);
         let mut pixels: Vec<u8> =
             (0..images.count()).flat_map(|at| images.row(at)).copied().collect();
         for image in pixels.chunks_exact_mut(images.width()) {
@@ -156,7 +161,7 @@ impl Model {
     pub fn probabilities(&self, images: &Images, workers: &dyn Workers) -> Array2<f32> {
         let by_goodness = self.spec.classifier == Classifier::Goodness;
         let mut all = Array2::zeros((0, self.spec.network.classes));
-        for block in blocks(images.count()) {
+        for block in blocks(&self.spec.network, images.count()) {
             let pixels = gather(images, &block);
             let found = self.network.answer(&pixels, by_goodness, workers);
             let scores = if by_goodness { &found.goodness } else { &found.softmax };
@@ -190,12 +195,13 @@ impl Model {
         let backbone = self.spec.form.backbone().filter(|_| format.is_complete());
         let backbone = backbone.map(Backbone::cached).transpose()?;
         let backbone = backbone.as_deref().map(Backbone::network);
-        let onnx = || to_onnx(&self.spec, backbone, network.tensors(), &metadata);
+        let onnx = || to_onnx(&self.spec, backbone, network, &metadata);
         let fill = |file: &mut fs::File| match format {
             FileKind::Safetensors => write_safetensors(file, network.tensor_views(), &metadata),
-            FileKind::Onnx => file.write_all(&onnx()),
+            FileKind::Onnx => file.write_all(&onnx()?),
             FileKind::Npz => write_npz(file, &network.tensor_views(), &metadata),
-            FileKind::Html => write_web_page(file, &onnx()),
+            FileKind::Html => write_web_page(file, &onnx()?),
+            FileKind::Timm => write_timm(file, network, &metadata),
         };
         output_file::replace_with(path, fill).map_err(io)
     }
@@ -230,10 +236,15 @@ impl Model {
         let table = (!form.table.is_empty()).then_some(("ffp2p.table", table));
         let label = form.conventions.label().map(|name| ("ffp2p.label", name.to_owned()));
         let background = Some(self.spec.background()).filter(|it| *it != Background::Varied);
-        let background =
-            background.map(|it| ("ffp2p.background", serde_json::json!(it).to_string()));
+        let background = background.map(|it| ("ffp2p.background", json!(it).to_string()));
+        let frame = form.frame().map(|it| json!({"side": it.side(), "resized": it.resized()}));
         entries
             .into_iter()
+            .chain(
+                frame
+                    .filter(|_| form.frame() != Some(Frame::TIMM))
+                    .map(|it| ("ffp2p.photo", it.to_string())),
+            )
             .chain(table)
             .chain(label)
             .chain(form.backbone().map(|it| ("ffp2p.backbone", it.hash().to_owned())))

@@ -4,7 +4,15 @@ use bytes::Bytes;
 use ffp2p_proto::{Checkpoint, Recomputed};
 
 use super::trainer::{Scorer, hashed};
-use crate::{ff::Workers as _, schedule::Schedule, sequential::Sequential, spec::Run};
+use crate::{
+    ff::{Workers as _, encoded_len},
+    schedule::Schedule,
+    sequential::{ByLayers, Sequential},
+    spec::{ActivationKind, Run, Spec, weights},
+};
+
+/// Bytes a weight: its value and two moments.
+const MODEL_BYTES: usize = 3 * size_of::<f32>();
 
 /// The result of a chapter, and the bytes of its final checkpoints.
 pub(super) type Outcome = (Recomputed, Vec<Bytes>);
@@ -26,40 +34,50 @@ pub(super) fn recompute(
     scorer: &Scorer<'_>,
     proceed: impl Fn() -> bool,
 ) -> Option<Outcome> {
-    let mut run = Sequential::new(checked.spec.clone(), Schedule::new(checked, 1).ok()?);
+    let (spec, schedule) = (&checked.spec, Schedule::new(checked, 1).ok()?);
     // Yields to training between steps.
     let next = || {
         scorer.turn();
         proceed()
     };
-    let ((ends, bytes), changes) = match scope {
-        Scope::FirstLayer => {
-            let (ends, changes) = run.first_layer(chapter, starts, scorer, &next)?;
-            (ends.into_iter().map(hashed).unzip(), changes)
+    let layers = match scope {
+        Scope::FirstLayer => Some(1),
+        Scope::AllLayers => is_smaller_by_layers(spec).then(|| spec.network.depth()),
+    };
+    let ((ends, bytes), changes) = if let Some(layers) = layers {
+        let run = ByLayers { schedule, chapter, starts, workers: scorer, proceed: &next };
+        let (ends, changes) = run.train(layers)?;
+        (ends.into_iter().map(hashed).unzip(), changes)
+    } else {
+        let mut run = Sequential::new(spec.clone(), schedule);
+        if run.resume(starts) != spec.plan().chapter_start(chapter) {
+            return None;
         }
-        Scope::AllLayers => {
-            if run.resume(starts) != checked.spec.plan().chapter_start(chapter) {
-                return None;
-            }
-            scorer.turn();
-            let changes = run.chapter_with_changes(chapter, scorer, &mut |_| next()).ok()??;
-            (run.checkpoints().into_iter().map(|(it, bytes)| (it.blob, bytes)).unzip(), changes)
-        }
+        scorer.turn();
+        let changes = run.chapter_with_changes(chapter, scorer, &mut |_| next()).ok()??;
+        (run.checkpoints().into_iter().map(|(it, bytes)| (it.blob, bytes)).unzip(), changes)
     };
     Some((Recomputed { ends, changes }, bytes))
+}
+
+/// Whether a chapter's activations take less memory than the weights of all layers.
+fn is_smaller_by_layers(spec: &Spec) -> bool {
+    let network = &spec.network;
+    let step: usize = network.shards().into_iter().map(|it| encoded_len(network, it)).sum();
+    spec.activations == ActivationKind::Online
+        && network.feedback_shard().is_none()
+        && (step as u64).saturating_mul(spec.chapter_steps)
+            < (weights(network) * MODEL_BYTES) as u64
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{data::Data, ff::Inline, node::trainer::ComputeGate, pool::Pool, spec::Spec};
+    use crate::{data::Data, ff::Inline, node::trainer::ComputeGate, pool::Pool};
 
     #[test]
     fn a_probe_is_the_first_layer_of_the_chapter() {
-        use crate::{
-            ff::{Delta, Objective},
-            spec::ActivationKind,
-        };
+        use crate::ff::{Delta, Objective};
         let plain =
             || Spec::builder().layers([784, 16, 16]).batch_size(20).epochs(1).chapter_steps(5);
         let gate = ComputeGate::new(Pool::new(1));
@@ -89,22 +107,35 @@ mod tests {
 
     #[test]
     fn a_recomputed_chapter_matches_the_original() {
-        let settings = Spec::builder().layers([784, 16, 16]).batch_size(20).epochs(2);
-        let settings = settings.chapter_steps(5);
-        let checked = settings.check(Data::open("digits:200+20").unwrap()).unwrap();
+        use crate::ff::{Delta, Objective};
+        let plain =
+            || Spec::builder().layers([784, 16, 16]).batch_size(20).epochs(2).chapter_steps(5);
+        for (settings, by_layers) in [
+            (plain(), true),
+            (plain().delta(Delta::F32), true),
+            (plain().objective(Objective::Softmax).branches(3).shards(2), true),
+            (plain().activations(ActivationKind::Refreshed), false),
+        ] {
+            let checked = settings.check(Data::open("digits:200+20").unwrap()).unwrap();
+            assert_eq!(is_smaller_by_layers(&checked.spec), by_layers);
+            assert_chapters_are_recomputed(checked);
+        }
+    }
+
+    fn assert_chapters_are_recomputed(checked: Run) {
         let mut run = Sequential::new(checked.spec.clone(), Schedule::new(&checked, 1).unwrap());
         let gate = ComputeGate::new(Pool::new(1));
         gate.leave();
         let mut starts = Vec::new();
         for chapter in 0..3 {
-            run.chapter(chapter, &Inline).unwrap();
+            let changes = run.chapter_with_changes(chapter, &Inline, &mut |_| true).unwrap();
             let ends = run.checkpoints();
             let again = |starts: &[_], proceed: bool| {
                 recompute(&checked, chapter, Scope::AllLayers, starts, &gate.scorer(), || proceed)
             };
             let (made, _) = again(&starts, true).unwrap();
             assert!(made.ends.iter().eq(ends.iter().map(|(it, _)| &it.blob)));
-            assert_eq!(made.changes.len(), 2, "one branch, two layers");
+            assert_eq!(Some(made.changes), changes);
             assert_eq!(again(&starts, false), None);
             assert_eq!(again(&ends, true), None, "it begins elsewhere");
             starts = ends;

@@ -21,7 +21,7 @@ use super::{
     trainer::ComputeGate,
 };
 use crate::{
-    data::PRIVATE,
+    data::{Data, PRIVATE},
     model::{Model, ModelError, Stored, score},
     sequential::made,
     spec::Run,
@@ -104,21 +104,28 @@ impl Completion {
     pub(super) fn score(&mut self, epoch: u64, checkpoints: Vec<Hash>) {
         let (spec, data, gate) =
             (self.checked.spec.clone(), self.checked.data.clone(), Arc::clone(&self.gate));
-        // Reset now: by the time the task starts, the state machine may have raised the priority.
-        self.gate.hurry(false);
+        // Tuning leaves no idle time, and its audits are long: without priority its few scores would come at the end.
+        let is_urgent = spec.network.layers.has_stages();
+        // Set now: by the time the task starts, the state machine may have raised the priority.
+        self.gate.hurry(is_urgent);
         self.lacks_confusion &= epoch < spec.plan().epochs();
         let (get, cancelled) = (self.reader(checkpoints.clone()), Arc::clone(&self.cancelled));
         self.tasks.spawn_blocking(move || {
             let scorer = gate.scorer();
             let step = spec.plan().epoch_end(epoch);
             let score = || score(&mut Stored::at(&spec, step, get), &spec, &data, epoch, &scorer);
-            match gate.pool().aside(score) {
+            let none = Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 };
+            let scored = gate.pool().aside(score);
+            if is_urgent {
+                gate.hurry(false);
+            }
+            match scored {
+                Ok(_) if data.check().is_err() => vec![TaskResult::Score(none, Vec::new())],
                 Ok((score, confusion)) => vec![TaskResult::Score(score, confusion)],
                 // The node is shutting down; no checkpoint was lost.
                 Err(_) if cancelled.load(Ordering::Relaxed) => Vec::new(),
                 Err(error) => {
                     tracing::warn!(%error, epoch, "an epoch could not be scored");
-                    let none = Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 };
                     let culprit = culprit(&error, &checkpoints, step);
                     culprit.into_iter().chain([TaskResult::Score(none, Vec::new())]).collect()
                 }
@@ -223,6 +230,10 @@ impl Completion {
             let hash = checkpoints.get(usize::from(shard.0))?;
             if cancelled.load(Ordering::Relaxed) { None } else { store.get(hash) }
         }
+    }
+
+    pub(super) fn data(&self) -> &Data {
+        &self.checked.data
     }
 
     pub(super) fn is_assembling(&self) -> bool {

@@ -1,6 +1,11 @@
 //! Errors that stop a node.
 
-use crate::{data::BatchSizeError, diverged::Diverged, model::ModelError, store::StoreError};
+use crate::{
+    data::{BatchSizeError, LostSampleError},
+    diverged::Diverged,
+    model::ModelError,
+    store::StoreError,
+};
 
 /// Maximum nodes that train one run.
 pub(crate) const MAX_MACHINES: usize = 64;
@@ -15,6 +20,9 @@ pub enum NodeError {
     /// The data set and the spec do not fit.
     #[error(transparent)]
     Schedule(#[from] BatchSizeError),
+    /// A sample cannot be read.
+    #[error(transparent)]
+    Sample(#[from] LostSampleError),
     /// The store cannot be used.
     #[error(transparent)]
     Store(#[from] StoreError),

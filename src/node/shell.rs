@@ -105,6 +105,7 @@ impl Shell {
             Output::Diverged => {
                 // Spares peers the failure timeout: they take over and diverge as well.
                 self.net.broadcast(Message::Goodbye);
+                self.completion.data().check()?;
                 let diverged = self.diverged.take().map(NodeError::from);
                 return Err(diverged.unwrap_or(NodeError::Stopped("trainer")));
             }
@@ -147,8 +148,8 @@ impl Shell {
                 self.diverged = Some(Diverged::new(&self.spec.network, place, step, fault));
                 return [vec![Input::Diverged { step }], self.on_trainer(*refusal)].concat();
             }
-            Reply::Trained { shard, load, step, batch, checkpoint } => {
-                self.reporter.step(shard, load, step);
+            Reply::Trained { shard, load, step, batch, checkpoint, took } => {
+                self.reporter.step(shard, load, step, took);
                 let batch = batch.map(|(blob, bytes)| {
                     self.put_batch(blob.hash, bytes);
                     blob

@@ -9,8 +9,8 @@ use super::{
 use crate::{
     bench,
     config::{Given, SpecArgsError},
-    data::{BackboneId, is_small, photo},
-    features::{Backbone, FeaturesError, MIN_PHOTO_SIDE},
+    data::{PHOTO_SIDE, photo, shorter_side},
+    features::{Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_weights, feature_side},
     pool::Pool,
     text::shown,
     train::TrainError,
@@ -33,6 +33,12 @@ impl Project {
     pub fn estimate(&self) -> Result<f64, ProjectError> {
         self.settings()?;
         let threads = Pool::default_threads(1);
+        if self.model().is_ok_and(|model| model.spec.form.conventions.has_photos()) {
+            let (photos, weights) = (self.photo_count(), default_weights(Fallback::Allowed));
+            if let Some(seconds) = bench::tuning_seconds(&weights, photos, self.photo_side()?) {
+                return Ok(OVERHEAD + seconds / threads as f64);
+            }
+        }
         if !self.has_table()
             && let Some(seconds) = self.seconds_for_features()?
         {
@@ -48,6 +54,17 @@ impl Project {
         let pool = Pool::new(threads);
         Ok(OVERHEAD
             + pool.inside(|| bench::whole_run(&run, threads, &pool)).map_err(TrainError::from)?)
+    }
+
+    /// About as many as it trains on.
+    pub(crate) fn photo_count(&self) -> u32 {
+        (self.classes().iter().map(|class| class.photos.len()).sum::<usize>() * 9 / 10) as u32
+    }
+
+    /// The shorter side of its photos, judged by a few.
+    pub(crate) fn photo_side(&self) -> Result<usize, ProjectError> {
+        let some = some_of(&self.photo_files()?)?;
+        Ok(some.iter().filter_map(|file| shorter_side(file)).max().unwrap_or(PHOTO_SIDE))
     }
 
     /// All photos, if there are enough to train on.
@@ -72,21 +89,19 @@ impl Project {
     /// Thread-seconds for reading the photos and for the features of the new ones; `None` for small pictures.
     fn seconds_for_features(&self) -> Result<Option<f64>, ProjectError> {
         let files = self.photo_files()?;
-        let timed = files
-            .iter()
-            .step_by(files.len().div_ceil(TIMED))
-            .map(|it| fs::read(it).map_err(failed(it)));
-        let timed = timed.collect::<Result<Vec<_>, _>>()?;
-        if timed.iter().all(|file| is_small(file, MIN_PHOTO_SIDE)) {
+        let (timed, side) = (some_of(&files)?, self.photo_side()?);
+        if side < MIN_PHOTO_SIDE {
             return Ok(None);
         }
+        let id = default_weights(Fallback::Allowed).with_stages(feature_side(side));
         let began = Instant::now();
-        let pixels: Vec<_> = timed.iter().filter_map(|file| photo(file, None).ok()).collect();
+        let pixels: Vec<_> =
+            timed.iter().filter_map(|file| photo(file, None, id.frame()).ok()).collect();
         let reading = began.elapsed().as_secs_f64() / timed.len() as f64;
-        let backbone = Backbone::cached(&BackboneId::resnet18()).ok();
+        let backbone = Backbone::cached(&id).ok();
         let features = backbone.zip(pixels.first()).map_or(USUAL_FEATURES, |(backbone, pixels)| {
             let began = Instant::now();
-            drop(backbone.network().features(pixels));
+            drop(backbone.features(&id, &[pixels]));
             began.elapsed().as_secs_f64()
         });
         let modified = |file: &PathBuf| fs::metadata(file).and_then(|it| it.modified()).ok();
@@ -94,4 +109,9 @@ impl Project {
         let new = files.iter().filter(|file| modified(file) > trained).count();
         Ok(Some(files.len() as f64 * reading + new as f64 * (reading + features)))
     }
+}
+
+fn some_of(files: &[PathBuf]) -> Result<Vec<Vec<u8>>, ProjectError> {
+    let some = files.iter().step_by(files.len().div_ceil(TIMED));
+    some.map(|it| fs::read(it).map_err(failed(it))).collect()
 }

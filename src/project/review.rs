@@ -83,6 +83,16 @@ impl Project {
         Ok(named.collect())
     }
 
+    /// The share of the review's photos that a model on features gets right.
+    pub(crate) fn quick_accuracy(&self) -> Option<f64> {
+        self.model().ok()?.spec.form.backbone()?;
+        let guesses = self.review().ok().filter(|it| !it.is_empty())?;
+        Some(
+            guesses.values().filter(|it| it.label == it.truth).count() as f64
+                / guesses.len() as f64,
+        )
+    }
+
     fn kept_review(&self, model: &Model) -> Option<Review> {
         let kept: Review = serde_json::from_slice(&fs::read(self.path().join(FILE)).ok()?).ok()?;
         Some(kept).filter(|it| it.model == model.hash().to_string())

@@ -2,9 +2,12 @@
 //!
 //! Rule: every placement must produce the same bytes as this code.
 
-mod probe;
+#[cfg(feature = "net")]
+mod by_layers;
 mod resume;
 
+#[cfg(feature = "net")]
+pub(crate) use by_layers::ByLayers;
 pub(crate) use resume::{NO_NODE, made};
 
 use std::collections::VecDeque;
@@ -250,6 +253,7 @@ impl Sequential {
     ) -> Result<(), Diverged> {
         let spec = &self.spec.network;
         let shards = spec.shards().into_iter().skip(first * spec.shards_per_layer);
+        let faults = faults.map(|fault| fault.or(self.schedule.fault()));
         match shards.zip(faults).find_map(|(shard, fault)| Some((shard, fault?))) {
             Some((shard, fault)) => Err(Diverged::new(spec, shard, step, fault)),
             None => Ok(()),

@@ -165,8 +165,14 @@ fn read_manifest(folder: &Path, id: &str) -> Option<Manifest> {
     (hash_in(id) == Some(Hash::of(&bytes))).then(|| Manifest::read(&bytes))?
 }
 
-/// Reads a set piece by piece; `None` if a piece does not match the manifest.
+/// Reads a set piece by piece; `None` or another id if a piece does not match the manifest.
 fn assemble(id: &str, manifest: &Manifest, mut file: File) -> io::Result<Option<Data>> {
+    if manifest.has_photos() {
+        return match Data::of_file(kind_of(id), manifest.clone(), file) {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(None),
+            opened => opened.map(Some),
+        };
+    }
     let mut assembly = Assembly::reserved(manifest)?;
     let mut piece = Vec::with_capacity(PIECE);
     for number in 0..manifest.hashes().count() {
@@ -257,6 +263,8 @@ impl Partial {
             fs::remove_file(&from).map_err(failed(&from))?;
         } else {
             fs::rename(&from, &to).map_err(failed(&to))?;
+            // A set of photos keeps the file open.
+            self.file.unlock().map_err(failed(&to))?;
         }
         data.ok_or(SharingError::Malformed(self.id))
     }

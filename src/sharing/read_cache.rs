@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 use super::cache::{Cache, Opened};
 use crate::{
     data::{
-        BackboneId, Conventions, Data, DataError, FileHash, Hints, Reading, Source, Turn, Watch,
-        kind_of,
+        BackboneId, Conventions, Data, DataError, FileHash, Frame, Hints, Reading, Source, Turn,
+        Watch, kind_of,
     },
     features::{self, FeaturesError},
     spec::Spec,
@@ -31,6 +31,8 @@ const SLOW_READ: Duration = Duration::from_secs(3);
 /// The index that maps sources to cached sets.
 const FOLDER: &str = "read";
 
+const PREVIEW_SIDE: usize = 64;
+
 const MAX_ENTRY_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -43,6 +45,9 @@ struct Entry {
     remarks: Vec<String>,
     #[serde(default)]
     conventions: Conventions,
+    /// The usual shorter side of its files; version 0.2.0 did not record it.
+    #[serde(default)]
+    side: Option<usize>,
 }
 
 /// Reads a set, from the cache if possible.
@@ -67,6 +72,10 @@ pub(crate) fn read_for(
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
     let (reading, hints) = (reading.or(spec.form.reading(source)), spec.hints());
+    if spec.form.conventions.has_photos() {
+        let images = read_previews(source, &reading, &hints, watch)?;
+        return read_photos(source, &images, spec.form.height, watch);
+    }
     let found = read(source, &reading, &hints, watch);
     if let Some(backbone) = spec.form.backbone() {
         return features_for(spec, found?, source, backbone, watch);
@@ -98,11 +107,58 @@ fn features_for(
     let may_be_own = kind_of(data.id()) == kind_of(&spec.data)
         && steps == Some(spec.network.steps_per_epoch)
         && data.names() == spec.form.names(spec.network.classes);
-    if data.has_id(&spec.data) || !may_be_own || !photos.has_turned_files() {
+    if data.has_id(&spec.data)
+        || !may_be_own
+        || backbone.side().is_some()
+        || !photos.has_turned_files()
+    {
         return Ok(data);
     }
     let earlier = features::extract_turned(photos, Some(source), backbone, Turn::Last, watch)?;
     Ok(if earlier.has_id(&spec.data) { earlier } else { data })
+}
+
+/// Reads images at a small size, which gives labels and splits for photos of any size.
+pub(crate) fn read_previews(
+    source: &Source,
+    reading: &Reading,
+    hints: &Hints,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    let image_size = matches!(source, Source::Folder { .. }).then_some(PREVIEW_SIDE);
+    let images = read(source, &Reading { image_size, ..reading.clone() }, hints, watch)?;
+    Some(images)
+        .filter(|it| it.are_images() && it.shape().height > 1)
+        .ok_or(FeaturesError::NotImages)
+}
+
+/// The same samples as photos for tuning. They stay on disk: in the cache if possible, or else in a temporary file.
+pub(crate) fn read_photos(
+    source: &Source,
+    images: &Data,
+    side: usize,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    let hash = |parts: &[&[u8]]| blake3::hash(&parts.concat()).to_hex().to_string();
+    let stamp = hash(&[images.id().as_bytes(), images.files().as_flattened()]);
+    let name = hash(&[format!("{:?} photos {side}", source.clone().anywhere()).as_bytes()]);
+    let cache = Cache::of_user().ok().filter(|it| create_private_folder(it.path()).is_ok());
+    let path = cache.as_ref().map(|cache| cache.path().join(FOLDER).join(name));
+    let place = cache.as_ref().zip(path.as_deref());
+    let cached = || {
+        let (cache, path) = place?;
+        cache.open(&entry_at(path).filter(|entry| entry.stamp == stamp)?.id)
+    };
+    let mut reduced = || {
+        let beside = cache.as_ref().and_then(|cache| tempfile::tempfile_in(cache.path()).ok());
+        let file = beside.map_or_else(tempfile::tempfile, Ok);
+        let file = file.map_err(|error| FeaturesError::Disk(error.to_string()))?;
+        let data =
+            features::reduce(images, source, Frame::whole(side), file, watch)?.with_origin(images);
+        place.and_then(|(cache, path)| save(cache, path, stamp.clone(), &data));
+        Ok::<_, FeaturesError>(cached().unwrap_or(data))
+    };
+    Ok(cached().map_or_else(&mut reduced, Ok)?.with_origin(images).with_cues_of(images))
 }
 
 fn read_with(
@@ -153,7 +209,7 @@ fn evict(cache: &Cache, id: &str) -> Option<()> {
 }
 
 fn load(cache: &Cache, path: &Path, now: &str) -> Option<Data> {
-    let Entry { stamp, id, remarks, conventions } = entry_at(path)?;
+    let Entry { stamp, id, remarks, conventions, side } = entry_at(path)?;
     let data = (stamp == now).then(|| cache.open(&id))??;
     let count = data.train_labels().len() + data.test_labels().len();
     let mut files = vec![FileHash::default(); count];
@@ -161,7 +217,8 @@ fn load(cache: &Cache, path: &Path, now: &str) -> Option<Data> {
         .ok()?
         .read_exact(files.as_flattened_mut())
         .ok()?;
-    Some(data.with_remarks(remarks).with_conventions(conventions).with_files(files))
+    let data = data.with_remarks(remarks).with_conventions(conventions).with_files(files, side);
+    Some(data).filter(|data| side.is_some() || !data.was_resized())
 }
 
 /// The file that lists the hashes of a set's image files. Other files may decode to the same small images.
@@ -185,6 +242,7 @@ fn save(cache: &Cache, path: &Path, stamp: String, data: &Data) -> Option<()> {
         id: data.id().to_owned(),
         remarks: data.remarks().to_vec(),
         conventions: data.conventions().clone(),
+        side: Some(data.usual_side()),
     };
     create_private_folder(path.parent()?).ok()?;
     let before = entry_at(path);
@@ -208,7 +266,7 @@ pub(crate) fn forget_sets(images: &std::collections::BTreeSet<FileHash>, ids: &[
         if ids.contains(&id) || files.as_chunks().0.iter().any(|it: &FileHash| images.contains(it))
         {
             // Two entries may name one set.
-            let _ = (std::fs::remove_dir_all(folder), std::fs::remove_file(path));
+            let _ = (Traces::find(&folder, layouts::data_set).delete(), std::fs::remove_file(path));
         }
     }
 }

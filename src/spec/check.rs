@@ -54,6 +54,14 @@ impl SpecBuilder {
 
     fn check_features(&self, spec: &Spec) -> Result<(), SpecError> {
         let (network, has_features) = (&spec.network, spec.form.backbone().is_some());
+        let are_photos = spec.form.conventions.has_photos();
+        require(self.tune.is_none_or(|it| it == are_photos), "tune", "", Problem::Tune)?;
+        if are_photos {
+            let layers = &network.layers;
+            let is_resnet = layers.has_stages() && layers.channels() == ff::ResNet::STAGES;
+            let side = spec.form.height;
+            return require(is_resnet, "layers", layers, Problem::TunedLayers { side });
+        }
         if let Some(features) = &self.features {
             require(
                 (*features != Features::None) == has_features,

@@ -64,7 +64,13 @@ pub enum Features {
 impl Features {
     /// The setting that names this backbone.
     pub(crate) fn of(backbone: &BackboneId) -> Self {
-        if backbone.is_resnet18() { Self::Resnet18 } else { Self::File(backbone.hash().into()) }
+        let is_default =
+            backbone.side().is_some() && backbone.weights() == BackboneId::torchvision();
+        if is_default || backbone.is_resnet18() {
+            Self::Resnet18
+        } else {
+            Self::File(backbone.hash().into())
+        }
     }
 }
 

@@ -14,6 +14,7 @@ impl Spec {
         // Machines with private images have to agree on a spec without comparing them.
         let measured = (self.placement != Placement::Federated).then(|| data.background());
         let background = measured.filter(|it| *it != self.implied_background());
+        let background = data.are_photos().then_some(Background::Photos).or(background);
         let backbone = data.backbone().cloned();
         self.form.conventions = Conventions { background, backbone, ..data.conventions().clone() };
         self
@@ -21,7 +22,8 @@ impl Spec {
 
     /// The background of the training images.
     pub(crate) fn background(&self) -> Background {
-        self.form.conventions.background.unwrap_or_else(|| self.implied_background())
+        let recorded = self.form.conventions.background.filter(|it| *it != Background::Photos);
+        recorded.unwrap_or_else(|| self.implied_background())
     }
 
     fn implied_background(&self) -> Background {

@@ -125,6 +125,17 @@ pub enum Problem {
         "the data set does not match this; `features::extract` computes the features of images"
     )]
     Features,
+    /// `tune` does not match the data set.
+    #[error(
+        "the data set does not match this; `Given::check` prepares photos and pretrained weights"
+    )]
+    Tune,
+    /// Other layers than those of the pretrained network.
+    #[error("--tune trains a ResNet-18; leave it out, or write 3x{side}x{side},64r,128r,256r,512r")]
+    TunedLayers {
+        /// The side of the photos.
+        side: usize,
+    },
     /// A setting for pixels in a run on features.
     #[error("this setting is for training on pixels; leave it out, or write --features none")]
     Pixels,
@@ -134,7 +145,7 @@ pub enum Problem {
     /// Dense layers on photos that begin with neither the features nor the pixels.
     #[error(
         "they must begin with {} to train on features, or with {pixels} to train on pixels",
-        ff::ResNet::FEATURES
+        ff::ResNet::STAGE_FEATURES
     )]
     PhotoInput {
         /// The values of a photo.

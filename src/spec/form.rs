@@ -7,7 +7,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    data::{BackboneId, Column, Conventions, Data, Reading, Source},
+    data::{BackboneId, Background, Column, Conventions, Data, Frame, PHOTO_SIDE, Reading, Source},
     ff::{Map, NetworkSpec, ResNet},
 };
 
@@ -38,8 +38,9 @@ impl SampleForm {
         let is_numbered = data.names().iter().enumerate().all(|(i, name)| *name == i.to_string());
         let classes = if is_numbered { Vec::new() } else { data.names().to_vec() };
         let (channels, height, width) = (shape.channels, shape.height, shape.columns());
-        let conventions =
-            Conventions { backbone: data.backbone().cloned(), ..Conventions::default() };
+        let backbone = data.backbone().cloned();
+        let background = data.are_photos().then_some(Background::Photos);
+        let conventions = Conventions { backbone, background, ..Conventions::default() };
         Self { channels, height, width, classes, table: data.table().to_vec(), conventions }
     }
 
@@ -47,6 +48,12 @@ impl SampleForm {
     #[must_use]
     pub fn backbone(&self) -> Option<&BackboneId> {
         self.conventions.backbone.as_ref()
+    }
+
+    /// The square of a photo that the backbone or a tuned network sees.
+    pub(crate) fn frame(&self) -> Option<Frame> {
+        let tuned = self.conventions.has_photos().then(|| Frame::whole(self.height));
+        tuned.or(self.backbone().map(BackboneId::frame))
     }
 
     pub(super) fn map(&self) -> Map {
@@ -61,6 +68,9 @@ impl SampleForm {
     /// Reading options that bring samples as close to this form as possible.
     pub(crate) fn reading(&self, source: &Source) -> Reading {
         let &Self { channels, height, width, .. } = self;
+        if self.conventions.has_photos() {
+            return Reading::default();
+        }
         Reading { table: self.table.clone(), ..source.fitting(channels, height, width) }
     }
 
@@ -69,6 +79,7 @@ impl SampleForm {
         self.measures() == other.measures()
             && self.table == other.table
             && self.backbone() == other.backbone()
+            && self.frame() == other.frame()
     }
 
     /// The names of `count` classes, by label; a class without a name gets its number.
@@ -90,11 +101,23 @@ impl SampleForm {
             && (!is_table || self.measures() == [1, 1, self.table.len()])
             && self.table.iter().all(Column::is_sound)
             && self.backbone().is_none_or(|it| {
-                it.is_sound() && !is_table && self.measures() == [1, 1, ResNet::FEATURES]
+                it.is_sound() && !is_table && self.measures() == [1, 1, feature_count(it)]
             })
+            && (!self.conventions.has_photos() || self.are_photos_for(network))
             && names.len() == self.classes.len()
             && names.len() <= network.classes
     }
+
+    fn are_photos_for(&self, network: &NetworkSpec) -> bool {
+        network.layers.has_stages()
+            && self.height == self.width
+            && (BackboneId::MIN_SIDE..=PHOTO_SIDE).contains(&self.height)
+    }
+}
+
+/// The number of features that a backbone gives for a photo.
+pub(crate) fn feature_count(backbone: &BackboneId) -> usize {
+    backbone.side().map_or(ResNet::FEATURES, |_| ResNet::STAGE_FEATURES)
 }
 
 impl fmt::Display for SampleForm {

@@ -49,6 +49,8 @@ impl SpecBuilder {
     /// # Errors
     /// See [`SpecBuilder::build`].
     pub fn check(&self, data: Data) -> Result<Run, SpecError> {
+        // Such a run would silently start from random weights.
+        require(!data.are_photos(), "tune", "", Problem::Tune)?;
         Ok(Run { spec: self.build(&data)?, data, start: None })
     }
 }

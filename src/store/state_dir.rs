@@ -172,6 +172,12 @@ impl StateDir {
         write_atomic(&self.folder(spec).join(DATA), data.to_string().as_bytes())
     }
 
+    /// The source that [`StateDir::note_data`] has noted.
+    #[cfg(feature = "cli")]
+    pub(crate) fn data_of(&self, spec: &Spec) -> Option<String> {
+        String::from_utf8(read_small(&self.folder(spec).join(DATA), MAX_DATA_BYTES)?).ok()
+    }
+
     /// The summary of the run with this id, if one is kept.
     pub(crate) fn summary(&self, run: &str) -> Option<Vec<u8>> {
         read_small(&self.folder_of(run).join(SUMMARY), MAX_SUMMARY_BYTES)

@@ -54,6 +54,9 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
             format!("fetching {data}: {percent} %, {bytes} of {of}, {rate}/s from {peers} {from}")
         }
         Event::Fetched { by, what } if what == "data" => format!("{by} fetches the data set"),
+        Event::Contribution { name, own, share, speedup } => {
+            format!("{} {}", if *own { "this machine" } else { name }, trained(*share, *speedup))
+        }
         Event::Saved { file, .. } => format!("model written to {file}"),
         Event::Restored { shards, checkpoints } => format!(
             "the store has {checkpoints} checkpoints of this run, up to step {}",
@@ -70,6 +73,12 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
         }
         _ => return None,
     })
+}
+
+/// A node's contribution to a run.
+pub(crate) fn trained(share: f64, speedup: Option<f64>) -> String {
+    let together = speedup.map(|it| format!("; together about {it:.1} times as fast as alone"));
+    format!("trained {:.0} %{}", 100.0 * share, together.unwrap_or_default())
 }
 
 fn scores(softmax: f64, goodness: Option<f64>, last_layer: Option<f64>) -> String {

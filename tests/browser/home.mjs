@@ -128,7 +128,7 @@ async function cameraAndFiles(browser, page) {
     await until(page, 'the series is saved', (before) => document.getElementById('taken').textContent !== before, before);
   }
   await click(page, 'Done');
-  await shows(page, 'estimate', 'Apache 2.0', 'the download is named before it starts');
+  await shows(page, 'estimate', 'BSD 3-Clause', 'the download is named before it starts');
   await train(page);
 
   await click(page, 'Camera');

@@ -242,10 +242,11 @@ fn wrong_values_are_refused_with_the_way_out() {
 #[test]
 fn a_cut_data_file_is_named() {
     let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("train-images-idx3-ubyte");
-    std::fs::write(&file, [0, 0, 8, 3, 0, 0, 0, 9, 0, 0, 0, 28, 0, 0, 0, 28, 1, 2, 3]).unwrap();
-    for name in ["train-labels-idx1-ubyte", "t10k-images-idx3-ubyte", "t10k-labels-idx1-ubyte"] {
-        std::fs::write(folder.path().join(name), []).unwrap();
+    let images = [0, 0, 8, 3, 0, 0, 0, 1, 0, 0, 0, 28, 0, 0, 0, 28, 1, 2, 3];
+    for split in ["train", "t10k"] {
+        let path = |kind: &str| folder.path().join(format!("{split}-{kind}-ubyte"));
+        std::fs::write(path("images-idx3"), images).unwrap();
+        std::fs::write(path("labels-idx1"), [0, 0, 8, 1, 0, 0, 0, 1, 7]).unwrap();
     }
     let data = format!("--data=mnist:{}", folder.path().display());
     refused(&["train", &data], &["train-images-idx3-ubyte", "16"]);

@@ -66,7 +66,7 @@ fn write_backbone_with(path: &Path, others: &[&str]) {
 }
 
 /// Twelve noisy photos of 100 x 80 pixels in `pets/`: dark cats and light dogs.
-fn write_photos(folder: &Path) {
+pub(crate) fn write_photos(folder: &Path) {
     let mut stream = Key::new(2, Purpose::Data).stream();
     for number in 0..12 {
         let class = folder.join("pets").join(["cat", "dog"][number % 2]);
@@ -78,7 +78,7 @@ fn write_photos(folder: &Path) {
 }
 
 /// A command on a machine with a cache of its own. All machines of one folder find each other.
-fn on(folder: &Path, machine: &str, args: &[&str]) -> Command {
+pub(crate) fn on(folder: &Path, machine: &str, args: &[&str]) -> Command {
     let mut command = ffp2p(args);
     command
         .current_dir(folder)
@@ -136,12 +136,12 @@ fn peers_get_features_to_train_and_the_backbone_only_to_predict() {
     let mut second = Node::start(on(folder, "second", &flags));
     assert_eq!(
         second.wait("fetching")["of"],
-        12 * (512 + 1),
+        12 * (960 + 1),
         "a label and the features of each photo"
     );
     assert_eq!(second.wait("done")["model"], alone["model"]);
     assert_eq!(second.end(), 0);
-    assert!(size_of(&folder.join("second")) < 8000, "less than one photo");
+    assert!(size_of(&folder.join("second")) < 16_000, "less than two photos");
 
     let predict = |machine, model| {
         said(on(folder, machine, &["predict", model, "pets/cat/0.png", "pets/dog/1.png"]))
@@ -225,7 +225,7 @@ fn pixels_come_with_their_cause_and_the_way_to_features() {
         (
             "--layers=8000,4 --out=m",
             "--layers begins with the number of pixels",
-            "begin --layers with 512",
+            "begin --layers with 960",
         ),
         ("--init=m", "the model of --init reads pixels", "start without --init"),
         (

@@ -46,8 +46,13 @@ fn turned_photos_get_the_features_of_upright_ones_whatever_is_cached() {
             fs::create_dir_all(&class).unwrap();
             fs::write(class.join("1.png"), photo(seed, is_turned && seed == 0)).unwrap();
         }
-        let flags =
-            ["--data=folder:set", "--features=net.safetensors", "--epochs=1", "--store=none"];
+        let flags = [
+            "--data=folder:set",
+            "--features=net.safetensors",
+            "--layers=512,256",
+            "--epochs=1",
+            "--store=none",
+        ];
         let mut train = ffp2p(&[&["train", "--json"], &flags[..]].concat());
         train.current_dir(folder).env("XDG_CACHE_HOME", folder);
         let (code, out, err) = said(train);

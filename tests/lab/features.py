@@ -24,9 +24,9 @@ HASH, FEATURES, SCALE = 32, 512, 64
 
 
 def by_ffp2p(program, folder, paths):
-    """The accuracy of a training with the defaults, and the feature bytes that it cached."""
+    """The accuracy of a training on the last stage, and the feature bytes that it cached."""
     with tempfile.TemporaryDirectory() as cache:
-        command = [program, "train", f"--data=folder:{folder}", "--features=resnet18", "--store=none", "--json"]
+        command = [program, "train", f"--data=folder:{folder}", "--features=resnet18", "--layers=512,256", "--store=none", "--json"]
         said = subprocess.run(command, env=os.environ | {"XDG_CACHE_HOME": cache}, check=True, stdout=subprocess.PIPE,
                               stdin=subprocess.DEVNULL).stdout
         (file,) = pathlib.Path(cache).glob("ffp2p/data/features-*/content")

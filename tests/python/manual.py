@@ -5,6 +5,7 @@
 
 Each `ffp2p` line of an `sh` block goes to a shell, in a folder with the files that the pages name. Each `join` gets a home of
 its own, as on another machine, and stays until the end of its page. Needs numpy, pillow, and a network namespace of its own.
+Blocks with `--tune` are left to tuning.py.
 """
 import os
 import pathlib
@@ -39,7 +40,7 @@ def make_files(folder):
 
 def commands(page):
     blocks = re.findall(r"```sh\n(.*?)```", (ROOT / page).read_text(), re.S)
-    found = [line for block in blocks for line in block.splitlines() if line.startswith("ffp2p ")]
+    found = [line for block in blocks if "--tune" not in block for line in block.splitlines() if line.startswith("ffp2p ")]
     assert found, f"{page} has no commands"
     return found
 

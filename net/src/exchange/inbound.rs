@@ -16,7 +16,7 @@ use crate::connection::peers::{Peer, Peers};
 use crate::event::Event;
 use crate::exchange::blob_serving::{self, BlobSource};
 use crate::io::Io;
-use crate::wire::about::{About, Progress};
+use crate::wire::about::{About, Contribution, Progress};
 use crate::wire::frames::{Answer, Part, Request, RequestKind};
 use crate::wire::limits::MAX_PEERS_LISTED;
 use crate::wire::messages::{self, PeerAddresses};
@@ -33,16 +33,22 @@ pub(crate) struct Inbound {
     run: Option<RunInfo>,
     started: Instant,
     progress: Progress,
+    contribution: Contribution,
     blobs: Arc<dyn BlobSource>,
 }
 
 impl Inbound {
     pub(crate) fn new(run: Option<RunInfo>, blobs: Arc<dyn BlobSource>) -> Self {
-        Self { run, started: Instant::now(), progress: Progress::default(), blobs }
+        let (progress, contribution) = Default::default();
+        Self { run, started: Instant::now(), progress, contribution, blobs }
     }
 
     pub(crate) fn describe(&mut self, progress: Progress) {
         self.progress = progress;
+    }
+
+    pub(crate) fn set_contribution(&mut self, contribution: Contribution) {
+        self.contribution = contribution;
     }
 
     /// Answers a request, now or once its blobs were looked up.
@@ -80,6 +86,7 @@ impl Inbound {
             RequestKind::Blobs(parts) => return Reply::Blobs(parts),
             RequestKind::Peers => members(peers, peer),
             RequestKind::Flush => Answer::Ack,
+            RequestKind::Contribution => Answer::Contribution(self.contribution),
         })
     }
 

@@ -12,7 +12,7 @@ use crate::error::FetchError;
 use crate::event::Event;
 use crate::exchange::blob_fetching::{Fetches, Outcome, WantedPart};
 use crate::io::{Io, WorkResult};
-use crate::wire::about::Described;
+use crate::wire::about::{Contribution, Described};
 use crate::wire::frames::{Answer, Request, RequestKind};
 use crate::wire::limits::MAX_MESSAGE;
 use crate::wire::messages::{self, PeerAddresses};
@@ -35,6 +35,7 @@ enum Pending {
     Message(PeerId),
     Parts(Vec<WantedPart>),
     Spec(SpecReply),
+    Contribution(oneshot::Sender<Contribution>),
     Peers,
     Flush,
 }
@@ -126,6 +127,19 @@ impl Outbound {
         }
     }
 
+    /// Every failure drops `reply`.
+    pub(crate) fn fetch_contribution(
+        &mut self,
+        io: &mut Io,
+        peers: &Peers,
+        from: NodeId,
+        reply: oneshot::Sender<Contribution>,
+    ) {
+        if let Some(id) = peer_id(from).filter(|id| peers.same_run(id)) {
+            self.request(io, &id, RequestKind::Contribution, Pending::Contribution(reply));
+        }
+    }
+
     /// Queues a fetch for the next [`Outbound::request_parts`].
     pub(crate) fn fetch(&mut self, io: &mut Io, peers: &Peers, blob: BlobRef, from: NodeId) {
         if peer_id(from).filter(|id| peers.same_run(id)).is_none() {
@@ -163,6 +177,11 @@ impl Outbound {
             }
             Some(Pending::Peers) => return listed(&answer),
             Some(Pending::Message(id)) => self.acknowledged(&id),
+            Some(Pending::Contribution(reply)) => {
+                if let Answer::Contribution(contribution) = answer {
+                    let _ = reply.send(contribution);
+                }
+            }
             Some(Pending::Flush) | None => {}
         }
         Vec::new()
@@ -185,7 +204,7 @@ impl Outbound {
                 tracing::debug!(peer = %id, "a message is lost: {error}");
                 self.acknowledged(&id);
             }
-            Some(Pending::Peers | Pending::Flush) | None => {}
+            Some(Pending::Peers | Pending::Flush | Pending::Contribution(_)) | None => {}
         }
     }
 
@@ -297,9 +316,11 @@ fn error_of(answer: &Answer) -> FetchError {
         Answer::NotFound => FetchError::NotFound,
         Answer::Busy => FetchError::Busy,
         Answer::OtherRun => FetchError::OtherRun,
-        Answer::Ack | Answer::Parts(_) | Answer::Spec { .. } | Answer::Peers(_) => {
-            FetchError::WrongBytes
-        }
+        Answer::Ack
+        | Answer::Contribution(_)
+        | Answer::Parts(_)
+        | Answer::Spec { .. }
+        | Answer::Peers(_) => FetchError::WrongBytes,
     }
 }
 

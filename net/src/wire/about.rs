@@ -45,6 +45,40 @@ pub struct Progress {
     pub millisteps: u64,
 }
 
+/// A peer's own account of what it has done for its run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Contribution {
+    permille: u16,
+    /// In hundredths; 0 if unknown.
+    speedup: u16,
+}
+
+impl Contribution {
+    /// Rounds both figures. See [`Contribution::share`] and [`Contribution::speedup`].
+    pub fn new(share: f64, speedup: Option<f64>) -> Self {
+        let speedup = speedup.map_or(0, |it| (100.0 * it).round() as u16);
+        Self { permille: (1000.0 * share).round() as u16, speedup }
+    }
+
+    /// The part of the whole run's work that the peer has done, from 0 to 1.
+    pub fn share(self) -> f64 {
+        f64::from(self.permille.min(1000)) / 1000.0
+    }
+
+    /// How many times as fast as the peer alone the run has advanced.
+    pub fn speedup(self) -> Option<f64> {
+        (self.speedup > 0).then(|| f64::from(self.speedup) / 100.0)
+    }
+
+    pub(crate) fn to_bytes(self) -> [u8; 4] {
+        (u32::from(self.permille) << 16 | u32::from(self.speedup)).to_be_bytes()
+    }
+
+    pub(crate) fn from_bytes([a, b, c, d]: [u8; 4]) -> Self {
+        Self { permille: u16::from_be_bytes([a, b]), speedup: u16::from_be_bytes([c, d]) }
+    }
+}
+
 /// A summary of a data set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AboutData {

@@ -10,6 +10,7 @@ use ffp2p_proto::Hash;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::StreamProtocol;
 
+use crate::wire::about::Contribution;
 use crate::wire::limits::{MAX_ABOUT, MAX_CHUNK, MAX_MESSAGE, MAX_PARTS, MAX_SPEC};
 
 /// The protocol all requests use.
@@ -47,6 +48,8 @@ pub(crate) enum RequestKind {
     Peers,
     /// A barrier: its answer shows that everything before it has been sent.
     Flush,
+    /// Version 0.2.0 does not know it, and ends the stream.
+    Contribution,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,6 +72,7 @@ pub(crate) enum Answer {
     Busy,
     /// The peer is in another run.
     OtherRun,
+    Contribution(Contribution),
 }
 
 impl Answer {
@@ -77,7 +81,12 @@ impl Answer {
         match self {
             Self::Parts(parts) => parts.iter().flatten().map(Bytes::len).sum(),
             Self::Spec { spec, about } => spec.len() + about.len(),
-            Self::Peers(_) | Self::Ack | Self::NotFound | Self::Busy | Self::OtherRun => 0,
+            Self::Peers(_)
+            | Self::Ack
+            | Self::NotFound
+            | Self::Busy
+            | Self::OtherRun
+            | Self::Contribution(_) => 0,
         }
     }
 }
@@ -198,6 +207,7 @@ pub(crate) async fn read_request<T: AsyncRead + Unpin>(io: &mut T) -> io::Result
         2 => RequestKind::Spec,
         3 => RequestKind::Peers,
         4 => RequestKind::Flush,
+        5 => RequestKind::Contribution,
         other => return Err(invalid(format!("unknown request {other}"))),
     };
     Ok(Request { run, kind })
@@ -216,6 +226,7 @@ pub(crate) async fn read_answer<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<
         4 => Answer::NotFound,
         5 => Answer::Busy,
         6 => Answer::OtherRun,
+        7 => Answer::Contribution(Contribution::from_bytes(read_array(io).await?)),
         other => return Err(invalid(format!("unknown answer {other}"))),
     })
 }
@@ -230,6 +241,7 @@ pub(crate) async fn write_request<T: AsyncWrite + Unpin>(
         RequestKind::Spec => 2,
         RequestKind::Peers => 3,
         RequestKind::Flush => 4,
+        RequestKind::Contribution => 5,
     };
     io.write_all(&[tag]).await?;
     io.write_all(&run.0).await?;
@@ -244,7 +256,9 @@ pub(crate) async fn write_request<T: AsyncWrite + Unpin>(
             }
             Ok(())
         }
-        RequestKind::Spec | RequestKind::Peers | RequestKind::Flush => Ok(()),
+        RequestKind::Spec | RequestKind::Peers | RequestKind::Flush | RequestKind::Contribution => {
+            Ok(())
+        }
     }
 }
 
@@ -260,6 +274,7 @@ pub(crate) async fn write_answer<T: AsyncWrite + Unpin>(
         Answer::NotFound => 4,
         Answer::Busy => 5,
         Answer::OtherRun => 6,
+        Answer::Contribution(_) => 7,
     };
     io.write_all(&[tag]).await?;
     match answer {
@@ -269,6 +284,7 @@ pub(crate) async fn write_answer<T: AsyncWrite + Unpin>(
             write_bytes(io, &about, MAX_ABOUT).await
         }
         Answer::Peers(bytes) => write_bytes(io, &bytes, MAX_MESSAGE).await,
+        Answer::Contribution(it) => io.write_all(&it.to_bytes()).await,
         Answer::Ack | Answer::NotFound | Answer::Busy | Answer::OtherRun => Ok(()),
     }
 }

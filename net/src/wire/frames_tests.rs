@@ -46,6 +46,7 @@ fn requests() -> Vec<(&'static str, Request)> {
         ("request-spec", request(RequestKind::Spec)),
         ("request-peers", request(RequestKind::Peers)),
         ("request-flush", request(RequestKind::Flush)),
+        ("request-contribution", request(RequestKind::Contribution)),
     ]
 }
 
@@ -61,6 +62,7 @@ fn answers() -> Vec<(&'static str, Answer)> {
         ("answer-not-found", Answer::NotFound),
         ("answer-busy", Answer::Busy),
         ("answer-other-run", Answer::OtherRun),
+        ("answer-contribution", Answer::Contribution(Contribution::new(0.27, Some(3.2)))),
     ]
 }
 

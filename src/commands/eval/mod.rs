@@ -46,6 +46,7 @@ pub(super) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let judged = model
         .judge(&data, &pool, &mut progress_notes(&mut *sink, "asking the model"))
         .map_err(|error| CommandError::Usage(format!("--data {}: {error}", args.data)))?;
+    data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
     // Flushes the progress notes before the result.
     drop(sink);
     let found = &judged.evaluation;

@@ -30,11 +30,12 @@ use super::shared::{
         progress_notes::{note, report_data},
         recipe_notes::report_duration,
         run_notes::RunNotes,
+        tuning_notes::exposure_note,
     },
     protocol_config::protocol_config,
     signals::{CONTROL_CAPACITY, Signals},
     storage::{
-        run_inputs::{cache_start_model, record_data_path},
+        run_inputs::{cache_start_model, record_data_path, recorded_data_path},
         store_choice::{OpenStore, open_store},
         upgrades::record_flags,
     },
@@ -117,6 +118,11 @@ impl Session {
         if selected.is_new && !self.args.leave_on_eof {
             report_duration(sink, &selected.checked, self.threads);
         }
+        // A newcomer that has fetched the photos needs no warning.
+        let is_owner = selected.announcement.is_some() || self.given.data.is_some();
+        let exposure =
+            exposure_note(spec, &self.network).filter(|_| is_owner && !self.args.leave_on_eof);
+        exposure.into_iter().for_each(|message| note(sink, message));
         Ok(())
     }
 
@@ -223,6 +229,8 @@ impl Session {
         let (NodeArgs { output, store, .. }, spec) = (&self.args.node, &selected.checked.spec);
         let mut notes = RunNotes::new(sink, output);
         notes.cached_data(spec);
+        let data = self.given.data.clone().or_else(|| recorded_data_path(spec));
+        notes.judge_photos(&Given { data, ..self.given.clone() }, &selected.checked, self.threads);
         if selected.is_new && self.moves == 0 {
             notes.started(spec, selected.name.as_deref());
             notes.machine_limit(&self.given, &selected.checked);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{access::PASSWORD_LENGTH, listing, session::Session};
 use crate::{
     commands::shared::{error::CommandError, naming::random_text},
-    project::{Project, Step},
+    project::{Beginning, Project, Step},
 };
 
 /// A request. Most concern the project that it names.
@@ -57,6 +57,7 @@ enum Change {
     SetLabel { column: String },
     Lock { locked: bool },
     Train { afresh: bool },
+    Tune {},
     Share { train: bool },
     Unshare {},
     Undo { step: u64 },
@@ -166,7 +167,11 @@ fn apply(
         Change::RemovePhoto { photo } => json!(project.remove_photo_of(within, &photo)?),
         Change::SetLabel { column } => json!(project.set_label(&column)?),
         Change::Lock { locked } => json!(lock(session, project, locked)?),
-        Change::Train { afresh } => json!(session.trainer().train(project, afresh)?),
+        Change::Train { afresh } => {
+            let beginning = if afresh { Beginning::Afresh } else { Beginning::Continue };
+            json!(session.trainer().train(project, beginning)?)
+        }
+        Change::Tune {} => json!(session.trainer().train(project, Beginning::Tune)?),
         Change::Share { train } => json!(session.trainer().share(project, train)?),
         Change::Unshare {} => json!(session.trainer().unshare(project)?),
         Change::Undo { step } | Change::Purge { step }

@@ -16,11 +16,13 @@ use crate::{
             run_discovery::{Discovery, FoundRun, discover_runs},
             runtime::runtime,
         },
+        output::tuning_notes::offer,
         storage::{run_summary::Summary, saved_runs::saved_runs},
     },
     data::{BackboneId, Column, listed_names},
-    features::{HUB_REPOSITORY, cached_file},
-    project::{MAX_UNDO_STEPS, Project, Step, Trained},
+    features::{HubFile, cached_file},
+    pool::Pool,
+    project::{Attempt, MAX_UNDO_STEPS, Project, Step, Trained},
     store::KeptRun,
     text::megabytes,
 };
@@ -92,7 +94,7 @@ fn model(trained: &Trained) -> Value {
     json!({
         "hash": trained.model().hash().to_string(), "inputs": Column::grouped(&form.table).map(column).collect::<Vec<_>>(),
         "classes": trained.names(), "ids": trained.class_ids(), "changed": trained.is_changed(),
-        "features": form.backbone().is_some(),
+        "features": form.backbone().is_some(), "tuned": form.conventions.has_photos(),
     })
 }
 
@@ -109,7 +111,7 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     // Each shell sets a variable in its own way, so `join` asks for the secret.
     let unlock = if secret.is_some() || inherits_secret { " --secret" } else { "" };
     let join = format!("ffp2p join --run={}{unlock}", run_name(project));
-    let steps = project.steps();
+    let (steps, attempt) = (project.steps(), project.attempt());
     let undo = steps.first().map(
         |latest| json!({ "latest": step(latest), "count": steps.len(), "most": MAX_UNDO_STEPS }),
     );
@@ -118,6 +120,7 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
         "classes": project.classes(), "table": project.table(), "model": project.trained().ok().as_ref().map(model),
         "process": state.process, "sharing": state, "shareable": is_shareable, "fetched": fetches(project),
         "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
+        "quick": attempt.as_ref().and_then(Attempt::quick_accuracy), "tunes": attempt.is_some_and(|it| it.given().settings.tune.is_some()),
         "undo": undo, "log": project.attempt_id(),
     })
 }
@@ -131,12 +134,22 @@ fn qr_code(text: &str) -> Vec<String> {
 
 /// The seconds that training will take, and the download that it needs first.
 pub(super) fn estimate(project: &Project) -> Result<Value, CommandError> {
-    let (seconds, id) = (project.estimate()?, BackboneId::resnet18());
+    let (seconds, id) = (project.estimate()?, BackboneId::torchvision());
     let is_missing = !project.has_table() && cached_file(&id).is_none();
-    let download = is_missing.then(|| {
-        format!("ResNet-18 ({HUB_REPOSITORY}, {}, Apache 2.0 licence)", megabytes(id.size()))
-    });
-    Ok(json!({ "seconds": seconds, "download": download }))
+    let download = HubFile::of(&id).filter(|_| is_missing).map(
+        |HubFile { title, repository, licence, .. }| {
+            format!("{title} ({repository}, {}, {licence} licence)", megabytes(id.size()))
+        },
+    );
+    Ok(json!({ "seconds": seconds, "download": download, "tuning": tuning(project) }))
+}
+
+/// The words beside the button that tunes; `None` hides it.
+fn tuning(project: &Project) -> Option<String> {
+    let (model, accuracy) = (project.model().ok()?, project.quick_accuracy()?);
+    let (side, threads) = (project.photo_side().ok()?, Pool::default_threads(1));
+    let words = offer(model.spec.form.backbone()?, accuracy, project.photo_count(), side, threads)?;
+    Some(format!("Tuning {words}."))
 }
 
 /// The complete lines of a project's log from byte `from` on, and the phase of its process before they were read.

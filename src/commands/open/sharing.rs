@@ -8,7 +8,7 @@ use super::training::{Audience, Phase, Training};
 use crate::{
     cli::NetworkArgs,
     commands::shared::error::CommandError,
-    project::{Examples, Project, Projects},
+    project::{Beginning, Examples, Project, Projects},
     text::shown,
 };
 
@@ -72,10 +72,14 @@ impl Trainer {
         Ok(())
     }
 
-    pub(super) fn train(&mut self, project: &Project, afresh: bool) -> Result<(), CommandError> {
+    pub(super) fn train(
+        &mut self,
+        project: &Project,
+        beginning: Beginning,
+    ) -> Result<(), CommandError> {
         project.read_secret()?;
         self.make_way(project, "another training began")?;
-        let attempt = project.begin_attempt(afresh)?;
+        let attempt = project.begin_attempt(beginning)?;
         self.training = Some(Training::start(attempt, Audience::Nobody, &self.network)?);
         Ok(())
     }
@@ -92,7 +96,8 @@ impl Trainer {
         }
         self.make_way(project, "another project was shared")?;
         self.ended.take_if(|it| it.0 == project.id());
-        let attempt = project.attempt().map_or_else(|| project.begin_attempt(false), Ok)?;
+        let attempt =
+            project.attempt().map_or_else(|| project.begin_attempt(Beginning::Continue), Ok)?;
         self.training = Some(Training::start(attempt, audience, &self.network)?);
         self.stamp.clear();
         Ok(())

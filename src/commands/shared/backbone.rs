@@ -24,13 +24,14 @@ use super::{
 use crate::{
     cache::keep_model,
     cli::NetworkArgs,
-    config::{Given, SpecArgs, SpecArgsError},
+    config::{Given, SpecArgsError, SpecFlags},
     data::BackboneId,
     description::{aim, run_info},
     events::{Event, EventSink},
     features::{
-        Backbone, FeaturesError, HubFile, blob_of,
+        Backbone, Fallback, FeaturesError, HubFile, blob_of, default_weights,
         download::{DownloadError, Hub},
+        initial_weights, weights_file,
     },
     sharing::fetch_model,
     spec::{Run, Spec},
@@ -51,13 +52,39 @@ pub(crate) fn check_given(
     if let Some(run) = begun_under_other_rules(given, store, sink) {
         return Ok(run);
     }
-    with_backbone(network, sink, |sink| given.check_watched(&mut file_progress(sink)))
+    check_with_best_weights(given, network, sink)
+}
+
+/// Falls back to the weights of version 0.2.0 only after the default ones could not be had.
+fn check_with_best_weights(
+    given: &Given,
+    network: Option<&Config>,
+    sink: &mut dyn EventSink,
+) -> Result<Run, CommandError> {
+    let mut lacks_default = false;
+    let best = with_backbone(network, sink, |sink| {
+        let run = given.check_with(Fallback::Refused, &mut file_progress(sink));
+        lacks_default = matches!(&run, Err(SpecArgsError::Features(FeaturesError::Missing { id, .. })) if *id == BackboneId::torchvision());
+        run
+    });
+    match best {
+        Err(error)
+            if lacks_default
+                && given.init.is_none()
+                && default_weights(Fallback::Allowed).is_resnet18() =>
+        {
+            let why = error.to_string().replacen("the pretrained network", "a better one", 1);
+            note(sink, format!("using the pretrained network of an earlier version: {why}"));
+            Ok(given.check_watched(&mut file_progress(sink))?)
+        }
+        best => best,
+    }
 }
 
 /// The run that the flags describe, for a command that only measures it. Notes go to standard error.
-pub(crate) fn check_to_measure(args: SpecArgs) -> Result<Run, CommandError> {
+pub(crate) fn check_to_measure(args: SpecFlags) -> Result<Run, CommandError> {
     let given = args.read()?;
-    let run = with_backbone(None, &mut to_stderr, |_| given.check())?;
+    let run = check_with_best_weights(&given, None, &mut to_stderr)?;
     pixel_note(&given, &run.data).into_iter().for_each(|message| note(&mut to_stderr, message));
     Ok(run)
 }
@@ -68,7 +95,13 @@ pub(crate) fn require_backbone(spec: &Spec, network: Option<&Config>) -> Result<
     with_backbone(network, &mut to_stderr, load).map(drop)
 }
 
-fn to_stderr(event: &Event) {
+/// Makes sure that the pretrained weights from which a model was tuned are here, if they are on the hub.
+pub(crate) fn require_initial_weights(spec: &Spec) -> Result<(), CommandError> {
+    let load = |_: &mut dyn EventSink| initial_weights(spec).as_ref().map(weights_file).transpose();
+    with_backbone(None, &mut to_stderr, load).map(drop)
+}
+
+pub(crate) fn to_stderr(event: &Event) {
     if let Event::Note { message } = event {
         complain(&format!("note: {message}"));
     }
@@ -125,11 +158,14 @@ fn from_peers(id: &BackboneId, network: Option<&Config>) -> Option<Bytes> {
     let default =
         || NetworkArgs { swarm: Config::default().swarm, ..NetworkArgs::default() }.visitor().ok();
     let mut network = network.cloned().or_else(default)?;
+    let has_it = |spec: &Spec| {
+        spec.form.backbone().map(BackboneId::weights).or_else(|| initial_weights(spec)).as_ref()
+            == Some(id)
+    };
     runtime().ok()?.block_on(async {
         let runs = discover_runs(&network).await.ok()?.runs;
         let runs = runs.iter().filter_map(|run| Some((run.id, run.spec.as_ref().ok()?)));
-        for (run, spec) in runs.filter(|(_, spec)| spec.form.backbone() == Some(id)).take(MAX_RUNS)
-        {
+        for (run, spec) in runs.filter(|(_, spec)| has_it(spec)).take(MAX_RUNS) {
             aim(&mut network, run);
             let run = run_info(spec, &network, None, None);
             if let Ok(file) = fetch_model(run, blob_of(id), network.clone()).await {

@@ -21,6 +21,9 @@ fn opposite(state: &str) -> Option<&'static str> {
 fn clear_own(event: &mut Event) {
     if let Event::Owner { own, .. } = event {
         *own = false;
+    } else if let Event::Contribution { own, speedup, .. } = event {
+        // The nodes share this machine, so none of them knows its speed alone.
+        (*own, *speedup) = (false, None);
     } else if let Event::ChapterOwner { own, from, .. } | Event::Takeover { own, from, .. } = event
     {
         *own = false;

@@ -16,7 +16,7 @@ use super::shared::{
     network::{access::machine_identity, runtime::runtime},
     output::{
         event_sinks::event_sinks, progress_notes::note, recipe_notes::report_duration,
-        run_notes::RunNotes,
+        run_notes::RunNotes, tuning_notes::exposure_note,
     },
     protocol_config::protocol_config,
     signals::{CONTROL_CAPACITY, Signals},
@@ -77,6 +77,9 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         }
     }
     report_duration(&mut *sink, &checked, Pool::default_threads(1));
+    if let Some(exposure) = exposure_note(&spec, &args.network.node_with(secret.as_deref())?) {
+        note(&mut *sink, exposure);
+    }
     runtime.block_on(announced.end());
     // --peer and private data ask for other machines.
     let is_apart = args.network.peer.is_empty() && spec.placement != Placement::Federated;
@@ -87,6 +90,9 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let mut notes = RunNotes::new(sink, &args.output);
     args.name.iter().for_each(|name| notes.invite(name));
     notes.machine_limit(&given, &checked);
+    notes.judge_photos(&given, &checked, Pool::default_threads(1));
+    // The nodes read their own.
+    drop(checked);
     if args.output.dashboard.is_none() || args.output.has_page() {
         notes.replay(&args.output, &spec, args.store.is_none());
     }

@@ -2,30 +2,69 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The file of a pretrained backbone, by its content.
+use crate::frame::{Frame, PHOTO_SIDE};
+
+/// The file of a pretrained backbone, by its content, and the way in which it turns a photo into features.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BackboneId {
     file: String,
     size: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    side: Option<usize>,
 }
 
 impl BackboneId {
     /// The largest file, in bytes: five times that of a ResNet-18.
     pub const MAX_BYTES: u64 = 256 << 20;
-    /// The hash of `model.safetensors` in `timm/resnet18.a1_in1k` on the Hugging Face hub.
+    /// The smallest side, which the last stage sees as one position.
+    pub const MIN_SIDE: usize = 32;
+    /// The hashes of `model.safetensors` in `timm/resnet18.a1_in1k` and `timm/resnet18.tv_in1k` on the Hugging Face
+    /// hub, and the length of both.
     const RESNET18: &str = "091f20d02feb62d60ca20e86208b9ff3610fe113fe1ee0ba46da6d40e2474743";
+    const TORCHVISION: &str = "368251671c78d4872ae1f23ddb2e493dcedd490b364a2b0e113605fc6545048b";
+    const HUB_BYTES: u64 = 46_807_446;
 
-    /// The default backbone: ResNet-18, trained on ImageNet (Wightman et al. 2021).
+    /// ResNet-18, trained on ImageNet as in Wightman et al. 2021.
     #[must_use]
     pub fn resnet18() -> Self {
-        Self { file: Self::RESNET18.to_owned(), size: 46_807_446 }
+        Self { file: Self::RESNET18.to_owned(), size: Self::HUB_BYTES, side: None }
+    }
+
+    /// The default weights: torchvision's ResNet-18, which learns other photos better.
+    #[must_use]
+    pub fn torchvision() -> Self {
+        Self { file: Self::TORCHVISION.to_owned(), size: Self::HUB_BYTES, side: None }
     }
 
     /// The id of a file with these bytes.
     #[must_use]
     pub fn of(file: &[u8]) -> Self {
-        Self { file: blake3::hash(file).to_hex().to_string(), size: file.len() as u64 }
+        Self { file: blake3::hash(file).to_hex().to_string(), size: file.len() as u64, side: None }
+    }
+
+    /// The same file, with the means of all four stages as features, for photos of `side` x `side` pixels. The side
+    /// is limited to 32 to 224.
+    #[must_use]
+    pub fn with_stages(self, side: usize) -> Self {
+        Self { side: Some(side.clamp(Self::MIN_SIDE, PHOTO_SIDE)), ..self }
+    }
+
+    /// The side of [`BackboneId::with_stages`]. Without one, the features are those of the last stage at 224 pixels.
+    #[must_use]
+    pub fn side(&self) -> Option<usize> {
+        self.side
+    }
+
+    /// The id of the file alone.
+    #[must_use]
+    pub fn weights(&self) -> Self {
+        Self { side: None, ..self.clone() }
+    }
+
+    #[doc(hidden)]
+    pub fn frame(&self) -> Frame {
+        self.side.map_or(Frame::TIMM, Frame::whole)
     }
 
     /// BLAKE3 of the file, in hexadecimal digits.
@@ -40,7 +79,7 @@ impl BackboneId {
         self.size
     }
 
-    /// Whether it is the default backbone.
+    /// Whether it equals [`BackboneId::resnet18`].
     #[must_use]
     pub fn is_resnet18(&self) -> bool {
         *self == Self::resnet18()
@@ -51,5 +90,6 @@ impl BackboneId {
     pub fn is_sound(&self) -> bool {
         blake3::Hash::from_hex(&self.file).is_ok_and(|hash| hash.to_hex().as_str() == self.file)
             && (1..=Self::MAX_BYTES).contains(&self.size)
+            && self.side.is_none_or(|side| (Self::MIN_SIDE..=PHOTO_SIDE).contains(&side))
     }
 }

@@ -14,6 +14,8 @@ pub enum Background {
     Light(u8),
     /// Photos, or drawings of both kinds.
     Varied,
+    /// Photos for tuning, which are resized as pretrained networks expect it. Only [`Conventions`] record this.
+    Photos,
 }
 
 impl Background {
@@ -22,7 +24,7 @@ impl Background {
         match self {
             Self::Dark(_) => Some(["light on dark", "dark on light"]),
             Self::Light(_) => Some(["dark on light", "light on dark"]),
-            Self::Varied => None,
+            Self::Varied | Self::Photos => None,
         }
     }
 }
@@ -57,6 +59,12 @@ impl Conventions {
     #[must_use]
     pub fn label(&self) -> Option<&str> {
         self.label.as_deref()
+    }
+
+    /// Whether the samples are photos for tuning.
+    #[doc(hidden)]
+    pub fn has_photos(&self) -> bool {
+        self.background == Some(Background::Photos)
     }
 
     /// Whether a version before 0.2.0 may have written these.

@@ -13,6 +13,7 @@ mod file_type;
 #[cfg(test)]
 mod fixtures;
 mod formats;
+mod frame;
 mod images;
 mod limits;
 mod picture;
@@ -36,6 +37,7 @@ pub use set::{
     Data,
     arrays::ArrayError,
     batches::{BatchSizeError, Batches},
+    photos::LostSampleError,
 };
 pub use shape::Shape;
 pub use source::{
@@ -52,12 +54,11 @@ pub use crate::{
         csv::{Questions, Spreadsheet, column_names},
         folder::{FoundImage, images_below, is_container, visit_images},
     },
+    frame::{Frame, PHOTO_SIDE, Turn},
     limits::MAX_FILE,
-    picture::{
-        PHOTO_SIDE, RESIZED_SIDE, Turn, is_small, is_turned, photo, photo_turned, picture, png_file,
-    },
+    picture::{is_turned, photo, picture, png_file, reframed, shorter_side},
     probes::Cues,
-    set::{assembly, features::FileHash, manifest},
+    set::{assembly, features::FileHash, manifest, photos::PhotoWriter},
     source::{PRIVATE, UNKNOWN, hints::Hints, kind_of},
     summary::{counted, listed_names},
 };

@@ -3,6 +3,7 @@
 mod npz;
 mod onnx;
 mod safetensors;
+mod timm;
 mod web_page;
 
 use std::path::Path;
@@ -11,6 +12,7 @@ pub(super) use self::{
     npz::write_npz,
     onnx::to_onnx,
     safetensors::{from_safetensors, write_safetensors},
+    timm::write_timm,
     web_page::write_web_page,
 };
 use crate::spec::{Spec, weights};
@@ -42,6 +44,8 @@ pub(crate) enum FileKind {
     Npz,
     /// A web page that works without a server.
     Html,
+    /// The weights of a tuned ResNet-18 as safetensors, for timm and torchvision.
+    Timm,
 }
 
 impl From<Format> for FileKind {
@@ -70,11 +74,16 @@ impl FileKind {
 
     /// Checks that the model of a run fits into such a file.
     pub(crate) fn check(self, spec: &Spec) -> std::io::Result<()> {
+        if self == Self::Timm && !timm::suits(spec) {
+            return Err(std::io::Error::other(
+                "only a model of --tune is an ordinary ResNet-18; leave --format out",
+            ));
+        }
         let bytes = weights(&spec.network).saturating_mul(size_of::<f32>());
         let limit = match self {
             Self::Onnx if bytes > MAX_ONNX => "an ONNX file holds at most 2 GiB",
             Self::Html if bytes > web_page::MAX_BYTES => "a web page holds at most 256 MiB",
-            Self::Safetensors | Self::Onnx | Self::Npz | Self::Html => return Ok(()),
+            Self::Safetensors | Self::Onnx | Self::Npz | Self::Html | Self::Timm => return Ok(()),
         };
         Err(std::io::Error::other(format!(
             "{limit}; name a .safetensors file, or choose smaller --layers"

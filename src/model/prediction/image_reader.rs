@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use crate::{
-    data::{Background, ImageFlaw, Images, photo, picture},
+    data::{BackboneId, Background, Frame, ImageFlaw, Images, photo, picture},
     features::{Backbone, FeaturesError},
-    ff::ResNet,
     pool::Pool,
     spec::Spec,
 };
@@ -16,7 +15,9 @@ pub(crate) struct ImageReader {
     measures: [usize; 3],
     bits: Option<u8>,
     background: Background,
-    backbone: Option<Arc<Backbone>>,
+    /// For photos, with or without a backbone.
+    frame: Option<Frame>,
+    backbone: Option<(BackboneId, Arc<Backbone>)>,
 }
 
 impl ImageReader {
@@ -24,23 +25,26 @@ impl ImageReader {
     /// If the model's backbone is not in the cache.
     pub(crate) fn new(spec: &Spec) -> Result<Self, FeaturesError> {
         let backbone = spec.form.backbone().map(Backbone::cached).transpose()?;
+        let backbone = spec.form.backbone().cloned().zip(backbone);
         let (measures, bits) = (spec.form.measures(), spec.form.conventions.bits);
-        Ok(Self { measures, bits, background: spec.background(), backbone })
+        Ok(Self {
+            measures,
+            bits,
+            background: spec.background(),
+            frame: spec.form.frame(),
+            backbone,
+        })
     }
 
     /// The number of values in a decoded image.
     pub(crate) fn image_len(&self) -> usize {
-        if self.backbone.is_some() {
-            ResNet::INPUT.values()
-        } else {
-            self.measures.iter().product()
-        }
+        self.frame.map_or_else(|| self.measures.iter().product(), Frame::values)
     }
 
     /// The cropped and resized pixels, and whether they were inverted to match the training images.
     pub(crate) fn decode(&self, file: &[u8]) -> Result<(Vec<u8>, bool), ImageFlaw> {
-        if self.backbone.is_some() {
-            return Ok((photo(file, self.bits)?, false));
+        if let Some(frame) = self.frame {
+            return Ok((photo(file, self.bits, frame)?, false));
         }
         let mut pixels = picture(file, self.measures, self.bits)?;
         let is_inverted = self.background.adapt(&mut pixels, self.measures);
@@ -50,7 +54,9 @@ impl ImageReader {
     /// The samples for decoded images.
     pub(crate) fn samples(&self, images: &[Vec<u8>], pool: &Pool) -> Images {
         let values = match &self.backbone {
-            Some(backbone) => pool.map(images, |image| backbone.network().features(image)).concat(),
+            Some((id, backbone)) => {
+                pool.map(images, |image| backbone.features(id, &[image])).concat()
+            }
             None => images.concat(),
         };
         Images::new(self.measures.iter().product(), values)

@@ -13,7 +13,7 @@ use std::{
 pub(crate) use self::image_reader::ImageReader;
 use super::trained_network::Model;
 use crate::{
-    data::{Column, ImageFlaw, Images, MAX_FILE},
+    data::{Column, Frame, ImageFlaw, Images, MAX_FILE, reframed},
     features::FeaturesError,
     ff::Inline,
     pool::Pool,
@@ -62,17 +62,21 @@ pub enum PredictError {
 }
 
 impl Model {
-    /// Classifies an image of the training size, given channel by channel and row by row. With a backbone that
-    /// size is 3 x 224 x 224.
+    /// Classifies an image of the training size, given channel by channel and row by row. A model of photos takes
+    /// 3 x 224 x 224 pixels as well as its own size.
     ///
     /// # Errors
     /// If it has another size, or the model was trained on a table.
     pub fn predict(&self, pixels: &[u8]) -> Result<Prediction, PredictError> {
         let reader = self.image_reader()?;
+        let pixels = match self.spec.form.frame().filter(|it| it.side() != Frame::TIMM.side()) {
+            Some(frame) if pixels.len() == Frame::TIMM.values() => reframed(pixels, frame),
+            _ => pixels.to_vec(),
+        };
         if pixels.len() != reader.image_len() {
             return Err(PredictError::Length { found: pixels.len(), wanted: reader.image_len() });
         }
-        self.classify(reader.samples(&[pixels.to_vec()], &Pool::new(1)).row(0).to_vec())
+        self.classify(reader.samples(&[pixels], &Pool::new(1)).row(0).to_vec())
     }
 
     /// Classifies an image file, which is cropped and resized as the training images were.

@@ -237,6 +237,7 @@ impl Node {
     fn report_progress(&mut self) {
         let progress = self.shell.reporter.progress(&self.state.snapshot());
         self.shell.net.describe(progress);
+        self.shell.net.set_contribution(self.shell.reporter.contribution());
         self.shell.report_fetches();
         self.shell.reporter.traffic(self.shell.net.traffic(), self.shell.net.links());
     }

@@ -1,8 +1,10 @@
 //! Turns a node's activity into events for its sink.
 
 mod audits;
+mod effort;
 mod names;
 mod network;
+mod notices;
 mod rate_limit;
 mod takeovers;
 mod traffic;
@@ -12,20 +14,20 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
     path::Path,
+    time::Duration,
 };
 
-use ffp2p_net::{Link, Traffic};
-use ffp2p_proto::{Audits, Checkpoint, Hash, Lease, NodeId, Notice, Role, ShardId, Snapshot, Task};
+use ffp2p_net::{Contribution, Link, Traffic};
+use ffp2p_proto::{Audits, Hash, NodeId, Role, ShardId, Snapshot};
 use tokio::time::Instant;
 
 use crate::{
     events::{Event, EventSink, Former, StepRate, Stopped, ready::ready},
-    ff::Objective,
-    model::eval_event,
     sharing::Fetched,
     spec::Spec,
     text::place,
 };
+use effort::Effort;
 pub(crate) use names::Names;
 use network::NetworkNotes;
 use takeovers::{Reason, Takeover, Takeovers};
@@ -49,6 +51,7 @@ pub(super) struct Reporter {
     loads: BTreeMap<ShardId, u64>,
     /// Steps done here, per shard.
     own_steps: Vec<u64>,
+    effort: Effort,
     /// Chapters trained here, per shard.
     chapters: Vec<u64>,
     /// The counts of each node as last reported.
@@ -73,6 +76,7 @@ impl Reporter {
         let none = vec![0; spec.plan().shard_count()];
         Self {
             sink: rate_limit::rate_limited(sink),
+            effort: Effort::new(&spec.plan()),
             spec,
             me,
             names,
@@ -131,95 +135,6 @@ impl Reporter {
             }
         } else if let Some(note) = self.network.of(event, self.is_complete) {
             self.note(note);
-        }
-    }
-
-    /// Reports a notice from the state machine. The shell handles completion.
-    pub(super) fn on_notice(&mut self, notice: Notice) {
-        let event = match notice {
-            // An observer that comes or goes makes no difference to the run.
-            Notice::PeerJoined { role: Role::Observer | Role::Onlooker, .. }
-            | Notice::PeerLeft { role: Role::Observer | Role::Onlooker, .. }
-            | Notice::Complete(_) => return,
-            Notice::PeerJoined { peer, .. } => {
-                self.had_peers = true;
-                self.takeovers.joined(peer);
-                if !self.names.came(peer) {
-                    return;
-                }
-                self.peer_event(peer, "joined")
-            }
-            Notice::PeerLeft { peer, goodbye, .. } => {
-                self.takeovers.left(peer, goodbye);
-                if !self.names.left(peer) {
-                    return;
-                }
-                self.peer_event(peer, if goodbye { "left" } else { "silent" })
-            }
-            Notice::Owner(lease) => self.owner_event(lease),
-            Notice::Chapter(checkpoint) => self.chapter_event(checkpoint),
-            Notice::Score(score) => eval_event(&self.spec, &score),
-            Notice::Corrected { chapter, against } => return self.corrected(chapter, against),
-            Notice::Uncorrected { chapter } => {
-                return self.note(format!(
-                    "chapter {chapter} was false, and the run cannot be repaired: start it \
-                     again with --secret, and give the secret only to people you trust"
-                ));
-            }
-            Notice::Accused { by, chapter } => {
-                return self.note_about(
-                    by,
-                    &format!(
-                        "has computed chapter {chapter}, which this machine trained, with another result, and ignores \
-                         this one from now on. Perhaps this machine's memory or processor makes mistakes (overclocked?), or \
-                         this is another version of the program"
-                    ),
-                );
-            }
-            Notice::Blame { peer, reason } => {
-                return self.note_about(peer, &format!("sent {reason}; ignored"));
-            }
-        };
-        self.sink.on_event(&event);
-    }
-
-    /// Reports a chapter that failed its audit.
-    fn corrected(&mut self, chapter: u64, against: Option<NodeId>) {
-        self.is_complete = false;
-        let whose = against.map_or("its origin is unknown".to_owned(), |peer| {
-            format!("it is the work of {}", self.names.of(peer))
-        });
-        self.note(format!(
-            "chapter {chapter} was false, as training it again has shown ({whose}); the run continues from the correct result"
-        ));
-    }
-
-    fn owner_event(&mut self, lease: Lease) -> Event {
-        let (peer, term) = (lease.owner.to_string(), lease.term.0);
-        let (name, own) = (self.names.of(lease.owner), self.names.is_own(lease.owner));
-        match lease.task {
-            Task::Shard(shard) => {
-                self.takeovers.assign(shard, lease);
-                Event::Owner { shard: shard.0, peer, name, own, term }
-            }
-            Task::Branch { chapter, branch } => {
-                let from = self.takeovers.assign_branch(lease.task, lease.owner);
-                let from = from.map(|(peer, reason)| self.former(peer, reason));
-                // Scripts expect the field in softmax runs, whose number of branches depends on their length.
-                let network = &self.spec.network;
-                let branch = (network.branches > 1 || network.objective == Objective::Softmax)
-                    .then_some(branch);
-                Event::ChapterOwner { chapter, branch, peer, name, own, term, from }
-            }
-        }
-    }
-
-    fn chapter_event(&self, checkpoint: Checkpoint) -> Event {
-        Event::Chapter {
-            shard: checkpoint.shard.0,
-            chapter: self.spec.plan().chapter_ending(checkpoint.step),
-            loss: checkpoint.loss_micro as f64 / 1e6,
-            peer: checkpoint.by.to_string(),
         }
     }
 
@@ -299,6 +214,7 @@ impl Reporter {
         if self.is_complete {
             return ffp2p_net::Progress { permille: 1000, workers, millisteps: 0 };
         }
+        self.effort.progress(&shards, self.started.elapsed());
         self.takeovers(snapshot);
         self.audits(snapshot);
         let steps_per_second = self.rate.report(&shards);
@@ -322,7 +238,8 @@ impl Reporter {
     }
 
     /// Counts a local step. Reports the node's first step, and the first after each shard load.
-    pub(super) fn step(&mut self, shard: ShardId, load: u64, step: u64) {
+    pub(super) fn step(&mut self, shard: ShardId, load: u64, step: u64, took: Duration) {
+        self.effort.step(shard, took, self.started.elapsed());
         if let Some(count) = self.own_steps.get_mut(usize::from(shard.0)) {
             *count += 1;
         }
@@ -334,6 +251,10 @@ impl Reporter {
         if is_model && self.loads.insert(shard, load) != Some(load) {
             self.sink.on_event(&Event::Taken { shard: shard.0, step });
         }
+    }
+
+    pub(super) fn contribution(&self) -> Contribution {
+        self.effort.contribution()
     }
 
     /// Counts a locally trained chapter.
@@ -350,7 +271,13 @@ impl Reporter {
 
     /// The run is complete; its model is in `store`, if there is one.
     pub(super) fn done(&mut self, model: Hash, traffic: Traffic, store: Option<&str>) {
-        self.is_complete = true;
+        self.effort
+            .progress(&vec![self.spec.network.steps; self.own_steps.len()], self.started.elapsed());
+        if !std::mem::replace(&mut self.is_complete, true) && self.effort.is_shared {
+            let (name, own) = (self.names.of(self.me), self.contribution());
+            let (share, speedup) = (own.share(), own.speedup());
+            self.sink.on_event(&Event::Contribution { name, own: true, share, speedup });
+        }
         self.sink.on_event(&Event::Done {
             model: model.to_string(),
             seconds: self.started.elapsed().as_secs_f64(),

@@ -1,5 +1,7 @@
 //! The trainer's commands and replies. Each shard load has a number, so stale replies can be recognised.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, ShardId};
 
@@ -65,6 +67,7 @@ pub(crate) enum Reply {
         step: u64,
         batch: Option<Blob>,
         checkpoint: Option<(Blob, u64)>,
+        took: Duration,
     },
     Refreshed {
         shard: ShardId,

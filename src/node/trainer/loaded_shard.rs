@@ -69,8 +69,9 @@ impl Loaded {
         let bytes = match (&mut self.state, &mut self.start) {
             (State::Shard(state), Some(start)) => {
                 let step = state.step;
-                let end =
-                    if spec.sends_moments() { (**state).clone() } else { state.copy_weights() };
+                // From here on the shard needs only its weights, so the change can have its moments.
+                let weights = ShardState { step, ..state.copy_weights() };
+                let end = std::mem::replace(&mut **state, weights);
                 let change = Change::between(spec, place, start, end);
                 if by_branch {
                     checkpoint::encode_change(&change, spec, place, step, chapter.end)

@@ -71,7 +71,7 @@ impl Speed {
         Some(self.renew(self.smoothed + share * (measured - self.smoothed), count))
     }
 
-    /// Measures millions of multiply-accumulates per second by training a last-layer shard on
+    /// Measures millions of multiply-accumulates per second by training one shard on
     /// synthetic data. Matrix products alone would be up to twice as fast.
     pub(super) fn benchmark(
         &mut self,
@@ -79,7 +79,9 @@ impl Speed {
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> u64 {
-        let shard = Shard { layer: spec.depth() - 1, index: 0 };
+        // With a small batch, the last stage would spend its time on updating its many weights.
+        let layer = if spec.layers.has_stages() { 0 } else { spec.depth() - 1 };
+        let shard = Shard { layer, index: 0 };
         let spec = &shortened(spec, shard);
         let mut state = ShardState::init(spec, shard);
         let step = synthetic_step(spec, shard);

@@ -212,7 +212,7 @@ impl<'a> Worker<'a> {
                     self.buffers.give(it.states);
                     batch
                 });
-                Reply::Trained { shard, load, step, batch, checkpoint }
+                Reply::Trained { shard, load, step, batch, checkpoint, took: begin.elapsed() }
             }
             Err(StepError::Unreadable(error)) => refused(self.bad(&error, place, reads)),
             Err(StepError::Fault(fault)) => self.diverged(place, step, fault, refused(None)),
@@ -236,7 +236,7 @@ impl<'a> Worker<'a> {
             State::Shard(state) => {
                 let (outputs, report) = self.train_shard(place, state, step, reads)?;
                 let fault = if checkpoint { state.fault() } else { None };
-                if let Some(fault) = report.fault.or(fault) {
+                if let Some(fault) = report.fault.or(fault).or(self.schedule.fault()) {
                     return Err(StepError::Fault(fault));
                 }
                 loaded.add(report.loss);
@@ -276,8 +276,12 @@ impl<'a> Worker<'a> {
     }
 
     /// Makes the checkpoint of a chapter's end.
-    fn merge(&self, shard: ShardId, step: u64, parts: Parts<'_>) -> Reply {
-        let place = self.places[usize::from(shard.0)];
+    fn merge(&mut self, shard: ShardId, step: u64, parts: Parts<'_>) -> Reply {
+        let (place, spec) = (self.places[usize::from(shard.0)], self.schedule.network());
+        if spec.layers.has_stages() && place == spec.top_shard() {
+            // The last stage has most of the weights, and the first needs the largest buffers.
+            self.buffers = Buffers::default();
+        }
         let outcome = match merging::merge(&self.schedule, &self.plan, place, step, parts) {
             Ok(made) => Ok(made),
             Err(MergeError::Bad(bad)) => Err(Some(Hash::of(bad))),
@@ -315,7 +319,7 @@ impl<'a> Worker<'a> {
         let Some(mut loaded) = self.take(at, can) else { return refused(None) };
         let place = self.places[usize::from(shard.0)];
         let done = match self.forward(place, &mut loaded.state, step, reads) {
-            Ok(Some(outputs)) => match outputs.fault() {
+            Ok(Some(outputs)) => match outputs.fault().or(self.schedule.fault()) {
                 Some(fault) => self.diverged(place, step, fault, refused(None)),
                 None => {
                     let batch = hashed(encode(&outputs, self.schedule.network(), place));

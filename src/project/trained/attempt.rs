@@ -31,6 +31,21 @@ struct Note {
     /// The hash of the project's model: the earlier one until the end, and then the result.
     model: Option<String>,
     is_finished: bool,
+    #[serde(default)]
+    tunes: bool,
+    /// The accuracy of the quick model that the tuning replaces.
+    #[serde(default)]
+    quick: Option<f64>,
+}
+
+/// What a training starts from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Beginning {
+    /// An interrupted training, or else the project's model.
+    Continue,
+    Afresh,
+    /// The pretrained network.
+    Tune,
 }
 
 /// A training, finished or not.
@@ -62,9 +77,11 @@ impl Project {
     }
 
     /// The training that was interrupted, or else a new one, whose log is empty.
-    pub(crate) fn begin_attempt(&self, afresh: bool) -> Result<Attempt, ProjectError> {
+    pub(crate) fn begin_attempt(&self, beginning: Beginning) -> Result<Attempt, ProjectError> {
         self.settings()?;
-        let continues = |it: &Attempt| !it.is_finished() && (!afresh || it.given().init.is_none());
+        let (afresh, tunes) = (beginning != Beginning::Continue, beginning == Beginning::Tune);
+        let is_alike = |it: &Attempt| it.given().init.is_none() && it.note.tunes == tunes;
+        let continues = |it: &Attempt| !it.is_finished() && (!afresh || is_alike(it));
         if let Some(attempt) = self.attempt().filter(continues) {
             return Ok(attempt);
         }
@@ -78,7 +95,8 @@ impl Project {
             fs::copy(&start, folder.join(START)).map_err(failed(&folder))?;
         }
         let (version, examples) = (env!("CARGO_PKG_VERSION").to_owned(), Examples::of(self));
-        let note = Note { version, examples, model, is_finished: false };
+        let quick = tunes.then(|| self.quick_accuracy()).flatten();
+        let note = Note { version, examples, model, is_finished: false, tunes, quick };
         let attempt = Attempt { project: self.clone(), folder, note };
         attempt.save()?;
         Ok(attempt)
@@ -118,7 +136,14 @@ impl Attempt {
 
     pub(crate) fn given(&self) -> Given {
         let init = Some(self.folder.join(START)).filter(|it| it.exists());
-        Given { init, ..self.project.given(true) }
+        let mut given = Given { init, ..self.project.given(true) };
+        given.settings.tune = self.note.tunes.then_some(true);
+        given
+    }
+
+    /// The accuracy of the quick model before, if this is a tuning.
+    pub(crate) fn quick_accuracy(&self) -> Option<f64> {
+        self.note.quick
     }
 
     pub(crate) fn store(&self) -> PathBuf {

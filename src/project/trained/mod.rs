@@ -15,7 +15,7 @@ use std::{
 use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::attempt::Attempt;
+pub(crate) use self::attempt::{Attempt, Beginning};
 pub(crate) use self::examples::Examples;
 use super::{
     classes::{Mark, find},

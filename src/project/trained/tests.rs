@@ -30,7 +30,7 @@ fn is_changed(project: &Project) -> bool {
 fn a_rename_carries_over_and_any_other_change_shows() {
     let (_folder, _, project) = empty();
     fill(&project, &["b", "a/b"]);
-    let mut attempt = project.begin_attempt(false).unwrap();
+    let mut attempt = project.begin_attempt(super::Beginning::Continue).unwrap();
     train_to(&project, attempt.out());
     attempt.finish().unwrap();
     let in_file = || Model::load(&project.model_path()).unwrap().spec.form.classes;

@@ -126,6 +126,7 @@ macro_rules! builder {
                 Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
+                    tune: spec.form.conventions.has_photos().then_some(true),
                     features: spec.form.conventions.backbone.as_ref().map(spec::Features::of),
                 }
             }

@@ -3,7 +3,7 @@
 use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
     data::Shape,
-    ff::{Head, LabelEmbedding, LrSchedule, Negatives, Norm, Objective, Optimizer},
+    ff::{Head, LabelEmbedding, LrSchedule, Negatives, Norm, Objective, Optimizer, ResNet},
     spec::Classifier,
 };
 
@@ -23,7 +23,12 @@ const FEATURE_UNITS: usize = 256;
 const FEATURE_BATCH: usize = 32;
 const FEATURE_STEPS: u64 = 500;
 
-/// A weaker label drowns among 512 normalised features.
+/// From this many photos on, the features of all stages are learnt better with larger batches and a smaller layer,
+/// unless there are many classes.
+const MANY_PHOTOS: u32 = 1000;
+const MANY_CLASSES: usize = 32;
+
+/// A weaker label drowns among the normalised features.
 const FEATURE_LABEL_STRENGTH: f32 = 5.0;
 
 /// The number of epochs that gives about `steps` steps.
@@ -83,9 +88,26 @@ pub(super) fn for_features(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
             ..common
         };
     }
-    let norm = given.head.is_some_and(|it| it != Head::Linear).then_some(Norm::Batch);
-    SpecBuilder { dropout: Some(0.5), label_smoothing: Some(0.1), norm, ..common }
-        .or(tables(given, shape))
+    // The features of the lower stages vary little around their means, which batch normalisation removes.
+    let has_stages = shape.width == ResNet::STAGE_FEATURES && batch_size > 1;
+    let norm =
+        (has_stages || given.head.is_some_and(|it| it != Head::Linear)).then_some(Norm::Batch);
+    let usual = SpecBuilder { dropout: Some(0.5), label_smoothing: Some(0.1), norm, ..common };
+    let are_many = has_stages && shape.train >= MANY_PHOTOS && !given.is_federated();
+    let own = are_many.then(|| for_many_photos(given, shape));
+    own.unwrap_or_default().or(usual).or(tables(given, shape))
+}
+
+fn for_many_photos(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
+    let batch_size = given.batch_size_or(128, shape.train);
+    let is_smaller = shape.classes <= MANY_CLASSES && given.shards.is_none();
+    SpecBuilder {
+        layers: is_smaller.then(|| [shape.width, FEATURE_UNITS / 2].into()),
+        epochs: Some(epochs(TABLE_STEPS, given, shape.train, batch_size).clamp(10, 30)),
+        batch_size: Some(batch_size),
+        dropout: Some(0.3),
+        ..SpecBuilder::default()
+    }
 }
 
 /// Whether the objective is goodness, or a setting is given that only goodness has.

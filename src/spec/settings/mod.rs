@@ -6,3 +6,4 @@ mod dense_recipes;
 pub(super) mod flags;
 mod recipe;
 pub(super) mod table;
+pub(super) mod tuning;

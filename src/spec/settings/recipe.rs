@@ -6,6 +6,7 @@ use super::{
     builder::SpecBuilder,
     defaults::LONG_RUN_EPOCHS,
     dense_recipes::{epochs, for_features, tables},
+    tuning::tuning,
 };
 use crate::{
     data::{Background, Cues, Data, Shape, kind_of},
@@ -159,6 +160,9 @@ impl SpecBuilder {
     #[must_use]
     pub fn chosen(&self, data: &Data) -> Self {
         let of = |recipe: Recipe| recipe.settings(self, data).except(self);
+        if data.are_photos() {
+            return tuning(self, data).except(self);
+        }
         if let Some(recipe) = self.recipe.or((!data.table().is_empty()).then_some(Recipe::Tables)) {
             return of(recipe);
         }

@@ -19,6 +19,19 @@
 /// Passes the table to the macro `$consumer`, which needs `ff` and `spec` in scope.
 macro_rules! settings_table {
     ($consumer:ident) => {
+        $crate::spec::first_settings! { $consumer
+            "Fine-tuning" {
+                /// Fine-tune a pretrained ResNet-18 on the photos.
+                /// It takes minutes, and several machines share the work. They receive the photos at a reduced size.
+                tune(BOOL): bool, rule: "false", inherited: true;
+            }
+        }
+    };
+}
+
+/// The same for the rows of the released `SpecArgs`, which cannot grow. New rows go into the table above.
+macro_rules! first_settings {
+    ($consumer:ident $($later:tt)*) => {
         $consumer! {
             "Data and length" {
                 /// Preset for the settings that you leave out.
@@ -28,7 +41,7 @@ macro_rules! settings_table {
 
                 /// Train on the outputs of a pretrained network, not on pixels.
                 /// `resnet18`, `none`, or a safetensors file with other weights for a ResNet-18. Other machines
-                /// receive only the features.
+                /// receive only the features. With `--tune` it names the initial weights.
                 features(NETWORK): spec::Features, rule: "resnet18 for photos", inherited: true;
                 /// Number of classes, if the data have no samples of the last ones.
                 /// At most 256.
@@ -46,11 +59,14 @@ macro_rules! settings_table {
                 seed(N): u64 = 1 => network.seed;
             }
 
+            $($later)*
+
             "Layers and objective" {
                 /// Layer widths, starting with the input.
-                /// For example `784,500,500`, or `512,256` on features. Convolutions start with channels x height x width, as in
+                /// For example `784,500,500`, or `960,256` on features. Convolutions start with channels x height x width, as in
                 /// `3x32x32,64c3p2,500`: `64c3` is 64 filters of 3 x 3, and `p2` adds 2 x 2 pooling. They need
                 /// the softmax objective. `64c3p2+64c3` is a pair of convolutions that share one head.
+                /// `64r` is a stage of a ResNet-18, and `64r/4` one that learns at a quarter of the rate.
                 layers(LIST): ff::Architecture => network.layers,
                     rule: "the input, then 500,500,500,500", inherited: true,
                     pixels: |it| it.is_convolutional();
@@ -214,4 +230,4 @@ macro_rules! settings_table {
     };
 }
 
-pub(crate) use settings_table;
+pub(crate) use {first_settings, settings_table};

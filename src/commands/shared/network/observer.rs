@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use ffp2p_net::{About, BlobSource, Event, Handle, Traffic};
+use ffp2p_net::{About, BlobSource, Contribution, Event, Handle, Traffic};
 use ffp2p_proto::{
     Checkpoint, Config, Hash, Input, Message, NodeId, Notice, Output, Role, ShardId, Snapshot,
     State, Time,
@@ -28,8 +28,9 @@ pub(crate) struct Observer {
     started: Instant,
     names: Names,
     /// Pending requests for the peers' descriptions.
-    requests: JoinSet<(NodeId, Option<About>)>,
+    requests: JoinSet<(NodeId, Option<About>, Option<Contribution>)>,
     descriptions: BTreeMap<NodeId, About>,
+    contributions: BTreeMap<NodeId, Contribution>,
     /// The final checkpoints, until [`Self::step`] returns them.
     complete: Option<Vec<Checkpoint>>,
 }
@@ -60,6 +61,7 @@ impl Observer {
             started: Instant::now(),
             requests: JoinSet::new(),
             descriptions: BTreeMap::new(),
+            contributions: BTreeMap::new(),
             complete: None,
         })
     }
@@ -81,10 +83,11 @@ impl Observer {
                 filter(event.ok_or(NodeError::Stopped("network"))?).and_then(|it| self.receive(it))
             }
             Some(answer) = self.requests.join_next() => {
-                let (peer, about) = answer.map_err(|error| {
+                let (peer, about, contribution) = answer.map_err(|error| {
                     CommandError::Failed(format!("a question to a peer failed: {error}"))
                 })?;
                 self.descriptions.extend(about.map(|about| (peer, about)));
+                self.contributions.extend(contribution.map(|it| (peer, it)));
                 None
             }
             () = tokio::time::sleep_until(wakeup) => Some(Input::Wakeup),
@@ -102,7 +105,7 @@ impl Observer {
             let (net, run) = (self.net.clone(), self.run);
             self.requests.spawn(async move {
                 let described = net.fetch_spec(peer, run).await.ok();
-                (peer, described.and_then(|described| described.about))
+                (peer, described.and_then(|it| it.about), net.fetch_contribution(peer).await)
             });
         }
         match input_of(event, &self.store) {
@@ -185,6 +188,11 @@ impl Observer {
     /// The peers' descriptions of themselves. Only an onlooker requests them.
     pub(crate) fn descriptions(&self) -> &BTreeMap<NodeId, About> {
         &self.descriptions
+    }
+
+    /// As [`Self::descriptions`].
+    pub(crate) fn contribution(&self, node: NodeId) -> Option<Contribution> {
+        self.contributions.get(&node).copied()
     }
 
     pub(crate) fn traffic(&self) -> Traffic {

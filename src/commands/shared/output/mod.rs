@@ -6,3 +6,4 @@ pub(crate) mod pixel_notes;
 pub(crate) mod progress_notes;
 pub(crate) mod recipe_notes;
 pub(crate) mod run_notes;
+pub(crate) mod tuning_notes;

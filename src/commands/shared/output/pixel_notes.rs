@@ -10,7 +10,7 @@ use crate::{
 /// `None` unless the samples are pixels that might be photos.
 pub(crate) fn pixel_note(given: &Given, data: &Data) -> Option<String> {
     let are_digits = ["digits", "mnist"].contains(&kind_of(data.id()));
-    if !data.are_images() || data.shape().height == 1 || are_digits {
+    if !data.are_images() || data.are_photos() || data.shape().height == 1 || are_digits {
         return None;
     }
     let causes = pixel_causes(&given.settings, &given.reading, data);
@@ -45,7 +45,7 @@ fn way(causes: &[PixelCause]) -> String {
         match cause {
             PixelCause::Setting(flag) => flags.push(flag.as_str()),
             PixelCause::DenseLayers => {
-                steps.push(format!("begin --layers with {}", ResNet::FEATURES))
+                steps.push(format!("begin --layers with {}", ResNet::STAGE_FEATURES))
             }
             PixelCause::Federated
             | PixelCause::NoFolder

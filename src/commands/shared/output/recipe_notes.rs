@@ -1,6 +1,6 @@
 //! Notes before a new run: the recipe's choices, the limit on machines and the estimated duration.
 
-use super::{pixel_notes::pixel_note, progress_notes::note};
+use super::{pixel_notes::pixel_note, progress_notes::note, tuning_notes::duration_note};
 use crate::{
     bench,
     config::Given,
@@ -23,7 +23,10 @@ const SMALL_SIDE: usize = 32;
 pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec, data, .. }: &Run) {
     let (network, chosen) = (&spec.network, given.settings.chosen(data).to_flags());
     // A resumed or fine-tuned run inherits its settings.
-    if !chosen.is_empty() && given.settings.build(data).is_ok_and(|built| built == *spec) {
+    let start = spec.start.clone().filter(|_| given.init.is_none());
+    if !chosen.is_empty()
+        && given.settings.build(data).is_ok_and(|built| Spec { start, ..built } == *spec)
+    {
         note(sink, format!("the recipe chose {}", chosen.join(" ")));
     }
     if data.backbone().is_some() && given.settings.features.is_none() && given.init.is_none() {
@@ -54,7 +57,12 @@ pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec,
     }
     for (matters, cue, is_kept, flag) in [
         (handedness, "left and right", !network.flip, "--flip false"),
-        (brightness, "brightness or contrast", network.standardized, "--keep-brightness true"),
+        (
+            brightness && !data.are_photos(),
+            "brightness or contrast",
+            network.standardized,
+            "--keep-brightness true",
+        ),
         (position, "exact position", network.shift == 0, "--shift 0"),
     ] {
         let effect = match is_kept {
@@ -90,6 +98,7 @@ pub(crate) fn machine_limit(given: &Given, run: &Run) -> Option<String> {
         (true, false) => {
             "; on MNIST that costs 1.3 points of accuracy in 1,200 steps, and 0.4 in 4,800"
         }
+        (true, true) if run.data.are_photos() => ", at some cost in accuracy",
         (true, true) => "; on 2,000 photos that costs 4 points of accuracy in 5 epochs",
         (false, _) => ", at some cost in accuracy",
     };
@@ -102,11 +111,15 @@ pub(crate) fn machine_limit(given: &Given, run: &Run) -> Option<String> {
 /// Estimates the duration of a convolutional run, and suggests how to shorten it.
 pub(crate) fn report_duration(sink: &mut dyn EventSink, checked: &Run, threads: usize) {
     let spec = &checked.spec;
-    if !spec.network.layers.is_convolutional() || spec.network.steps < MIN_TIMED_STEPS {
+    let is_short = spec.network.steps < MIN_TIMED_STEPS && !checked.data.are_photos();
+    if !spec.network.layers.is_convolutional() || is_short {
         return;
     }
     let pool = Pool::new(threads);
     let Ok(seconds) = pool.inside(|| bench::whole_run(checked, threads, &pool)) else { return };
+    if checked.data.are_photos() {
+        return note(sink, duration_note(spec, seconds));
+    }
     let mut message =
         format!("the whole run will take about {} on this machine alone", duration(seconds));
     let fewer = spec.epochs.div_ceil(3);

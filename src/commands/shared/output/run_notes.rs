@@ -2,7 +2,9 @@
 //!
 //! Rule: with `--json` no note is added after the last event of a command that ends by itself.
 
-use super::recipe_notes::machine_limit;
+use std::thread::{self, JoinHandle};
+
+use super::{recipe_notes::machine_limit, tuning_notes::Verdict};
 use crate::{
     cli::OutputArgs,
     config::Given,
@@ -10,6 +12,7 @@ use crate::{
     sharing::Cache,
     spec::{Run, Spec},
     text::{megabytes, shown_path},
+    view::complain,
 };
 
 /// Why `join` does not end with its run.
@@ -24,6 +27,9 @@ pub(crate) struct RunNotes {
     last: Vec<String>,
     stays: Option<String>,
     is_done: bool,
+    /// With the run's last epoch, and that epoch's accuracy once it is known.
+    verdict: Option<(Verdict, u64, Option<f64>)>,
+    comparison: Option<JoinHandle<String>>,
 }
 
 impl RunNotes {
@@ -35,6 +41,8 @@ impl RunNotes {
             last: Vec::new(),
             stays: None,
             is_done: false,
+            verdict: None,
+            comparison: None,
         }
     }
 
@@ -52,6 +60,24 @@ impl RunNotes {
         self.first.extend(machine_limit(given, run));
     }
 
+    /// Suggests `--tune` at the end, or compares its result with the quick model.
+    pub(crate) fn judge_photos(&mut self, given: &Given, run: &Run, threads: usize) {
+        self.verdict = Verdict::of(given, run, threads).map(|it| (it, run.spec.epochs, None));
+    }
+
+    fn begin_verdict(&mut self) {
+        let Some((verdict, _, Some(accuracy))) = self.verdict.take() else { return };
+        match verdict {
+            Verdict::Offer(offer) => self.last.extend(offer(accuracy)),
+            Verdict::Comparison(compare) => {
+                self.last.push(
+                    "the tuned model is complete; comparing it with the quick one".to_owned(),
+                );
+                self.comparison = thread::Builder::new().spawn(move || compare(accuracy)).ok();
+            }
+        }
+    }
+
     /// Explains at the end why the node keeps running, and whether stopping it would lose the model.
     pub(crate) fn stays(&mut self, is_saved: bool) {
         let advice =
@@ -63,10 +89,11 @@ impl RunNotes {
     pub(crate) fn cached_data(&mut self, spec: &Spec) {
         let sets = Cache::of_user().map(|cache| cache.list()).unwrap_or_default();
         let id = spec.data.replacen(':', "-", 1);
+        let kind = if spec.form.conventions.has_photos() { "reduced" } else { "fetched" };
         for set in sets.iter().filter(|set| id.starts_with(&set.name)) {
             let (size, folder, name) = (megabytes(set.bytes), shown_path(&set.folder), &set.name);
             self.last.push(format!(
-                "the fetched data set ({size}) stays in {folder}; `ffp2p data rm {name}` removes it"
+                "the {kind} data set ({size}) stays in {folder}; `ffp2p data rm {name}` removes it"
             ));
         }
     }
@@ -89,6 +116,14 @@ impl RunNotes {
 
 impl EventSink for RunNotes {
     fn on_event(&mut self, event: &Event) {
+        if let (Event::Eval { epoch, softmax_accuracy, .. }, Some((_, last, accuracy))) =
+            (event, &mut self.verdict)
+            && epoch == last
+        {
+            *accuracy = Some(*softmax_accuracy);
+        } else if matches!(event, Event::Done { .. }) {
+            self.begin_verdict();
+        }
         let is_end = matches!(event, Event::Done { .. } | Event::Stopped(_));
         let mut notes = if is_end { std::mem::take(&mut self.last) } else { Vec::new() };
         if self.is_json {
@@ -99,9 +134,24 @@ impl EventSink for RunNotes {
         if matches!(event, Event::Ready { .. }) {
             notes.append(&mut self.first);
         }
-        // With the next regular event, so that it follows the node's own notes and is the last line on the screen.
-        notes
-            .extend(self.stays.take_if(|_| self.is_done && matches!(event, Event::Traffic { .. })));
+        // With the next regular event, so that they follow the node's own notes and are the last lines on the screen.
+        if self.is_done && self.stays.is_some() && matches!(event, Event::Traffic { .. }) {
+            notes.extend(
+                self.comparison.take_if(|it| it.is_finished()).and_then(|it| it.join().ok()),
+            );
+            notes.extend(self.stays.take_if(|_| self.comparison.is_none()));
+        }
         self.emit(notes);
+    }
+}
+
+impl Drop for RunNotes {
+    /// A command that ends by itself waits for the comparison. A node that stays was told to stop.
+    fn drop(&mut self) {
+        let comparison = self.comparison.take().filter(|_| self.stays.is_none());
+        match comparison.and_then(|it| it.join().ok()) {
+            Some(message) if self.is_json => complain(&format!("note: {message}")),
+            message => self.emit(message),
+        }
     }
 }

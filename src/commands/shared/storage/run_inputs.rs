@@ -8,6 +8,7 @@ use crate::{
     cache::{keep_model, kept_model},
     commands::shared::error::CommandError,
     data::{Data, DataError, Source},
+    features::{cached_file, initial_weights},
     model::begin_with,
     sharing::Cache,
     spec::{Run, Spec, StartName},
@@ -23,6 +24,11 @@ pub(crate) fn record_data_path(spec: &Spec, data: Option<&str>) {
     if let Err(error) = noted {
         tracing::debug!(%error, "where the data lie is not noted");
     }
+}
+
+/// The path that [`record_data_path`] has recorded, as `--data` takes it.
+pub(crate) fn recorded_data_path(spec: &Spec) -> Option<String> {
+    StateDir::of_user().ok()?.data_of(spec)
 }
 
 /// Caches the starting model, so that the run can resume without `--init`.
@@ -55,7 +61,7 @@ pub(crate) fn with_local_start_model(
             Ok(file) => (path, Bytes::from(file)),
             Err(error) => return wrong(format!("--init {}: {error}", shown_path(path))),
         },
-        None => match kept_model(blob) {
+        None => match kept_model(blob).or_else(|| cached_file(&initial_weights(&checked.spec)?)) {
             Some(file) => (Path::new("the model that the run begins with"), file),
             None => {
                 let name = blob.hash.short();

@@ -4,7 +4,8 @@
  * @typedef {object} Shown The parts of the program's answer that concern sharing.
  * @property {{ shared: boolean, listening: boolean, ended: string | null }} sharing
  * @property {{ phase: string } | null} process
- * @property {{ features: boolean } | null} model
+ * @property {{ features: boolean, tuned: boolean } | null} model
+ * @property {boolean} tunes Whether the latest training is a tuning.
  * @property {object | null} table
  * @property {boolean} shareable Whether there is a run on the present examples.
  * @property {string | null} secret
@@ -28,9 +29,10 @@ function say(id, text) {
 }
 
 /** @param {Shown} shown */
-function dataInWords({ table, model, shareable, process }) {
+function dataInWords({ table, model, shareable, process, tunes }) {
   if (table) return 'the rows of the table, with every column that is learnt from';
-  const features = '512 numbers that describe each photo';
+  if (tunes || model?.tuned) return 'the photos themselves, at a reduced size';
+  const features = 'numbers that describe each photo';
   if (!model || !shareable || process?.phase === 'training') return `${features}, or the pictures themselves if they are trained on pixels, as small ones are`;
   return model.features ? `${features} (not the photos)` : 'the pictures themselves';
 }

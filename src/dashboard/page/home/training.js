@@ -57,7 +57,10 @@ function sentence(project, state) {
   if (log.next > 0 && state.phase !== 'done' && log.isRead) return 'The training was interrupted. Train continues it.';
   if (photos) {
     const of = model.features ? `${count(photos.all, 'photo')}, each judged by a model that had not seen it` : `${count(photos.all, 'test picture')} that it was not trained on`;
-    return `Trained: ${percent(photos.right / photos.all, 1)} right (${photos.right} of ${of})`;
+    const { quick } = project.shown;
+    const advice = quick > photos.right / photos.all ? ', which is better; Train from the start brings it back' : '';
+    const before = model.tuned && quick ? `. The quick model had ${percent(quick, 1)}${advice}.` : '';
+    return `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right (${photos.right} of ${of})${before}`;
   }
   if (model?.inputs.length > 0 && last && log.model === model.hash) {
     return `Trained: ${percent(last.softmax_accuracy, 1)} right, of ${count(last.samples, 'test row')} that it was not trained on`;
@@ -90,6 +93,8 @@ export function drawRun(project) {
 function drawButtons(project) {
   const isReady = estimate.project === project && estimate.isReady;
   $('train').disabled = $('afresh').disabled = !isReady;
+  $('tuning').hidden = !isReady || project.isTraining || !estimate.tuning;
+  setText($('tune-words'), estimate.tuning ?? '');
   drawSharing(project.shown, isReady, (action, fields) => project.change(action, fields));
 }
 
@@ -102,6 +107,7 @@ async function drawEstimate(project) {
   if (estimate !== own || !project.isOpen) return;
   const { seconds, download, problem } = answer;
   own.isReady = !problem;
+  own.tuning = answer.tuning;
   // A failure may pass, so the next redraw asks again.
   if (problem) own.state = null;
   drawButtons(project);
@@ -124,6 +130,7 @@ export function drawTraining(project) {
   own.pulse = project.shown.pulse;
   Object.assign($('train'), { hidden: project.isTraining, textContent: model ? 'Train again' : 'Train', onclick: train(false) });
   Object.assign($('afresh'), { hidden: project.isTraining || !model || Boolean(table), onclick: train(true) });
+  $('tune').onclick = () => project.change('tune', () => (project.isTraining ? null : {}));
   Object.assign($('stop'), { hidden: !project.isTraining, onclick: () => ask(project, 'stop').then(() => project.refresh()) });
   for (const note of document.querySelectorAll('.changed')) note.hidden = !model?.changed || (project.isTraining && note.id === 'changed');
   drawButtons(project);

@@ -3,12 +3,8 @@
 //! Rule: the arithmetic is that of Pillow's `resize`, so the pixels equal those of timm's own preprocessing.
 
 use super::raster::Raster;
-use crate::shape::Dims;
+use crate::{frame::Frame, shape::Dims};
 
-/// The side of the square.
-pub const PHOTO_SIDE: usize = 224;
-/// The shorter side before cropping; the square keeps 95 % of it.
-pub const RESIZED_SIDE: usize = 235;
 /// Fractional bits of the weights.
 const PRECISION: u32 = 22;
 
@@ -29,9 +25,9 @@ fn cubic(x: f64) -> f64 {
 
 /// The taps for an axis of `length` pixels, stored as means of `block`, of which the first lacks `margin` pixels.
 /// `short` is the image's shorter side.
-fn taps(length: usize, short: usize, block: usize, margin: usize) -> Vec<Taps> {
-    let resized = (RESIZED_SIDE as u64 * length as u64 / short as u64) as f64;
-    let offset = ((resized - PHOTO_SIDE as f64) / 2.0).round_ties_even();
+fn taps(frame: Frame, length: usize, short: usize, block: usize, margin: usize) -> Vec<Taps> {
+    let resized = (frame.resized() as u64 * length as u64 / short as u64) as f64;
+    let offset = ((resized - frame.side() as f64) / 2.0).round_ties_even();
     let scale = length as f64 / block as f64 / resized;
     let width = scale.max(1.0);
     let taps = |at: usize| {
@@ -43,7 +39,7 @@ fn taps(length: usize, short: usize, block: usize, margin: usize) -> Vec<Taps> {
         let fixed = |weight: f64| (weight / total * f64::from(1 << PRECISION)).round() as i32;
         Taps { first, weights: weights.map(fixed).collect() }
     };
-    (0..PHOTO_SIDE).map(taps).collect()
+    (0..frame.side()).map(taps).collect()
 }
 
 fn byte(sum: i32) -> u8 {
@@ -52,11 +48,12 @@ fn byte(sum: i32) -> u8 {
 
 /// Channels are interleaved in the input and the output. `margins` are the pixels that the blocks at the left and at
 /// the top lack.
-pub(super) fn square(image: &Raster, margins: [usize; 2]) -> (Dims, Vec<u8>) {
+pub(super) fn square(image: &Raster, margins: [usize; 2], frame: Frame) -> (Dims, Vec<u8>) {
+    let side = frame.side();
     let Dims { height, columns, channels } = image.dims;
     let [across, down] = [(columns, margins[0]), (height, margins[1])]
-        .map(|(length, margin)| taps(length, height.min(columns), image.scale, margin));
-    let (top, last) = (down[0].first, &down[PHOTO_SIDE - 1]);
+        .map(|(length, margin)| taps(frame, length, height.min(columns), image.scale, margin));
+    let (top, last) = (down[0].first, &down[side - 1]);
     let rows = image.pixels.chunks_exact(columns.div_ceil(image.scale) * channels);
     let mut narrow = Vec::new();
     for row in rows.take(last.first + last.weights.len()).skip(top) {
@@ -65,7 +62,7 @@ pub(super) fn square(image: &Raster, margins: [usize; 2]) -> (Dims, Vec<u8>) {
             _ => resize_row::<3>(row, &across, &mut narrow),
         }
     }
-    let (mut pixels, mut sums) = (Vec::new(), vec![0; PHOTO_SIDE * channels]);
+    let (mut pixels, mut sums) = (Vec::new(), vec![0; side * channels]);
     for Taps { first, weights } in &down {
         sums.fill(0);
         for (row, weight) in narrow.chunks_exact(sums.len()).skip(first - top).zip(weights) {
@@ -73,7 +70,7 @@ pub(super) fn square(image: &Raster, margins: [usize; 2]) -> (Dims, Vec<u8>) {
         }
         pixels.extend(sums.iter().copied().map(byte));
     }
-    (Dims { height: PHOTO_SIDE, columns: PHOTO_SIDE, channels }, pixels)
+    (Dims { height: side, columns: side, channels }, pixels)
 }
 
 fn resize_row<const C: usize>(row: &[u8], across: &[Taps], resized: &mut Vec<u8>) {
@@ -95,16 +92,19 @@ mod tests {
         for (height, columns, scale) in [(1, 1, 1), (1, 5000, 1), (700, 3, 1), (3001, 4003, 8)] {
             let dims = Dims { height, columns, channels: 1 };
             let pixels = vec![200; height.div_ceil(scale) * columns.div_ceil(scale)];
-            let (_, found) = square(&Raster { dims, scale, pixels }, [0, 0]);
-            assert_eq!(found, vec![200; PHOTO_SIDE * PHOTO_SIDE], "{dims}");
+            let image = Raster { dims, scale, pixels };
+            for frame in [Frame::TIMM, Frame::whole(96)] {
+                let (_, found) = square(&image, [0, 0], frame);
+                assert_eq!(found, vec![200; frame.values() / 3], "{dims}");
+            }
         }
     }
 
     #[test]
     fn an_image_of_the_right_size_is_only_cropped() {
-        let dims = Dims { height: RESIZED_SIDE, columns: 244, channels: 1 };
+        let dims = Dims { height: 235, columns: 244, channels: 1 };
         let pixels = (0..dims.values()).map(|at| (at % 244 + 3 * (at / 244)) as u8).collect();
-        let (_, found) = square(&Raster { dims, scale: 1, pixels }, [0, 0]);
-        assert_eq!([found[0], found[1], found[PHOTO_SIDE]], [28, 29, 31]);
+        let (_, found) = square(&Raster { dims, scale: 1, pixels }, [0, 0], Frame::TIMM);
+        assert_eq!([found[0], found[1], found[224]], [28, 29, 31]);
     }
 }

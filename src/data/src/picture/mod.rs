@@ -25,12 +25,10 @@ use crate::{file_type, limits::MAX_PIXELS, shape::Dims};
 use container::{JPEG, MAX_SCANS, PNG, Stripped};
 use depth::Depth;
 
-pub use bicubic::{PHOTO_SIDE, RESIZED_SIDE};
 pub use encode::png_file;
 pub use flaw::ImageFlaw;
 pub(crate) use model_input::enlarged;
-pub use model_input::{is_small, photo, photo_turned, picture};
-pub use raster::Turn;
+pub use model_input::{photo, picture, reframed, shorter_side};
 use raster::{Raster, Target, damaged, on_white};
 
 /// Memory that the PNG decoder may allocate besides the pixels, bytes.
@@ -46,6 +44,8 @@ pub(crate) struct Picture {
     pub(crate) dims: Dims,
     /// The pixels, plane by plane.
     pub(crate) pixels: Vec<u8>,
+    /// That of the file, before any resizing.
+    pub(crate) shorter_side: usize,
     /// Whether an Exif orientation was applied.
     pub(crate) rotated: bool,
     /// The bits that its samples need, if they are stored in 16.
@@ -81,19 +81,21 @@ fn decode_for(bytes: &[u8], target: Target, bits: Option<u8>) -> Result<Picture,
     };
     let mut orientation = exif::orientation(container::exif(&exif));
     let rotated = orientation.is_some();
-    let (image, margins) = match orientation.take_if(|_| target == Target::Photo(Turn::First)) {
+    let shorter_side = image.dims.height.min(image.dims.columns);
+    let turns_first = matches!(target, Target::Photo(frame) if frame.turns_first());
+    let (image, margins) = match orientation.take_if(|_| turns_first) {
         Some(orientation) => exif::upright(orientation, image)?,
         None => (image, [0, 0]),
     };
     let (dims, interleaved) = match target {
         Target::Resized(side) => resize::square(&image, side),
-        Target::Photo(_) => bicubic::square(&image, margins),
+        Target::Photo(frame) => bicubic::square(&image, margins, frame),
         Target::AsIs => (image.dims, image.pixels),
     };
     let mut pixels = Vec::with_capacity(dims.values());
     dims.planes(&interleaved, &mut pixels);
     let dims = orientation.map_or(dims, |it| exif::apply(it, dims, &mut pixels));
-    Ok(Picture { dims, pixels, rotated, bits: depth.needed() })
+    Ok(Picture { dims, pixels, shorter_side, rotated, bits: depth.needed() })
 }
 
 /// Whether a file asks to be rotated or mirrored. No pixel is decoded.
@@ -162,7 +164,7 @@ fn decode_jpeg(bytes: &[u8], target: Target) -> Result<Raster, ImageFlaw> {
     let enough = match target {
         Target::AsIs => usize::MAX,
         Target::Resized(side) => side * MIN_REDUCTION,
-        Target::Photo(_) => RESIZED_SIDE * MIN_PHOTO_REDUCTION,
+        Target::Photo(frame) => frame.resized() * MIN_PHOTO_REDUCTION,
     };
     if height.min(columns) >= enough
         && matches!(stored, Some(ColorSpace::Luma | ColorSpace::YCbCr))

@@ -2,9 +2,9 @@
 
 use super::{
     ImageFlaw, bicubic, decode, decode_for,
-    raster::{Raster, Target, Turn},
+    raster::{Raster, Target},
 };
-use crate::{limits::MAX_FILE, shape::Dims};
+use crate::{frame::Frame, limits::MAX_FILE, shape::Dims};
 
 /// Weights of red, green and blue in the brightness of a pixel, in thousandths (ITU-R BT.601).
 const BRIGHTNESS: [u32; 3] = [299, 587, 114];
@@ -32,36 +32,34 @@ pub fn picture(
     })
 }
 
-/// Decodes a file to the input of a backbone: three planes of [`PHOTO_SIDE`](super::PHOTO_SIDE) pixels a side.
+/// Decodes a file to the input of a pretrained network: three square planes.
 ///
 /// # Errors
 /// If it is not an image.
-pub fn photo(bytes: &[u8], bits: Option<u8>) -> Result<Vec<u8>, ImageFlaw> {
-    photo_turned(bytes, bits, Turn::First)
-}
-
-/// As [`photo`], with a choice of when the Exif orientation is applied.
-///
-/// # Errors
-/// If it is not an image.
-pub fn photo_turned(bytes: &[u8], bits: Option<u8>, turn: Turn) -> Result<Vec<u8>, ImageFlaw> {
+pub fn photo(bytes: &[u8], bits: Option<u8>, frame: Frame) -> Result<Vec<u8>, ImageFlaw> {
     if bytes.len() as u64 > MAX_FILE {
         return Err(ImageFlaw::Heavy);
     }
-    let found = decode_for(bytes, Target::Photo(turn), bits)?;
+    let found = decode_for(bytes, Target::Photo(frame), bits)?;
     Ok(found.pixels.repeat(3 / found.dims.channels))
 }
 
-/// Whether a file is an image that training reads unchanged, with a side below `side`.
-pub fn is_small(bytes: &[u8], side: usize) -> bool {
-    decode(bytes, None, None).is_ok_and(|found| found.dims.height.min(found.dims.columns) < side)
+/// The shorter side of an image file, in pixels.
+pub fn shorter_side(bytes: &[u8]) -> Option<usize> {
+    decode(bytes, Some(1), None).ok().map(|found| found.shorter_side)
+}
+
+/// Three planes of [`Frame::TIMM`] in another frame.
+pub fn reframed(planes: &[u8], frame: Frame) -> Vec<u8> {
+    let side = Frame::TIMM.side();
+    enlarged(Dims { height: side, columns: side, channels: 3 }, planes, frame)
 }
 
 /// As [`photo`], for the planes of an image in memory.
-pub(crate) fn enlarged(dims: Dims, planes: &[u8]) -> Vec<u8> {
+pub(crate) fn enlarged(dims: Dims, planes: &[u8], frame: Frame) -> Vec<u8> {
     let resized = |plane: &[u8]| {
         let plane = Raster { dims: Dims { channels: 1, ..dims }, scale: 1, pixels: plane.to_vec() };
-        bicubic::square(&plane, [0, 0]).1
+        bicubic::square(&plane, [0, 0], frame).1
     };
     let planes: Vec<u8> =
         planes.chunks_exact(dims.height * dims.columns).flat_map(resized).collect();

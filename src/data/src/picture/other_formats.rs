@@ -6,8 +6,9 @@ use image::{DynamicImage, ImageDecoder, ImageFormat, ImageReader, Limits};
 
 use super::{
     flaw::ImageFlaw,
-    raster::{Raster, Target, Turn, damaged, on_white},
+    raster::{Raster, Target, damaged, on_white},
 };
+use crate::frame::Frame;
 
 /// Bytes that a decoder may allocate for a pixel of the largest image.
 const PER_PIXEL: u64 = 16;
@@ -35,7 +36,7 @@ fn decoder(
 }
 
 pub(super) fn exif(bytes: &[u8], format: ImageFormat) -> Option<Vec<u8>> {
-    decoder(bytes, format, Target::Photo(Turn::First)).ok()?.exif_metadata().ok()?
+    decoder(bytes, format, Target::Photo(Frame::TIMM)).ok()?.exif_metadata().ok()?
 }
 
 /// The image on a white background, and its Exif block.

@@ -2,6 +2,7 @@
 
 use super::flaw::ImageFlaw;
 use crate::{
+    frame::Frame,
     limits::{MAX_AREA, MAX_PIXELS},
     shape::Dims,
 };
@@ -15,16 +16,6 @@ pub(super) struct Raster {
     pub(super) pixels: Vec<u8>,
 }
 
-/// When a photo gets its Exif orientation. The crop is not symmetric, so the order matters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Turn {
-    /// Before it is resized and cropped.
-    First,
-    /// After that, as in version 0.2.0, whose runs name such features in their data ids.
-    Last,
-}
-
 /// The use of an image, which determines its size limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Target {
@@ -32,7 +23,7 @@ pub(super) enum Target {
     /// A square of this side.
     Resized(usize),
     /// The input of a backbone.
-    Photo(Turn),
+    Photo(Frame),
 }
 
 impl Target {

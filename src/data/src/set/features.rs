@@ -8,6 +8,7 @@ use super::{Data, Split, manifest::Manifest, pieces};
 use crate::{
     backbone_id::BackboneId,
     conventions::Background,
+    frame::Frame,
     images::Images,
     picture::enlarged,
     probes::{examples, shading::is_shaded},
@@ -31,9 +32,21 @@ impl Data {
         &self.files
     }
 
+    /// The median of the shorter sides of those files, or else the shorter side of its images.
     #[doc(hidden)]
-    pub fn with_files(self, files: Vec<FileHash>) -> Self {
-        Self { files: files.into(), ..self }
+    pub fn usual_side(&self) -> usize {
+        self.file_side.unwrap_or_else(|| self.shape().height.min(self.shape().columns()))
+    }
+
+    #[doc(hidden)]
+    pub fn with_files(self, files: Vec<FileHash>, usual_side: Option<usize>) -> Self {
+        Self { files: files.into(), file_side: usual_side, ..self }
+    }
+
+    /// Whether its files were too large or of several sizes, and were resized without being asked.
+    #[doc(hidden)]
+    pub fn was_resized(&self) -> bool {
+        self.remarks.iter().any(|remark| remark.starts_with(RESIZED_REMARK))
     }
 
     /// Whether any of its files asks to be rotated or mirrored.
@@ -57,8 +70,8 @@ impl Data {
 
     /// One of this set's images as the input of a backbone.
     #[doc(hidden)]
-    pub fn as_photo(&self, image: &[u8]) -> Vec<u8> {
-        enlarged(self.shape().dims(), image)
+    pub fn as_photo(&self, image: &[u8], frame: Frame) -> Vec<u8> {
+        enlarged(self.shape().dims(), image, frame)
     }
 
     /// The same labels and splits with `width` features for each training image, then for each test image.
@@ -69,15 +82,26 @@ impl Data {
             .map(|(pixels, labels)| Split::new(Images { width, pixels }, labels.to_vec()));
         let dims = Dims { height: 1, columns: width, channels: 1 };
         let manifest = Manifest::of(dims, self.names(), self.shape().classes, &pieces(&splits));
-        // Generated digits have no manifest, but their features do: those count as plain arrays.
-        let kind = if self.is_drawn() { "npz" } else { kind_of(self.id()) };
-        let remarks = self.remarks.iter().filter(|it| !it.starts_with(RESIZED_REMARK));
+        let manifest = manifest.with_backbone(Some(backbone));
+        let features = Self::of_manifest(self.derived_kind(), manifest, splits).with_origin(&self);
+        Self { previews: Some(Arc::new(self)), ..features }
+    }
+
+    /// The kind of a set that is made from this one. Generated digits then count as plain arrays.
+    pub(super) fn derived_kind(&self) -> &str {
+        if self.is_drawn() { "npz" } else { kind_of(self.id()) }
+    }
+
+    /// The same set, with what is known about the files of `images`, from which it was made.
+    #[doc(hidden)]
+    pub fn with_origin(self, images: &Self) -> Self {
+        let remarks = images.remarks.iter().filter(|it| !it.starts_with(RESIZED_REMARK));
         Self {
-            conventions: self.conventions.clone(),
+            conventions: images.conventions.clone(),
             remarks: remarks.cloned().collect(),
-            files: Arc::clone(&self.files),
-            previews: Some(Arc::new(self.clone())),
-            ..Self::of_manifest(kind, manifest.with_backbone(Some(backbone)), splits)
+            files: Arc::clone(&images.files),
+            file_side: Some(images.usual_side()),
+            ..self
         }
     }
 }

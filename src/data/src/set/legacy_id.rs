@@ -7,7 +7,8 @@ impl Data {
     /// Whether this is the set's id, now or in format 2.
     #[doc(hidden)]
     pub fn has_id(&self, id: &str) -> bool {
-        let may_be_legacy = self.manifest().is_some() && kind_of(id) == kind_of(self.id());
+        let may_be_legacy =
+            self.manifest().is_some_and(|it| !it.has_photos()) && kind_of(id) == kind_of(self.id());
         self.id() == id || may_be_legacy && self.legacy_id() == id
     }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     backbone_id::BackboneId,
     column::Column,
+    frame::PHOTO_SIDE,
     limits::{MAX_BYTES, MAX_CLASSES, MAX_SAMPLES},
     shape::{Dims, Shape},
 };
@@ -43,6 +44,9 @@ pub struct Manifest {
     /// The backbone whose outputs the samples are, if they are features of photos.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     backbone: Option<BackboneId>,
+    /// Whether the samples are photos for fine-tuning, which may be larger than others and stay on disk.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    photos: bool,
     /// BLAKE3 of each piece, in hexadecimal digits.
     pieces: Vec<String>,
 }
@@ -68,6 +72,7 @@ impl Manifest {
             test: content.0[1].len() as u32,
             table: Vec::new(),
             backbone: None,
+            photos: false,
             pieces,
         }
     }
@@ -80,6 +85,32 @@ impl Manifest {
         Self { backbone, ..self }
     }
 
+    pub(crate) fn with_photos(self, photos: bool) -> Self {
+        Self { photos, ..self }
+    }
+
+    pub(crate) fn with_pieces(self, pieces: Vec<String>) -> Self {
+        Self { pieces, ..self }
+    }
+
+    /// Whether the samples are photos for fine-tuning.
+    pub fn has_photos(&self) -> bool {
+        self.photos
+    }
+
+    fn dims(&self) -> Option<Dims> {
+        let Self { channels, height, columns, .. } = *self;
+        if !self.photos {
+            return Dims::new(height, columns, channels);
+        }
+        let is_photo = channels == 3
+            && height == columns
+            && (BackboneId::MIN_SIDE..=PHOTO_SIDE).contains(&height)
+            && self.table.is_empty()
+            && self.backbone.is_none();
+        is_photo.then_some(Dims { height, columns, channels })
+    }
+
     pub(crate) fn backbone(&self) -> Option<&BackboneId> {
         self.backbone.as_ref()
     }
@@ -90,7 +121,7 @@ impl Manifest {
             return None;
         }
         let read: Self = serde_json::from_slice(bytes).ok()?;
-        let dims = Dims::new(read.height, read.columns, read.channels)?;
+        let dims = read.dims()?;
         let split = |samples: u32| {
             let samples = samples as usize;
             samples <= MAX_SAMPLES && samples * dims.values() <= MAX_BYTES
@@ -211,6 +242,7 @@ mod tests {
         assert_eq!(changed(|it| it.channels = usize::MAX), None);
         assert_eq!(changed(|it| (it.height, it.columns) = (1 << 40, 1 << 40)), None);
         assert_eq!(changed(|it| it.height = 0), None);
+        assert_eq!(changed(|it| it.photos = true), None);
         assert_eq!(changed(|it| it.classes = 0), None);
         assert_eq!(changed(|it| it.classes = 257), None);
         assert_eq!(changed(|it| it.names.truncate(1)), None);

@@ -5,9 +5,11 @@
 pub(crate) mod arrays;
 pub mod assembly;
 pub(crate) mod batches;
+mod content_file;
 pub(crate) mod features;
 mod legacy_id;
 pub mod manifest;
+pub(crate) mod photos;
 
 use std::{
     fmt,
@@ -28,7 +30,7 @@ use crate::{
     summary,
 };
 use features::FileHash;
-use manifest::{Content as Pieces, Manifest};
+use manifest::{Content as Pieces, Manifest, PIECE};
 
 /// An open data set; clones share its content.
 #[derive(Clone)]
@@ -38,6 +40,8 @@ pub struct Data {
     remarks: Arc<[String]>,
     /// The file of each sample, if they were read from image files here.
     files: Arc<[FileHash]>,
+    /// The median of their shorter sides.
+    file_side: Option<usize>,
     /// The small images behind a set of features, if those were computed here.
     previews: Option<Arc<Self>>,
 }
@@ -66,6 +70,7 @@ impl Data {
             conventions: Conventions::default(),
             remarks: Arc::default(),
             files: Arc::default(),
+            file_side: None,
             previews: None,
         }
     }
@@ -120,6 +125,12 @@ impl Data {
     /// `len` bytes of piece `number` of the content, from `offset` on; `None` where there are fewer.
     #[doc(hidden)]
     pub fn piece(&self, number: usize, offset: usize, len: usize) -> Option<Vec<u8>> {
+        if let Pixels::Stored(stored) = &self.content.splits[0].pixels {
+            let most = self.manifest()?.piece_len(number);
+            offset.checked_add(len).filter(|end| *end <= most)?;
+            let mut bytes = vec![0; len];
+            return stored.file.read(number * PIECE + offset, &mut bytes).ok().map(|()| bytes);
+        }
         let mut piece = pieces(&self.content.splits).piece(number).concat();
         let end = offset.checked_add(len).filter(|end| *end <= piece.len())?;
         piece.truncate(end);
@@ -187,7 +198,8 @@ impl Data {
     /// The properties in which the classes of images differ; none for tables and generated digits.
     #[doc(hidden)]
     pub fn cues(&self) -> Cues {
-        *self.content.cues.get_or_init(|| match self.is_drawn() || !self.are_images() {
+        let has_none = self.is_drawn() || !self.are_images() || self.are_photos();
+        *self.content.cues.get_or_init(|| match has_none {
             true => Cues::default(),
             false => Cues::of(self.shape().dims(), &examples(self.train(1), self.train_labels())),
         })
@@ -198,6 +210,7 @@ impl Data {
     pub fn background(&self) -> Background {
         match self.is_drawn() {
             true => Background::Dark(0),
+            false if self.are_photos() => Background::Varied,
             false => Background::of_set(
                 self.shape().dims(),
                 &examples(self.train(1), self.train_labels()),
@@ -238,7 +251,8 @@ impl Data {
         let splits = [train, test];
         let manifest = Manifest::of(dims, names, classes, &pieces(&splits))
             .with_table(self.table().to_vec())
-            .with_backbone(self.backbone().cloned());
+            .with_backbone(self.backbone().cloned())
+            .with_photos(self.are_photos());
         Self::of_manifest("part", manifest, splits).with_conventions(self.conventions.clone())
     }
 
@@ -294,6 +308,7 @@ pub(crate) struct Split {
 
 enum Pixels {
     Loaded(Images),
+    Stored(photos::Stored),
     Generated { digits: Digits, images: OnceLock<Images> },
 }
 
@@ -315,6 +330,7 @@ impl Split {
     pub(crate) fn images(&self, threads: usize) -> &Images {
         match &self.pixels {
             Pixels::Loaded(images) => images,
+            Pixels::Stored(stored) => stored.all.get_or_init(|| stored.read(0..self.labels.len())),
             Pixels::Generated { digits, images } => {
                 images.get_or_init(|| digits.images(self.labels.len() as u32, threads))
             }
@@ -332,7 +348,7 @@ mod tests {
         let data = Source::Digits { train: 30, test: 20, seed: 3 }.open().unwrap();
         let undrawn = |split: &Split| match &split.pixels {
             Pixels::Generated { images, .. } => images.get().is_none(),
-            Pixels::Loaded(_) => false,
+            Pixels::Loaded(_) | Pixels::Stored(_) => false,
         };
         assert_eq!((data.train_labels().len(), data.test_labels().len()), (30, 20));
         assert!(undrawn(&data.content.splits[0]) && undrawn(&data.content.splits[1]));

@@ -17,6 +17,12 @@ use crate::numerics::reductions::relu;
 use crate::numerics::{Buffers, Inline};
 use crate::samples::photo::{DEVIATIONS, MEANS, normalize_photo};
 
+/// The largest feature of the pattern in a lower stage, and in the last one. Those of the last stage vary far more
+/// between photos, and would drown the others. Their sizes differ between weights, so no fixed scale would do.
+const LOWER_PEAK: f32 = 190.0;
+const LAST_PEAK: f32 = 48.0;
+const PATTERN_SIDE: usize = 96;
+
 /// Two convolutions, whose result is added to their input.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -34,6 +40,7 @@ pub struct ResidualBlock {
 pub struct ResNet {
     stem: FoldedConvolution,
     blocks: Vec<ResidualBlock>,
+    scales: Vec<f32>,
 }
 
 impl ResNet {
@@ -90,7 +97,8 @@ impl ResNet {
             });
             inputs = channels;
         }
-        Ok(Self { stem, blocks })
+        let network = Self { stem, blocks, scales: Vec::new() };
+        Ok(Self { scales: network.calibrated(), ..network })
     }
 
     /// The first convolution. A ReLU and 3 x 3 max pooling with stride 2 follow it.
@@ -112,17 +120,56 @@ impl ResNet {
     #[must_use]
     pub fn features(&self, pixels: &[u8]) -> Vec<u8> {
         assert_eq!(pixels.len(), Self::INPUT.values(), "the photo has the shape of the input");
-        let all = self.stage_features(&[pixels], Self::INPUT.height).concat();
-        all[all.len().saturating_sub(Self::FEATURES)..].to_vec()
+        let last = self.roots(&[pixels], Self::INPUT.height).concat().pop().unwrap_or_default();
+        last.into_iter().map(|root| (Self::SCALE * root + 0.5) as u8).collect()
     }
 
-    /// For each photo of `side` x `side` pixels, the mean of every channel of every stage, from the lowest. Several
-    /// small photos take less time together than one by one.
+    /// What takes the place of [`ResNet::SCALE`] for each stage in [`ResNet::stage_features`].
+    #[must_use]
+    pub fn stage_scales(&self) -> &[f32] {
+        &self.scales
+    }
+
+    /// The scales with which a fixed pattern reaches [`LOWER_PEAK`] and [`LAST_PEAK`].
+    fn calibrated(&self) -> Vec<f32> {
+        let pixel = |at: usize| {
+            let (plane, y, x) = (
+                at / (PATTERN_SIDE * PATTERN_SIDE),
+                at / PATTERN_SIDE % PATTERN_SIDE,
+                at % PATTERN_SIDE,
+            );
+            let patch = x / (5 + 2 * plane) * 37 + y / (7 - plane) * 91 + x / 16 * (y / 12) * 53;
+            (64 + patch % 128) as u8
+        };
+        let pattern: Vec<u8> = (0..3 * PATTERN_SIDE * PATTERN_SIDE).map(pixel).collect();
+        let stages = self.roots(&[&pattern], PATTERN_SIDE).concat();
+        let scale = |(at, roots): (usize, &Vec<f32>)| {
+            let peak = if at + 1 < stages.len() { LOWER_PEAK } else { LAST_PEAK };
+            peak / roots.iter().copied().fold(f32::EPSILON, f32::max)
+        };
+        stages.iter().enumerate().map(scale).collect()
+    }
+
+    /// For each photo of `side` x `side` pixels, the features of every stage, from the lowest. Several small photos
+    /// take less time together than one by one.
     ///
     /// # Panics
     /// If a photo is not three planes of that size.
     #[must_use]
     pub fn stage_features(&self, photos: &[&[u8]], side: usize) -> Vec<Vec<u8>> {
+        let bytes = |stages: Vec<Vec<f32>>| {
+            let stages = stages.into_iter().zip(&self.scales);
+            stages
+                .flat_map(|(roots, scale)| {
+                    roots.into_iter().map(move |it| (scale * it + 0.5) as u8)
+                })
+                .collect()
+        };
+        self.roots(photos, side).into_iter().map(bytes).collect()
+    }
+
+    /// The square root of the mean, by photo, stage and channel.
+    fn roots(&self, photos: &[&[u8]], side: usize) -> Vec<Vec<Vec<f32>>> {
         let (map, buffers) =
             (Map { channels: 3, height: side, width: side }, &mut Buffers::default());
         let mut values = Array2::zeros((photos.len(), map.values()));
@@ -147,9 +194,7 @@ impl ResNet {
                     sums.iter_mut().zip(position).for_each(|(sum, x)| *sum += x);
                 }
                 let mean = |sum: f32| sum / below.map.positions() as f32;
-                features.extend(
-                    sums.into_iter().map(|sum| (Self::SCALE * mean(sum).sqrt() + 0.5) as u8),
-                );
+                features.push(sums.into_iter().map(|sum| mean(sum).sqrt()).collect());
             }
         }
         features

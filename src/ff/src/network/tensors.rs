@@ -147,8 +147,22 @@ pub struct TensorView<'a> {
     pub name: String,
     /// Dimensions, outermost first.
     pub shape: Vec<usize>,
-    entry: Entry,
-    shards: &'a [ShardState],
+    values: Values<'a>,
+}
+
+#[derive(Debug)]
+enum Values<'a> {
+    OfShards(Entry, &'a [ShardState]),
+    Plain(&'a [f32]),
+}
+
+impl Tensor {
+    /// The same tensor as a view.
+    #[must_use]
+    pub fn view(&self) -> TensorView<'_> {
+        let (name, shape) = (self.name.clone(), self.shape.clone());
+        TensorView { name, shape, values: Values::Plain(&self.data) }
+    }
 }
 
 impl TensorView<'_> {
@@ -157,7 +171,12 @@ impl TensorView<'_> {
     /// # Errors
     /// The first error that `each` returns.
     pub fn try_for_each<E>(&self, each: impl FnMut(f32) -> Result<(), E>) -> Result<(), E> {
-        self.entry.values(self.shards, &self.entry.row_order()).try_for_each(each)
+        match &self.values {
+            Values::OfShards(entry, shards) => {
+                entry.values(shards, &entry.row_order()).try_for_each(each)
+            }
+            Values::Plain(values) => values.iter().copied().try_for_each(each),
+        }
     }
 }
 
@@ -169,7 +188,7 @@ impl Network {
         let of_layer = |(layer, shards)| {
             entries(spec, layer).into_iter().map(move |entry| {
                 let (name, shape) = (entry.name.clone(), entry.shape.clone());
-                TensorView { name, shape, entry, shards }
+                TensorView { name, shape, values: Values::OfShards(entry, shards) }
             })
         };
         self.shards().chunks(spec.shards_per_layer).enumerate().flat_map(of_layer).collect()
@@ -179,8 +198,13 @@ impl Network {
     /// is divided by the number of shards, so one product with the layer's outputs gives their mean.
     #[must_use]
     pub fn tensors(&self) -> Vec<Tensor> {
-        let copy = |TensorView { name, shape, entry, shards }| {
-            let data = entry.values(shards, &entry.row_order()).collect();
+        let copy = |TensorView { name, shape, values }| {
+            let data = match values {
+                Values::OfShards(entry, shards) => {
+                    entry.values(shards, &entry.row_order()).collect()
+                }
+                Values::Plain(values) => values.to_vec(),
+            };
             Tensor { name, shape, data }
         };
         self.tensor_views().into_iter().map(copy).collect()

@@ -80,6 +80,12 @@ impl Architecture {
         &self.layers
     }
 
+    /// The channels or units of each layer's output.
+    #[must_use]
+    pub fn channels(&self) -> Vec<usize> {
+        (1..=self.layers.len()).map(|layers| self.map(layers).channels).collect()
+    }
+
     /// Whether there is a convolution.
     #[must_use]
     pub fn is_convolutional(&self) -> bool {

@@ -1,25 +1,59 @@
-//! The way from a photo of any size to its features, as ONNX operations.
+//! The way from a photo of any size through a ResNet, as ONNX operations.
 //!
 //! Resizing is two matrix products, because OpenCV has no `Resize` with antialiasing.
 
 use super::graph::{Graph, Number, Setting, Value};
 use crate::{
-    data::{PHOTO_SIDE, RESIZED_SIDE},
+    data::{BackboneId, Frame},
     ff::{FoldedConvolution, ResNet},
 };
 
-/// Adds the input `image`, and returns its features as whole numbers from 0 to 255.
-pub(super) fn features(graph: &mut Graph, backbone: &ResNet) -> Value {
+/// Adds the input `image`, and returns its square as whole numbers from 0 to 255.
+pub(super) fn photo(graph: &mut Graph, frame: Frame) -> Value {
     let image = graph.photo_input("image");
     let pixels = graph.cast(&image, Number::F32);
-    let pixels = square(graph, &pixels);
+    square(graph, &pixels, frame)
+}
+
+/// The features of such a square, as whole numbers from 0 to 255.
+pub(super) fn features(
+    graph: &mut Graph,
+    id: &BackboneId,
+    resnet: &ResNet,
+    pixels: &Value,
+) -> Value {
+    let mut maps = stages(graph, resnet, pixels);
+    let mut scales = resnet.stage_scales();
+    if id.side().is_none() {
+        (maps, scales) = (maps.pop().into_iter().collect(), &[ResNet::SCALE]);
+    }
+    let scaled = |(map, scale): (&Value, &f32)| {
+        let means = graph.op("GlobalAveragePool", &[map]);
+        let roots = graph.op("Sqrt", &[&means]);
+        graph.scalar_op("Mul", &roots, *scale)
+    };
+    let each: Vec<Value> = maps.iter().zip(scales).map(scaled).collect();
+    let scaled =
+        graph.op_with("Concat", &each.iter().collect::<Vec<_>>(), [("axis", Setting::Int(1))]);
+    as_bytes(graph, &scaled)
+}
+
+/// The mean of each channel of the last stage.
+pub(super) fn last_means(graph: &mut Graph, resnet: &ResNet, pixels: &Value) -> Value {
+    let maps = stages(graph, resnet, pixels);
+    graph.op("GlobalAveragePool", &[maps.last().unwrap_or(pixels)])
+}
+
+/// The output of each stage.
+fn stages(graph: &mut Graph, backbone: &ResNet, pixels: &Value) -> Vec<Value> {
     let [means, deviations] = [ResNet::MEANS, ResNet::DEVIATIONS]
         .map(|it| graph.floats(&[1, 3, 1, 1], &it.map(|x| 255.0 * x)));
-    let centred = graph.op("Sub", &[&pixels, &means]);
+    let centred = graph.op("Sub", &[pixels, &means]);
     let normalized = graph.op("Div", &[&centred, &deviations]);
     let stem = convolved(graph, backbone.stem(), &normalized);
     let stem = graph.op("Relu", &[&stem]);
     let mut below = graph.op_with("MaxPool", &[&stem], window(3, 2));
+    let mut maps = Vec::new();
     for block in backbone.blocks() {
         let inner = convolved(graph, &block.first, &below);
         let inner = graph.op("Relu", &[&inner]);
@@ -28,11 +62,10 @@ pub(super) fn features(graph: &mut Graph, backbone: &ResNet) -> Value {
             block.shortcut.as_ref().map(|it| convolved(graph, it, &below)).unwrap_or(below);
         let sum = graph.op("Add", &[&result, &skipped]);
         below = graph.op("Relu", &[&sum]);
+        maps.push(below.clone());
     }
-    let means = graph.op("GlobalAveragePool", &[&below]);
-    let roots = graph.op("Sqrt", &[&means]);
-    let scaled = graph.scalar_op("Mul", &roots, ResNet::SCALE);
-    as_bytes(graph, &scaled)
+    // A stage has two blocks.
+    maps.into_iter().skip(1).step_by(2).collect()
 }
 
 fn window(side: usize, stride: usize) -> [(&'static str, Setting); 3] {
@@ -60,34 +93,34 @@ fn clipped(graph: &mut Graph, values: &Value, [low, high]: [f32; 2]) -> Value {
 }
 
 /// The resized central square, as in `picture/bicubic.rs` of the data package.
-fn square(graph: &mut Graph, pixels: &Value) -> Value {
+fn square(graph: &mut Graph, pixels: &Value, frame: Frame) -> Value {
     let shape = graph.op("Shape", &[pixels]);
     let [height, width] = [2, 3].map(|axis| {
         let axis = graph.ints(&[axis]);
         graph.op("Gather", &[&shape, &axis])
     });
     let short = graph.op("Min", &[&height, &width]);
-    let [down, across] = [height, width].map(|length| weights(graph, &length, &short));
+    let [down, across] = [height, width].map(|length| weights(graph, frame, &length, &short));
     let across = graph.op_with("Transpose", &[&across], [("perm", Setting::Ints(vec![1, 0]))]);
     let narrow = graph.op("MatMul", &[pixels, &across]);
     let narrow = as_bytes(graph, &narrow);
     let small = graph.op("MatMul", &[&down, &narrow]);
     let small = as_bytes(graph, &small);
-    graph.reshape(&small, &[-1, 3, PHOTO_SIDE as i64, PHOTO_SIDE as i64])
+    graph.reshape(&small, &[-1, 3, frame.side() as i64, frame.side() as i64])
 }
 
-/// The matrix that resizes and crops an axis: [`PHOTO_SIDE`] x `length`.
-fn weights(graph: &mut Graph, length: &Value, short: &Value) -> Value {
-    let side = graph.ints(&[RESIZED_SIDE as i64]);
+/// The matrix that resizes and crops an axis: side x `length`.
+fn weights(graph: &mut Graph, frame: Frame, length: &Value, short: &Value) -> Value {
+    let side = graph.ints(&[frame.resized() as i64]);
     let resized = graph.op("Mul", &[length, &side]);
     let resized = graph.op("Div", &[&resized, short]);
     let [length, resized] = [length, &resized].map(|it| graph.cast(it, Number::F32));
     let scale = graph.op("Div", &[&length, &resized]);
-    let offset = graph.scalar_op("Sub", &resized, PHOTO_SIDE as f32);
+    let offset = graph.scalar_op("Sub", &resized, frame.side() as f32);
     let offset = graph.scalar_op("Mul", &offset, 0.5);
     let offset = graph.op("Round", &[&offset]);
-    let centres: Vec<f32> = (0..PHOTO_SIDE).map(|at| at as f32 + 0.5).collect();
-    let centres = graph.floats(&[PHOTO_SIDE, 1], &centres);
+    let centres: Vec<f32> = (0..frame.side()).map(|at| at as f32 + 0.5).collect();
+    let centres = graph.floats(&[frame.side(), 1], &centres);
     let centres = graph.op("Add", &[&centres, &offset]);
     let centres = graph.op("Mul", &[&centres, &scale]);
     let (first, end, step) =

@@ -7,10 +7,10 @@ mod graph;
 mod layers;
 mod proto;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, io};
 
 use crate::{
-    ff::{LabelEmbedding, NetworkSpec, Norm, Objective, ResNet, Tensor},
+    ff::{LabelEmbedding, Network, NetworkError, NetworkSpec, Norm, Objective, ResNet, Tensor},
     spec::{Classifier, Spec},
 };
 use graph::{Graph, Number, Setting, Value};
@@ -26,23 +26,53 @@ const TINY: f32 = 1e-12;
 pub(crate) fn to_onnx(
     spec: &Spec,
     backbone: Option<&ResNet>,
-    owned: Vec<Tensor>,
+    network: &Network,
     metadata: &BTreeMap<String, String>,
-) -> Vec<u8> {
-    let network = &spec.network;
+) -> io::Result<Vec<u8>> {
     let mut graph = Graph::default();
-    let pixels = input(&mut graph, spec, backbone);
-    let tensors = Tensors::new(network, &owned);
-    let scores = match (network.norm, network.objective, spec.classifier) {
-        (Norm::Batch, _, _) => by_views(&mut graph, spec, &tensors, &pixels),
+    let bytes = input(&mut graph, spec, backbone);
+    let scores = match network.to_resnet() {
+        Some(tensors) => by_stages(&mut graph, spec, &tensors, &bytes).map_err(io::Error::other)?,
+        None => by_layers(&mut graph, spec, &network.tensors(), &bytes),
+    };
+    let axis = || ("axis", Setting::Int(1));
+    let probabilities = graph.op_with("Softmax", &[&scores], [axis()]);
+    let label = graph.op_with("ArgMax", &[&scores], [axis(), ("keepdims", Setting::Int(0))]);
+    graph.output("label", &label, Number::I64, &[]);
+    graph.output("probabilities", &probabilities, Number::F32, &[spec.network.classes]);
+    Ok(graph.finish(metadata))
+}
+
+/// The scores of an ordinary ResNet, whose last two tensors are those of `fc`.
+fn by_stages(
+    graph: &mut Graph,
+    spec: &Spec,
+    tensors: &[Tensor],
+    bytes: &Value,
+) -> Result<Value, NetworkError> {
+    let resnet = ResNet::with_stages(tensors, &spec.network.layers.channels())?;
+    let means = backbone::last_means(graph, &resnet, bytes);
+    let rows = graph.flatten(&means);
+    let fc = tensors.iter().filter(|it| it.name.starts_with("fc."));
+    let fc: Vec<Value> = fc.map(|it| graph.floats(&it.shape, &it.data)).collect();
+    let inputs: Vec<&Value> = [&rows].into_iter().chain(&fc).collect();
+    Ok(graph.linear(&inputs))
+}
+
+fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &Value) -> Value {
+    let (network, max) = (&spec.network, graph.number(255.0));
+    let pixels = graph.op("Div", &[bytes, &max]);
+    let tensors = Tensors::new(network, owned);
+    match (network.norm, network.objective, spec.classifier) {
+        (Norm::Batch, _, _) => by_views(graph, spec, &tensors, &pixels),
         (Norm::Rms, Objective::Softmax, _) => {
-            let rows = unlabelled(&mut graph, network, &pixels);
-            tensors.by_heads(&mut graph, rows)
+            let rows = unlabelled(graph, network, &pixels);
+            tensors.by_heads(graph, rows)
         }
         (Norm::Rms, Objective::Goodness, Classifier::Softmax) => {
             let neutral = vec![network.label_strength / network.classes as f32; network.classes];
-            let labelled = with_labels(&mut graph, network, &pixels, &[neutral]);
-            tensors.by_heads(&mut graph, labelled)
+            let labelled = with_labels(graph, network, &pixels, &[neutral]);
+            tensors.by_heads(graph, labelled)
         }
         (Norm::Rms, Objective::Goodness, Classifier::Goodness) => {
             let one = |label: usize| {
@@ -50,28 +80,22 @@ pub(crate) fn to_onnx(
                 (0..network.classes).map(strength).collect()
             };
             let labels: Vec<Vec<f32>> = (0..network.classes).map(one).collect();
-            let labelled = with_labels(&mut graph, network, &pixels, &labels);
-            let goodness = tensors.goodness(&mut graph, labelled);
+            let labelled = with_labels(graph, network, &pixels, &labels);
+            let goodness = tensors.goodness(graph, labelled);
             graph.reshape(&goodness, &[-1, network.classes as i64])
         }
-    };
-    let axis = || ("axis", Setting::Int(1));
-    let probabilities = graph.op_with("Softmax", &[&scores], [axis()]);
-    let label = graph.op_with("ArgMax", &[&scores], [axis(), ("keepdims", Setting::Int(0))]);
-    graph.output("label", &label, Number::I64, &[]);
-    graph.output("probabilities", &probabilities, Number::F32, &[network.classes]);
-    // The graph has its own copy, and encoding makes another.
-    drop(owned);
-    graph.finish(metadata)
+    }
 }
 
-/// The input, scaled to 0..1. `image` takes bytes; `row` takes raw numbers, with categories
+/// The input as whole numbers from 0 to 255. `image` takes bytes; `row` takes raw numbers, with categories
 /// one-hot.
 fn input(graph: &mut Graph, spec: &Spec, backbone: Option<&ResNet>) -> Value {
     let form = &spec.form;
     let float = |graph: &mut Graph, value: &Value| graph.cast(value, Number::F32);
-    let bytes = if let Some(backbone) = backbone {
-        backbone::features(graph, backbone)
+    if let Some(frame) = form.frame() {
+        let pixels = backbone::photo(graph, frame);
+        let found = form.backbone().zip(backbone);
+        found.map(|(id, resnet)| backbone::features(graph, id, resnet, &pixels)).unwrap_or(pixels)
     } else if form.table.is_empty() {
         let image = graph.input("image", Number::U8, &[form.channels, form.height, form.width]);
         float(graph, &image)
@@ -95,9 +119,7 @@ fn input(graph: &mut Graph, spec: &Spec, backbone: Option<&ResNet>) -> Value {
         let byte = graph.op("Max", &[&byte, &min]);
         let byte = graph.op("Min", &[&byte, &max]);
         float(graph, &byte)
-    };
-    let max = graph.number(255.0);
-    graph.op("Div", &[&bytes, &max])
+    }
 }
 
 /// Flattens the samples, and applies contrast normalisation or standardisation.

@@ -3,9 +3,7 @@
 /** @typedef {import('./raster.js').Raster} Raster */
 /** @typedef {{ first: number, weights: number[] }} Taps The stored pixels that make one resized pixel. */
 
-/** A backbone sees the central square of this side, after the shorter side is resized to `RESIZED_SIDE`. */
-const PHOTO_SIDE = 224;
-export const RESIZED_SIDE = 235;
+/** @typedef {{ side: number, resized: number }} Frame A central square of `side`, after the shorter side is `resized`. */
 
 /** The sum of the bicubic weights. */
 const ONE = 2 ** 22;
@@ -62,26 +60,30 @@ function cubic(x) {
   return x < 2 ? (((x - 5) * x + 8) * x - 4) * -0.5 : 0;
 }
 
-/** @param {number} resized */
-function cropOffset(resized) {
-  const half = (resized - PHOTO_SIDE) / 2;
+/**
+ * @param {number} resized
+ * @param {number} side
+ */
+function cropOffset(resized, side) {
+  const half = (resized - side) / 2;
   // A tie goes to the even number.
   return Number.isInteger(half) ? half : 2 * Math.round(half / 2);
 }
 
 /**
- * The planes that a backbone sees, in a square of `RESIZED_SIDE`: the model's graph then only crops that frame away.
+ * The planes that a backbone sees, in a square of the resized side: the model's graph then only crops its border away.
  * Its own resizing needs gigabytes for a large photo.
  * @param {Raster} raster
+ * @param {Frame} frame
  */
-export function forBackbone(raster) {
+export function forBackbone(raster, { side, resized: outer }) {
   const { width, height, scale: block, margins } = raster;
   const taps = [width, height].map((length, axis) => {
-    const resized = Math.floor((RESIZED_SIDE * length) / Math.min(width, height));
+    const resized = Math.floor((outer * length) / Math.min(width, height));
     const scale = length / block / resized;
     const reach = Math.max(scale, 1);
-    return Array.from({ length: PHOTO_SIDE }, (_, at) => {
-      const centre = (cropOffset(resized) + at + 0.5) * scale + margins[axis] / block;
+    return Array.from({ length: side }, (_, at) => {
+      const centre = (cropOffset(resized, side) + at + 0.5) * scale + margins[axis] / block;
       const first = Math.max(0, Math.trunc(centre - 2 * reach + 0.5));
       const end = Math.min(Math.trunc(centre + 2 * reach + 0.5), Math.ceil(length / block));
       const weights = Array.from({ length: end - first }, (_, tap) => cubic(Math.abs((first + tap - centre + 0.5) * (1 / reach))));
@@ -90,10 +92,10 @@ export function forBackbone(raster) {
     });
   });
   const byte = (/** @type {number} */ sum) => Math.min(255, Math.max(0, Math.floor(sum / ONE + 0.5)));
-  const [data, offset] = [new Uint8Array(3 * RESIZED_SIDE ** 2), cropOffset(RESIZED_SIDE)];
+  const [data, offset] = [new Uint8Array(3 * outer ** 2), cropOffset(outer, side)];
   filtered(raster, taps, [byte, byte]).forEach((plane, channel) => {
-    for (let y = 0; y < PHOTO_SIDE; y++) {
-      data.set(plane.slice(y * PHOTO_SIDE, (y + 1) * PHOTO_SIDE), (channel * RESIZED_SIDE + offset + y) * RESIZED_SIDE + offset);
+    for (let y = 0; y < side; y++) {
+      data.set(plane.slice(y * side, (y + 1) * side), (channel * outer + offset + y) * outer + offset);
     }
   });
   return data;

@@ -7,11 +7,15 @@ const [MIN_REDUCTION, MIN_PHOTO_REDUCTION] = [20, 12];
 
 const measuresOf = (metadata) => metadata['ffp2p.image'].split('x').map(Number);
 
+/** The square that a model of photos sees; null for other models. */
+const frameOf = (metadata) => JSON.parse(metadata['ffp2p.photo'] ?? (metadata['ffp2p.backbone'] ? '{"side":224,"resized":235}' : 'null'));
+
 /** The picture in a file, unless the model cannot be asked about it. */
 async function pictureIn(file, metadata) {
   const [, rows, columns] = measuresOf(metadata);
   const bits = JSON.parse(metadata['ffp2p.spec']).form.conventions?.bits ?? 16;
-  if (metadata['ffp2p.backbone']) return decodePicture(file, { bits, largeSide: RESIZED_SIDE * MIN_PHOTO_REDUCTION });
+  const frame = frameOf(metadata);
+  if (frame) return decodePicture(file, { bits, largeSide: frame.resized * MIN_PHOTO_REDUCTION });
   const raster = await decodePicture(file, { bits, largeSide: rows === columns ? rows * MIN_REDUCTION : Infinity });
   if (rows === columns || (raster.width === columns && raster.height === rows)) return raster;
   throw new Refusal(`This picture is ${raster.width} x ${raster.height} pixels, and the model sees ${columns} x ${rows}. Scale it to that.`);
@@ -33,7 +37,8 @@ function onBackground(planes, columns, { dark, light }) {
 
 /** The input `image`. */
 function imageInput(raster, metadata) {
-  if (metadata['ffp2p.backbone']) return { shape: [1, 3, RESIZED_SIDE, RESIZED_SIDE], type: BYTE, data: forBackbone(raster) };
+  const frame = frameOf(metadata);
+  if (frame) return { shape: [1, 3, frame.resized, frame.resized], type: BYTE, data: forBackbone(raster, frame) };
   const [channels, rows, columns] = measuresOf(metadata);
   const [red, green, blue] = byAreas(raster, rows, columns);
   const grey = red.map((_, at) => Math.round((299 * red[at] + 587 * green[at] + 114 * blue[at]) / 1000));

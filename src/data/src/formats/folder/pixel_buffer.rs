@@ -19,6 +19,8 @@ pub(super) struct PixelBuffer {
     pub(super) pixels: Vec<u8>,
     /// The file hash of each decoded image.
     pub(super) hashes: Vec<Option<[u8; 32]>>,
+    /// The shorter side of each file.
+    pub(super) sides: Vec<usize>,
     pub(super) rotated: usize,
     /// The most bits that a 16-bit image needs.
     pub(super) bits: Option<u8>,
@@ -55,7 +57,7 @@ impl PixelBuffer {
         image: Result<(Picture, [u8; 32]), ImageFlaw>,
         is_resized: bool,
     ) {
-        let (Picture { dims, pixels, rotated, bits }, hash) = match image {
+        let (Picture { dims, pixels, shorter_side, rotated, bits }, hash) = match image {
             Ok(image) => image,
             Err(ImageFlaw::Large { .. }) if !is_resized => {
                 return self.abort = Some(Abort::NeedsResizing);
@@ -79,6 +81,7 @@ impl PixelBuffer {
         let planes = pixels.repeat(channels / dims.channels);
         self.pixels[row * planes.len()..][..planes.len()].copy_from_slice(&planes);
         self.hashes[row] = Some(hash);
+        self.sides.push(shorter_side);
         self.bits = self.bits.max(bits);
         self.rotated += usize::from(rotated);
     }
@@ -111,6 +114,12 @@ impl PixelBuffer {
             }
         }
         true
+    }
+
+    /// The median of the files' shorter sides.
+    pub(super) fn usual_side(&mut self) -> Option<usize> {
+        self.sides.sort_unstable();
+        self.sides.get(self.sides.len() / 2).copied()
     }
 
     /// Room for both splits.

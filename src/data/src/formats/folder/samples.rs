@@ -50,7 +50,7 @@ pub(super) fn load<T: FileTree>(
     let images: Vec<Image<T::Location>> = train.into_iter().chain(test).collect();
     let (mut buffer, bits) =
         decode_uniform(tree, &images, split, reading, hints, &mut remarks, watch)?;
-    let hashes = std::mem::take(&mut buffer.hashes);
+    let (hashes, side) = (std::mem::take(&mut buffer.hashes), buffer.usual_side());
     let place = |row: usize| {
         let Image { class, name, .. } = &images[row];
         let key = if has_test_split { name.as_slice() } else { hashes[row].as_ref()?.as_slice() };
@@ -91,9 +91,9 @@ pub(super) fn load<T: FileTree>(
     let files = splits.iter().flatten().filter_map(|sample| hashes[sample.row]).collect();
     let (dims, splits) = into_splits(tree, buffer, splits)?;
     remarks.extend(split::image_leak_warning(&splits, dims));
-    let data =
-        Data::of_images("folder", dims, &classes, classes.len(), splits).with_remarks(remarks);
-    Ok(data.with_files(files).with_conventions(Conventions { bits, ..Conventions::default() }))
+    let conventions = Conventions { bits, ..Conventions::default() };
+    let data = Data::of_images("folder", dims, &classes, classes.len(), splits);
+    Ok(data.with_remarks(remarks).with_files(files, side).with_conventions(conventions))
 }
 
 /// The images at one size and depth, and the bits that 16-bit images use if fewer than all. `split` is the

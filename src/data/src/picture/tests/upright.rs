@@ -1,6 +1,7 @@
 //! A photo gives the same input to a backbone, whatever its stored orientation.
 
 use super::*;
+use crate::frame::{Frame, PHOTO_SIDE, Turn};
 use crate::picture::exif::tests::{block, oriented};
 
 /// The orientation that undoes each of 2 to 8.
@@ -22,13 +23,22 @@ fn the_stored_orientation_does_not_change_a_photo() {
     let mut random = crate::digits::random::Stream::new(6, 0, 0);
     let pixels: Vec<u8> = (0..dims.values()).map(|_| random.below(256) as u8).collect();
     let plain = grey_png(dims, &pixels, 1);
-    let expected = photo(&plain, None).unwrap();
-    assert!(!is_turned(&plain) && photo_turned(&plain, None, Turn::Last).unwrap() == expected);
+    let expected = photo(&plain, None, Frame::TIMM).unwrap();
+    assert!(
+        !is_turned(&plain)
+            && photo(&plain, None, Frame::TIMM.turned(Turn::Last)).unwrap() == expected
+    );
     for (orientation, inverse) in INVERSES {
         let (stored, turned) = oriented(inverse, dims, &pixels);
         let file = grey_png(stored, &turned, orientation);
-        assert!(is_turned(&file) && photo(&file, None).unwrap() == expected, "{orientation}");
-        assert!(photo_turned(&file, None, Turn::Last).unwrap() != expected, "{orientation}");
+        assert!(
+            is_turned(&file) && photo(&file, None, Frame::TIMM).unwrap() == expected,
+            "{orientation}"
+        );
+        assert!(
+            photo(&file, None, Frame::TIMM.turned(Turn::Last)).unwrap() != expected,
+            "{orientation}"
+        );
     }
 }
 
@@ -50,7 +60,7 @@ fn partial_blocks_do_not_shift_a_turned_photo() {
         let [fine, coarse] = [1, 8].map(|scale| {
             let orientation = exif::orientation(&block(true, number)).unwrap();
             let (image, margins) = exif::upright(orientation, raster(scale)).unwrap();
-            let pixels = bicubic::square(&image, margins).1;
+            let pixels = bicubic::square(&image, margins, Frame::TIMM).1;
             let moment = |weight: fn(usize) -> usize| {
                 pixels
                     .iter()

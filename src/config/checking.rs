@@ -1,0 +1,150 @@
+//! Reads the samples and the initial weights that the settings name, and builds the run.
+
+use std::path::Path;
+
+use super::{Given, SpecArgsError};
+use crate::{
+    data::{BackboneId, Data, Hints, PHOTO_SIDE, Reading, Source, Watch},
+    features::{self, Fallback, FeaturesError, PixelCause, pixel_causes},
+    model::{Model, ModelError, begin_with},
+    sharing,
+    spec::{Features, Problem, Recipe, Run, Spec, shape_of, tuning_side},
+};
+
+const DEFAULT_DATA: &str = "digits";
+
+impl Given {
+    pub(crate) fn source(&self) -> Result<Source, SpecArgsError> {
+        Ok(self.data.as_deref().unwrap_or(DEFAULT_DATA).parse()?)
+    }
+
+    pub(crate) fn check_with(
+        &self,
+        fallback: Fallback,
+        watch: &mut Watch<'_>,
+    ) -> Result<Run, SpecArgsError> {
+        let source = self.source()?;
+        match &self.init {
+            Some(path) => self.continuing(path, &source, watch),
+            None if self.settings.tune == Some(true) => self.tuning(&source, fallback, watch),
+            None => self.check_samples(self.read_samples(&source, fallback, watch)?),
+        }
+    }
+
+    /// A run that starts from the model in a file.
+    fn continuing(
+        &self,
+        path: &Path,
+        source: &Source,
+        watch: &mut Watch<'_>,
+    ) -> Result<Run, SpecArgsError> {
+        let unreadable = |source| ModelError::Io { path: path.display().to_string(), source };
+        let file = std::fs::read(path).map_err(unreadable)?;
+        let model = Model::read(path, &file)?;
+        self.check_inherited(&model.spec)?;
+        let data = sharing::read_for(&model.spec, source, self.reading.clone(), watch)?;
+        let mut inherited = shape_of(&model.spec);
+        let layers = &model.spec.network.layers;
+        if layers.is_convolutional()
+            && !data.are_photos()
+            && self.settings.wants_convolutions(&data)
+        {
+            inherited.recipe = Some(Recipe::Images);
+        }
+        let spec = self.settings.build_over(inherited, &data).map_err(SpecArgsError::Spec)?;
+        Ok(begin_with(Run { spec, data, start: None }, path, file.into())?)
+    }
+
+    fn check_inherited(&self, Spec { form, .. }: &Spec) -> Result<(), FeaturesError> {
+        if self.settings.tune.is_some_and(|it| it != form.conventions.has_photos()) {
+            return Err(FeaturesError::TuningInherited);
+        }
+        let own = form.backbone().map(BackboneId::weights);
+        let is_same = match &self.settings.features {
+            None => true,
+            Some(Features::Resnet18) => own.is_some_and(|it| features::HubFile::of(&it).is_some()),
+            Some(asked) => features::resolve(asked, Fallback::Allowed)? == own,
+        };
+        if is_same { Ok(()) } else { Err(FeaturesError::Inherited) }
+    }
+
+    /// A run that starts from a pretrained network.
+    fn tuning(
+        &self,
+        source: &Source,
+        fallback: Fallback,
+        watch: &mut Watch<'_>,
+    ) -> Result<Run, SpecArgsError> {
+        let asked = self.settings.features.as_ref().unwrap_or(&Features::Resnet18);
+        let weights = features::resolve(asked, fallback)?.ok_or(FeaturesError::NothingToTune)?;
+        let sides = BackboneId::MIN_SIDE..=PHOTO_SIDE;
+        if let Some(side) = self.reading.image_size.filter(|it| !sides.contains(it)) {
+            return Err(FeaturesError::TuningSide { side }.into());
+        }
+        let images = sharing::read_previews(source, &self.reading, &Hints::default(), watch)?;
+        let file = features::weights_file(&weights)?;
+        let side = self.reading.image_size.unwrap_or_else(|| tuning_side(&self.settings, &images));
+        let data = sharing::read_photos(source, &images, side, watch)?;
+        drop(images);
+        let spec = self.settings.build(&data).map_err(SpecArgsError::Spec)?;
+        Ok(begin_with(Run { spec, data, start: None }, Path::new(weights.hash()), file)?)
+    }
+
+    /// The run that these photos give without `--tune`, with the same split.
+    pub(crate) fn quick_twin(
+        &self,
+        tuned: &Spec,
+        watch: &mut Watch<'_>,
+    ) -> Result<Run, SpecArgsError> {
+        let (source, plain) = (self.source()?, Spec::builder());
+        let reading = Reading { test_share: self.reading.test_share, ..Reading::default() };
+        // The same hints as before find the same entry in the cache.
+        let hints = if self.init.is_some() { tuned.hints() } else { Hints::default() };
+        let images = sharing::read_previews(&source, &reading, &hints, watch)?;
+        let asked = self.settings.features.as_ref().unwrap_or(&Features::Resnet18);
+        let backbone = features::backbone_for(asked, &plain, &images, Fallback::Allowed)?;
+        let backbone = backbone.ok_or(FeaturesError::NothingToTune)?;
+        let data = features::extract(images, Some(&source), &backbone, watch)?;
+        plain.check(data).map_err(SpecArgsError::Spec)
+    }
+
+    pub(super) fn check_samples(&self, data: Data) -> Result<Run, SpecArgsError> {
+        self.settings.check(data.clone()).map_err(|mut error| {
+            if matches!(error.problem, Problem::Input { .. })
+                && pixel_causes(&self.settings, &self.reading, &data) == [PixelCause::DenseLayers]
+                && data.are_images()
+            {
+                error.problem = Problem::PhotoInput { pixels: data.shape().width };
+            }
+            SpecArgsError::Spec(error)
+        })
+    }
+
+    /// The data set of a run without an initial model: as it is read, or its features.
+    fn read_samples(
+        &self,
+        source: &Source,
+        fallback: Fallback,
+        watch: &mut Watch<'_>,
+    ) -> Result<Data, SpecArgsError> {
+        let asked = self.settings.features.as_ref();
+        if let Some(asked) = asked.filter(|it| **it != Features::None) {
+            // Before the reading, the download and the features, which take long.
+            features::resolve(asked, fallback)?;
+            if self.reading.image_size.is_some() {
+                return Err(FeaturesError::ImageSize.into());
+            }
+            self.settings.check_for_features().map_err(SpecArgsError::Spec)?;
+        }
+        let data = sharing::read(source, &self.reading, &Hints::default(), watch)?;
+        let by_default = || match pixel_causes(&self.settings, &self.reading, &data).is_empty() {
+            true => &Features::Resnet18,
+            false => &Features::None,
+        };
+        let asked = asked.unwrap_or_else(by_default);
+        match features::backbone_for(asked, &self.settings, &data, fallback)? {
+            Some(backbone) => Ok(features::extract(data, Some(source), &backbone, watch)?),
+            None => Ok(data),
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! The square of a photo that a pretrained network sees.
+
+/// The side of the square of [`Frame::TIMM`], and the largest of any frame.
+pub const PHOTO_SIDE: usize = 224;
+
+/// When a photo gets its Exif orientation. The crop is not symmetric, so the order matters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Turn {
+    /// Before it is resized and cropped.
+    First,
+    /// After that, as in version 0.2.0, whose runs name such features in their data ids.
+    Last,
+}
+
+/// A photo is resized by its shorter side, and cropped to a central square.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Frame {
+    side: usize,
+    resized: usize,
+    turn: Turn,
+}
+
+impl Frame {
+    /// The preprocessing of timm's `resnet18.a1_in1k`, whose square keeps 95 % of the shorter side.
+    pub const TIMM: Self = Self { side: PHOTO_SIDE, resized: 235, turn: Turn::First };
+
+    /// A square of `side` pixels over the whole shorter side.
+    pub fn whole(side: usize) -> Self {
+        Self { side, resized: side, turn: Turn::First }
+    }
+
+    /// The same with another [`Turn`].
+    #[must_use]
+    pub fn turned(self, turn: Turn) -> Self {
+        Self { turn, ..self }
+    }
+
+    /// The side of the square.
+    pub fn side(self) -> usize {
+        self.side
+    }
+
+    /// The shorter side before cropping.
+    pub fn resized(self) -> usize {
+        self.resized
+    }
+
+    /// The values of its three planes.
+    pub fn values(self) -> usize {
+        3 * self.side * self.side
+    }
+
+    pub(crate) fn turns_first(self) -> bool {
+        self.turn == Turn::First
+    }
+}

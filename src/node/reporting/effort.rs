@@ -1,0 +1,90 @@
+//! A node's part of the run's work, and how much faster the run advances than it would on this node alone.
+
+use std::time::Duration;
+
+use ffp2p_net::Contribution;
+use ffp2p_proto::{Plan, ShardId};
+
+/// A shorter time says little about speeds.
+const MIN_MEASURED: Duration = Duration::from_secs(2);
+
+/// Work is counted in the costs of the plan. Times are those since the node started.
+pub(super) struct Effort {
+    /// Whether another worker has ever joined.
+    pub(super) is_shared: bool,
+    /// Of a step, per shard.
+    costs: Vec<f64>,
+    steps: u64,
+    /// The work done here, and the time that it took.
+    own: f64,
+    busy: Duration,
+    /// The run's work as last seen, and the time when it was first seen.
+    latest: (f64, Duration),
+    /// The same before the first step here.
+    first: Option<(f64, Duration)>,
+}
+
+impl Effort {
+    pub(super) fn new(plan: &Plan) -> Self {
+        let costs = plan.shards().map(|shard| plan.cost(shard) as f64).collect();
+        let (latest, busy) = Default::default();
+        Self { is_shared: false, costs, steps: plan.steps, own: 0.0, busy, latest, first: None }
+    }
+
+    /// Counts a step that has just ended here.
+    pub(super) fn step(&mut self, shard: ShardId, took: Duration, now: Duration) {
+        self.first.get_or_insert((self.latest.0, now.saturating_sub(took)));
+        self.own += self.costs.get(usize::from(shard.0)).unwrap_or(&0.0);
+        self.busy += took;
+    }
+
+    /// Notes the steps that the run has done, per shard.
+    pub(super) fn progress(&mut self, done: &[u64], now: Duration) {
+        let work = self.work(done.iter().copied());
+        if work != self.latest.0 {
+            self.latest = (work, now);
+        }
+    }
+
+    fn work(&self, done: impl Iterator<Item = u64>) -> f64 {
+        self.costs.iter().zip(done).map(|(cost, steps)| cost * steps as f64).sum()
+    }
+
+    pub(super) fn contribution(&self) -> Contribution {
+        let speedup = self.first.and_then(|(before, since)| {
+            let time = self.latest.1.checked_sub(since).filter(|it| *it >= MIN_MEASURED)?;
+            let together = (self.latest.0 - before) / time.as_secs_f64();
+            Some(together * self.busy.as_secs_f64() / self.own).filter(|it| it.is_finite())
+        });
+        Contribution::new(self.own / self.work(std::iter::repeat(self.steps)), speedup)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_latecomer_compares_only_the_time_that_it_saw() {
+        let seconds = Duration::from_secs;
+        let (latest, busy) = Default::default();
+        let mut effort = Effort {
+            is_shared: true,
+            costs: vec![3.0, 1.0],
+            steps: 100,
+            own: 0.0,
+            busy,
+            latest,
+            first: None,
+        };
+        effort.progress(&[50, 50], seconds(9));
+        assert_eq!(effort.contribution(), Contribution::new(0.0, None));
+        // A quarter of the second half, in 20 of its 25 seconds. Alone that half would take 80.
+        (1..=50).for_each(|at| {
+            effort.step(ShardId(1), seconds(20) / 50, seconds(10) + at * seconds(20) / 50)
+        });
+        effort.progress(&[100, 100], seconds(35));
+        effort.progress(&[100, 100], seconds(90));
+        assert_eq!(effort.contribution(), Contribution::new(0.125, Some(3.2)));
+    }
+}

@@ -1,0 +1,146 @@
+//! The recipe of `--tune`. Its figures are measured in docs/RESULTS.md, "Photos".
+
+use super::builder::SpecBuilder;
+use crate::{
+    data::{BackboneId, Cues, Data, PHOTO_SIDE},
+    ff::{Head, LrSchedule, Objective, Optimizer, ResNet},
+    spec::{ActivationKind, Placement},
+};
+
+/// Smaller photos are enlarged to this side.
+const MIN_SIDE: usize = 96;
+
+/// The side of many photos from a camera.
+const CAMERA_SIDE: usize = 128;
+
+/// The pixels of a whole run, unless the set is too large for that: with many photos, and with few.
+const PIXELS: u64 = 18_000 * 96 * 96;
+const PIXELS_OF_FEW: u64 = 12_000 * 96 * 96;
+
+const MIN_EPOCHS: u64 = 3;
+const MAX_EPOCHS: u64 = 12;
+
+/// Fewer photos cannot teach the lower stages much, so those change slowly.
+pub(crate) const MANY_PHOTOS: u32 = 500;
+
+/// Federated machines must agree without comparing their photos. Each is taken to have this many.
+const FEDERATED_PHOTOS: u32 = 1024;
+
+/// The side at which these images are tuned.
+pub(crate) fn tuning_side(given: &SpecBuilder, images: &Data) -> usize {
+    if let Some(layers) = given.layers.as_ref().filter(|it| it.has_stages()) {
+        return layers.map(0).height.clamp(BackboneId::MIN_SIDE, PHOTO_SIDE);
+    }
+    if given.is_federated() {
+        return CAMERA_SIDE;
+    }
+    side(images.usual_side(), images.shape().train)
+}
+
+/// Each stage halves the side, so multiples of 32 waste nothing.
+fn side(of_files: usize, photos: u32) -> usize {
+    match (photos, of_files) {
+        (..MANY_PHOTOS, _) => (of_files / 32 * 32).clamp(MIN_SIDE, PHOTO_SIDE),
+        (_, PHOTO_SIDE..) => CAMERA_SIDE,
+        _ => MIN_SIDE,
+    }
+}
+
+/// The side and the epochs that the recipe chooses for these photos.
+pub(crate) fn tuning_effort(side_of_files: usize, photos: u32) -> (usize, u64) {
+    let side = side(side_of_files, photos);
+    (side, epochs(u64::from(photos), side))
+}
+
+fn epochs(photos: u64, side: usize) -> u64 {
+    let pixels = if photos < MANY_PHOTOS.into() { PIXELS_OF_FEW } else { PIXELS };
+    (pixels / photos.saturating_mul((side * side) as u64).max(1)).clamp(MIN_EPOCHS, MAX_EPOCHS)
+}
+
+pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
+    let (side, is_federated) = (data.shape().height, given.is_federated());
+    let (photos, cues) = match is_federated {
+        true => (FEDERATED_PHOTOS, Cues::default()),
+        false => (data.shape().train, data.cues()),
+    };
+    let (batch_size, [lr, branch_lr], slowdowns) = match photos {
+        ..MANY_PHOTOS => (16, [0.0002, 0.0003], [27, 9, 3, 1]),
+        // Larger batches would take a node beyond 1 GB.
+        _ if side > MIN_SIDE => (16, [0.0007, 0.001], [1; 4]),
+        _ => (32, [0.001, 0.0015], [1; 4]),
+    };
+    let stages = ResNet::STAGES.iter().zip(slowdowns).map(|(it, slow)| format!(",{it}r/{slow}"));
+    let batch_size = given.batch_size_or(batch_size, photos);
+    let steps = (u64::from(photos) / batch_size.max(1) as u64).max(1);
+    let steps = given.epoch_steps.filter(|_| is_federated).unwrap_or(steps);
+    let epochs = given.epochs.unwrap_or(epochs(steps.saturating_mul(batch_size as u64), side));
+    let flips = given.flip.unwrap_or(!cues.handedness || given.alternate_flip == Some(true));
+    let stays = cues.position && given.reflect != Some(true);
+    let shift = given.shift.unwrap_or(if stays { 0 } else { side / 12 });
+    let unless_sgd = |value| (given.optimizer != Some(Optimizer::Sgd)).then_some(value);
+    let sharing = sharing(given, batch_size, steps, epochs);
+    // Each branch takes half the steps.
+    let lr = if sharing.branches == Some(2) { branch_lr } else { lr };
+    SpecBuilder {
+        tune: Some(true),
+        layers: format!("3x{side}x{side}{}", stages.collect::<String>()).parse().ok(),
+        objective: Some(Objective::Softmax),
+        head: Some(Head::Mlp),
+        epochs: Some(epochs),
+        epoch_steps: is_federated.then_some(steps),
+        batch_size: Some(batch_size),
+        optimizer: Some(Optimizer::Adam),
+        lr: unless_sgd(lr),
+        head_lr: unless_sgd(0.003),
+        weight_decay: unless_sgd(0.01),
+        head_weight_decay: unless_sgd(0.01),
+        warmup: Some(0.15),
+        schedule: Some(LrSchedule::Linear),
+        label_smoothing: Some(0.1),
+        flip: Some(flips),
+        alternate_flip: flips.then_some(true),
+        shift: Some(shift),
+        reflect: (shift > 0).then_some(true),
+        ..sharing
+    }
+}
+
+/// Photos between checkpoints. Each machine needs several chapters, and a chapter's end costs about a step.
+const CHAPTER_PHOTOS: u64 = 512;
+
+/// Shorter runs lose accuracy with branches.
+const LONG_RUN_STEPS: u64 = 250;
+
+/// With one branch the first stage, which has a third of the work, would limit any number of machines to 3 times.
+fn sharing(
+    given: &SpecBuilder,
+    batch_size: usize,
+    steps_per_epoch: u64,
+    epochs: u64,
+) -> SpecBuilder {
+    let most = (CHAPTER_PHOTOS / batch_size.max(1) as u64).max(1);
+    let chapter_steps = steps_per_epoch.div_ceil(steps_per_epoch.div_ceil(most).max(1));
+    let splits = given.placement.is_none_or(|it| it == Placement::AllLayers)
+        && given.branches != Some(1)
+        && given.activations != Some(ActivationKind::Refreshed)
+        && given.chapter_steps.unwrap_or(chapter_steps) > 1
+        && steps_per_epoch.saturating_mul(epochs) >= LONG_RUN_STEPS;
+    SpecBuilder {
+        chapter_steps: Some(chapter_steps),
+        branches: (!given.is_federated()).then_some(if splits { 2 } else { 1 }),
+        ..SpecBuilder::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_large_photos_keep_more_pixels() {
+        assert_eq!([32, 64, 100, 130].map(|files| side(files, 200)), [96, 96, 96, 128]);
+        let efforts = [1, 244, 499, 500, 2000, 50_000].map(|it| tuning_effort(3000, it));
+        assert_eq!(efforts, [(224, 12), (224, 9), (224, 4), (128, 12), (128, 5), (128, 3)]);
+        assert_eq!(tuning_effort(160, 2000), (96, 9));
+    }
+}
