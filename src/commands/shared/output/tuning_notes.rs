@@ -11,7 +11,7 @@ use crate::{
     train::{TrainOptions, train},
 };
 
-/// The part of the largest possible speed-up that four machines reach (docs/PERFORMANCE.md, "Tuning").
+/// The part of the largest possible speed-up that four machines have reached (docs/PERFORMANCE.md, "Tuning").
 const EFFICIENCY: f64 = 0.75;
 
 /// A quick model with this accuracy leaves no room.

@@ -1,6 +1,6 @@
 //! Products with the patches of a convolution, which are read where they lie and never written out.
 //!
-//! Rule: the sums have the order of [`multiply`](super::multiply::multiply) on the written patch matrix.
+//! Rule: the sums have the order of [`multiply`] on the written patch matrix.
 
 use std::ops::Range;
 
