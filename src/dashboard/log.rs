@@ -58,16 +58,7 @@ impl Logged {
     pub fn to_file(sink: Box<dyn EventSink>, path: &Path) -> Result<Self, DashboardError> {
         let failed = |source| DashboardError::Log { path: path.to_owned(), source };
         let file = Some(new_log(path).map_err(failed)?);
-        Ok(Self {
-            sink,
-            began: Instant::now(),
-            before: 0,
-            runs: None,
-            file,
-            _lock: None,
-            bytes_left: u64::MAX,
-            name: None,
-        })
+        Ok(Self::unbounded(sink, Instant::now(), file))
     }
 
     /// Only logs, after the events that `path` has already.
@@ -76,7 +67,11 @@ impl Logged {
         let file =
             Some(file.map_err(|source| DashboardError::Log { path: path.to_owned(), source })?);
         let (sink, began) = (Box::new(|_: &Event| ()), Instant::now());
-        Ok(Self {
+        Ok(Self::unbounded(sink, began, file))
+    }
+
+    fn unbounded(sink: Box<dyn EventSink>, began: Instant, file: Option<File>) -> Self {
+        Self {
             sink,
             began,
             before: 0,
@@ -85,7 +80,7 @@ impl Logged {
             _lock: None,
             bytes_left: u64::MAX,
             name: None,
-        })
+        }
     }
 
     /// Appends to the log in the run's folder, if that folder exists when the run starts.

@@ -67,3 +67,12 @@ export async function accessible(page, scheme) {
   const told = grave.map(({ help, nodes }) => `${help} (${nodes.map((node) => node.target).join(', ')})`).join('; ');
   check(grave.length === 0, `axe finds nothing grave in ${scheme}${told && `, but: ${told}`}`);
 }
+
+/** Drops files or folders on an element, as a file manager does. */
+export async function drop(page, selector, files) {
+  await page.locator(selector).scrollIntoViewIfNeeded();
+  const box = await page.locator(selector).boundingBox();
+  const session = await page.context().newCDPSession(page);
+  const event = { x: box.x + box.width / 2, y: box.y + box.height / 2, data: { items: [], files, dragOperationsMask: 1 } };
+  for (const type of ['dragEnter', 'dragOver', 'drop']) await session.send('Input.dispatchDragEvent', { ...event, type });
+}

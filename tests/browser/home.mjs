@@ -13,7 +13,7 @@ import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 
-import { DESKTOP, PATIENCE, PHONE, accessible, check, launch, main, picture, until } from './browser.mjs';
+import { DESKTOP, PATIENCE, PHONE, accessible, check, drop, launch, main, picture, until } from './browser.mjs';
 
 const [program, out, photos] = process.argv.slice(2).map((path) => resolve(path));
 const home = mkdtempSync(join(tmpdir(), 'ffp2p-home-'));
@@ -37,15 +37,6 @@ async function start() {
 const shows = (page, id, text, sentence) =>
   until(page, sentence, ([id, text]) => document.getElementById(id).textContent.includes(text), [id, text]);
 const click = (page, name) => page.getByRole('button', { name, exact: true }).click();
-
-/** Drops files or folders on an element, as a file manager does. */
-async function drop(page, selector, files) {
-  await page.locator(selector).scrollIntoViewIfNeeded();
-  const box = await page.locator(selector).boundingBox();
-  const session = await page.context().newCDPSession(page);
-  const event = { x: box.x + box.width / 2, y: box.y + box.height / 2, data: { items: [], files, dragOperationsMask: 1 } };
-  for (const type of ['dragEnter', 'dragOver', 'drop']) await session.send('Input.dispatchDragEvent', { ...event, type });
-}
 
 /** Trains, and returns the accuracy in percent. */
 async function train(page, button = 'Train') {

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 
-import { DESKTOP, PATIENCE, PHONE, accessible, check, launch, main, picture, until } from './browser.mjs';
+import { DESKTOP, PATIENCE, PHONE, accessible, check, drop, launch, main, picture, until } from './browser.mjs';
 
 const [program, out] = process.argv.slice(2).map((path) => resolve(path));
 const home = mkdtempSync(join(tmpdir(), 'ffp2p-projects-'));
@@ -40,14 +40,6 @@ const click = (page, name) => page.getByRole('button', { name, exact: true }).cl
 const hasCards = (page, wanted, sentence) => until(page, sentence, (wanted) =>
   [...document.querySelectorAll('.class')].map((it) => `${it.querySelector('input').ariaLabel.slice(18)} ${parseInt(it.querySelector('.hint').textContent)}`).join() === wanted, wanted);
 const field = (page, at) => page.locator('.class input[type="text"]').nth(at);
-
-async function drop(page, selector, files) {
-  await page.locator(selector).scrollIntoViewIfNeeded();
-  const box = await page.locator(selector).boundingBox();
-  const session = await page.context().newCDPSession(page);
-  const event = { x: box.x + box.width / 2, y: box.y + box.height / 2, data: { items: [], files, dragOperationsMask: 1 } };
-  for (const type of ['dragEnter', 'dragOver', 'drop']) await session.send('Input.dispatchDragEvent', { ...event, type });
-}
 
 function write(path, content) {
   mkdirSync(dirname(join(home, path)), { recursive: true });
