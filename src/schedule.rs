@@ -54,6 +54,12 @@ impl Schedule {
         given.unwrap_or_else(|| ShardState::init(&self.spec.network, shard))
     }
 
+    /// The same as a checkpoint.
+    #[cfg(feature = "net")]
+    pub(crate) fn first_checkpoint(&self, shard: Shard) -> bytes::Bytes {
+        crate::checkpoint::encode(&self.first_state(shard), &self.spec.network, shard).into()
+    }
+
     /// The network before the first step.
     pub fn first_network(&self) -> Network {
         let given = self.start.as_ref().map(|start| Network::clone(&start.network));

@@ -10,6 +10,7 @@ mod commands {
     mod data_sets;
     mod divergence;
     mod features;
+    mod kernels;
     mod machine;
     mod models;
     mod orientation;

@@ -27,6 +27,7 @@ const SORTED: &[&str] = &["src", "net"];
 const PACKAGES: &[&str] = &[
     "src/data/src",
     "src/data/jpeg_dc/src",
+    "src/ff/kernels/src",
     "src/ff/src",
     "net/files/src",
     "net/proto/src",
@@ -36,7 +37,7 @@ const PACKAGES: &[&str] = &[
 
 /// The pure packages, and their allowed dependencies, none of which uses the operating system.
 const PURE: [(&str, &[&str]); 2] = [
-    ("src/ff", &["blake3", "libm", "ndarray", "pulp", "serde", "thiserror"]),
+    ("src/ff", &["blake3", "ffp2p-kernels", "libm", "ndarray", "pulp", "serde", "thiserror"]),
     ("net/proto", &["blake3", "serde"]),
 ];
 

@@ -57,7 +57,7 @@ pub use io::counters::{Link, Traffic};
 pub use paths::interfaces::{is_nearby, lan_address};
 pub use start::spawn;
 pub use survey::{Found, Survey, survey};
-pub use wire::about::{About, AboutData, Contribution, Described, Progress};
+pub use wire::about::{About, AboutData, Activity, Contribution, Described, Progress};
 #[cfg(any(test, fuzzing))]
 pub use wire::fuzz;
 pub use wire::greeting::{MAX_NODE_NAME, is_node_name, to_node_name};

@@ -13,8 +13,8 @@ use ndarray::Array2;
 use crate::{
     data::BatchSizeError,
     ff::{
-        Activations, FirstInput, Network, NetworkSpec, Phase, ProductBaseline, Shard, Workers,
-        decode, encode,
+        Activations, FirstInput, Network, NetworkSpec, Phase, ProductBaseline, Products, Shard,
+        Workers, decode, encode,
     },
     model::scored_samples,
     schedule::Schedule,
@@ -37,7 +37,10 @@ const LONG_TIMING: Duration = Duration::from_secs(2);
 const SCORING: f64 = 0.3;
 
 /// The cost of encoding and merging a branch, in steps.
-const MERGING: f64 = 0.7;
+const MERGING: f64 = 0.4;
+
+/// The time of a step with integer products, relative to floats, on a processor with VNNI.
+const INTEGER_TIME: f64 = 0.36;
 
 /// The cost of a step.
 #[derive(Debug, Clone, PartialEq)]
@@ -146,7 +149,10 @@ pub(crate) fn whole_run(
     let step = median(steps.split_off(1));
     let (spec, test) = (&checked.spec, checked.data.shape().test as usize);
     let between = (spec.epochs - 1) as f64 * scored_samples(spec, 0).min(test) as f64;
-    let scored = between + (test * usize::from(spec.network.views)) as f64;
+    // The last score uses floats, whatever the steps do.
+    let slower =
+        if spec.network.layers.products() == Products::I8 { 1.0 / INTEGER_TIME } else { 1.0 };
+    let scored = between + slower * (test * usize::from(spec.network.views)) as f64;
     let branches = spec.plan().chapters() as f64 * f64::from(spec.network.branches);
     Ok(step
         * (spec.network.steps as f64

@@ -5,11 +5,18 @@ use std::time::Instant;
 use crate::{
     data::{BackboneId, Frame},
     features::Backbone,
+    ff::Kernel,
     spec::tuning_effort,
 };
 
-/// Tuning and scoring, in forward passes per photo and epoch.
-const PASSES: f64 = 3.6;
+/// Tuning and scoring, in forward passes of floats per photo and epoch.
+fn passes() -> f64 {
+    match Kernel::chosen() {
+        Kernel::Avx512Vnni | Kernel::AvxVnni | Kernel::NeonDot => 1.4,
+        Kernel::Plain => 10.0,
+        Kernel::Avx2 | Kernel::Neon | _ => 2.1,
+    }
+}
 
 /// The fastest of these rounds counts.
 const ROUNDS: usize = 3;
@@ -29,5 +36,5 @@ pub(crate) fn tuning_seconds(
         began.elapsed().as_secs_f64() / 2.0
     };
     let forward = (0..ROUNDS).map(timed).fold(f64::INFINITY, f64::min);
-    Some(PASSES * forward * f64::from(photos) * epochs as f64)
+    Some(passes() * forward * f64::from(photos) * epochs as f64)
 }

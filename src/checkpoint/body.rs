@@ -16,6 +16,24 @@ pub(super) struct Body<'a> {
     has_moments: bool,
 }
 
+/// The format of some rows of a body.
+#[cfg(feature = "net")]
+#[derive(Clone, Copy)]
+pub(super) struct Matrix {
+    pub(super) rows: usize,
+    pub(super) columns: usize,
+    pub(super) encoding: Delta,
+    pub(super) kind: RowKind,
+}
+
+#[cfg(feature = "net")]
+impl Matrix {
+    /// The length in bytes.
+    pub(super) fn len(&self) -> usize {
+        self.rows * self.encoding.row_len(self.columns)
+    }
+}
+
 impl<'a> Body<'a> {
     /// A checkpoint after `step` steps. The last one needs no moments.
     pub(super) fn of_checkpoint(spec: &'a NetworkSpec, shard: Shard, step: u64) -> Self {
@@ -35,6 +53,24 @@ impl<'a> Body<'a> {
             (true, false) => &[RowKind::Signed],
             (true, true) => &[RowKind::Signed, RowKind::Squares],
         }
+    }
+
+    /// The values and the moments of each parameter.
+    #[cfg(feature = "net")]
+    pub(super) fn parameters(&self) -> impl Iterator<Item = (Matrix, Vec<Matrix>)> {
+        self.spec.parameters(self.shard).map(|parameter| {
+            let (rows, columns) = parameter.shape();
+            let moment =
+                |kind: &RowKind| Matrix { rows, columns, encoding: self.spec.delta, kind: *kind };
+            let values = Matrix { rows, columns, encoding: self.values, kind: RowKind::Signed };
+            (values, self.moments(&parameter).iter().map(moment).collect())
+        })
+    }
+
+    #[cfg(feature = "net")]
+    pub(super) fn statistics(&self) -> Matrix {
+        let columns = self.spec.statistics(self.shard);
+        Matrix { rows: 1, columns, encoding: Delta::F32, kind: RowKind::Signed }
     }
 
     fn parameter_len(&self, parameter: &ParameterSpec) -> usize {
@@ -76,13 +112,22 @@ impl<'a> Body<'a> {
         Delta::F32.put_row(statistics, RowKind::Signed, bytes);
     }
 
-    /// Checks that exactly one body follows a header of `start` bytes.
-    pub(super) fn open(self, bytes: &'a [u8], start: usize) -> Result<Reader<'a>, CheckpointError> {
+    /// The bytes after a header of `start` bytes, if they have the length of exactly one body.
+    pub(super) fn checked<'b>(
+        &self,
+        bytes: &'b [u8],
+        start: usize,
+    ) -> Result<&'b [u8], CheckpointError> {
         let (expected, found) = (self.len().saturating_add(start), bytes.len());
-        if found != expected {
-            return Err(CheckpointError::Length { expected, found });
+        if found == expected {
+            Ok(&bytes[start..])
+        } else {
+            Err(CheckpointError::Length { expected, found })
         }
-        Ok(Reader { body: self, rest: &bytes[start..] })
+    }
+
+    pub(super) fn open(self, bytes: &'a [u8], start: usize) -> Result<Reader<'a>, CheckpointError> {
+        Ok(Reader { rest: self.checked(bytes, start)?, body: self })
     }
 }
 

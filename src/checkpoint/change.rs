@@ -18,6 +18,31 @@ fn change_header(spec: &NetworkSpec, shard: Shard, step: u64, chapter_end: u64) 
     ChangeHeader { cell, chapter_end }
 }
 
+/// The encoded header of a change.
+pub(super) fn change_head(
+    spec: &NetworkSpec,
+    shard: Shard,
+    step: u64,
+    chapter_end: u64,
+) -> Vec<u8> {
+    encode_header(&change_header(spec, shard, step, chapter_end))
+}
+
+/// The body of a change, if its header and its length are right.
+pub(super) fn change_body<'a>(
+    bytes: &'a [u8],
+    spec: &NetworkSpec,
+    shard: Shard,
+    step: u64,
+    chapter_end: u64,
+) -> Result<&'a [u8], CheckpointError> {
+    let (found, read): (ChangeHeader, usize) = decode_header(bytes)?;
+    if found != change_header(spec, shard, step, chapter_end) {
+        return Err(CheckpointError::Other);
+    }
+    Body::of_change(spec, shard, chapter_end).checked(bytes, read)
+}
+
 const CHANGE_MAGIC: [u8; 8] = *b"ffp2p-ch";
 
 /// Encodes a shard's change up to `step`, in the chapter that ends after `chapter_end` steps.
@@ -29,7 +54,7 @@ pub fn encode_change(
     step: u64,
     chapter_end: u64,
 ) -> Vec<u8> {
-    let mut bytes = encode_header(&change_header(spec, shard, step, chapter_end));
+    let mut bytes = change_head(spec, shard, step, chapter_end);
     let body = Body::of_change(spec, shard, chapter_end);
     body.write(change.parameters.iter(), &change.statistics, &mut bytes);
     bytes
@@ -51,11 +76,8 @@ pub fn decode_change(
     step: u64,
     chapter_end: u64,
 ) -> Result<Change, CheckpointError> {
-    let (found, read): (ChangeHeader, usize) = decode_header(bytes)?;
-    if found != change_header(spec, shard, step, chapter_end) {
-        return Err(CheckpointError::Other);
-    }
-    let reader = Body::of_change(spec, shard, chapter_end).open(bytes, read)?;
+    let body = change_body(bytes, spec, shard, step, chapter_end)?;
+    let reader = Body::of_change(spec, shard, chapter_end).open(body, 0)?;
     let (parameters, statistics) = reader.read(true)?;
     Ok(Change { parameters, statistics })
 }

@@ -14,11 +14,15 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 mod body;
 mod change;
 mod error;
+#[cfg(feature = "net")]
+mod merge;
 
 use self::body::{Body, Reader};
 pub(crate) use self::change::change_len;
 pub use self::change::{decode_change, encode_change};
 pub use self::error::CheckpointError;
+#[cfg(feature = "net")]
+pub(crate) use self::merge::{Cell, MergeError};
 use crate::ff::{self, FeedbackTable, NetworkSpec, Optimizer, Shard, ShardState};
 
 const MAGIC: [u8; 8] = *b"ffp2p-cp";
@@ -77,6 +81,12 @@ fn header(spec: &NetworkSpec, shard: Shard, step: u64) -> Header {
 /// The length of a checkpoint after `step` steps, with the header rounded up to its limit.
 pub(crate) fn encoded_len(spec: &NetworkSpec, shard: Shard, step: u64) -> usize {
     HEADER_LIMIT + Body::of_checkpoint(spec, shard, step).len()
+}
+
+/// The length of the checkpoints of all shards at one step.
+#[cfg(feature = "net")]
+pub(crate) fn checkpoints_len(spec: &NetworkSpec) -> u64 {
+    spec.shards().into_iter().map(|shard| encoded_len(spec, shard, 0) as u64).sum()
 }
 
 /// An upper bound on the length of a run's checkpoints, changes, tables and activation batches.

@@ -5,6 +5,7 @@ use crate::{
     bench::{StepCost, peak_memory, step},
     cli::{BenchArgs, BenchCommand},
     ff::Phase,
+    ff::{Kernel, Products},
     pool::Pool,
     spec::Spec,
     train::TrainError,
@@ -50,7 +51,9 @@ fn json(spec: &Spec, threads: usize, cost: &StepCost) -> serde_json::Value {
     let batches: Vec<_> = batches.collect();
     serde_json::json!({
         "event": "bench",
-        "layers": spec.network.layers,
+        "layers": spec.network.layers.without_products(),
+        "products": spec.network.layers.products(),
+        "kernel": Kernel::chosen().name(),
         "batch_size": spec.network.batch_size,
         "threads": threads,
         "samples_per_second": spec.network.batch_size as f64 / cost.step,
@@ -76,6 +79,9 @@ fn table(spec: &Spec, threads: usize, cost: &StepCost) {
     let (ms, gflops) = (1e3, |seconds: f64| cost.operations as f64 / seconds / 1e9);
     let (layers, batch) = (&spec.network.layers, spec.network.batch_size);
     line(&format!("layers {layers}, {batch} samples a step, threads {threads}"));
+    if layers.products() == Products::I8 {
+        line(&format!("integer products, kernel {}", super::shared::kernel::describe()));
+    }
     line(&format!(
         "whole step     {:8.3} ms {:7.1} GFLOP/s {:9.1} samples/s",
         cost.step * ms,
@@ -83,7 +89,7 @@ fn table(spec: &Spec, threads: usize, cost: &StepCost) {
         batch as f64 / cost.step
     ));
     line(&format!(
-        "its products   {:8.3} ms {:7.1} GFLOP/s",
+        "float products {:8.3} ms {:7.1} GFLOP/s",
         cost.products * ms,
         gflops(cost.products)
     ));

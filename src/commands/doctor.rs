@@ -44,6 +44,7 @@ fn as_text(diagnosis: &Diagnosis, machine: &str) -> String {
     let mut row = |title: &str, text: String| lines.push(format!("{title:<13}{text}"));
     row("this machine", machine.to_owned());
     row("rounding", describe_rounding());
+    row("kernel", super::shared::kernel::describe());
     for it in &diagnosis.interfaces {
         row("address", format!("{}/{} on {}", it.ip, it.prefix, it.name));
     }

@@ -46,6 +46,7 @@ pub fn run(command: Command) -> Result<(), CommandError> {
     ) {
         shared::signals::survive_pauses();
     }
+    shared::kernel::choose()?;
     match command {
         Command::Open(args) => open::run(args),
         Command::Projects(args) => projects::run(args),

@@ -19,9 +19,10 @@ use crate::{
     data::kind_of,
     description,
     model::eval_event,
+    node::time_shares,
     spec::{Setting, Spec, typed_settings},
     text::duration,
-    view::{line, sentence, trained},
+    view::{line, sentence, time_spent, trained},
 };
 
 const HEARTBEATS: u64 = 3;
@@ -122,7 +123,7 @@ impl Status<'_> {
                 "train": samples.map(|(train, _)| train),
                 "test": samples.map(|(_, test)| test),
             },
-            "layers": spec.network.layers,
+            "layers": spec.network.layers.without_products(),
             "objective": spec.network.objective,
             "flags": typed.collect::<serde_json::Map<_, _>>(),
             "age_seconds": self.age(),
@@ -151,12 +152,18 @@ impl Status<'_> {
             "mmacs_per_second": peer.speed,
             "share": contribution.map(Contribution::share),
             "speedup": contribution.and_then(Contribution::speedup),
+            "time": contribution.map(time_shares),
+            "awaited": contribution.and_then(|it| self.awaited(it)),
             "batch_bytes": peer.kept.batches,
             "checkpoint_bytes": peer.kept.checkpoints,
             "on_disk": peer.kept.on_disk,
             "full": peer.kept.full,
             "audits": peer.audits,
         })
+    }
+
+    fn awaited(&self, by: Contribution) -> Option<String> {
+        by.awaited().map(|peer| self.observer.name(peer))
     }
 
     fn as_table(&self) -> String {
@@ -175,10 +182,11 @@ impl Status<'_> {
                 "node {name:width$}  {role:7}  {speed:6.1} GFLOP/s{}",
                 storage(&peer.kept)
             ));
-            let done = self.observer.contribution(peer.id);
-            lines.extend(
-                done.map(|it| format!("     {:width$}  {}", "", trained(it.share(), it.speedup()))),
-            );
+            if let Some(done) = self.observer.contribution(peer.id) {
+                let time = time_spent(&time_shares(done), self.awaited(done).as_deref());
+                let both = [trained(done.share(), done.speedup())].into_iter().chain(time);
+                lines.extend(both.map(|it| format!("     {:width$}  {it}", "")));
+            }
         }
         for shard in &snapshot.shards {
             let owner =

@@ -94,7 +94,7 @@ macro_rules! args {
             pub(super) fn given(self) -> Given {
                 let Self { data, init, image_size, test_share, .. } = self;
                 let mut settings = SpecBuilder::default();
-                $($(settings.$name = self.$name;)*)*
+                $($(settings.$name = self.$name.map(Into::into);)*)*
                 let reading = Reading { image_size, test_share, ..Reading::default() };
                 Given { data, init, reading, settings }
             }
@@ -145,7 +145,7 @@ macro_rules! first_flags {
 }
 
 settings_table!(all_flags);
-first_settings!(first_flags);
+first_settings!(first_flags spec::Recipe;);
 
 fn read_toml(path: &Path) -> Result<SpecFlags, SpecArgsError> {
     let error = |reason: String| SpecArgsError::File { path: path.to_owned(), reason };

@@ -8,7 +8,7 @@ use crate::{
     features::{self, Fallback, FeaturesError, PixelCause, pixel_causes},
     model::{Model, ModelError, begin_with},
     sharing,
-    spec::{Features, Problem, Recipe, Run, Spec, shape_of, tuning_side},
+    spec::{Features, Preset, Problem, Run, Spec, shape_of, tuning_side},
 };
 
 const DEFAULT_DATA: &str = "digits";
@@ -49,7 +49,7 @@ impl Given {
             && !data.are_photos()
             && self.settings.wants_convolutions(&data)
         {
-            inherited.recipe = Some(Recipe::Images);
+            inherited.recipe = Some(Preset::Images);
         }
         let spec = self.settings.build_over(inherited, &data).map_err(SpecArgsError::Spec)?;
         Ok(begin_with(Run { spec, data, start: None }, path, file.into())?)

@@ -298,6 +298,7 @@ pub enum Event {
         what: String,
     },
     /// What a node that had peers has done for the run; comes before `done`.
+    #[non_exhaustive]
     Contribution {
         /// Its display name.
         name: String,
@@ -309,6 +310,12 @@ pub enum Event {
         /// How many times as fast as this node alone the run advanced while the node trained.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         speedup: Option<f64>,
+        /// The share of its time, since its first step, that went to each activity.
+        #[serde(default)]
+        time: std::collections::BTreeMap<String, f64>,
+        /// The name of the peer that it waited for longest.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        awaited: Option<String>,
     },
 }
 

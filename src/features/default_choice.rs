@@ -9,7 +9,7 @@ use super::{
 use crate::{
     data::{BackboneId, Data, PHOTO_SIDE, Reading, kind_of},
     ff::ResNet,
-    spec::{Features, Recipe, SpecBuilder},
+    spec::{Features, Preset, SpecBuilder},
 };
 
 /// From this side on, a picture is a photo. Large and mixed sizes have been read at this size.
@@ -47,7 +47,7 @@ pub(crate) fn causes_in_settings(settings: &SpecBuilder, reading: &Reading) -> V
     });
     let asking = [
         (settings.features == Some(Features::None)).then(|| "--features none".to_owned()),
-        (settings.recipe == Some(Recipe::Digits)).then(|| "--recipe none".to_owned()),
+        (settings.recipe == Some(Preset::Digits)).then(|| "--recipe none".to_owned()),
         reading.image_size.map(|side| format!("--image-size {side}")),
     ];
     let dense = settings.layers.as_ref().filter(|it| !it.is_convolutional());

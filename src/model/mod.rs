@@ -24,6 +24,6 @@ pub(crate) use prediction::ImageReader;
 pub use prediction::{PredictError, Prediction};
 pub(crate) use provenance::{Trainers, trainers};
 pub use scoring::other_correct;
-pub(crate) use scoring::{eval_event, score, scored_samples};
+pub(crate) use scoring::{eval_event, score, scored_samples, shares_last_score};
 pub use trained_network::Model;
 pub(crate) use trained_network::model_size;

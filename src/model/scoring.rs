@@ -1,10 +1,14 @@
 //! The accuracy of a network on a data set.
 //!
-//! Rule: only the last epoch of a run is scored on the whole test set, and with all views.
+//! Rule: only the last epoch of a run is scored on the whole test set, with all views, and always with floats.
 
-use std::borrow::Cow;
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, btree_map::Entry},
+    ops::Range,
+};
 
-use ffp2p_proto::Score;
+use ffp2p_proto::{SCORE_PARTS, Score};
 use ndarray::Array2;
 
 use super::judgement::Judgement;
@@ -12,7 +16,7 @@ use crate::{
     data::Data,
     events::Event,
     ff::{self, Answers, Evaluation, Layers, NetworkSpec, Objective, ShardState, Workers},
-    spec::Spec,
+    spec::{Spec, weights},
 };
 
 /// Test samples that are scored after an epoch, at most; after the last one, all are.
@@ -24,9 +28,12 @@ const MIN_CONVOLUTIONAL: usize = 50;
 
 /// Test samples in memory as floating point at once, and their values.
 const BLOCK: usize = 1_000;
-const BLOCK_VALUES: usize = 1 << 22;
+const BLOCK_VALUES: usize = 1 << 21;
 
-/// Returns the score and confusion matrix after `epoch`.
+/// Networks up to this size stay decoded while they are scored: a ResNet-18 does.
+const KEPT_WEIGHTS: usize = 12 << 20;
+
+/// Returns the score and confusion matrix after `epoch`, which may stand for a part of the last score.
 ///
 /// # Errors
 /// If a layer cannot be loaded.
@@ -38,11 +45,17 @@ pub(crate) fn score<L: Layers>(
     workers: &dyn Workers,
 ) -> Result<(Score, Vec<Vec<u32>>), L::Error> {
     let (labels, mut judged) = (data.test_labels(), Judgement::new(spec));
-    let count = scored_samples(spec, epoch).min(labels.len());
-    let views = if epoch == spec.epochs { spec.network.views } else { 1 };
-    let mut layers = WithViews { layers, spec: NetworkSpec { views, ..spec.network.clone() } };
+    let part = spec.plan().score_part(epoch);
+    let edge = |part: u64| (part * labels.len() as u64 / SCORE_PARTS) as usize;
+    let all = 0..scored_samples(spec, epoch).min(labels.len());
+    let samples = part.map_or(all, |part| edge(part)..edge(part + 1));
+    let is_last = epoch >= spec.epochs;
+    let views = if is_last { spec.network.views } else { 1 };
+    let kept = (weights(&spec.network) <= KEPT_WEIGHTS).then(BTreeMap::new);
+    let mut layers =
+        Scored { layers, spec: NetworkSpec { views, ..spec.network.clone() }, is_last, kept };
     let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
-    each_block(&mut layers, pixels, count, workers, |samples, answers| {
+    each_block(&mut layers, pixels, samples, workers, |samples, answers| {
         judged.add(spec, &samples, labels, answers);
     })?;
     let found = judged.evaluation;
@@ -53,6 +66,23 @@ pub(crate) fn score<L: Layers>(
         other_correct: other_correct(spec, &found),
     };
     Ok((score, judged.confusion))
+}
+
+/// A last score of fewer multiply-accumulates takes less than a second.
+const LONG_SCORE: u64 = 20_000_000_000;
+
+/// Whether peers split the last score among them.
+pub(crate) fn shares_last_score(spec: &Spec, test_samples: u32) -> bool {
+    let network = &spec.network;
+    let passes = if network.objective == Objective::Goodness {
+        network.classes
+    } else {
+        network.views.into()
+    };
+    let macs = network.shards().into_iter().map(|it| network.product_macs(it));
+    let work =
+        macs.fold(0, u64::saturating_add).saturating_mul(passes as u64 * u64::from(test_samples));
+    !spec.plan().is_private() && u64::from(test_samples) >= SCORE_PARTS && work >= LONG_SCORE
 }
 
 /// Number of test samples that are scored after an epoch, if there are that many.
@@ -72,21 +102,35 @@ pub(crate) fn scored_samples(spec: &Spec, epoch: u64) -> usize {
     }
 }
 
-/// Layers with another number of test-time views.
-struct WithViews<'a, L> {
+/// Layers as they are scored after an epoch.
+struct Scored<'a, L> {
     layers: &'a mut L,
     spec: NetworkSpec,
+    is_last: bool,
+    /// The layers that were loaded, if they are few enough to keep: each block of samples needs them all.
+    kept: Option<BTreeMap<usize, Vec<ShardState>>>,
 }
 
-impl<L: Layers> Layers for WithViews<'_, L> {
+impl<L: Layers> Layers for Scored<'_, L> {
     type Error = L::Error;
 
     fn spec(&self) -> &NetworkSpec {
         &self.spec
     }
 
+    fn is_estimate(&self) -> bool {
+        !self.is_last
+    }
+
     fn layer(&mut self, layer: usize) -> Result<Cow<'_, [ShardState]>, L::Error> {
-        self.layers.layer(layer)
+        let Some(kept) = &mut self.kept else { return self.layers.layer(layer) };
+        Ok(match kept.entry(layer) {
+            Entry::Occupied(entry) => Cow::Borrowed(entry.into_mut()),
+            Entry::Vacant(entry) => match self.layers.layer(layer)? {
+                Cow::Owned(shards) => Cow::Borrowed(entry.insert(shards)),
+                borrowed @ Cow::Borrowed(_) => borrowed,
+            },
+        })
     }
 
     fn heads(&mut self, layer: usize) -> Result<Vec<Array2<f32>>, L::Error> {
@@ -110,15 +154,16 @@ pub(super) fn blocks(spec: &NetworkSpec, count: usize) -> impl Iterator<Item = V
     (0..count).step_by(size).map(block)
 }
 
-/// Asks a network about the first `count` test samples; `done` gets their numbers and the answers.
+/// Asks a network about some test samples; `done` gets their numbers and the answers.
 pub(super) fn each_block<L: Layers>(
     layers: &mut L,
     pixels: impl Fn(&[u32]) -> Array2<f32>,
-    count: usize,
+    all: Range<usize>,
     workers: &dyn Workers,
     mut done: impl FnMut(Vec<u32>, &Answers),
 ) -> Result<(), L::Error> {
-    for samples in blocks(layers.spec(), count) {
+    for mut samples in blocks(layers.spec(), all.len()) {
+        samples.iter_mut().for_each(|it| *it += all.start as u32);
         let answers = ff::answer(layers, &pixels(&samples), true, workers)?;
         done(samples, &answers);
     }

@@ -136,7 +136,7 @@ impl Model {
             None => data.test_batch(samples, threads),
         };
         let Ok(()) =
-            each_block(&mut &self.network, pixels, labels.len(), workers, |samples, answers| {
+            each_block(&mut &self.network, pixels, 0..labels.len(), workers, |samples, answers| {
                 found.add(&self.spec, &samples, &labels, answers);
                 progress(found.evaluation.samples as usize, labels.len());
             });

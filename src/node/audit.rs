@@ -17,6 +17,9 @@ const MODEL_BYTES: usize = 3 * size_of::<f32>();
 /// The result of a chapter, and the bytes of its final checkpoints.
 pub(super) type Outcome = (Recomputed, Vec<Bytes>);
 
+/// The checkpoints at a chapter's start, and the changes of the branches that need no training.
+type Given<'a> = (&'a [(Checkpoint, Bytes)], &'a [(u16, Vec<Bytes>)]);
+
 /// How much of a chapter an audit recomputes.
 #[derive(Clone, Copy)]
 pub(super) enum Scope {
@@ -24,13 +27,13 @@ pub(super) enum Scope {
     FirstLayer,
 }
 
-/// Trains `chapter` from its starting checkpoints. `None` if `proceed` stopped it, training failed,
+/// Trains `chapter` from its starting checkpoints, without the `known` branches where that helps. `None` if `proceed` stopped it, training failed,
 /// or a checkpoint does not belong to this run.
 pub(super) fn recompute(
     checked: &Run,
     chapter: u64,
     scope: Scope,
-    starts: &[(Checkpoint, Bytes)],
+    (starts, known): Given<'_>,
     scorer: &Scorer<'_>,
     proceed: impl Fn() -> bool,
 ) -> Option<Outcome> {
@@ -45,7 +48,15 @@ pub(super) fn recompute(
         Scope::AllLayers => is_smaller_by_layers(spec).then(|| spec.network.depth()),
     };
     let ((ends, bytes), changes) = if let Some(layers) = layers {
-        let run = ByLayers { schedule, chapter, starts, workers: scorer, proceed: &next };
+        let run = ByLayers {
+            schedule,
+            chapter,
+            starts,
+            known,
+            workers: scorer,
+            buffers: &|| scorer.buffers(),
+            proceed: &next,
+        };
         let (ends, changes) = run.train(layers)?;
         (ends.into_iter().map(hashed).unzip(), changes)
     } else {
@@ -60,18 +71,20 @@ pub(super) fn recompute(
     Some((Recomputed { ends, changes }, bytes))
 }
 
-/// Whether a chapter's activations take less memory than the weights of all layers.
+/// Whether a branch's activations take less memory than the weights of all layers.
 fn is_smaller_by_layers(spec: &Spec) -> bool {
     let network = &spec.network;
     let step: usize = network.shards().into_iter().map(|it| encoded_len(network, it)).sum();
     spec.activations == ActivationKind::Online
         && network.feedback_shard().is_none()
-        && (step as u64).saturating_mul(spec.chapter_steps)
+        && (step as u64).saturating_mul(spec.chapter_steps.div_ceil(network.branches.into()))
             < (weights(network) * MODEL_BYTES) as u64
 }
 
 #[cfg(test)]
 mod tests {
+    use ffp2p_net::Activity;
+
     use super::*;
     use crate::{data::Data, ff::Inline, node::trainer::ComputeGate, pool::Pool};
 
@@ -95,9 +108,9 @@ mod tests {
             for chapter in 0..2 {
                 let changes =
                     run.chapter_with_changes(chapter, &Inline, &mut |_| true).unwrap().unwrap();
-                let (scope, scorer) = (Scope::FirstLayer, gate.scorer());
+                let (scope, scorer) = (Scope::FirstLayer, gate.scorer(Activity::Checking));
                 let (made, _) =
-                    recompute(&checked, chapter, scope, &starts, &scorer, || true).unwrap();
+                    recompute(&checked, chapter, scope, (&starts, &[]), &scorer, || true).unwrap();
                 starts = run.checkpoints()[..first].to_vec();
                 assert!(made.ends.iter().eq(starts.iter().map(|(it, _)| &it.blob)));
                 assert!(made.changes.iter().eq(changes.chunks(first).step_by(2).flatten()));
@@ -131,11 +144,28 @@ mod tests {
             let changes = run.chapter_with_changes(chapter, &Inline, &mut |_| true).unwrap();
             let ends = run.checkpoints();
             let again = |starts: &[_], proceed: bool| {
-                recompute(&checked, chapter, Scope::AllLayers, starts, &gate.scorer(), || proceed)
+                recompute(
+                    &checked,
+                    chapter,
+                    Scope::AllLayers,
+                    (starts, &[]),
+                    &gate.scorer(Activity::Checking),
+                    || proceed,
+                )
             };
             let (made, _) = again(&starts, true).unwrap();
             assert!(made.ends.iter().eq(ends.iter().map(|(it, _)| &it.blob)));
             assert_eq!(Some(made.changes), changes);
+            // A branch that is given is used as it is.
+            let (given, scorer) =
+                ([(0, vec![Bytes::new(); ends.len()])], gate.scorer(Activity::Checking));
+            let outcome =
+                recompute(&checked, chapter, Scope::AllLayers, (&starts, &given), &scorer, || true);
+            assert_eq!(
+                outcome.is_none(),
+                checked.spec.network.is_merged() && is_smaller_by_layers(&checked.spec)
+            );
+            drop(scorer);
             assert_eq!(again(&starts, false), None);
             assert_eq!(again(&ends, true), None, "it begins elsewhere");
             starts = ends;

@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use ffp2p_net::BlobSource;
+use ffp2p_net::{Activity, BlobSource};
 use ffp2p_proto::{Checkpoint, Hash, Score, ShardId, Span};
 use tokio::task::{JoinError, JoinSet};
 
@@ -63,6 +63,8 @@ pub(super) struct Completion {
     assembling: bool,
     /// Whether the confusion matrix of the last epoch is wanted and still missing.
     lacks_confusion: bool,
+    /// Scripts expect `done` to be the last word of a node that ends with its run.
+    ends_by_itself: bool,
     /// Whether the running assembly uses retracted checkpoints.
     outdated: bool,
     /// The run's final checkpoints.
@@ -81,6 +83,7 @@ impl Completion {
         durability: Durability,
         store: Arc<BlobStore>,
         gate: Arc<ComputeGate>,
+        ends_by_itself: bool,
     ) -> Self {
         Self {
             checked,
@@ -92,6 +95,7 @@ impl Completion {
             cancelled: Arc::default(),
             assembling: false,
             lacks_confusion: false,
+            ends_by_itself,
             outdated: false,
             ends: Vec::new(),
             pending: None,
@@ -100,27 +104,30 @@ impl Completion {
         }
     }
 
+    /// Whether the model is there, and the node does not stay for others.
+    pub(super) fn is_about_to_end(&self) -> bool {
+        self.ends_by_itself && self.model().is_some()
+    }
+
     /// Scores the network made of these checkpoints.
     pub(super) fn score(&mut self, epoch: u64, checkpoints: Vec<Hash>) {
         let (spec, data, gate) =
             (self.checked.spec.clone(), self.checked.data.clone(), Arc::clone(&self.gate));
-        // Tuning leaves no idle time, and its audits are long: without priority its few scores would come at the end.
-        let is_urgent = spec.network.layers.has_stages();
         // Set now: by the time the task starts, the state machine may have raised the priority.
-        self.gate.hurry(is_urgent);
-        self.lacks_confusion &= epoch < spec.plan().epochs();
+        self.gate.hurry(false);
+        let part = spec.plan().score_part(epoch);
+        // Peers share only counts, so whoever scores the first part reports the matrix.
+        self.lacks_confusion = part == Some(0) || self.lacks_confusion && epoch != spec.epochs;
         let (get, cancelled) = (self.reader(checkpoints.clone()), Arc::clone(&self.cancelled));
         self.tasks.spawn_blocking(move || {
-            let scorer = gate.scorer();
+            let scorer = gate.scorer(Activity::Scoring);
             let step = spec.plan().epoch_end(epoch);
             let score = || score(&mut Stored::at(&spec, step, get), &spec, &data, epoch, &scorer);
             let none = Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 };
             let scored = gate.pool().aside(score);
-            if is_urgent {
-                gate.hurry(false);
-            }
             match scored {
                 Ok(_) if data.check().is_err() => vec![TaskResult::Score(none, Vec::new())],
+                Ok((score, _)) if part.is_some() => vec![TaskResult::Score(score, Vec::new())],
                 Ok((score, confusion)) => vec![TaskResult::Score(score, confusion)],
                 // The node is shutting down; no checkpoint was lost.
                 Err(_) if cancelled.load(Ordering::Relaxed) => Vec::new(),
@@ -138,31 +145,43 @@ impl Completion {
         self.lacks_confusion = !self.checked.spec.data.starts_with(PRIVATE);
     }
 
-    /// Computes that matrix: peers share only the accuracy.
-    fn count_confusion(&mut self) {
+    /// A task that computes that matrix, if it is wanted: peers share only the accuracy.
+    fn confusion(&mut self) -> Option<impl FnOnce() -> Vec<TaskResult> + use<>> {
         let (Run { spec, data, .. }, gate) = (self.checked.clone(), Arc::clone(&self.gate));
         let get = self.reader(self.ends.clone());
-        self.tasks.spawn_blocking(move || {
-            let (scorer, epoch) = (gate.scorer(), spec.plan().epochs());
+        self.lacks_confusion.then_some(move || {
+            let (scorer, epoch) = (gate.scorer(Activity::Scoring), spec.plan().epochs());
             let score = || score(&mut Stored::new(&spec, get), &spec, &data, epoch, &scorer);
             let scored = gate.pool().aside(score);
             scored.into_iter().map(|(_, counts)| TaskResult::Confusion(epoch, counts)).collect()
-        });
+        })
     }
 
-    /// Recomputes a chapter from these checkpoints.
-    pub(super) fn audit(&mut self, chapter: u64, starts: Vec<Hash>, scope: Scope) {
-        let (checked, shards) = (self.checked.clone(), starts.len());
+    /// Recomputes a chapter from these checkpoints. It may use the changes of this node's `own` branches.
+    pub(super) fn audit(
+        &mut self,
+        chapter: u64,
+        starts: Vec<Hash>,
+        scope: Scope,
+        own: Vec<(u16, Vec<Hash>)>,
+    ) {
+        let (checked, shards, store) =
+            (self.checked.clone(), starts.len(), Arc::clone(&self.store));
         let (gate, cancelled) = (Arc::clone(&self.gate), Arc::clone(&self.cancelled));
         let (step, mut get) = (checked.spec.plan().chapter_start(chapter), self.reader(starts));
         self.tasks.spawn_blocking(move || {
             let shards = (0..shards).map(|shard| ShardId(shard as u16));
             let starts: Option<Vec<_>> =
                 shards.map(|shard| Some(made(shard, step, get(shard)?))).collect();
-            let scorer = gate.scorer();
+            let read = |(branch, changes): (u16, Vec<Hash>)| {
+                Some((branch, changes.iter().map(|it| store.get(it)).collect::<Option<_>>()?))
+            };
+            let own: Vec<_> = own.into_iter().filter_map(read).collect();
+            let scorer = gate.scorer(Activity::Checking);
             let proceed = || !cancelled.load(Ordering::Relaxed);
-            let train =
-                |starts: Vec<_>| recompute(&checked, chapter, scope, &starts, &scorer, proceed);
+            let train = |starts: Vec<_>| {
+                recompute(&checked, chapter, scope, (&starts, &own), &scorer, proceed)
+            };
             let outcome = starts.and_then(|starts| gate.pool().aside(|| train(starts)));
             vec![TaskResult::Audited(chapter, outcome)]
         });
@@ -196,10 +215,13 @@ impl Completion {
     /// Assembles the model, and writes the output file if one was requested.
     fn assemble(&mut self, checkpoints: Vec<Checkpoint>, provenance: Vec<Span>) {
         self.assembling = true;
+        // Training is over, and whatever follows it needs the room.
+        self.gate.free_buffers();
         let (spec, store, out) =
             (self.checked.spec.clone(), Arc::clone(&self.store), self.out.clone());
         let checkpoints: Vec<Hash> = checkpoints.iter().map(|it| it.blob.hash).collect();
         let get = self.reader(checkpoints.clone());
+        let confusion = self.confusion().filter(|_| self.ends_by_itself);
         let must_persist = out.is_some() || self.durability != Durability::None;
         self.tasks.spawn_blocking(move || {
             // A user who reads that the run is done may kill the node and export from its store.
@@ -219,7 +241,8 @@ impl Completion {
             };
             let steps = spec.network.steps;
             let culprit = assembled.as_ref().err().and_then(|it| culprit(it, &checkpoints, steps));
-            culprit.into_iter().chain([TaskResult::Model(assembled)]).collect()
+            let confusion = confusion.into_iter().flat_map(|task| task());
+            culprit.into_iter().chain(confusion).chain([TaskResult::Model(assembled)]).collect()
         });
     }
 
@@ -253,8 +276,8 @@ impl Completion {
         }
         (self.assembling, self.model) = (false, Some(assembled.model));
         self.unsaved = assembled.saved.err();
-        if self.lacks_confusion {
-            self.count_confusion();
+        if let Some(task) = self.confusion().filter(|_| !self.ends_by_itself) {
+            self.tasks.spawn_blocking(task);
         }
         true
     }

@@ -27,5 +27,5 @@ pub(crate) use peers::{
     announcement::{Announcement, wait_for_end},
     departure::{Departure, Fits, Freedom, Move},
 };
-pub(crate) use reporting::Names;
+pub(crate) use reporting::{Names, time_shares};
 pub use types::{Control, Ending, Settings};

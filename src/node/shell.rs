@@ -4,7 +4,9 @@ use std::{path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
 use ffp2p_net::Handle;
-use ffp2p_proto::{Checkpoint, Hash, Input, Merge, Message, Notice, Output, Placement, State};
+use ffp2p_proto::{
+    Checkpoint, Hash, Input, Merge, Message, Notice, Output, Placement, Role, State,
+};
 use tokio::task::JoinError;
 
 use super::{
@@ -35,8 +37,6 @@ pub(super) struct Shell {
     pub(super) other_runs: OtherRuns,
     pub(super) reporter: Reporter,
     pub(super) fetches: Arc<FetchLog>,
-    /// Scripts expect `done` to be the last word of a node that ends with its run.
-    pub(super) ends_by_itself: bool,
     /// The latest divergence.
     pub(super) diverged: Option<Diverged>,
     /// The fallback file in the current folder, if the model could be stored nowhere else.
@@ -53,7 +53,7 @@ impl Shell {
     }
 
     pub(super) fn report_fetches(&mut self) {
-        if !(self.ends_by_itself && self.completion.model().is_some()) {
+        if !self.completion.is_about_to_end() {
             for (peer, what) in self.fetches.take_new() {
                 self.reporter.fetched(peer, what);
             }
@@ -84,8 +84,12 @@ impl Shell {
                 self.store.keep(checkpoint);
             }
             Output::Evaluate { epoch, checkpoints } => self.completion.score(epoch, checkpoints),
-            Output::Audit { chapter, starts } => self.completion.audit(chapter, starts, AllLayers),
-            Output::Probe { chapter, starts } => self.completion.audit(chapter, starts, FirstLayer),
+            Output::Audit { chapter, starts } => {
+                self.completion.audit(chapter, starts, AllLayers, state.own_branches())
+            }
+            Output::Probe { chapter, starts } => {
+                self.completion.audit(chapter, starts, FirstLayer, state.own_branches())
+            }
             Output::HurryScore => self.completion.hurry(),
             Output::Notify(Notice::Complete(checkpoints)) => {
                 let snapshot = state.snapshot();
@@ -96,12 +100,7 @@ impl Shell {
                     return Ok(vec![Input::Assembled]);
                 }
             }
-            Output::Notify(notice) => {
-                if let Notice::Corrected { .. } = notice {
-                    self.completion.retract();
-                }
-                self.reporter.on_notice(notice);
-            }
+            Output::Notify(notice) => self.notify(notice),
             Output::Diverged => {
                 // Spares peers the failure timeout: they take over and diverge as well.
                 self.net.broadcast(Message::Goodbye);
@@ -113,6 +112,17 @@ impl Shell {
             Output::Finished => {}
         }
         Ok(Vec::new())
+    }
+
+    fn notify(&mut self, notice: Notice) {
+        if let Notice::Corrected { .. } = notice {
+            self.completion.retract();
+        } else if let Notice::PeerJoined { peer, role } = notice {
+            self.store.set_observer(peer, matches!(role, Role::Observer | Role::Onlooker));
+        } else if let Notice::PeerLeft { peer, .. } = notice {
+            self.store.set_observer(peer, false);
+        }
+        self.reporter.on_notice(notice);
     }
 
     /// Stores activations. In federated runs they stay private, because they reveal the data.
@@ -270,6 +280,7 @@ impl Shell {
         }
         self.rescued.iter().for_each(|path| self.reporter.saved(path, model));
         let folder = self.persistence.folder().filter(|_| self.store.is_durable());
+        self.reporter.time(self.trainer.spent());
         self.reporter.done(model, self.net.traffic(), folder);
         if self.out.is_none() && self.rescued.is_none() {
             self.reporter.note(match folder {

@@ -1,19 +1,19 @@
-//! A chapter, trained again layer by layer to verify a peer. Only one shard is in memory at a time.
+//! A chapter, trained again branch by branch and layer by layer to verify a peer. Only one shard is decoded at a time.
 //!
 //! No layer depends on a higher one, so the bytes equal those from training all layers in step.
 
-use std::ops::Range;
+use std::{ops::Range, sync::MutexGuard};
 
 use bytes::Bytes;
 use ffp2p_proto::{Checkpoint, Hash};
 
 use crate::{
-    checkpoint::{self, encode_change},
-    ff::{Buffers, Change, Mean, NetworkSpec, Shard, ShardState, Workers, decode_all, encode},
+    checkpoint::{self, Cell, encode_change},
+    ff::{Buffers, Change, NetworkSpec, Shard, ShardState, Workers, decode_all, encode},
     schedule::Schedule,
 };
 
-/// The encoded outputs of a layer, by step of the chapter and by shard.
+/// The encoded outputs of a layer, by step of the branch and by shard.
 type Outputs = Vec<Vec<Vec<u8>>>;
 
 /// Above the first layer it needs online activations. It never supports adaptive negatives.
@@ -22,7 +22,11 @@ pub(crate) struct ByLayers<'a> {
     pub(crate) chapter: u64,
     /// The checkpoints at the chapter's start, by shard; none for the first chapter.
     pub(crate) starts: &'a [(Checkpoint, Bytes)],
+    /// Branches that are not trained again, with their changes by shard.
+    pub(crate) known: &'a [(u16, Vec<Bytes>)],
     pub(crate) workers: &'a dyn Workers,
+    /// Lends scratch memory for one step.
+    pub(crate) buffers: &'a dyn Fn() -> MutexGuard<'a, Buffers>,
     pub(crate) proceed: &'a dyn Fn() -> bool,
 }
 
@@ -32,27 +36,37 @@ struct Flow {
     below: Outputs,
     /// Empty if no layer reads them.
     made: Outputs,
-    buffers: Buffers,
 }
 
 impl ByLayers<'_> {
     /// Trains the lowest layers. Returns their checkpoints and the hashes of their changes by branch and shard, or
     /// nothing if a start is unreadable, numbers overflow or `proceed` returns false.
-    pub(crate) fn train(mut self, layers: usize) -> Option<(Vec<Vec<u8>>, Vec<Hash>)> {
-        let spec = &self.schedule.network().clone();
-        let (mut ends, mut changes, mut flow) = (Vec::new(), Vec::new(), Flow::default());
-        for layer in 0..layers {
-            let steps = if layer + 1 < layers { self.steps().count() } else { 0 };
-            flow = Flow { below: flow.made, made: vec![Vec::new(); steps], ..Flow::default() };
-            for index in 0..spec.shards_per_layer {
-                let (shard, mut hashes) = (Shard { layer, index }, Vec::new());
-                let end = self.shard(spec, shard, &mut flow, &mut hashes)?;
-                ends.push(end.fault().is_none().then(|| checkpoint::encode(&end, spec, shard))?);
-                changes.extend(hashes.into_iter().enumerate());
-            }
+    pub(crate) fn train(mut self, layers: usize) -> Option<(Vec<Bytes>, Vec<Hash>)> {
+        let (spec, plan) = (&self.schedule.network().clone(), self.schedule.plan());
+        if !spec.is_merged() {
+            return Some((self.branch(spec, layers, self.steps())?, Vec::new()));
         }
-        changes.sort_by_key(|(branch, _)| *branch);
-        Some((ends, changes.into_iter().map(|(_, hash)| hash).collect()))
+        let (mut all, branches) = (Vec::new(), plan.branches_of(self.chapter));
+        for branch in 0..branches {
+            let steps = plan.branch_steps(self.chapter, branch);
+            let known = self.known.iter().find(|(it, _)| *it == branch).map(|(_, it)| it.clone());
+            all.push((known.or_else(|| self.branch(spec, layers, steps.clone()))?, steps.end));
+        }
+        let merge = |(at, shard): (usize, Shard)| {
+            (self.proceed)().then_some(())?;
+            let changes = all.iter().map(|(changes, end)| Some((&changes.get(at)?[..], *end)));
+            let changes: Vec<_> = changes.collect::<Option<_>>()?;
+            let cell = Cell { spec, shard, steps: self.steps() };
+            let mean = (branches > 1).then(|| cell.mean(&changes)).transpose().ok()?;
+            let start = self.starts.get(at).map(|(_, bytes)| bytes.clone());
+            let start = start.unwrap_or_else(|| self.schedule.first_checkpoint(shard));
+            cell.apply(&start, mean.as_deref().unwrap_or(changes[0].0), branches)
+                .ok()
+                .map(Bytes::from)
+        };
+        let shards = spec.shards().into_iter().take(layers * spec.shards_per_layer);
+        let ends = shards.enumerate().map(merge).collect::<Option<_>>()?;
+        Some((ends, all.iter().flat_map(|(changes, _)| changes).map(|it| Hash::of(it)).collect()))
     }
 
     fn steps(&self) -> Range<u64> {
@@ -68,47 +82,46 @@ impl ByLayers<'_> {
         checkpoint::decode(bytes, spec, shard, self.steps().start).ok()
     }
 
-    /// The shard at the chapter's end.
-    fn shard(
+    /// The change of each shard over these steps, or its checkpoint if the run does not merge.
+    fn branch(
         &mut self,
         spec: &NetworkSpec,
-        shard: Shard,
-        flow: &mut Flow,
-        hashes: &mut Vec<Hash>,
-    ) -> Option<ShardState> {
-        let (plan, steps) = (self.schedule.plan(), self.steps());
-        if !spec.is_merged() {
-            return self.trained(spec, shard, steps, flow);
-        }
-        let (start, branches) =
-            (self.start(spec, shard)?.copy_weights(), plan.branches_of(self.chapter));
-        let mut mean: Option<Mean> = None;
-        for branch in 0..branches {
-            let part = plan.branch_steps(self.chapter, branch);
-            let end = self.trained(spec, shard, part.clone(), flow)?;
-            let change = Change::between(spec, shard, &start, end);
-            hashes.push(Hash::of(&encode_change(&change, spec, shard, part.end, steps.end)));
-            match &mut mean {
-                Some(mean) => mean.add(&change),
-                None => mean = Some(Mean::of(change)),
+        layers: usize,
+        steps: Range<u64>,
+    ) -> Option<Vec<Bytes>> {
+        let (mut results, mut flow) = (Vec::new(), Flow::default());
+        for layer in 0..layers {
+            let read = if layer + 1 < layers { steps.clone().count() } else { 0 };
+            flow = Flow { below: flow.made, made: vec![Vec::new(); read] };
+            for shard in (0..spec.shards_per_layer).map(|index| Shard { layer, index }) {
+                (self.proceed)().then_some(())?;
+                let state = self.start(spec, shard)?;
+                let start = spec.is_merged().then(|| state.copy_weights());
+                let end = self.trained(spec, (shard, state), steps.clone(), &mut flow)?;
+                results.push(Bytes::from(match start {
+                    Some(start) => {
+                        let change = Change::between(spec, shard, &start, end);
+                        encode_change(&change, spec, shard, steps.end, self.steps().end)
+                    }
+                    None => checkpoint::encode(&end, spec, shard),
+                }));
             }
         }
-        Some(mean?.finish(spec).applied(spec, &start, steps, branches))
+        Some(results)
     }
 
-    /// The shard after these steps from the chapter's start.
+    /// The shard after these steps.
     fn trained(
         &mut self,
         spec: &NetworkSpec,
-        shard: Shard,
+        (shard, mut state): (Shard, ShardState),
         steps: Range<u64>,
-        Flow { below, made, buffers }: &mut Flow,
+        Flow { below, made }: &mut Flow,
     ) -> Option<ShardState> {
-        let mut state = ShardState { step: steps.start, ..self.start(spec, shard)? };
-        let first = self.steps().start;
-        for step in steps {
+        state.step = steps.start;
+        for (at, step) in steps.enumerate() {
             (self.proceed)().then_some(())?;
-            let at = (step - first) as usize;
+            let buffers = &mut (self.buffers)();
             let (outputs, report) = if shard.layer == 0 {
                 let input = self.schedule.first_input(step, None, Default::default());
                 state.train_first(spec, shard, &input, buffers, self.workers)

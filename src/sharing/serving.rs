@@ -125,6 +125,7 @@ impl BlobSource for Serving {
     }
 
     fn on_served(&self, hash: &Hash, to: NodeId) {
+        self.store.on_served(hash, to);
         if self.set.as_ref().is_some_and(|set| set.hash == *hash || set.pieces.contains_key(hash)) {
             self.log.record(to, Fetched::Data);
         } else if self.backbone.as_ref().is_none_or(|it| blob_of(it).hash != *hash) {

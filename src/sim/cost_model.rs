@@ -9,7 +9,7 @@ use ffp2p_proto::{Plan, ShardId, sim::Costs};
 use crate::{
     bench::StepCost,
     checkpoint,
-    ff::{NetworkSpec, Objective, Shard, encoded_len},
+    ff::{NetworkSpec, Objective, Products, Shard, encoded_len},
 };
 
 /// Billions of floating-point operations.
@@ -48,24 +48,35 @@ pub struct CostModel {
     pub copy: Gflop,
 }
 
-/// Costs measured on one core of 50 to 100 GFLOP/s (docs/PERFORMANCE.md), those of the network and the
-/// decisions next to shards of infinite width.
+/// Costs measured on one core of 50 to 100 GFLOP/s. Those of the network and the decisions are fitted to
+/// `measured.csv`, and hold next to shards of infinite width.
 const MEASURED: CostModel = CostModel {
     layers: Vec::new(),
     drawing: 0.0008,
     encoding: 0.05,
     decoding: 0.035,
-    handling: 0.0065,
-    megabyte: 0.34,
-    message: 0.034,
-    copy: 0.007,
+    handling: 0.036,
+    megabyte: 0.39,
+    message: 0.051,
+    copy: 0.0105,
 };
 
 /// The shard width at which a machine reaches half of its peak speed.
 const HALF_SPEED_UNITS: f64 = 112.0;
 
-/// The first layer's cost relative to its products. It also gathers and rounds the inputs.
-const FIRST_LAYER: f64 = 1.0;
+/// The cost of the first of several layers with integer products, relative to its share of them. It has the largest maps.
+const FIRST_LAYER: f64 = 1.3;
+
+/// How many times as fast a step is with integer products, on a processor with VNNI. All else takes as long as with
+/// floats, and so costs this many times the operations.
+const INTEGER_GAIN: f64 = 2.8;
+
+/// What a node's own activations cost, relative to others': `ffp2p train` rounds them too, and they come in batches.
+const LOCAL: f64 = 0.5;
+
+fn gain(network: &NetworkSpec) -> f64 {
+    if network.layers.products() == Products::I8 { INTEGER_GAIN } else { 1.0 }
+}
 
 /// The fraction of its peak speed that a machine reaches with these shards. Network work is unaffected.
 fn reach(network: &NetworkSpec) -> f64 {
@@ -81,8 +92,10 @@ impl CostModel {
         let reach = reach(network);
         let [handling, megabyte, message, copy] =
             [MEASURED.handling, MEASURED.megabyte, MEASURED.message, MEASURED.copy]
-                .map(|work| work * reach);
-        Self { layers, drawing, handling, megabyte, message, copy, ..MEASURED }
+                .map(|work| work * reach * gain(network));
+        let [encoding, decoding] =
+            [MEASURED.encoding, MEASURED.decoding].map(|it| it * gain(network));
+        Self { layers, drawing, encoding, decoding, handling, megabyte, message, copy }
     }
 
     /// The default costs, where nothing was measured. `gflops` count whole steps, so the layers share
@@ -93,8 +106,9 @@ impl CostModel {
         let all: f64 =
             network.shards().into_iter().map(|shard| network.step_macs(shard) as f64).sum();
         let share = (network.step_macs(first) * network.shards_per_layer as u64) as f64 / all;
-        let others = (1.0 - FIRST_LAYER * share) / (1.0 - share).max(1e-9);
-        let layer = |layer| if layer == 0 { FIRST_LAYER } else { others };
+        let own = if gain(network) > 1.0 && share < 0.5 { FIRST_LAYER } else { 1.0 };
+        let others = (1.0 - own * share) / (1.0 - share).max(1e-9);
+        let layer = |layer| if layer == 0 { own } else { others };
         let is_alone = network.depth() == 1;
         let layers = (0..network.depth()).map(|it| if is_alone { 1.0 } else { layer(it) });
         let drawing = if is_drawn { MEASURED.drawing } else { 0.0 };
@@ -141,6 +155,26 @@ impl CostModel {
         2.0 * all * f64::from(samples) / 1e9
     }
 
+    /// The same for the last score, which uses floats and all views.
+    pub(super) fn last_scoring(&self, network: &NetworkSpec, samples: u32) -> Gflop {
+        self.scoring(network, samples) * gain(network) * f64::from(network.views)
+    }
+
+    /// Reading or writing a change. Rounding costs the same in every encoding.
+    fn change(&self, network: &NetworkSpec, shard: Shard) -> Gflop {
+        self.encoding * 4.0 * network.weight_count(shard) as f64 / 1e6
+    }
+
+    /// The cost of a chapter's end in `ffp2p train`.
+    pub(super) fn merging(&self, network: &NetworkSpec) -> Gflop {
+        let passes = if network.is_merged() { 2 * network.branches + 1 } else { 0 };
+        network
+            .shards()
+            .into_iter()
+            .map(|shard| f64::from(passes) * self.change(network, shard))
+            .sum()
+    }
+
     /// All costs for the simulator; `scored` test samples are scored after an epoch.
     pub(super) fn costs(
         &self,
@@ -163,8 +197,10 @@ impl CostModel {
                 !plan.readers(ShardId((shard.layer * network.shards_per_layer) as u16)).is_empty();
             if is_read { megabytes(shard) } else { 0.0 }
         };
-        let exchanging =
-            |shard| self.handling + self.encoding * made(shard) + self.decoding * read(shard);
+        let local = if plan.is_by_chapter() { LOCAL } else { 1.0 };
+        let exchanging = |shard| {
+            local * (self.handling + self.encoding * made(shard) + self.decoding * read(shard))
+        };
         let refreshing = |shard: Shard| {
             let forward = 2.0 * network.product_macs(shard) as f64 / 1e9;
             let passes = if shard.layer == 0 { 1 } else { network.objective.passes() };
@@ -172,8 +208,7 @@ impl CostModel {
         };
         let table = self.encoding * f64::from(train_samples) / 1e6;
         let state = |shard| self.encoding * checkpoint::encoded_len(network, shard, 0) as f64 / 1e6;
-        // Rounding costs the same in every encoding.
-        let change = |shard| self.encoding * 4.0 * network.weight_count(shard) as f64 / 1e6;
+        let change = |shard| self.change(network, shard);
         let top = network.feedback_shard().map_or(0.0, |shard| {
             self.decoding * megabytes(Shard { layer: shard.layer - 1, index: 0 })
         });

@@ -12,7 +12,7 @@ mod newcomer;
 use std::rc::Rc;
 
 use ffp2p_proto::{
-    Config, Plan, Role,
+    Config, Plan, Role, SCORE_PARTS,
     sim::{
         Failure, Fault, Forecast, Machine, Scenario, Shapes, Weather, When, World,
         idle_heartbeat_bytes,
@@ -22,7 +22,7 @@ use ffp2p_proto::{
 use crate::{
     checkpoint,
     ff::{NetworkSpec, Shard, encoded_len},
-    model::scored_samples,
+    model::{scored_samples, shares_last_score},
     spec::{Run, Spec},
 };
 pub use ceiling::ceiling;
@@ -196,7 +196,7 @@ impl Rehearsal {
         let scenario = self.scenario(&plan, &speeds, weather, limit);
         let forecast = World::new(scenario, None).forecast((limit * 1e3) as u64)?;
         let steady = Steady::of(&forecast, &plan);
-        let rest = (whole.steps - steps) as f64 * steady.seconds;
+        let rest = (whole.steps - steps) as f64 * steady.seconds + self.longer_last_score(&speeds);
         let epoch = whole.epoch_steps as f64;
         let machines_us = forecast.took_us as f64 * speeds.len() as f64;
         Ok(Prediction {
@@ -235,10 +235,11 @@ impl Rehearsal {
 
     /// The seconds that `ffp2p train` needs for `steps` steps.
     fn alone(&self, steps: u64, gflops: f64) -> f64 {
-        let scored = |epoch| self.costs.scoring(&self.spec.network, self.scored(epoch));
-        let plan = self.spec.plan();
-        let ends = (steps / plan.epoch_steps).max(1);
-        let scores = ends.saturating_sub(1) as f64 * scored(1) + scored(self.spec.epochs);
+        let (plan, network) = (self.spec.plan(), &self.spec.network);
+        let between = (steps / plan.epoch_steps).saturating_sub(1) as f64;
+        let ends = between * self.costs.scoring(network, self.scored(1))
+            + self.costs.last_scoring(network, self.test_samples)
+            + steps.div_ceil(plan.chapter_steps) as f64 * self.costs.merging(network);
         let step: f64 = self
             .spec
             .network
@@ -246,7 +247,17 @@ impl Rehearsal {
             .into_iter()
             .map(|shard| self.costs.step(&self.spec.network, shard))
             .sum();
-        (steps as f64 * step + scores + self.costs.drawing * f64::from(self.train_samples)) / gflops
+        (steps as f64 * step + ends + self.costs.drawing * f64::from(self.train_samples)) / gflops
+    }
+
+    /// The seconds by which the last score outlasts the simulated one, which is like the others and always shared.
+    fn longer_last_score(&self, speeds: &[f64]) -> f64 {
+        let (network, all) =
+            (&self.spec.network, speeds.iter().take(SCORE_PARTS as usize).sum::<f64>());
+        let fastest = speeds.iter().copied().fold(0.0, f64::max);
+        let speed = if shares_last_score(&self.spec, self.test_samples) { all } else { fastest };
+        self.costs.last_scoring(network, self.test_samples) / speed
+            - self.costs.scoring(network, self.scored(1)) / all
     }
 
     /// Test samples that are scored after an epoch.

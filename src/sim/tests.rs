@@ -84,3 +84,47 @@ fn heartbeats_can_saturate_a_link() {
     let simulation = simulation(Placement::AllLayers, "1/1");
     assert!(simulation.predict(MAX_NODES).is_err_and(|why| why == StalledError::Heartbeats));
 }
+
+/// `measured.csv` has the cases of docs/PERFORMANCE.md. Generated digits stand in for MNIST.
+#[test]
+#[cfg(feature = "cli")]
+fn predictions_are_within_a_tenth_of_the_lab() {
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Flags {
+        #[command(flatten)]
+        spec: crate::config::SpecFlags,
+    }
+
+    for line in include_str!("measured.csv").lines().skip(1) {
+        let [machines, gflops, measured, flags] = line.splitn(4, ',').collect::<Vec<_>>()[..]
+        else {
+            panic!("{line}")
+        };
+        let flags = Flags::parse_from(["sim"].into_iter().chain(flags.split(' '))).spec;
+        let run = flags.check().unwrap();
+        let costs = CostModel::default_for(&run.spec.network, false);
+        let mut lab =
+            Rehearsal::new(&run, costs, vec![gflops.parse().unwrap()], "lan".parse().unwrap());
+        lab.config.audit_percent = 5;
+        let predicted = lab.predict(machines.parse().unwrap()).unwrap().speed_up();
+        assert!(
+            (predicted / measured.parse::<f64>().unwrap() - 1.0).abs() < 0.1,
+            "{predicted}: {line}"
+        );
+    }
+}
+
+#[test]
+fn long_chapters_with_adaptive_negatives_keep_four_machines_busy() {
+    let paper = Spec::builder().preset(crate::spec::Preset::Paper).epochs(20).chapter_steps(600);
+    let run = paper.check(Data::open("digits:60000+100").unwrap()).unwrap();
+    let costs = CostModel::default_for(&run.spec.network, false);
+    let found =
+        Rehearsal::new(&run, costs, vec![100.0], "lan".parse().unwrap()).predict(4).unwrap();
+    assert!(
+        found.busy == 4 && found.speed_up() > 0.9 * found.ceiling && found.ceiling > 3.5,
+        "{found:?}"
+    );
+}

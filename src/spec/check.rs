@@ -3,7 +3,7 @@
 use ffp2p_proto::MAX_SHARDS;
 
 use super::{
-    ActivationKind, Features, Placement, Problem, Recipe, SampleForm, Spec, SpecBuilder, SpecError,
+    ActivationKind, Features, Placement, Preset, Problem, SampleForm, Spec, SpecBuilder, SpecError,
     canonical::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_WEIGHTS, weights},
     name_of,
 };
@@ -72,7 +72,7 @@ impl SpecBuilder {
         }
         // Not even a stored spec has these.
         let for_pixels = [
-            ("recipe", self.recipe == Some(Recipe::Images)),
+            ("recipe", matches!(self.recipe, Some(Preset::Images | Preset::Paper))),
             ("layers", network.layers.is_convolutional()),
             ("flip", network.flip),
             ("shift", network.shift > 0),
@@ -96,6 +96,10 @@ impl SpecBuilder {
             let setting = setting_of(&error);
             return Err(SpecError { setting, value: given(setting), problem: error.into() });
         }
+        let is_used = self.products.is_none_or(|it| it == network.layers.products());
+        let unused =
+            ff::SpecError::Alone("products", "only convolutions use integers; leave it out");
+        require(is_used, "products", given("products"), unused.into())?;
         let conflicts = self.keep_brightness == Some(true) && network.contrast_normalization;
         require(!conflicts, "keep_brightness", true, Problem::Brightness)?;
         let side = form.height.min(form.width);

@@ -48,6 +48,32 @@ pub enum Recipe {
     Tables,
 }
 
+/// The successor of [`Recipe`], which can grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Preset {
+    /// As [`Recipe::Images`].
+    Images,
+    /// As [`Recipe::Digits`].
+    #[serde(alias = "none")]
+    Digits,
+    /// As [`Recipe::Tables`].
+    Tables,
+    /// The experiment of Aktemur et al. 2024 on MNIST, for four machines.
+    Paper,
+}
+
+impl From<Recipe> for Preset {
+    fn from(recipe: Recipe) -> Self {
+        match recipe {
+            Recipe::Images => Self::Images,
+            Recipe::Digits => Self::Digits,
+            Recipe::Tables => Self::Tables,
+        }
+    }
+}
+
 /// The pretrained network whose outputs a run trains on.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(from = "String")]

@@ -1,5 +1,7 @@
 //! The wording of events, shard lists and speeds.
 
+use std::collections::BTreeMap;
+
 use crate::{
     events::{Event, Former, Stopped},
     text::{megabytes, thousands},
@@ -54,8 +56,10 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
             format!("fetching {data}: {percent} %, {bytes} of {of}, {rate}/s from {peers} {from}")
         }
         Event::Fetched { by, what } if what == "data" => format!("{by} fetches the data set"),
-        Event::Contribution { name, own, share, speedup } => {
-            format!("{} {}", if *own { "this machine" } else { name }, trained(*share, *speedup))
+        Event::Contribution { name, own, share, speedup, time, awaited } => {
+            let (who, done) = (if *own { "this machine" } else { name }, trained(*share, *speedup));
+            let time = time_spent(time, awaited.as_deref()).filter(|_| *own);
+            format!("{who} {done}{}", time.map(|it| format!("\n{it}")).unwrap_or_default())
         }
         Event::Saved { file, .. } => format!("model written to {file}"),
         Event::Restored { shards, checkpoints } => format!(
@@ -79,6 +83,18 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
 pub(crate) fn trained(share: f64, speedup: Option<f64>) -> String {
     let together = speedup.map(|it| format!("; together about {it:.1} times as fast as alone"));
     format!("trained {:.0} %{}", 100.0 * share, together.unwrap_or_default())
+}
+
+/// The activities of a node that took at least half a percent of its time, the longest first.
+pub(crate) fn time_spent(shares: &BTreeMap<String, f64>, awaited: Option<&str>) -> Option<String> {
+    let mut shares: Vec<_> = shares.iter().filter(|(_, share)| **share >= 0.005).collect();
+    shares.sort_by(|a, b| b.1.total_cmp(a.1));
+    let item = |(name, share): (&String, &f64)| {
+        let whom = awaited.filter(|_| name == "waiting").map(|it| format!(" (most for {it})"));
+        format!("{name} {:.0} %{}", 100.0 * share, whom.unwrap_or_default())
+    };
+    let items: Vec<String> = shares.into_iter().map(item).collect();
+    (!items.is_empty()).then(|| format!("its time: {}", items.join(", ")))
 }
 
 fn scores(softmax: f64, goodness: Option<f64>, last_layer: Option<f64>) -> String {

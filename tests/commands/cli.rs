@@ -193,6 +193,47 @@ fn a_run_that_discards_checkpoints_quickly_is_exported() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
+fn a_checkpoint_stays_while_it_is_exported_over_a_slow_link() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let (meet, out) = (path("meet"), path("m"));
+    let network = ["--no-mdns", "--rendezvous", &meet];
+    // The first checkpoint takes eight seconds to fetch, and is replaced several times a second.
+    let long = ["--data=digits:2000+50", "--layers=784,2000,16", "--epochs=1000", "--limit-mbit=8"];
+    let mut node = Node::join(&[&network[..], &long, &["--store=none", "--threads=1"]].concat());
+    while node.wait("chapter")["shard"] != 1 {}
+    let (code, said, err) = run(&[&["export", "--now", "--out", &out], &network[..]].concat());
+    assert!(code == 0 && format!("{said}{err}").contains("the model after step"), "{said}{err}");
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn the_nodes_of_one_up_share_the_last_score_and_do_not_verify_each_other() {
+    let folder = tempfile::tempdir().unwrap();
+    let spec = [
+        "--json",
+        "--store=none",
+        "--data=digits:3000+4000",
+        "--layers=784,400,400,400",
+        "--epochs=4",
+    ];
+    let out = folder.path().join("m").display().to_string();
+    let (code, said, err) = run(&[&["up", "-n=3", "--no-mdns", "--out", &out], &spec[..]].concat());
+    assert_eq!(code, 0, "{err}");
+    let (together, alone) = (events(&said), events(&run(&[&["train"], &spec[..]].concat()).1));
+    for name in ["eval", "confusion"] {
+        let last =
+            |all: &[Value]| all.iter().find(|it| it["event"] == name && it["epoch"] == 4).cloned();
+        assert!(last(&alone).is_some() && last(&together) == last(&alone), "{name}: {said}");
+    }
+    assert!(together.iter().all(|it| it["event"] != "audits" || it["probed"] == 0), "{said}");
+    let shares = together.iter().filter_map(|it| it["time"].as_object());
+    let sums: Vec<f64> = shares.map(|it| it.values().filter_map(Value::as_f64).sum()).collect();
+    assert!(sums.iter().any(|sum| (sum - 1.0).abs() < 0.01), "{said}");
+}
+
+#[test]
 fn nothing_to_export_is_said() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();

@@ -2,12 +2,13 @@
 
 Each case trains one spec twice: alone, by `ffp2p train` on a machine of its own under the first machine's quota,
 and together, by `ffp2p join` on every machine. Both run at the same time, because a shared host is not as fast in
-one minute as in the next: while one trains alone, the others train together, again and again; the middle of those
-runs counts. Every second one has `--audit 0`, because `ffp2p sim` leaves out the processor time of audits. Times run
-from the first step to the last. Prints a table and writes it as CSV and SVG.
+one minute as in the next: while one trains alone, the others train together, three times; the middle of those
+runs counts. Audits are on. Times run from the first step to the first `done`. Prints a table and writes
+it as CSV and SVG. The variables MNIST and PHOTOS name the folders of those cases.
 
     sudo python3 tests/lab/lab.py target/release/ffp2p --out target/lab          # all cases
     sudo python3 tests/lab/lab.py target/release/ffp2p --only all-layers
+    sudo python3 tests/lab/lab.py target/release/ffp2p --only negatives --once   # a third of the time, no hash compared
 
 The rule: a figure is a ratio of two times under the same quota, and the models of both have the same hash.
 """
@@ -49,13 +50,16 @@ class Case:
     trained: Spec
     shards: int
     link: Link = LAN
-    quota: float = 0.36
+    # On two cores, three of five machines share a core, and each must still get its whole quota.
+    quota: float = 0.3
     wire: str = "u8"
     more: tuple = ("--delta=f32",)
 
     def spec(self):
         """The flags; the model does not depend on the placement."""
         it = self.trained
+        if not it.layers:
+            return (f"--data={it.data}", *self.more)
         data = it.data or f"digits:{it.batch * it.steps}+100"
         return (
             f"--data={data}", f"--layers={it.layers}", f"--shards={self.shards}",
@@ -74,7 +78,8 @@ class Case:
             told = subprocess.run(words, capture_output=True, text=True, check=True)
             return json.loads(told.stdout.splitlines()[-1])
 
-        return rehearse(10.0 * rehearse(10.0)["alone_seconds"] / alone_s, *more)
+        gflops = 10.0 * rehearse(10.0)["alone_seconds"] / alone_s
+        return {**rehearse(gflops, *more), "gflops": gflops}
 
 
 SMALL = Spec("784,280,280,280,280", batch=500, steps=40, epochs=100)
@@ -102,7 +107,17 @@ MANY = Spec("784,1000,1000,1000,1000", batch=500, steps=40, epochs=12)
 MNIST = Spec("784,1000,1000,1000,1000", batch=100, steps=200, epochs=6, data=f"mnist:{os.environ.get('MNIST', 'mnist')}")
 """The default batches and chapters, on the files in the folder that the variable MNIST names."""
 
+PAPER = replace(MNIST, layers="784,784,784,784,784", steps=120, epochs=20)
+"""The paper's hundred chapters, on a narrower network and with a fifth of its epochs."""
+
+BRIEF = replace(MNIST, layers="784,500,500,500,500", steps=100, epochs=5)
+
+PHOTOS = Spec("", batch=0, steps=0, epochs=1, data=f"folder:{os.environ.get('PHOTOS', 'photos')}")
+"""The recipe chooses everything."""
+
 BRANCHES = ("--objective=softmax", "--branches=4")
+
+RUNS = 3
 
 EQUAL, UNEQUAL = (1, 1, 1, 1), (1, 1, 0.5, 0.25)
 
@@ -119,14 +134,18 @@ CASES = [
          more=("--recipe=images", "--branches=4")),
     Case("speeds 1, 1, 0.5, 0.25, 4 branches, LAN", UNEQUAL, "all-layers", LONG, 1, more=BRANCHES),
     Case("4 machines, MNIST, LAN", EQUAL, "all-layers", MNIST, 1, more=BRANCHES),
-    Case("8 machines, 4 branches, LAN", (1,) * 8, "all-layers", MANY, 1, quota=0.2, more=BRANCHES),
+    Case("4 machines, the paper", EQUAL, "all-layers", PAPER, 2, more=("--recipe=paper",)),
+    Case("4 machines, tuning", EQUAL, "all-layers", PHOTOS, 1, more=("--tune",)),
+    *(Case(f"4 machines, {kind} negatives", EQUAL, "all-layers", BRIEF, 1, more=(f"--negatives={kind}",))
+      for kind in ("random", "fixed", "adaptive")),
+    Case("8 machines, 4 branches, LAN", (1,) * 8, "all-layers", MANY, 1, quota=0.18, more=BRANCHES),
     Case("16 machines, 4 branches, LAN", (1,) * 16, "all-layers", MANY, 1, quota=0.1, more=BRANCHES),
     Case("4 machines, single-layer, one shard a layer, LAN", EQUAL, "single-layer", LARGE, 1, wire="u4"),
     Case("4 machines, single-layer, LAN", EQUAL, "single-layer", LARGE, SHARDS, wire="u4"),
     Case("speeds 1, 1, 0.5, 0.25, single-layer, LAN", UNEQUAL, "single-layer", LARGE, SHARDS, wire="u4"),
     Case("4 machines, single-layer, Wi-Fi", EQUAL, "single-layer", SHORT, SHARDS, link=WIFI, wire="u4"),
-    Case("8 machines, single-layer, LAN", (1,) * 8, "single-layer", SHORT, SHARDS, quota=0.2, wire="u4"),
-    Case("8 machines, all-layers, LAN", (1,) * 8, "all-layers", TWELVE, 3, quota=0.2),
+    Case("8 machines, single-layer, LAN", (1,) * 8, "single-layer", SHORT, SHARDS, quota=0.18, wire="u4"),
+    Case("8 machines, all-layers, LAN", (1,) * 8, "all-layers", TWELVE, 3, quota=0.18),
 ]
 """With a third of a core a machine spends much of it on bytes, whatever the link: `single-layer` sends half a byte a value."""
 
@@ -137,8 +156,13 @@ class Alone:
     def __init__(self, machines, number, program, spec):
         self.run = Process(machines, number, [program, "train", "--json", "--threads=1", "--store=none", *spec])
 
-    def is_done(self):
-        return self.run.first("done") is not None
+    def pace(self):
+        """Stops it. Returns the seconds that the whole run would take, if it went on as it has."""
+        began, ready = self.run.first("ready")
+        ended, last = [(at, it) for at, it in self.run.events if it["event"] == "chapter"][-1]
+        self.run.process.kill()
+        self.run.process.wait()
+        return (ended - began) * max(1, ready["steps"] / ((last["chapter"] + 1) * ready["chapter_steps"]))
 
     def wait(self):
         """Seconds from the first step to the last, and the model's hash."""
@@ -167,6 +191,11 @@ def together(case, program, machines, folder, *flags):
     nodes = [Process(machines, number, command) for number, command in enumerate(commands)]
     seconds, events = took(nodes)
     used = [node.threads() for node in nodes]
+    accounts = [node.first("contribution")[1]["time"] for node in nodes]
+    spent = {name: statistics.mean(it[name] for it in accounts) for name in accounts[0]}
+    last = max(node.first("done")[0] for node in nodes) - min(node.first("done")[0] for node in nodes)
+    score = [event for _, event in nodes[0].events if event["event"] == "eval"][-1]
+    print(f"{seconds:.1f} s, last node {last:.1f} s later, MiB", *(round(peak) for _, peak in used), spent, score, flush=True)
     for node in nodes:
         node.stop()
     return {
@@ -177,23 +206,33 @@ def together(case, program, machines, folder, *flags):
         "network_cpu_s": sum(times["network"] for times, _ in used),
         "cpu_s": sum(sum(times.values()) for times, _ in used),
         "peak_memory_mb": max(peak for _, peak in used),
+        **spent,
     }
 
 
-def measure(case, program):
+def in_company(single, case, program, machines):
+    """Waits for the machine alone, and keeps the host as busy as it was."""
+    others = [Alone(machines, number, program, case.spec()) for number in range(len(case.speeds))]
+    try:
+        return single.wait()
+    finally:
+        for other in others:
+            other.run.process.kill()
+            other.run.process.wait()
+
+
+def measure(case, program, once):
     """One line of the table."""
     shares = [case.quota * speed for speed in (*case.speeds, 1)]
+    # This fills the caches, so that all machines start together.
+    subprocess.run([program, "sim", "--nodes=1", "--gflops=10", "--chapters=1", *case.spec()], check=True, capture_output=True)
     with tempfile.TemporaryDirectory() as folder, Machines(shares, case.link) as machines:
         single, runs = Alone(machines, len(case.speeds), program, case.spec()), []
-        while not single.is_done():
-            flags = ["--audit=0"] if len(runs) % 2 else []
-            runs.append(together(case, program, machines, f"{folder}/{len(runs)}", *flags))
-        alone_s, model = single.wait()
-    # The last one had the host to itself for a while, once the machine alone was done.
-    runs = runs[:-1] or runs
+        while len(runs) < (1 if once else RUNS):
+            runs.append(together(case, program, machines, f"{folder}/{len(runs)}"))
+        alone_s, model = (single.pace(), runs[0]["model"]) if once else in_company(single, case, program, machines)
     if any(run["model"] != model for run in runs):
         raise RuntimeError(f"{case.name}: another model than alone")
-    runs, unaudited = runs[::2], [alone_s / run["seconds"] for run in runs[1::2]]
     found = {key: statistics.median(run[key] for run in runs) for key in runs[0] if key != "model"}
     speed_ups = [alone_s / run["seconds"] for run in runs]
     told = case.foretell(program, alone_s)
@@ -203,7 +242,7 @@ def measure(case, program):
         "case": case.name, "machines": len(case.speeds), "placement": case.placement, "link": case.link.name, "wire": case.wire,
         "alone_s": round(alone_s, 1), "together_s": round(found.pop("seconds"), 1), "runs": len(runs),
         "speed_up": round(speed_up, 2), "lowest": round(min(speed_ups), 2), "highest": round(max(speed_ups), 2),
-        "without_audits": round(statistics.median(unaudited), 2) if unaudited else None,
+        "gflops": round(told["gflops"], 1),
         "predicted": round(predicted, 2), "ceiling": round(ceiling, 2), "share": round(speed_up / ceiling, 3),
         **{key: round(value, 2) for key, value in found.items()},
     }
@@ -213,6 +252,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("program", type=Path)
     parser.add_argument("--only", default="", help="cases whose name contains this")
+    parser.add_argument("--once", action="store_true", help="one run, against the pace of the machine alone meanwhile")
     parser.add_argument("--out", type=Path, help="folder for lab.csv and lab.svg")
     args = parser.parse_args()
     if os.geteuid() != 0:
@@ -222,7 +262,7 @@ def main():
         if args.only not in case.name:
             continue
         try:
-            line = measure(case, str(args.program.resolve()))
+            line = measure(case, str(args.program.resolve()), args.once)
         except RuntimeError as error:
             print(f"{case.name}: not measured: {error}", file=sys.stderr)
             continue

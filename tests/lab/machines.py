@@ -120,7 +120,14 @@ class Machines:
     def start(self, number, command, **options):
         """Starts a command on a machine."""
         inside = ["ip", "netns", "exec", self.names[number], *command]
-        return subprocess.Popen(inside, preexec_fn=self.quotas[number].enter, **options)
+        cores = sorted(os.sched_getaffinity(0))
+
+        def enter():
+            self.quotas[number].enter()
+            # The kernel hands a quota to one core at a time, so threads on two cores would lose a tenth of it.
+            os.sched_setaffinity(0, [cores[number % len(cores)]])
+
+        return subprocess.Popen(inside, preexec_fn=enter, **options)
 
     def tear_down(self):
         """Removes every namespace and quota of the laboratory."""

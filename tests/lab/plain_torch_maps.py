@@ -21,6 +21,12 @@ class Layer(nn.Module):
 
     def __init__(self, read, word, side):
         super().__init__()
+        self.lower = nn.Identity()
+        if "+" in word:
+            first, word = word.split("+")
+            lower = Layer(read, first, side)
+            self.lower = nn.Sequential(lower.filters, lower.pool, lower.norm, nn.ReLU())
+            read, side = lower.channels, lower.side
         filters, pools = word.removesuffix("p2"), word.endswith("p2")
         channels, side = int(filters.removesuffix("c3")), side // 2 if pools else side
         self.filters = nn.Conv2d(read, channels, 3, padding=1, bias=False)
@@ -38,7 +44,7 @@ class Layer(nn.Module):
         self.channels, self.side = channels, side
 
     def forward(self, x):
-        return torch.relu(self.norm(self.pool(self.filters(x))))
+        return torch.relu(self.norm(self.pool(self.filters(self.lower(x)))))
 
 
 class Muon(torch.optim.Optimizer):
@@ -74,13 +80,14 @@ def main():
     parser.add_argument("--wire", choices=["u8", "f32"], default="u8")
     parser.add_argument("--memory", choices=["planes", "channels-last"], default="channels-last")
     parser.add_argument("--optimizer", choices=["muon", "adam"], default="muon")
+    parser.add_argument("--whiten", action="store_true")
     parser.add_argument("--seconds", type=float, default=10.0)
     args = parser.parse_args()
     torch.set_num_threads(args.threads)
     torch.manual_seed(1)
     image, *words = args.layers.split(",")
     planes, side, _ = map(int, image.split("x"))
-    layers, read, height = [], planes, side
+    layers, read, height = [], planes * (8 if args.whiten else 1), side
     for word in words:
         layers.append(Layer(read, word, height))
         read, height = layers[-1].channels, layers[-1].side
@@ -88,12 +95,13 @@ def main():
     layers = [layer.to(memory_format=form) for layer in layers]
     optimizers = []
     for layer in layers:
-        filters = [layer.filters.weight] if args.optimizer == "muon" else []
+        filters = [it for it in layer.parameters() if it.dim() == 4] if args.optimizer == "muon" else []
         others = [it for it in layer.parameters() if not any(it is own for own in filters)]
         own = [Muon(filters)] if filters else []
         optimizers.append([torch.optim.AdamW(others, LR, weight_decay=DECAY), *own])
     criterion = nn.CrossEntropyLoss(label_smoothing=SMOOTHING)
     data = torch.randint(256, (SAMPLES, planes, side, side), dtype=torch.uint8)
+    whitening = torch.randn(8 * planes, planes, 2, 2)
     every_label = torch.randint(CLASSES, (SAMPLES,))
 
     def step():
@@ -101,6 +109,8 @@ def main():
         x, labels = data[samples].float() / 255, every_label[samples]
         x = (x - x.mean((1, 2, 3), keepdim=True)) / x.std((1, 2, 3), keepdim=True)
         x = x.to(memory_format=form)
+        if args.whiten:
+            x = torch.relu(nn.functional.conv2d(nn.functional.pad(x, (0, 1, 0, 1), "replicate"), whitening))
         for layer, rules in zip(layers, optimizers):
             states = layer(x)
             layer.zero_grad()

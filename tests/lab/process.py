@@ -36,7 +36,7 @@ class Process:
         while (found := self.first(name)) is None:
             if time.monotonic() > end or self.process.poll() not in (None, 0):
                 raise RuntimeError(f"no event {name}")
-            time.sleep(0.05)
+            time.sleep(0.25)
         return found
 
     def threads(self):

@@ -22,7 +22,7 @@ LIMIT = 300
 
 DENSE = ["--data=digits:300+50", "--layers=784,32,32", "--epochs=2"]
 CONVOLUTIONS = ["--data=digits:64+16", "--recipe=images", "--layers=1x28x28,4c3p2+4c3,8c3p2", "--epochs=1"]
-SHARED = ["--data=digits:2000+50", "--layers=784,32,32", "--objective=softmax", "--branches=2", "--delta=u8", "--epochs=150"]
+SHARED = ["--data=digits:400+50", "--layers=1x28x28,4c3p2,8c3p2", "--objective=softmax", "--batch-size=20", "--branches=2", "--epochs=150"]
 
 
 class Node:
@@ -84,7 +84,7 @@ def set_up(work, native, static, arm, windows):
 
 
 def alone(systems):
-    for flags in [DENSE, CONVOLUTIONS]:
+    for flags in [DENSE, CONVOLUTIONS, [*CONVOLUTIONS, "--products=f32"]]:
         models = {name: model(*command, "train", "--store=none", *flags) for name, command in systems.items()}
         print("alone:", models, flush=True)
         assert len(set(models.values())) == 1

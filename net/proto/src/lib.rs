@@ -45,5 +45,6 @@ pub use message::{
     Message, Role, Score, Span, Task,
 };
 pub use plan::{LayerPlan, MAX_SHARDS, Placement, Plan};
+pub use scores::parts::SCORE_PARTS;
 pub use snapshot::{PeerView, ShardView, Snapshot};
 pub use state::State;

@@ -2,7 +2,10 @@
 //!
 //! Rule: the text is untrusted. It must be short and free of control characters.
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use ffp2p_proto::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::wire::greeting::is_node_name;
@@ -45,19 +48,80 @@ pub struct Progress {
     pub millisteps: u64,
 }
 
+/// What a node spends its time on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Activity {
+    /// The steps of the run.
+    Training,
+    /// Encoding, hashing and decoding activations.
+    Encoding,
+    /// Reading, merging, writing and hashing changes and checkpoints.
+    Merging,
+    /// Answering test samples.
+    Scoring,
+    /// Audits.
+    Checking,
+    /// Nothing.
+    Waiting,
+}
+
+impl Activity {
+    /// All activities.
+    pub const ALL: &[Self] = &[
+        Self::Training,
+        Self::Encoding,
+        Self::Merging,
+        Self::Scoring,
+        Self::Checking,
+        Self::Waiting,
+    ];
+
+    /// Its name in events.
+    pub fn name(self) -> &'static str {
+        ["training", "encoding", "merging", "scoring", "checking", "waiting"][self as usize]
+    }
+}
+
+/// The numbers of an encoded [`Contribution`]. A key follows them.
+const NUMBERS: usize = 2 + Activity::ALL.len();
+
 /// A peer's own account of what it has done for its run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Contribution {
     permille: u16,
     /// In hundredths; 0 if unknown.
     speedup: u16,
+    /// In thousandths of its time.
+    time: [u16; Activity::ALL.len()],
+    awaited: Option<NodeId>,
 }
 
 impl Contribution {
     /// Rounds both figures. See [`Contribution::share`] and [`Contribution::speedup`].
     pub fn new(share: f64, speedup: Option<f64>) -> Self {
         let speedup = speedup.map_or(0, |it| (100.0 * it).round() as u16);
-        Self { permille: (1000.0 * share).round() as u16, speedup }
+        Self { permille: (1000.0 * share).round() as u16, speedup, ..Self::default() }
+    }
+
+    /// Adds the time of each of [`Activity::ALL`], and the peer that it waited for longest.
+    #[must_use]
+    pub fn with_time(mut self, spent: &[Duration], awaited: Option<NodeId>) -> Self {
+        let all = spent.iter().sum::<Duration>().as_secs_f64();
+        for (to, time) in self.time.iter_mut().zip(spent) {
+            *to = (1000.0 * time.as_secs_f64() / all).round() as u16;
+        }
+        Self { awaited, ..self }
+    }
+
+    /// The part of the peer's time since its first step that went to an activity, from 0 to 1.
+    pub fn time(self, activity: Activity) -> f64 {
+        f64::from(self.time[activity as usize].min(1000)) / 1000.0
+    }
+
+    /// The peer that it waited for longest.
+    pub fn awaited(self) -> Option<NodeId> {
+        self.awaited
     }
 
     /// The part of the whole run's work that the peer has done, from 0 to 1.
@@ -70,12 +134,16 @@ impl Contribution {
         (self.speedup > 0).then(|| f64::from(self.speedup) / 100.0)
     }
 
-    pub(crate) fn to_bytes(self) -> [u8; 4] {
-        (u32::from(self.permille) << 16 | u32::from(self.speedup)).to_be_bytes()
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
+        let numbers = [self.permille, self.speedup].into_iter().chain(self.time);
+        numbers.flat_map(u16::to_be_bytes).chain(self.awaited.map_or([0; 32], |it| it.0)).collect()
     }
 
-    pub(crate) fn from_bytes([a, b, c, d]: [u8; 4]) -> Self {
-        Self { permille: u16::from_be_bytes([a, b]), speedup: u16::from_be_bytes([c, d]) }
+    pub(crate) fn from_bytes(bytes: [u8; 2 * NUMBERS + 32]) -> Self {
+        let number = |at: usize| u16::from_be_bytes([bytes[2 * at], bytes[2 * at + 1]]);
+        let [permille, speedup, time @ ..]: [u16; NUMBERS] = std::array::from_fn(number);
+        let awaited = bytes.last_chunk().filter(|it| **it != [0; 32]).copied().map(NodeId);
+        Self { permille, speedup, time, awaited }
     }
 }
 

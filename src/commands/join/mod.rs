@@ -6,6 +6,7 @@ mod run_selection;
 mod selected_run;
 mod unfinished_runs;
 
+use std::io::{BufRead as _, Read as _, Write as _};
 use std::{
     hash::{BuildHasher as _, RandomState},
     io,
@@ -258,6 +259,10 @@ async fn run_node(
     let (control, controls) = mpsc::channel(CONTROL_CAPACITY);
     let reading = leave_on_eof.then(|| {
         let control = control.clone();
+        if std::env::var_os(HAS_SIBLINGS).is_some() {
+            // Events have only the start of a key. If this fails, the others verify this node.
+            let _ = writeln!(io::stderr(), "{SIBLING}{}", node.id().to_hex());
+        }
         thread::spawn(move || wait_for_eof(&control))
     });
     signals.watch(control);
@@ -280,9 +285,25 @@ async fn run_node(
     }
 }
 
+/// A node of `up` writes this and its key to standard error. `up` passes the line on to all its nodes.
+pub(super) const SIBLING: &str = "sibling ";
+
+/// The environment variable that `up` sets for its nodes.
+pub(super) const HAS_SIBLINGS: &str = "FFP2P_HAS_SIBLINGS";
+
+const MAX_LINE: u64 = 128;
+
 /// The program that started this node is gone when standard input ends.
 fn wait_for_eof(control: &mpsc::Sender<Control>) {
-    let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
+    let (mut input, mut line) = (io::stdin().lock(), Vec::new());
+    while input.by_ref().take(MAX_LINE).read_until(b'\n', &mut line).is_ok_and(|read| read > 0) {
+        let key = str::from_utf8(&line).ok().and_then(|it| it.trim_end().strip_prefix(SIBLING));
+        if let Some(key) = key.and_then(ffp2p_proto::Hash::from_hex) {
+            // Fails only once the node has ended.
+            let _ = control.blocking_send(Control::Sibling(ffp2p_proto::NodeId(key.0)));
+        }
+        line.clear();
+    }
     // The node may have ended meanwhile.
     let _ = control.blocking_send(Control::Abandon);
 }

@@ -3,6 +3,7 @@
 pub(super) mod backbone;
 pub(super) mod checks;
 pub(crate) mod error;
+pub(crate) mod kernel;
 pub(crate) mod naming;
 pub(crate) mod network;
 pub(crate) mod output;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use tokio::{
-    io::{AsyncBufReadExt, AsyncRead, BufReader},
+    io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt as _, BufReader},
     process::{Child, Command},
     sync::mpsc,
     task::JoinSet,
@@ -14,6 +14,7 @@ use tokio::{
 
 use crate::{
     cli::{NetworkArgs, NodeArgs},
+    commands::join::{HAS_SIBLINGS, SIBLING},
     commands::shared::{
         error::CommandError,
         naming::{host_name, numbered},
@@ -46,12 +47,15 @@ pub(super) struct Nodes {
     children: Vec<Child>,
     output: mpsc::Receiver<Output>,
     readers: JoinSet<()>,
+    /// The lines for [`Nodes::introduce`].
+    introduced: Vec<String>,
 }
 
 impl Nodes {
     pub(super) fn start(launch: &Launch<'_>, count: usize) -> Result<Self, CommandError> {
         let (sender, output) = mpsc::channel(QUEUE_CAPACITY);
-        let mut nodes = Self { children: Vec::new(), output, readers: JoinSet::new() };
+        let mut nodes =
+            Self { children: Vec::new(), output, readers: JoinSet::new(), introduced: Vec::new() };
         for number in 0..count {
             let mut child = command(launch, number)?.spawn().map_err(cannot_start)?;
             let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
@@ -72,7 +76,31 @@ impl Nodes {
     }
 
     pub(super) async fn next(&mut self) -> Option<Output> {
-        self.output.recv().await
+        loop {
+            self.introduce().await;
+            let output = self.output.recv().await?;
+            if let Output::Line(line) = &output
+                && line.starts_with(SIBLING)
+            {
+                self.introduced.push(format!("{}\n", line.trim_end()));
+            } else {
+                return Some(output);
+            }
+        }
+    }
+
+    /// Tells all nodes of those that have started, so that they need not verify each other.
+    async fn introduce(&mut self) {
+        let lines = std::mem::take(&mut self.introduced).concat();
+        for input in self
+            .children
+            .iter_mut()
+            .filter_map(|node| node.stdin.as_mut())
+            .filter(|_| !lines.is_empty())
+        {
+            // All lines together fit into a pipe. A node may have exited already.
+            let _ = input.write_all(lines.as_bytes()).await;
+        }
     }
 
     /// Asks all nodes to leave: they do when their standard input closes.
@@ -128,6 +156,7 @@ fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> 
     let Launch { args, spec, secret } = launch;
     let mut command = Command::from(own_program::command().map_err(cannot_start)?);
     command.args(["join", "--new", "--json", "--exit-when-done", "--leave-on-eof"]);
+    command.env(HAS_SIBLINGS, "1");
     command.args(args.name.iter().flat_map(|name| ["--name", name]));
     command.args(spec);
     command.args(args.keep.to_flags());

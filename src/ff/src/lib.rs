@@ -62,6 +62,7 @@ mod tests;
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
 pub use change::{Change, Mean, RowKind};
 pub use encoding::{DecodeError, decode, decode_all, encode, encoded_len, round};
+pub use ffp2p_kernels::Kernel;
 pub use layer::Layer;
 pub use limits::{MAX_BRANCHES, SpecError};
 pub use machine::{ProductBaseline, Rounding};
@@ -77,5 +78,5 @@ pub use samples::{FeedbackTable, augment, epoch_order, negative_labels, whitenin
 pub use shard::{Activations, Fault, FirstInput, ShardState, StepReport, concat};
 pub use spec::{
     Architecture, ArchitectureError, Delta, Encoding, Head, LabelEmbedding, LrSchedule, Negatives,
-    NetworkSpec, Norm, Objective, Shard,
+    NetworkSpec, Norm, Objective, Products, Shard,
 };

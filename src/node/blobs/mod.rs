@@ -6,6 +6,7 @@
 //!
 //! Rule: a private blob is never served, whichever hash a peer requests.
 
+mod retention;
 mod spill;
 mod table;
 #[cfg(test)]
@@ -13,15 +14,17 @@ mod tests;
 
 use std::{
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     thread::JoinHandle,
+    time::Instant,
 };
 
 use bytes::Bytes;
 use ffp2p_net::{BlobSource, cut};
-use ffp2p_proto::{Checkpoint, Hash};
+use ffp2p_proto::{Checkpoint, Hash, NodeId};
 use tokio::sync::mpsc;
 
+use self::retention::Retention;
 use crate::store::{Disk, StoreError, Writer, read_blob};
 use spill::Spill;
 use table::{Location, Shared};
@@ -45,6 +48,7 @@ pub(crate) struct BlobStore {
     /// The folder of persisted checkpoints.
     folder: Option<PathBuf>,
     events: Option<mpsc::Sender<StoreEvent>>,
+    retention: Mutex<Retention>,
 }
 
 impl BlobStore {
@@ -81,6 +85,7 @@ impl BlobStore {
             disk: None,
             folder: None,
             events: Some(events),
+            retention: Mutex::default(),
         }
     }
 
@@ -111,6 +116,7 @@ impl BlobStore {
     }
 
     fn put(&self, hash: Hash, bytes: Bytes, is_public: bool) {
+        self.retention().needed(hash, None);
         self.shared.blobs().insert(hash, bytes, is_public);
         self.shared.wakeup.notify_one();
     }
@@ -170,7 +176,9 @@ impl BlobStore {
 
     /// Removes a blob, also from disk.
     pub(crate) fn remove(&self, hash: Hash) {
-        self.shared.blobs().remove(&hash);
+        if !self.retention().retains(hash) {
+            self.shared.blobs().remove(&hash);
+        }
         if let Some(disk) = &self.disk {
             disk.forget(hash);
         }
@@ -178,9 +186,30 @@ impl BlobStore {
 
     /// Persists a checkpoint, if the store has a disk.
     pub(super) fn keep(&self, checkpoint: Checkpoint) {
+        self.retention().needed(checkpoint.blob.hash, Some(checkpoint.step));
         if let (Some(disk), Some(bytes)) = (&self.disk, self.get(&checkpoint.blob.hash)) {
             disk.keep(checkpoint, bytes);
         }
+    }
+
+    /// Raises the memory budget for a run whose checkpoints of one step have this many bytes.
+    pub(super) fn make_room_for(&self, checkpoints: u64) {
+        self.shared.blobs().make_room_for(checkpoints);
+    }
+
+    /// The checkpoints that an observer is fetching stay, even if they are removed.
+    pub(super) fn set_observer(&self, peer: NodeId, is_observer: bool) {
+        self.retention().set_observer(peer, is_observer);
+    }
+
+    /// Removes the checkpoints that stayed for an observer that is done.
+    pub(super) fn expire(&self) {
+        let expired = self.retention().expired(Instant::now());
+        expired.iter().for_each(|hash| self.shared.blobs().remove(hash));
+    }
+
+    fn retention(&self) -> MutexGuard<'_, Retention> {
+        self.retention.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until everything is on disk.
@@ -222,6 +251,10 @@ impl Drop for BlobStore {
 impl BlobSource for BlobStore {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
         self.find(hash, true)
+    }
+
+    fn on_served(&self, hash: &Hash, to: NodeId) {
+        self.retention().served(hash, to, Instant::now());
     }
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {

@@ -15,6 +15,10 @@ use super::spill::{Extent, FreeList, Spill};
 /// Bytes in memory before spilling starts: enough for blobs that are consumed within seconds.
 pub(super) const MEMORY_BUDGET: u64 = 96 << 20;
 
+/// A node holds about this many steps' worth of checkpoints and changes. Spilling those of a large network costs time.
+const HELD_STEPS: u64 = 5;
+const MAX_BUDGET: u64 = 192 << 20;
+
 /// Blobs of this size are likely checkpoints. They spill before activation batches, which are needed soon.
 pub(super) const LARGE: usize = 2 << 20;
 
@@ -47,9 +51,19 @@ pub(super) struct Blobs {
     pub(super) bytes: u64,
     pub(super) free_list: FreeList,
     pub(super) closed: bool,
+    /// What the run needs in memory, if that is more than [`MEMORY_BUDGET`].
+    budget: u64,
 }
 
 impl Blobs {
+    pub(super) fn make_room_for(&mut self, checkpoints: u64) {
+        self.budget = checkpoints.saturating_mul(HELD_STEPS).min(MAX_BUDGET);
+    }
+
+    fn fits(&self) -> bool {
+        self.bytes <= self.budget.max(MEMORY_BUDGET)
+    }
+
     pub(super) fn insert(&mut self, hash: Hash, bytes: Bytes, mut is_public: bool) {
         if let Some(blob) = self.all.get_mut(&hash) {
             blob.is_public |= is_public;
@@ -89,7 +103,7 @@ impl Blobs {
 
     /// If memory is over budget, picks the next blob to evict and allocates its extent.
     pub(super) fn next_to_spill(&mut self) -> Option<(Rank, Hash, Bytes, Extent)> {
-        if self.bytes <= MEMORY_BUDGET {
+        if self.fits() {
             return None;
         }
         let (&rank, &hash) = self.order.first_key_value()?;
@@ -130,7 +144,7 @@ impl Shared {
         let mut blobs = self.blobs();
         let mut is_logged = false;
         loop {
-            let is_idle = |blobs: &mut Blobs| blobs.bytes <= MEMORY_BUDGET && !blobs.closed;
+            let is_idle = |blobs: &mut Blobs| blobs.fits() && !blobs.closed;
             blobs = self.wakeup.wait_while(blobs, is_idle).unwrap_or_else(PoisonError::into_inner);
             if blobs.closed {
                 return;

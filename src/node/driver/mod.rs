@@ -86,6 +86,11 @@ impl Node {
         self.shell.completion.want_confusion();
     }
 
+    #[cfg(feature = "cli")]
+    pub(crate) fn id(&self) -> ffp2p_proto::NodeId {
+        self.shell.net.id()
+    }
+
     /// Runs until the run is complete or the node is stopped.
     ///
     /// # Errors
@@ -182,6 +187,10 @@ impl Node {
             return Ok(());
         }
         let input = match control {
+            Control::Sibling(peer) => {
+                self.state.vouch_for(peer);
+                return Ok(());
+            }
             Control::Stop | Control::Abandon => {
                 let note = "leaving: handing over shards; press Ctrl-C again to stop at once";
                 if self.shell.completion.model().is_none() {
@@ -237,6 +246,8 @@ impl Node {
     fn report_progress(&mut self) {
         let progress = self.shell.reporter.progress(&self.state.snapshot());
         self.shell.net.describe(progress);
+        self.shell.reporter.time(self.shell.trainer.spent());
+        self.shell.store.expire();
         self.shell.net.set_contribution(self.shell.reporter.contribution());
         self.shell.report_fetches();
         self.shell.reporter.traffic(self.shell.net.traffic(), self.shell.net.links());
@@ -261,6 +272,7 @@ impl Node {
                 inputs.extend(self.shell.execute(output, &self.state)?);
             }
         }
+        self.shell.reporter.awaits(self.state.awaited());
         Ok(())
     }
 }

@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use ffp2p_net::BlobSource;
-use ffp2p_proto::{Checkpoint, Input, Role, State, Time};
+use ffp2p_proto::{Checkpoint, Config, Input, NodeId, Role, State, Time};
 use tokio::{sync::mpsc, time::Instant};
 
 use super::{Node, REPLICA_ONLY};
 use crate::{
+    checkpoint::checkpoints_len,
     description::{about_data, as_demonstration, run_info},
     events::EventSink,
+    model::shares_last_score,
     node::{
         blobs::BlobStore,
         completion::Completion,
@@ -78,7 +80,7 @@ impl Node {
     ) -> Result<(Self, Vec<Checkpoint>), NodeError> {
         let Settings { threads, nice, name, config, out, disk, durability } = settings;
         let warning = warning(&checked, &network);
-        let (plan, about) = (checked.spec.plan(), about_data(&checked));
+        let (spec, plan, about) = (checked.spec.clone(), checked.spec.plan(), about_data(&checked));
         let about = if is_demonstration { as_demonstration(about) } else { about };
         let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
         let run = run_info(&checked.spec, &network, name, Some(about.clone()));
@@ -88,19 +90,20 @@ impl Node {
         let name = network.name.clone();
         let (store_sender, store_events) = mpsc::channel(STORE_QUEUE);
         let (store, restored) = BlobStore::open(disk, store_sender)?;
-        let store = Arc::new(store);
-        let schedule = Schedule::new(&checked, threads)?;
+        store.make_room_for(checkpoints_len(&checked.spec.network));
+        let (store, schedule) = (Arc::new(store), Schedule::new(&checked, threads)?);
         let blobs = Arc::new(Serving::new(Arc::clone(&store) as Arc<dyn BlobSource>, &checked));
         let joiners = Joiners::new(blobs.demand().filter(|_| config.exit_when_done));
-        let (fetches, ends_by_itself) = (blobs.log(), config.exit_when_done);
+        let (fetches, exits) = (blobs.log(), config.exit_when_done);
         let (net, events) = ffp2p_net::spawn(network, blobs).await?;
         let (sender, answers) = mpsc::channel(REPLY_QUEUE);
         let gate = Arc::new(ComputeGate::new(Pool::with(threads, nice)));
         let trainer = Trainer::start(schedule, Arc::clone(&gate), sender, plan.is_by_chapter())
             .map_err(NodeError::NoThread)?;
-        let spec = checked.spec.clone();
+        let state = first_state(net.id(), &checked, config);
+        let blobs = Arc::clone(&store);
         let shell = Shell {
-            completion: Completion::new(checked, out.clone(), durability, Arc::clone(&store), gate),
+            completion: Completion::new(checked, out.clone(), durability, blobs, gate, exits),
             other_runs: OtherRuns::new(spec.clone(), about, is_demonstration),
             reporter: Reporter::new(sink, spec.clone(), net.id(), name, warning),
             spec,
@@ -110,12 +113,11 @@ impl Node {
             store,
             persistence,
             fetches,
-            ends_by_itself,
             diverged: None,
             rescued: None,
         };
         let node = Self {
-            state: State::new(shell.net.id(), Role::Worker, plan, config, Time(0)),
+            state,
             shell,
             joiners,
             capacity,
@@ -154,4 +156,13 @@ impl Node {
         }
         Ok(())
     }
+}
+
+fn first_state(me: NodeId, run: &Run, config: Config) -> State {
+    let mut state = State::new(me, Role::Worker, run.spec.plan(), config, Time(0));
+    state.queue_short_steps();
+    if shares_last_score(&run.spec, run.data.shape().test) {
+        state.share_last_score();
+    }
+    state
 }

@@ -1,14 +1,15 @@
 //! A node's part of the run's work, and how much faster the run advances than it would on this node alone.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use ffp2p_net::Contribution;
-use ffp2p_proto::{Plan, ShardId};
+use ffp2p_net::{Activity, Contribution};
+use ffp2p_proto::{MAX_MEMBERS, NodeId, Plan, ShardId};
 
 /// A shorter time says little about speeds.
 const MIN_MEASURED: Duration = Duration::from_secs(2);
 
 /// Work is counted in the costs of the plan. Times are those since the node started.
+#[derive(Default)]
 pub(super) struct Effort {
     /// Whether another worker has ever joined.
     pub(super) is_shared: bool,
@@ -22,13 +23,27 @@ pub(super) struct Effort {
     latest: (f64, Duration),
     /// The same before the first step here.
     first: Option<(f64, Duration)>,
+    /// The time of each activity.
+    pub(super) spent: Vec<Duration>,
+    /// The peer that this node waits for, and since when.
+    awaited: Option<(NodeId, Duration)>,
+    /// The time spent waiting for each peer.
+    waits: BTreeMap<NodeId, Duration>,
 }
 
 impl Effort {
     pub(super) fn new(plan: &Plan) -> Self {
         let costs = plan.shards().map(|shard| plan.cost(shard) as f64).collect();
-        let (latest, busy) = Default::default();
-        Self { is_shared: false, costs, steps: plan.steps, own: 0.0, busy, latest, first: None }
+        Self { costs, steps: plan.steps, ..Self::default() }
+    }
+
+    /// Notes the peer that this node waits for from now on.
+    pub(super) fn awaits(&mut self, peer: Option<NodeId>, now: Duration) {
+        let next = peer.filter(|_| self.first.is_some()).map(|peer| (peer, now));
+        let Some((peer, since)) = std::mem::replace(&mut self.awaited, next) else { return };
+        if self.waits.len() < MAX_MEMBERS || self.waits.contains_key(&peer) {
+            *self.waits.entry(peer).or_default() += now - since;
+        }
     }
 
     /// Counts a step that has just ended here.
@@ -56,8 +71,15 @@ impl Effort {
             let together = (self.latest.0 - before) / time.as_secs_f64();
             Some(together * self.busy.as_secs_f64() / self.own).filter(|it| it.is_finite())
         });
+        let awaited = self.waits.iter().max_by_key(|(_, time)| **time).map(|(peer, _)| *peer);
         Contribution::new(self.own / self.work(std::iter::repeat(self.steps)), speedup)
+            .with_time(&self.spent, awaited)
     }
+}
+
+/// The share of a node's time for each activity, by name.
+pub(crate) fn time_shares(contribution: Contribution) -> BTreeMap<String, f64> {
+    Activity::ALL.iter().map(|it| (it.name().to_owned(), contribution.time(*it))).collect()
 }
 
 #[cfg(test)]
@@ -67,16 +89,7 @@ mod tests {
     #[test]
     fn a_latecomer_compares_only_the_time_that_it_saw() {
         let seconds = Duration::from_secs;
-        let (latest, busy) = Default::default();
-        let mut effort = Effort {
-            is_shared: true,
-            costs: vec![3.0, 1.0],
-            steps: 100,
-            own: 0.0,
-            busy,
-            latest,
-            first: None,
-        };
+        let mut effort = Effort { costs: vec![3.0, 1.0], steps: 100, ..Effort::default() };
         effort.progress(&[50, 50], seconds(9));
         assert_eq!(effort.contribution(), Contribution::new(0.0, None));
         // A quarter of the second half, in 20 of its 25 seconds. Alone that half would take 80.

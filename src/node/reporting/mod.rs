@@ -28,6 +28,7 @@ use crate::{
     text::place,
 };
 use effort::Effort;
+pub(crate) use effort::time_shares;
 pub(crate) use names::Names;
 use network::NetworkNotes;
 use takeovers::{Reason, Takeover, Takeovers};
@@ -253,6 +254,17 @@ impl Reporter {
         }
     }
 
+    /// Notes the time of each activity, until the run is complete.
+    pub(super) fn time(&mut self, spent: Vec<Duration>) {
+        if !self.is_complete {
+            self.effort.spent = spent;
+        }
+    }
+
+    pub(super) fn awaits(&mut self, peer: Option<NodeId>) {
+        self.effort.awaits(peer, self.started.elapsed());
+    }
+
     pub(super) fn contribution(&self) -> Contribution {
         self.effort.contribution()
     }
@@ -276,7 +288,15 @@ impl Reporter {
         if !std::mem::replace(&mut self.is_complete, true) && self.effort.is_shared {
             let (name, own) = (self.names.of(self.me), self.contribution());
             let (share, speedup) = (own.share(), own.speedup());
-            self.sink.on_event(&Event::Contribution { name, own: true, share, speedup });
+            let (time, awaited) = (time_shares(own), own.awaited().map(|it| self.names.of(it)));
+            self.sink.on_event(&Event::Contribution {
+                name,
+                own: true,
+                share,
+                speedup,
+                time,
+                awaited,
+            });
         }
         self.sink.on_event(&Event::Done {
             model: model.to_string(),

@@ -11,8 +11,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ffp2p_net::Activity;
+
+use super::account::Account;
 use crate::{
-    ff::{Mark, Task, Workers},
+    ff::{Buffers, Mark, Task, Workers},
     pool::Pool,
 };
 
@@ -40,6 +43,7 @@ struct Turns {
     idle: Option<Instant>,
     /// Scoring's time budget in seconds; negative when overdrawn.
     credit: f64,
+    account: Account,
 }
 
 impl Turns {
@@ -72,6 +76,8 @@ pub(crate) struct ComputeGate {
     pool: Pool,
     turns: Mutex<Turns>,
     changed: Condvar,
+    /// Training and audits never compute at once, so they share their scratch memory.
+    buffers: Mutex<Buffers>,
     /// Suppresses idle benchmarks while the user needs the machine.
     paused: AtomicBool,
 }
@@ -79,7 +85,13 @@ pub(crate) struct ComputeGate {
 impl ComputeGate {
     pub(crate) fn new(pool: Pool) -> Self {
         let turns = Mutex::new(Turns::default());
-        Self { pool, turns, changed: Condvar::new(), paused: AtomicBool::new(false) }
+        Self {
+            pool,
+            turns,
+            changed: Condvar::new(),
+            buffers: Mutex::default(),
+            paused: AtomicBool::new(false),
+        }
     }
 
     pub(crate) fn pause(&self, paused: bool) {
@@ -88,6 +100,16 @@ impl ComputeGate {
 
     pub(crate) fn is_paused(&self) -> bool {
         self.paused.load(Ordering::Relaxed)
+    }
+
+    /// Must not be held while waiting for a turn.
+    pub(crate) fn buffers(&self) -> MutexGuard<'_, Buffers> {
+        self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Frees the scratch memory, unless it is in use.
+    pub(crate) fn free_buffers(&self) {
+        self.buffers.try_lock().into_iter().for_each(|mut it| *it = Buffers::default());
     }
 
     pub(crate) fn pool(&self) -> &Pool {
@@ -106,10 +128,21 @@ impl ComputeGate {
         let made = work();
         let mut turns = self.turns();
         turns.is_training = false;
+        turns.account.switch(Activity::Waiting, Instant::now());
         turns.trained(begin.elapsed().as_secs_f64());
         drop(turns);
         self.changed.notify_all();
         made
+    }
+
+    /// Says what the training work does from now on.
+    pub(crate) fn does(&self, activity: Activity) {
+        self.turns().account.switch(activity, Instant::now());
+    }
+
+    /// The time of each of [`Activity::ALL`].
+    pub(crate) fn spent(&self) -> Vec<Duration> {
+        self.turns().account.spent(Instant::now())
     }
 
     /// Runs `wait`, and credits the time to scoring.
@@ -139,8 +172,8 @@ impl ComputeGate {
     }
 
     /// Low-priority workers, for scoring and audits.
-    pub(crate) fn scorer(&self) -> Scorer<'_> {
-        Scorer { gate: self, has_turn: AtomicBool::new(false) }
+    pub(crate) fn scorer(&self, activity: Activity) -> Scorer<'_> {
+        Scorer { gate: self, activity, has_turn: AtomicBool::new(false) }
     }
 
     fn turns(&self) -> MutexGuard<'_, Turns> {
@@ -148,7 +181,7 @@ impl ComputeGate {
     }
 
     /// Waits for a turn of scoring.
-    fn begin_turn(&self) {
+    fn begin_turn(&self, activity: Activity) {
         let mut turns = self.turns();
         loop {
             turns.is_waiting = true;
@@ -163,12 +196,14 @@ impl ComputeGate {
             turns = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
         (turns.is_waiting, turns.scoring_since) = (false, Some(Instant::now()));
+        turns.account.switch(activity, Instant::now());
     }
 
     fn end_turn(&self) {
         let mut turns = self.turns();
         if let Some(begun) = turns.scoring_since.take() {
             turns.scored(begun.elapsed().as_secs_f64());
+            turns.account.switch(Activity::Waiting, Instant::now());
         }
         drop(turns);
         self.changed.notify_all();
@@ -179,10 +214,16 @@ impl ComputeGate {
 #[derive(Debug)]
 pub(crate) struct Scorer<'a> {
     gate: &'a ComputeGate,
+    activity: Activity,
     has_turn: AtomicBool,
 }
 
 impl Scorer<'_> {
+    /// See [`ComputeGate::buffers`].
+    pub(crate) fn buffers(&self) -> MutexGuard<'_, Buffers> {
+        self.gate.buffers()
+    }
+
     fn end_turn(&self) {
         if self.has_turn.swap(false, Ordering::Relaxed) {
             self.gate.end_turn();
@@ -197,7 +238,7 @@ impl Workers for Scorer<'_> {
 
     fn turn(&self) {
         self.end_turn();
-        self.gate.begin_turn();
+        self.gate.begin_turn(self.activity);
         self.has_turn.store(true, Ordering::Relaxed);
     }
 
@@ -230,7 +271,7 @@ mod tests {
 
     /// Takes `turns` scoring turns back to back.
     fn score(gate: &ComputeGate, turns: u32, each: impl Fn()) {
-        let scorer = gate.scorer();
+        let scorer = gate.scorer(Activity::Scoring);
         for _ in 0..turns {
             scorer.turn();
             each();

@@ -7,8 +7,8 @@ use ffp2p_proto::Plan;
 
 use super::{commands::Blob, loaded_shard::hashed};
 use crate::{
-    checkpoint::{self, decode_change, encode_change},
-    ff::{Fault, Mean, NetworkSpec, Shard, ShardState},
+    checkpoint::{self, Cell},
+    ff::{Fault, Shard},
     schedule::Schedule,
 };
 
@@ -39,73 +39,36 @@ pub(super) fn merge<'a>(
     step: u64,
     parts: Parts<'a>,
 ) -> Result<(Blob, Blob), MergeError<'a>> {
-    let spec = schedule.network();
-    let begin = match parts.start {
-        Some(bytes) => checkpoint::decode_weights(bytes, spec, shard, parts.from)
-            .map_err(|error| refused(&error, bytes))?,
-        None => schedule.first_state(shard),
-    };
-    let (state, mean) = if parts.are_means {
-        apply_means(spec, plan, shard, begin, parts)?
-    } else {
-        mean_of(spec, plan, shard, step, &begin, parts)?
-    };
-    match state.fault() {
-        Some(fault) => Err(MergeError::Fault(fault)),
-        None => Ok((hashed(checkpoint::encode(&state, spec, shard)), hashed(mean))),
-    }
-}
-
-/// Averages a chapter's branch changes. Returns the new state and the encoded mean.
-fn mean_of<'a>(
-    spec: &NetworkSpec,
-    plan: &Plan,
-    shard: Shard,
-    step: u64,
-    begin: &ShardState,
-    parts: Parts<'a>,
-) -> Result<(ShardState, Bytes), MergeError<'a>> {
-    let chapter = plan.chapter_ending(step);
-    let mut mean: Option<Mean> = None;
-    for (branch, bytes) in (0..).zip(parts.changes) {
-        let end = plan.branch_steps(chapter, branch).end;
-        let change =
-            decode_change(bytes, spec, shard, end, step).map_err(|error| refused(&error, bytes))?;
-        match &mut mean {
-            Some(mean) => mean.add(&change),
-            None => mean = Some(Mean::of(change)),
-        }
-    }
-    let Some(mean) = mean else { return Err(MergeError::Fault(Fault::Weights)) };
-    let mean = mean.finish(spec);
-    let bytes = match parts.changes {
-        [one] => one.clone(),
-        _ => Bytes::from(encode_change(&mean, spec, shard, step, step)),
-    };
-    let branches = plan.branches_of(chapter);
-    Ok((mean.applied(spec, begin, parts.from..step, branches), bytes))
-}
-
-/// Applies the means of consecutive chapters. Returns the new state and the last mean.
-fn apply_means<'a>(
-    spec: &NetworkSpec,
-    plan: &Plan,
-    shard: Shard,
-    begin: ShardState,
-    parts: Parts<'a>,
-) -> Result<(ShardState, Bytes), MergeError<'a>> {
-    let (mut state, mut last) = (begin, Bytes::new());
-    for (chapter, bytes) in (plan.chapter_of(parts.from)..).zip(parts.changes) {
+    let cell = |chapter: u64| {
         let steps = plan.chapter_start(chapter)..plan.chapter_start(chapter + 1);
-        let mean = decode_change(bytes, spec, shard, steps.end, steps.end)
-            .map_err(|error| refused(&error, bytes))?;
-        state = mean.applied(spec, &state, steps, plan.branches_of(chapter));
-        last = bytes.clone();
+        Cell { spec: schedule.network(), shard, steps }
+    };
+    let (last, mut means) = (plan.chapter_ending(step), parts.changes.to_vec());
+    if !parts.are_means && means.len() > 1 {
+        let ends = (0..).map(|branch| plan.branch_steps(last, branch).end);
+        let changes: Vec<_> = parts.changes.iter().map(|it| &it[..]).zip(ends).collect();
+        means = vec![cell(last).mean(&changes).map_err(|it| parts.blame(it, 0))?.into()];
     }
-    Ok((state, last))
+    let mut state = parts.start.cloned().unwrap_or_else(|| schedule.first_checkpoint(shard));
+    for (chapter, (at, mean)) in (plan.chapter_of(parts.from)..).zip(means.iter().enumerate()) {
+        let next = cell(chapter).apply(&state, mean, plan.branches_of(chapter));
+        // Valid changes whose sum overflows are nobody's fault.
+        let changes = if means.len() == parts.changes.len() { parts.changes } else { &[] };
+        state = next.map_err(|it| Parts { changes, ..parts }.blame(it, at))?.into();
+    }
+    let mean = means.pop().ok_or(MergeError::Fault(Fault::Weights))?;
+    Ok((hashed(state), hashed(mean)))
 }
 
-fn refused<'a>(error: &checkpoint::CheckpointError, bytes: &'a Bytes) -> MergeError<'a> {
-    tracing::warn!(%error, "an input of a chapter's merge was not usable");
-    MergeError::Bad(bytes)
+impl<'a> Parts<'a> {
+    /// The cause of an error whose changes are counted from `first` on.
+    fn blame(self, error: checkpoint::MergeError, first: usize) -> MergeError<'a> {
+        let (bad, error) = match error {
+            checkpoint::MergeError::Start(error) => (self.start, error),
+            checkpoint::MergeError::Change(at, error) => (self.changes.get(first + at), error),
+            checkpoint::MergeError::Fault(fault) => return MergeError::Fault(fault),
+        };
+        tracing::warn!(%error, "an input of a chapter's merge was not usable");
+        bad.map_or(MergeError::Fault(Fault::Weights), MergeError::Bad)
+    }
 }

@@ -1,5 +1,6 @@
 //! The trainer thread, which executes commands in order and knows nothing about peers.
 
+mod account;
 mod commands;
 mod compute_gate;
 mod input_cache;
@@ -62,6 +63,11 @@ impl Trainer {
         };
         let thread = std::thread::Builder::new().name("train".to_owned()).spawn(work)?;
         Ok(Self { commands: Some(commands), thread: Some(thread), gate })
+    }
+
+    /// The time of each activity of this node.
+    pub(super) fn spent(&self) -> Vec<std::time::Duration> {
+        self.gate.spent()
     }
 
     /// Suspends or resumes idle benchmarks.

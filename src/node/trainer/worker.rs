@@ -4,12 +4,13 @@
 //! refused, so a shard cannot deviate from the run's bytes.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     sync::mpsc::{Receiver, RecvTimeoutError},
     time::Instant,
 };
 
 use bytes::Bytes;
+use ffp2p_net::Activity;
 use ffp2p_proto::{Hash, Plan, ShardId};
 use tokio::sync::mpsc;
 
@@ -23,9 +24,13 @@ use super::{
 };
 use crate::{
     checkpoint,
-    ff::{Activations, Buffers, Fault, Shard, ShardState, StepReport, encode},
+    ff::{Activations, Fault, Shard, ShardState, StepReport, encode},
     schedule::Schedule,
 };
+
+/// Replies are held back while this many steps are queued.
+const LOOKAHEAD: usize = 3;
+const MAX_HELD_REPLIES: usize = 16;
 
 struct StepResult {
     /// The shard's outputs; the feedback shard has none.
@@ -61,8 +66,6 @@ pub(super) struct Worker<'a> {
     places: Vec<Shard>,
     shards: BTreeMap<ShardId, Loaded>,
     cache: InputCache,
-    /// Shared by all shards.
-    buffers: Buffers,
     speed: Speed,
 }
 
@@ -77,16 +80,16 @@ impl<'a> Worker<'a> {
         let (network, plan) = (schedule.network(), schedule.plan());
         let places = network.shards().into_iter().chain(network.feedback_shard()).collect();
         let (shards, cache) = (BTreeMap::new(), InputCache::default());
-        let (buffers, speed) = (Buffers::default(), Speed::default());
-        Self { schedule, plan, gate, places, shards, cache, buffers, speed }
+        Self { schedule, plan, gate, places, shards, cache, speed: Speed::default() }
     }
 
     /// Executes commands until either channel closes.
     pub(super) fn run(mut self, queue: Receiver<Command>, answers: &mpsc::Sender<Reply>) {
+        let (mut waiting, mut replies) = (VecDeque::new(), Vec::new());
         loop {
             let idle_timeout = self.speed.idle_timeout();
-            let next =
-                queue.try_recv().or_else(|_| self.gate.idle(|| queue.recv_timeout(idle_timeout)));
+            let next = waiting.pop_front().or_else(|| queue.try_recv().ok());
+            let next = next.map_or_else(|| self.gate.idle(|| queue.recv_timeout(idle_timeout)), Ok);
             let gate = self.gate;
             let (answer, speed) = match next {
                 Ok(command) => (gate.train(|| self.answer(command)), self.speed.report()),
@@ -94,7 +97,15 @@ impl<'a> Worker<'a> {
                 Err(RecvTimeoutError::Timeout) => (None, Some(gate.train(|| self.benchmark()))),
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            for answer in answer.into_iter().chain(speed.map(Reply::Speed)) {
+            let can_wait = matches!(answer, Some(Reply::Trained { checkpoint: None, .. }));
+            replies.extend(answer.into_iter().chain(speed.map(Reply::Speed)));
+            waiting.extend(queue.try_iter().take(LOOKAHEAD - waiting.len()));
+            // Waking the node's loop after each short step would cost 3 % of the time.
+            let steps = waiting.iter().filter(|it| matches!(it, Command::Train { .. })).count();
+            if can_wait && steps == LOOKAHEAD && replies.len() < MAX_HELD_REPLIES {
+                continue;
+            }
+            for answer in replies.drain(..) {
                 if answers.blocking_send(answer).is_err() {
                     return;
                 }
@@ -113,10 +124,12 @@ impl<'a> Worker<'a> {
     }
 
     fn benchmark(&mut self) -> u64 {
-        self.speed.benchmark(self.schedule.network(), &mut self.buffers, self.gate.pool())
+        self.speed.benchmark(self.schedule.network(), &mut self.gate.buffers(), self.gate.pool())
     }
 
     fn answer(&mut self, command: Command) -> Option<Reply> {
+        let trains = matches!(command, Command::Train { .. } | Command::Refresh { .. });
+        self.gate.does(if trains { Activity::Training } else { Activity::Merging });
         match command {
             Command::Load { shard, load, step, begin, checkpoint } => {
                 Some(self.load(Step { shard, load, step }, begin, checkpoint))
@@ -207,9 +220,10 @@ impl<'a> Worker<'a> {
         let done = match self.step(place, &mut loaded, step, reads, checkpoint) {
             Ok(StepResult { outputs, checkpoint }) => {
                 let spec = self.schedule.network();
+                self.gate.does(Activity::Encoding);
                 let batch = outputs.and_then(|it| {
                     let batch = emit.then(|| hashed(encode(&it, spec, place)));
-                    self.buffers.give(it.states);
+                    self.gate.buffers().give(it.states);
                     batch
                 });
                 Reply::Trained { shard, load, step, batch, checkpoint, took: begin.elapsed() }
@@ -252,7 +266,10 @@ impl<'a> Worker<'a> {
         let chapter = self.plan.chapter_of(step);
         let steps = self.plan.chapter_start(chapter)..self.plan.chapter_start(chapter + 1);
         let by_branch = self.plan.is_by_chapter();
-        let checkpoint = checkpoint.then(|| loaded.finish(spec, place, by_branch, steps));
+        let checkpoint = checkpoint.then(|| {
+            self.gate.does(Activity::Merging);
+            loaded.finish(spec, place, by_branch, steps)
+        });
         Ok(StepResult { outputs, checkpoint })
     }
 
@@ -263,7 +280,7 @@ impl<'a> Worker<'a> {
         step: u64,
         reads: StepInputs<'_>,
     ) -> Result<(Activations, StepReport), UnreadableError> {
-        let buffers = &mut self.buffers;
+        let buffers = &mut self.gate.buffers();
         if place.layer == 0 {
             let input = self.cache.images(&mut self.schedule, step, reads)?;
             let spec = self.schedule.network();
@@ -271,17 +288,15 @@ impl<'a> Worker<'a> {
         }
         let labels = self.schedule.labels(step);
         let spec = self.schedule.network();
+        self.gate.does(Activity::Encoding);
         let input = self.cache.batches(spec, place, reads)?;
+        self.gate.does(Activity::Training);
         Ok(state.train(spec, place, input, &labels, buffers, self.gate.pool()))
     }
 
     /// Makes the checkpoint of a chapter's end.
     fn merge(&mut self, shard: ShardId, step: u64, parts: Parts<'_>) -> Reply {
-        let (place, spec) = (self.places[usize::from(shard.0)], self.schedule.network());
-        if spec.layers.has_stages() && place == spec.top_shard() {
-            // The last stage has most of the weights, and the first needs the largest buffers.
-            self.buffers = Buffers::default();
-        }
+        let place = self.places[usize::from(shard.0)];
         let outcome = match merging::merge(&self.schedule, &self.plan, place, step, parts) {
             Ok(made) => Ok(made),
             Err(MergeError::Bad(bad)) => Err(Some(Hash::of(bad))),
@@ -323,7 +338,7 @@ impl<'a> Worker<'a> {
                 Some(fault) => self.diverged(place, step, fault, refused(None)),
                 None => {
                     let batch = hashed(encode(&outputs, self.schedule.network(), place));
-                    self.buffers.give(outputs.states);
+                    self.gate.buffers().give(outputs.states);
                     Reply::Refreshed { shard, load, step, batch }
                 }
             },
@@ -343,7 +358,7 @@ impl<'a> Worker<'a> {
         reads: StepInputs<'_>,
     ) -> Result<Option<Activations>, UnreadableError> {
         let State::Shard(state) = state else { return Ok(None) };
-        let buffers = &mut self.buffers;
+        let buffers = &mut self.gate.buffers();
         let outputs = if place.layer == 0 {
             let input = self.cache.images(&mut self.schedule, step, reads)?;
             let spec = self.schedule.network();

@@ -21,8 +21,9 @@ pub(crate) use as_text;
 
 /// The parameter of a builder method. Numbers take no `Into`, so that literals need no suffix.
 macro_rules! parameter {
-    (LIST, $type:ty) => { impl Into<$type> };
-    ($other:ident, $type:ty) => { $type };
+    (recipe, $placeholder:ident, $type:ty) => { spec::Recipe };
+    ($name:ident, LIST, $type:ty) => { impl Into<$type> };
+    ($name:ident, $other:ident, $type:ty) => { $type };
 }
 
 macro_rules! builder {
@@ -64,7 +65,7 @@ macro_rules! builder {
                 $(#[$doc])*
                 #[doc = concat!(" Default: ", $("`", stringify!($default), "`",)? $($rule,)? ".")]
                 #[must_use]
-                pub fn $name(mut self, $name: parameter!($placeholder, $type)) -> Self {
+                pub fn $name(mut self, $name: parameter!($name, $placeholder, $type)) -> Self {
                     self.$name = Some($name.into());
                     self
                 }
@@ -123,12 +124,15 @@ macro_rules! builder {
                     $($($($spec_field,)?)*)* network, format: _, data: _, form: _, rounding: _, start: _
                 } = spec;
                 let NetworkSpec { $($($($network_field,)?)*)* steps: _ } = network.clone();
-                Self {
+                let products = network.layers.products();
+                let all = Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
                     tune: spec.form.conventions.has_photos().then_some(true),
                     features: spec.form.conventions.backbone.as_ref().map(spec::Features::of),
-                }
+                    products: network.layers.is_convolutional().then_some(products),
+                };
+                Self { layers: all.layers.map(|it| it.without_products()), ..all }
             }
         }
 
@@ -151,6 +155,12 @@ impl Spec {
 }
 
 impl SpecBuilder {
+    /// As [`SpecBuilder::recipe`], with all recipes.
+    #[must_use]
+    pub fn preset(self, recipe: spec::Preset) -> Self {
+        Self { recipe: Some(recipe), ..self }
+    }
+
     /// The settings that build `spec` again from its data.
     pub(crate) fn of(spec: &Spec) -> Self {
         let all = Self::read_from(spec);

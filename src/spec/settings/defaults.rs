@@ -4,7 +4,7 @@
 
 use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
-    ff::{Architecture, Delta, NetworkSpec, Objective, Rounding},
+    ff::{Architecture, Delta, NetworkSpec, Objective, Products, Rounding},
     spec::{ActivationKind, SampleForm, Spec, canonical::SPEC_FORMAT},
 };
 
@@ -37,6 +37,7 @@ impl SpecBuilder {
         let layers = self.layers.clone().unwrap_or_else(|| layers(input));
         let mut network = NetworkSpec::default_for(objective, optimizer, layers, classes);
         self.write_to(&mut network);
+        network.layers = network.layers.with_products(self.products.unwrap_or(Products::I8));
 
         network.batch_size = self.batch_size_or(DEFAULT.batch_size, samples);
         let batch_size = network.batch_size.max(1) as u64;

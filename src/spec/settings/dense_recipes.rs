@@ -65,6 +65,35 @@ pub(super) fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
     }
 }
 
+/// The network, epochs and chapters of Aktemur et al. 2024.
+const PAPER_LAYERS: [usize; 4] = [2000; 4];
+const PAPER_EPOCHS: u64 = 100;
+const PAPER_CHAPTERS: u64 = 100;
+
+/// The paper's experiment. A shard's chapters follow each other, so whole layers would limit four machines to 3.1 times.
+pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
+    let layers =
+        given.layers.clone().unwrap_or_else(|| [&[shape.width][..], &PAPER_LAYERS].concat().into());
+    let halves = layers.channels().iter().all(|width| width.is_multiple_of(2));
+    let batch_size = given.batch_size_or(DEFAULT.batch_size, shape.train).max(1);
+    let epoch = u64::from(shape.train) / batch_size as u64;
+    let steps = epoch.saturating_mul(given.epochs.unwrap_or(PAPER_EPOCHS));
+    let is_adaptive = given.objective != Some(Objective::Softmax)
+        && given.branches.is_none_or(|it| it == 1)
+        && !given.is_federated();
+    SpecBuilder {
+        layers: Some(layers),
+        shards: halves.then_some(2),
+        negatives: is_adaptive.then_some(Negatives::Adaptive),
+        epochs: Some(PAPER_EPOCHS),
+        chapter_steps: (!given.is_federated())
+            .then(|| steps.div_ceil(PAPER_CHAPTERS).min(epoch).max(1)),
+        dropout: Some(0.05),
+        weight_decay: Some(0.002),
+        ..SpecBuilder::default()
+    }
+}
+
 /// One small layer and one branch: the features need little, and the run takes seconds.
 pub(super) fn for_features(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
     let batch_size = given.batch_size_or(FEATURE_BATCH, shape.train);

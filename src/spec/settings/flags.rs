@@ -3,7 +3,7 @@
 use super::{builder::SpecBuilder, defaults};
 use crate::{
     data::{Source, kind_of},
-    spec::{Recipe, Spec, name_of},
+    spec::{Preset, Spec, name_of},
 };
 
 /// A setting of a spec, as a flag.
@@ -20,7 +20,7 @@ pub(crate) struct Setting {
 impl std::fmt::Display for Setting {
     /// The plain defaults are `--recipe digits` in JSON, which would puzzle the owner of a table.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let is_plain = self.flag == "recipe" && self.value == name_of(&Recipe::Digits);
+        let is_plain = self.flag == "recipe" && self.value == name_of(&Preset::Digits);
         write!(f, "--{} {}", self.flag, if is_plain { "none" } else { &self.value })
     }
 }
@@ -47,7 +47,7 @@ pub(crate) fn typed_settings(spec: &Spec, data_classes: Option<usize>) -> Vec<Se
     let implies_recipe = !spec.form.table.is_empty()
         || spec.form.backbone().is_some()
         || may_be_photos && *layers == defaults::layers(layers.map(0).values());
-    let (flag, value) = ("recipe".to_owned(), name_of(&Recipe::Digits));
+    let (flag, value) = ("recipe".to_owned(), name_of(&Preset::Digits));
     let plain = Setting { flag, value, is_default: !implies_recipe };
     let data = data_setting(&spec.data).into_iter().chain([plain]);
     data.chain(settings(spec, data_classes)).filter(|setting| !setting.is_default).collect()

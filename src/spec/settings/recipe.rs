@@ -5,13 +5,13 @@
 use super::{
     builder::SpecBuilder,
     defaults::LONG_RUN_EPOCHS,
-    dense_recipes::{epochs, for_features, tables},
+    dense_recipes::{epochs, for_features, paper, tables},
     tuning::tuning,
 };
 use crate::{
     data::{Background, Cues, Data, Shape, kind_of},
-    ff::{Architecture, Head, LrSchedule, Map, Norm, Objective, Optimizer},
-    spec::{Features, Recipe, Spec, SpecError},
+    ff::{Architecture, Head, LrSchedule, Map, Norm, Objective, Optimizer, Products},
+    spec::{Features, Preset, Spec, SpecError},
 };
 
 /// Larger sides are halved first, by a layer of few filters.
@@ -87,7 +87,7 @@ fn convolutions(shape: &Shape, filters: usize, pairs: bool) -> Architecture {
     text.parse().unwrap_or_else(|_| [shape.width].into())
 }
 
-impl Recipe {
+impl Preset {
     /// The recipe's settings, adapted to the given ones.
     fn settings(self, given: &SpecBuilder, data: &Data) -> SpecBuilder {
         let shape = &data.shape();
@@ -102,6 +102,7 @@ impl Recipe {
             }
             Self::Digits => SpecBuilder::default(),
             Self::Tables => tables(given, shape),
+            Self::Paper => paper(given, shape),
         }
     }
 }
@@ -155,15 +156,15 @@ fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> Spe
 }
 
 impl SpecBuilder {
-    /// The settings that the recipe chooses for this data set. By default tables get [`Recipe::Tables`], and photos
-    /// get [`Recipe::Images`] unless the given settings describe another kind of network.
+    /// The settings that the recipe chooses for this data set. By default tables get [`Preset::Tables`], and photos
+    /// get [`Preset::Images`] unless the given settings describe another kind of network.
     #[must_use]
     pub fn chosen(&self, data: &Data) -> Self {
-        let of = |recipe: Recipe| recipe.settings(self, data).except(self);
+        let of = |recipe: Preset| recipe.settings(self, data).except(self);
         if data.are_photos() {
             return tuning(self, data).except(self);
         }
-        if let Some(recipe) = self.recipe.or((!data.table().is_empty()).then_some(Recipe::Tables)) {
+        if let Some(recipe) = self.recipe.or((!data.table().is_empty()).then_some(Preset::Tables)) {
             return of(recipe);
         }
         if let Some(backbone) = data.backbone() {
@@ -178,7 +179,7 @@ impl SpecBuilder {
         {
             return Self::default();
         }
-        let chosen = of(Recipe::Images);
+        let chosen = of(Preset::Images);
         let conflicts = self.clone().or(chosen.clone()).build_without_recipe(data).is_err()
             && self.build_without_recipe(data).is_ok();
         if conflicts { Self::default() } else { chosen }
@@ -187,14 +188,16 @@ impl SpecBuilder {
     /// The spec that version 0.1.0 built from these settings.
     pub(crate) fn build_legacy(&self, data: &Data) -> Result<Spec, SpecError> {
         let chosen = match self.recipe {
-            Some(Recipe::Images) => images(self, &data.shape(), Cues::default(), FULL),
+            Some(Preset::Images) => images(self, &data.shape(), Cues::default(), FULL),
             None if data.table().is_empty() => Self::default(),
             _ => self.chosen(data),
         };
         let (settings, shape) = (self.clone().or(chosen), data.shape());
         let today = settings.with_defaults(shape.width, shape.classes, shape.train);
         let (branches, delta) = settings.sharing(today.network.objective, today.chapter_steps);
-        settings.or(Self::default().branches(branches).delta(delta)).build_without_recipe(data)
+        let floats = today.network.layers.is_convolutional().then_some(Products::F32);
+        let then = Self { products: floats, ..Self::default() }.branches(branches).delta(delta);
+        settings.or(then).build_without_recipe(data)
     }
 
     /// Whether the data are images that dense layers learn badly.
@@ -253,7 +256,7 @@ mod tests {
     #[test]
     fn a_recipe_only_fills_in_missing_settings() {
         let data = Data::open("digits:400+50").unwrap();
-        let images = || Spec::builder().recipe(Recipe::Images);
+        let images = || Spec::builder().preset(Preset::Images);
         let spec = images().build(&data).unwrap();
         assert_eq!((spec.network.views, spec.network.reflect), (6, true));
         assert_eq!(Spec::from_canonical(&spec.canonical()).unwrap(), spec);
@@ -264,7 +267,7 @@ mod tests {
         assert_eq!(own.chosen(&data).shift, None);
         let spec = own.build(&data).unwrap();
         assert_eq!((spec.network.shift, spec.network.views, spec.network.lr), (0, 1, 1.0));
-        let digits = Spec::builder().recipe(Recipe::Digits).build(&data).unwrap();
+        let digits = Spec::builder().preset(Preset::Digits).build(&data).unwrap();
         assert_eq!(digits, Spec::builder().build(&data).unwrap());
     }
 
@@ -272,8 +275,8 @@ mod tests {
     fn small_sets_get_more_epochs_unless_federated() {
         let chosen = |samples: &str, placement| {
             let data = Data::open(&format!("digits:{samples}+10")).unwrap();
-            let [images, tables] = [Recipe::Images, Recipe::Tables].map(|recipe| {
-                let settings = Spec::builder().recipe(recipe).placement(placement).chosen(&data);
+            let [images, tables] = [Preset::Images, Preset::Tables].map(|recipe| {
+                let settings = Spec::builder().preset(recipe).placement(placement).chosen(&data);
                 (settings.epochs.unwrap(), settings.batch_size.unwrap())
             });
             [images, tables]
@@ -290,11 +293,11 @@ mod tests {
     fn branches_of_convolutions_have_smaller_batches() {
         let data = Data::open("digits:400+50").unwrap();
         let batch = |branches| {
-            let settings = Spec::builder().recipe(Recipe::Images).branches(branches);
+            let settings = Spec::builder().preset(Preset::Images).branches(branches);
             settings.build(&data).unwrap().network.batch_size
         };
         assert_eq!([1, 2, 4, 8].map(batch), [64, 32, 16, 16]);
-        let short = Spec::builder().recipe(Recipe::Images).epochs(5);
+        let short = Spec::builder().preset(Preset::Images).epochs(5);
         let sharing = |spec: Spec| (spec.network.branches, spec.network.batch_size);
         assert_eq!(sharing(short.build(&data).unwrap()), (1, 64));
         assert_eq!(sharing(short.build_legacy(&data).unwrap()), (4, 16));
@@ -303,8 +306,8 @@ mod tests {
     #[test]
     fn a_handful_of_samples_is_a_batch() {
         let data = Data::open("digits:30+10").unwrap();
-        for recipe in [None, Some(Recipe::Images), Some(Recipe::Tables)] {
-            let settings = recipe.map_or_else(Spec::builder, |it| Spec::builder().recipe(it));
+        for recipe in [None, Some(Preset::Images), Some(Preset::Tables)] {
+            let settings = recipe.map_or_else(Spec::builder, |it| Spec::builder().preset(it));
             assert_eq!(
                 settings.branches(1).build(&data).unwrap().network.batch_size,
                 30,

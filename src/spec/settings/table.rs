@@ -19,11 +19,16 @@
 /// Passes the table to the macro `$consumer`, which needs `ff` and `spec` in scope.
 macro_rules! settings_table {
     ($consumer:ident) => {
-        $crate::spec::first_settings! { $consumer
+        $crate::spec::first_settings! { $consumer spec::Preset;
             "Fine-tuning" {
                 /// Fine-tune a pretrained ResNet-18 on the photos.
                 /// It takes minutes, and several machines share the work. They receive the photos at a reduced size.
                 tune(BOOL): bool, rule: "false", inherited: true;
+            }
+            "Speed" {
+                /// Numbers that convolutions multiply in training.
+                /// `i8` is faster than `f32`, and needs convolutions. The model has floats either way.
+                products(NAME): ff::Products, rule: "i8 with convolutions";
             }
         }
     };
@@ -31,13 +36,13 @@ macro_rules! settings_table {
 
 /// The same for the rows of the released `SpecArgs`, which cannot grow. New rows go into the table above.
 macro_rules! first_settings {
-    ($consumer:ident $($later:tt)*) => {
+    ($consumer:ident $recipe:ty; $($later:tt)*) => {
         $consumer! {
             "Data and length" {
                 /// Preset for the settings that you leave out.
-                /// `none`, also called `digits`, keeps the plain defaults.
-                recipe(NAME): spec::Recipe, rule: "by the data",
-                    pixels: |it| *it == spec::Recipe::Images;
+                /// `none`, also called `digits`, keeps the plain defaults. `paper` is the experiment on MNIST by Aktemur et al.
+                recipe(NAME): $recipe, rule: "by the data",
+                    pixels: |it| matches!(it, spec::Preset::Images | spec::Preset::Paper);
 
                 /// Train on the outputs of a pretrained network, not on pixels.
                 /// `resnet18`, `none`, or a safetensors file with other weights for a ResNet-18. Other machines

@@ -10,11 +10,11 @@ use crate::{
 /// Smaller photos are enlarged to this side.
 const MIN_SIDE: usize = 96;
 
-/// The side of many photos from a camera.
+/// The side of many photos whose files have at least this many pixels.
 const CAMERA_SIDE: usize = 128;
 
 /// The pixels of a whole run, unless the set is too large for that: with many photos, and with few.
-const PIXELS: u64 = 18_000 * 96 * 96;
+const PIXELS: u64 = 28_000 * 96 * 96;
 const PIXELS_OF_FEW: u64 = 12_000 * 96 * 96;
 
 const MIN_EPOCHS: u64 = 3;
@@ -41,7 +41,7 @@ pub(crate) fn tuning_side(given: &SpecBuilder, images: &Data) -> usize {
 fn side(of_files: usize, photos: u32) -> usize {
     match (photos, of_files) {
         (..MANY_PHOTOS, _) => (of_files / 32 * 32).clamp(MIN_SIDE, PHOTO_SIDE),
-        (_, PHOTO_SIDE..) => CAMERA_SIDE,
+        (_, CAMERA_SIDE..) => CAMERA_SIDE,
         _ => MIN_SIDE,
     }
 }
@@ -63,11 +63,16 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
         true => (FEDERATED_PHOTOS, Cues::default()),
         false => (data.shape().train, data.cues()),
     };
-    let (batch_size, [lr, branch_lr], slowdowns) = match photos {
-        ..MANY_PHOTOS => (16, [0.0002, 0.0003], [27, 9, 3, 1]),
-        // Larger batches would take a node beyond 1 GB.
-        _ if side > MIN_SIDE => (16, [0.0007, 0.001], [1; 4]),
-        _ => (32, [0.001, 0.0015], [1; 4]),
+    // With many photos Adam learns no better, and its moments would triple the traffic.
+    let usual = if photos < MANY_PHOTOS { Optimizer::Adam } else { Optimizer::Sgd };
+    let optimizer = given.optimizer.unwrap_or(usual);
+    let (batch_size, slowdowns) =
+        if photos < MANY_PHOTOS { (16, [27, 9, 3, 1]) } else { (32, [1; 4]) };
+    let ([lr, branch_lr, head_lr], decay) = match (optimizer, photos) {
+        (Optimizer::Sgd, ..MANY_PHOTOS) => ([0.02, 0.03, 0.05], 0.0005),
+        (Optimizer::Sgd, _) => ([0.1, 0.15, 0.1], 0.0005),
+        (_, ..MANY_PHOTOS) => ([0.0002, 0.0003, 0.003], 0.01),
+        (_, _) => ([0.001, 0.0015, 0.003], 0.01),
     };
     let stages = ResNet::STAGES.iter().zip(slowdowns).map(|(it, slow)| format!(",{it}r/{slow}"));
     let batch_size = given.batch_size_or(batch_size, photos);
@@ -77,7 +82,6 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     let flips = given.flip.unwrap_or(!cues.handedness || given.alternate_flip == Some(true));
     let stays = cues.position && given.reflect != Some(true);
     let shift = given.shift.unwrap_or(if stays { 0 } else { side / 12 });
-    let unless_sgd = |value| (given.optimizer != Some(Optimizer::Sgd)).then_some(value);
     let sharing = sharing(given, batch_size, steps, epochs);
     // Each branch takes half the steps.
     let lr = if sharing.branches == Some(2) { branch_lr } else { lr };
@@ -89,11 +93,11 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
         epochs: Some(epochs),
         epoch_steps: is_federated.then_some(steps),
         batch_size: Some(batch_size),
-        optimizer: Some(Optimizer::Adam),
-        lr: unless_sgd(lr),
-        head_lr: unless_sgd(0.003),
-        weight_decay: unless_sgd(0.01),
-        head_weight_decay: unless_sgd(0.01),
+        optimizer: Some(optimizer),
+        lr: Some(lr),
+        head_lr: Some(head_lr),
+        weight_decay: Some(decay),
+        head_weight_decay: Some(decay),
         warmup: Some(0.15),
         schedule: Some(LrSchedule::Linear),
         label_smoothing: Some(0.1),
@@ -140,7 +144,7 @@ mod tests {
     fn few_large_photos_keep_more_pixels() {
         assert_eq!([32, 64, 100, 130].map(|files| side(files, 200)), [96, 96, 96, 128]);
         let efforts = [1, 244, 499, 500, 2000, 50_000].map(|it| tuning_effort(3000, it));
-        assert_eq!(efforts, [(224, 12), (224, 9), (224, 4), (128, 12), (128, 5), (128, 3)]);
-        assert_eq!(tuning_effort(160, 2000), (96, 9));
+        assert_eq!(efforts, [(224, 12), (224, 9), (224, 4), (128, 12), (128, 7), (128, 3)]);
+        assert_eq!(tuning_effort(100, 2000), (96, 12));
     }
 }

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use super::own_work::OwnWork;
 use super::receipts::{Receipt, Receipts};
 use super::starts::Starts;
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
-use crate::{BlobRef, Checkpoint, Correction, NodeId, Notice, Output, Recomputed, Time};
+use crate::{BlobRef, Checkpoint, Correction, Hash, NodeId, Notice, Output, Recomputed, Time};
 
 /// A suspect's chapter is recomputed after this long without news, finished or not, ms.
 const STALLED_MS: u64 = 10_000;
@@ -50,6 +51,11 @@ pub(super) struct Case {
     /// Whether the starts were given, and do not follow the accepted checkpoints.
     has_own_starts: bool,
     announced: Receipts,
+    own: OwnWork,
+    /// Whether somebody has another result, so that this peer's own work is in doubt, too.
+    pub(super) is_disputed: bool,
+    /// The own branches that the last job left out.
+    pub(super) skipped: Vec<(u16, Vec<Hash>)>,
 }
 
 impl Case {
@@ -64,6 +70,9 @@ impl Case {
             starts: Starts::default(),
             has_own_starts: false,
             announced: Receipts::default(),
+            own: OwnWork::default(),
+            is_disputed: false,
+            skipped: Vec::new(),
         }
     }
 
@@ -76,6 +85,9 @@ impl Case {
     /// Records the chapter's news, and holds the starts that are here.
     pub(super) fn gather(&mut self, known: &Known, out: &mut Outbox) {
         let mut is_new = self.announced.gather(self.chapter, known);
+        if self.trusts_own(known) {
+            self.own.gather(self.chapter, known, out);
+        }
         let start = known.plan().chapter_start(self.chapter);
         let shards = known.plan().model_shards().filter(|_| !self.has_own_starts);
         for entry in shards.filter_map(|shard| known.checkpoints().at(shard, start)) {
@@ -84,6 +96,29 @@ impl Case {
         if is_new {
             self.since = known.now();
         }
+    }
+
+    fn trusts_own(&self, known: &Known) -> bool {
+        !(self.is_refuted || self.is_disputed || self.claim.is_some() || known.checks_all())
+    }
+
+    /// Chooses the own branches that the next job leaves out, and returns that job.
+    pub(super) fn begin(&mut self, known: &Known) -> Output {
+        let own =
+            self.trusts_own(known).then(|| self.own.branches(self.shards(known), &self.starts));
+        self.skipped = own.unwrap_or_default();
+        self.job(known)
+    }
+
+    /// The store lost a blob.
+    pub(super) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
+        self.starts.lost(hash, out);
+        self.own.lost(hash, out);
+    }
+
+    pub(super) fn release(self, out: &mut Outbox) {
+        self.starts.release(out);
+        self.own.release(out);
     }
 
     /// The number of shards to recompute.
@@ -200,6 +235,11 @@ impl Case {
         let (found, ends) = (self.announced.compare(made), self.checkpoints(made, known));
         let is_wrong =
             !found.wrong.is_empty() || !ends.iter().all(|it| known.corrections().agrees(it));
+        // An accusation rests on nothing but what was computed for it.
+        if !self.skipped.is_empty() && (is_wrong || !self.trusts_own(known)) {
+            (self.is_disputed, self.since) = (true, known.now());
+            return Verdict::Again;
+        }
         // A verified peer that trained from a false start is only doubted.
         let failed =
             found.wrong.iter().filter(|it| it.by == it.announcer && !known.is_verified(it.by));

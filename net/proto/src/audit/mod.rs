@@ -6,6 +6,7 @@
 pub(crate) mod auditor;
 mod case;
 mod draw;
+mod own_work;
 mod receipts;
 mod starts;
 

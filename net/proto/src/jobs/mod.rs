@@ -67,6 +67,10 @@ impl Jobs {
         }
     }
 
+    pub(crate) fn queue_short_steps(&mut self, plan: &crate::Plan) {
+        self.trainer.queue_short_steps(plan);
+    }
+
     /// Follows a new lease on a shard at once. Branches wait for [`Self::follow`].
     pub(crate) fn on_lease(&mut self, lease: Lease, known: &Known, out: &mut Outbox) {
         let Task::Shard(shard) = lease.task else { return };

@@ -4,8 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::Plan;
 use crate::outbox::Outbox;
 use crate::{Hash, MAX_TRAIN_IN_FLIGHT};
+
+/// The work that a merge may have to wait for, in thousands of multiply-accumulates: some tens of milliseconds.
+const QUEUED_WORK: u64 = 2_000_000;
+const MAX_QUEUED: u64 = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct InTrainer {
@@ -14,11 +19,19 @@ pub(super) struct InTrainer {
     /// The checkpoint of each load.
     loads: BTreeMap<u64, Hash>,
     last_load: u64,
+    /// Steps that may be in flight, if that is more than [`MAX_TRAIN_IN_FLIGHT`].
+    queued: usize,
 }
 
 impl InTrainer {
     pub(super) fn has_room(&self) -> bool {
-        self.steps.len() < MAX_TRAIN_IN_FLIGHT
+        self.steps.len() < MAX_TRAIN_IN_FLIGHT.max(self.queued)
+    }
+
+    pub(super) fn queue_short_steps(&mut self, plan: &Plan) {
+        let longest = plan.shards().map(|shard| plan.cost(shard)).max().unwrap_or(1);
+        self.queued =
+            if plan.is_by_chapter() { (QUEUED_WORK / longest).min(MAX_QUEUED) as usize } else { 0 };
     }
 
     /// Registers a load, and returns its number.

@@ -50,6 +50,8 @@ pub(crate) struct Known {
     provenance: Provenance,
     corrections: Corrections,
     scores: BTreeMap<u64, Score>,
+    /// The parts of the last score; `None` if the shell scores whole epochs only.
+    score_parts: Option<BTreeMap<u64, Score>>,
     /// Steps done of each shard, as its owner last said.
     progress: BTreeMap<ShardId, u64>,
     /// Counts changes of `progress` that can move a window.
@@ -88,6 +90,7 @@ impl Known {
             provenance: Provenance::default(),
             corrections: Corrections::default(),
             scores: BTreeMap::new(),
+            score_parts: None,
             progress: BTreeMap::new(),
             progress_updates: 0,
             trust: Trust::default(),

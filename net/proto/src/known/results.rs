@@ -2,10 +2,13 @@
 //!
 //! Rule: each checkpoint that this peer holds has exactly one reference to its blob.
 
+use std::collections::BTreeMap;
+
 use super::Known;
 use super::checkpoints::Learned;
 use super::provenance::MAX_CELLS;
 use crate::outbox::{Outbox, Signal};
+use crate::scores::parts::{SCORE_PARTS, total};
 use crate::{Checkpoint, Correction, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_SHARDS, NodeId, Notice};
 use crate::{Output, Score, ShardId};
 
@@ -243,12 +246,30 @@ impl Known {
         checkpoints.trim(self.me, is_wanted, most);
     }
 
-    /// The first plausible score of an epoch wins.
+    pub(crate) fn share_last_score(&mut self) {
+        self.score_parts.get_or_insert_default();
+    }
+
+    pub(crate) fn score_parts(&self) -> Option<&BTreeMap<u64, Score>> {
+        self.score_parts.as_ref()
+    }
+
+    /// The first plausible score of an epoch, or of a part of the last one, wins.
     pub(crate) fn learn_score(&mut self, score: Score, out: &mut Outbox) {
-        let in_plan = (1..=self.plan.epochs()).contains(&score.epoch);
-        let right = score.softmax_correct.max(score.other_correct);
-        let possible = in_plan && score.samples > 0 && right <= score.samples;
-        if possible && !self.scores.contains_key(&score.epoch) {
+        if !(1..=score.samples).contains(&score.softmax_correct.max(score.other_correct).max(1)) {
+            return;
+        }
+        if let Some((part, parts)) =
+            self.plan.score_part(score.epoch).zip(self.score_parts.as_mut())
+        {
+            parts.entry(part).or_insert(score);
+            let whole = (parts.len() as u64 == SCORE_PARTS)
+                .then(|| total(self.plan.epochs(), parts.values()));
+            return whole.into_iter().for_each(|it| self.learn_score(it, out));
+        }
+        if (1..=self.plan.epochs()).contains(&score.epoch)
+            && !self.scores.contains_key(&score.epoch)
+        {
             self.scores.insert(score.epoch, score);
             self.members.scored(score.epoch);
             out.notify(Notice::Score(score));
@@ -276,6 +297,7 @@ impl Known {
         out.release_all(held);
         self.forget_changes_from(chapter, out);
         self.provenance.forget_from(chapter);
+        self.score_parts.iter_mut().for_each(BTreeMap::clear);
         let Self { scores, plan, progress, .. } = self;
         scores.retain(|epoch, _| plan.epoch_end(*epoch) < end);
         progress.values_mut().for_each(|done| *done = end.min(*done));

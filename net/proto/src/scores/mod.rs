@@ -1,6 +1,7 @@
 //! Scores each epoch on one peer. The turn passes on unless that peer announces that it is scoring.
 
 pub(crate) mod order;
+pub(crate) mod parts;
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use crate::known::Known;
 use crate::known::own::ScoringView;
 use crate::outbox::{Outbox, Signal};
 use crate::turn::Turns;
-use crate::{Hash, Message, Output, Score};
+use crate::{Checkpoint, Hash, Message, Output, Score, Time};
 use order::own_place;
 
 /// Turns for which another peer's claim to be scoring is respected.
@@ -21,6 +22,8 @@ const MAX_WAITING: usize = 2;
 pub(crate) struct Scorer {
     /// The epoch this peer is to score, from the moment its turn comes.
     evaluating: Option<u64>,
+    /// When that turn came.
+    claimed: Time,
     /// The checkpoints being scored, which are held.
     under_way: Option<Vec<Hash>>,
     is_hurried: bool,
@@ -46,25 +49,62 @@ impl Scorer {
             }
             return;
         }
+        if self.start_part(known, out) {
+            return;
+        }
         if self.evaluating.is_none() {
             self.evaluating = self.due_epoch(known);
+            self.claimed = known.now();
         }
         let Some(epoch) = self.evaluating else { return };
         if known.scores().contains_key(&epoch) {
             self.evaluating = None;
             return;
         }
+        if self.is_contested(epoch, known) {
+            return;
+        }
         let end = known.plan().epoch_end(epoch);
         let mut shards = known.plan().model_shards();
         if let Some(held) = known.held_at(end) {
-            let checkpoints: Vec<Hash> = held.iter().map(|held| held.blob.hash).collect();
-            checkpoints.iter().for_each(|hash| out.hold(*hash));
-            self.under_way = Some(checkpoints.clone());
-            (self.is_hurried, self.is_void) = (false, false);
-            out.push(Output::Evaluate { epoch, checkpoints });
+            self.start(epoch, &held, out);
         } else if shards.any(|shard| known.checkpoints().at(shard, end).is_none()) {
             self.evaluating = None;
         }
+    }
+
+    /// Two peers may each think that they are first. Where scores are long, a claim is therefore announced before it is
+    /// acted on, and the smaller key wins.
+    fn is_contested(&mut self, epoch: u64, known: &Known) -> bool {
+        let is_shared = known.score_parts().is_some() && known.workers().next().is_some();
+        let is_fresh = known.now().since(self.claimed) < 2 * known.heartbeat_interval_ms();
+        if !(is_shared && is_fresh) || known.own().complete.is_some() {
+            return false;
+        }
+        if known.workers().any(|(id, it)| it.evaluating == epoch && id < known.me()) {
+            self.evaluating = None;
+        }
+        true
+    }
+
+    fn start(&mut self, epoch: u64, held: &[Checkpoint], out: &mut Outbox) {
+        let checkpoints: Vec<Hash> = held.iter().map(|held| held.blob.hash).collect();
+        checkpoints.iter().for_each(|hash| out.hold(*hash));
+        self.under_way = Some(checkpoints.clone());
+        (self.is_hurried, self.is_void) = (false, false);
+        out.push(Output::Evaluate { epoch, checkpoints });
+    }
+
+    /// Starts a part of the last score, unless an earlier epoch is due. Every peer fetches the last checkpoints.
+    fn start_part(&mut self, known: &Known, out: &mut Outbox) -> bool {
+        let last = known.plan().epochs();
+        let is_due = self.scorable.waiting().any(|it| it == last)
+            && !self.unscored.contains(&last)
+            && self.evaluating.or_else(|| self.due_epoch(known)).is_none_or(|it| it == last);
+        let next = is_due.then(|| parts::next_part(known).zip(known.held_at(known.plan().steps)));
+        let Some((part, held)) = next.flatten() else { return false };
+        self.start(part, &held, out);
+        true
     }
 
     /// Finds the epochs without a score whose checkpoints all exist.
@@ -119,7 +159,7 @@ impl Scorer {
         if score.samples == 0 {
             // An epoch with a lost checkpoint is tried again later.
             if known.held_at(known.plan().epoch_end(score.epoch)).is_some() {
-                self.unscored.insert(score.epoch);
+                self.unscored.insert(score.epoch.min(known.plan().epochs()));
             }
             return;
         }

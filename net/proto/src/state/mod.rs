@@ -3,6 +3,7 @@
 //! Rule: duties act on knowledge, not on particular messages, and do not call each other. They all run
 //! after an input that brings news, and at every tick.
 
+mod extensions;
 mod intake;
 
 use crate::audit::auditor::Auditor;

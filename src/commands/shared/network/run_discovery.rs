@@ -245,7 +245,7 @@ impl FoundRun {
             "form": data.map(|data| &data.form),
             "train": samples.map(|(train, _)| train),
             "test": samples.map(|(_, test)| test),
-            "layers": spec.map(|spec| &spec.network.layers),
+            "layers": spec.map(|spec| spec.network.layers.without_products()),
             "steps": spec.map(|spec| spec.network.steps),
             "done": progress.map(|it| f64::from(it.permille) / 1e3),
             "steps_per_second": progress.map(|it| it.millisteps as f64 / 1e3),

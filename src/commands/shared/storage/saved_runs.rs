@@ -45,7 +45,7 @@ pub(crate) fn saved_as_json(run: &KeptRun) -> String {
         "event": "kept",
         "run": run.id().to_string(),
         "data": run.spec.data,
-        "layers": run.spec.network.layers,
+        "layers": run.spec.network.layers.without_products(),
         "step": steps(run),
         "steps": run.spec.network.steps,
         "complete": run.is_complete(),

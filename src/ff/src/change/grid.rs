@@ -4,6 +4,7 @@
 //! multiplying by a power of two is exact.
 
 use crate::numerics::reductions::{all, largest};
+use crate::numerics::simd::vectorized;
 use crate::spec::Delta;
 
 /// The range in which squares stay finite.
@@ -22,6 +23,20 @@ pub enum RowKind {
     Signed,
     /// Second moments, whose roots are sent.
     Squares,
+}
+
+/// The largest weight allowed, 2^60. Up to here, a chapter's change can still be encoded.
+const LARGEST: f32 = (1u64 << 60) as f32;
+
+impl RowKind {
+    /// Whether a checkpoint may hold these numbers.
+    #[must_use]
+    pub fn allows(self, numbers: &[f32]) -> bool {
+        vectorized!(match self {
+            Self::Signed => all(numbers, |x| x.abs() <= LARGEST),
+            Self::Squares => all(numbers, |x| (0.0..=f32::MAX).contains(&x)),
+        })
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -45,12 +60,13 @@ impl Grid {
     }
 
     pub(super) fn round(self, row: &mut [f32], kind: RowKind) {
-        match kind {
+        vectorized!(match kind {
             RowKind::Signed => self.round_to_nearest(row),
             RowKind::Squares => self.round_up(row),
-        }
+        });
     }
 
+    #[inline(always)]
     fn round_to_nearest(self, row: &mut [f32]) {
         let (step, inverse) = powers(exponent(largest(row), self.signed));
         let most = self.signed;
@@ -58,6 +74,7 @@ impl Grid {
     }
 
     /// Rounds the roots of second moments up, because smaller ones would cause larger steps.
+    #[inline(always)]
     fn round_up(self, row: &mut [f32]) {
         row.iter_mut().for_each(|x| *x = x.sqrt());
         let (step, inverse) = powers(exponent(largest(row), self.unsigned));
@@ -68,30 +85,37 @@ impl Grid {
     }
 
     /// Appends a row that is on this grid: its exponent, then its multiples.
+    #[inline(always)]
     fn put(self, row: &[f32], kind: RowKind, bytes: &mut Vec<u8>) {
-        let roots: Vec<f32>;
-        let (row, top) = match kind {
-            RowKind::Signed => (row, self.signed),
-            RowKind::Squares => {
-                roots = row.iter().map(|x| x.sqrt()).collect();
-                (&roots[..], self.unsigned)
-            }
-        };
-        let exponent = exponent(largest(row), top);
-        let (_, inverse) = powers(exponent);
-        bytes.push(exponent.to_le_bytes()[0]);
-        // The low byte is the integer in two's complement.
-        let multiple = |x: &f32| (*x * inverse + WHOLE).to_bits() as u8;
-        if self.per_byte == 1 {
-            bytes.extend(row.iter().map(multiple));
-        } else {
-            let (pairs, odd) = row.as_chunks();
-            bytes.extend(pairs.iter().map(|[low, high]| multiple(high) << 4 | multiple(low) & 15));
-            bytes.extend(odd.iter().map(|low| multiple(low) & 15));
+        match kind {
+            RowKind::Signed => self.pack(row, self.signed, |x| x, bytes),
+            RowKind::Squares => self.pack(row, self.unsigned, f32::sqrt, bytes),
         }
     }
 
+    /// `value` must keep the order of magnitudes.
+    #[inline(always)]
+    fn pack(self, row: &[f32], top: f32, value: impl Fn(f32) -> f32, bytes: &mut Vec<u8>) {
+        let exponent = exponent(value(largest(row)), top);
+        let (_, inverse) = powers(exponent);
+        bytes.push(exponent.to_le_bytes()[0]);
+        let start = bytes.len();
+        bytes.resize(start + row.len().div_ceil(self.per_byte), 0);
+        let bytes = &mut bytes[start..];
+        // The low byte is the integer in two's complement.
+        let multiple = |x: &f32| (value(*x) * inverse + WHOLE).to_bits() as u8;
+        if self.per_byte == 1 {
+            return bytes.iter_mut().zip(row).for_each(|(to, x)| *to = multiple(x));
+        }
+        let (pairs, odd) = row.as_chunks();
+        for (to, [low, high]) in bytes.iter_mut().zip(pairs) {
+            *to = multiple(high) << 4 | multiple(low) & 15;
+        }
+        bytes.last_mut().into_iter().zip(odd).for_each(|(to, low)| *to = multiple(low) & 15);
+    }
+
     /// Decodes onto the end of `row`. Returns false if the bytes are invalid.
+    #[inline(always)]
     fn read(self, bytes: &[u8], width: usize, kind: RowKind, row: &mut Vec<f32>) -> bool {
         let [exponent, bytes @ ..] = bytes else { return false };
         let exponent = i8::from_le_bytes([*exponent]);
@@ -116,6 +140,7 @@ impl Grid {
     }
 
     /// Fills `row` with the value of each multiple. Returns false if an unused half byte is not zero.
+    #[inline(always)]
     fn unpack(self, bytes: &[u8], row: &mut [f32], value: impl Fn(u8) -> f32) -> bool {
         if self.per_byte == 1 {
             row.iter_mut().zip(bytes).for_each(|(x, byte)| *x = value(*byte));
@@ -146,10 +171,16 @@ impl Delta {
         Grid::of(self).map_or(4 * width, |grid| 1 + width.div_ceil(grid.per_byte))
     }
 
+    /// Multiplies a row by `factor`, and quantises it.
+    pub fn scale_row(self, row: &mut [f32], factor: f32, kind: RowKind) {
+        vectorized!(row.iter_mut().for_each(|x| *x *= factor));
+        Grid::of(self).into_iter().for_each(|grid| grid.round(row, kind));
+    }
+
     /// Encodes a row. This is lossless if the row is already quantised.
     pub fn put_row(self, row: &[f32], kind: RowKind, bytes: &mut Vec<u8>) {
         match Grid::of(self) {
-            Some(grid) => grid.put(row, kind, bytes),
+            Some(grid) => vectorized!(grid.put(row, kind, bytes)),
             None => bytes.extend(row.iter().flat_map(|x| x.to_le_bytes())),
         }
     }
@@ -161,13 +192,13 @@ impl Delta {
             return false;
         }
         if let Some(grid) = Grid::of(self) {
-            return grid.read(bytes, width, kind, row);
+            return vectorized!(grid.read(bytes, width, kind, row));
         }
         let first = row.len();
         let (words, _) = bytes.as_chunks();
         row.extend(words.iter().map(|word| f32::from_le_bytes(*word)));
         let least = if kind == RowKind::Signed { f32::MIN } else { 0.0 };
-        all(&row[first..], |x| (least..=f32::MAX).contains(&x))
+        vectorized!(all(&row[first..], |x| (least..=f32::MAX).contains(&x)))
     }
 }
 
@@ -192,6 +223,7 @@ fn powers(exponent: i8) -> (f32, f32) {
 }
 
 /// Rounds to the nearest integer, ties to even.
+#[inline(always)]
 fn nearest(x: f32) -> f32 {
     (x + WHOLE) - WHOLE
 }

@@ -67,8 +67,6 @@ impl Change {
         ShardState::from_parts(parameters, statistics, step)
     }
 
-    /// Recovers the first moments as the chapter's mean gradient. Apart from weight decay, which is
-    /// small, a change is the sum of the smoothed gradients times their rates.
     fn derive_moments(
         &mut self,
         spec: &NetworkSpec,
@@ -76,17 +74,12 @@ impl Change {
         steps: Range<u64>,
         branches: u16,
     ) {
-        let Some(grid) = Grid::of(spec.delta) else { return };
-        let gains: f64 = steps.map(|step| f64::from(spec.gain(step))).sum();
-        let rates = start.layer_parameters().map(|_| spec.lr);
-        let rates = rates.chain(start.head_parameters().map(|_| spec.head_lr));
-        for (parameter, rate) in self.parameters.iter_mut().zip(rates) {
-            let sum = gains * f64::from(rate) / f64::from(branches);
-            let share = if sum > 0.0 { (1.0 / sum) as f32 } else { 0.0 };
-            let columns = parameter.value.ncols().max(1);
-            parameter.first = flat(&parameter.value).iter().map(|x| x * share).collect();
-            let rows = parameter.first.chunks_mut(columns);
-            rows.for_each(|row| grid.round(row, RowKind::Signed));
+        let in_layer = start.layer_parameters().count();
+        for (at, parameter) in self.parameters.iter_mut().enumerate() {
+            let share = spec.moment_per_change(at < in_layer, steps.clone(), branches);
+            parameter.first = flat(&parameter.value).to_vec();
+            let rows = parameter.first.chunks_mut(parameter.value.ncols().max(1));
+            rows.for_each(|row| spec.delta.scale_row(row, share, RowKind::Signed));
         }
     }
 
@@ -127,6 +120,16 @@ impl NetworkSpec {
     #[must_use]
     pub fn is_merged(&self) -> bool {
         self.branches > 1 || !self.delta.is_exact()
+    }
+
+    /// Without [`NetworkSpec::sends_moments`], a change times this is the first moment: the chapter's mean gradient.
+    /// Apart from weight decay, which is small, a change is the sum of the smoothed gradients times their rates.
+    #[must_use]
+    pub fn moment_per_change(&self, is_of_layer: bool, steps: Range<u64>, branches: u16) -> f32 {
+        let gains: f64 = steps.map(|step| f64::from(self.gain(step))).sum();
+        let rate = if is_of_layer { self.lr } else { self.head_lr };
+        let sum = gains * f64::from(rate) / f64::from(branches);
+        if sum > 0.0 { (1.0 / sum) as f32 } else { 0.0 }
     }
 
     /// Whether changes include moments. Quantised SGD recovers them from the change instead.

@@ -13,6 +13,7 @@ use ndarray::Array2;
 
 use self::quantize::Quantizer;
 use crate::numerics::matrix::flat_mut;
+use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, each, share};
 use crate::shard::activations::Activations;
 use crate::spec::{Encoding, NetworkSpec, Shard};
@@ -62,7 +63,9 @@ pub fn round(activations: &mut Activations, encoding: Encoding, workers: &dyn Wo
     let Some(quantizer) = Quantizer::of(encoding).filter(|_| width > 0) else { return };
     let share = share(rows, 1, workers) * width;
     each(workers, flat_mut(&mut activations.states).chunks_mut(share), |part| {
-        part.chunks_exact_mut(width).for_each(|row| quantizer.round(row));
+        vectorized!(for row in part.chunks_exact_mut(width) {
+            quantizer.round(row);
+        });
     });
 }
 
@@ -95,11 +98,11 @@ pub fn encode(activations: &Activations, spec: &NetworkSpec, shard: Shard) -> Ve
     if let Some(quantizer) = Quantizer::of(spec.encoding) {
         // A row at a time, while it is in the cache.
         bytes.resize(4 * rows().len(), 0);
-        for (index, row) in rows().enumerate() {
+        vectorized!(for (index, row) in rows().enumerate() {
             let (scale, inverse) = quantizer.scales(row);
             bytes[4 * index..][..4].copy_from_slice(&scale.to_le_bytes());
             quantizer.put(&mut bytes, row, inverse);
-        }
+        });
     } else {
         rows().for_each(|row| put(&mut bytes, row));
     }
@@ -141,7 +144,7 @@ fn read_states<'a>(
         if !quantizer.is_padded(width, bytes) {
             return Err(DecodeError::Padding);
         }
-        quantizer.read(row, bytes, scale);
+        vectorized!(quantizer.read(row, bytes, scale));
     }
     Ok(())
 }

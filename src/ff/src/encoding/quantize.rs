@@ -44,6 +44,7 @@ impl Quantizer {
     }
 
     /// The scale of a non-negative row, and its inverse (0 if that would be infinite).
+    #[inline(always)]
     pub(super) fn scales(self, row: &[f32]) -> (f32, f32) {
         let scale = reductions::max(row) / self.top();
         let inverse = 1.0 / scale;
@@ -51,16 +52,25 @@ impl Quantizer {
     }
 
     /// Rounds a row as encoding it would.
+    #[inline(always)]
     pub(super) fn round(self, row: &mut [f32]) {
         let (scale, inverse) = self.scales(row);
         row.iter_mut().for_each(|x| *x = number(*x, inverse) * scale);
     }
 
     /// Appends the bytes of a row.
+    #[inline(always)]
     pub(super) fn put(self, bytes: &mut Vec<u8>, row: &[f32], inverse: f32) {
         let byte = |number: f32| (number + WHOLE).to_bits() as u8;
         match self {
-            Self::Byte => bytes.extend(row.iter().map(|x| byte(number(*x, inverse)))),
+            Self::Byte => {
+                let start = bytes.len();
+                bytes.resize(start + row.len(), 0);
+                bytes[start..]
+                    .iter_mut()
+                    .zip(row)
+                    .for_each(|(to, x)| *to = byte(number(*x, inverse)));
+            }
             Self::Nibble => {
                 let (pairs, last) = row.as_chunks();
                 let pair = |[a, b]: &[f32; 2]| number(*a, inverse) + 16.0 * number(*b, inverse);
@@ -70,6 +80,7 @@ impl Quantizer {
         }
     }
 
+    #[inline(always)]
     pub(super) fn read(self, row: &mut [f32], bytes: &[u8], scale: f32) {
         let value = |number: u8| f32::from(number) * scale;
         match self {
@@ -92,6 +103,7 @@ impl Quantizer {
 }
 
 /// Scales a value and rounds it to the nearest integer, ties up.
+#[inline(always)]
 fn number(x: f32, inverse: f32) -> f32 {
     let y = x * inverse + 0.5;
     let near = (y + WHOLE) - WHOLE;

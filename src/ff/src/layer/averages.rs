@@ -6,6 +6,7 @@ use ndarray::Array2;
 
 use crate::map::Map;
 use crate::numerics::matrix::{flat, flat_mut};
+use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, each, share};
 
 /// Adaptive average pooling from `map` to `head`.
@@ -46,7 +47,7 @@ impl Averages {
         let parts = parts.zip(flat(maps).chunks(samples * self.map.values()));
         each(workers, parts, |(averages, maps)| {
             let samples = averages.chunks_exact_mut(width);
-            for (averages, map) in samples.zip(maps.chunks_exact(self.map.values())) {
+            vectorized!(for (averages, map) in samples.zip(maps.chunks_exact(self.map.values())) {
                 for (at, positions, share) in self.windows() {
                     let average = &mut averages[at * channels..][..channels];
                     for position in positions {
@@ -55,7 +56,7 @@ impl Averages {
                     }
                     average.iter_mut().for_each(|x| *x *= share);
                 }
-            }
+            });
         });
         averages
     }
@@ -73,7 +74,7 @@ impl Averages {
         let parts = parts.zip(flat(averages).chunks(samples * width));
         each(workers, parts, |(maps, averages)| {
             let samples = maps.chunks_exact_mut(self.map.values());
-            for (map, averages) in samples.zip(averages.chunks_exact(width)) {
+            vectorized!(for (map, averages) in samples.zip(averages.chunks_exact(width)) {
                 map.fill(0.0);
                 for (at, positions, share) in self.windows() {
                     let average = &averages[at * channels..][..channels];
@@ -82,7 +83,7 @@ impl Averages {
                         values.iter_mut().zip(average).for_each(|(x, d)| *x += share * d);
                     }
                 }
-            }
+            });
         });
     }
 }

@@ -5,7 +5,7 @@
 
 use ndarray::Array2;
 
-use super::kind::{Gradient, Kind, Picks};
+use super::kind::{Gradient, Kept, Kind, Picks};
 use super::padding::{Padded, Window};
 use super::pooling::{pool, unpool};
 use crate::limits::{MAX_MAP, SpecError};
@@ -28,13 +28,16 @@ const TILE_VALUES: usize = 1 << 20;
 const GRADIENT_VALUES: usize = 96 << 10;
 
 pub(super) struct Convolution {
-    input: Layout,
-    window: Window,
+    pub(super) input: Layout,
+    pub(super) window: Window,
     /// The inputs of a filter at one position.
     filter: Layout,
-    unpooled: Map,
-    pools: bool,
+    pub(super) unpooled: Map,
+    pub(super) pools: bool,
 }
+
+/// Fills the first slice with the rows of a gradient from the given one on. The second is scratch memory.
+type Rows<'a> = &'a (dyn Fn(usize, &mut [f32], &mut [f32]) + Sync);
 
 impl Kind for Convolution {
     fn output(&self) -> Map {
@@ -81,9 +84,10 @@ impl Kind for Convolution {
         outputs: &mut Array2<f32>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
-    ) -> Picks {
+    ) -> Kept {
         let filters = Filters::Plain(flat(weights), self.unpooled.channels);
-        self.convolve(filters, flat(samples), flat_mut(outputs), buffers, workers)
+        let picks = self.convolve(filters, flat(samples), flat_mut(outputs), buffers, workers);
+        Kept { picks, rounded: None }
     }
 
     /// Only for a stride of 1: the others read a layer's input, where the gradient stops.
@@ -98,7 +102,7 @@ impl Kind for Convolution {
         let (samples, directions) = (gradient.directions.nrows(), flat(&gradient.directions));
         let unpooled = self.pools.then(|| {
             let mut maps = buffers.take((samples, self.unpooled.values()));
-            self.unpool(directions, gradient.picks, flat_mut(&mut maps));
+            self.unpool(directions, &gradient.kept.picks, flat_mut(&mut maps));
             maps
         });
         let mut found = buffers.take((samples, self.input.map.values()));
@@ -120,23 +124,12 @@ impl Kind for Convolution {
         workers: &dyn Workers,
     ) {
         let padded = Padded::new(flat(&gradient.inputs), self.input, self.window, buffers, workers);
-        let (channels, all) = (self.unpooled.channels, self.filter.map.values());
-        let parts = rule.parts(weights, share(all, ROWS, workers));
-        let rows = (GRADIENT_VALUES / channels).max(1).next_multiple_of(ROWS).min(all);
         let spread = if self.pools { self.tile() * self.unpooled.values() } else { 0 };
-        let blocks = buffers.blocks.reserve(parts.len(), rows * channels + spread);
-        each(workers, parts.into_iter().zip(blocks), |(part, block)| {
-            for part in part.split(rows) {
-                workers.mark(Mark::Phase(Phase::Gradient));
-                let (sums, spread) = block.split_at_mut(part.value.len());
-                self.gradient_rows(&padded, gradient, part.first_row, sums, spread);
-                workers.mark(Mark::Phase(Phase::Optimizer));
-                rule.apply(part, sums);
-            }
-        });
+        let rows = |first, sums: &mut [f32], spread: &mut [f32]| {
+            self.gradient_rows(&padded, gradient, first, sums, spread);
+        };
+        self.update(weights, rule, (spread, &rows), buffers, workers);
         padded.recycle(buffers);
-        workers.mark(Mark::Phase(Phase::Optimizer));
-        rule.finish(weights, workers);
     }
 }
 
@@ -145,6 +138,32 @@ impl Convolution {
         let map = Map { height: window.side, width: window.side, ..input.map };
         let unpooled = Map { channels, ..window.over(input.map) };
         Self { input, window, filter: Layout { map, ..input }, unpooled, pools }
+    }
+
+    /// Applies the gradient that `gradient` computes, with `scratch` values of scratch memory.
+    pub(super) fn update(
+        &self,
+        weights: &mut Parameter,
+        rule: &Rule,
+        (scratch, gradient): (usize, Rows<'_>),
+        buffers: &mut Buffers,
+        workers: &dyn Workers,
+    ) {
+        let (channels, all) = (self.unpooled.channels, self.filter.map.values());
+        let parts = rule.parts(weights, share(all, ROWS, workers));
+        let rows = (GRADIENT_VALUES / channels).max(1).next_multiple_of(ROWS).min(all);
+        let blocks = buffers.blocks.reserve(parts.len(), rows * channels + scratch);
+        each(workers, parts.into_iter().zip(blocks), |(part, block)| {
+            for part in part.split(rows) {
+                workers.mark(Mark::Phase(Phase::Gradient));
+                let (sums, scratch) = block.split_at_mut(part.value.len());
+                gradient(part.first_row, sums, scratch);
+                workers.mark(Mark::Phase(Phase::Optimizer));
+                rule.apply(part, sums);
+            }
+        });
+        workers.mark(Mark::Phase(Phase::Optimizer));
+        rule.finish(weights, workers);
     }
 
     /// Samples per tile.
@@ -206,7 +225,7 @@ impl Convolution {
             let samples = directions.len() / size;
             if self.pools {
                 let spread = &mut spread[..samples * self.unpooled.values()];
-                self.unpool(directions, &gradient.picks[at * tile * size..], spread);
+                self.unpool(directions, &gradient.kept.picks[at * tile * size..], spread);
                 directions = spread;
             }
             padded.patches(at * tile, samples).transposed_times(directions, first, sums, at > 0);

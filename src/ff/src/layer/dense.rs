@@ -4,7 +4,7 @@
 
 use ndarray::Array2;
 
-use super::kind::{Gradient, Kind, Picks};
+use super::kind::{Gradient, Kept, Kind};
 use crate::map::{Layout, Map};
 use crate::numerics::matrix::{self, matrix_mut};
 use crate::numerics::multiply::multiply;
@@ -37,9 +37,9 @@ impl Kind for Dense {
         outputs: &mut Array2<f32>,
         _: &mut Buffers,
         workers: &dyn Workers,
-    ) -> Picks {
+    ) -> Kept {
         product(inputs.view(), weights.view(), outputs.view_mut(), workers);
-        Picks::new()
+        Kept::default()
     }
 
     fn input_directions(

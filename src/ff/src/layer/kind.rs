@@ -2,6 +2,7 @@
 
 use ndarray::{Array2, ArrayView2};
 
+use super::rounded::Rounded;
 use crate::limits::SpecError;
 use crate::map::Map;
 use crate::numerics::{Buffers, Workers};
@@ -10,6 +11,19 @@ use crate::optimizer::{Parameter, ParameterSpec, Rule};
 /// With max pooling, the position in its window that each output came from; otherwise empty.
 pub(crate) type Picks = Vec<u8>;
 
+/// What the forward pass of a product keeps for the backward pass.
+#[derive(Default)]
+pub(crate) struct Kept {
+    pub(crate) picks: Picks,
+    pub(crate) rounded: Option<Rounded>,
+}
+
+impl Kept {
+    pub(crate) fn recycle(self, buffers: &mut Buffers) {
+        self.rounded.into_iter().for_each(|it| it.recycle(buffers));
+    }
+}
+
 /// What the backward pass of a product needs. Matrices have a row per sample.
 #[derive(Clone, Copy)]
 pub(crate) struct Gradient<'a> {
@@ -17,13 +31,14 @@ pub(crate) struct Gradient<'a> {
     /// Ascent directions of the pre-activations.
     pub(crate) directions: ArrayView2<'a, f32>,
     /// What the forward pass returned.
-    pub(crate) picks: &'a [u8],
+    pub(crate) kept: &'a Kept,
 }
 
 impl<'a> Gradient<'a> {
-    /// For a product that does not pool.
+    /// For a dense product.
     pub(crate) fn new(inputs: ArrayView2<'a, f32>, directions: ArrayView2<'a, f32>) -> Self {
-        Self { inputs, directions, picks: &[] }
+        static NOTHING: Kept = Kept { picks: Picks::new(), rounded: None };
+        Self { inputs, directions, kept: &NOTHING }
     }
 }
 
@@ -54,7 +69,7 @@ pub(crate) trait Kind {
         outputs: &mut Array2<f32>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
-    ) -> Picks;
+    ) -> Kept;
 
     /// The directions of the inputs. Only products inside a layer or a head need them.
     fn input_directions(

@@ -1,17 +1,21 @@
 //! Layers. Each kind of product implements [`Kind`] in its own file and is registered here; `units` combines them.
 
 pub(crate) mod averages;
+mod bytes;
 mod convolution;
 pub(crate) mod dense;
 mod kind;
 mod padding;
 pub(crate) mod pooling;
+mod rounded;
 pub(crate) mod units;
 
+use self::bytes::ByteConvolution;
 use self::convolution::Convolution;
 use self::dense::Dense;
-pub(crate) use self::kind::{Gradient, Kind, Picks};
+pub(crate) use self::kind::{Gradient, Kept, Kind, Picks};
 pub(crate) use self::padding::Window;
+pub(crate) use self::rounded::maps::Sign;
 use crate::map::{Layout, Map};
 
 /// A layer above the input.
@@ -63,7 +67,8 @@ impl Layer {
 
     /// The whole layer, applied to an input.
     pub(crate) fn on(self, input: Map) -> Operator {
-        Operator { layer: self, input: Layout::of(input), shards: 1, window: Window::USUAL }
+        let (input, window) = (Layout::of(input), Window::USUAL);
+        Operator { layer: self, input, shards: 1, window, bytes: None }
     }
 }
 
@@ -75,16 +80,22 @@ pub(crate) struct Operator {
     pub(crate) shards: usize,
     /// What a convolution reads at each position.
     pub(crate) window: Window,
+    /// Set if a convolution multiplies bytes: how it rounds its inputs.
+    pub(crate) bytes: Option<Sign>,
 }
 
 impl Operator {
     /// Calls `f` with the layer's implementation, which lives on the stack.
     pub(crate) fn with<T>(self, f: impl FnOnce(&dyn Kind) -> T) -> T {
-        let Self { layer, input, shards, window } = self;
+        let Self { layer, input, shards, window, bytes } = self;
         match layer {
             Layer::Dense(units) => f(&Dense { input, units: units / shards }),
             Layer::Convolution { channels, pools } => {
-                f(&Convolution::new(input, window, channels / shards, pools))
+                let floats = Convolution::new(input, window, channels / shards, pools);
+                match bytes.and_then(|sign| ByteConvolution::new(&floats, sign)) {
+                    Some(bytes) => f(&bytes),
+                    None => f(&floats),
+                }
             }
         }
     }

@@ -8,6 +8,7 @@ use super::units::STEM_POOLING;
 use crate::map::Map;
 use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::reductions::keep;
+use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, each, share};
 
 /// The four input positions of output `at`.
@@ -21,7 +22,7 @@ fn corners(map: Map, at: usize) -> [usize; 4] {
 pub(super) fn pool(map: Map, values: &[f32], pooled: &mut [f32], picks: &mut [u8]) {
     let channels = map.channels;
     let positions = pooled.chunks_exact_mut(channels).zip(picks.chunks_exact_mut(channels));
-    for (at, (pooled, picks)) in positions.enumerate() {
+    vectorized!(for (at, (pooled, picks)) in positions.enumerate() {
         let [a, b, c, d] =
             corners(map, at).map(|position| &values[position * channels..][..channels]);
         for k in 0..channels {
@@ -31,7 +32,7 @@ pub(super) fn pool(map: Map, values: &[f32], pooled: &mut [f32], picks: &mut [u8
             }
             (pooled[k], picks[k]) = (best, pick);
         }
-    }
+    });
 }
 
 /// Routes each direction back to the position of its maximum; all others get 0.
@@ -41,14 +42,14 @@ pub(super) fn unpool(map: Map, pooled: &[f32], picks: &[u8], values: &mut [f32])
         values.fill(0.0);
     }
     let positions = pooled.chunks_exact(channels).zip(picks.chunks_exact(channels));
-    for (at, (pooled, picks)) in positions.enumerate() {
+    vectorized!(for (at, (pooled, picks)) in positions.enumerate() {
         for (corner, position) in (0u8..).zip(corners(map, at)) {
             let values = &mut values[position * channels..][..channels];
             for ((value, x), pick) in values.iter_mut().zip(pooled).zip(picks) {
                 *value = keep(*x, *pick == corner);
             }
         }
-    }
+    });
 }
 
 /// The input positions of output `at` of the overlapping pooling. Those outside the map repeat the nearest one.
@@ -77,7 +78,7 @@ pub(crate) fn pool_overlapping(
             // As wide as the values, so that both are chosen by one vector comparison.
             let mut taps = vec![0_u32; channels];
             let positions = pooled.chunks_exact_mut(channels).zip(picks.chunks_exact_mut(channels));
-            for (at, (maxima, picks)) in positions.enumerate() {
+            vectorized!(for (at, (maxima, picks)) in positions.enumerate() {
                 let values = &maps[at * channels / size * map.values()..];
                 let window = window(map, at % (size / channels));
                 maxima.copy_from_slice(&values[window[0] * channels..][..channels]);
@@ -89,7 +90,7 @@ pub(crate) fn pool_overlapping(
                     }
                 }
                 picks.iter_mut().zip(&taps).for_each(|(pick, tap)| *pick = *tap as u8);
-            }
+            });
         },
     );
     picks

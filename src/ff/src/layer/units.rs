@@ -105,7 +105,8 @@ impl Body {
         shards: usize,
         is_first: bool,
     ) -> Vec<Unit> {
-        let operator = |layer, input| Operator { layer, input, shards, window: Window::USUAL };
+        let operator =
+            |layer: Layer, input: Layout| Operator { input, shards, ..layer.on(input.map) };
         match self {
             Self::Single => vec![Unit::of(Names::OWN, 0, operator(last, input))],
             Self::Pair(first) => {

@@ -23,7 +23,7 @@ const BLOCK: usize = 192;
 const GROUP: usize = 256;
 
 /// With large maps, fewer images make a block and a group: this many values of the largest map.
-const BLOCK_VALUES: usize = 1 << 22;
+const BLOCK_VALUES: usize = 1 << 21;
 const GROUP_VALUES: usize = 1 << 25;
 
 /// Class scores for N images. Higher means more likely.
@@ -118,7 +118,10 @@ fn forward<L: Layers>(
     workers: &dyn Workers,
     mut done: impl FnMut(&NetworkSpec, &Block),
 ) -> Result<(), L::Error> {
-    let spec = layers.spec().clone();
+    let mut spec = layers.spec().clone();
+    if !layers.is_estimate() {
+        spec.layers = spec.layers.without_products();
+    }
     let maps = (0..spec.depth()).flat_map(|layer| spec.units(layer)).map(|unit| unit.map.values());
     let largest = maps.max().unwrap_or(1);
     let images =

@@ -2,12 +2,16 @@
 //!
 //! Rule: the old contents of a buffer are never read, so reuse cannot change a result.
 
-use ndarray::Array2;
+use ffp2p_kernels::Line;
+use ndarray::{Array1, Array2, Axis, Slice};
 
 /// The maximum number of spare matrices: enough for the four stages of a ResNet.
 const SPARE: usize = 96;
 
-/// The same for matrices of one shape: enough for a stage, or for the shards of a layer.
+/// A matrix may use the memory of one this many times as large, so that all stages share that of the first.
+const MAX_EXCESS: usize = 8;
+
+/// The maximum number of spare matrices of one size: enough for a stage, or for the shards of a layer.
 const SPARE_ALIKE: usize = 16;
 
 /// Memory for the steps of any shards, one after the other.
@@ -22,7 +26,30 @@ pub struct Buffers {
     /// One for each row of `h`.
     pub(crate) goodness: Vec<f32>,
     pub(crate) blocks: Blocks,
-    spare: Vec<Array2<f32>>,
+    pub(crate) bytes: Spare<u8>,
+    pub(crate) lines: Spare<Line>,
+    spare: Vec<Vec<f32>>,
+}
+
+/// Spare vectors for the factors of integer products.
+#[derive(Debug, Default)]
+pub(crate) struct Spare<T>(Vec<Vec<T>>);
+
+impl<T: Clone + Default> Spare<T> {
+    /// A vector with arbitrary contents.
+    pub(crate) fn take(&mut self, len: usize) -> Vec<T> {
+        match self.0.iter().rposition(|it| it.len() == len) {
+            Some(at) => self.0.remove(at),
+            None => vec![T::default(); len],
+        }
+    }
+
+    pub(crate) fn give(&mut self, vector: Vec<T>) {
+        if self.0.len() >= SPARE {
+            self.0.remove(0);
+        }
+        self.0.push(vector);
+    }
 }
 
 /// Scratch memory for each thread: part of a gradient, or a map before its pooling.
@@ -55,22 +82,29 @@ impl Clone for Buffers {
 impl Buffers {
     /// A row-major matrix with arbitrary contents.
     pub(crate) fn take(&mut self, shape: (usize, usize)) -> Array2<f32> {
-        match self.spare.iter().position(|matrix| matrix.dim() == shape) {
-            Some(at) => self.spare.swap_remove(at),
-            None => Array2::zeros(shape),
-        }
+        let len = shape.0 * shape.1;
+        let sizes = self.spare.iter().map(Vec::len).enumerate().rev();
+        let fitting =
+            sizes.filter(|(_, size)| (len..=len.saturating_mul(MAX_EXCESS)).contains(size));
+        let Some((at, _)) = fitting.min_by_key(|(_, size)| *size) else {
+            return Array2::zeros(shape);
+        };
+        let mut values = Array1::from_vec(self.spare.remove(at));
+        values.slice_axis_inplace(Axis(0), Slice::from(..len));
+        values.into_shape_with_order(shape).expect("the values are contiguous")
     }
 
-    /// Recycles a row-major matrix.
+    /// Recycles a matrix.
     pub fn give(&mut self, matrix: Array2<f32>) {
-        let alike = self.spare.iter().filter(|it| it.dim() == matrix.dim()).count();
-        if matrix.is_empty() || alike >= SPARE_ALIKE {
+        let (values, _) = matrix.into_raw_vec_and_offset();
+        let alike = self.spare.iter().filter(|it| it.len() == values.len()).count();
+        if values.is_empty() || alike >= SPARE_ALIKE {
             return;
         }
         if self.spare.len() >= SPARE {
             self.spare.remove(0);
         }
-        self.spare.push(matrix);
+        self.spare.push(values);
     }
 
     /// Sizes `h` and `goodness`.
@@ -97,19 +131,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn matrices_are_reused_by_shape() {
+    fn the_smallest_memory_that_fits_is_reused() {
         let mut buffers = Buffers::default();
-        let pointers: Vec<*const f32> = (1..4)
-            .map(|rows| {
-                let matrix = buffers.take((rows, 5));
-                let pointer = matrix.as_ptr();
+        let matrices = [10, 40, 20].map(|rows| buffers.take((rows, 5)));
+        let pointers = matrices.each_ref().map(|it| it.as_ptr());
+        matrices.into_iter().for_each(|it| buffers.give(it));
+        for (shape, used) in [
+            ((10, 5), Some(0)),
+            ((3, 17), Some(2)),
+            ((1, 6), None),
+            ((41, 5), None),
+            ((5, 40), Some(1)),
+        ] {
+            let matrix = buffers.take(shape);
+            assert_eq!(pointers.iter().position(|it| *it == matrix.as_ptr()), used);
+            assert_eq!(matrix.as_slice().map(<[f32]>::len), Some(shape.0 * shape.1));
+            if used.is_some() {
                 buffers.give(matrix);
-                pointer
-            })
-            .collect();
-        for rows in 1..4 {
-            let matrix = buffers.take((rows, 5));
-            assert_eq!((matrix.as_ptr(), matrix.dim()), (pointers[rows - 1], (rows, 5)));
+            }
         }
         (0..2 * SPARE).for_each(|rows| buffers.give(Array2::zeros((rows, 1))));
         assert_eq!(buffers.spare.len(), SPARE);

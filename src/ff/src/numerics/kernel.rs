@@ -44,13 +44,25 @@ impl Panel {
     }
 }
 
+/// Copies a row of a panel. For so few values, a call of `memmove` would take longer than the copy.
+#[inline(always)]
+pub(super) fn copy_row(from: &[f32], to: &mut [f32]) {
+    if let (Some(from), Some(to)) = (from.first_chunk::<COLUMNS>(), to.first_chunk_mut()) {
+        return *to = *from;
+    }
+    match (<&[f32; LINE]>::try_from(from), to.first_chunk_mut()) {
+        (Ok(from), Some(to)) => *to = *from,
+        _ => to[..from.len()].copy_from_slice(from),
+    }
+}
+
 /// The columns of each panel.
 pub(super) fn panels<S: Simd>(columns: usize) -> impl Iterator<Item = Range<usize>> {
     ranges(0..columns, S::F32_LANES * if S::REGISTER_COUNT < 32 { 2 } else { 4 })
 }
 
 /// Cuts a range into pieces of `len`; the last may be shorter.
-pub(super) fn ranges(all: Range<usize>, len: usize) -> impl Iterator<Item = Range<usize>> {
+pub(crate) fn ranges(all: Range<usize>, len: usize) -> impl Iterator<Item = Range<usize>> {
     all.clone().step_by(len).map(move |from| from..all.end.min(from + len))
 }
 

@@ -8,6 +8,7 @@ pub(crate) mod orthogonal;
 pub(crate) mod patches;
 pub(crate) mod product;
 pub(crate) mod reductions;
+pub(crate) mod simd;
 pub(crate) mod workers;
 
 pub(crate) use buffers::Blocks;

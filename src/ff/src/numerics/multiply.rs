@@ -10,8 +10,9 @@ use ndarray::{ArrayView2, ArrayViewMut2, Axis};
 use pulp::{Arch, Simd, WithSimd};
 
 use super::kernel::{
-    DEPTH, Left, Panel, ROWS, Sums, add_products, add_rows, multiply_tile, panels, ranges,
+    DEPTH, Left, Panel, ROWS, Sums, add_products, add_rows, copy_row, multiply_tile, panels, ranges,
 };
+use super::simd::arch;
 
 /// Rows of the left factor per packed panel, sized for the L2 cache.
 const BLOCK: usize = 32 * ROWS;
@@ -41,7 +42,7 @@ fn dispatch(
     add: bool,
 ) {
     assert_eq!((a.nrows(), a.ncols(), b.ncols()), (c.nrows(), b.nrows(), c.ncols()), "shapes fit");
-    let arch = Arch::new();
+    let arch = arch();
     if matches!(arch, Arch::Scalar) || a.ncols() == 0 {
         // No fused multiply-add, an unknown processor, or an empty inner dimension.
         return general_mat_mul(1.0, &a, &b, f32::from(u8::from(add)), &mut c);
@@ -144,12 +145,13 @@ fn pack_rows(columns: &[&[f32]], first: usize, count: usize, packed: &mut Vec<[f
 }
 
 /// Packs columns of the right factor.
+#[inline(always)]
 fn pack_columns(b: &Factor<'_>, inner: &Range<usize>, columns: &Range<usize>, panel: &mut [f32]) {
     let width = panel.len() / inner.len();
     match b {
         Factor::Rows(rows) => {
             for (row, packed) in rows[inner.clone()].iter().zip(panel.chunks_exact_mut(width)) {
-                packed[..columns.len()].copy_from_slice(&row[columns.clone()]);
+                copy_row(&row[columns.clone()], packed);
             }
         }
         Factor::Columns(all) => {

@@ -2,7 +2,7 @@
 
 use ndarray::{Array2, ArrayView1, ArrayView2};
 
-use super::product::times;
+use super::product::{times, times_transposed};
 use super::reductions::{TINY, sum_squares};
 use super::workers::Workers;
 
@@ -25,7 +25,7 @@ pub(crate) fn orthogonal(matrix: ArrayView2<'_, f32>, workers: &dyn Workers) -> 
     let is_tall = matrix.nrows() >= matrix.ncols();
     let (left, right) = if is_tall { (matrix.t(), matrix) } else { (matrix, matrix.t()) };
     // The Gram matrix is cheaper to scale than the matrix.
-    let mut gram = times(left, right, workers) * (scale * scale);
+    let mut gram = times_transposed(left, workers) * (scale * scale);
     let mut round = polynomial(&gram, workers);
     let mut all = round.clone();
     for _ in 1..ROUNDS {

@@ -12,6 +12,7 @@ use super::kernel::{
 };
 use super::matrix::{matrix, matrix_mut};
 use super::multiply::{multiply, multiply_add};
+use super::simd::arch;
 
 /// Patches that share one packing of the filters.
 const BLOCK: usize = 96 * ROWS;
@@ -108,7 +109,7 @@ impl Patches<'_> {
 
     /// `c = patches filters`, row-major.
     pub(crate) fn times(self, filters: Filters<'_>, c: &mut [f32]) {
-        let (arch, columns) = (Arch::new(), filters.columns());
+        let (arch, columns) = (arch(), filters.columns());
         if !matches!(arch, Arch::Scalar) {
             return arch.dispatch(Forward { patches: self, filters, c });
         }
@@ -122,7 +123,7 @@ impl Patches<'_> {
 
     /// Writes or adds the rows of `patches^T b` from `first` on to `c`. Both `b` and `c` are row-major.
     pub(crate) fn transposed_times(self, b: &[f32], first: usize, c: &mut [f32], add: bool) {
-        let (arch, columns) = (Arch::new(), b.len() / self.starts.len());
+        let (arch, columns) = (arch(), b.len() / self.starts.len());
         let rows = first..first + c.len() / columns;
         if !matches!(arch, Arch::Scalar) {
             return arch.dispatch(Backward { patches: self, rows, b, c, add });

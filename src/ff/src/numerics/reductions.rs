@@ -56,15 +56,18 @@ pub(crate) fn dot(a: &[f32], b: &[f32]) -> f32 {
 }
 
 /// The largest entry of a row without negative entries; 0 for an empty one.
+#[inline(always)]
 pub(crate) fn max(row: &[f32]) -> f32 {
     max_of(row, |x| x)
 }
 
 /// The largest magnitude of a row; 0 for an empty one.
+#[inline(always)]
 pub(crate) fn largest(row: &[f32]) -> f32 {
     max_of(row, f32::abs)
 }
 
+#[inline(always)]
 fn max_of(row: &[f32], size: impl Fn(f32) -> f32) -> f32 {
     let larger = |a: f32, b: f32| if b > a { b } else { a };
     let mut lanes = [0.0; LANES];
@@ -81,16 +84,19 @@ fn max_of(row: &[f32], size: impl Fn(f32) -> f32) -> f32 {
 }
 
 /// Whether every entry passes. `Iterator::all` stops early, and so does not vectorise.
+#[inline(always)]
 pub(crate) fn all(row: &[f32], passes: impl Fn(f32) -> bool) -> bool {
     row.iter().fold(true, |all, &x| all & passes(x))
 }
 
 /// `max(x, 0)`, with +0 for -0 and for a value that is not a number.
+#[inline(always)]
 pub(crate) fn relu(x: f32) -> f32 {
     if x > 0.0 { x } else { 0.0 }
 }
 
 /// `x` or 0, without a branch: random signs would defeat branch prediction.
+#[inline(always)]
 pub(crate) fn keep(x: f32, is_kept: bool) -> f32 {
     f32::from_bits(x.to_bits() & 0u32.wrapping_sub(u32::from(is_kept)))
 }

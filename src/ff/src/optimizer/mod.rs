@@ -13,6 +13,7 @@ use self::parameter::Part;
 pub use self::parameter::{Group, Parameter, ParameterSpec};
 use crate::numerics::matrix::{flat_mut, matrix};
 use crate::numerics::orthogonal::orthogonal;
+use crate::numerics::simd::vectorized;
 use crate::numerics::workers::Workers;
 
 /// The momentum of all optimisers.
@@ -163,11 +164,11 @@ impl Rule {
 
     /// Applies the matching rows of a gradient.
     pub(crate) fn apply(&self, part: Part<'_>, gradient: &[f32]) {
-        match self.optimizer.for_group(self.group) {
+        vectorized!(match self.optimizer.for_group(self.group) {
             Optimizer::Sgd => self.sgd(part, gradient),
             Optimizer::Adam => self.adam(part, gradient),
             Optimizer::Muon => self.smooth(part.first, gradient),
-        }
+        });
     }
 
     /// Completes the update after [`Rule::apply`] has seen every part. Muon moves each filter by
@@ -184,12 +185,14 @@ impl Rule {
     }
 
     /// g <- 0.9 g + 0.1 gradient / batch
+    #[inline(always)]
     fn smooth(&self, first: &mut [f32], gradient: &[f32]) {
         let scale = (1.0 - BETA_1) * self.scale;
         first.iter_mut().zip(gradient).for_each(|(g, d)| *g = BETA_1 * *g + scale * d);
     }
 
     /// ffnew.m: g <- 0.9 g + 0.1 gradient / batch; w += gain lr (g - wd w).
+    #[inline(always)]
     fn sgd(&self, part: Part<'_>, gradient: &[f32]) {
         let Rates { lr, decay } = self.rates();
         let scale = (1.0 - BETA_1) * self.scale;
@@ -201,6 +204,7 @@ impl Rule {
 
     /// Kingma and Ba 2015, algorithm 1, with the weight decay of Loshchilov and Hutter 2019,
     /// algorithm 2: w += gain lr (m' / (sqrt(v') + eps) - wd w).
+    #[inline(always)]
     fn adam(&self, part: Part<'_>, gradient: &[f32]) {
         let Rates { lr, decay } = self.rates();
         let [c1, c2] = self.corrections;

@@ -2,11 +2,8 @@
 
 use ndarray::Array2;
 
+use crate::change::RowKind;
 use crate::map::{Layout, Map};
-use crate::numerics::reductions::all;
-
-/// The largest weight allowed, 2^60. Up to here, a chapter's change can still be encoded.
-const LARGEST: f32 = (1u64 << 60) as f32;
 
 /// Parameters of one group share an optimiser, a learning rate and a weight decay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,11 +99,10 @@ impl Parameter {
 
     pub(crate) fn is_in_range(&self) -> bool {
         let Self { value, first, second } = self;
-        let is_small = |x: f32| x.abs() <= LARGEST;
         let values = value.as_standard_layout();
-        all(values.as_slice().unwrap_or_default(), is_small)
-            && all(first, is_small)
-            && all(second, |x| (0.0..=f32::MAX).contains(&x))
+        RowKind::Signed.allows(values.as_slice().unwrap_or_default())
+            && RowKind::Signed.allows(first)
+            && RowKind::Squares.allows(second)
     }
 
     pub(super) fn is_untouched(&self) -> bool {

@@ -8,6 +8,7 @@ use ndarray::Array2;
 use super::dropout::Dropout;
 use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::reductions::{keep, relu};
+use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, each, share};
 
 const EPSILON: f64 = 1e-5;
@@ -55,17 +56,17 @@ impl BatchNorm {
         let mean = |sum: f64| (sum / count as f64) as f32;
         let positions = |sample: usize| products[sample * width..][..width].chunks_exact(channels);
         let sums = batch_sums(samples, channels, workers, &|sample, sums| {
-            for position in positions(sample) {
+            vectorized!(for position in positions(sample) {
                 sums.iter_mut().zip(position).for_each(|(sum, x)| *sum += x);
-            }
+            });
         });
         let means: Vec<f32> = sums.into_iter().map(mean).collect();
         let squares = batch_sums(samples, channels, workers, &|sample, sums| {
-            for position in positions(sample) {
+            vectorized!(for position in positions(sample) {
                 for ((sum, x), mean) in sums.iter_mut().zip(position).zip(&means) {
                     *sum += (x - mean) * (x - mean);
                 }
-            }
+            });
         });
         let variances = squares.into_iter().map(mean);
         let statistics: Vec<f32> = means.iter().copied().chain(variances).collect();
@@ -99,7 +100,7 @@ impl BatchNorm {
         each(workers, parts.enumerate(), |(part, (products, outputs))| {
             let mut mask = dropout.mask(bias.len());
             let rows_of = products.chunks_exact_mut(width).zip(outputs.chunks_exact_mut(width));
-            for (row, (products, outputs)) in (part * rows..).zip(rows_of) {
+            vectorized!(for (row, (products, outputs)) in (part * rows..).zip(rows_of) {
                 let positions = products.chunks_exact_mut(bias.len());
                 for (at, (z, y)) in positions.zip(outputs.chunks_exact_mut(bias.len())).enumerate()
                 {
@@ -118,7 +119,7 @@ impl BatchNorm {
                     }
                 }
                 mask.apply(row, outputs);
-            }
+            });
         });
     }
 
@@ -138,12 +139,12 @@ impl BatchNorm {
             let (sums, along) = sums.split_at_mut(channels);
             let own = sample * width..(sample + 1) * width;
             let normalized = normalized[own.clone()].chunks_exact(channels);
-            for (d, z) in directions[own].chunks_exact(channels).zip(normalized) {
+            vectorized!(for (d, z) in directions[own].chunks_exact(channels).zip(normalized) {
                 for (((sum, along), d), z) in sums.iter_mut().zip(&mut *along).zip(d).zip(z) {
                     *sum += d;
                     *along += d * z;
                 }
-            }
+            });
         });
         let mean = |sum: &f64| (sum / self.count.max(1) as f64) as f32;
         let means: Vec<f32> = sums.iter().map(mean).collect();
@@ -153,14 +154,16 @@ impl BatchNorm {
         let parts = directions.chunks_mut(values).zip(normalized.chunks(values));
         each(workers, parts, |(directions, normalized)| {
             let positions = directions.chunks_exact_mut(channels);
-            for (directions, normalized) in positions.zip(normalized.chunks_exact(channels)) {
+            vectorized!(for (directions, normalized) in
+                positions.zip(normalized.chunks_exact(channels))
+            {
                 let factors = means.iter().zip(along).zip(&scales);
                 for ((d, z), ((mean, along), scale)) in
                     directions.iter_mut().zip(normalized).zip(factors)
                 {
                     *d = (*d - mean - z * along) * scale;
                 }
-            }
+            });
         });
         sums.iter().map(|sum| *sum as f32).collect()
     }
@@ -176,9 +179,9 @@ pub(super) fn rectify_directions(
     let values = share(outputs.nrows(), 1, workers) * outputs.ncols();
     let parts = flat_mut(directions).chunks_mut(values).zip(flat(outputs).chunks(values));
     each(workers, parts, |(directions, outputs)| {
-        for (d, y) in directions.iter_mut().zip(outputs) {
+        vectorized!(for (d, y) in directions.iter_mut().zip(outputs) {
             *d = keep(slope * *d, *y > 0.0);
-        }
+        });
     });
 }
 

@@ -9,10 +9,13 @@ use super::batch_norm::{Activation, BatchNorm, rectify_directions};
 use super::dropout::Dropout;
 use super::state::ShardState;
 use crate::layer::pooling::{pool_overlapping, unpool_overlapping};
-use crate::layer::{Gradient, Picks};
+use crate::layer::units::Unit;
+use crate::layer::{Gradient, Kept, Operator, Picks, Sign};
 use crate::numerics::matrix::{flat, flat_mut};
+use crate::numerics::simd::vectorized;
 use crate::numerics::workers::Phase;
 use crate::optimizer::{Group, Rule};
+use crate::spec::Products;
 use crate::spec::Wired;
 
 /// How a list of units is run.
@@ -28,7 +31,9 @@ pub(crate) enum Mode<'a> {
 struct Record {
     /// Its input after average pooling.
     averaged: Option<Array2<f32>>,
-    product_picks: Picks,
+    /// Its product, as it was computed.
+    product: Option<Operator>,
+    kept: Kept,
     norm: BatchNorm,
     normalized: Array2<f32>,
     pooling_picks: Picks,
@@ -90,11 +95,19 @@ impl<'a> Pass<'a> {
             let mut record = self.run_unit(cx, state, wired, dropout, is_inference);
             if is_inference {
                 cx.buffers.give(std::mem::take(&mut record.normalized));
+                std::mem::take(&mut record.kept).recycle(cx.buffers);
             }
             self.records.push(record);
             self.slope = dropout.scale();
         }
         self
+    }
+
+    fn product(&self, cx: &Context<'_>, unit: &Unit) -> Option<Operator> {
+        let reads_pixels = cx.shard.layer == 0 && !self.is_head && unit.input == 0;
+        let sign = if reads_pixels && !cx.spec.whiten { Sign::Signed } else { Sign::Unsigned };
+        let uses_bytes = cx.spec.layers.products() == Products::I8;
+        Some(Operator { bytes: uses_bytes.then_some(sign), ..unit.product? })
     }
 
     fn run_unit(
@@ -111,12 +124,11 @@ impl<'a> Pass<'a> {
         let (inputs, shape) =
             (averaged.as_ref().unwrap_or(below), (below.nrows(), unit.map.values()));
         let (mut normalized, mut outputs) = (cx.buffers.take(shape), cx.buffers.take(shape));
-        let mut product_picks = Picks::new();
-        match unit.product.zip(wired.weights) {
+        let (product, mut kept) = (self.product(cx, unit), Kept::default());
+        match product.zip(wired.weights) {
             Some((product, (at, _))) => product.with(|kind| {
                 let weights = &state.parameter(at).value;
-                product_picks =
-                    kind.forward(weights, inputs, &mut normalized, cx.buffers, cx.workers);
+                kept = kind.forward(weights, inputs, &mut normalized, cx.buffers, cx.workers);
             }),
             None => normalized.assign(inputs),
         }
@@ -139,7 +151,7 @@ impl<'a> Pass<'a> {
             pooling_picks = pool_overlapping(unit.map, &outputs, &mut pooled, cx.workers);
             cx.buffers.give(std::mem::replace(&mut outputs, pooled));
         }
-        Record { averaged, product_picks, norm, normalized, pooling_picks, outputs }
+        Record { averaged, product, kept, norm, normalized, pooling_picks, outputs }
     }
 
     /// Trains every unit, given the `directions` of the outputs. Returns those of a head's inputs.
@@ -190,12 +202,12 @@ impl<'a> Pass<'a> {
         directions: Array2<f32>,
     ) -> Option<Array2<f32>> {
         let (unit, below) = (&wired.unit, self.value(wired.unit.input));
-        let found = match unit.product.zip(wired.weights) {
+        let found = match record.product.zip(wired.weights) {
             Some((product, (at, group))) => {
                 self.mark(cx, Phase::Gradient);
                 let inputs = record.averaged.as_ref().unwrap_or(below).view();
-                let picks = &record.product_picks;
-                let gradient = Gradient { inputs, directions: directions.view(), picks };
+                let gradient =
+                    Gradient { inputs, directions: directions.view(), kept: &record.kept };
                 let (weights, is_needed) =
                     (state.parameter_mut(at), self.is_head || unit.input > 0);
                 let found = product.with(|kind| {
@@ -226,7 +238,8 @@ impl<'a> Pass<'a> {
     /// Recycles everything but the outputs of the last unit.
     pub(crate) fn finish(mut self, cx: &mut Context<'_>) -> Array2<f32> {
         let last = self.records.last_mut().map(|it| std::mem::take(&mut it.outputs));
-        for Record { normalized, outputs, .. } in self.records {
+        for Record { normalized, outputs, kept, .. } in self.records {
+            kept.recycle(cx.buffers);
             cx.buffers.give(normalized);
             cx.buffers.give(outputs);
         }
@@ -267,7 +280,8 @@ impl Directions {
     fn add(&mut self, cx: &mut Context<'_>, number: usize, more: Array2<f32>) {
         match &mut self.0[number] {
             Some(sums) => {
-                flat_mut(sums).iter_mut().zip(flat(&more)).for_each(|(sum, x)| *sum += x);
+                let all = flat_mut(sums).iter_mut().zip(flat(&more));
+                vectorized!(all.for_each(|(sum, x)| *sum += x));
                 cx.buffers.give(more);
             }
             none => *none = Some(more),

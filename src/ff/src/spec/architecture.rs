@@ -8,6 +8,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use super::choices::Products;
 use crate::layer::Layer;
 use crate::layer::units::{Body, Unit};
 use crate::map::{Layout, Map};
@@ -31,7 +32,11 @@ pub struct Architecture {
     layers: Vec<Layer>,
     /// For each layer, the rest of it.
     bodies: Vec<Body>,
+    products: Products,
 }
+
+/// The last entry of a serialised architecture with [`Products::I8`]. The notation leaves it out.
+const I8: &str = "i8";
 
 /// A layer's last product, after the rest of it.
 type Entry = (Body, Layer);
@@ -39,7 +44,7 @@ type Entry = (Body, Layer);
 impl Architecture {
     fn new(input: Map, entries: impl Iterator<Item = Entry>) -> Self {
         let (bodies, layers) = entries.unzip();
-        let new = Self { input, layers, bodies };
+        let new = Self { input, layers, bodies, products: Products::F32 };
         if new.is_convolutional() { new } else { Self { input: Map::flat(input.values()), ..new } }
     }
 
@@ -104,13 +109,31 @@ impl Architecture {
     /// The same layers on a different input.
     #[must_use]
     pub fn with_input(&self, input: Map) -> Self {
-        Self::new(input, self.entries())
+        Self::new(input, self.entries()).with_products(self.products)
     }
 
     /// The first `depth` layers.
     #[must_use]
     pub fn truncated(&self, depth: usize) -> Self {
-        Self::new(self.input, self.entries().take(depth))
+        Self::new(self.input, self.entries().take(depth)).with_products(self.products)
+    }
+
+    /// The numbers that its convolutions multiply in training.
+    #[must_use]
+    pub fn products(&self) -> Products {
+        self.products
+    }
+
+    /// The layers alone, as their notation has them.
+    #[must_use]
+    pub fn without_products(&self) -> Self {
+        self.clone().with_products(Products::F32)
+    }
+
+    /// The same layers with these products, if they have a convolution.
+    #[must_use]
+    pub fn with_products(self, products: Products) -> Self {
+        if self.is_convolutional() { Self { products, ..self } } else { self }
     }
 }
 
@@ -202,13 +225,20 @@ impl fmt::Display for Word {
     }
 }
 
-impl TryFrom<Vec<Word>> for Architecture {
-    type Error = ArchitectureError;
-
-    fn try_from(words: Vec<Word>) -> Result<Self, ArchitectureError> {
+impl Architecture {
+    fn of_words(words: &[Word]) -> Result<Self, ArchitectureError> {
         let input = words.first().map_or(Ok(Map::flat(0)), Word::input)?;
         let layers: Result<Vec<Entry>, _> = words.iter().skip(1).map(Word::layer).collect();
         Ok(Self::new(input, layers?.into_iter()))
+    }
+}
+
+impl TryFrom<Vec<Word>> for Architecture {
+    type Error = ArchitectureError;
+
+    fn try_from(mut words: Vec<Word>) -> Result<Self, ArchitectureError> {
+        let bytes = words.pop_if(|last| matches!(last, Word::Text(text) if text == I8));
+        Ok(Self::of_words(&words)?.with_products(bytes.map_or(Products::F32, |_| Products::I8)))
     }
 }
 
@@ -226,7 +256,8 @@ impl From<Architecture> for Vec<Word> {
             Body::Stage { slowdown: 1 } => Word::Text(format!("{}r", last.channels())),
             Body::Stage { slowdown } => Word::Text(format!("{}r/{slowdown}", last.channels())),
         };
-        std::iter::once(input).chain(from.entries().map(layer)).collect()
+        let bytes = (from.products == Products::I8).then(|| Word::of(I8));
+        std::iter::once(input).chain(from.entries().map(layer)).chain(bytes).collect()
     }
 }
 
@@ -234,13 +265,14 @@ impl FromStr for Architecture {
     type Err = ArchitectureError;
 
     fn from_str(text: &str) -> Result<Self, ArchitectureError> {
-        text.split(',').map(|word| Word::of(word.trim())).collect::<Vec<_>>().try_into()
+        Self::of_words(&text.split(',').map(|word| Word::of(word.trim())).collect::<Vec<_>>())
     }
 }
 
 impl fmt::Display for Architecture {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let words: Vec<String> = Vec::from(self.clone()).iter().map(Word::to_string).collect();
+        let words = Vec::from(self.without_products());
+        let words: Vec<String> = words.iter().map(Word::to_string).collect();
         f.write_str(&words.join(","))
     }
 }

@@ -154,3 +154,15 @@ impl Norm {
         *self == Self::Rms
     }
 }
+
+/// The numbers that convolutions multiply in training. Weights, optimiser, heads and predictions always use floats.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Products {
+    /// Floats.
+    #[default]
+    F32,
+    /// 8-bit integers, which is faster.
+    I8,
+}

@@ -15,6 +15,12 @@ impl NetworkSpec {
         self.wiring(shard).parameters.into_iter()
     }
 
+    /// How many of [`NetworkSpec::parameters`] belong to the layer. The head's follow them.
+    #[must_use]
+    pub fn layer_parameters(&self, shard: Shard) -> usize {
+        self.wiring(shard).parameters.len() - OF_HEAD
+    }
+
     /// The five parameters that every layer has.
     fn common_parameters(&self, shard: Shard) -> [ParameterSpec; 5] {
         let all = self.wiring(shard).parameters;

@@ -1,5 +1,6 @@
 //! Tests of the mathematics as a whole: generated data, and helpers the other test modules share.
 
+mod bytes;
 mod definition;
 mod local;
 mod maps;

@@ -23,7 +23,8 @@ impl Auditor {
             }
             self.disputers.pause(from, known.now());
         }
-        self.case(chapter, known).is_whole = true;
+        let case = self.case(chapter, known);
+        (case.is_whole, case.is_disputed) = (true, true);
     }
 
     /// `from` holds these checkpoints. If it is ahead and unverified, its latest work is probed.

@@ -145,7 +145,7 @@ impl Auditor {
         };
         let own: Vec<u64> = self.cases.values().filter(is_needless).map(|it| it.chapter).collect();
         let own = own.into_iter().filter_map(|chapter| self.cases.remove(&chapter));
-        own.for_each(|case| case.starts.release(out));
+        own.for_each(|case| case.release(out));
     }
 
     /// Starts the most pressing case that is ready.
@@ -153,10 +153,16 @@ impl Auditor {
         if self.under_way.is_some() {
             return;
         }
-        let ready = self.cases.values().chain(&self.trial).filter(|case| case.is_ready(known));
+        self.all().for_each(|case| case.skipped.clear());
+        let ready = self.all().filter(|case| case.is_ready(known));
         let first = ready.min_by_key(|case| case.suspects.is_empty() && case.claim.is_none());
-        self.under_way = first.map(|case| case.job(known));
+        self.under_way = first.map(|case| case.begin(known));
         self.under_way.iter().for_each(|job| out.push(job.clone()));
+    }
+
+    /// The own branches that the current job leaves out.
+    pub(crate) fn own_branches(&self) -> Vec<(u16, Vec<Hash>)> {
+        self.cases.values().flat_map(|case| case.skipped.clone()).collect()
     }
 
     /// A chapter was recomputed, if it could be; its checkpoints are in the store.
@@ -181,7 +187,7 @@ impl Auditor {
         } else if let Some(trial) = self.trial.take_if(|trial| is_answered(trial)) {
             if is_usable(&trial) && trial.judge_claim(&made, known, out) == Verdict::Right {
                 self.count(&trial, known);
-                trial.starts.release(out);
+                trial.release(out);
             } else {
                 self.dismiss(trial, known, out);
             }
@@ -207,7 +213,7 @@ impl Auditor {
                 following.start_from(&case.checkpoints(made, known), known.me(), out);
             }
         }
-        case.starts.release(out);
+        case.release(out);
     }
 
     fn count(&mut self, case: &Case, known: &Known) {
@@ -233,7 +239,7 @@ impl Auditor {
         if let Some((peer, _)) = case.claim {
             self.claimants.pause(peer, known.now());
         }
-        case.starts.release(out);
+        case.release(out);
     }
 
     /// Rolls back to the end of `chapter`, so that later chapters are drawn again.
@@ -242,7 +248,7 @@ impl Auditor {
         self.counts.last &= chapter + 1 == known.plan().chapters();
         self.disputed.retain(|disputed| *disputed < chapter);
         let later = self.cases.split_off(&chapter).into_values().chain(self.trial.take());
-        later.for_each(|case| case.starts.release(out));
+        later.for_each(|case| case.release(out));
     }
 
     fn all(&mut self) -> impl Iterator<Item = &mut Case> {
@@ -262,7 +268,7 @@ impl Auditor {
     }
 
     pub(crate) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
-        self.all().for_each(|case| case.starts.lost(hash, out));
+        self.all().for_each(|case| case.lost(hash, out));
     }
 
     /// Whether the run rests on work of an unverified peer whose verdict is still to come.

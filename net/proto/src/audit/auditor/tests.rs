@@ -149,3 +149,35 @@ fn a_claim_with_a_false_size_releases_no_start() {
     auditor.claimed(B, claim, &scene.known, &mut scene.out);
     assert!(scene.out.holds(checkpoint(0, 10).blob.hash));
 }
+
+#[test]
+fn an_own_branch_is_left_out_until_something_is_wrong() {
+    use crate::testing::{change, merged};
+    let config = Config { audit_percent: 100, ..Config::default() };
+    let mut scene = Scene::with(Role::Worker, merged(by_chapter(chain(2, 40, 10)), 2), config);
+    scene.meet_all(&[A]);
+    scene.known.note_verdict(A, true);
+    scene.wait(2_000);
+    scene.meet_all(&[A]);
+    scene.update();
+    let mut auditor = Auditor::default();
+    let made = |branch, by| {
+        [0, 1].map(|at| crate::Change { by, from: from_start(at), ..change(0, at, Some(branch)) })
+    };
+    scene.make_changes(made(1, ME));
+    scene.learn_changes(A, made(0, A));
+    auditor.settle(&scene.known, &mut scene.out);
+    scene.learn(A, ends_of(10));
+    scene.update();
+    let own = made(1, ME).map(|it| it.blob.hash).to_vec();
+    let changes = [made(0, A), made(1, ME)].concat().iter().map(|it| it.blob.hash).collect();
+    let false_end = Recomputed { changes, ..again(true) };
+    auditor.settle(&scene.known, &mut scene.out);
+    assert_eq!(auditor.own_branches(), [(1, own)]);
+    auditor.audited(0, Some(false_end.clone()), &scene.known, &mut scene.out);
+    assert!(!scene.signals().iter().any(|it| matches!(it, Signal::Corrected(_))));
+    auditor.settle(&scene.known, &mut scene.out);
+    assert_eq!(auditor.own_branches(), []);
+    auditor.audited(0, Some(false_end), &scene.known, &mut scene.out);
+    assert!(scene.signals().iter().any(|it| matches!(it, Signal::Corrected(_))));
+}

@@ -51,6 +51,13 @@ impl Known {
         }
     }
 
+    /// If this peer has nothing to train: the owner of the work that holds the run back.
+    pub(crate) fn awaited(&self) -> Option<NodeId> {
+        let is_idle = self.own.jobs.in_trainer.is_empty() && self.own.complete.is_none();
+        let tasks = is_idle.then(|| self.first_tasks().1)?;
+        tasks.into_iter().filter_map(|task| self.leases.owner(task)).find(|it| *it != self.me)
+    }
+
     /// The run's position, and the tasks that hold it there.
     fn first_tasks(&self) -> (u64, Vec<Task>) {
         if self.plan.is_by_chapter() {

@@ -79,7 +79,11 @@ impl Node {
         let plan = scenario.plan.clone();
         let config = scenario.config_of(machine, what);
         let own = on_clock(now, clock, what.clock_rate);
-        let state = State::new(id, what.role, plan, config, own);
+        let mut state = State::new(id, what.role, plan, config, own);
+        if scenario.costs.is_some() {
+            state.share_last_score();
+            state.queue_short_steps();
+        }
         let mathematics = scenario.mathematics_of(machine);
         let trainer = Trainer::new(scenario, (what.speed, what.cheats), rng, mathematics);
         let store = disk.values().map(|(it, bytes)| (it.blob.hash, bytes.clone())).collect();

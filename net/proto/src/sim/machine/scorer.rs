@@ -1,6 +1,7 @@
-//! Scores an epoch in short slices between training steps.
+//! Scores epochs and audits chapters in short slices between training steps.
 
 use crate::Output;
+use crate::sim::events::Event;
 
 /// The time that scoring gets at once, microseconds.
 const SLICE_US: u64 = 20_000;
@@ -8,11 +9,18 @@ const SLICE_US: u64 = 20_000;
 /// Training time per unit of scoring time: normal, and hurried.
 const TRAINING_PARTS: (u64, u64) = (8, 1);
 
-/// The epoch that is being scored.
+#[derive(Debug)]
+pub(crate) enum Background {
+    Score(Box<Output>),
+    /// With the event that answers it.
+    Audit(Event),
+}
+
+/// The work beside training.
 #[derive(Debug, Default)]
 pub(crate) struct Scorer {
-    /// The job, and the time that it still takes alone, microseconds.
-    current: Option<(Output, u64)>,
+    /// Each job, and the time that it still takes alone, microseconds. The last one is done first.
+    jobs: Vec<(Background, u64)>,
     /// Whether other epochs wait for it.
     hurries: bool,
     /// The time by which it has delayed the current training job, microseconds.
@@ -20,10 +28,11 @@ pub(crate) struct Scorer {
 }
 
 impl Scorer {
-    /// Begins with an epoch, which takes `us` microseconds alone.
-    pub(crate) fn begin(&mut self, epoch: Output, us: u64) {
-        self.current = Some((epoch, us));
+    /// Begins a job, which takes `us` microseconds alone. Returns whether it is the only one.
+    pub(crate) fn begin(&mut self, job: Background, us: u64) -> bool {
+        self.jobs.push((job, us));
         self.hurries = false;
+        self.jobs.len() == 1
     }
 
     pub(crate) fn hurry(&mut self) {
@@ -33,7 +42,7 @@ impl Scorer {
     /// Scores for a slice; returns the time until the next one, microseconds, and `None` once all
     /// is scored.
     pub(crate) fn slice(&mut self, trains: bool) -> Option<u64> {
-        let (_, left) = self.current.as_mut()?;
+        let (_, left) = self.jobs.last_mut()?;
         let slice = (*left).min(SLICE_US);
         *left -= slice;
         let parts = if self.hurries { TRAINING_PARTS.1 } else { TRAINING_PARTS.0 };
@@ -41,8 +50,8 @@ impl Scorer {
         (slice > 0).then_some(if trains { (1 + parts) * slice } else { slice })
     }
 
-    pub(crate) fn take(&mut self) -> Option<Output> {
-        self.current.take().map(|(epoch, _)| epoch)
+    pub(crate) fn take(&mut self) -> (Option<Background>, bool) {
+        (self.jobs.pop().map(|(job, _)| job), !self.jobs.is_empty())
     }
 
     /// Takes the time by which training was delayed since it was last asked for, microseconds.
@@ -59,12 +68,12 @@ mod tests {
     fn scoring_leaves_training_most_of_the_time_until_others_wait() {
         let mut scoring = Scorer::default();
         assert_eq!(scoring.slice(true), None);
-        scoring.begin(Output::Evaluate { epoch: 1, checkpoints: Vec::new() }, 3 * SLICE_US);
+        scoring.begin(Background::Score(Box::new(Output::HurryScore)), 3 * SLICE_US);
         assert_eq!((scoring.slice(true), scoring.take_delay()), (Some(9 * SLICE_US), SLICE_US));
         scoring.hurry();
         assert_eq!((scoring.slice(true), scoring.take_delay()), (Some(2 * SLICE_US), SLICE_US));
         assert_eq!((scoring.slice(false), scoring.take_delay()), (Some(SLICE_US), 0));
         assert_eq!(scoring.slice(false), None);
-        assert!(scoring.take().is_some() && scoring.take().is_none());
+        assert!(scoring.take().0.is_some() && scoring.take().0.is_none());
     }
 }

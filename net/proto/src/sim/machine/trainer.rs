@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use crate::fake::shell::undone;
+use crate::sim::events::Event;
 use crate::sim::forecast::costs::Costs;
-use crate::sim::machine::scorer::Scorer;
+use crate::sim::machine::scorer::{Background, Scorer};
 use crate::sim::machine::speedometer::Speedometer;
 use crate::sim::machine::store::Store;
-use crate::sim::mathematics::digest::{loss_micro, score};
+use crate::sim::mathematics::digest::loss_micro;
 use crate::sim::mathematics::{Mathematics, blob};
 use crate::sim::rng::Rng;
 use crate::sim::scenario::Scenario;
@@ -146,9 +147,25 @@ impl Trainer {
         Some(self.takes)
     }
 
-    pub(crate) fn score(&mut self, epoch: Output) {
-        let us = (self.costs.evaluate * 1_000 / self.speed).max(self.costs.least_us);
-        self.scoring.begin(epoch, us);
+    /// Adds a score of one of `parts` parts. Returns whether it is the only background job.
+    pub(crate) fn score(&mut self, epoch: Output, parts: u64) -> bool {
+        let us = (self.costs.evaluate * 1_000 / self.speed / parts).max(self.costs.least_us);
+        self.scoring.begin(Background::Score(Box::new(epoch)), us)
+    }
+
+    /// Adds an audit that trains the shards of `plan` for these steps, and then gives `answer`. Returns as
+    /// [`Trainer::score`].
+    pub(crate) fn audit(
+        &mut self,
+        plan: &Plan,
+        (steps, branches): (u64, u64),
+        answer: Event,
+    ) -> bool {
+        let (costs, of) = (&self.costs, |list: &[u64], shard| Costs::of(list, plan, shard));
+        let ends =
+            |it| (2 + branches) * of(&costs.checkpoint, it) + 2 * branches * of(&costs.change, it);
+        let work: u64 = plan.shards().map(|it| steps * of(&costs.train, it) + ends(it)).sum();
+        self.scoring.begin(Background::Audit(answer), work * 1_000 / self.speed)
     }
 
     pub(crate) fn hurry_score(&mut self) {
@@ -161,14 +178,9 @@ impl Trainer {
         self.scoring.slice(!self.jobs.is_empty())
     }
 
-    /// The score, once all is scored.
-    pub(crate) fn scored(&mut self, store: &Store) -> Result<Option<Input>, String> {
-        let Some(job) = self.scoring.take() else { return Ok(None) };
-        let Output::Evaluate { epoch, checkpoints } = &job else { return Ok(None) };
-        match store.read(checkpoints)? {
-            Some(read) => Ok(Some(Input::Evaluated(score(*epoch, &read)))),
-            None => Ok(undone(&job, None)),
-        }
+    /// The finished background job, and whether another follows.
+    pub(crate) fn end_background(&mut self) -> (Option<Background>, bool) {
+        self.scoring.take()
     }
 
     /// The benchmarked speed; `None` if real steps are being measured.
@@ -189,7 +201,9 @@ impl Trainer {
         }
         let mut finished = Finished::default();
         if let Some(Input::Trained { shard, step, .. }) = done {
-            let speedometer = self.speedometer.as_mut();
+            // Drawing labels multiplies nothing, and would make the machine seem slow.
+            let speedometer =
+                self.speedometer.as_mut().filter(|_| plan.feedback_shard() != Some(shard));
             let speed = speedometer.and_then(|it| it.add(plan.cost(shard), self.takes));
             (finished.speed, finished.cell) = (speed.map(Input::Speed), Some((shard, step)));
         }

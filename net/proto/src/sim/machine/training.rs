@@ -5,9 +5,12 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use super::scorer::Background;
+use crate::SCORE_PARTS;
 use crate::fake::shell::{reads_of, undone};
 use crate::sim::events::Event;
 use crate::sim::machine::node::Node;
+use crate::sim::mathematics::digest;
 use crate::sim::mathematics::reference::recompute_chapter;
 use crate::sim::stage::Stage;
 use crate::{Hash, Input, Output, Recomputed, ShardId};
@@ -104,8 +107,8 @@ pub(crate) fn score(
     if loses_input(stage, node, &job) {
         return Ok(None);
     }
-    stage.nodes[node].trainer.score(job);
-    score_on(stage, node)
+    let parts = stage.facts.plan.score_part(epoch).map_or(1, |_| SCORE_PARTS);
+    if stage.nodes[node].trainer.score(job, parts) { score_on(stage, node) } else { Ok(None) }
 }
 
 /// Scores for one time slice; returns the score when it is done.
@@ -114,8 +117,21 @@ pub(crate) fn score_on(stage: &mut Stage, node: usize) -> Result<Option<Input>, 
         stage.events.push(stage.now().after_us(us), Event::ScoringSlice { node });
         return Ok(None);
     }
-    let Node { trainer, store, id, .. } = &mut stage.nodes[node];
-    trainer.scored(store).map_err(|rule| format!("{id}: {rule}"))
+    let (job, continues) = stage.nodes[node].trainer.end_background();
+    if continues {
+        stage.events.push(stage.now(), Event::ScoringSlice { node });
+    }
+    if let Some(Background::Audit(answer)) = job {
+        stage.events.push(stage.now(), answer);
+        return Ok(None);
+    }
+    let Some(Background::Score(job)) = job else { return Ok(None) };
+    let Output::Evaluate { epoch, checkpoints } = &*job else { return Ok(None) };
+    let Node { store, id, .. } = &stage.nodes[node];
+    let read = store.read(checkpoints).map_err(|rule| format!("{id}: {rule}"))?;
+    Ok(read
+        .map(|read| Input::Evaluated(digest::score(*epoch, &read)))
+        .or_else(|| undone(&job, None)))
 }
 
 /// Recomputes the lowest `layers` layers of a chapter, alongside training.
@@ -130,6 +146,8 @@ pub(crate) fn audit(
     let (plan, mathematics) = (&plan, Rc::clone(&stage.scenario.mathematics));
     let Node { store, id, .. } = &stage.nodes[node];
     let read = store.read(starts).map_err(|rule| format!("{id}: {rule}"))?;
+    let own = stage.nodes[node].state.own_branches().into_iter().flat_map(|(_, it)| it);
+    store.read(&own.collect::<Vec<_>>()).map_err(|rule| format!("{id}: own branch: {rule}"))?;
     // Like a real node, it cannot decode the state of another step.
     let is_start = |(shard, state): (ShardId, &&[u8])| {
         mathematics.is_state(shard, plan.chapter_start(chapter), state)
@@ -146,8 +164,21 @@ pub(crate) fn audit(
     let work = plan.shards().map(|shard| plan.cost(shard)).sum::<u64>() * plan.chapter_steps;
     let speed = stage.scenario.machines[stage.nodes[node].machine].speed.max(1);
     let made = recompute_chapter(plan, &*mathematics, chapter, starts);
-    let at = stage.now().after(1 + AUDIT_SHARE * work / speed);
-    stage.events.push(at, Event::Audited { node, chapter, made });
+    let answer = Event::Audited { node, chapter, made };
+    if !stage.is_predicted() {
+        stage.events.push(stage.now().after(1 + AUDIT_SHARE * work / speed), answer);
+        return Ok(());
+    }
+    let (own, branches) = (stage.nodes[node].state.own_branches(), plan.branches_of(chapter));
+    let others = (0..branches).filter(|branch| own.iter().all(|(it, _)| it != branch));
+    let steps = others.map(|branch| plan.branch_steps(chapter, branch).count() as u64).sum();
+    if stage.nodes[node].trainer.audit(
+        plan,
+        (steps, u64::from(branches) - own.len() as u64),
+        answer,
+    ) {
+        stage.events.push(stage.now(), Event::ScoringSlice { node });
+    }
     Ok(())
 }
 

@@ -1,0 +1,53 @@
+//! This peer's own branches in a chapter that it checks. Training them again would prove nothing about others.
+//!
+//! Rule: a change counts only if it was trained here, from the starts of the audit.
+
+use std::collections::BTreeMap;
+
+use super::starts::Starts;
+use crate::known::Known;
+use crate::outbox::Outbox;
+use crate::{Change, Hash, ShardId};
+
+/// The changes by branch and shard. They are held, because the merge would drop them.
+#[derive(Debug, Default)]
+pub(super) struct OwnWork(BTreeMap<(u16, ShardId), Change>);
+
+impl OwnWork {
+    pub(super) fn gather(&mut self, chapter: u64, known: &Known, out: &mut Outbox) {
+        let branches = 0..known.plan().branches_of(chapter);
+        for cell in branches.flat_map(|it| known.plan().model_shards().map(move |at| (it, at))) {
+            let entry = known.changes().at(chapter, cell.1, Some(cell.0));
+            let is_own = entry.filter(|it| it.announcer == known.me());
+            if let Some(entry) = is_own.filter(|it| it.holders.contains(&known.me())) {
+                self.0.entry(cell).or_insert_with(|| {
+                    out.hold(entry.change.blob.hash);
+                    entry.change
+                });
+            }
+        }
+    }
+
+    /// The branches that are complete in the lowest `shards` shards.
+    pub(super) fn branches(&self, shards: usize, starts: &Starts) -> Vec<(u16, Vec<Hash>)> {
+        let whole = |&(branch, first): &(u16, ShardId)| {
+            let hash = |shard| {
+                let change = self.0.get(&(branch, shard))?;
+                (change.from == starts.digest(shard)).then_some(change.blob.hash)
+            };
+            let hashes: Option<Vec<Hash>> = (0..shards as u16).map(ShardId).map(hash).collect();
+            Some((branch, hashes.filter(|_| first == ShardId(0))?))
+        };
+        self.0.keys().filter_map(whole).collect()
+    }
+
+    pub(super) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
+        let before = self.0.len();
+        self.0.retain(|_, it| it.blob.hash != hash);
+        (self.0.len()..before).for_each(|_| out.release(hash));
+    }
+
+    pub(super) fn release(self, out: &mut Outbox) {
+        out.release_all(self.0.into_values().map(|it| it.blob.hash));
+    }
+}

@@ -1,0 +1,34 @@
+//! What a shell may tell or ask besides inputs and outputs. A shell that uses none of it still works.
+
+use super::State;
+use crate::{Hash, NodeId};
+
+impl State {
+    /// From now on [`Output::Evaluate`](crate::Output::Evaluate) may ask for a part of the last score
+    /// ([`Plan::score_part`](crate::Plan::score_part)). All peers must have the same test samples.
+    pub fn share_last_score(&mut self) {
+        self.known.share_last_score();
+    }
+
+    /// Hands more than [`MAX_TRAIN_IN_FLIGHT`](crate::MAX_TRAIN_IN_FLIGHT) steps of a branch to the trainer if they
+    /// are short, so that it can answer several at once.
+    pub fn queue_short_steps(&mut self) {
+        self.jobs.queue_short_steps(self.known.plan());
+    }
+
+    /// Spares `peer` the check of its first result, because it is a process that the same command started.
+    pub fn vouch_for(&mut self, peer: NodeId) {
+        self.known.note_verdict(peer, true);
+    }
+
+    /// The branches that the current audit or probe need not train again, because this peer trained them. Each has
+    /// its changes by shard, which are in the store.
+    pub fn own_branches(&self) -> Vec<(u16, Vec<Hash>)> {
+        self.auditor.own_branches()
+    }
+
+    /// The peer whose work this one waits for, if it has nothing to train.
+    pub fn awaited(&self) -> Option<NodeId> {
+        self.known.awaited()
+    }
+}

@@ -1,0 +1,171 @@
+//! The product of the patches of byte maps with packed filters.
+
+use std::ops::Range;
+
+use ffp2p_kernels::{COLUMNS, Kernel, Line, Product, Steps, TERMS};
+
+use crate::layer::kind::Picks;
+use crate::layer::pooling::pool;
+use crate::layer::rounded::maps::{ByteMaps, Geometry, Sign};
+use crate::layer::rounded::rounding::{PANEL, ROWS};
+use crate::map::Map;
+use crate::numerics::Buffers;
+use crate::numerics::simd::vectorized;
+use crate::numerics::workers::{Workers, each, share};
+
+/// Patches that pass one panel of filters before the next is loaded, unless a sample has more.
+const TILE_PATCHES: usize = 1200;
+
+/// A rectangle of positions whose patches overlap the border alike.
+struct Region {
+    rows: Range<usize>,
+    columns: Range<usize>,
+    steps: Steps,
+}
+
+fn regions(input: Geometry) -> Vec<Region> {
+    let runs = |count: usize, size: usize| {
+        let mut runs: Vec<(Range<usize>, Range<usize>)> = Vec::new();
+        for (at, taps) in (0..count).map(|at| (at, input.taps(at, size))) {
+            match runs.last_mut() {
+                Some((run, same)) if *same == taps => run.end = at + 1,
+                _ => runs.push((at..at + 1, taps)),
+            }
+        }
+        runs
+    };
+    let (map, output, mut all) = (input.layout.map, input.output(), Vec::new());
+    for (rows, down) in runs(output.height, map.height) {
+        for (columns, across) in runs(output.width, map.width) {
+            let bytes = across.start * input.channels()..across.end * input.channels();
+            let words = bytes.start / TERMS..bytes.end.div_ceil(TERMS);
+            let of_row = |y: usize| {
+                let (byte, line) = (y * input.row(), y * input.words());
+                words.clone().map(move |word| (byte + TERMS * word, line + word))
+            };
+            let steps = down.clone().flat_map(of_row).collect();
+            all.push(Region { rows: rows.clone(), columns, steps });
+        }
+    }
+    all
+}
+
+/// Patches that are multiplied at a time.
+#[derive(Default)]
+struct Patches {
+    /// Where each starts. With signed maps, a blank patch follows, whose sums are those of the zeros.
+    starts: Vec<usize>,
+    /// The position of each in the tile's result, and the scale of its sample.
+    targets: Vec<(usize, f32)>,
+}
+
+pub(super) struct Convolver<'a> {
+    maps: &'a ByteMaps,
+    filters: &'a [Line],
+    /// One for each filter.
+    scales: &'a [f32],
+    pools: bool,
+    regions: Vec<Region>,
+}
+
+impl<'a> Convolver<'a> {
+    pub(super) fn new(
+        maps: &'a ByteMaps,
+        filters: &'a [Line],
+        scales: &'a [f32],
+        pools: bool,
+    ) -> Self {
+        Self { maps, filters, scales, pools, regions: regions(maps.geometry) }
+    }
+
+    /// Overwrites `outputs`, and returns the picks of the pooling.
+    pub(super) fn run(
+        &self,
+        outputs: &mut [f32],
+        buffers: &mut Buffers,
+        workers: &dyn Workers,
+    ) -> Picks {
+        let map = Map { channels: self.scales.len(), ..self.maps.geometry.output() };
+        let (size, count) = (outputs.len() / self.maps.scales.len(), self.maps.scales.len());
+        let part = share(count, 1, workers);
+        let tile = part.div_ceil(part.div_ceil((TILE_PATCHES / map.positions()).max(1)));
+        let parts = outputs.chunks_mut(part * size).enumerate();
+        if !self.pools {
+            each(workers, parts, |(at, outputs)| {
+                for (first, to) in (at * part..).step_by(tile).zip(outputs.chunks_mut(tile * size))
+                {
+                    self.tile(first..first + to.len() / size, to);
+                }
+            });
+            return Picks::new();
+        }
+        let mut picks = vec![0; count * size];
+        let blocks = buffers.blocks.reserve(parts.len(), tile * map.values());
+        let parts = parts.zip(picks.chunks_mut(part * size)).zip(blocks);
+        each(workers, parts, |(((at, outputs), picks), block)| {
+            let tiles = outputs.chunks_mut(tile * size).zip(picks.chunks_mut(tile * size));
+            for (first, (outputs, picks)) in (at * part..).step_by(tile).zip(tiles) {
+                self.tile(first..first + outputs.len() / size, block);
+                let pooled = outputs.chunks_exact_mut(size).zip(picks.chunks_exact_mut(size));
+                for (values, (to, picks)) in block.chunks_exact(map.values()).zip(pooled) {
+                    pool(map, values, to, picks);
+                }
+            }
+        });
+        picks
+    }
+
+    fn patches(&self, region: &Region, samples: &Range<usize>) -> Vec<Patches> {
+        let (input, scales) = (self.maps.geometry, &self.maps.scales);
+        let (output, size) = (input.output(), input.size());
+        let blank = (input.sign == Sign::Signed).then_some(scales.len() * size);
+        let (mut all, mut next) = (Vec::new(), Patches::default());
+        for (at, sample) in samples.clone().enumerate() {
+            for y in region.rows.clone() {
+                for x in region.columns.clone() {
+                    next.starts.push(sample * size + input.corner(y, x));
+                    let position = at * output.positions() + y * output.width + x;
+                    next.targets.push((position, scales[sample]));
+                    if next.starts.len() + usize::from(blank.is_some()) == ROWS {
+                        all.push(std::mem::take(&mut next));
+                    }
+                }
+            }
+        }
+        all.extend((!next.starts.is_empty()).then_some(next));
+        all.iter_mut().for_each(|it| it.starts.extend(blank));
+        all
+    }
+
+    /// Writes the maps of some samples before pooling.
+    fn tile(&self, samples: Range<usize>, to: &mut [f32]) {
+        let (count, kernel) = (self.scales.len(), Kernel::chosen());
+        let lines = self.filters.len() / count.div_ceil(COLUMNS);
+        let patches: Vec<_> = self.regions.iter().map(|it| self.patches(it, &samples)).collect();
+        let mut sums = vec![0; ROWS * PANEL * COLUMNS];
+        let panels = self.filters.chunks(PANEL * lines).zip(self.scales.chunks(PANEL * COLUMNS));
+        for (first, (panel, scales)) in (0..).step_by(PANEL * COLUMNS).zip(panels) {
+            for (region, patches) in self.regions.iter().zip(&patches) {
+                for Patches { starts, targets } in patches {
+                    let left = (&self.maps.bytes[..], &starts[..]);
+                    let product = Product::new(left, &region.steps, (panel, lines));
+                    let sums = &mut sums[..starts.len() * product.columns()];
+                    kernel.multiply(&product, sums);
+                    let (sums, zeros) = sums.split_at(targets.len() * product.columns());
+                    let zeros = if zeros.is_empty() { &[0; PANEL * COLUMNS] } else { zeros };
+                    let rows = sums.chunks_exact(product.columns()).zip(targets);
+                    vectorized!(for (sums, (position, own)) in rows {
+                        scale(&mut to[position * count + first..], sums, zeros, scales, *own);
+                    });
+                }
+            }
+        }
+    }
+}
+
+#[inline(always)]
+fn scale(to: &mut [f32], sums: &[i32], zeros: &[i32], scales: &[f32], own: f32) {
+    for (((to, sum), zero), scale) in to.iter_mut().zip(sums).zip(zeros).zip(scales) {
+        *to = sum.wrapping_sub(*zero) as f32 * (own * scale);
+    }
+}

@@ -1,0 +1,57 @@
+//! Rounding floats to bytes, and arranging bytes as the kernels read them.
+//!
+//! Rule: a value that is not finite makes its scale not finite, so that the fault is noticed.
+
+use ffp2p_kernels::{COLUMNS, Line, TERMS};
+
+/// The largest number of a right factor, and of a left one without signs.
+pub(in crate::layer) const TOP: f32 = 127.0;
+
+/// Blocks of a right factor that are multiplied at a time.
+pub(in crate::layer) const PANEL: usize = 4;
+
+/// Rows of a left factor that are multiplied at a time, so that their sums stay in the cache.
+pub(in crate::layer) const ROWS: usize = 96;
+
+/// 1.5 x 2^23. Adding it rounds to an integer, which lands in the low bits of the sum.
+const WHOLE: f32 = 12_582_912.0;
+
+/// The nearest integer, in two's complement.
+#[inline(always)]
+pub(in crate::layer) fn byte(x: f32) -> u8 {
+    (x + WHOLE).to_bits() as u8
+}
+
+/// Magnitudes are ordered as their bits are, and NaN comes last.
+#[inline(always)]
+pub(in crate::layer) fn magnitude(x: f32) -> u32 {
+    x.abs().to_bits()
+}
+
+/// Raises each column's magnitude to that of `factor` times its values.
+#[inline(always)]
+pub(in crate::layer) fn raise(largest: &mut [u32], rows: &[f32], factor: f32) {
+    for row in rows.chunks_exact(largest.len()) {
+        largest.iter_mut().zip(row).for_each(|(most, x)| *most = magnitude(factor * x).max(*most));
+    }
+}
+
+/// The scale that takes `top` to the `largest` magnitude, and its inverse. Negligible values get zeros.
+pub(in crate::layer) fn scales(largest: u32, top: f32) -> (f32, f32) {
+    let scale = f32::from_bits(largest) / top;
+    if scale < f32::MIN_POSITIVE { (0.0, 0.0) } else { (scale, 1.0 / scale) }
+}
+
+#[inline(always)]
+pub(in crate::layer) fn word([a, b, c, d]: [u8; TERMS]) -> u32 {
+    u32::from(a) | u32::from(b) << 8 | u32::from(c) << 16 | u32::from(d) << 24
+}
+
+/// Writes the words of all columns to line `at` of each block.
+#[inline(always)]
+pub(in crate::layer) fn put(words: &[u32], at: usize, blocks: &mut [Line], lines: usize) {
+    for (words, block) in words.as_chunks::<COLUMNS>().0.iter().zip(blocks.chunks_exact_mut(lines))
+    {
+        *block[at].words() = *words;
+    }
+}
