@@ -48,17 +48,17 @@ pub struct CostModel {
     pub copy: Gflop,
 }
 
-/// Costs measured on one core of 50 to 100 GFLOP/s. Those of the network and the decisions are fitted to
-/// `measured.csv`, and hold next to shards of infinite width.
+/// Costs measured on one core of 50 to 100 GFLOP/s (docs/PERFORMANCE.md), those of the network and the
+/// decisions next to shards of infinite width.
 const MEASURED: CostModel = CostModel {
     layers: Vec::new(),
     drawing: 0.0008,
     encoding: 0.05,
     decoding: 0.035,
-    handling: 0.036,
-    megabyte: 0.39,
-    message: 0.051,
-    copy: 0.0105,
+    handling: 0.0065,
+    megabyte: 0.26,
+    message: 0.034,
+    copy: 0.007,
 };
 
 /// The shard width at which a machine reaches half of its peak speed.
