@@ -37,7 +37,10 @@ impl SpecBuilder {
         let layers = self.layers.clone().unwrap_or_else(|| layers(input));
         let mut network = NetworkSpec::default_for(objective, optimizer, layers, classes);
         self.write_to(&mut network);
-        network.layers = network.layers.with_products(self.products.unwrap_or(Products::I8));
+        // Commands of earlier versions that spell out every setting must still name the same run.
+        let is_plain = self.recipe == Some(crate::spec::Preset::Digits) && self.tune != Some(true);
+        let usual = if is_plain { Products::F32 } else { Products::I8 };
+        network.layers = network.layers.with_products(self.products.unwrap_or(usual));
 
         network.batch_size = self.batch_size_or(DEFAULT.batch_size, samples);
         let batch_size = network.batch_size.max(1) as u64;

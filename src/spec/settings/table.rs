@@ -28,7 +28,7 @@ macro_rules! settings_table {
             "Speed" {
                 /// Numbers that convolutions multiply in training.
                 /// `i8` is faster than `f32`, and needs convolutions. The model has floats either way.
-                products(NAME): ff::Products, rule: "i8 with convolutions";
+                products(NAME): ff::Products, rule: "i8; f32 with `--recipe none`";
             }
         }
     };
