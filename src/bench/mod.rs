@@ -39,8 +39,13 @@ const SCORING: f64 = 0.3;
 /// The cost of encoding and merging a branch, in steps.
 const MERGING: f64 = 0.4;
 
-/// The time of a step with integer products, relative to floats, on a processor with VNNI.
-const INTEGER_TIME: f64 = 0.36;
+/// How many times as fast a step is with integer products, on a processor with VNNI.
+const INTEGER_GAIN: f64 = 2.8;
+
+/// How many times as fast a step of this network is as one with floats. All other work takes equally long.
+pub(crate) fn gain(network: &NetworkSpec) -> f64 {
+    if network.layers.products() == Products::I8 { INTEGER_GAIN } else { 1.0 }
+}
 
 /// The cost of a step.
 #[derive(Debug, Clone, PartialEq)]
@@ -150,9 +155,7 @@ pub(crate) fn whole_run(
     let (spec, test) = (&checked.spec, checked.data.shape().test as usize);
     let between = (spec.epochs - 1) as f64 * scored_samples(spec, 0).min(test) as f64;
     // The last score uses floats, whatever the steps do.
-    let slower =
-        if spec.network.layers.products() == Products::I8 { 1.0 / INTEGER_TIME } else { 1.0 };
-    let scored = between + slower * (test * usize::from(spec.network.views)) as f64;
+    let scored = between + gain(&spec.network) * (test * usize::from(spec.network.views)) as f64;
     let branches = spec.plan().chapters() as f64 * f64::from(spec.network.branches);
     Ok(step
         * (spec.network.steps as f64

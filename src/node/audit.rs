@@ -27,8 +27,8 @@ pub(super) enum Scope {
     FirstLayer,
 }
 
-/// Trains `chapter` from its starting checkpoints, without the `known` branches where that helps. `None` if `proceed` stopped it, training failed,
-/// or a checkpoint does not belong to this run.
+/// Trains `chapter` from its starting checkpoints, reusing the `known` branches if it goes layer by layer.
+/// `None` if `proceed` stopped it, training failed, or a checkpoint does not belong to this run.
 pub(super) fn recompute(
     checked: &Run,
     chapter: u64,

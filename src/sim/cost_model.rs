@@ -7,9 +7,9 @@
 use ffp2p_proto::{Plan, ShardId, sim::Costs};
 
 use crate::{
-    bench::StepCost,
+    bench::{StepCost, gain},
     checkpoint,
-    ff::{NetworkSpec, Objective, Products, Shard, encoded_len},
+    ff::{NetworkSpec, Objective, Shard, encoded_len},
 };
 
 /// Billions of floating-point operations.
@@ -67,16 +67,8 @@ const HALF_SPEED_UNITS: f64 = 112.0;
 /// The cost of the first of several layers with integer products, relative to its share of them. It has the largest maps.
 const FIRST_LAYER: f64 = 1.3;
 
-/// How many times as fast a step is with integer products, on a processor with VNNI. All else takes as long as with
-/// floats, and so costs this many times the operations.
-const INTEGER_GAIN: f64 = 2.8;
-
 /// What a node's own activations cost, relative to others': `ffp2p train` rounds them too, and they come in batches.
 const LOCAL: f64 = 0.5;
-
-fn gain(network: &NetworkSpec) -> f64 {
-    if network.layers.products() == Products::I8 { INTEGER_GAIN } else { 1.0 }
-}
 
 /// The fraction of its peak speed that a machine reaches with these shards. Network work is unaffected.
 fn reach(network: &NetworkSpec) -> f64 {

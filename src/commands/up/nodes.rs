@@ -47,15 +47,12 @@ pub(super) struct Nodes {
     children: Vec<Child>,
     output: mpsc::Receiver<Output>,
     readers: JoinSet<()>,
-    /// The lines for [`Nodes::introduce`].
-    introduced: Vec<String>,
 }
 
 impl Nodes {
     pub(super) fn start(launch: &Launch<'_>, count: usize) -> Result<Self, CommandError> {
         let (sender, output) = mpsc::channel(QUEUE_CAPACITY);
-        let mut nodes =
-            Self { children: Vec::new(), output, readers: JoinSet::new(), introduced: Vec::new() };
+        let mut nodes = Self { children: Vec::new(), output, readers: JoinSet::new() };
         for number in 0..count {
             let mut child = command(launch, number)?.spawn().map_err(cannot_start)?;
             let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
@@ -77,29 +74,23 @@ impl Nodes {
 
     pub(super) async fn next(&mut self) -> Option<Output> {
         loop {
-            self.introduce().await;
             let output = self.output.recv().await?;
             if let Output::Line(line) = &output
                 && line.starts_with(SIBLING)
             {
-                self.introduced.push(format!("{}\n", line.trim_end()));
+                self.introduce(line).await;
             } else {
                 return Some(output);
             }
         }
     }
 
-    /// Tells all nodes of those that have started, so that they need not verify each other.
-    async fn introduce(&mut self) {
-        let lines = std::mem::take(&mut self.introduced).concat();
-        for input in self
-            .children
-            .iter_mut()
-            .filter_map(|node| node.stdin.as_mut())
-            .filter(|_| !lines.is_empty())
-        {
+    /// Passes a node's key on to all nodes, so that they need not verify it.
+    async fn introduce(&mut self, line: &str) {
+        let line = format!("{}\n", line.trim_end());
+        for input in self.children.iter_mut().filter_map(|node| node.stdin.as_mut()) {
             // All lines together fit into a pipe. A node may have exited already.
-            let _ = input.write_all(lines.as_bytes()).await;
+            let _ = input.write_all(line.as_bytes()).await;
         }
     }
 

@@ -135,8 +135,8 @@ impl ComputeGate {
         made
     }
 
-    /// Says what the training work does from now on.
-    pub(crate) fn does(&self, activity: Activity) {
+    /// Charges the trainer's time to `activity` from now on.
+    pub(crate) fn set_activity(&self, activity: Activity) {
         self.turns().account.switch(activity, Instant::now());
     }
 

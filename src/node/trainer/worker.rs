@@ -129,7 +129,7 @@ impl<'a> Worker<'a> {
 
     fn answer(&mut self, command: Command) -> Option<Reply> {
         let trains = matches!(command, Command::Train { .. } | Command::Refresh { .. });
-        self.gate.does(if trains { Activity::Training } else { Activity::Merging });
+        self.gate.set_activity(if trains { Activity::Training } else { Activity::Merging });
         match command {
             Command::Load { shard, load, step, begin, checkpoint } => {
                 Some(self.load(Step { shard, load, step }, begin, checkpoint))
@@ -220,7 +220,7 @@ impl<'a> Worker<'a> {
         let done = match self.step(place, &mut loaded, step, reads, checkpoint) {
             Ok(StepResult { outputs, checkpoint }) => {
                 let spec = self.schedule.network();
-                self.gate.does(Activity::Encoding);
+                self.gate.set_activity(Activity::Encoding);
                 let batch = outputs.and_then(|it| {
                     let batch = emit.then(|| hashed(encode(&it, spec, place)));
                     self.gate.buffers().give(it.states);
@@ -267,7 +267,7 @@ impl<'a> Worker<'a> {
         let steps = self.plan.chapter_start(chapter)..self.plan.chapter_start(chapter + 1);
         let by_branch = self.plan.is_by_chapter();
         let checkpoint = checkpoint.then(|| {
-            self.gate.does(Activity::Merging);
+            self.gate.set_activity(Activity::Merging);
             loaded.finish(spec, place, by_branch, steps)
         });
         Ok(StepResult { outputs, checkpoint })
@@ -288,9 +288,9 @@ impl<'a> Worker<'a> {
         }
         let labels = self.schedule.labels(step);
         let spec = self.schedule.network();
-        self.gate.does(Activity::Encoding);
+        self.gate.set_activity(Activity::Encoding);
         let input = self.cache.batches(spec, place, reads)?;
-        self.gate.does(Activity::Training);
+        self.gate.set_activity(Activity::Training);
         Ok(state.train(spec, place, input, &labels, buffers, self.gate.pool()))
     }
 

@@ -256,16 +256,18 @@ impl Known {
 
     /// The first plausible score of an epoch, or of a part of the last one, wins.
     pub(crate) fn learn_score(&mut self, score: Score, out: &mut Outbox) {
-        if !(1..=score.samples).contains(&score.softmax_correct.max(score.other_correct).max(1)) {
+        if score.samples == 0 || score.softmax_correct.max(score.other_correct) > score.samples {
             return;
         }
         if let Some((part, parts)) =
             self.plan.score_part(score.epoch).zip(self.score_parts.as_mut())
         {
             parts.entry(part).or_insert(score);
-            let whole = (parts.len() as u64 == SCORE_PARTS)
-                .then(|| total(self.plan.epochs(), parts.values()));
-            return whole.into_iter().for_each(|it| self.learn_score(it, out));
+            if parts.len() as u64 == SCORE_PARTS {
+                let whole = total(self.plan.epochs(), parts.values());
+                self.learn_score(whole, out);
+            }
+            return;
         }
         if (1..=self.plan.epochs()).contains(&score.epoch)
             && !self.scores.contains_key(&score.epoch)

@@ -3,7 +3,7 @@
 //! Rule: quantised rows encode losslessly, and quantising is idempotent. Both hold because
 //! multiplying by a power of two is exact.
 
-use crate::numerics::reductions::{all, largest};
+use crate::numerics::reductions::{all, byte, largest, nearest};
 use crate::numerics::simd::vectorized;
 use crate::spec::Delta;
 
@@ -12,9 +12,6 @@ const EXPONENTS: std::ops::RangeInclusive<i32> = -60..=60;
 
 /// The exponent of a row of zeros.
 const ZEROS: i8 = i8::MIN;
-
-/// 1.5 x 2^23. Adding it rounds to an integer, which lands in the low bits of the sum.
-const WHOLE: f32 = 12_582_912.0;
 
 /// The contents of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,8 +99,7 @@ impl Grid {
         let start = bytes.len();
         bytes.resize(start + row.len().div_ceil(self.per_byte), 0);
         let bytes = &mut bytes[start..];
-        // The low byte is the integer in two's complement.
-        let multiple = |x: &f32| (value(*x) * inverse + WHOLE).to_bits() as u8;
+        let multiple = |x: &f32| byte(value(*x) * inverse);
         if self.per_byte == 1 {
             return bytes.iter_mut().zip(row).for_each(|(to, x)| *to = multiple(x));
         }
@@ -220,12 +216,6 @@ fn powers(exponent: i8) -> (f32, f32) {
     }
     let power = |exponent: i32| f32::from_bits(((exponent + 127) as u32) << 23);
     (power(i32::from(exponent)), power(-i32::from(exponent)))
-}
-
-/// Rounds to the nearest integer, ties to even.
-#[inline(always)]
-fn nearest(x: f32) -> f32 {
-    (x + WHOLE) - WHOLE
 }
 
 #[cfg(test)]

@@ -89,6 +89,21 @@ pub(crate) fn all(row: &[f32], passes: impl Fn(f32) -> bool) -> bool {
     row.iter().fold(true, |all, &x| all & passes(x))
 }
 
+/// 1.5 x 2^23. Adding it rounds to an integer, which lands in the low bits of the sum.
+const WHOLE: f32 = 12_582_912.0;
+
+/// Rounds to the nearest integer, ties to even.
+#[inline(always)]
+pub(crate) fn nearest(x: f32) -> f32 {
+    (x + WHOLE) - WHOLE
+}
+
+/// The same as a byte, in two's complement.
+#[inline(always)]
+pub(crate) fn byte(x: f32) -> u8 {
+    (x + WHOLE).to_bits() as u8
+}
+
 /// `max(x, 0)`, with +0 for -0 and for a value that is not a number.
 #[inline(always)]
 pub(crate) fn relu(x: f32) -> f32 {

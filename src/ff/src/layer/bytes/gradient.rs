@@ -11,9 +11,10 @@ use ffp2p_kernels::{COLUMNS, Kernel, Line, Product, Steps, TERMS};
 use crate::layer::convolution::Convolution;
 use crate::layer::kind::Gradient;
 use crate::layer::rounded::maps::{ByteMaps, Geometry, Sign};
-use crate::layer::rounded::rounding::{PANEL, ROWS, TOP, byte, put, raise, scales, word};
+use crate::layer::rounded::rounding::{PANEL, ROWS, TOP, put, scales, update_maxima, word};
 use crate::numerics::Buffers;
 use crate::numerics::kernel::ranges;
+use crate::numerics::reductions::byte;
 use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, each};
 
@@ -51,9 +52,9 @@ impl Factors {
         let (input, map, count) = (inputs.geometry, layer.unpooled, inputs.scales.len());
         let samples = ranges(0..count, TERMS * (TILE_STEPS / map.positions()).max(1));
         let empty = |samples: Range<usize>| {
-            let fours = samples.len().div_ceil(TERMS);
-            let lines = fours * map.positions();
-            let inputs = buffers.bytes.take(fours * TERMS * input.size());
+            let quads = samples.len().div_ceil(TERMS);
+            let lines = quads * map.positions();
+            let inputs = buffers.bytes.take(quads * TERMS * input.size());
             let directions = buffers.lines.take(map.channels.div_ceil(COLUMNS) * lines);
             (samples, Tile { inputs, directions, lines, scales: Vec::new(), steps: Vec::new() })
         };
@@ -120,8 +121,8 @@ fn steps(input: Geometry, lines: usize) -> Vec<Vec<Steps>> {
         };
         let corner = |(y, x)| is_inside((y, x)).then(|| input.corner(y, x));
         let corners: Vec<Option<usize>> = positions.clone().map(corner).collect();
-        let fours = (0..).step_by(input.size());
-        let all = fours.flat_map(|start| corners.iter().map(move |it| Some(start + (*it)?)));
+        let quads = (0..).step_by(input.size());
+        let all = quads.flat_map(|start| corners.iter().map(move |it| Some(start + (*it)?)));
         let mut all = all.zip(0..lines).map(|(byte, line)| Some((TERMS * byte?, line)));
         let piece = |_| all.by_ref().take(PIECE_STEPS).flatten().collect();
         (0..lines.div_ceil(PIECE_STEPS)).map(piece).collect()
@@ -129,7 +130,7 @@ fn steps(input: Geometry, lines: usize) -> Vec<Vec<Steps>> {
     (0..if input.skips_border() { side * side } else { 1 }).map(of_tap).collect()
 }
 
-/// The directions of a mini-batch. They carry the `scales` of its inputs, which lie along the sum.
+/// The directions of a mini-batch. The inputs' `scales` vary along the summed axis, so they are folded in here.
 #[derive(Clone, Copy)]
 struct Directions<'a, 'g> {
     layer: &'a Convolution,
@@ -139,8 +140,8 @@ struct Directions<'a, 'g> {
 
 impl Tile {
     fn interleave(&mut self, maps: &ByteMaps, first: usize) {
-        let fours = self.inputs.chunks_exact_mut(TERMS * maps.geometry.size());
-        for (first, to) in (first..).step_by(TERMS).zip(fours) {
+        let quads = self.inputs.chunks_exact_mut(TERMS * maps.geometry.size());
+        for (first, to) in (first..).step_by(TERMS).zip(quads) {
             let [a, b, c, d] = [0, 1, 2, 3].map(|at| maps.sample(first + at));
             let terms = a.iter().zip(b).zip(c).zip(d);
             vectorized!(for (to, (((a, b), c), d)) in to.as_chunks_mut().0.iter_mut().zip(terms) {
@@ -155,18 +156,22 @@ impl Tile {
         let (mut largest, pooled) = (vec![0; count], gradient.directions.ncols());
         let all = gradient.directions.to_slice().expect("matrices here are row-major");
         for sample in samples.clone() {
-            vectorized!(raise(&mut largest, &all[sample * pooled..][..pooled], factors[sample]));
+            vectorized!(update_maxima(
+                &mut largest,
+                &all[sample * pooled..][..pooled],
+                factors[sample]
+            ));
         }
         let inverses: Vec<f32>;
         (self.scales, inverses) = largest.into_iter().map(|most| scales(most, TOP)).unzip();
         let mut words = vec![0; count.next_multiple_of(COLUMNS)];
-        for (at, four) in ranges(samples, TERMS).enumerate() {
+        for (at, quad) in ranges(samples, TERMS).enumerate() {
             let mut spread = spread.chunks_mut(layer.unpooled.values());
             // Missing samples repeat the last one, times zero.
             let [(a, p), (b, q), (c, r), (d, s)] = [0, 1, 2, 3].map(|term| {
-                let (sample, spread) = (four.start + term, spread.next().unwrap_or_default());
-                let rows = layer.unpooled(gradient, sample.min(four.end - 1), spread);
-                (rows.chunks_exact(count), if sample < four.end { factors[sample] } else { 0.0 })
+                let (sample, spread) = (quad.start + term, spread.next().unwrap_or_default());
+                let rows = layer.unpooled(gradient, sample.min(quad.end - 1), spread);
+                (rows.chunks_exact(count), if sample < quad.end { factors[sample] } else { 0.0 })
             });
             let rows = (at * positions..).zip(a.zip(b).zip(c).zip(d));
             vectorized!(for (line, (((a, b), c), d)) in rows {

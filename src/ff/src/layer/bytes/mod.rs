@@ -110,7 +110,7 @@ impl Kind for ByteConvolution<'_> {
         assert_eq!((window.stride, input.groups), (1, 1), "no gradient crosses a layer's input");
         let (filters, count) = (&rounded(gradient).filters, gradient.directions.nrows());
         let geometry = Geometry { layout: Layout::of(unpooled), window, sign: Sign::Signed };
-        // The scales of the filters lie along the sum, so the directions carry them.
+        // The filters' scales vary along the summed axis, so they are folded into the directions.
         let maps = ByteMaps::new(geometry, count, buffers, workers, &|sample, to, spread| {
             vectorized!({
                 let from = self.floats.unpooled(gradient, sample, spread);

@@ -4,9 +4,10 @@ use ffp2p_kernels::{COLUMNS, Line, TERMS};
 use ndarray::Array2;
 
 use super::maps::Geometry;
-use super::rounding::{PANEL, TOP, byte, put, raise, scales, word};
+use super::rounding::{PANEL, TOP, put, scales, update_maxima, word};
 use crate::numerics::Buffers;
 use crate::numerics::matrix::flat;
+use crate::numerics::reductions::byte;
 use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, each, share};
 
@@ -27,7 +28,7 @@ impl ByteFilters {
         let parts = flat(weights).chunks(share(rows, 1, workers) * count);
         let mut largest = vec![0; parts.len() * count];
         each(workers, parts.clone().zip(largest.chunks_mut(count)), |(part, largest)| {
-            vectorized!(raise(largest, part, 1.0));
+            vectorized!(update_maxima(largest, part, 1.0));
         });
         let of = |filter| largest.iter().skip(filter).step_by(count).copied().fold(0, u32::max);
         let (scales, inverses): (Vec<f32>, Vec<f32>) =

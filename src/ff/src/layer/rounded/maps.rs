@@ -4,10 +4,11 @@ use std::ops::Range;
 
 use ffp2p_kernels::TERMS;
 
-use super::rounding::{TOP, byte, magnitude, scales};
+use super::rounding::{TOP, magnitude, scales};
 use crate::layer::padding::Window;
 use crate::map::{Layout, Map};
 use crate::numerics::Buffers;
+use crate::numerics::reductions::byte;
 use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, each, share};
 

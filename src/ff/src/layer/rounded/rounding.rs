@@ -1,4 +1,4 @@
-//! Rounding floats to bytes, and arranging bytes as the kernels read them.
+//! The scales that map floats to bytes, and the arrangement of bytes that the kernels read.
 //!
 //! Rule: a value that is not finite makes its scale not finite, so that the fault is noticed.
 
@@ -13,24 +13,15 @@ pub(in crate::layer) const PANEL: usize = 4;
 /// Rows of a left factor that are multiplied at a time, so that their sums stay in the cache.
 pub(in crate::layer) const ROWS: usize = 96;
 
-/// 1.5 x 2^23. Adding it rounds to an integer, which lands in the low bits of the sum.
-const WHOLE: f32 = 12_582_912.0;
-
-/// The nearest integer, in two's complement.
-#[inline(always)]
-pub(in crate::layer) fn byte(x: f32) -> u8 {
-    (x + WHOLE).to_bits() as u8
-}
-
 /// Magnitudes are ordered as their bits are, and NaN comes last.
 #[inline(always)]
 pub(in crate::layer) fn magnitude(x: f32) -> u32 {
     x.abs().to_bits()
 }
 
-/// Raises each column's magnitude to that of `factor` times its values.
+/// Updates the running maximum magnitude of each column with `factor` times its values.
 #[inline(always)]
-pub(in crate::layer) fn raise(largest: &mut [u32], rows: &[f32], factor: f32) {
+pub(in crate::layer) fn update_maxima(largest: &mut [u32], rows: &[f32], factor: f32) {
     for row in rows.chunks_exact(largest.len()) {
         largest.iter_mut().zip(row).for_each(|(most, x)| *most = magnitude(factor * x).max(*most));
     }
