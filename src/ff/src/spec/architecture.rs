@@ -6,7 +6,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::choices::Products;
 use crate::layer::Layer;
@@ -35,8 +35,24 @@ pub struct Architecture {
     products: Products,
 }
 
-/// The last entry of a serialised architecture with [`Products::I8`]. The notation leaves it out.
-const I8: &str = "i8";
+/// An architecture as two fields of a spec. Scripts read the list of layers, which therefore holds nothing else.
+#[derive(Serialize, Deserialize)]
+pub(super) struct SpecFields {
+    layers: Architecture,
+    #[serde(default, skip_serializing_if = "super::settings::is_default")]
+    products: Products,
+}
+
+impl SpecFields {
+    pub(super) fn serialize<S: Serializer>(it: &Architecture, to: S) -> Result<S::Ok, S::Error> {
+        Serialize::serialize(&Self { layers: it.clone(), products: it.products }, to)
+    }
+
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<Architecture, D::Error> {
+        let Self { layers, products } = Deserialize::deserialize(from)?;
+        Ok(layers.with_products(products))
+    }
+}
 
 /// A layer's last product, after the rest of it.
 type Entry = (Body, Layer);
@@ -236,9 +252,8 @@ impl Architecture {
 impl TryFrom<Vec<Word>> for Architecture {
     type Error = ArchitectureError;
 
-    fn try_from(mut words: Vec<Word>) -> Result<Self, ArchitectureError> {
-        let bytes = words.pop_if(|last| matches!(last, Word::Text(text) if text == I8));
-        Ok(Self::of_words(&words)?.with_products(bytes.map_or(Products::F32, |_| Products::I8)))
+    fn try_from(words: Vec<Word>) -> Result<Self, ArchitectureError> {
+        Self::of_words(&words)
     }
 }
 
@@ -256,8 +271,7 @@ impl From<Architecture> for Vec<Word> {
             Body::Stage { slowdown: 1 } => Word::Text(format!("{}r", last.channels())),
             Body::Stage { slowdown } => Word::Text(format!("{}r/{slowdown}", last.channels())),
         };
-        let bytes = (from.products == Products::I8).then(|| Word::of(I8));
-        std::iter::once(input).chain(from.entries().map(layer)).chain(bytes).collect()
+        std::iter::once(input).chain(from.entries().map(layer)).collect()
     }
 }
 
@@ -271,7 +285,7 @@ impl FromStr for Architecture {
 
 impl fmt::Display for Architecture {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let words = Vec::from(self.without_products());
+        let words = Vec::from(self.clone());
         let words: Vec<String> = words.iter().map(Word::to_string).collect();
         f.write_str(&words.join(","))
     }

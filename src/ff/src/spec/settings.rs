@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::architecture::Architecture;
+use super::architecture::{Architecture, SpecFields};
 use super::choices::{
     Delta, Encoding, Head, LabelEmbedding, LrSchedule, Negatives, Norm, Objective,
 };
@@ -19,6 +19,7 @@ use crate::optimizer::Optimizer;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct NetworkSpec {
     /// The shape of the input, and the layers.
+    #[serde(flatten, with = "SpecFields")]
     pub layers: Architecture,
     /// Number of classes.
     pub classes: usize,
@@ -111,7 +112,7 @@ pub struct NetworkSpec {
     pub seed: u64,
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 

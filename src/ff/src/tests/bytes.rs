@@ -84,3 +84,16 @@ fn only_convolutions_have_integers_and_the_notation_omits_them() {
     assert_eq!(with("1x8x8,4c3").to_string(), "1x8x8,4c3");
     assert!("1x8x8,4c3,i8".parse::<Architecture>().is_err());
 }
+
+#[test]
+fn a_spec_names_its_products_beside_the_layers() {
+    for (products, fields) in [
+        (Products::F32, r#"{"layers":["1x8x8","4c3"],"classes""#),
+        (Products::I8, r#"{"layers":["1x8x8","4c3"],"products":"i8","classes""#),
+    ] {
+        let spec = spec("1x8x8,4c3", Optimizer::Adam, products);
+        let text = serde_json::to_string(&spec).unwrap();
+        assert!(text.starts_with(fields), "{text}");
+        assert_eq!(serde_json::from_str::<NetworkSpec>(&text).unwrap(), spec);
+    }
+}
