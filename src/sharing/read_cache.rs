@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 use super::cache::{Cache, Opened};
 use crate::{
     data::{
-        BackboneId, Conventions, Data, DataError, FileHash, Frame, Hints, Reading, Source, Turn,
-        Watch, kind_of,
+        BackboneId, Conventions, Data, DataError, FileHash, Frame, Hints, Reading, Rules, Source,
+        Turn, Watch, kind_of,
     },
     features::{self, FeaturesError},
     spec::Spec,
@@ -90,7 +90,7 @@ pub(crate) fn read_for(
         && matches!(source, Source::Folder { .. } | Source::Csv { .. })
         && !found.as_ref().is_ok_and(is_settled);
     let legacy =
-        may_be_legacy.then(|| read(source, &reading, &Hints { is_legacy: true, ..hints }, watch));
+        may_be_legacy.then(|| read(source, &reading, &Hints { rules: Rules::V01, ..hints }, watch));
     Ok(legacy.and_then(Result::ok).filter(|data| data.has_id(&spec.data)).map_or(found, Ok)?)
 }
 

@@ -43,7 +43,7 @@ impl Spec {
             label,
             classes,
             bits: Some(self.form.conventions.bits.unwrap_or(16)),
-            is_legacy: false,
+            ..Hints::default()
         }
     }
 }

@@ -59,6 +59,10 @@ pub use crate::{
     picture::{is_turned, photo, picture, png_file, reframed, shorter_side},
     probes::Cues,
     set::{assembly, features::FileHash, manifest, photos::PhotoWriter},
-    source::{PRIVATE, UNKNOWN, hints::Hints, kind_of},
+    source::{
+        PRIVATE, UNKNOWN,
+        hints::{Hints, Rules},
+        kind_of,
+    },
     summary::{counted, listed_names},
 };

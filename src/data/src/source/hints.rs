@@ -9,7 +9,26 @@ pub struct Hints {
     pub classes: Vec<String>,
     /// The bits that 16-bit images use.
     pub bits: Option<u8>,
-    /// Whether to choose samples as version 0.1.0 did, so that its runs find their sets again: without groups,
-    /// `val/`, TIFF and PNM, and without rows labelled `None` or `NA`.
-    pub is_legacy: bool,
+    /// The version whose choice of samples to follow.
+    pub rules: Rules,
+    /// The columns of a table that are no inputs.
+    pub ignored: Vec<String>,
+}
+
+/// How files become samples. Runs of earlier versions need their own rules to find their sets again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rules {
+    /// Those of version 0.1.0: no groups, `val/`, TIFF and PNM, and no rows labelled `None` or `NA`.
+    V01,
+    /// Those of version 0.2.0.
+    V02,
+    /// Those of this version.
+    #[default]
+    Current,
+}
+
+impl Hints {
+    pub(crate) fn is_legacy(&self) -> bool {
+        self.rules == Rules::V01
+    }
 }

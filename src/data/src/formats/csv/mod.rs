@@ -61,7 +61,7 @@ pub(crate) fn open(
     let classes = Classes::of(sheet, *column, rows, if reading.test_only { 1 } else { 2 })?;
     remarks.extend(classes.remark());
     remarks.extend([&first].into_iter().chain(&test).flat_map(|it| it.remarks.clone()));
-    let group = identifiers::group_column(sheet, *column).filter(|_| !hints.is_legacy);
+    let group = identifiers::group_column(sheet, *column).filter(|_| !hints.is_legacy());
     let samples = first.samples(&classes)?;
     let splits = match (&test, group) {
         (Some(test), _) => [samples, test.samples(&classes)?],

@@ -23,7 +23,7 @@ impl LabelledRows {
     /// Leaves out rows without a label and rows with too many cells.
     pub(super) fn of(sheet: Sheet, column: usize, hints: &Hints) -> Result<Self, DataError> {
         let label =
-            |row| if hints.is_legacy { sheet.text(row, column) } else { sheet.cell(row, column) };
+            |row| if hints.is_legacy() { sheet.text(row, column) } else { sheet.cell(row, column) };
         let (long, rows): (Vec<usize>, Vec<usize>) =
             (0..sheet.rows()).partition(|row| sheet.surplus(*row).next().is_some());
         if long.len() > 1 && long.len() * LONG_ROWS > sheet.rows() {

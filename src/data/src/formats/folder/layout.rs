@@ -123,7 +123,7 @@ impl<T: FileTree> Finder<'_, T> {
                 && self.has_images(it, MAX_NESTED)
                 && (are_dates || !share_folders(&self.list(it), &inner))
         };
-        let is_certain = self.hints.is_legacy || test.is_some() && !are_dates;
+        let is_certain = self.hints.is_legacy() || test.is_some() && !are_dates;
         let rivals = if is_certain { 0 } else { folders(entries).filter(is_rival).take(2).count() };
         if classes == 0 || rivals == 2 || rivals == 1 && (are_dates || classes == 1) {
             return None;
@@ -153,7 +153,7 @@ impl<T: FileTree> Finder<'_, T> {
         entries: &'e [Entry<T::Location>],
         classes: &[Entry<T::Location>],
     ) -> Option<&'e Entry<T::Location>> {
-        let names = if self.hints.is_legacy { &TEST_NAMES[..1] } else { &TEST_NAMES[..] };
+        let names = if self.hints.is_legacy() { &TEST_NAMES[..1] } else { &TEST_NAMES[..] };
         let has_classes = |it: &&Entry<_>| {
             share_folders(&self.list(it), classes) && self.has_images(it, MAX_NESTED)
         };
@@ -162,7 +162,7 @@ impl<T: FileTree> Finder<'_, T> {
 
     /// The layout in which the entries are the classes, or dated folders that contain them.
     fn flat(&self, entries: &[Entry<T::Location>]) -> Layout<T::Location> {
-        let test = self.test_split(entries, entries).filter(|_| !self.hints.is_legacy);
+        let test = self.test_split(entries, entries).filter(|_| !self.hints.is_legacy());
         let mut set = self.of_splits(entries, [None, test]);
         let mut classes = std::mem::take(&mut set.others);
         let with_images: Vec<_> =

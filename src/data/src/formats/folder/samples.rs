@@ -62,7 +62,7 @@ pub(super) fn load<T: FileTree>(
         _ if has_test_split => {
             samples.into_iter().partition(|image| image.row < train_count).into()
         }
-        Some(dims) if !hints.is_legacy && reading.share() < 1.0 => {
+        Some(dims) if !hints.is_legacy() && reading.share() < 1.0 => {
             let names: Vec<&[u8]> = images.iter().map(|image| &image.name[..]).collect();
             let (groups, related) = split::photo_groups(&samples, &names, dims, &buffer.pixels);
             remarks

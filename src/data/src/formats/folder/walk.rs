@@ -58,7 +58,7 @@ pub(super) fn inventory<T: FileTree>(
     test_only: bool,
     hints: &Hints,
 ) -> Result<Inventory<T::Location>, DataError> {
-    let mut walk = Walk::new(tree, hints.is_legacy);
+    let mut walk = Walk::new(tree, hints.is_legacy());
     let Layout { splits: [train, test], prefixes, others, remark } =
         layout::find(tree, test_only, hints)?;
     others.iter().for_each(|entry| walk.leave_out(&entry.name, entry.kind));

@@ -68,8 +68,8 @@ fn the_frames_of_a_burst_stay_on_one_side() {
             );
         }
     }
-    for is_legacy in [false, true] {
-        let data = read(dir.path(), false, &Hints { is_legacy, ..Hints::default() });
+    for (rules, is_legacy) in [(crate::Rules::Current, false), (crate::Rules::V01, true)] {
+        let data = read(dir.path(), false, &Hints { rules, ..Hints::default() });
         let (train, (test, _)) = (data.train(1), data.test(1));
         let is_shared = |at| (0..train.count()).any(|it| train.row(it)[0] == test.row(at)[0]);
         assert_eq!((test.count(), (0..10).any(is_shared)), (10, is_legacy));
