@@ -58,6 +58,8 @@ pub mod fuzz;
 pub mod model;
 #[cfg(feature = "net")]
 pub mod node;
+#[cfg(feature = "cli")]
+mod pilot;
 pub mod pool;
 #[cfg(feature = "cli")]
 pub mod project;

@@ -3,6 +3,8 @@
 //! Rule: a step's samples, images, labels and negatives follow from the spec, the data set and the
 //! step number alone, so every peer that has the data set sees the same, wherever it starts.
 
+use std::collections::BTreeMap;
+
 use ffp2p_proto::Plan;
 use ndarray::Array2;
 
@@ -40,7 +42,12 @@ impl Schedule {
     /// If the data set is smaller than a batch. A checked spec rules this out.
     pub fn new(checked: &Run, threads: usize) -> Result<Self, crate::data::BatchSizeError> {
         let (seed, n) = (checked.spec.network.seed, checked.data.shape().train);
-        let order: Order = Box::new(move |epoch| epoch_order(seed, epoch, n));
+        let balanced_set = checked.spec.form.conventions.balanced.then(|| checked.data.clone());
+        let order: Order =
+            Box::new(move |epoch| match (epoch_order(seed, epoch, n), &balanced_set) {
+                (order, Some(data)) => balanced(&order, data.train_labels()),
+                (order, None) => order,
+            });
         let batch_size = checked.spec.network.batch_size as u32;
         let batches = Batches::new(n, batch_size, order)?;
         let (spec, data, start) =
@@ -137,6 +144,14 @@ impl Schedule {
         augment(network, epoch, &samples, image, &mut pixels);
         FirstInput::new(network, pixels, labels, negatives)
     }
+}
+
+/// As many samples, with the classes in turn. A small class starts again when its samples run out.
+fn balanced(order: &[u32], labels: &[u8]) -> Vec<u32> {
+    let mut classes = BTreeMap::<u8, Vec<u32>>::new();
+    order.iter().for_each(|&it| classes.entry(labels[it as usize]).or_default().push(it));
+    let round = |round: usize| classes.values().map(move |class| class[round % class.len()]);
+    (0..order.len()).flat_map(round).take(order.len()).collect()
 }
 
 fn labels_of(data: &Data, samples: &[u32]) -> Vec<u8> {

@@ -55,8 +55,7 @@ fn as_json(model: &Model, trained: Option<&[Trainers]>) -> serde_json::Value {
     });
     if !spec.form.table.is_empty() {
         answer["label"] = spec.form.conventions.label().into();
-        answer["inputs"] =
-            Column::grouped(&spec.form.table).map(|it| it[0].name.as_str()).collect();
+        answer["inputs"] = Column::by_source(&spec.form.table).map(Column::source).collect();
     }
     if let Some(backbone) = spec.form.backbone() {
         answer["backbone"] = backbone.hash().into();
@@ -98,7 +97,7 @@ fn describe(model: &Model) {
     if !spec.form.table.is_empty() {
         line(&format!(
             "inputs    {}",
-            Column::grouped(&spec.form.table).map(input).collect::<Vec<_>>().join(", ")
+            Column::by_source(&spec.form.table).map(input).collect::<Vec<_>>().join(", ")
         ));
     }
     line(&format!("data      {}", kind_of(&spec.data)));
@@ -124,7 +123,7 @@ fn describe(model: &Model) {
 fn input(column: &[Column]) -> String {
     let texts: Vec<String> =
         column.iter().filter_map(|it| it.text.clone()).filter(|it| !it.is_empty()).collect();
-    let name = shown(&column[0].name);
+    let name = shown(Column::source(column));
     if texts.is_empty() { name.into_owned() } else { format!("{name} ({})", listed_names(&texts)) }
 }
 

@@ -38,6 +38,7 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
         open_store(store, &checked.spec, StoreUser::Train, &mut *sink)?;
     record_flags(disk.as_ref(), &given);
     let mut sink = RunNotes::new(sink, &args.output);
+    sink.explain_score(&checked);
     sink.judge_photos(&given, &checked, threads);
     if args.output.has_page() {
         sink.replay(&args.output, &checked.spec, store.is_none() && disk.is_some());

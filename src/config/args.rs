@@ -28,6 +28,9 @@ macro_rules! parser {
     (NAME, $type:ty) => {
         choice::<$type>()
     };
+    (COLUMNS, $type:ty) => {
+        clap::value_parser!(String)
+    };
     ($other:ident, $type:ty) => {
         clap::value_parser!($type)
     };
@@ -163,6 +166,7 @@ impl SettingArg for Arg {
     fn placeholder(self, name: &'static str) -> Self {
         match name {
             "BOOL" => self.value_name(name).num_args(0..=1).default_missing_value("true"),
+            "COLUMNS" => self.value_name(name).value_delimiter(','),
             // Otherwise `--lr -1` is reported as an unknown flag `-1`.
             _ => self.value_name(name).allow_negative_numbers(true),
         }

@@ -4,10 +4,11 @@ use std::path::Path;
 
 use super::{Given, SpecArgsError};
 use crate::{
-    data::{BackboneId, Data, Hints, PHOTO_SIDE, Reading, Source, Watch},
+    data::{BackboneId, Data, Frame, Hints, PHOTO_SIDE, Reading, Source, Watch},
     features::{self, Fallback, FeaturesError, PixelCause, pixel_causes},
+    ff::Objective,
     model::{Model, ModelError, begin_with},
-    sharing,
+    pilot, sharing,
     spec::{Features, Preset, Problem, Run, Spec, shape_of, tuning_side},
 };
 
@@ -27,7 +28,10 @@ impl Given {
         match &self.init {
             Some(path) => self.continuing(path, &source, watch),
             None if self.settings.tune == Some(true) => self.tuning(&source, fallback, watch),
-            None => self.check_samples(self.read_samples(&source, fallback, watch)?),
+            None => {
+                let run = self.check_samples(self.read_samples(&source, fallback, watch)?)?;
+                Ok(pilot::refined(run, &self.settings))
+            }
         }
     }
 
@@ -51,13 +55,19 @@ impl Given {
         {
             inherited.recipe = Some(Preset::Images);
         }
+        let settings = self.settings.clone().or(inherited.clone());
         let spec = self.settings.build_over(inherited, &data).map_err(SpecArgsError::Spec)?;
-        Ok(begin_with(Run { spec, data, start: None }, path, file.into())?)
+        let run = pilot::refined(Run { spec, data, start: None }, &settings);
+        Ok(begin_with(run, path, file.into())?)
     }
 
     fn check_inherited(&self, Spec { form, .. }: &Spec) -> Result<(), FeaturesError> {
         if self.settings.tune.is_some_and(|it| it != form.conventions.has_photos()) {
             return Err(FeaturesError::TuningInherited);
+        }
+        if form.frame().zip(self.settings.crop).is_some_and(|(it, crops)| it.is_squeezed() == crops)
+        {
+            return Err(FeaturesError::CropInherited);
         }
         let own = form.backbone().map(BackboneId::weights);
         let is_same = match &self.settings.features {
@@ -84,9 +94,12 @@ impl Given {
         let images = sharing::read_previews(source, &self.reading, &Hints::default(), watch)?;
         let file = features::weights_file(&weights)?;
         let side = self.reading.image_size.unwrap_or_else(|| tuning_side(&self.settings, &images));
-        let data = sharing::read_photos(source, &images, side, watch)?;
+        let is_squeezed = features::squeezes(&self.settings, &images);
+        let data =
+            sharing::read_photos(source, &images, Frame::whole(side).squeezed(is_squeezed), watch)?;
         drop(images);
-        let spec = self.settings.build(&data).map_err(SpecArgsError::Spec)?;
+        let spec =
+            self.settings.clone().crop(!is_squeezed).build(&data).map_err(SpecArgsError::Spec)?;
         Ok(begin_with(Run { spec, data, start: None }, Path::new(weights.hash()), file)?)
     }
 
@@ -96,7 +109,8 @@ impl Given {
         tuned: &Spec,
         watch: &mut Watch<'_>,
     ) -> Result<Run, SpecArgsError> {
-        let (source, plain) = (self.source()?, Spec::builder());
+        let (source, mut plain) = (self.source()?, Spec::builder());
+        (plain.balance, plain.crop) = (self.settings.balance, self.settings.crop);
         let reading = Reading { test_share: self.reading.test_share, ..Reading::default() };
         // The same hints as before find the same entry in the cache.
         let hints = if self.init.is_some() { tuned.hints() } else { Hints::default() };
@@ -120,6 +134,27 @@ impl Given {
         })
     }
 
+    /// Reads a table in detail, unless the settings were written for one input a number.
+    fn read_files(&self, source: &Source, watch: &mut Watch<'_>) -> Result<Data, SpecArgsError> {
+        let settings = &self.settings;
+        let mut read = |is_detailed| {
+            let ignored = settings.ignore.clone().unwrap_or_default();
+            let hints = Hints { ignored, is_detailed, ..Hints::default() };
+            sharing::read(source, &self.reading, &hints, watch)
+        };
+        // Federated machines publish the scales of their inputs, and quantiles are the cells of single rows.
+        if !matches!(source, Source::Csv { .. }) || settings.is_federated() {
+            return Ok(read(false)?);
+        }
+        let Some(layers) = &settings.layers else {
+            let is_plain = settings.recipe == Some(Preset::Digits)
+                || settings.objective == Some(Objective::Goodness);
+            return Ok(read(!is_plain)?);
+        };
+        let plain = read(false).ok().filter(|it| it.shape().width == layers.map(0).values());
+        Ok(plain.map_or_else(|| read(true), Ok)?)
+    }
+
     /// The data set of a run without an initial model: as it is read, or its features.
     fn read_samples(
         &self,
@@ -136,7 +171,7 @@ impl Given {
             }
             self.settings.check_for_features().map_err(SpecArgsError::Spec)?;
         }
-        let data = sharing::read(source, &self.reading, &Hints::default(), watch)?;
+        let data = self.read_files(source, watch)?;
         let by_default = || match pixel_causes(&self.settings, &self.reading, &data).is_empty() {
             true => &Features::Resnet18,
             false => &Features::None,

@@ -7,6 +7,8 @@ mod page_tests;
 #[cfg(test)]
 mod photo_tests;
 #[cfg(test)]
+mod table_tests;
+#[cfg(test)]
 mod tests;
 
 use std::path::PathBuf;

@@ -106,5 +106,11 @@ pub(crate) fn backbone_for(
     }
     // Federated machines must choose alike without comparing their images.
     let side = if settings.is_federated() { PHOTO_SIDE } else { feature_side(images.usual_side()) };
-    Ok(resolve(asked, fallback)?.map(|weights| weights.with_stages(side)))
+    Ok(resolve(asked, fallback)?
+        .map(|weights| weights.with_stages(side).squeezed(squeezes(settings, images))))
+}
+
+/// Whether whole photos are squeezed into their square, rather than cropped to it.
+pub(crate) fn squeezes(settings: &SpecBuilder, images: &Data) -> bool {
+    settings.crop.map_or(images.has_narrow_files() && !settings.is_federated(), |crops| !crops)
 }

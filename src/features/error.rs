@@ -48,6 +48,9 @@ pub enum FeaturesError {
         "--tune: only a tuned model can be tuned further, and it stays one; leave --tune or --init out"
     )]
     TuningInherited,
+    /// The initial model sees photos in another way.
+    #[error("--crop: a model goes on seeing photos as it did; leave --crop or --init out")]
+    CropInherited,
     /// Tuning was asked for without a pretrained network.
     #[error("--tune starts from a pretrained network; leave --features none out")]
     NothingToTune,

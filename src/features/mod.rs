@@ -31,6 +31,7 @@ pub(crate) use backbone::{
 };
 pub(crate) use default_choice::{
     MIN_PHOTO_SIDE, PixelCause, backbone_for, causes_in_settings, feature_side, pixel_causes,
+    squeezes,
 };
 pub use error::FeaturesError;
 pub use extraction::extract;

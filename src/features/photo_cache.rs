@@ -43,7 +43,8 @@ impl PhotoCache {
     pub(super) fn of_user(backbone: &BackboneId) -> io::Result<Self> {
         let (kind, features) = KINDS[usize::from(backbone.side().is_some())];
         let side = backbone.side().map_or_else(String::new, |side| format!(" {side}"));
-        let key = format!("{VERSION} {} {}{side}", backbone.hash(), Rounding::measured());
+        let fit = if backbone.frame().is_squeezed() { " squeezed" } else { "" };
+        let key = format!("{VERSION} {} {}{side}{fit}", backbone.hash(), Rounding::measured());
         let name = format!("{kind}{}", &blake3::hash(key.as_bytes()).to_hex()[..16]);
         let folder = folders::data_sets()?.join(name);
         claim_private_folder(&folder)?;

@@ -1,5 +1,7 @@
 //! A model's confusion matrix and worst mistakes, by the run's classifier.
 
+use ndarray::Array2;
+
 use crate::{
     ff::{Answers, Evaluation},
     spec::{Classifier, Spec},
@@ -32,6 +34,14 @@ pub struct Mistake {
     pub probability: f32,
 }
 
+/// The probabilities for one classifier's scores, calibrated if the spec has a temperature.
+pub(super) fn probabilities(spec: &Spec, scores: &Array2<f32>) -> Array2<f32> {
+    Answers::probabilities(
+        &spec.network,
+        &(scores / spec.form.conventions.divisor().unwrap_or(1.0)),
+    )
+}
+
 impl Judgement {
     pub(super) fn new(spec: &Spec) -> Self {
         let classes = spec.network.classes;
@@ -47,7 +57,7 @@ impl Judgement {
             Classifier::Softmax => &answers.softmax,
             Classifier::Goodness => &answers.goodness,
         };
-        let probabilities = Answers::probabilities(&spec.network, scores);
+        let probabilities = probabilities(spec, scores);
         let said = Answers::labels(scores);
         for (((&sample, &label), &taken_for), row) in
             samples.iter().zip(&labels).zip(&said).zip(probabilities.rows())

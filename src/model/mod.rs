@@ -1,5 +1,6 @@
 //! A trained model: loading, saving, evaluation and prediction.
 
+mod class_report;
 mod error;
 mod export_hint;
 mod formats;
@@ -12,6 +13,7 @@ mod provenance;
 mod scoring;
 mod trained_network;
 
+pub(crate) use class_report::class_report;
 pub use error::ModelError;
 pub(crate) use export_hint::{how_to_export, quoted};
 pub(crate) use formats::FileKind;
@@ -20,7 +22,7 @@ pub(crate) use from_checkpoints::Stored;
 pub(crate) use initial_weights::begin_with;
 pub use judgement::{Judgement, Mistake};
 pub use labels::MismatchError;
-pub(crate) use prediction::ImageReader;
+pub(crate) use prediction::{Familiar, ImageReader, UNLIKE};
 pub use prediction::{PredictError, Prediction};
 pub(crate) use provenance::{Trainers, trainers};
 pub use scoring::other_correct;

@@ -5,7 +5,6 @@
 use std::{
     borrow::Cow,
     collections::{BTreeMap, btree_map::Entry},
-    ops::Range,
 };
 
 use ffp2p_proto::{SCORE_PARTS, Score};
@@ -47,15 +46,17 @@ pub(crate) fn score<L: Layers>(
     let (labels, mut judged) = (data.test_labels(), Judgement::new(spec));
     let part = spec.plan().score_part(epoch);
     let edge = |part: u64| (part * labels.len() as u64 / SCORE_PARTS) as usize;
-    let all = 0..scored_samples(spec, epoch).min(labels.len());
-    let samples = part.map_or(all, |part| edge(part)..edge(part + 1));
+    let samples = match part {
+        Some(part) => (edge(part) as u32..edge(part + 1) as u32).collect(),
+        None => in_proportion(labels, scored_samples(spec, epoch)),
+    };
     let is_last = epoch >= spec.epochs;
     let views = if is_last { spec.network.views } else { 1 };
     let kept = (weights(&spec.network) <= KEPT_WEIGHTS).then(BTreeMap::new);
     let mut layers =
         Scored { layers, spec: NetworkSpec { views, ..spec.network.clone() }, is_last, kept };
     let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
-    each_block(&mut layers, pixels, samples, workers, |samples, answers| {
+    each_block(&mut layers, pixels, &samples, workers, |samples, answers| {
         judged.add(spec, &samples, labels, answers);
     })?;
     let found = judged.evaluation;
@@ -66,6 +67,17 @@ pub(crate) fn score<L: Layers>(
         other_correct: other_correct(spec, &found),
     };
     Ok((score, judged.confusion))
+}
+
+/// Up to `count` samples, among which each class has the share that it has of all.
+fn in_proportion(labels: &[u8], count: usize) -> Vec<u32> {
+    let mut by_class: Vec<u32> = (0..labels.len() as u32).collect();
+    by_class.sort_by_key(|it| labels[*it as usize]);
+    let count = count.min(labels.len());
+    let middle = |at: usize| by_class[(2 * at + 1) * labels.len() / (2 * count)];
+    let mut chosen: Vec<u32> = (0..count).map(middle).collect();
+    chosen.sort_unstable();
+    chosen
 }
 
 /// A last score of fewer multiply-accumulates takes less than a second.
@@ -158,12 +170,12 @@ pub(super) fn blocks(spec: &NetworkSpec, count: usize) -> impl Iterator<Item = V
 pub(super) fn each_block<L: Layers>(
     layers: &mut L,
     pixels: impl Fn(&[u32]) -> Array2<f32>,
-    all: Range<usize>,
+    all: &[u32],
     workers: &dyn Workers,
     mut done: impl FnMut(Vec<u32>, &Answers),
 ) -> Result<(), L::Error> {
     for mut samples in blocks(layers.spec(), all.len()) {
-        samples.iter_mut().for_each(|it| *it += all.start as u32);
+        samples.iter_mut().for_each(|it| *it = all[*it as usize]);
         let answers = ff::answer(layers, &pixels(&samples), true, workers)?;
         done(samples, &answers);
     }
@@ -181,5 +193,20 @@ pub(crate) fn eval_event(spec: &Spec, score: &Score) -> Event {
         softmax_accuracy: fraction(score.softmax_correct),
         goodness_accuracy: other(Objective::Goodness),
         last_layer_accuracy: other(Objective::Softmax),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_part_of_the_test_set_has_the_proportions_of_the_whole() {
+        // As in a set of files, the classes alternate until the small one runs out.
+        let labels: Vec<u8> = (0..5000).map(|at| u8::from(at < 2000 && at % 2 == 1)).collect();
+        let chosen = in_proportion(&labels, 1200);
+        assert_eq!(chosen.iter().filter(|it| labels[**it as usize] == 1).count(), 240);
+        assert!(chosen.len() == 1200 && chosen.is_sorted_by(|a, b| a < b));
+        assert!(in_proportion(&labels, usize::MAX).into_iter().eq(0..5000));
     }
 }

@@ -23,16 +23,16 @@ use super::{
         write_timm, write_web_page,
     },
     from_checkpoints::Stored,
-    judgement::Judgement,
+    judgement::{Judgement, probabilities},
     labels::{MismatchError, labels_in},
     provenance,
     scoring::{blocks, each_block},
 };
 use crate::{
     checkpoint::encoded_len,
-    data::{Background, Data, Frame, Images, gather, lfs_pointer},
+    data::{Background, Column, Data, Frame, Images, gather, lfs_pointer},
     features::Backbone,
-    ff::{Answers, Evaluation, Layers as _, Network, Workers, model_hash},
+    ff::{Evaluation, Layers as _, Network, Workers, model_hash},
     spec::{Classifier, MAX_SPEC_BYTES, Spec},
 };
 
@@ -135,11 +135,11 @@ impl Model {
             Some(images) => gather(images, samples),
             None => data.test_batch(samples, threads),
         };
-        let Ok(()) =
-            each_block(&mut &self.network, pixels, 0..labels.len(), workers, |samples, answers| {
-                found.add(&self.spec, &samples, &labels, answers);
-                progress(found.evaluation.samples as usize, labels.len());
-            });
+        let all: Vec<u32> = (0..labels.len() as u32).collect();
+        let Ok(()) = each_block(&mut &self.network, pixels, &all, workers, |samples, answers| {
+            found.add(&self.spec, &samples, &labels, answers);
+            progress(found.evaluation.samples as usize, labels.len());
+        });
         Ok(found)
     }
 
@@ -165,7 +165,7 @@ impl Model {
             let pixels = gather(images, &block);
             let found = self.network.answer(&pixels, by_goodness, workers);
             let scores = if by_goodness { &found.goodness } else { &found.softmax };
-            let more = Answers::probabilities(&self.spec.network, scores);
+            let more = probabilities(&self.spec, scores);
             all.append(Axis(0), more.view()).expect("both have a column for each class");
         }
         all
@@ -232,12 +232,17 @@ impl Model {
         ];
         let is_partial = self.step < self.spec.network.steps;
         let step = is_partial.then(|| ("ffp2p.step", self.step.to_string()));
-        let table = serde_json::to_string(&form.table).unwrap_or_default();
+        let table =
+            json!(Column::fields(&form.table).map(|(it, _)| it).collect::<Vec<_>>()).to_string();
         let table = (!form.table.is_empty()).then_some(("ffp2p.table", table));
         let label = form.conventions.label().map(|name| ("ffp2p.label", name.to_owned()));
         let background = Some(self.spec.background()).filter(|it| *it != Background::Varied);
         let background = background.map(|it| ("ffp2p.background", json!(it).to_string()));
-        let frame = form.frame().map(|it| json!({"side": it.side(), "resized": it.resized()}));
+        let frame = form.frame().map(|it| {
+            let mut frame = json!({"side": it.side(), "resized": it.resized()});
+            it.is_squeezed().then(|| frame["squeezed"] = true.into());
+            frame
+        });
         entries
             .into_iter()
             .chain(

@@ -72,9 +72,9 @@ pub(crate) fn read_for(
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
     let (reading, hints) = (reading.or(spec.form.reading(source)), spec.hints());
-    if spec.form.conventions.has_photos() {
+    if let Some(frame) = spec.form.frame().filter(|_| spec.form.conventions.has_photos()) {
         let images = read_previews(source, &reading, &hints, watch)?;
-        return read_photos(source, &images, spec.form.height, watch);
+        return read_photos(source, &images, frame, watch);
     }
     let found = read(source, &reading, &hints, watch);
     if let Some(backbone) = spec.form.backbone() {
@@ -136,12 +136,12 @@ pub(crate) fn read_previews(
 pub(crate) fn read_photos(
     source: &Source,
     images: &Data,
-    side: usize,
+    frame: Frame,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
     let hash = |parts: &[&[u8]]| blake3::hash(&parts.concat()).to_hex().to_string();
     let stamp = hash(&[images.id().as_bytes(), images.files().as_flattened()]);
-    let name = hash(&[format!("{:?} photos {side}", source.clone().anywhere()).as_bytes()]);
+    let name = hash(&[format!("{:?} photos {frame:?}", source.clone().anywhere()).as_bytes()]);
     let cache = Cache::of_user().ok().filter(|it| create_private_folder(it.path()).is_ok());
     let path = cache.as_ref().map(|cache| cache.path().join(FOLDER).join(name));
     let place = cache.as_ref().zip(path.as_deref());
@@ -153,8 +153,7 @@ pub(crate) fn read_photos(
         let beside = cache.as_ref().and_then(|cache| tempfile::tempfile_in(cache.path()).ok());
         let file = beside.map_or_else(tempfile::tempfile, Ok);
         let file = file.map_err(|error| FeaturesError::Disk(error.to_string()))?;
-        let data =
-            features::reduce(images, source, Frame::whole(side), file, watch)?.with_origin(images);
+        let data = features::reduce(images, source, frame, file, watch)?.with_origin(images);
         place.and_then(|(cache, path)| save(cache, path, stamp.clone(), &data));
         Ok::<_, FeaturesError>(cached().unwrap_or(data))
     };

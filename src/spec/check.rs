@@ -8,7 +8,7 @@ use super::{
     name_of,
 };
 use crate::{
-    data::{Data, Shape},
+    data::{Column, Data, Shape},
     ff::{self, Negatives},
 };
 
@@ -24,6 +24,7 @@ impl SpecBuilder {
 
         self.check_counts(&spec, &shape)?;
         self.check_features(&spec)?;
+        self.check_reading(&spec)?;
         self.check_network(&spec)?;
         spec.check_branches()?;
         let is_trained = spec.classifier.suits(spec.network.objective);
@@ -50,6 +51,18 @@ impl SpecBuilder {
         up_to(MAX_EPOCH_STEPS, "epoch_steps", steps_per_epoch, Problem::EpochSteps)?;
         let problem = Problem::ChapterSteps { steps_per_epoch };
         up_to(steps_per_epoch, "chapter_steps", spec.chapter_steps, problem)
+    }
+
+    /// Checks that the data were read as the settings ask.
+    fn check_reading(&self, Spec { form, .. }: &Spec) -> Result<(), SpecError> {
+        let is_squeezed = form.frame().is_some_and(|it| it.is_squeezed());
+        let fits = form.conventions.has_photos() || self.crop.is_none_or(|it| it != is_squeezed);
+        require(fits, "crop", is_squeezed, Problem::Crop)?;
+        let ignored = self.ignore.as_deref().unwrap_or_default();
+        let is_input = |column| ignored.iter().any(|it| it == Column::source(column));
+        let fits = ignored.is_empty()
+            || !form.table.is_empty() && !Column::by_source(&form.table).any(is_input);
+        require(fits, "ignore", ignored.join(","), Problem::Ignore)
     }
 
     fn check_features(&self, spec: &Spec) -> Result<(), SpecError> {

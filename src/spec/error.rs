@@ -130,6 +130,14 @@ pub enum Problem {
         "the data set does not match this; `Given::check` prepares photos and pretrained weights"
     )]
     Tune,
+    /// The photos were not prepared as `crop` asks.
+    #[error(
+        "only photos for a pretrained network can be used whole; leave it out, or add --features resnet18"
+    )]
+    Crop,
+    /// Columns to ignore that are inputs, or data without columns.
+    #[error("it needs a table that is read anew, so neither images nor --init; leave it out")]
+    Ignore,
     /// Other layers than those of the pretrained network.
     #[error("--tune trains a ResNet-18; leave it out, or write 3x{side}x{side},64r,128r,256r,512r")]
     TunedLayers {

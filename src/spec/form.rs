@@ -52,7 +52,10 @@ impl SampleForm {
 
     /// The square of a photo that the backbone or a tuned network sees.
     pub(crate) fn frame(&self) -> Option<Frame> {
-        let tuned = self.conventions.has_photos().then(|| Frame::whole(self.height));
+        let tuned = self
+            .conventions
+            .has_photos()
+            .then(|| Frame::whole(self.height).squeezed(self.conventions.squeezed));
         tuned.or(self.backbone().map(BackboneId::frame))
     }
 

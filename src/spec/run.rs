@@ -3,7 +3,7 @@
 use super::{
     MAX_SPEC_BYTES, Problem, Spec, SpecBuilder, SpecError, Start, UnfitError, check::require,
 };
-use crate::data::Data;
+use crate::data::{Conventions, Data};
 
 /// A checked spec with its open data set.
 #[derive(Clone, Debug)]
@@ -39,7 +39,9 @@ impl SpecBuilder {
     /// Like [`SpecBuilder::build`], but accepts useless settings, which a stored spec may have.
     pub(super) fn build_valid(&self, data: &Data) -> Result<Spec, SpecError> {
         let settings = self.clone().or(self.chosen(data));
-        let spec = settings.build_without_recipe(data)?.with_conventions(data);
+        let mut spec = settings.build_without_recipe(data)?.with_conventions(data);
+        spec.form.conventions.balanced = self.balance == Some(true);
+        spec.form.conventions.squeezed = self.crop == Some(false) && data.are_photos();
         require(spec.canonical().len() <= MAX_SPEC_BYTES, "data", data.id(), Problem::ClassNames)?;
         Ok(spec)
     }
@@ -77,7 +79,8 @@ impl Run {
 /// Builds `original` again, and keeps the parts that follow neither from settings nor from samples.
 fn rebuild(original: &Spec, changed: SpecBuilder, data: &Data) -> Result<Spec, SpecError> {
     let mut spec = changed.or(SpecBuilder::of(original)).build_valid(data)?;
-    spec.form.conventions = original.form.conventions.clone();
+    let Conventions { balanced, squeezed, .. } = spec.form.conventions;
+    spec.form.conventions = Conventions { balanced, squeezed, ..original.form.conventions.clone() };
     spec.rounding = original.rounding;
     spec.start = original.start.clone();
     Ok(spec.named_as(original, data))

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::confusion::escaped;
 use crate::{
     data::{Column, Data, Images},
-    ff::Answers,
+    ff::{Answers, epoch_order},
     model::{Mistake, Model},
     pool::Pool,
     text::{position, shown},
@@ -21,20 +21,22 @@ const MAX_LISTED: usize = 12;
 const LINE: usize = 20;
 const LETTER: usize = 8;
 
-/// The accuracy that is lost when each column is replaced by its mean; `None` for images and very wide tables.
+/// The accuracy that is lost when each column is shuffled; `None` for images and very wide tables.
 pub(super) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<String> {
     let (inputs, (rows, labels)) = (data.table(), data.test(1));
-    let columns: Vec<&str> = Column::grouped(inputs).map(|it| it[0].name.as_str()).collect();
+    let columns: Vec<&str> = Column::by_source(inputs).map(Column::source).collect();
     if !(2..=MAX_COLUMNS).contains(&columns.len()) {
         return None;
     }
     let (count, names) =
         (rows.count().min(MAX_ROWS), model.spec.form.names(model.spec.network.classes));
+    let sources = Column::by_source(inputs).flat_map(|it| vec![Column::source(it); it.len()]);
+    let (sources, shuffled): (Vec<&str>, _) = (sources.collect(), epoch_order(0, 0, count as u32));
     let accuracy = |without: Option<&str>| {
-        let bytes = (0..count).flat_map(|row| inputs.iter().zip(rows.row(row)));
-        let bytes = bytes.map(
-            |(input, byte)| if without == Some(&input.name) { input.byte(None) } else { *byte },
-        );
+        let cells = (0..count).flat_map(|row| (0..inputs.len()).map(move |at| (row, at)));
+        let bytes = cells.map(|(row, at)| {
+            rows.row(if without == Some(sources[at]) { shuffled[row] as usize } else { row })[at]
+        });
         let predicted = Answers::labels(
             &model.probabilities(&Images::new(inputs.len(), bytes.collect()), pool),
         );
@@ -58,9 +60,10 @@ pub(super) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
 /// One line for each mistake, with the quantised values that the model saw.
 pub(super) fn svg(data: &Data, mistakes: &[Mistake], names: &[String]) -> String {
     let line = |mistake: &Mistake| {
-        let values = data.table().iter().zip(data.test(1).0.row(mistake.sample as usize));
-        let values = values.filter_map(|(input, byte)| {
-            Some(format!("{} {}", escaped(&input.name), escaped(&input.in_words(*byte)?)))
+        let mut bytes = data.test(1).0.row(mistake.sample as usize);
+        let values = Column::grouped(data.table()).filter_map(|column| {
+            let cell = Column::in_words(column, bytes.split_off(..column.len())?)?;
+            Some(format!("{} {}", escaped(&column[0].name), escaped(&cell)))
         });
         let [class, predicted] =
             [mistake.label, mistake.taken_for].map(|it| escaped(&names[usize::from(it)]));

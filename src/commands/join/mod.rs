@@ -230,6 +230,7 @@ impl Session {
         let (NodeArgs { output, store, .. }, spec) = (&self.args.node, &selected.checked.spec);
         let mut notes = RunNotes::new(sink, output);
         notes.cached_data(spec);
+        notes.explain_score(&selected.checked);
         let data = self.given.data.clone().or_else(|| recorded_data_path(spec));
         notes.judge_photos(&Given { data, ..self.given.clone() }, &selected.checked, self.threads);
         if selected.is_new && self.moves == 0 {

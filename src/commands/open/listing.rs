@@ -89,10 +89,10 @@ pub(super) fn runs(session: &Session) -> Result<Value, CommandError> {
 }
 
 fn model(trained: &Trained) -> Value {
-    let column = |inputs: &[Column]| json!({ "name": inputs[0].name, "categories": inputs.iter().filter_map(|it| it.text.as_ref()).collect::<Vec<_>>() });
+    let column = |inputs: &[Column]| json!({ "name": Column::source(inputs), "categories": inputs.iter().filter_map(|it| it.text.as_ref()).collect::<Vec<_>>() });
     let form = &trained.model().spec.form;
     json!({
-        "hash": trained.model().hash().to_string(), "inputs": Column::grouped(&form.table).map(column).collect::<Vec<_>>(),
+        "hash": trained.model().hash().to_string(), "inputs": Column::by_source(&form.table).map(column).collect::<Vec<_>>(),
         "classes": trained.names(), "ids": trained.class_ids(), "changed": trained.is_changed(),
         "features": form.backbone().is_some(), "tuned": form.conventions.has_photos(),
     })

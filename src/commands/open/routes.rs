@@ -38,7 +38,7 @@ use crate::{
     dashboard::{HOME, asset},
     data::{MAX_FILE, Questions},
     ff::Inline,
-    model::{Model, Prediction},
+    model::{Model, Prediction, UNLIKE},
     project::Project,
 };
 
@@ -152,12 +152,13 @@ async fn predict(
     let answer = blocking(move || {
         let model = session.model(&session.project(&asked.project, asked.id.as_deref())?)?;
         let (found, note) = match model.spec.form.table.is_empty() {
-            true => (
-                model
+            true => {
+                let found = model
                     .predict_encoded("this file", &body)
-                    .map_err(|it| CommandError::Usage(it.to_string()))?,
-                None,
-            ),
+                    .map_err(|it| CommandError::Usage(it.to_string()))?;
+                let note = found.is_unfamiliar.then(|| UNLIKE.to_owned());
+                (found, note)
+            }
             false => predict_row(&session, &model, &body)?,
         };
         let classes = model.spec.form.names(model.spec.network.classes);

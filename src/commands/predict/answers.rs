@@ -41,17 +41,19 @@ impl Answers {
         classes
     }
 
-    /// `position` is the line number of a table row, with a note on its unreadable cells.
+    /// `number` is the line of a table's row. The `note` is on unreadable cells, or on a sample unlike the training's.
     pub(super) fn print(
         &self,
         sample: &str,
         row: ArrayView1<'_, f32>,
-        position: Option<(usize, Option<&str>)>,
+        number: Option<usize>,
+        note: Option<&str>,
     ) {
         let top = self.ranked(row).into_iter();
         if !self.json {
-            if let Some((number, Some(note))) = position {
-                complain(&format!("note: {sample} (line {number}): {note}"));
+            if let Some(note) = note {
+                let place = number.map(|it| format!(" (line {it})")).unwrap_or_default();
+                complain(&format!("note: {sample}{place}: {note}"));
             }
             if !self.is_quiet {
                 let classes =
@@ -68,11 +70,11 @@ impl Answers {
         if self.top > 1 {
             answer["top"] = top.into();
         }
-        if let Some((number, note)) = position {
+        if let Some(number) = number {
             answer["line"] = number.into();
-            if let Some(note) = note {
-                answer["note"] = note.into();
-            }
+        }
+        if let Some(note) = note {
+            answer["note"] = note.into();
         }
         line(&answer.to_string());
     }

@@ -77,8 +77,8 @@ fn rows(model: &Model, args: &PredictArgs, pool: &Pool, answers: &mut Answers) -
         questions.remarks().iter().for_each(|remark| complain(&format!("note: {name}: {remark}")));
         let found = model.probabilities(questions.samples(), pool);
         for (row, probabilities) in found.rows().into_iter().enumerate() {
-            let position = Some((questions.line(row), questions.note(row)));
-            answers.print(&format!("{name} row {}", row + 1), probabilities, position);
+            let (sample, line) = (format!("{name} row {}", row + 1), questions.line(row));
+            answers.print(&sample, probabilities, Some(line), questions.note(row));
         }
         let best = found.rows().into_iter().map(|row| answers.ranked(row)[0]);
         table = args.out.is_some().then(|| questions.answered(best));

@@ -12,6 +12,8 @@ pub struct BackboneId {
     size: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     side: Option<usize>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    squeezed: bool,
 }
 
 impl BackboneId {
@@ -28,19 +30,29 @@ impl BackboneId {
     /// ResNet-18, trained on ImageNet as in Wightman et al. 2021.
     #[must_use]
     pub fn resnet18() -> Self {
-        Self { file: Self::RESNET18.to_owned(), size: Self::HUB_BYTES, side: None }
+        Self { file: Self::RESNET18.to_owned(), size: Self::HUB_BYTES, side: None, squeezed: false }
     }
 
     /// The default weights: torchvision's ResNet-18, which learns other photos better.
     #[must_use]
     pub fn torchvision() -> Self {
-        Self { file: Self::TORCHVISION.to_owned(), size: Self::HUB_BYTES, side: None }
+        Self {
+            file: Self::TORCHVISION.to_owned(),
+            size: Self::HUB_BYTES,
+            side: None,
+            squeezed: false,
+        }
     }
 
     /// The id of a file with these bytes.
     #[must_use]
     pub fn of(file: &[u8]) -> Self {
-        Self { file: blake3::hash(file).to_hex().to_string(), size: file.len() as u64, side: None }
+        Self {
+            file: blake3::hash(file).to_hex().to_string(),
+            size: file.len() as u64,
+            side: None,
+            squeezed: false,
+        }
     }
 
     /// The same file, with the means of all four stages as features, for photos of `side` x `side` pixels. The side
@@ -48,6 +60,12 @@ impl BackboneId {
     #[must_use]
     pub fn with_stages(self, side: usize) -> Self {
         Self { side: Some(side.clamp(Self::MIN_SIDE, PHOTO_SIDE)), ..self }
+    }
+
+    /// The same features of all stages, for photos that are squeezed into their square rather than cropped.
+    #[must_use]
+    pub fn squeezed(self, squeezed: bool) -> Self {
+        Self { squeezed: squeezed && self.side.is_some(), ..self }
     }
 
     /// The side of [`BackboneId::with_stages`]. Without one, the features are those of the last stage at 224 pixels.
@@ -59,12 +77,12 @@ impl BackboneId {
     /// The id of the file alone.
     #[must_use]
     pub fn weights(&self) -> Self {
-        Self { side: None, ..self.clone() }
+        Self { side: None, squeezed: false, ..self.clone() }
     }
 
     #[doc(hidden)]
     pub fn frame(&self) -> Frame {
-        self.side.map_or(Frame::TIMM, Frame::whole)
+        self.side.map_or(Frame::TIMM, |side| Frame::whole(side).squeezed(self.squeezed))
     }
 
     /// BLAKE3 of the file, in hexadecimal digits.

@@ -29,7 +29,7 @@ impl Background {
     }
 }
 
-/// How the training files were understood. It has no effect on the weights.
+/// How the training files were understood and weighed, and what a model needs to know of them afterwards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Conventions {
@@ -52,6 +52,22 @@ pub struct Conventions {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub backbone: Option<BackboneId>,
+    /// Whether photos for tuning are squeezed into their square. A backbone's id says that for itself.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub squeezed: bool,
+    /// Whether training draws all classes equally often.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub balanced: bool,
+    /// The divisor of the scores that calibrates probabilities, in hundredths.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub temperature: Option<u16>,
+    /// A summary of the training photos' features, in Base64.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub familiar: Option<String>,
 }
 
 impl Conventions {
@@ -65,6 +81,12 @@ impl Conventions {
     #[doc(hidden)]
     pub fn has_photos(&self) -> bool {
         self.background == Some(Background::Photos)
+    }
+
+    /// The divisor of the scores, if the model is calibrated.
+    #[doc(hidden)]
+    pub fn divisor(&self) -> Option<f32> {
+        self.temperature.map(|it| f32::from(it.max(1)) / 100.0)
     }
 
     /// Whether a version before 0.2.0 may have written these.

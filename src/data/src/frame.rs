@@ -13,27 +13,40 @@ pub enum Turn {
     Last,
 }
 
-/// A photo is resized by its shorter side, and cropped to a central square.
+/// A photo is resized by its shorter side, and cropped to a central square; or it is squeezed into the square.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Frame {
     side: usize,
     resized: usize,
     turn: Turn,
+    is_squeezed: bool,
 }
 
 impl Frame {
     /// The preprocessing of timm's `resnet18.a1_in1k`, whose square keeps 95 % of the shorter side.
-    pub const TIMM: Self = Self { side: PHOTO_SIDE, resized: 235, turn: Turn::First };
+    pub const TIMM: Self =
+        Self { side: PHOTO_SIDE, resized: 235, turn: Turn::First, is_squeezed: false };
 
     /// A square of `side` pixels over the whole shorter side.
     pub fn whole(side: usize) -> Self {
-        Self { side, resized: side, turn: Turn::First }
+        Self { side, resized: side, turn: Turn::First, is_squeezed: false }
     }
 
     /// The same with another [`Turn`].
     #[must_use]
     pub fn turned(self, turn: Turn) -> Self {
         Self { turn, ..self }
+    }
+
+    /// The same square, which holds all of a photo if `is_squeezed`.
+    #[must_use]
+    pub fn squeezed(self, is_squeezed: bool) -> Self {
+        Self { is_squeezed, ..self }
+    }
+
+    /// Whether the longer side is resized to the square, too.
+    pub fn is_squeezed(self) -> bool {
+        self.is_squeezed
     }
 
     /// The side of the square.

@@ -2,6 +2,7 @@
 //!
 //! Rule: a file gets the same answer as from `ffp2p predict`.
 
+mod familiar;
 mod image_reader;
 
 use std::{
@@ -10,7 +11,7 @@ use std::{
     path::Path,
 };
 
-pub(crate) use self::image_reader::ImageReader;
+pub(crate) use self::{familiar::Familiar, image_reader::ImageReader};
 use super::trained_network::Model;
 use crate::{
     data::{Column, Frame, ImageFlaw, Images, MAX_FILE, reframed},
@@ -19,6 +20,9 @@ use crate::{
     pool::Pool,
     text::shown_path,
 };
+
+/// The note on a photo for which [`Prediction::is_unfamiliar`].
+pub(crate) const UNLIKE: &str = "it is unlike the training photos, so the answer is a guess";
 
 /// The likeliest class of a sample.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,6 +34,8 @@ pub struct Prediction {
     pub class: String,
     /// The probabilities of all classes, by label.
     pub probabilities: Vec<f32>,
+    /// Whether it is a photo unlike all those of the training. Only models on features can tell.
+    pub is_unfamiliar: bool,
 }
 
 /// The reason why a model cannot answer.
@@ -101,8 +107,8 @@ impl Model {
         self.predict(&decoded.map_err(|flaw| PredictError::Image(name.to_owned(), flaw))?.0)
     }
 
-    /// Classifies a row with one number for each entry of `spec.form.table`: NaN for a missing number, and 1 or 0
-    /// for a category.
+    /// Classifies a row with one number for each numeric column and each category of `spec.form.table`: NaN for a
+    /// missing number, and 1 or 0 for a category. The number may also be repeated for each entry of its column.
     ///
     /// # Errors
     /// If it has another length, or the model was trained on images.
@@ -110,7 +116,17 @@ impl Model {
         if self.spec.form.table.is_empty() {
             return Err(PredictError::NeedsImage);
         }
-        self.classify(Column::scaled(&self.spec.form.table, numbers))
+        let inputs = &self.spec.form.table;
+        if numbers.len() == inputs.len() {
+            return self.classify(Column::scaled(inputs, numbers));
+        }
+        let wanted = Column::fields(inputs).count();
+        if numbers.len() != wanted {
+            return Err(PredictError::Length { found: numbers.len(), wanted });
+        }
+        let each =
+            Column::fields(inputs).zip(numbers).flat_map(|((_, count), it)| vec![*it; count]);
+        self.classify(Column::scaled(inputs, &each.collect::<Vec<_>>()))
     }
 
     fn image_reader(&self) -> Result<ImageReader, PredictError> {
@@ -126,8 +142,9 @@ impl Model {
         if sample.len() != wanted {
             return Err(PredictError::Length { found: sample.len(), wanted });
         }
+        let is_unfamiliar = Familiar::in_spec(&self.spec).is_some_and(|it| !it.contains(&sample));
         let found = self.probabilities(&Images::new(wanted, sample), &Inline);
-        Ok(self.prediction(found.row(0).to_vec()))
+        Ok(Prediction { is_unfamiliar, ..self.prediction(found.row(0).to_vec()) })
     }
 
     /// The answer that one row of [`Model::probabilities`] gives.
@@ -135,6 +152,6 @@ impl Model {
         let best = probabilities.iter().enumerate().min_by(|a, b| b.1.total_cmp(a.1));
         let label = best.map_or(0, |(label, _)| label);
         let class = self.spec.form.names(label + 1).swap_remove(label);
-        Prediction { label, class, probabilities }
+        Prediction { label, class, probabilities, is_unfamiliar: false }
     }
 }

@@ -13,6 +13,9 @@ macro_rules! as_text {
     (NAME, $value:expr) => {
         spec::name_of(&$value)
     };
+    (COLUMNS, $value:expr) => {
+        $value.join(",")
+    };
     ($other:ident, $value:expr) => {
         $value.to_string()
     };
@@ -128,6 +131,9 @@ macro_rules! builder {
                 let all = Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
+                    ignore: None,
+                    balance: spec.form.conventions.balanced.then_some(true),
+                    crop: spec.form.frame().is_some_and(|it| it.is_squeezed()).then_some(false),
                     tune: spec.form.conventions.has_photos().then_some(true),
                     features: spec.form.conventions.backbone.as_ref().map(spec::Features::of),
                     products: network.layers.is_convolutional().then_some(products),

@@ -20,6 +20,19 @@
 macro_rules! settings_table {
     ($consumer:ident) => {
         $crate::spec::first_settings! { $consumer spec::Preset;
+            "Unusual data" {
+                /// Train on all classes equally often, however many samples they have.
+                /// The model then finds more of a rare class, and raises more false alarms.
+                balance(BOOL): bool, rule: "false";
+
+                /// Leave out these columns of a table.
+                /// Separate their names with commas, or repeat the flag.
+                ignore(COLUMNS): Vec<String>, rule: "none";
+
+                /// Use the central square of each photo; `false` squeezes the whole photo into the square.
+                /// `false` needs features or `--tune`.
+                crop(BOOL): bool, rule: "true, unless most photos are twice as long as wide", inherited: true;
+            }
             "Fine-tuning" {
                 /// Fine-tune a pretrained ResNet-18 on the photos.
                 /// It takes minutes, and several machines share the work. They receive the photos at a reduced size.

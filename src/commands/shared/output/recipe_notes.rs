@@ -4,9 +4,10 @@ use super::{pixel_notes::pixel_note, progress_notes::note, tuning_notes::duratio
 use crate::{
     bench,
     config::Given,
-    data::{Cues, kind_of},
+    data::{Cues, Data, counted, kind_of},
     events::EventSink,
     ff::Objective,
+    pilot,
     pool::Pool,
     sim::useful_machines,
     spec::{ActivationKind, BRANCHES, Placement, Run, Spec, SpecBuilder},
@@ -21,13 +22,22 @@ const SMALL_SIDE: usize = 32;
 
 /// Reports the recipe's choices as flags, and warns of settings that do not suit the images.
 pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec, data, .. }: &Run) {
-    let (network, chosen) = (&spec.network, given.settings.chosen(data).to_flags());
-    // A resumed or fine-tuned run inherits its settings.
-    let start = spec.start.clone().filter(|_| given.init.is_none());
-    if !chosen.is_empty()
-        && given.settings.build(data).is_ok_and(|built| Spec { start, ..built } == *spec)
+    let network = &spec.network;
+    report_choices(sink, given, spec, data);
+    if let Some(frame) =
+        spec.form.frame().filter(|_| given.settings.crop.is_none() && given.init.is_none())
     {
-        note(sink, format!("the recipe chose {}", chosen.join(" ")));
+        if frame.is_squeezed() {
+            note(
+                sink,
+                "each photo is squeezed whole into a square; --crop true uses only its middle",
+            );
+        } else if data.has_oblong_files() {
+            note(
+                sink,
+                "only the central square of a photo is used, so if objects lie near its ends, add --crop false",
+            );
+        }
     }
     if data.backbone().is_some() && given.settings.features.is_none() && given.init.is_none() {
         let Cues { handedness, position, .. } = data.previews().cues();
@@ -72,6 +82,29 @@ pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec,
         if matters {
             note(sink, format!("{cue} may tell these classes apart, {effect}"));
         }
+    }
+}
+
+/// Nothing is said of a resumed or fine-tuned run, which inherits its settings.
+fn report_choices(sink: &mut dyn EventSink, given: &Given, spec: &Spec, data: &Data) {
+    let mut chosen = given.settings.chosen(data);
+    let longest = chosen.epochs.filter(|it| *it > spec.epochs && pilot::chooses_epochs(spec));
+    chosen.epochs = longest.map(|_| spec.epochs).or(chosen.epochs);
+    let Ok(mut built) = given.settings.clone().or(chosen.clone()).build(data) else { return };
+    built.start = spec.start.clone().filter(|_| given.init.is_none());
+    built.form.conventions = spec.form.conventions.clone();
+    if chosen == SpecBuilder::default() || built != *spec {
+        return;
+    }
+    note(sink, format!("the recipe chose {}", chosen.to_flags().join(" ")));
+    if let Some(longest) = longest {
+        let epochs = counted(spec.epochs as usize, "epoch");
+        note(
+            sink,
+            format!(
+                "it stops after {epochs} of {longest}: in trials on the training rows, longer runs did worse"
+            ),
+        );
     }
 }
 

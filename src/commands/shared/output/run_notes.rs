@@ -9,6 +9,7 @@ use crate::{
     cli::OutputArgs,
     config::Given,
     events::{Event, EventSink},
+    model::class_report,
     sharing::Cache,
     spec::{Run, Spec},
     text::{megabytes, shown_path},
@@ -30,6 +31,8 @@ pub(crate) struct RunNotes {
     /// With the run's last epoch, and that epoch's accuracy once it is known.
     verdict: Option<(Verdict, u64, Option<f64>)>,
     comparison: Option<JoinHandle<String>>,
+    /// The run whose last confusion matrix is still to be explained.
+    unexplained: Option<Spec>,
 }
 
 impl RunNotes {
@@ -43,6 +46,7 @@ impl RunNotes {
             is_done: false,
             verdict: None,
             comparison: None,
+            unexplained: None,
         }
     }
 
@@ -63,6 +67,11 @@ impl RunNotes {
     /// Suggests `--tune` at the end, or compares its result with the quick model.
     pub(crate) fn judge_photos(&mut self, given: &Given, run: &Run, threads: usize) {
         self.verdict = Verdict::of(given, run, threads).map(|it| (it, run.spec.epochs, None));
+    }
+
+    /// Says at the end what the accuracy hides.
+    pub(crate) fn explain_score(&mut self, run: &Run) {
+        self.unexplained = (!run.data.is_drawn()).then(|| run.spec.clone());
     }
 
     fn begin_verdict(&mut self) {
@@ -124,7 +133,16 @@ impl EventSink for RunNotes {
         } else if matches!(event, Event::Done { .. }) {
             self.begin_verdict();
         }
-        let is_end = matches!(event, Event::Done { .. } | Event::Stopped(_));
+        if let Event::Confusion { epoch, counts } = event
+            && let Some(Spec { form, network, .. }) =
+                self.unexplained.take_if(|it| it.epochs == *epoch)
+        {
+            let report =
+                class_report(&form.names(network.classes), counts, form.conventions.balanced);
+            self.last.splice(..0, report);
+        }
+        // A node that stays computes the matrix after it is done.
+        let is_end = self.is_done || matches!(event, Event::Done { .. } | Event::Stopped(_));
         let mut notes = if is_end { std::mem::take(&mut self.last) } else { Vec::new() };
         if self.is_json {
             self.emit(notes.drain(..));

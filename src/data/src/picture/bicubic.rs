@@ -26,6 +26,7 @@ fn cubic(x: f64) -> f64 {
 /// The taps for an axis of `length` pixels, stored as means of `block`, of which the first lacks `margin` pixels.
 /// `short` is the image's shorter side.
 fn taps(frame: Frame, length: usize, short: usize, block: usize, margin: usize) -> Vec<Taps> {
+    let short = if frame.is_squeezed() { length } else { short };
     let resized = (frame.resized() as u64 * length as u64 / short as u64) as f64;
     let offset = ((resized - frame.side() as f64) / 2.0).round_ties_even();
     let scale = length as f64 / block as f64 / resized;

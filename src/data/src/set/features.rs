@@ -14,7 +14,7 @@ use crate::{
     probes::{examples, shading::is_shaded},
     shape::Dims,
     source::kind_of,
-    source::reading::{RESIZED_REMARK, TURNED_REMARK},
+    source::reading::{NARROW_REMARK, OBLONG_REMARK, RESIZED_REMARK, TURNED_REMARK},
 };
 
 /// BLAKE3 of an image file.
@@ -53,6 +53,18 @@ impl Data {
     #[doc(hidden)]
     pub fn has_turned_files(&self) -> bool {
         self.remarks.iter().any(|remark| remark.ends_with(TURNED_REMARK))
+    }
+
+    /// Whether the central square of most of its files loses more than a quarter.
+    #[doc(hidden)]
+    pub fn has_oblong_files(&self) -> bool {
+        self.has_narrow_files() || self.remarks.iter().any(|remark| remark == OBLONG_REMARK)
+    }
+
+    /// Whether it loses half.
+    #[doc(hidden)]
+    pub fn has_narrow_files(&self) -> bool {
+        self.remarks.iter().any(|remark| remark == NARROW_REMARK)
     }
 
     /// The set with images that can be shown: itself, or the photos behind its features.

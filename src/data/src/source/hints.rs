@@ -13,6 +13,9 @@ pub struct Hints {
     pub rules: Rules,
     /// The columns of a table that are no inputs.
     pub ignored: Vec<String>,
+    /// Whether a table gets ramps, dates and its most frequent categories. Programs that name the width of their
+    /// first layer rely on one input for each number.
+    pub is_detailed: bool,
 }
 
 /// How files become samples. Runs of earlier versions need their own rules to find their sets again.

@@ -2,10 +2,10 @@
 //!
 //! A sample has near copies if a few of its class are much nearer to it than all the others.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Range};
 
 use super::thumbnail::{Thumbnail, UNRELATED};
-use crate::{set::Split, shape::Dims};
+use crate::{column::Column, set::Split, shape::Dims};
 
 /// Test samples that are examined: at most, and at least.
 const MAX_EXAMINED: usize = 100;
@@ -20,35 +20,51 @@ const MAX_COPIES: usize = 50;
 /// Distinct values that make an input a measurement. Categories match by chance.
 const MIN_VALUES: usize = 16;
 
-pub(crate) fn row_leak_warning(splits: &[Split; 2]) -> Option<String> {
+/// The neighbours of a row, by rank, that may be measurements of the same thing, and those that hardly are.
+const NEAR: Range<usize> = 0..3;
+const FAR: Range<usize> = 25..45;
+
+pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option<String> {
     let train = splits[0].images(1);
-    let is_measured = |input: &usize| {
-        let mut values = BTreeSet::new();
-        (0..train.count())
-            .any(|row| values.insert(train.row(row)[*input]) && values.len() >= MIN_VALUES)
+    let ends = Column::grouped(inputs).scan(0, |end, column| {
+        *end += column.len();
+        Some((*end - column.len()..*end, column[0].text.is_none()))
+    });
+    // The mean of ramps is a number's rank.
+    let level = |row: &[u8], column: &Range<usize>| {
+        (row[column.clone()].iter().map(|it| usize::from(*it)).sum::<usize>() / column.len()) as u8
     };
-    let measured: Vec<usize> = (0..train.width()).filter(is_measured).collect();
+    let is_measured = |(column, is_numeric): &(Range<usize>, bool)| {
+        let mut values = BTreeSet::new();
+        let is_varied =
+            |row| values.insert(level(train.row(row), column)) && values.len() >= MIN_VALUES;
+        *is_numeric && (0..train.count().min(MAX_COMPARED / 256)).any(is_varied)
+    };
+    let measured: Vec<Range<usize>> = ends.filter(is_measured).map(|(column, _)| column).collect();
     if measured.len() < 2 {
         return None;
     }
-    let features = |row: &[u8]| measured.iter().map(|input| row[*input]).collect::<Vec<u8>>();
+    let features =
+        |row: &[u8]| measured.iter().map(|column| level(row, column)).collect::<Vec<u8>>();
     // Values are rounded, so equal ones may be a step apart.
     let distance = |a: &Vec<u8>, b: &Vec<u8>| {
         a.iter().zip(b).map(|(a, b)| 1 + u64::from(a.abs_diff(*b)).pow(2)).sum()
     };
     // With few inputs, wide gaps come by chance.
     let factor = 3 + 16 / measured.len() as u64;
-    let percent = percent(splits, features, distance, |sorted| has_gap(sorted, factor))?;
+    let examined = Examined::of(splits, features)?;
+    let copied =
+        Some(examined.percent(distance, |sorted| has_gap(sorted, factor))).filter(|it| *it >= 40);
     let advice = "name related rows in a column `group`, or give train.csv and test.csv";
-    (percent >= 40).then(|| warning(percent, "rows", advice))
+    copied.or_else(|| examined.percent_in_islands(distance)).map(|it| warning(it, "rows", advice))
 }
 
 pub(crate) fn image_leak_warning(splits: &[Split; 2], dims: Dims) -> Option<String> {
     let is_copied = |sorted: &[u64]| {
         sorted.first().is_some_and(|it| *it < UNRELATED / 50) || has_gap(sorted, 2)
     };
-    let percent =
-        percent(splits, |pixels| Thumbnail::of(dims, pixels), Thumbnail::distance, is_copied)?;
+    let examined = Examined::of(splits, |pixels| Thumbnail::of(dims, pixels))?;
+    let percent = examined.percent(Thumbnail::distance, is_copied);
     (percent >= 30)
         .then(|| warning(percent, "images", "put photos of other scenes into test/CLASS"))
 }
@@ -64,24 +80,71 @@ fn has_gap(sorted: &[u64], factor: u64) -> bool {
     sorted.windows(2).take(MAX_COPIES.min(sorted.len() / 3)).any(|pair| pair[1] > factor * pair[0])
 }
 
-/// The share of the examined samples that `is_copied` accepts, given the sorted distances to their class.
-fn percent<T>(
-    [train, test]: &[Split; 2],
-    features: impl Fn(&[u8]) -> T,
-    distance: impl Fn(&T, &T) -> u64,
-    is_copied: impl Fn(&[u64]) -> bool,
-) -> Option<usize> {
-    let first = |split: &Split, count: usize| -> Vec<(u8, T)> {
-        let labels = split.labels().iter().take(count).enumerate();
-        labels.map(|(row, label)| (*label, features(split.images(1).row(row)))).collect()
-    };
-    let (train, test) =
-        (first(train, MAX_COMPARED / train.images(1).width().max(256)), first(test, MAX_EXAMINED));
-    let copied = test.iter().filter(|(label, sample)| {
-        let class = train.iter().filter(|(other, _)| other == label);
-        let mut distances: Vec<u64> = class.map(|(_, other)| distance(sample, other)).collect();
-        distances.sort_unstable();
-        is_copied(&distances)
-    });
-    (test.len() >= MIN_EXAMINED).then(|| 100 * copied.count() / test.len())
+/// The labels and features of the first samples of both splits.
+struct Examined<T> {
+    train: Vec<(u8, T)>,
+    test: Vec<(u8, T)>,
+}
+
+impl<T> Examined<T> {
+    fn of([train, test]: &[Split; 2], features: impl Fn(&[u8]) -> T) -> Option<Self> {
+        let first = |split: &Split, count: usize| -> Vec<(u8, T)> {
+            let labels = split.labels().iter().take(count).enumerate();
+            labels.map(|(row, label)| (*label, features(split.images(1).row(row)))).collect()
+        };
+        let most = MAX_COMPARED / train.images(1).width().max(256);
+        Some(Self { train: first(train, most), test: first(test, MAX_EXAMINED) })
+            .filter(|it| it.test.len() >= MIN_EXAMINED)
+    }
+
+    /// The share of the test samples that `is_copied` accepts, given the sorted distances to their class.
+    fn percent(
+        &self,
+        distance: impl Fn(&T, &T) -> u64,
+        is_copied: impl Fn(&[u64]) -> bool,
+    ) -> usize {
+        let copied = self.test.iter().filter(|(label, sample)| {
+            let class = self.train.iter().filter(|(other, _)| other == label);
+            let nearest = smallest(class.map(|(_, other)| distance(sample, other)).collect());
+            is_copied(&nearest)
+        });
+        100 * copied.count() / self.test.len()
+    }
+
+    /// The share of the nearest neighbours that have a test sample's class, if that is high while those a little
+    /// further say next to nothing. Then the class belongs to a small group of samples, and not to a region.
+    fn percent_in_islands(&self, distance: impl Fn(&T, &T) -> u64) -> Option<usize> {
+        let (mut near, mut far, mut chance, mut count) = (0.0, 0.0, 0.0, 0.0);
+        for (label, sample) in &self.test {
+            let size = self.train.iter().filter(|(other, _)| other == label).count();
+            if size < FAR.end + FAR.len() {
+                continue;
+            }
+            let all = self.train.iter().enumerate();
+            let sorted =
+                smallest(all.map(|(at, (_, other))| (distance(sample, other), at)).collect());
+            let share = |ranks: Range<usize>| {
+                let same =
+                    sorted[ranks.clone()].iter().filter(|(_, at)| self.train[*at].0 == *label);
+                same.count() as f64 / ranks.len() as f64
+            };
+            (near, far) = (near + share(NEAR), far + share(FAR));
+            (chance, count) = (chance + size as f64 / self.train.len() as f64, count + 1.0);
+        }
+        let are_islands = count >= 3.0 * MIN_EXAMINED as f64
+            && near - chance > 0.55 * (count - chance)
+            && far - chance < 0.4 * (near - chance);
+        are_islands.then(|| (100.0 * (near - chance) / (count - chance)) as usize)
+    }
+}
+
+/// The smallest values in ascending order: as many as the tests above look at.
+fn smallest<T: Ord>(mut values: Vec<T>) -> Vec<T> {
+    let kept = 3 * (MAX_COPIES + 1);
+    if values.len() > kept {
+        values.select_nth_unstable(kept);
+        values.truncate(kept);
+    }
+    values.sort_unstable();
+    values
 }

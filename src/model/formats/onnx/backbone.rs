@@ -100,7 +100,9 @@ fn square(graph: &mut Graph, pixels: &Value, frame: Frame) -> Value {
         graph.op("Gather", &[&shape, &axis])
     });
     let short = graph.op("Min", &[&height, &width]);
-    let [down, across] = [height, width].map(|length| weights(graph, frame, &length, &short));
+    let [down, across] = [height, width].map(|length| {
+        weights(graph, frame, &length, if frame.is_squeezed() { &length } else { &short })
+    });
     let across = graph.op_with("Transpose", &[&across], [("perm", Setting::Ints(vec![1, 0]))]);
     let narrow = graph.op("MatMul", &[pixels, &across]);
     let narrow = as_bytes(graph, &narrow);

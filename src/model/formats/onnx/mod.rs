@@ -10,6 +10,7 @@ mod proto;
 use std::{collections::BTreeMap, io};
 
 use crate::{
+    data::Column,
     ff::{LabelEmbedding, Network, NetworkError, NetworkSpec, Norm, Objective, ResNet, Tensor},
     spec::{Classifier, Spec},
 };
@@ -35,6 +36,8 @@ pub(crate) fn to_onnx(
         Some(tensors) => by_stages(&mut graph, spec, &tensors, &bytes).map_err(io::Error::other)?,
         None => by_layers(&mut graph, spec, &network.tensors(), &bytes),
     };
+    let divisor = spec.form.conventions.divisor();
+    let scores = divisor.map(|it| graph.scalar_op("Mul", &scores, 1.0 / it)).unwrap_or(scores);
     let axis = || ("axis", Setting::Int(1));
     let probabilities = graph.op_with("Softmax", &[&scores], [axis()]);
     let label = graph.op_with("ArgMax", &[&scores], [axis(), ("keepdims", Setting::Int(0))]);
@@ -100,7 +103,7 @@ fn input(graph: &mut Graph, spec: &Spec, backbone: Option<&ResNet>) -> Value {
         let image = graph.input("image", Number::U8, &[form.channels, form.height, form.width]);
         float(graph, &image)
     } else {
-        let row = graph.input("row", Number::F64, &[form.table.len()]);
+        let row = row_input(graph, &form.table);
         let [means, deviations]: [Vec<f64>; 2] = [
             form.table.iter().map(|column| column.mean).collect(),
             form.table.iter().map(|column| column.deviation).collect(),
@@ -120,6 +123,18 @@ fn input(graph: &mut Graph, spec: &Spec, backbone: Option<&ResNet>) -> Value {
         let byte = graph.op("Min", &[&byte, &max]);
         float(graph, &byte)
     }
+}
+
+/// The input `row`, with each number repeated for the ramps of its column.
+fn row_input(graph: &mut Graph, inputs: &[Column]) -> Value {
+    let fields = Column::fields(inputs).count();
+    let row = graph.input("row", Number::F64, &[fields]);
+    if fields == inputs.len() {
+        return row;
+    }
+    let each = Column::fields(inputs).zip(0..).flat_map(|((_, count), at)| vec![at; count]);
+    let each = graph.ints(&each.collect::<Vec<_>>());
+    graph.op_with("Gather", &[&row, &each], [("axis", Setting::Int(1))])
 }
 
 /// Flattens the samples, and applies contrast normalisation or standardisation.

@@ -3,7 +3,10 @@
 /** @typedef {import('./raster.js').Raster} Raster */
 /** @typedef {{ first: number, weights: number[] }} Taps The stored pixels that make one resized pixel. */
 
-/** @typedef {{ side: number, resized: number }} Frame A central square of `side`, after the shorter side is `resized`. */
+/**
+ * A central square of `side`, after the shorter side is `resized`, or both sides if the photo is `squeezed`.
+ * @typedef {{ side: number, resized: number, squeezed?: boolean }} Frame
+ */
 
 /** The sum of the bicubic weights. */
 const ONE = 2 ** 22;
@@ -76,10 +79,10 @@ function cropOffset(resized, side) {
  * @param {Raster} raster
  * @param {Frame} frame
  */
-export function forBackbone(raster, { side, resized: outer }) {
+export function forBackbone(raster, { side, resized: outer, squeezed }) {
   const { width, height, scale: block, margins } = raster;
   const taps = [width, height].map((length, axis) => {
-    const resized = Math.floor((outer * length) / Math.min(width, height));
+    const resized = squeezed ? outer : Math.floor((outer * length) / Math.min(width, height));
     const scale = length / block / resized;
     const reach = Math.max(scale, 1);
     return Array.from({ length: side }, (_, at) => {

@@ -1,8 +1,10 @@
 //! Encodes rows as network inputs. An unreadable cell counts as missing, and is reported.
 
+use std::collections::HashMap;
+
 use super::sheet::Sheet;
 use crate::{
-    column::Column,
+    column::{Column, dates::DatePart},
     error::DataError,
     text::{folded, shown},
 };
@@ -13,7 +15,21 @@ const MAX_QUOTED: usize = 40;
 /// A sheet, and the columns that the inputs come from.
 pub(super) struct Encoder<'a> {
     sheet: &'a Sheet,
-    columns: Vec<(usize, &'a [Column])>,
+    columns: Vec<(usize, &'a [Column], Kind)>,
+}
+
+enum Kind {
+    Numbers,
+    Date(DatePart),
+    Categories(Categories),
+}
+
+/// The positions of a column's categories, as they are spelt and without case.
+struct Categories {
+    exact: HashMap<String, usize>,
+    folded: HashMap<String, usize>,
+    /// The bytes of a row that has none of them.
+    absent: Vec<u8>,
 }
 
 /// A cell that could not be read.
@@ -21,66 +37,124 @@ pub(super) struct Encoder<'a> {
 pub(super) struct BadCell {
     pub(super) row: usize,
     column: usize,
-    /// Whether it should be a number; otherwise it is an unknown category.
+    /// Whether it should be a number or a date; otherwise it is an unknown category.
     pub(super) is_numeric: bool,
+    flaw: &'static str,
 }
 
 impl BadCell {
     pub(super) fn in_words(self, sheet: &Sheet) -> String {
-        let cell: String = sheet.cell(self.row, self.column).chars().take(MAX_QUOTED).collect();
-        let flaw = if self.is_numeric { "is not a number" } else { "was not seen in training" };
-        format!("`{}` in `{}` {flaw}", shown(&cell), shown(&sheet.names()[self.column]))
+        format!("{} {}", quoted(sheet, self.row, self.column), self.flaw)
     }
+}
+
+fn quoted(sheet: &Sheet, row: usize, column: usize) -> String {
+    let cell: String = sheet.cell(row, column).chars().take(MAX_QUOTED).collect();
+    format!("`{}` in `{}`", shown(&cell), shown(&sheet.names()[column]))
 }
 
 impl<'a> Encoder<'a> {
     /// Finds the columns by name, or by position if the table has exactly the inputs and no header.
     pub(super) fn new(sheet: &'a Sheet, inputs: &'a [Column]) -> Result<Self, DataError> {
-        let columns = Column::grouped(inputs);
+        let sources = Column::by_source(inputs);
         let is_in_order =
-            sheet.header().is_none() && columns.clone().count() == sheet.names().len();
-        let place = |(at, inputs): (usize, &'a [Column])| {
-            Ok((if is_in_order { at } else { sheet.column(&inputs[0].name)? }, inputs))
-        };
-        Ok(Self {
-            sheet,
-            columns: columns.enumerate().map(place).collect::<Result<_, DataError>>()?,
-        })
+            sheet.header().is_none() && sources.clone().count() == sheet.names().len();
+        let mut columns = Vec::new();
+        for (at, source) in sources.enumerate() {
+            for inputs in Column::grouped(source) {
+                let name = &inputs[0].name;
+                // A table may also give the parts of a date themselves.
+                let date = Column::date_part(inputs).filter(|_| sheet.find(name).is_none());
+                let name = date.map_or(name.as_str(), |(column, _)| column);
+                let kind = match (date, &inputs[0].text) {
+                    (Some((_, part)), _) => Kind::Date(part),
+                    (None, Some(_)) => Kind::Categories(Categories::of(inputs)),
+                    (None, None) => Kind::Numbers,
+                };
+                columns.push((if is_in_order { at } else { sheet.column(name)? }, inputs, kind));
+            }
+        }
+        Ok(Self { sheet, columns })
     }
 
     /// Whether a row ends before the last input.
     pub(super) fn is_short(&self, row: usize) -> bool {
-        self.columns.iter().any(|(column, _)| *column >= self.sheet.width(row))
+        let width = self.sheet.width(row);
+        self.columns.iter().any(|(column, ..)| *column >= width)
     }
 
     /// Appends the inputs of a row, a byte each.
     pub(super) fn encode(&self, row: usize, bytes: &mut Vec<u8>, mut report: impl FnMut(BadCell)) {
-        for &(column, inputs) in &self.columns {
-            let is_numeric = inputs[0].text.is_none();
-            let is_read = if is_numeric {
-                let number = self.sheet.number(row, column);
-                bytes.push(inputs[0].byte(number));
-                number.is_some()
-            } else {
-                let found = self.category(row, column, inputs);
-                let value = |at| Some(f64::from(u8::from(found == Some(at))));
-                bytes.extend(inputs.iter().enumerate().map(|(at, input)| input.byte(value(at))));
-                found.is_some()
+        let mut reported = None;
+        for &(column, inputs, ref kind) in &self.columns {
+            let (is_read, flaw) = match kind {
+                Kind::Numbers => {
+                    let number = self.sheet.number(row, column);
+                    Column::push_number(inputs, number, bytes);
+                    (number.is_some(), "is not a number")
+                }
+                Kind::Date(part) => {
+                    let number = part.read(self.sheet.cell(row, column));
+                    Column::push_number(inputs, number.flatten(), bytes);
+                    (number.is_some(), "is not a date")
+                }
+                Kind::Categories(categories) => {
+                    let (start, found) =
+                        (bytes.len(), self.category(row, column, inputs, categories));
+                    bytes.extend(&categories.absent);
+                    found.inspect(|at| bytes[start + at] = inputs[*at].byte(Some(1.0)));
+                    (found.is_some(), "was rare or not seen in training")
+                }
             };
-            if !is_read && !self.sheet.text(row, column).is_empty() {
-                report(BadCell { row, column, is_numeric });
+            if !is_read
+                && !self.sheet.text(row, column).is_empty()
+                && reported.replace(column) != Some(column)
+            {
+                let is_numeric = inputs[0].text.is_none();
+                report(BadCell { row, column, is_numeric, flaw });
             }
         }
     }
 
-    /// The category of a cell. Without an exact match, case is ignored and 2.0 equals 2.
-    fn category(&self, row: usize, column: usize, inputs: &[Column]) -> Option<usize> {
-        let text = self.sheet.text(row, column);
-        let known = || inputs.iter().map(|input| input.text.as_deref().unwrap_or_default());
-        known().position(|it| it == text).or_else(|| {
-            let (lower, number) = (folded(text), self.sheet.number(row, column));
-            known()
-                .position(|it| folded(it) == lower || number.is_some() && it.parse().ok() == number)
+    /// Describes the numbers of a row that are far from those of the training.
+    pub(super) fn outliers(&self, row: usize) -> impl Iterator<Item = String> {
+        self.columns.iter().filter_map(move |&(column, inputs, ref kind)| {
+            let number =
+                matches!(kind, Kind::Numbers).then(|| self.sheet.number(row, column))??;
+            let range = Column::exceeded_range(inputs, number)?;
+            let cell = quoted(self.sheet, row, column);
+            Some(format!("{cell} is unlike the training rows ({range}), so the answer is a guess"))
         })
+    }
+
+    /// The category of a cell. Without an exact match, case is ignored and 2.0 equals 2.
+    fn category(
+        &self,
+        row: usize,
+        column: usize,
+        inputs: &[Column],
+        known: &Categories,
+    ) -> Option<usize> {
+        let text = self.sheet.text(row, column);
+        let found = known.exact.get(text).or_else(|| known.folded.get(&folded(text)));
+        found.copied().or_else(|| {
+            let number = self.sheet.number(row, column)?;
+            inputs
+                .iter()
+                .position(|it| it.text.as_ref().and_then(|it| it.parse().ok()) == Some(number))
+        })
+    }
+}
+
+impl Categories {
+    fn of(inputs: &[Column]) -> Self {
+        // In reverse, so that the first of equal keys wins.
+        let texts = inputs.iter().enumerate().rev();
+        let texts = texts.map(|(at, input)| (input.text.clone().unwrap_or_default(), at));
+        Self {
+            folded: texts.clone().map(|(text, at)| (folded(&text), at)).collect(),
+            exact: texts.collect(),
+            absent: inputs.iter().map(|input| input.byte(Some(0.0))).collect(),
+        }
     }
 }

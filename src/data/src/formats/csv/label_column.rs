@@ -30,7 +30,8 @@ pub(super) fn choose(
         let column = sheet.column(name).or_else(|error| position.map(|it| it - 1).ok_or(error))?;
         return Ok((column, remark(column)));
     }
-    let taken: BTreeSet<usize> = inputs.iter().filter_map(|it| sheet.find(&it.name)).collect();
+    let taken: BTreeSet<usize> =
+        Column::by_source(inputs).filter_map(|it| sheet.find(Column::source(it))).collect();
     let is_free = |it: &usize| !taken.contains(it) && sheet.cells(*it).any(|cell| !cell.is_empty());
     let free: Vec<usize> = (0..sheet.names().len()).filter(is_free).collect();
     let choice = of_model(sheet, &free, hints).or_else(|| by_name(sheet, &free));

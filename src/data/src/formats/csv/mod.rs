@@ -80,8 +80,8 @@ pub(crate) fn open(
         let split = if train.is_empty() { &tested } else { &train };
         let rows: Vec<usize> = split.iter().map(|row| row.row).collect();
         let left;
-        (inputs, left) = inputs::fit(sheet, *column, group, &rows)?;
-        remarks.extend(left);
+        (inputs, left) = inputs::fit(sheet, *column, group, &rows, hints)?;
+        remarks.extend(left.into_iter().chain(inputs::giveaway::remark(sheet, &inputs, &train)));
     }
     inputs::check_size(sheet, inputs.len(), train.len().max(tested.len()))?;
     let parts = [(sheet, &train[..]), (&test.as_ref().unwrap_or(&first).sheet, &tested[..])];
@@ -92,7 +92,7 @@ pub(crate) fn open(
         }));
         remarks.push("the test rows are held out of each class (--test-share)".to_owned());
     }
-    remarks.extend(split::row_leak_warning(&splits));
+    remarks.extend(split::row_leak_warning(&splits, &inputs));
     let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), splits)
         .with_remarks(remarks);
     let label = Some(sheet.names()[*column].clone());

@@ -45,6 +45,7 @@ impl Questions {
                     flaws.push(format!("{} and was ignored", odd.in_words(&sheet)));
                 }
             });
+            flaws.extend(encoder.outliers(row).take(MAX_NOTED.saturating_sub(flaws.len()).max(1)));
             notes.push((!flaws.is_empty()).then(|| flaws.join("; ")));
         }
         Ok(Self { sheet, samples: Images::new(inputs.len(), bytes), notes })
@@ -65,7 +66,7 @@ impl Questions {
         self.sheet.line(row)
     }
 
-    /// A note on the unreadable cells of a row.
+    /// A note on the cells of a row that are unreadable, or unlike those of the training.
     pub fn note(&self, row: usize) -> Option<&str> {
         self.notes[row].as_deref()
     }

@@ -44,7 +44,7 @@ impl Sheet {
     ) -> Result<Self, DataError> {
         let texts = inputs.iter().filter_map(|it| it.text.as_ref()).chain(classes);
         let expected = Expected {
-            names: inputs.iter().map(|it| it.name.as_str()).chain(label).collect(),
+            names: Column::by_source(inputs).map(Column::source).chain(label).collect(),
             texts: texts.map(String::as_str).collect(),
         };
         let parsed = dialect::parse(file, &expected)?;
@@ -74,7 +74,8 @@ impl Sheet {
             notations: OnceLock::new(),
         };
         let size = |it: &Column| Some((sheet.find(&it.name)?, it.mean.abs().max(it.deviation)));
-        let sizes = inputs.iter().filter(|input| input.text.is_none()).filter_map(size).collect();
+        let fields = Column::fields(inputs).map(|(it, _)| it);
+        let sizes = fields.filter(|input| input.text.is_none()).filter_map(size).collect();
         Ok(Self { sizes, ..sheet })
     }
 

@@ -1,9 +1,14 @@
-//! Standardisation of a table's columns into one byte per input.
+//! A table's columns as inputs of one byte each.
 //!
 //! Rule: the scale is fitted on the training split and stored with the set and the model. Sums have a fixed
 //! order and the scale is a short decimal, so its bytes are the same on every machine.
 
+pub(crate) mod dates;
+pub(crate) mod ramps;
+
 use serde::{Deserialize, Serialize};
+
+use dates::DatePart;
 
 /// The byte of a column's mean.
 const MEAN: f64 = 128.0;
@@ -23,15 +28,16 @@ const DIGITS: i32 = 4;
 /// Keeps the sum of squares finite.
 const MAX_MAGNITUDE: f64 = 1e100;
 
-/// One input from a table: a numeric column, or the indicator of one category. Serialised as a JSON array.
+/// One input from a table: a standardised numeric column, one of several ramps that share a column's name, or the
+/// indicator of one category. Serialised as a JSON array.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Fields", into = "Fields")]
 pub struct Column {
     /// The name in the first row, or the column's number, from 1.
     pub name: String,
-    /// The mean of the training split.
+    /// The value that becomes 0: the mean of the training split, or the middle of a ramp.
     pub mean: f64,
-    /// The standard deviation of the training split, above 0.
+    /// The difference that becomes 1, above 0: the standard deviation, or an eighth of a ramp.
     pub deviation: f64,
     /// The category that this input indicates, empty for missing cells. `None` for a numeric column.
     pub text: Option<String>,
@@ -59,6 +65,23 @@ impl Column {
         Some(Self { name: name.to_owned(), mean, deviation, text })
     }
 
+    /// An input that is 0 for other rows, however rare its category is.
+    pub(crate) fn indicator(name: &str, text: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            mean: 0.0,
+            deviation: 1.0 / CLIP,
+            text: Some(text.to_owned()),
+        }
+    }
+
+    /// Whether these inputs are ramps and indicators, rather than all standardised.
+    #[doc(hidden)]
+    pub fn are_detailed(inputs: &[Self]) -> bool {
+        Self::grouped(inputs)
+            .any(|it| Self::are_ramps(it) || it[0].text.is_some() && it[0].mean == 0.0)
+    }
+
     /// A number as a byte, in steps of 1/32 deviation around 128; a missing one is the mean.
     #[doc(hidden)]
     pub fn byte(&self, number: Option<f64>) -> u8 {
@@ -67,28 +90,73 @@ impl Column {
         (MEAN + z_score * STEPS).round() as u8
     }
 
-    /// Rows of numbers as bytes; NaN is a missing number.
+    /// Rows of numbers, one for each input, as bytes; NaN is a missing number.
     #[doc(hidden)]
     pub fn scaled(inputs: &[Self], numbers: &[f64]) -> Vec<u8> {
         let cells = inputs.iter().cycle().zip(numbers);
         cells.map(|(input, &number)| input.byte((!number.is_nan()).then_some(number))).collect()
     }
 
-    /// The cell that a byte stands for, roughly; `None` for a category that the row does not have.
+    /// The cell that the bytes of a column's inputs stand for, roughly; `None` if it is missing or unknown.
     #[doc(hidden)]
-    pub fn in_words(&self, byte: u8) -> Option<String> {
-        let z_score = (f64::from(byte) - MEAN) / STEPS;
-        let places = (-libm::log10(self.deviation / STEPS)).round().clamp(0.0, 12.0) as usize;
-        match &self.text {
-            Some(text) => (z_score > 0.0).then(|| text.clone()),
-            None => Some(format!("{:.places$}", self.mean + z_score * self.deviation)),
+    pub fn in_words(column: &[Self], bytes: &[u8]) -> Option<String> {
+        let z_scores = bytes.iter().map(|byte| (f64::from(*byte) - MEAN) / STEPS);
+        let mut inputs = column.iter().zip(z_scores);
+        if column.first()?.text.is_some() {
+            return inputs.find(|(_, z_score)| *z_score > 0.0)?.0.text.clone();
         }
+        if Self::are_ramps(column) && inputs.clone().all(|(_, z_score)| z_score == 0.0) {
+            return None;
+        }
+        let (input, z_score) = inputs.nth(bytes.iter().rposition(|it| *it > 0).unwrap_or(0))?;
+        Some(input.number_in_words(input.mean + z_score * input.deviation))
     }
 
-    /// The inputs by the column that they come from: one for numbers, one for each category otherwise.
+    /// A number with the decimal places that this input tells apart.
+    fn number_in_words(&self, number: f64) -> String {
+        let places = (-libm::log10(self.deviation / STEPS)).round().clamp(0.0, 12.0) as usize;
+        let text = format!("{number:.places$}");
+        let text =
+            if places > 0 { text.trim_end_matches('0').trim_end_matches('.') } else { &text };
+        if text == "-0" { "0" } else { text }.to_owned()
+    }
+
+    /// The inputs by their name: the one or the ramps of a number, or the categories of a column.
     #[doc(hidden)]
     pub fn grouped(inputs: &[Self]) -> impl Iterator<Item = &[Self]> + Clone {
-        inputs.chunk_by(|a, b| a.name == b.name && a.text.is_some())
+        inputs.chunk_by(|a, b| a.name == b.name && a.text.is_some() == b.text.is_some())
+    }
+
+    /// The column and the part of a date that inputs of one name come from.
+    pub(crate) fn date_part(column: &[Self]) -> Option<(&str, DatePart)> {
+        Self::are_ramps(column).then(|| DatePart::named(&column[0].name))?
+    }
+
+    /// The name of the table's column that the first of these inputs comes from.
+    #[doc(hidden)]
+    pub fn source(inputs: &[Self]) -> &str {
+        let first = Self::grouped(inputs).next().unwrap_or_default();
+        let name = first.first().map_or("", |it| &it.name);
+        Self::date_part(first).map_or(name, |(column, _)| column)
+    }
+
+    /// As [`Column::grouped`], with the parts of a date together.
+    #[doc(hidden)]
+    pub fn by_source(mut inputs: &[Self]) -> impl Iterator<Item = &[Self]> + Clone {
+        std::iter::from_fn(move || {
+            let name = Self::source(inputs);
+            let own = Self::grouped(inputs).take_while(|it| Self::source(it) == name);
+            inputs.split_off(..own.map(<[Self]>::len).sum()).filter(|it| !it.is_empty())
+        })
+    }
+
+    /// The numbers that a program supplies for a row, each with its count of inputs: the middle ramp stands for
+    /// its column.
+    #[doc(hidden)]
+    pub fn fields(inputs: &[Self]) -> impl Iterator<Item = (&Self, usize)> {
+        let parts = Self::grouped(inputs)
+            .flat_map(|it| it.chunks(if Self::are_ramps(it) { it.len() } else { 1 }));
+        parts.map(|it| (&it[it.len() / 2], it.len()))
     }
 
     /// Whether the scale is valid. It may come from a peer or a model file.
@@ -111,7 +179,11 @@ fn mean_and_deviation(numbers: &[f64]) -> Option<(f64, f64)> {
         mean = clipped().sum::<f64>() / count;
         deviation = (clipped().map(|x| (x - mean) * (x - mean)).sum::<f64>() / count).sqrt();
     }
-    // A short decimal survives JSON exactly.
+    short(mean, deviation)
+}
+
+/// A scale as short decimals, which survive JSON exactly.
+fn short(mean: f64, deviation: f64) -> Option<(f64, f64)> {
     let power = format!("{deviation:e}").split_once('e')?.1.parse::<i32>().ok()? + 1 - DIGITS;
     let unit: f64 = format!("1e{power}").parse().ok()?;
     let short = |number: f64| format!("{}e{power}", (number / unit).round()).parse::<f64>().ok();

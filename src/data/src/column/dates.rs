@@ -1,0 +1,181 @@
+//! Dates and times, which become a column of numbers for each of their parts.
+//!
+//! Rule: the name of such a column says how to read it, as in `sold (month, day first)`, because a single row
+//! cannot show whether 03/04 is in March.
+
+const MONTHS: &str =
+    "january february march april may june july august september october november december";
+
+/// Longer cells are texts.
+const MAX_LENGTH: usize = 48;
+
+/// Years of two digits from this one on are in the 20th century, as in POSIX.
+const CENTURY_TURN: u32 = 69;
+
+const PARTS: [&str; 5] = ["year", "month", "day", "weekday", "hour"];
+const DAY_FIRST: &str = ", day first";
+
+/// One of the numbers in a date.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DatePart {
+    /// An index into [`PARTS`].
+    part: usize,
+    is_day_first: bool,
+}
+
+impl DatePart {
+    /// The parts of a column, if nearly all of its cells are dates or times.
+    pub(crate) fn all_of<'a>(cells: impl Iterator<Item = &'a str> + Clone) -> Option<Vec<Self>> {
+        let read = |order| cells.clone().filter(|it| parse(it, order).is_some()).count();
+        let (all, day_first, month_first) = (cells.clone().count(), read(true), read(false));
+        let is_ambiguous = || cells.clone().any(|it| parse(it, true) != parse(it, false));
+        // Only the United States put the month first, and they write slashes.
+        let is_day_first = day_first > month_first
+            || day_first == month_first
+                && is_ambiguous()
+                && !cells.clone().any(|it| it.contains('/'));
+        (all > 0 && day_first.max(month_first) * 10 >= all * 9)
+            .then(|| (0..PARTS.len()).map(|part| Self { part, is_day_first }).collect())
+    }
+
+    /// The name of this part of a column.
+    pub(crate) fn name(self, column: &str) -> String {
+        format!("{column} ({}{})", PARTS[self.part], if self.is_day_first { DAY_FIRST } else { "" })
+    }
+
+    /// The reverse of [`DatePart::name`].
+    pub(crate) fn named(name: &str) -> Option<(&str, Self)> {
+        let (column, words) = name.strip_suffix(')')?.rsplit_once(" (")?;
+        let word = words.strip_suffix(DAY_FIRST).unwrap_or(words);
+        let part = PARTS.iter().position(|it| *it == word)?;
+        Some((column, Self { part, is_day_first: word != words }))
+    }
+
+    /// `None` if the cell is no date, and `Some(None)` if it is one without this part.
+    pub(crate) fn read(self, cell: &str) -> Option<Option<f64>> {
+        parse(cell, self.is_day_first).map(|parts| parts[self.part].map(f64::from))
+    }
+}
+
+/// The numbers of [`PARTS`]. Monday is 1, and time zones are ignored.
+fn parse(cell: &str, is_day_first: bool) -> Option<[Option<u32>; 5]> {
+    if cell.len() > MAX_LENGTH {
+        return None;
+    }
+    let (date, hour) = match cell.split_once(':') {
+        Some((head, tail)) => {
+            let date = head.trim_end_matches(|it: char| it.is_ascii_digit());
+            (date.trim_end_matches(['T', ' ', ',']), Some(hour(&head[date.len()..], tail)?))
+        }
+        None => (cell, None),
+    };
+    if date.is_empty() {
+        return hour.map(|_| [None, None, None, None, hour]);
+    }
+    let (year, month, day) = calendar_day(date, is_day_first)?;
+    Some([Some(year), Some(month), day, day.map(|day| weekday(year, month, day)), hour])
+}
+
+fn hour(digits: &str, rest: &str) -> Option<u32> {
+    let hour = digits.parse().ok().filter(|it| *it < 24)?;
+    rest.get(..2)?.parse().ok().filter(|minute: &u8| *minute < 60)?;
+    let has = |half: &[u8]| rest.as_bytes().windows(2).any(|it| it.eq_ignore_ascii_case(half));
+    Some(match (has(b"am"), has(b"pm")) {
+        (true, _) => hour % 12,
+        (_, true) => hour % 12 + 12,
+        _ => hour,
+    })
+}
+
+/// The year, the month and, unless it is left out, the day.
+fn calendar_day(date: &str, is_day_first: bool) -> Option<(u32, u32, Option<u32>)> {
+    let marks = ['-', '/', '.', ' ', ',', '年', '月', '日'];
+    let mut words = date.split(marks).filter(|it| !it.is_empty());
+    let [first, second, third, rest] = std::array::from_fn(|_| words.next());
+    let (first, second) = first.zip(second).filter(|_| rest.is_none())?;
+    let is_year = |word: &str| word.len() == 4 && word.parse::<u32>().is_ok();
+    let (year, month, day) = match third {
+        _ if is_year(first) => (first, second, third),
+        None if is_year(second) => (second, first, None),
+        None => return None,
+        Some(year) if named_month(first).is_some() => (year, first, Some(second)),
+        Some(year) if is_day_first || named_month(second).is_some() => (year, second, Some(first)),
+        Some(year) => (year, first, Some(second)),
+    };
+    let year = match (year.len(), year.parse().ok()?) {
+        (2, year) => year + if year < CENTURY_TURN { 2000 } else { 1900 },
+        (4, year @ 1500..2200) => year,
+        _ => return None,
+    };
+    let month =
+        month.parse().ok().filter(|it| (1..=12).contains(it)).or_else(|| named_month(month))?;
+    let day = day.map(|day| day.parse().ok().filter(|it| (1..=31).contains(it)));
+    (day != Some(None)).then(|| (year, month, day.flatten()))
+}
+
+/// An English name, or its first three letters or more.
+fn named_month(word: &str) -> Option<u32> {
+    let is_it = |name: &str| name.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word));
+    let is_name = word.len() >= 3 && word.starts_with(char::is_alphabetic);
+    is_name.then(|| MONTHS.split(' ').position(is_it)).flatten().map(|at| at as u32 + 1)
+}
+
+/// Sakamoto's method.
+fn weekday(year: u32, month: u32, day: u32) -> u32 {
+    let year = year - u32::from(month < 3);
+    let offset = [0, 3, 2, 5, 0, 3, 5, 1, 4, 6, 2, 4][month as usize - 1];
+    (year + year / 4 - year / 100 + year / 400 + offset + day + 6) % 7 + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn usual_spellings_give_the_same_parts() {
+        let friday = [2024, 5, 17, 5].map(Some);
+        for cell in [
+            "2024-05-17",
+            "2024/5/17",
+            "5/17/24",
+            "17 May 2024",
+            "May 17, 2024",
+            "17-MAY-24",
+            "2024年5月17日",
+        ] {
+            assert_eq!(parse(cell, false).unwrap()[..4], friday, "{cell}");
+        }
+        assert_eq!(parse("17.05.2024", true).unwrap()[..4], friday);
+        for cell in ["2024-05-17T13:05:00+02:00", "5/17/2024 1:05 PM", "13:05"] {
+            assert_eq!(parse(cell, false).unwrap()[4], Some(13), "{cell}");
+        }
+        assert_eq!(parse("Dec 1999", false), Some([Some(1999), Some(12), None, None, None]));
+        for cell in [
+            "",
+            "May",
+            "1.2.3",
+            "10.0.0.1",
+            "555-12-1234",
+            "2024-13-01",
+            "3:2",
+            "é:é",
+            "1:é1",
+            "Main St 2024",
+        ] {
+            assert_eq!(parse(cell, false), None, "{cell}");
+        }
+    }
+
+    #[test]
+    fn the_column_decides_whether_the_day_comes_first_and_its_name_remembers() {
+        let month =
+            |cells: &[&str]| DatePart::all_of(cells.iter().copied()).map(|it| it[1].name("a (b)"));
+        assert_eq!(month(&["03/04/2024", "25/04/2024"]).unwrap(), "a (b) (month, day first)");
+        assert_eq!(month(&["03/04/2024", "04/25/2024"]).unwrap(), "a (b) (month)");
+        assert_eq!(month(&["03.04.2024"]).unwrap(), "a (b) (month, day first)");
+        assert_eq!(month(&["2024-04-03"]).unwrap(), "a (b) (month)");
+        assert_eq!(month(&["2024-04-03", "soon"]), None);
+        let (column, part) = DatePart::named("a (b) (month, day first)").unwrap();
+        assert_eq!((column, part.read("03/04/2024")), ("a (b)", Some(Some(4.0))));
+    }
+}

@@ -1,0 +1,192 @@
+//! Classifies columns as numbers, dates, categories or unusable, and fits their inputs.
+
+pub(super) mod giveaway;
+mod profile;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{identifiers::is_row_id, sheet::Sheet};
+use crate::{
+    column::{Column, dates::DatePart},
+    error::DataError,
+    limits::{self, MAX_PIXELS},
+    source::hints::Hints,
+    summary::counted,
+    text::{shown, thousands},
+};
+use profile::{Detail, FEW_TEXTS, Profile};
+
+/// Inputs of one column, at most.
+const MAX_RAMPS: usize = 48;
+const MAX_CATEGORIES: usize = 256;
+
+/// Detail is given up until the inputs fit a spec, and all rows take no more memory than this.
+const MAX_JSON_BYTES: usize = 48 << 10;
+const MAX_ENCODED_BYTES: usize = 256 << 20;
+
+/// Rows that quantiles come from, and cells that show whether a column holds dates.
+const MAX_SAMPLED: usize = 100_000;
+const MAX_DATES: usize = 2000;
+
+/// Different numbers that may still be categories, as in 0, 1, 2, `3+`.
+const FEW_NUMBERS: usize = 10;
+
+/// A column is numeric if it has this many numbers per text cell.
+const RARE_TEXTS: usize = 20;
+
+const MAX_LISTED: usize = 5;
+
+/// What is made of a column, or why it has no inputs.
+type Fitted<T> = Result<Vec<T>, &'static str>;
+
+const EMPTY: &str = "empty";
+const CONSTANT: &str = "always the same";
+const VARIED: &str = "too many different texts";
+
+/// Fits the inputs on `rows`. Also returns a remark on the columns that are left out.
+pub(super) fn fit(
+    sheet: &Sheet,
+    label: usize,
+    group: Option<usize>,
+    rows: &[usize],
+    hints: &Hints,
+) -> Result<(Vec<Column>, Option<String>), DataError> {
+    let ignored = hints.ignored.iter().map(|name| sheet.column(name));
+    let mut unused: BTreeMap<usize, &str> = BTreeMap::new();
+    unused.extend(group.map(|column| (column, "it names groups of rows")));
+    for column in ignored {
+        unused.insert(column?, "--ignore");
+    }
+    if !hints.is_detailed {
+        return each_column(sheet, label, &unused, |column| standardised(sheet, column, rows));
+    }
+    let (profiles, remark) = each_column(sheet, label, &unused, |it| profiles(sheet, it, rows))?;
+    let ramps = (rows.len().isqrt() / 4).clamp(2, MAX_RAMPS);
+    let mut detail = Detail { ramps, categories: MAX_CATEGORIES };
+    loop {
+        let inputs: Vec<Column> = profiles.iter().flat_map(|it| it.inputs(detail)).collect();
+        let fits = inputs.len() * rows.len() <= MAX_ENCODED_BYTES
+            && serde_json::to_vec(&inputs).is_ok_and(|it| it.len() <= MAX_JSON_BYTES);
+        if fits || detail.ramps < 2 && detail.categories <= FEW_TEXTS / 4 {
+            return Ok((inputs, remark));
+        }
+        let categories = (detail.categories * 3 / 4).max(FEW_TEXTS / 4);
+        detail = Detail { ramps: detail.ramps * 3 / 4, categories };
+    }
+}
+
+/// Fits all columns but the label and the `unused` ones, and names those that are left out.
+fn each_column<T>(
+    sheet: &Sheet,
+    label: usize,
+    unused: &BTreeMap<usize, &'static str>,
+    fit: impl Fn(usize) -> Fitted<T>,
+) -> Result<(Vec<T>, Option<String>), DataError> {
+    let (mut inputs, mut left) = (Vec::new(), BTreeMap::<&str, Vec<String>>::new());
+    for column in (0..sheet.names().len()).filter(|&column| column != label) {
+        let is_empty = || sheet.cells(column).all(str::is_empty);
+        let reason = unused.get(&column).copied().or_else(|| is_empty().then_some(EMPTY));
+        match reason.map_or_else(|| fit(column), Err) {
+            // A trailing separator does not start a column.
+            Err(EMPTY) if sheet.header().is_none_or(|header| header[column].is_empty()) => {}
+            Ok(found) => inputs.extend(found),
+            Err(reason) => {
+                left.entry(reason).or_default().push(shown(&sheet.names()[column]).into_owned());
+            }
+        }
+    }
+    let count = left.values().map(Vec::len).sum();
+    let reasons = left.iter().map(|(reason, names)| {
+        let more = names.len().saturating_sub(MAX_LISTED);
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        format!("{}{more} ({reason})", names[..names.len().min(MAX_LISTED)].join(", "))
+    });
+    let reasons: Vec<_> = reasons.collect();
+    let remark = format!("{} left out: {}", counted(count, "column"), reasons.join(", "));
+    if inputs.is_empty() {
+        let reason =
+            format!("nothing to learn from ({remark}); add a column of numbers or categories");
+        return Err(sheet.error_at(None, None, reason));
+    }
+    Ok((inputs, Some(remark).filter(|_| count > 0)))
+}
+
+/// The numbers in these rows; `None` for a column of texts.
+fn numbers(sheet: &Sheet, column: usize, rows: &[usize]) -> Option<Fitted<f64>> {
+    holds_numbers(sheet, column).then(|| match is_row_id(sheet, column) {
+        true => Err("it only numbers the rows"),
+        false => Ok(rows.iter().filter_map(|&row| sheet.number(row, column)).collect()),
+    })
+}
+
+/// One profile for numbers or categories, and one for each part of a date that varies.
+fn profiles(sheet: &Sheet, column: usize, rows: &[usize]) -> Fitted<Profile> {
+    let name = &sheet.names()[column];
+    // A prime step keeps clear of the order of the classes.
+    let step = [1, 3, 7, 11].into_iter().find(|it| rows.len() <= it * MAX_SAMPLED).unwrap_or(13);
+    let sampled: Vec<usize> = rows.iter().copied().step_by(step).collect();
+    if let Some(found) = numbers(sheet, column, &sampled) {
+        let mut found = found?;
+        if step > 1 {
+            let all = rows.iter().filter_map(|&row| sheet.number(row, column).map(|it| [it; 2]));
+            found.extend(all.reduce(|a, b| [a[0].min(b[0]), a[1].max(b[1])]).into_iter().flatten());
+        }
+        return Profile::of_numbers(name, found).map(|it| vec![it]).ok_or(CONSTANT);
+    }
+    let texts = sampled.iter().map(|&row| sheet.text(row, column));
+    let Some(parts) = DatePart::all_of(texts.clone().filter(|it| !it.is_empty()).take(MAX_DATES))
+    else {
+        return Profile::of_texts(name, texts).map(|it| vec![it]);
+    };
+    let profile = |part: DatePart| {
+        let numbers = texts.clone().filter_map(|text| part.read(text).flatten());
+        Profile::of_numbers(&part.name(name), numbers.collect())
+    };
+    Some(parts.into_iter().filter_map(profile).collect::<Vec<_>>())
+        .filter(|it| !it.is_empty())
+        .ok_or(CONSTANT)
+}
+
+/// One input for numbers, or one for each of a few categories.
+fn standardised(sheet: &Sheet, column: usize, rows: &[usize]) -> Fitted<Column> {
+    let name = &sheet.names()[column];
+    if let Some(numbers) = numbers(sheet, column, rows) {
+        return Column::of(name, None, &numbers?).map(|column| vec![column]).ok_or(CONSTANT);
+    }
+    let texts: BTreeSet<&str> = rows.iter().map(|&row| sheet.text(row, column)).collect();
+    if texts.len() > FEW_TEXTS || texts.len() * 2 > rows.len() {
+        return Err(VARIED);
+    }
+    let input = |text: &&str| {
+        let is_it = |&row: &usize| f64::from(u8::from(sheet.text(row, column) == *text));
+        Column::of(name, Some(text), &rows.iter().map(is_it).collect::<Vec<_>>())
+    };
+    let inputs: Vec<Column> = texts.iter().filter_map(input).collect();
+    if inputs.is_empty() { Err(CONSTANT) } else { Ok(inputs) }
+}
+
+/// Whether a column is one of numbers, perhaps with odd cells, judged by all its rows.
+fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
+    let has_number = |row: &usize| sheet.number(*row, column).is_some();
+    let (numbers, mut odd): (Vec<_>, Vec<_>) = (0..sheet.rows()).partition(has_number);
+    odd.retain(|row| !sheet.text(*row, column).is_empty());
+    if odd.len() * RARE_TEXTS <= numbers.len() {
+        return true;
+    }
+    // Limits of detection, such as `<0.1` and `<0.2`, count as one text.
+    let text = |row: &usize| sheet.cell(*row, column).split(['<', '>', '≤', '≥']).next();
+    let [numbers, odd] =
+        [numbers, odd].map(|rows| rows.iter().map(text).collect::<BTreeSet<_>>().len());
+    numbers > FEW_NUMBERS.min(sheet.rows() / 2) && numbers > 3 * odd
+}
+
+/// Checks that a split with this many rows and inputs is within the limits.
+pub(super) fn check_size(sheet: &Sheet, inputs: usize, rows: usize) -> Result<(), DataError> {
+    let refused = |reason| sheet.error_at(None, None, reason);
+    if inputs > MAX_PIXELS {
+        let (inputs, most) = (counted(inputs, "input"), thousands(MAX_PIXELS as u64));
+        return Err(refused(format!("{inputs}, where the limit is {most}; use fewer columns")));
+    }
+    limits::check_split(rows, inputs, "rows", "use a part of the table")
+        .map_err(|limit| refused(limit.to_string()))
+}

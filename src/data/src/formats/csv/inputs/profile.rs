@@ -1,0 +1,87 @@
+//! What a column holds, and the inputs that keep most of it.
+
+use std::collections::{BTreeMap, HashMap};
+
+use crate::{
+    column::{Column, ramps::Distribution},
+    text::folded,
+};
+
+/// With more different texts, only those that are frequent enough to be learnt are kept.
+pub(super) const FEW_TEXTS: usize = 64;
+const MIN_ROWS: usize = 5;
+
+/// Longer texts are no categories.
+const MAX_TEXT_BYTES: usize = 200;
+
+/// How many inputs a column may have.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Detail {
+    /// With fewer than two, numbers are standardised.
+    pub(super) ramps: usize,
+    pub(super) categories: usize,
+}
+
+#[derive(Debug)]
+pub(super) enum Profile {
+    Numbers {
+        standardised: Column,
+        distribution: Distribution,
+    },
+    /// The most frequent come first.
+    Categories {
+        name: String,
+        texts: Vec<String>,
+    },
+}
+
+impl Profile {
+    /// `None` for a constant.
+    pub(super) fn of_numbers(name: &str, numbers: Vec<f64>) -> Option<Self> {
+        let standardised = Column::of(name, None, &numbers)?;
+        Some(Self::Numbers { standardised, distribution: Distribution::of(numbers)? })
+    }
+
+    /// Texts that differ only in case are one category, under its most frequent spelling.
+    pub(super) fn of_texts<'a>(
+        name: &str,
+        texts: impl Iterator<Item = &'a str>,
+    ) -> Result<Self, &'static str> {
+        let (mut spellings, mut rows) = (HashMap::<&str, usize>::new(), 0);
+        texts.inspect(|_| rows += 1).for_each(|text| *spellings.entry(text).or_default() += 1);
+        let mut merged = BTreeMap::<String, (usize, (usize, &str))>::new();
+        for (text, count) in spellings {
+            let (all, usual) = merged.entry(folded(text)).or_default();
+            (*all, *usual) = (*all + count, (count, text).max(*usual));
+        }
+        if merged.len() < 2 {
+            return Err(super::CONSTANT);
+        }
+        let are_few = merged.len() <= FEW_TEXTS && merged.len() * 2 <= rows;
+        let is_kept = |(count, text): &(usize, &str)| {
+            (are_few || *count >= MIN_ROWS) && text.len() <= MAX_TEXT_BYTES
+        };
+        let all = merged.into_values().map(|(count, (_, text))| (count, text));
+        let mut kept: Vec<_> = all.filter(is_kept).collect();
+        if kept.iter().map(|(count, _)| count).sum::<usize>() * 10 < rows {
+            return Err(super::VARIED);
+        }
+        kept.sort_by_key(|(count, _)| std::cmp::Reverse(*count));
+        let texts = kept.into_iter().map(|(_, text)| text.to_owned()).collect();
+        Ok(Self::Categories { name: name.to_owned(), texts })
+    }
+
+    pub(super) fn inputs(&self, detail: Detail) -> Vec<Column> {
+        match self {
+            Self::Numbers { standardised, .. } if detail.ramps < 2 => vec![standardised.clone()],
+            Self::Numbers { standardised, distribution } => {
+                distribution.ramps(&standardised.name, detail.ramps)
+            }
+            Self::Categories { name, texts } => {
+                let mut kept: Vec<_> = texts.iter().take(detail.categories).collect();
+                kept.sort();
+                kept.into_iter().map(|text| Column::indicator(name, text)).collect()
+            }
+        }
+    }
+}

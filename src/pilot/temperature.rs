@@ -1,0 +1,75 @@
+//! Temperature scaling (Guo et al. 2017): one divisor of the scores that makes probabilities match how often a
+//! model is right.
+
+use ndarray::Array2;
+
+/// The temperatures that are tried, in hundredths, and the step between them in percent.
+const COLDEST: u16 = 25;
+const HOTTEST: u16 = 800;
+const STEP: u16 = 6;
+
+/// A model's answers for samples that it has not learnt.
+pub(super) struct HeldOut {
+    logits: Array2<f64>,
+    labels: Vec<u8>,
+}
+
+impl HeldOut {
+    pub(super) fn new(probabilities: &Array2<f32>, labels: Vec<u8>) -> Self {
+        let logits = probabilities.mapv(|it| libm::log(f64::from(it.max(f32::MIN_POSITIVE))));
+        Self { logits, labels }
+    }
+}
+
+/// The best temperature, and the mean cross-entropy with it.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Fit {
+    pub(super) hundredths: u16,
+    pub(super) loss: f64,
+}
+
+impl Fit {
+    /// With `is_balanced`, each class counts the same, however many samples it has.
+    pub(super) fn of(parts: &[HeldOut], is_balanced: bool) -> Self {
+        let samples = || parts.iter().flat_map(|it| it.logits.rows().into_iter().zip(&it.labels));
+        let mut counts = [0.0; 1 << u8::BITS];
+        samples().for_each(|(_, label)| counts[usize::from(*label)] += 1.0);
+        // As in Platt 1999: a few samples without a mistake do not justify certainty.
+        let doubt = 1.0 / (counts.iter().sum::<f64>() + 2.0);
+        let at = |hundredths: u16| {
+            let (mut sum, mut weights, scale) = (0.0, 0.0, 100.0 / f64::from(hundredths));
+            for (logits, &label) in samples() {
+                let total = libm::log(logits.iter().map(|it| libm::exp(it * scale)).sum());
+                let mean = logits.iter().sum::<f64>() / logits.len() as f64;
+                let target = (1.0 - doubt) * logits[usize::from(label)] + doubt * mean;
+                let weight = if is_balanced { 1.0 / counts[usize::from(label)] } else { 1.0 };
+                (sum, weights) = (sum + weight * (total - target * scale), weights + weight);
+            }
+            Self { hundredths, loss: sum / weights }
+        };
+        let next = |it: &u16| Some(it + it * STEP / 100).filter(|it| *it <= HOTTEST);
+        let all = std::iter::successors(Some(COLDEST), next).map(at);
+        all.min_by(|a, b| a.loss.total_cmp(&b.loss)).unwrap_or_else(|| at(100))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The confidence after calibration, where a model says `said` and is right in `right` of `count` samples.
+    fn calibrated(said: f32, right: usize, count: usize) -> f64 {
+        let probabilities = Array2::from_shape_fn((count, 2), |(_, at)| [said, 1.0 - said][at]);
+        let labels = (0..count).map(|at| u8::from(at >= right)).collect();
+        let fit = Fit::of(&[HeldOut::new(&probabilities, labels)], false);
+        let odds = f64::from(said / (1.0 - said)).powf(100.0 / f64::from(fit.hundredths));
+        odds / (1.0 + odds)
+    }
+
+    #[test]
+    fn confidence_comes_to_match_the_share_of_right_answers() {
+        assert!((calibrated(0.99, 750, 1000) - 0.75).abs() < 0.01);
+        assert!((calibrated(0.7, 950, 1000) - 0.95).abs() < 0.01);
+        assert!((0.95..0.99).contains(&calibrated(0.9999, 20, 20)));
+    }
+}
