@@ -14,7 +14,6 @@ use crate::config::SpecFlags;
 pub use machine::{ForgetArgs, InviteArgs};
 pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
 pub use project::{OpenArgs, ProjectsArgs, ProjectsCommand};
-pub(crate) use shared::parse_name;
 pub use shared::{KeepArgs, NetworkArgs, NodeArgs, OutputArgs};
 
 /// The parsed command line.

@@ -4,21 +4,23 @@
 
 use std::collections::BTreeMap;
 
-use super::machine::report_kept;
-use super::shared::{
-    checks::ALL,
-    error::CommandError,
-    network::{
-        run_discovery::{
-            Discovery, add_details, discover_runs, locked_as_json, preparation_as_json,
+use super::{
+    machine::report_kept,
+    shared::{
+        checks::ALL,
+        error::CommandError,
+        network::{
+            run_discovery::{
+                Discovery, add_details, discover_runs, locked_as_json, preparation_as_json,
+            },
+            runtime::runtime,
         },
-        runtime::runtime,
+        storage::saved_runs::{find_saved, saved_as_json, saved_as_text, unreadable_as_text},
     },
-    storage::saved_runs::{find_saved, saved_as_json, saved_as_text},
 };
 use crate::{
     cli::{RunsArgs, RunsCommand},
-    store::{Disk, StateDir, other_version},
+    store::StateDir,
     text::megabytes,
     traces::layouts,
     view::line,
@@ -36,14 +38,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
             line(&format!("no run is kept in {}", state.path().display()));
         }
         for folder in unreadable.iter().filter(|_| !args.json) {
-            let version = Disk::stores(folder).iter().find_map(|store| other_version(store));
-            let (folder, own) = (folder.display(), env!("CARGO_PKG_VERSION"));
-            line(&match version {
-                Some(version) => format!(
-                    "the run in {folder} was written by {version}; this is ffp2p {own}, so open it with that version"
-                ),
-                None => format!("no run can be read in {folder}: its spec is missing or damaged"),
-            });
+            line(&unreadable_as_text(folder));
         }
         runs.iter()
             .for_each(|run| line(&if args.json { saved_as_json(run) } else { saved_as_text(run) }));

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::shared::{
     error::CommandError,
     network::{
-        observer::Observer, run_discovery::join_flags, run_search::find_run, runtime::runtime,
+        access::find_and_unlock, observer::Observer, run_discovery::join_flags, runtime::runtime,
     },
 };
 use crate::{
@@ -43,12 +43,9 @@ struct Status<'a> {
 pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
     let text = runtime()?.block_on(async {
         let mut network = args.network.visitor()?;
-        let found = find_run(&mut network, args.run.as_deref()).await?;
+        let found = find_and_unlock(&mut network, args.run.as_deref(), None).await?;
         let spec = found.spec()?;
-        let mut observer = Observer::join(spec, Role::Onlooker, network).await?;
-        while observer.elapsed() < listen_time() {
-            observer.step().await?;
-        }
+        let observer = Observer::listen(spec, network, listen_time()).await?;
         let data = observer.descriptions().values().find_map(|about| about.data.as_ref());
         let status = Status { spec, observer: &observer, snapshot: observer.snapshot(), data };
         let text = if args.json { status.as_json() } else { status.as_table() };

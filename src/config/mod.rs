@@ -58,6 +58,15 @@ impl From<FeaturesError> for SpecArgsError {
     }
 }
 
+/// Why the model that a run begins with cannot be had.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InputError {
+    #[error("{0}")]
+    Wrong(String),
+    #[error(transparent)]
+    Model(#[from] ModelError),
+}
+
 /// The settings from flags and spec file combined, with the name of the data set.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Given {

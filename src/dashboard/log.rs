@@ -1,22 +1,21 @@
-//! Writes and reads event logs: one timestamped JSON object per line.
+//! Writes event logs: one timestamped JSON object per line.
 //!
 //! Rule: a full disk never stops a run. Logs get shared, so they never contain the page's token.
 
 use std::{
     fmt,
     fs::{self, File},
-    io::{self, BufRead, BufReader, Read as _, Seek as _, SeekFrom, Write as _},
+    io::{self, BufReader, Seek as _, SeekFrom, Write as _},
     path::Path,
     time::Instant,
 };
 
 use ffp2p_files::{check_own_folder, open_private_file, output_file};
-use serde::Deserialize;
 use serde_json::json;
 
 use super::DashboardError;
 use crate::{
-    events::{Event, EventSink, PROGRESS},
+    events::{Event, EventSink, log_file::read_from},
     store::StateDir,
 };
 
@@ -25,8 +24,6 @@ const MAX_KEPT_BYTES: u64 = 256 << 20;
 
 /// How much of a log is searched for its last timestamp.
 const TAIL_BYTES: u64 = 1 << 20;
-
-const MAX_LINE_BYTES: u64 = 16 << 20;
 
 /// A sink that writes events to a file and forwards them.
 pub struct Logged {
@@ -197,47 +194,4 @@ fn new_log(path: &Path) -> io::Result<File> {
         fs::rename(path, output_file::backup_name(path)?)?;
     }
     File::create(path)
-}
-
-#[derive(Deserialize)]
-struct Line {
-    /// Missing in the output of `--json`.
-    at: Option<u64>,
-    run_name: Option<String>,
-    #[serde(flatten)]
-    event: Event,
-}
-
-/// Reads a log: calls `take` with each event, its time in milliseconds and the run's name if the line has it.
-/// Returns the number of unreadable lines.
-///
-/// # Errors
-/// If the file cannot be read.
-pub(super) fn read(path: &Path, take: impl FnMut(&Event, u64, Option<&str>)) -> io::Result<usize> {
-    read_from(BufReader::new(File::open(path)?), take)
-}
-
-fn read_from(
-    mut file: impl BufRead,
-    mut take: impl FnMut(&Event, u64, Option<&str>),
-) -> io::Result<usize> {
-    let (mut line, mut unreadable, mut clock) = (Vec::new(), 0, 0);
-    while (&mut file).take(MAX_LINE_BYTES).read_until(b'\n', &mut line)? > 0 {
-        match serde_json::from_slice(&line) {
-            Ok(Line { at, run_name, event }) => {
-                // Without times, the regular `progress` events are the clock.
-                if matches!(event, Event::Progress { .. }) {
-                    clock += PROGRESS.as_millis() as u64;
-                }
-                take(&event, at.unwrap_or(clock), run_name.as_deref());
-            }
-            // `--json` repeats one event under its older name.
-            Err(_)
-                if serde_json::from_slice(&line)
-                    .is_ok_and(|it: serde_json::Value| it["event"] == "turn") => {}
-            Err(_) => unreadable += usize::from(!line.trim_ascii().is_empty()),
-        }
-        line.clear();
-    }
-    Ok(unreadable)
 }

@@ -6,6 +6,7 @@
 mod assets;
 mod curves_csv;
 mod event_history;
+pub(crate) mod home;
 mod log;
 mod prometheus;
 mod server;
@@ -21,7 +22,7 @@ use std::{
 };
 
 use crate::{
-    events::{Event, EventSink},
+    events::{Event, EventSink, log_file},
     text::shown_path,
 };
 pub(crate) use assets::{HOME, named as asset};
@@ -152,11 +153,6 @@ pub(crate) fn listen(address: Option<&str>) -> Result<TcpListener, DashboardErro
     }
 }
 
-/// Calls `take` with each event of a log.
-pub(crate) fn read_log(path: &Path, mut take: impl FnMut(&Event)) -> Result<(), DashboardError> {
-    read(path, |event, _, _| take(event)).map(drop)
-}
-
 /// The losses and accuracies in a log, as CSV.
 pub(crate) fn curves_of(path: &Path) -> Result<String, DashboardError> {
     let mut table = curves_csv::HEAD.to_owned();
@@ -164,13 +160,13 @@ pub(crate) fn curves_of(path: &Path) -> Result<String, DashboardError> {
     Ok(table)
 }
 
-/// As [`log::read`], but a file without events is an error.
+/// As [`log_file::read`], but a file without events is an error.
 fn read(
     path: &Path,
     mut take: impl FnMut(&Event, u64, Option<&str>),
 ) -> Result<usize, DashboardError> {
     let mut is_empty = true;
-    let unreadable = log::read(path, |event, at, name| {
+    let unreadable = log_file::read(path, |event, at, name| {
         is_empty = false;
         take(event, at, name);
     });

@@ -134,7 +134,7 @@ fn the_nodes_of_one_host_share_a_log() {
     std::fs::create_dir(path.parent().unwrap()).unwrap();
     let times = || {
         let mut times = Vec::new();
-        log::read(&path, |_, at, _| times.push(at)).unwrap();
+        log_file::read(&path, |_, at, _| times.push(at)).unwrap();
         times
     };
     let (first, _second) = (kept(), kept());

@@ -2,6 +2,7 @@
 //!
 //! Rule: scripts rely on these names and meanings. Events and fields may be added, but none may change.
 
+pub(crate) mod log_file;
 mod parts;
 mod rate;
 pub(crate) mod ready;
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use parts::is_false;
 pub use parts::{Former, LinkTraffic, Stopped};
-pub(crate) use rate::{PROGRESS, StepRate};
+pub(crate) use rate::{PROGRESS, StepRate, speed};
 
 /// Receives the events of a run in order.
 ///

@@ -10,6 +10,7 @@ mod driver;
 mod error;
 mod inputs;
 mod jobs;
+pub(crate) mod joining;
 mod peers;
 mod persistence;
 mod reporting;
@@ -23,6 +24,7 @@ pub(crate) use error::MAX_MACHINES;
 pub use error::NodeError;
 pub use ffp2p_net::{Config as Network, Listen};
 pub(crate) use inputs::input_of;
+pub use joining::JoinError;
 pub(crate) use peers::{
     announcement::{Announcement, wait_for_end},
     departure::{Departure, Fits, Freedom, Move},

@@ -11,6 +11,8 @@ pub(crate) mod disk_tests;
 mod error;
 mod files;
 mod guard;
+#[cfg(feature = "net")]
+pub(crate) mod kept;
 mod origin;
 mod state_dir;
 mod writer;

@@ -2,11 +2,10 @@
 
 use super::{
     machines::Machines,
-    sentences::speed,
     speed::{Estimate, SpeedEstimator},
 };
 use crate::{
-    events::Event,
+    events::{Event, speed},
     text::{duration, thousands},
 };
 

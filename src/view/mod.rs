@@ -14,5 +14,5 @@ mod terminal;
 pub use output::complain;
 pub(crate) use output::line;
 pub use queue::Log;
-pub(crate) use sentences::{sentence, speed, time_spent, trained};
+pub(crate) use sentences::{sentence, time_spent, trained};
 pub use sinks::{JsonLines, TextView, for_stdout};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     events::{Event, Former, Stopped},
-    text::{megabytes, thousands},
+    text::megabytes,
 };
 
 /// The command line for another machine, if it can reach this one.
@@ -165,26 +165,10 @@ pub(super) fn layers(shards: &[u16], names: &[String]) -> String {
     }
 }
 
-/// Units of time in seconds, for a speed.
-const UNITS: [(f64, &str); 4] = [(1.0, "s"), (60.0, "min"), (3600.0, "h"), (86_400.0, "day")];
-
-/// A speed in the first unit that gives at least one step.
-pub(crate) fn speed(per_second: f64) -> String {
-    let unit = UNITS.iter().find(|(seconds, _)| per_second * seconds >= 1.0);
-    let (seconds, unit) = unit.unwrap_or(&UNITS[UNITS.len() - 1]);
-    let tenths = (per_second * seconds * 10.0).round() as u64;
-    if tenths == 10 {
-        format!("1 step/{unit}")
-    } else if tenths >= 100 || tenths.is_multiple_of(10) {
-        format!("{} steps/{unit}", thousands((tenths + 5) / 10))
-    } else {
-        format!("{}.{} steps/{unit}", tenths / 10, tenths % 10)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::events::speed;
 
     #[test]
     fn the_user_who_stops_a_run_is_told_what_is_lost() {

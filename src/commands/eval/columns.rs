@@ -22,7 +22,7 @@ const LINE: usize = 20;
 const LETTER: usize = 8;
 
 /// The accuracy that is lost when each column is shuffled; `None` for images and very wide tables.
-pub(super) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<String> {
+pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<String> {
     let (inputs, (rows, labels)) = (data.table(), data.test(1));
     let columns: Vec<&str> = Column::by_source(inputs).map(Column::source).collect();
     if !(2..=MAX_COLUMNS).contains(&columns.len()) {
@@ -58,7 +58,7 @@ pub(super) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
 }
 
 /// One line for each mistake, with the quantised values that the model saw.
-pub(super) fn svg(data: &Data, mistakes: &[Mistake], names: &[String]) -> String {
+pub(crate) fn svg(data: &Data, mistakes: &[Mistake], names: &[String]) -> String {
     let line = |mistake: &Mistake| {
         let mut bytes = data.test(1).0.row(mistake.sample as usize);
         let values = Column::grouped(data.table()).filter_map(|column| {

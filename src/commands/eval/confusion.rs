@@ -16,7 +16,7 @@ const LETTER: usize = 8;
 const MAX_LETTERS: usize = 18;
 
 /// The recall and the commonest confusion of each class, the worst class first.
-pub(super) fn lines(found: &Judgement, names: &[String]) -> Vec<String> {
+pub(crate) fn lines(found: &Judgement, names: &[String]) -> Vec<String> {
     let known = (0..names.len()).filter_map(|class| Some((class, found.recognised(class)?)));
     let mut known: Vec<(usize, f64)> = known.collect();
     known.sort_by(|a, b| a.1.total_cmp(&b.1));
@@ -39,7 +39,7 @@ pub(super) fn lines(found: &Judgement, names: &[String]) -> Vec<String> {
 }
 
 /// The counts, with the classes' names in the first row and column.
-pub(super) fn csv(found: &Judgement, names: &[String]) -> Vec<u8> {
+pub(crate) fn csv(found: &Judgement, names: &[String]) -> Vec<u8> {
     let mut table = Spreadsheet::new(b',');
     let names = names.iter().map(|name| Spreadsheet::text(name));
     table.row(["class".into()].into_iter().chain(names.clone()));
@@ -50,7 +50,7 @@ pub(super) fn csv(found: &Judgement, names: &[String]) -> Vec<u8> {
 }
 
 /// The counts as a picture: the darker a cell, the greater its share of the row.
-pub(super) fn svg(found: &Judgement, names: &[String]) -> String {
+pub(crate) fn svg(found: &Judgement, names: &[String]) -> String {
     let names: Vec<String> = names.iter().map(|name| escaped(name)).collect();
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
     let (left, cells) = (LETTER * longest.min(MAX_LETTERS) + 24, CELL * names.len());
@@ -99,7 +99,7 @@ pub(super) fn svg(found: &Judgement, names: &[String]) -> String {
 }
 
 /// Truncates a name and escapes it for SVG.
-pub(super) fn escaped(name: &str) -> String {
+pub(crate) fn escaped(name: &str) -> String {
     let name = shown(name);
     let short: String = name.chars().take(MAX_LETTERS).collect();
     let dots = if short.len() < name.len() { "…" } else { "" };

@@ -20,7 +20,7 @@ const IMAGE: usize = 112;
 ///
 /// # Errors
 /// If an image cannot be encoded.
-pub(super) fn svg(
+pub(crate) fn svg(
     data: &Data,
     threads: usize,
     mistakes: &[Mistake],

@@ -7,13 +7,10 @@ use ffp2p_proto::{Checkpoint, Role, ShardId, Snapshot};
 
 use super::from_store::unfinished_message;
 use crate::{
-    cli::ExportArgs,
-    commands::shared::{
-        checks::check_out, error::CommandError, network::observer::Observer,
-        output::progress_notes::note,
-    },
+    commands::shared::{network::observer::Observer, output::progress_notes::note},
     events::EventSink,
     model::Model,
+    node::JoinError,
     spec::Spec,
     text::thousands,
 };
@@ -33,26 +30,33 @@ const NEXT_STEP_TIMEOUT: Duration = Duration::from_secs(2);
 const GONE: &str = "no node delivered its checkpoints before discarding them. Export on a machine that \
     trains, or run `ffp2p pause` on those machines first; --wait waits for the end";
 
+/// What to do about a run that is not complete. With neither, that is an error.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Patience {
+    /// Take its model as it is.
+    pub(crate) now: bool,
+    pub(crate) wait: bool,
+}
+
 /// Joins as an observer until every shard's last checkpoint is here.
-pub(super) async fn from_lan(
+pub(crate) async fn from_lan(
     spec: &Spec,
     network: ffp2p_net::Config,
-    args: &ExportArgs,
+    patience: Patience,
     sink: &mut dyn EventSink,
-) -> Result<Model, CommandError> {
-    check_out(Some(&args.out), spec)?;
+) -> Result<Model, JoinError> {
     note(sink, format!("found run {}", spec.run_id().short()));
     let mut observer = Observer::join(spec, Role::Observer, network).await?;
     let model = loop {
         if let Some(complete) = observer.step().await? {
             break final_model(&observer, spec, &complete);
         }
-        if args.now && latest_step(&observer).is_some() && observer.elapsed() > LISTEN_TIME {
+        if patience.now && latest_step(&observer).is_some() && observer.elapsed() > LISTEN_TIME {
             break partial_model(&mut observer, spec, sink).await;
         }
-        let missing = missing(spec, &observer.snapshot()).filter(|_| !args.wait);
+        let missing = missing(spec, &observer.snapshot()).filter(|_| !patience.wait);
         if let Some(missing) = missing.filter(|_| observer.elapsed() > ANNOUNCE_TIMEOUT) {
-            break Err(CommandError::NothingYet(missing));
+            break Err(JoinError::Unfinished(missing));
         }
     };
     observer.leave().await;
@@ -63,7 +67,7 @@ fn final_model(
     observer: &Observer,
     spec: &Spec,
     complete: &[Checkpoint],
-) -> Result<Model, CommandError> {
+) -> Result<Model, JoinError> {
     let get = |shard: ShardId| observer.store().get(&complete.get(usize::from(shard.0))?.blob.hash);
     Ok(Model::assemble(spec, spec.network.steps, observer.snapshot().provenance, get)?)
 }
@@ -73,7 +77,7 @@ async fn partial_model(
     observer: &mut Observer,
     spec: &Spec,
     sink: &mut dyn EventSink,
-) -> Result<Model, CommandError> {
+) -> Result<Model, JoinError> {
     let deadline = observer.elapsed() + RETRY_TIME;
     while observer.elapsed() < deadline {
         let Snapshot { furthest, provenance, .. } = observer.snapshot();
@@ -91,7 +95,7 @@ async fn partial_model(
             }
         }
     }
-    Err(CommandError::NothingYet(GONE.to_owned()))
+    Err(JoinError::Unfinished(GONE.to_owned()))
 }
 
 /// The latest step for which every shard has a checkpoint.

@@ -8,46 +8,30 @@ use std::{
 use ffp2p_proto::{NodeId, ShardId, Span};
 
 use crate::{
-    cli::ExportArgs,
-    commands::shared::{
-        checks::check_out, error::CommandError, output::progress_notes::note,
-        run_choice::choose_run,
-    },
-    events::EventSink,
+    commands::shared::run_choice::choose_run,
     model::Model,
     sequential::NO_NODE,
     spec::Spec,
-    store::{Disk, read_blob},
-    text::shown_path,
+    store::{Disk, kept::KeptError, read_blob},
 };
 
-/// `dir` is a store, or a folder of stores as written by `up --store`.
-pub(super) fn from_store(
+/// The requested run, or the only one, and its stores. `dir` is a store, or a folder of stores as written by
+/// `up --store`.
+pub(crate) fn stored_run(
     dir: &Path,
-    args: &ExportArgs,
-    sink: &mut dyn EventSink,
-) -> Result<Model, CommandError> {
+    asked: Option<&str>,
+) -> Result<(Spec, Vec<PathBuf>), KeptError> {
     let (stores, mut runs) = (Disk::stores(dir), BTreeMap::new());
     for store in &stores {
         runs.extend(Disk::runs(store)?.into_iter().map(|spec| (spec.run_id(), spec)));
     }
     let runs: Vec<_> = runs.into_iter().collect();
-    let (id, spec) = choose_run(runs, |(id, _)| (id.to_string(), None), args.run.as_deref())?;
-    let model = assemble(&spec, &stores, args)?;
-    // Scripts read a single object here.
-    if !args.json {
-        note(sink, format!("run {} as kept in {}", id.short(), shown_path(dir)));
-    }
-    Ok(model)
+    let (_, spec) = choose_run(runs, |(id, _)| (id.to_string(), None), asked)?;
+    Ok((spec, stores))
 }
 
-/// Assembles the final model, or with `--now` the latest complete step. One replica of each shard is read.
-pub(super) fn assemble(
-    spec: &Spec,
-    stores: &[PathBuf],
-    args: &ExportArgs,
-) -> Result<Model, CommandError> {
-    check_out(Some(&args.out), spec)?;
+/// Assembles the final model, or with `now` the latest complete step. One replica of each shard is read.
+pub(crate) fn assemble(spec: &Spec, stores: &[PathBuf], now: bool) -> Result<Model, KeptError> {
     let (plan, mut copies) = (spec.plan(), BTreeMap::<_, Vec<_>>::new());
     for store in stores {
         for (it, blobs) in Disk::listed(store, spec)? {
@@ -65,8 +49,8 @@ pub(super) fn assemble(
     let mut steps = copies.keys().rev().filter(|(_, shard)| shard.0 == 0).map(|(step, _)| *step);
     let (step, mut blobs) =
         steps.find_map(read_all).unwrap_or((spec.network.steps, BTreeMap::new()));
-    if step < spec.network.steps && !args.now {
-        return Err(CommandError::NothingYet(unfinished_message(&[step], spec.network.steps)));
+    if step < spec.network.steps && !now {
+        return Err(KeptError::Unfinished(unfinished_message(&[step], spec.network.steps)));
     }
     // The map removes replicas. Checkpoints of `train` name no node.
     let trained: BTreeMap<(ShardId, u64), NodeId> = copies
@@ -83,7 +67,7 @@ pub(super) fn assemble(
 }
 
 /// `done` has the steps of each shard.
-pub(super) fn unfinished_message(done: &[u64], steps: u64) -> String {
+pub(crate) fn unfinished_message(done: &[u64], steps: u64) -> String {
     let sum: u128 = done.iter().map(|done| u128::from(*done)).sum();
     let percent = (100 * sum).checked_div(u128::from(steps) * done.len() as u128).unwrap_or(0);
     format!("the run is {} % done; --now exports the model as it is", percent.min(99))

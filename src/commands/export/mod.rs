@@ -3,21 +3,21 @@
 mod from_peers;
 mod from_store;
 
-use std::{cmp::Reverse, time::SystemTime};
+use std::{path::Path, time::SystemTime};
 
-use super::shared::{
-    backbone::require_backbone,
-    checks::{check_writable, load_model},
-    error::CommandError,
-    network::{
-        run_search::{await_run, find_run, until_real_run},
-        runtime::runtime,
+use super::{
+    export::{
+        from_peers::{Patience, from_lan},
+        from_store::{assemble, stored_run, unfinished_message},
     },
-    output::progress_notes::note,
-    run_choice::{check_id_prefix, check_run, choose_run},
-    storage::{
-        run_summary::Summary,
-        saved_runs::{saved_as_text, saved_runs},
+    shared::{
+        backbone::require_backbone,
+        checks::{check_out, check_writable, load_model},
+        error::CommandError,
+        network::{access::find_and_unlock, run_search::until_real_run, runtime::runtime},
+        output::progress_notes::note,
+        run_choice::check_run,
+        storage::saved_runs::{latest_saved, saved_as_text, saved_runs},
     },
 };
 use crate::{
@@ -25,11 +25,10 @@ use crate::{
     events::{Event, EventSink},
     model::{FileKind, Model},
     store::KeptRun,
+    text::shown_path,
     view,
 };
 use ffp2p_files::output_file;
-use from_peers::from_lan;
-use from_store::{assemble, from_store, unfinished_message};
 
 const ELSEWHERE: &str =
     "`ffp2p runs` lists the runs, --run ID takes one, and --store DIR reads another folder";
@@ -64,7 +63,22 @@ fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
         let text = "--trained-by: this is the file of --out; name another";
         return Err(CommandError::Usage(text.to_owned()));
     }
-    args.run.as_deref().map_or(Ok(()), check_run)
+    Ok(args.run.as_deref().map_or(Ok(()), check_run)?)
+}
+
+fn from_store(
+    dir: &Path,
+    args: &ExportArgs,
+    sink: &mut dyn EventSink,
+) -> Result<Model, CommandError> {
+    let (spec, stores) = stored_run(dir, args.run.as_deref())?;
+    check_out(Some(&args.out), &spec)?;
+    let model = assemble(&spec, &stores, args.now)?;
+    // Scripts read a single object here.
+    if !args.json {
+        note(sink, format!("run {} as kept in {}", spec.run_id().short(), shown_path(dir)));
+    }
+    Ok(model)
 }
 
 /// The model of the run on the network, or why there is no such run.
@@ -75,17 +89,16 @@ async fn from_network(
 ) -> Result<Result<Model, String>, CommandError> {
     let asked = args.run.as_deref();
     loop {
-        let found = match args.wait {
-            true => await_run(network, asked, sink).await,
-            false => find_run(network, asked).await,
-        };
+        let found = find_and_unlock(network, asked, args.wait.then_some(&mut *sink)).await;
         let run = match found {
             Err(CommandError::NothingYet(reason)) => return Ok(Err(reason)),
             found => found?,
         };
         let may_give_way = args.wait && asked.is_none() && run.is_demonstration();
+        let (spec, patience) = (run.spec()?, Patience { now: args.now, wait: args.wait });
+        check_out(Some(&args.out), spec)?;
         tokio::select! {
-            model = from_lan(run.spec()?, network.clone(), args, sink) => return model.map(Ok),
+            model = from_lan(spec, network.clone(), patience, sink) => return Ok(Ok(model?)),
             () = until_real_run(network), if may_give_way => {}
         }
     }
@@ -105,7 +118,7 @@ fn from_anywhere(
     let kept = saved_runs();
     let nothing =
         |why: String| CommandError::NothingYet(format!("{search_error}\n{why}; {ELSEWHERE}"));
-    let run = latest(kept, args.run.as_deref())?.ok_or_else(|| {
+    let run = latest_saved(kept, args.run.as_deref())?.ok_or_else(|| {
         nothing(match args.run.as_deref() {
             Some(asked) => {
                 format!("no run that is kept here is called {asked}, or begins with that")
@@ -122,21 +135,8 @@ fn from_anywhere(
         "the latest kept run (--run takes another)"
     };
     note(sink, format!("exporting {which}: {}", saved_as_text(&run)));
-    assemble(&run.spec, &run.stores, args)
-}
-
-/// The most recently used run that matches `asked`, even if unfinished: an older model could be mistaken for its
-/// result.
-fn latest(runs: Vec<KeptRun>, asked: Option<&str>) -> Result<Option<KeptRun>, CommandError> {
-    let (named, mut others): (Vec<_>, Vec<_>) = runs
-        .into_iter()
-        .partition(|run| asked.is_none() || Summary::of(run).name.as_deref() == asked);
-    let digits = asked.filter(|asked| named.is_empty() && check_id_prefix(asked).is_ok());
-    others.retain(|run| digits.is_some_and(|digits| run.id().to_string().starts_with(digits)));
-    if others.is_empty() {
-        return Ok(named.into_iter().min_by_key(|run| Reverse(run.last_used())));
-    }
-    choose_run(others, |run| (run.id().to_string(), None), digits).map(Some)
+    check_out(Some(&args.out), &run.spec)?;
+    Ok(assemble(&run.spec, &run.stores, args.now)?)
 }
 
 /// The reason not to export this saved run, if any. `began` is the command's start time.

@@ -10,10 +10,7 @@ use std::{
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
-use crate::{
-    commands::shared::{error::CommandError, own_program},
-    text::shown_path,
-};
+use crate::{commands::shared::own_program, text::shown_path};
 
 const MAX_BYTES: u64 = 512 << 20;
 
@@ -21,7 +18,7 @@ const MAX_BYTES: u64 = 512 << 20;
 const RELEASED: &str = concat!("ffp2p-", env!("CARGO_PKG_VERSION"), "-");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum System {
+pub(crate) enum System {
     Linux,
     LinuxArm,
     Windows,
@@ -50,7 +47,7 @@ impl System {
     }
 
     /// Its name for people, and the output of `uname -sm` with a dash for the space.
-    pub(super) fn names(self) -> (&'static str, &'static str) {
+    pub(crate) fn names(self) -> (&'static str, &'static str) {
         match self {
             Self::Linux => ("Linux on x86-64", "Linux-x86_64"),
             Self::LinuxArm => ("Linux on ARM64", "Linux-aarch64"),
@@ -63,10 +60,10 @@ impl System {
 
 /// It stays in memory, so a rebuilt file cannot contradict a printed checksum.
 #[derive(Debug)]
-pub(super) struct Program {
-    pub(super) bytes: Bytes,
+pub(crate) struct Program {
+    pub(crate) bytes: Bytes,
     /// Every system has a tool for this hash.
-    pub(super) sha256: String,
+    pub(crate) sha256: String,
 }
 
 fn read(path: &Path) -> io::Result<(System, Program)> {
@@ -90,7 +87,8 @@ fn released_in(folder: &Path) -> Vec<(System, Program)> {
 }
 
 /// This program, the released ones in its folder, and the added ones. A later one replaces an earlier one.
-pub(super) fn collect(added: &[PathBuf]) -> Result<BTreeMap<System, Program>, CommandError> {
+/// An error is a message for the user.
+pub(crate) fn collect(added: &[PathBuf]) -> Result<BTreeMap<System, Program>, String> {
     let own = own_program::path().unwrap_or_default();
     let mut programs: BTreeMap<_, _> = read(&own).into_iter().collect();
     programs.extend(own.parent().into_iter().flat_map(released_in));
@@ -102,16 +100,11 @@ pub(super) fn collect(added: &[PathBuf]) -> Result<BTreeMap<System, Program>, Co
             false => read(path).map(|it| vec![it]).map_err(|error| error.to_string()),
         };
         programs.extend(found.map_err(|why| {
-            CommandError::Usage(format!(
-                "--add {}: {why}; name an unpacked ffp2p of this version",
-                shown_path(path)
-            ))
+            format!("--add {}: {why}; name an unpacked ffp2p of this version", shown_path(path))
         })?);
     }
     if programs.is_empty() {
-        return Err(CommandError::Usage(
-            "this program cannot be handed over; name one with --add FILE".to_owned(),
-        ));
+        return Err("this program cannot be handed over; name one with --add FILE".to_owned());
     }
     Ok(programs)
 }

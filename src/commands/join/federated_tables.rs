@@ -3,11 +3,11 @@
 
 use crate::{
     commands::shared::{
-        error::CommandError,
         network::run_discovery::{FoundRun, discover_runs},
         storage::upgrades::on_given_data,
     },
     config::Given,
+    node::JoinError,
     spec::{Placement, Run, Spec, shape_of},
 };
 
@@ -16,7 +16,7 @@ fn has_private_tables(spec: &Spec) -> bool {
 }
 
 /// The run of `spec` on this machine's table, if it differs from `own` only by its columns' statistics.
-pub(super) fn adopt_statistics(spec: &Spec, own: &Run, given: &Given) -> Option<Run> {
+pub(crate) fn adopt_statistics(spec: &Spec, own: &Run, given: &Given) -> Option<Run> {
     let (theirs, ours) = (&spec.form, &own.spec.form);
     let is_alike = has_private_tables(spec)
         && has_private_tables(&own.spec)
@@ -28,11 +28,11 @@ pub(super) fn adopt_statistics(spec: &Spec, own: &Run, given: &Given) -> Option<
 }
 
 /// Searches before starting a node, so that this machine's own statistics are not announced needlessly.
-pub(super) async fn find_federated_run(
+pub(crate) async fn find_federated_run(
     own: &Run,
     given: &Given,
     network: &ffp2p_net::Config,
-) -> Result<Option<(FoundRun, Run)>, CommandError> {
+) -> Result<Option<(FoundRun, Run)>, JoinError> {
     if !has_private_tables(&own.spec) {
         return Ok(None);
     }

@@ -23,7 +23,7 @@ use super::shared::{
     error::CommandError,
     network::{
         access::enforce_saved_guards,
-        config::{as_visitor, on_any_port},
+        defaults::{as_visitor, on_any_port},
         runtime::runtime,
     },
     output::{

@@ -6,10 +6,9 @@ use super::unfinished_runs::{saved_data, saved_test_shares};
 use crate::{
     cache::kept_model,
     commands::shared::{
-        backbone::with_backbone,
-        error::CommandError,
         network::run_discovery::FoundRun,
         output::progress_notes::{file_progress, note},
+        pretrained::{Supply, with_backbone},
         storage::run_inputs::{local_data, with_local_start_model},
     },
     config::Given,
@@ -17,20 +16,21 @@ use crate::{
     description::{aim, run_info},
     events::EventSink,
     model::begin_with,
-    node::NodeError,
+    node::{JoinError, NodeError},
     sharing::{self, Cache, Wanted, fetch},
     spec::{Run, StartName},
     store::KeptRun,
 };
 
 /// Loads or fetches the data set and the starting model of an existing run.
-pub(super) async fn load_run(
+pub(crate) async fn load_run(
     found: FoundRun,
     kept: Option<KeptRun>,
     given: &Given,
     network: &mut ffp2p_net::Config,
+    may_download: fn(&str) -> bool,
     sink: &mut dyn EventSink,
-) -> Result<Run, CommandError> {
+) -> Result<Run, JoinError> {
     if found.is_full() {
         return Err(NodeError::Full.into());
     }
@@ -49,9 +49,9 @@ pub(super) async fn load_run(
             "one machine is enough for this run; this one keeps a copy, and takes over if need be",
         );
     }
-    let data = load_data(&found, given, kept, network, sink).await?;
+    let data = load_data(&found, given, kept, network, may_download, sink).await?;
     let checked = Run::of(spec, data)
-        .map_err(|error| CommandError::Usage(format!("run {}: {error}", found.label())))?;
+        .map_err(|error| JoinError::Input(format!("run {}: {error}", found.label())))?;
     with_start_model(checked, given.init.as_deref(), network).await
 }
 
@@ -61,15 +61,16 @@ async fn load_data(
     given: &Given,
     kept: Option<KeptRun>,
     network: &ffp2p_net::Config,
+    may_download: fn(&str) -> bool,
     sink: &mut dyn EventSink,
-) -> Result<Data, CommandError> {
+) -> Result<Data, JoinError> {
     let spec = found.spec()?;
     let shares = kept.as_ref().map_or_else(|| found.test_shares(), saved_test_shares);
     let mut read = |own: &str| {
         let source: Source = own.parse()?;
         let mut with = |test_share| {
             let reading = Reading { test_share, ..given.reading.clone() };
-            with_backbone(Some(network), sink, |sink| {
+            with_backbone(Supply::on(network, may_download), sink, |sink| {
                 sharing::read_for(spec, &source, reading.clone(), &mut file_progress(sink))
             })
         };
@@ -93,11 +94,11 @@ async fn load_data(
     if spec.data.starts_with(PRIVATE) {
         let text = "in this run each machine trains on data of its own, which stay there; name yours \
                     with --data, and the run with --run";
-        return Err(CommandError::Usage(text.to_owned()));
+        return Err(JoinError::Input(text.to_owned()));
     }
     if given.reading != Reading::default() {
         let text = "--image-size and --test-share are for the files of --data; leave them out to get the run's own";
-        return Err(CommandError::Usage(text.to_owned()));
+        return Err(JoinError::Input(text.to_owned()));
     }
     if let Some(source) = Source::of_id(&spec.data) {
         return Ok(source.open()?);
@@ -112,10 +113,10 @@ async fn with_start_model(
     checked: Run,
     named: Option<&Path>,
     network: &ffp2p_net::Config,
-) -> Result<Run, CommandError> {
+) -> Result<Run, JoinError> {
     let blob = checked.spec.start.as_ref().and_then(StartName::blob);
     let Some(blob) = blob.filter(|_| named.is_none()) else {
-        return with_local_start_model(checked, named);
+        return Ok(with_local_start_model(checked, named)?);
     };
     let file = match kept_model(blob) {
         Some(file) => file,

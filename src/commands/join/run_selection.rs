@@ -16,9 +16,9 @@ use crate::{
     commands::shared::{
         error::CommandError,
         network::{
-            access::{Unlock, locked_error, unlock},
+            access::{Unlock, find_and_unlock, unlock},
             run_discovery::{Discovery, FoundRun, add_details, discover_runs},
-            run_search::{await_preparations, await_run},
+            run_search::await_preparations,
         },
         output::progress_notes::note,
         run_choice::check_run,
@@ -27,6 +27,7 @@ use crate::{
     config::Given,
     data::Reading,
     events::EventSink,
+    node::JoinError,
     spec::SpecBuilder,
     store::KeptRun,
     view::line,
@@ -112,7 +113,7 @@ async fn find_named(
     run: &str,
     sink: &mut dyn EventSink,
 ) -> Result<Candidate, CommandError> {
-    match await_run(network, Some(run), sink).await {
+    match find_and_unlock(network, Some(run), Some(sink)).await {
         Err(CommandError::NothingYet(nobody)) => {
             let kept = saved_by_id(run).ok_or(CommandError::NothingYet(nobody))?;
             Ok((as_found(&kept), Some(kept)))
@@ -133,7 +134,7 @@ async fn wait_for_run(
         // A question would end the waiting of a machine that nobody watches.
         if may_be_mistyped && runs.is_empty() && preparing.is_empty() && !locked.is_empty() {
             may_be_mistyped = false;
-            let why = locked_error(network, &locked);
+            let why = JoinError::locked(network, &locked);
             note(sink, format!("{why}; if you mistyped it, press Ctrl-C and start again"));
         }
         let is_wanted =
@@ -152,7 +153,7 @@ fn resume_unfinished(
     sink: &mut dyn EventSink,
 ) -> Result<Choice, CommandError> {
     if runs.len() > 1 && !is_interactive {
-        return Err(several_unfinished(&runs));
+        return Err(several_unfinished(&runs).into());
     }
     let run = if runs.len() > 1 { Some(prompt(runs, saved_as_text)?) } else { runs.pop() };
     let text = match run {
@@ -190,7 +191,7 @@ async fn discover_or_resume(
     let Discovery { runs: found, locked, .. } = around;
     if found.is_empty() && !locked.is_empty() {
         let text =
-            format!("{}, or start one of your own with --new", locked_error(network, &locked));
+            format!("{}, or start one of your own with --new", JoinError::locked(network, &locked));
         return Err(CommandError::Usage(text));
     }
     let is_interactive = !node.output.json && std::io::stdin().is_terminal();

@@ -4,9 +4,9 @@ use super::{federated_tables::find_federated_run, run_loader::load_run};
 use crate::{
     cli::JoinArgs,
     commands::shared::{
-        backbone::check_given,
+        backbone::{check_given, may_download},
         error::CommandError,
-        network::{config::on_any_port, run_discovery::FoundRun},
+        network::{defaults::on_any_port, run_discovery::FoundRun},
         output::{progress_notes::note, recipe_notes::report_recipe},
         storage::upgrades::{resume_across_upgrade, resume_chosen_run},
     },
@@ -69,7 +69,7 @@ pub(super) async fn load(
             kept.as_ref().filter(is_guarded).map(|kept| announce(&name, kept.data().as_deref()));
         let mut beside =
             if announcement.is_some() { on_any_port(network) } else { network.clone() };
-        let checked = load_run(found, kept, given, &mut beside, sink).await?;
+        let checked = load_run(found, kept, given, &mut beside, may_download, sink).await?;
         network.run = beside.run;
         return Ok(SelectedRun { checked, name, is_new: false, is_demonstration, announcement });
     }

@@ -4,7 +4,6 @@ use std::time::{Duration, SystemTime};
 
 use crate::{
     commands::shared::{
-        error::CommandError,
         network::run_discovery::FoundRun,
         storage::{
             run_summary::Summary,
@@ -12,6 +11,7 @@ use crate::{
         },
     },
     data::{Data, PRIVATE, Source, kind_of},
+    node::JoinError,
     spec::{Spec, typed_settings},
     store::{KeptRun, Origin},
 };
@@ -26,7 +26,7 @@ fn is_default(spec: &Spec) -> bool {
 }
 
 /// Recent unfinished runs that this machine can train, the latest first, except the default run.
-pub(super) fn resumable_runs() -> Vec<KeptRun> {
+pub(crate) fn resumable_runs() -> Vec<KeptRun> {
     let is_stale = |at: SystemTime| at.elapsed().is_ok_and(|age| age > MAX_AGE);
     let is_resumable = |run: &KeptRun| {
         let is_open = !run.in_use && !run.is_complete() && run.spec.is_trainable_here();
@@ -35,22 +35,22 @@ pub(super) fn resumable_runs() -> Vec<KeptRun> {
     saved_runs().into_iter().filter(is_resumable).collect()
 }
 
-pub(super) fn saved_by_id(id: &str) -> Option<KeptRun> {
+pub(crate) fn saved_by_id(id: &str) -> Option<KeptRun> {
     let runs = saved_runs();
     let id = find_saved(&runs, id).ok()?.id();
     runs.into_iter().find(|run| run.id() == id)
 }
 
-pub(super) fn several_unfinished(runs: &[KeptRun]) -> CommandError {
+pub(crate) fn several_unfinished(runs: &[KeptRun]) -> JoinError {
     let list: Vec<_> = runs.iter().map(saved_as_text).collect();
-    CommandError::Usage(format!(
+    JoinError::Several(format!(
         "nobody trains here now, but several unfinished runs are kept; resume one with --run ID, or start \
          the default run with --new:\n{}",
         list.join("\n")
     ))
 }
 
-pub(super) fn as_found(run: &KeptRun) -> FoundRun {
+pub(crate) fn as_found(run: &KeptRun) -> FoundRun {
     FoundRun {
         id: run.id(),
         spec: Ok(run.spec.clone()),
@@ -61,7 +61,7 @@ pub(super) fn as_found(run: &KeptRun) -> FoundRun {
 }
 
 /// The `--test-share` that was typed for a kept run, if any.
-pub(super) fn saved_test_shares(run: &KeptRun) -> Vec<f64> {
+pub(crate) fn saved_test_shares(run: &KeptRun) -> Vec<f64> {
     let flags = run.stores.iter().flat_map(|store| Origin::all(store)).filter_map(|it| it.flags);
     let share = flags.flatten().skip_while(|flag| flag != "--test-share").nth(1);
     share.and_then(|share| share.parse().ok()).into_iter().collect()
@@ -71,10 +71,10 @@ pub(super) fn saved_test_shares(run: &KeptRun) -> Vec<f64> {
 ///
 /// # Errors
 /// If it has moved or changed.
-pub(super) fn saved_data(
+pub(crate) fn saved_data(
     run: &KeptRun,
-    read: impl FnOnce(&str) -> Result<Data, CommandError>,
-) -> Result<Data, CommandError> {
+    read: impl FnOnce(&str) -> Result<Data, JoinError>,
+) -> Result<Data, JoinError> {
     let Spec { data: id, .. } = &run.spec;
     let matches = |data: &Data| data.has_id(id) || id.starts_with(PRIVATE);
     let source = run.data();
@@ -83,7 +83,7 @@ pub(super) fn saved_data(
         let source = source.map_or_else(String::new, |source| format!(", which was {source}"));
         let (kind, id) = (kind_of(id), run.id().short());
         let kind = if kind == "private" { "folder" } else { kind };
-        CommandError::Usage(format!(
+        JoinError::Input(format!(
             "run {id} is kept here, but not its data set{source}: name that with --run {id} --data {kind}:PATH"
         ))
     })

@@ -20,8 +20,8 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ffp2p_files::atomic_file::replace_private;
 
 use crate::{
-    commands::shared::{error::CommandError, naming::random_text},
-    dashboard::{add_security_headers, asset, has_local_host, query_value},
+    commands::shared::naming::random_text,
+    dashboard::{add_security_headers, asset, has_local_host, home::PageError, query_value},
 };
 
 const TICKET: &str = ".ticket";
@@ -52,10 +52,10 @@ fn is_same(given: &[u8], secret: &str) -> bool {
 }
 
 impl Access {
-    pub(super) fn new(at: SocketAddr, projects: &Path) -> Result<Self, CommandError> {
+    pub(super) fn new(at: SocketAddr, projects: &Path) -> Result<Self, PageError> {
         let random = |length| {
             random_text(length)
-                .map_err(|error| CommandError::Failed(format!("no random numbers: {error}")))
+                .map_err(|error| PageError::Failed(format!("no random numbers: {error}")))
         };
         let password = (!at.ip().is_loopback()).then(|| random(PASSWORD_LENGTH)).transpose()?;
         Ok(Self { at, token: random(TOKEN_LENGTH)?, password, ticket: projects.join(TICKET) })

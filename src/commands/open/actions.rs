@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 
 use super::{access::PASSWORD_LENGTH, listing, session::Session};
 use crate::{
-    commands::shared::{error::CommandError, naming::random_text},
+    commands::shared::naming::random_text,
+    dashboard::home::PageError,
     project::{Beginning, Project, Step},
 };
 
@@ -64,15 +65,15 @@ enum Change {
     Purge { step: u64 },
 }
 
-fn outdated<T>() -> Result<T, CommandError> {
-    Err(CommandError::Usage("the list of changes is out of date; look at it again".to_owned()))
+fn outdated<T>() -> Result<T, PageError> {
+    Err(PageError::Usage("the list of changes is out of date; look at it again".to_owned()))
 }
 
-fn deleted_project(session: &Session, id: u64) -> Result<Step, CommandError> {
+fn deleted_project(session: &Session, id: u64) -> Result<Step, PageError> {
     session.projects().steps().into_iter().find(|it| it.id() == id).map_or_else(outdated, Ok)
 }
 
-pub(super) fn answer(session: &Session, request: Request) -> Result<Value, CommandError> {
+pub(super) fn answer(session: &Session, request: Request) -> Result<Value, PageError> {
     let Request { project: name, id, class_id, within, action } = request;
     let (projects, project) = (session.projects(), || session.project(&name, id.as_deref()));
     Ok(match action {
@@ -80,10 +81,10 @@ pub(super) fn answer(session: &Session, request: Request) -> Result<Value, Comma
         Action::Runs {} => listing::runs(session)?,
         Action::Pulse {} if name.is_empty() => listing::pulse(session, &projects.list()).into(),
         Action::Pulse {} => listing::pulse(session, project().ok().as_slice()).into(),
-        Action::UndoProject { step } => session.change(|| -> Result<_, CommandError> {
+        Action::UndoProject { step } => session.change(|| -> Result<_, PageError> {
             Ok(json!(projects.undo(&deleted_project(session, step)?)?.name()))
         })?,
-        Action::PurgeProject { step } => session.change(|| -> Result<_, CommandError> {
+        Action::PurgeProject { step } => session.change(|| -> Result<_, PageError> {
             Ok(json!(deleted_project(session, step)?.purge()?))
         })?,
         Action::Create { name } => session.change(|| projects.create(&name))?.name().into(),
@@ -126,13 +127,13 @@ impl Change {
 }
 
 /// A run that is shared stays so, under the new lock.
-fn lock(session: &Session, project: &Project, is_locked: bool) -> Result<(), CommandError> {
+fn lock(session: &Session, project: &Project, is_locked: bool) -> Result<(), PageError> {
     if project.read_secret()?.is_some() == is_locked {
         return Ok(());
     }
     let secret = is_locked.then(|| random_text(PASSWORD_LENGTH)).transpose();
     let mut trainer = session.trainer();
-    project.set_secret(secret.map_err(|error| CommandError::Failed(error.to_string()))?)?;
+    project.set_secret(secret.map_err(|error| PageError::Failed(error.to_string()))?)?;
     if trainer.state(project).shared { trainer.share(project, false) } else { Ok(()) }
 }
 
@@ -141,7 +142,7 @@ fn apply(
     project: &Project,
     change: Change,
     within: Option<&str>,
-) -> Result<Value, CommandError> {
+) -> Result<Value, PageError> {
     if !matches!(change, Change::Lock { .. } | Change::Share { .. } | Change::Unshare {}) {
         session.require_idle(project)?;
     }
@@ -158,9 +159,8 @@ fn apply(
             let upload = session.end_upload(&upload)?;
             let added = project.add(&upload.sources(class.is_some()), class.as_deref());
             json!(
-                added.map_err(|error| CommandError::Usage(
-                    upload.without_folder(&error.to_string())
-                ))?
+                added
+                    .map_err(|error| PageError::Usage(upload.without_folder(&error.to_string())))?
             )
         }
         Change::MovePhoto { photo, class } => json!(project.move_photo_of(within, &photo, &class)?),

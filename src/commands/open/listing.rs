@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use super::{fetches::fetches, session::Session, training::run_name};
 use crate::{
     commands::shared::{
-        error::CommandError,
         network::{
             run_discovery::{Discovery, FoundRun, discover_runs},
             runtime::runtime,
@@ -19,6 +18,7 @@ use crate::{
         output::tuning_notes::offer,
         storage::{run_summary::Summary, saved_runs::saved_runs},
     },
+    dashboard::home::PageError,
     data::{BackboneId, Column, listed_names},
     features::{HubFile, cached_file},
     pool::Pool,
@@ -73,11 +73,11 @@ pub(super) fn overview(session: &Session) -> Value {
 }
 
 /// The runs on this network. Listening takes a few seconds.
-pub(super) fn runs(session: &Session) -> Result<Value, CommandError> {
-    let network = session.network().visitor()?;
+pub(super) fn runs(session: &Session) -> Result<Value, PageError> {
+    let network = &session.host().visitor;
     // A thread of its own is outside the server's runtime.
     let found = std::thread::scope(|scope| {
-        scope.spawn(|| runtime()?.block_on(discover_runs(&network))).join()
+        scope.spawn(|| runtime()?.block_on(discover_runs(network))).join()
     });
     let Discovery { runs, locked, .. } =
         found.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
@@ -106,8 +106,7 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     drop(trainer);
     let problem = project.read_secret().err().map(|error| error.to_string());
     let secret = project.read_secret().unwrap_or_default();
-    let inherits_secret =
-        secret.is_none() && session.network().secret().is_ok_and(|it| it.is_some());
+    let inherits_secret = secret.is_none() && session.host().secret.is_some();
     // Each shell sets a variable in its own way, so `join` asks for the secret.
     let unlock = if secret.is_some() || inherits_secret { " --secret" } else { "" };
     let join = format!("ffp2p join --run={}{unlock}", run_name(project));
@@ -133,7 +132,7 @@ fn qr_code(text: &str) -> Vec<String> {
 }
 
 /// The seconds that training will take, and the download that it needs first.
-pub(super) fn estimate(project: &Project) -> Result<Value, CommandError> {
+pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
     let (seconds, id) = (project.estimate()?, BackboneId::torchvision());
     let is_missing = !project.has_table() && cached_file(&id).is_none();
     let download = HubFile::of(&id).filter(|_| is_missing).map(

@@ -25,11 +25,18 @@ use ffp2p_files::{atomic_file::replace_private, open_private_file};
 
 use self::{access::Access, session::Session};
 use super::shared::{
+    backbone::may_download,
     error::CommandError,
     network::{http::serve, runtime::runtime},
     signals::Signals,
 };
-use crate::{cli::OpenArgs, dashboard, project::Projects, text::shown_path, view::line};
+use crate::{
+    cli::{NetworkArgs, OpenArgs},
+    dashboard::{self, home::Host},
+    project::Projects,
+    text::shown_path,
+    view::line,
+};
 pub use launch::is_started_by_a_person;
 
 /// Locked by the process that serves the projects.
@@ -61,18 +68,27 @@ pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
     let access = Access::new(at, projects.path())?;
     let address = access.own_address();
     replace_private(&path, address.as_bytes()).map_err(failed)?;
-    let session = Arc::new(Session::new(projects.clone(), args.network.clone())?);
+    let session = Arc::new(Session::new(projects.clone(), host(&args.network)?)?);
     session.watch();
     announce(&access, at);
     show(&address, projects.path(), &args);
 
     let routes = routes::routes(Arc::clone(&session), Arc::new(access));
     let runtime = runtime()?;
-    let served = runtime.block_on(serve(listener, routes, &signals));
+    let served = runtime.block_on(serve(listener, routes, signals.controls()));
     session.trainer().end("the page was closed");
     // Requests in progress may be cut off: each change to a project is atomic.
     runtime.shutdown_background();
     served.map_err(|error| CommandError::Failed(format!("the page has ended: {error}")))
+}
+
+fn host(network: &NetworkArgs) -> Result<Host, CommandError> {
+    if network.secret.is_some() {
+        let text = "--secret: each project has its own; lock the run on the page";
+        return Err(CommandError::Usage(text.to_owned()));
+    }
+    let (flags, secret, visitor) = (network.to_flags(), network.secret()?, network.visitor()?);
+    Ok(Host { flags, secret, visitor, may_download })
 }
 
 fn announce(access: &Access, at: SocketAddr) {

@@ -31,11 +31,8 @@ use super::{
     training::{ffp2p, last_line},
 };
 use crate::{
-    commands::shared::{
-        error::CommandError,
-        storage::saved_runs::{find_saved, saved_runs},
-    },
-    dashboard::{HOME, asset},
+    commands::shared::storage::saved_runs::{find_saved, saved_runs},
+    dashboard::{HOME, asset, home::PageError},
     data::{MAX_FILE, Questions},
     ff::Inline,
     model::{Model, Prediction, UNLIKE},
@@ -62,9 +59,9 @@ struct Parameters {
 }
 
 /// The answer for an error.
-struct Refusal(CommandError);
+struct Refusal(PageError);
 
-impl<E: Into<CommandError>> From<E> for Refusal {
+impl<E: Into<PageError>> From<E> for Refusal {
     fn from(error: E) -> Self {
         Self(error.into())
     }
@@ -72,7 +69,7 @@ impl<E: Into<CommandError>> From<E> for Refusal {
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        let status = if self.0.exit_code() == 2 {
+        let status = if matches!(self.0, PageError::Usage(_)) {
             StatusCode::BAD_REQUEST
         } else {
             StatusCode::INTERNAL_SERVER_ERROR
@@ -98,13 +95,13 @@ pub(super) fn routes(session: Arc<Session>, access: Arc<Access>) -> Router {
 }
 
 async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, CommandError> + Send + 'static,
+    work: impl FnOnce() -> Result<T, PageError> + Send + 'static,
 ) -> Result<T, Refusal> {
     Ok(spawn_blocking(work).await.map_err(failed)??)
 }
 
-fn failed(error: impl ToString) -> CommandError {
-    CommandError::Failed(error.to_string())
+fn failed(error: impl ToString) -> PageError {
+    PageError::Failed(error.to_string())
 }
 
 fn as_json(value: &Value) -> Response {
@@ -114,7 +111,7 @@ fn as_json(value: &Value) -> Response {
 async fn act(State(session): Shared, body: Bytes) -> Result<Response, Refusal> {
     let request = serde_json::from_slice(&body);
     let request = request
-        .map_err(|_| CommandError::Usage("the request is unknown; reload the page".to_owned()))?;
+        .map_err(|_| PageError::Usage("the request is unknown; reload the page".to_owned()))?;
     Ok(as_json(&blocking(move || actions::answer(&session, request)).await?))
 }
 
@@ -155,7 +152,7 @@ async fn predict(
             true => {
                 let found = model
                     .predict_encoded("this file", &body)
-                    .map_err(|it| CommandError::Usage(it.to_string()))?;
+                    .map_err(|it| PageError::Usage(it.to_string()))?;
                 let note = found.is_unfamiliar.then(|| UNLIKE.to_owned());
                 (found, note)
             }
@@ -171,7 +168,7 @@ fn predict_row(
     session: &Session,
     model: &Model,
     table: &[u8],
-) -> Result<(Prediction, Option<String>), CommandError> {
+) -> Result<(Prediction, Option<String>), PageError> {
     let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
     let file = folder.path().join("row.csv");
     fs::write(&file, table).map_err(failed)?;
@@ -181,7 +178,7 @@ fn predict_row(
         .rows()
         .into_iter()
         .next()
-        .ok_or_else(|| CommandError::Usage("fill in a field".to_owned()))?;
+        .ok_or_else(|| PageError::Usage("fill in a field".to_owned()))?;
     Ok((model.prediction(first.to_vec()), questions.note(0).map(str::to_owned)))
 }
 
@@ -206,9 +203,9 @@ async fn download(
 }
 
 /// Writes the file into a temporary folder, and opens it.
-fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), CommandError> {
+fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), PageError> {
     if !DOWNLOADS.contains(&asked.format.as_str()) {
-        return Err(CommandError::Usage(format!("choose one of {}", DOWNLOADS.join(", "))));
+        return Err(PageError::Usage(format!("choose one of {}", DOWNLOADS.join(", "))));
     }
     let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
     let path = folder.path().join(format!("download.{}", asked.format));

@@ -23,8 +23,11 @@ use super::{
     uploads::Upload,
 };
 use crate::{
-    cli::NetworkArgs,
-    commands::shared::{backbone::require_backbone, error::CommandError, naming::random_text},
+    commands::shared::{
+        naming::random_text,
+        pretrained::{Supply, load_backbone},
+    },
+    dashboard::home::{Host, PageError},
     model::Model,
     project::{Project, Projects},
     text::shown_path,
@@ -38,7 +41,7 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub(super) struct Session {
     projects: Projects,
-    network: NetworkArgs,
+    host: Host,
     /// The folder for uploads and downloads.
     scratch: PathBuf,
     changing: Mutex<()>,
@@ -56,24 +59,20 @@ struct LoadedModel {
     model: Arc<Model>,
 }
 
-fn usage<T>(text: impl Into<String>) -> Result<T, CommandError> {
-    Err(CommandError::Usage(text.into()))
+fn usage<T>(text: impl Into<String>) -> Result<T, PageError> {
+    Err(PageError::Usage(text.into()))
 }
 
 impl Session {
-    pub(super) fn new(projects: Projects, network: NetworkArgs) -> Result<Self, CommandError> {
-        if network.secret.is_some() {
-            return usage("--secret: each project has its own; lock the run on the page");
-        }
-        network.node()?;
+    pub(super) fn new(projects: Projects, host: Host) -> Result<Self, PageError> {
         let scratch = projects.path().join(".scratch");
         // Only a killed server leaves something there.
         let _ = fs::remove_dir_all(&scratch);
         create_private_folder(&scratch)
-            .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(&scratch))))?;
+            .map_err(|error| PageError::Failed(format!("{}: {error}", shown_path(&scratch))))?;
         let (changing, changes, uploads, model) = Default::default();
-        let trainer = Mutex::new(Trainer::new(network.clone()));
-        Ok(Self { projects, network, scratch, changing, changes, trainer, uploads, model })
+        let trainer = Mutex::new(Trainer::new(host.clone()));
+        Ok(Self { projects, host, scratch, changing, changes, trainer, uploads, model })
     }
 
     /// Lets changes from a terminal or a file manager end the sharing too, even if no page is open.
@@ -92,12 +91,12 @@ impl Session {
     }
 
     /// The project with this id, or without one, of this name.
-    pub(super) fn project(&self, name: &str, id: Option<&str>) -> Result<Project, CommandError> {
+    pub(super) fn project(&self, name: &str, id: Option<&str>) -> Result<Project, PageError> {
         Ok(id.map_or_else(|| self.projects.open(name), |id| self.projects.with_id(id, name))?)
     }
 
-    pub(super) fn network(&self) -> &NetworkArgs {
-        &self.network
+    pub(super) fn host(&self) -> &Host {
+        &self.host
     }
 
     pub(super) fn scratch(&self) -> &Path {
@@ -121,7 +120,7 @@ impl Session {
         result
     }
 
-    pub(super) fn require_idle(&self, project: &Project) -> Result<(), CommandError> {
+    pub(super) fn require_idle(&self, project: &Project) -> Result<(), PageError> {
         if self.trainer().state(project).process == Some(Phase::Training) {
             return usage("this project is training; wait for the end, or stop it");
         }
@@ -129,36 +128,40 @@ impl Session {
     }
 
     /// Returns the id of a new upload.
-    pub(super) fn begin_upload(&self, files: u64, bytes: u64) -> Result<String, CommandError> {
+    pub(super) fn begin_upload(&self, files: u64, bytes: u64) -> Result<String, PageError> {
         let upload = Arc::new(Upload::begin(&self.scratch, files, bytes)?);
-        let id = random_text(PASSWORD_LENGTH)
-            .map_err(|error| CommandError::Failed(error.to_string()))?;
+        let id =
+            random_text(PASSWORD_LENGTH).map_err(|error| PageError::Failed(error.to_string()))?;
         let mut uploads = locked(&self.uploads);
         uploads.truncate(MAX_UPLOADS - 1);
         uploads.push_front((id.clone(), upload));
         Ok(id)
     }
 
-    pub(super) fn upload(&self, id: &str) -> Result<Arc<Upload>, CommandError> {
+    pub(super) fn upload(&self, id: &str) -> Result<Arc<Upload>, PageError> {
         let found = locked(&self.uploads).iter().find(|it| it.0 == id).map(|it| Arc::clone(&it.1));
         found.map_or_else(|| usage("the upload was cancelled; add the files again"), Ok)
     }
 
-    pub(super) fn end_upload(&self, id: &str) -> Result<Arc<Upload>, CommandError> {
+    pub(super) fn end_upload(&self, id: &str) -> Result<Arc<Upload>, PageError> {
         let upload = self.upload(id)?;
         locked(&self.uploads).retain(|it| it.0 != id);
         Ok(upload)
     }
 
     /// A project's model, with its backbone. A camera asks several times a second, so the latest stays loaded.
-    pub(super) fn model(&self, project: &Project) -> Result<Arc<Model>, CommandError> {
+    pub(super) fn model(&self, project: &Project) -> Result<Arc<Model>, PageError> {
         let state = (project.stamp(), self.changes());
         let mut loaded = locked(&self.model);
         if let Some(loaded) = loaded.as_ref().filter(|it| it.state == state) {
             return Ok(Arc::clone(&loaded.model));
         }
         let model = Arc::new(project.model()?);
-        require_backbone(&model.spec, Some(&self.network.visitor()?))?;
+        load_backbone(
+            &model.spec,
+            Supply::on(&self.host.visitor, self.host.may_download),
+            &mut |_: &_| (),
+        )?;
         Ok(Arc::clone(&loaded.insert(LoadedModel { state, model }).model))
     }
 }

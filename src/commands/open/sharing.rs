@@ -6,15 +6,14 @@ use serde::Serialize;
 
 use super::training::{Audience, Phase, Training};
 use crate::{
-    cli::NetworkArgs,
-    commands::shared::error::CommandError,
+    dashboard::home::{Host, PageError},
     project::{Beginning, Examples, Project, Projects},
     text::shown,
 };
 
 #[derive(Debug)]
 pub(super) struct Trainer {
-    network: NetworkArgs,
+    host: Host,
     training: Option<Training>,
     /// The project's stamp when it was last compared with what is shared.
     stamp: String,
@@ -35,8 +34,8 @@ pub(super) struct State {
 }
 
 impl Trainer {
-    pub(super) fn new(network: NetworkArgs) -> Self {
-        Self { network, training: None, stamp: String::new(), ended: None }
+    pub(super) fn new(host: Host) -> Self {
+        Self { host, training: None, stamp: String::new(), ended: None }
     }
 
     fn of(&self, project: &Project) -> Option<&Training> {
@@ -54,16 +53,16 @@ impl Trainer {
     }
 
     /// Without a secret of its own, a project is locked by that of the environment.
-    fn audience(&self, project: &Project) -> Result<Audience, CommandError> {
-        Ok(Audience::Network { secret: project.read_secret()?.or(self.network.secret()?) })
+    fn audience(&self, project: &Project) -> Result<Audience, PageError> {
+        Ok(Audience::Network { secret: project.read_secret()?.or(self.host.secret.clone()) })
     }
 
     /// Ends the present process, unless it trains another project.
-    fn make_way(&mut self, project: &Project, why: &str) -> Result<(), CommandError> {
+    fn make_way(&mut self, project: &Project, why: &str) -> Result<(), PageError> {
         let other = self.training.as_ref().filter(|_| self.of(project).is_none());
         if let Some(other) = other.filter(|it| it.phase() == Phase::Training) {
             let name = shown(other.project().name());
-            return Err(CommandError::Usage(format!(
+            return Err(PageError::Usage(format!(
                 "{name} is training; wait for the end, or stop it"
             )));
         }
@@ -76,20 +75,20 @@ impl Trainer {
         &mut self,
         project: &Project,
         beginning: Beginning,
-    ) -> Result<(), CommandError> {
+    ) -> Result<(), PageError> {
         project.read_secret()?;
         self.make_way(project, "another training began")?;
         let attempt = project.begin_attempt(beginning)?;
-        self.training = Some(Training::start(attempt, Audience::Nobody, &self.network)?);
+        self.training = Some(Training::start(attempt, Audience::Nobody, &self.host)?);
         Ok(())
     }
 
     /// Serves the project's run, finished or not. Unless `may_train` is set, no training begins.
-    pub(super) fn share(&mut self, project: &Project, may_train: bool) -> Result<(), CommandError> {
+    pub(super) fn share(&mut self, project: &Project, may_train: bool) -> Result<(), PageError> {
         let audience = self.audience(project)?;
         if !may_train && !self.is_shareable(project) {
             let text = "the project has changed since it was trained; train it again to share it";
-            return Err(CommandError::Usage(text.to_owned()));
+            return Err(PageError::Usage(text.to_owned()));
         }
         if self.of(project).is_some_and(|it| it.is_shared() && *it.audience() == audience) {
             return Ok(());
@@ -98,7 +97,7 @@ impl Trainer {
         self.ended.take_if(|it| it.0 == project.id());
         let attempt =
             project.attempt().map_or_else(|| project.begin_attempt(Beginning::Continue), Ok)?;
-        self.training = Some(Training::start(attempt, audience, &self.network)?);
+        self.training = Some(Training::start(attempt, audience, &self.host)?);
         self.stamp.clear();
         Ok(())
     }
@@ -110,11 +109,11 @@ impl Trainer {
     }
 
     /// A training that is in progress continues privately.
-    pub(super) fn unshare(&mut self, project: &Project) -> Result<(), CommandError> {
+    pub(super) fn unshare(&mut self, project: &Project) -> Result<(), PageError> {
         if self.state(project).shared {
             self.training = None;
             if let Some(attempt) = project.attempt().filter(|it| !it.is_finished()) {
-                self.training = Some(Training::start(attempt, Audience::Nobody, &self.network)?);
+                self.training = Some(Training::start(attempt, Audience::Nobody, &self.host)?);
             }
         }
         Ok(())

@@ -16,9 +16,11 @@ use serde::Serialize;
 
 use super::fetches::note_fetch;
 use crate::{
-    cli::NetworkArgs,
-    commands::shared::{error::CommandError, network::access::SECRET_VARIABLE},
-    dashboard::Logged,
+    commands::shared::own_program::{self, SECRET_VARIABLE},
+    dashboard::{
+        Logged,
+        home::{Host, PageError},
+    },
     events::{Event, EventSink as _},
     project::{Attempt, Examples, Project},
 };
@@ -72,7 +74,7 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// This program with these arguments.
 pub(super) fn ffp2p(args: &[&str]) -> io::Result<Command> {
-    let mut command = crate::commands::shared::own_program::command()?;
+    let mut command = own_program::command()?;
     command.args(args);
     Ok(command)
 }
@@ -145,17 +147,19 @@ impl Training {
     pub(super) fn start(
         attempt: Attempt,
         audience: Audience,
-        network: &NetworkArgs,
-    ) -> Result<Self, CommandError> {
+        host: &Host,
+    ) -> Result<Self, PageError> {
         let failed =
-            |error: io::Error| CommandError::Failed(format!("cannot start the training: {error}"));
+            |error: io::Error| PageError::Failed(format!("cannot start the training: {error}"));
         let project = attempt.project();
-        let mut log =
-            (!attempt.is_finished()).then(|| Logged::appending(&project.log_path())).transpose()?;
+        let mut log = (!attempt.is_finished())
+            .then(|| Logged::appending(&project.log_path()))
+            .transpose()
+            .map_err(|error| PageError::Usage(error.to_string()))?;
         log.iter_mut().for_each(|log| log.on_run_name(&run_name(project)));
         let mut child = command(&attempt, &audience)
             .map_err(failed)?
-            .args(network.to_flags())
+            .args(&host.flags)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

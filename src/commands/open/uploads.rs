@@ -12,7 +12,7 @@ use std::{
 use tempfile::TempDir;
 
 use crate::{
-    commands::shared::error::CommandError,
+    dashboard::home::PageError,
     project::{MAX_PHOTOS, class_folder, file_name, is_hidden},
     text::{shown, thousands},
 };
@@ -33,25 +33,23 @@ pub(super) struct Upload {
 }
 
 /// Returns how much was left before.
-fn take(left: &AtomicU64, amount: u64) -> Result<u64, CommandError> {
+fn take(left: &AtomicU64, amount: u64) -> Result<u64, PageError> {
     let taken =
         left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(amount));
     taken.map_err(|_| {
-        CommandError::Usage("more arrived than was announced; add the files again".to_owned())
+        PageError::Usage("more arrived than was announced; add the files again".to_owned())
     })
 }
 
-fn unwritable(error: io::Error) -> CommandError {
-    CommandError::Failed(format!(
-        "the files cannot be stored: {error}; check that the disk has room"
-    ))
+fn unwritable(error: io::Error) -> PageError {
+    PageError::Failed(format!("the files cannot be stored: {error}; check that the disk has room"))
 }
 
 impl Upload {
-    pub(super) fn begin(parent: &Path, files: u64, bytes: u64) -> Result<Self, CommandError> {
+    pub(super) fn begin(parent: &Path, files: u64, bytes: u64) -> Result<Self, PageError> {
         if files > MAX_PHOTOS as u64 || bytes > MAX_BYTES {
             let (most, size) = (thousands(MAX_PHOTOS as u64), MAX_BYTES >> 30);
-            return Err(CommandError::Usage(format!(
+            return Err(PageError::Usage(format!(
                 "a project takes at most {most} files and {size} GiB; add fewer, or train with --data folder:PATH"
             )));
         }
@@ -60,7 +58,7 @@ impl Upload {
     }
 
     /// Creates the file for a relative path with `/` between its parts. It never replaces an earlier one.
-    pub(super) fn create(&self, path: &str) -> Result<File, CommandError> {
+    pub(super) fn create(&self, path: &str) -> Result<File, PageError> {
         // A folder may name a class, which keeps every character.
         let folder = |it: &str| if is_hidden(it) { file_name(it) } else { class_folder(it) };
         let mut parts: Vec<&str> = path.split('/').collect();
@@ -68,7 +66,7 @@ impl Upload {
         let parts: Vec<String> = parts.into_iter().map(folder).chain([name.clone()]).collect();
         // `file_name` leaves nothing of `.` and `..`.
         if parts.len() > MAX_DEPTH || parts.iter().any(String::is_empty) {
-            return Err(CommandError::Usage(format!(
+            return Err(PageError::Usage(format!(
                 "{:.100} is no path inside a folder; rename it",
                 shown(path)
             )));
@@ -94,7 +92,7 @@ impl Upload {
         .map_err(unwritable)
     }
 
-    pub(super) fn append(&self, file: &mut File, piece: &[u8]) -> Result<(), CommandError> {
+    pub(super) fn append(&self, file: &mut File, piece: &[u8]) -> Result<(), PageError> {
         take(&self.bytes_left, piece.len() as u64)?;
         file.write_all(piece).map_err(unwritable)
     }

@@ -1,9 +1,10 @@
 //! `ffp2p projects`: lists and changes the projects of `ffp2p open`.
 
-use super::shared::error::CommandError;
+use super::shared::{
+    backbone::require_backbone, error::CommandError, own_program::SECRET_VARIABLE,
+};
 use crate::{
     cli::{ProjectsArgs, ProjectsCommand as Command},
-    commands::shared::{backbone::require_backbone, network::access::SECRET_VARIABLE},
     data::counted,
     model::quoted,
     project::{Project, Projects, Step, UNDO_DAYS},

@@ -3,9 +3,16 @@
 //! Rule: every message says what to do, and `docs/CLI.md` lists every code.
 
 use crate::{
-    config::SpecArgsError, dashboard::DashboardError, data::DataError, features::FeaturesError,
-    model::ModelError, node::NodeError, project::ProjectError, sharing::SharingError,
-    store::StoreError, train::TrainError,
+    config::{InputError, SpecArgsError},
+    dashboard::{DashboardError, home::PageError},
+    data::DataError,
+    features::FeaturesError,
+    model::ModelError,
+    node::{JoinError, NodeError},
+    project::ProjectError,
+    sharing::SharingError,
+    store::{StoreError, kept::KeptError},
+    train::TrainError,
 };
 
 /// The reason why a command failed.
@@ -84,6 +91,49 @@ impl CommandError {
             | Self::Train(_)
             | Self::Model(_)
             | Self::Failed(_) => 1,
+        }
+    }
+}
+
+impl From<JoinError> for CommandError {
+    fn from(error: JoinError) -> Self {
+        match error {
+            JoinError::NoRun(text) | JoinError::Unfinished(text) => Self::NothingYet(text),
+            JoinError::Preparing(text) => Self::Preparing(text),
+            JoinError::Several(_) | JoinError::Locked { .. } | JoinError::Input(_) => {
+                Self::Usage(error.to_string())
+            }
+            JoinError::Peer(_) | JoinError::NoBackbone { .. } | JoinError::Runtime(_) => {
+                Self::Failed(error.to_string())
+            }
+            JoinError::Spec(error) => error.into(),
+            JoinError::Data(error) => error.into(),
+            JoinError::Features(error) => error.into(),
+            JoinError::Sharing(error) => error.into(),
+            JoinError::Store(error) => error.into(),
+            JoinError::Node(error) => error.into(),
+            JoinError::Model(error) => error.into(),
+        }
+    }
+}
+
+impl From<KeptError> for CommandError {
+    fn from(error: KeptError) -> Self {
+        JoinError::from(error).into()
+    }
+}
+
+impl From<InputError> for CommandError {
+    fn from(error: InputError) -> Self {
+        JoinError::from(error).into()
+    }
+}
+
+impl From<PageError> for CommandError {
+    fn from(error: PageError) -> Self {
+        match error {
+            PageError::Usage(text) => Self::Usage(text),
+            PageError::Failed(text) => Self::Failed(text),
         }
     }
 }

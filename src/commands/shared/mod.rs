@@ -8,6 +8,7 @@ pub(crate) mod naming;
 pub(crate) mod network;
 pub(crate) mod output;
 pub(crate) mod own_program;
+pub(crate) mod pretrained;
 pub(crate) mod protocol_config;
 pub(crate) mod run_choice;
 pub(crate) mod signals;

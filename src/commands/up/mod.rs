@@ -13,7 +13,7 @@ use super::shared::{
     checks::{check_out, thread_count},
     error::CommandError,
     naming::run_name,
-    network::{access::machine_identity, runtime::runtime},
+    network::{defaults::machine_identity, runtime::runtime},
     output::{
         event_sinks::event_sinks, progress_notes::note, recipe_notes::report_duration,
         run_notes::RunNotes, tuning_notes::exposure_note,

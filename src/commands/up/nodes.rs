@@ -14,13 +14,14 @@ use tokio::{
 
 use crate::{
     cli::{NetworkArgs, NodeArgs},
-    commands::join::{HAS_SIBLINGS, SIBLING},
-    commands::shared::{
-        error::CommandError,
-        naming::{host_name, numbered},
-        network::access::SECRET_VARIABLE,
-        own_program,
-        storage::store_choice::NONE,
+    commands::{
+        join::{HAS_SIBLINGS, SIBLING},
+        shared::{
+            error::CommandError,
+            naming::{host_name, numbered},
+            own_program::{self, SECRET_VARIABLE},
+            storage::store_choice::NONE,
+        },
     },
     events::Event,
 };

@@ -11,18 +11,21 @@ use std::{
 };
 
 use console::Term;
-use ffp2p_files::host::own_file;
-use ffp2p_net::{Allowed, Config, Machine, Secret};
+use ffp2p_net::{Allowed, Config, Secret};
 
+use super::{
+    defaults::machine_identity,
+    run_discovery::FoundRun,
+    run_search::{await_run, find_run},
+};
 use crate::{
     cli::NetworkArgs,
-    commands::shared::error::CommandError,
-    folders::home_state,
+    commands::shared::{error::CommandError, own_program::SECRET_VARIABLE},
+    events::EventSink,
+    node::JoinError,
     store::{Disk, Guard},
     text::shown_path,
 };
-
-pub(crate) const SECRET_VARIABLE: &str = "FFP2P_SECRET";
 
 /// The size limit of a secret file or an allow list.
 const MAX_FILE: u64 = 1 << 20;
@@ -113,6 +116,26 @@ pub(crate) fn unlock(
     })
 }
 
+/// Finds the requested run, or the only one, and prompts for its secret if needed. With a `sink`, it waits for a
+/// run that is being prepared.
+pub(crate) async fn find_and_unlock(
+    network: &mut Config,
+    asked: Option<&str>,
+    mut sink: Option<&mut dyn EventSink>,
+) -> Result<FoundRun, CommandError> {
+    loop {
+        let found = match &mut sink {
+            Some(sink) => await_run(network, asked, *sink).await,
+            None => find_run(network, asked).await,
+        };
+        match &found {
+            Err(JoinError::Locked { at, .. })
+                if unlock(network, at, "cancels")? == Unlock::Given => {}
+            _ => return Ok(found?),
+        }
+    }
+}
+
 /// Asks for the secret of a stored run that had one. `siblings` also checks the adjacent stores.
 pub(crate) fn enforce_saved_guards(
     network: &mut Config,
@@ -124,18 +147,6 @@ pub(crate) fn enforce_saved_guards(
         network.secret = typed.as_deref().map(derive).transpose()?;
     }
     Ok(Guard::enforce(disk, network.secret.is_some(), network.allowed.is_some(), siblings)?)
-}
-
-pub(crate) fn locked_error(network: &Config, locked: &[String]) -> CommandError {
-    let at = locked.join(", ");
-    CommandError::Usage(match network.secret {
-        Some(_) => {
-            format!("the run at {at} has another secret than the one that was given, or none")
-        }
-        None => format!(
-            "the run at {at} is locked: give its secret with --secret, or in a file with --secret=FILE"
-        ),
-    })
 }
 
 /// Asks again if a typed secret is too short.
@@ -163,24 +174,6 @@ fn prompt(question: &str) -> Result<Option<String>, CommandError> {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == io::ErrorKind::Interrupted => Err(CommandError::Interrupted),
         Err(error) => Err(CommandError::Failed(format!("no secret can be typed here: {error}"))),
-    }
-}
-
-/// The identity of this machine, kept in the user's home.
-pub(crate) fn machine_identity() -> Result<Machine, CommandError> {
-    let Ok(path) = home_state().map(|folder| own_file(&folder, "identity")) else {
-        return Ok(Machine::new());
-    };
-    match Machine::open(&path) {
-        Ok(machine) => Ok(machine),
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            Err(CommandError::Usage(format!("{}: {error}", shown_path(&path))))
-        }
-        // Without storage, the machine gets a new identity at every start.
-        Err(error) => {
-            tracing::info!("{}: no identity is kept: {error}", path.display());
-            Ok(Machine::new())
-        }
     }
 }
 

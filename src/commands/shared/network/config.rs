@@ -1,9 +1,13 @@
 //! The network configuration, from flags.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, path::PathBuf};
 
 use ffp2p_net::{Config, DEFAULT_PORT, Listen};
 
+use super::{
+    defaults::as_visitor,
+    rendezvous::{prepare_folder, usual_folder},
+};
 use crate::{
     cli::NetworkArgs,
     commands::shared::{error::CommandError, naming::host_name},
@@ -19,6 +23,18 @@ impl NetworkArgs {
             })
         };
         self.listen.iter().map(read).collect()
+    }
+
+    /// A named folder must be usable.
+    pub(crate) fn rendezvous(&self) -> Result<Option<PathBuf>, CommandError> {
+        let Some(folder) = &self.rendezvous else { return Ok(usual_folder()) };
+        prepare_folder(folder).map_err(|error| {
+            let folder = folder.display();
+            CommandError::Usage(format!(
+                "--rendezvous {folder}: {error}; name a folder you can write to"
+            ))
+        })?;
+        Ok(Some(folder.clone()))
     }
 
     pub(crate) fn visitor(&self) -> Result<Config, CommandError> {
@@ -52,27 +68,4 @@ impl NetworkArgs {
             },
         )
     }
-}
-
-/// A visitor only looks or fetches, so it leaves the default port to nodes.
-pub(crate) fn as_visitor(node: Config) -> Config {
-    let listen = match node.listen {
-        Listen::Everywhere(_) => Listen::Everywhere(0),
-        Listen::At(at) => Listen::At(at),
-    };
-    Config { visits: true, listen, ..node }
-}
-
-/// For a second connection of a process whose first one may hold the port that the user named.
-pub(crate) fn on_any_port(config: &Config) -> Config {
-    let listen = match &config.listen {
-        Listen::Everywhere(_) => Listen::Everywhere(0),
-        Listen::At(at) => Listen::At(at.iter().map(|at| with_port_zero(*at)).collect()),
-    };
-    Config { listen, ..config.clone() }
-}
-
-fn with_port_zero(mut at: SocketAddr) -> SocketAddr {
-    at.set_port(0);
-    at
 }

@@ -8,19 +8,14 @@ use std::{
 use axum::Router;
 use tokio::sync::mpsc;
 
-use crate::{
-    commands::shared::signals::{CONTROL_CAPACITY, Signals},
-    node::Control,
-};
+use crate::node::Control;
 
 /// Handlers can extract the address of the client.
 pub(crate) async fn serve(
     listener: TcpListener,
     routes: Router,
-    signals: &Signals,
+    mut controls: mpsc::Receiver<Control>,
 ) -> io::Result<()> {
-    let (control, mut controls) = mpsc::channel(CONTROL_CAPACITY);
-    signals.watch(control);
     listener.set_nonblocking(true)?;
     let listener = tokio::net::TcpListener::from_std(listener)?;
     let service = routes.into_make_service_with_connect_info::<SocketAddr>();

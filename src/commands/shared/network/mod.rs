@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub(crate) mod config;
+pub(crate) mod defaults;
 pub(crate) mod http;
 pub(crate) mod observer;
 pub(crate) mod rendezvous;

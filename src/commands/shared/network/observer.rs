@@ -11,9 +11,8 @@ use ffp2p_proto::{
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{
-    commands::shared::error::CommandError,
     description::run_info,
-    node::{BlobStore, Names, NodeError, input_of},
+    node::{BlobStore, JoinError, Names, NodeError, input_of},
     spec::Spec,
 };
 
@@ -41,7 +40,7 @@ impl Observer {
         spec: &Spec,
         role: Role,
         mut network: ffp2p_net::Config,
-    ) -> Result<Self, CommandError> {
+    ) -> Result<Self, JoinError> {
         let (store, name) = (Arc::new(BlobStore::default()), network.name.clone());
         let blobs: Arc<dyn BlobSource> = Arc::clone(&store) as Arc<dyn BlobSource>;
         let info = run_info(spec, &network, None, None);
@@ -66,8 +65,21 @@ impl Observer {
         })
     }
 
+    /// Joins as an onlooker, and returns after listening for `time`.
+    pub(crate) async fn listen(
+        spec: &Spec,
+        network: ffp2p_net::Config,
+        time: Duration,
+    ) -> Result<Self, JoinError> {
+        let mut observer = Self::join(spec, Role::Onlooker, network).await?;
+        while observer.elapsed() < time {
+            observer.step().await?;
+        }
+        Ok(observer)
+    }
+
     /// Handles one event. Returns the final checkpoints once all are fetched.
-    pub(crate) async fn step(&mut self) -> Result<Option<Vec<Checkpoint>>, CommandError> {
+    pub(crate) async fn step(&mut self) -> Result<Option<Vec<Checkpoint>>, JoinError> {
         self.step_filtered(Some).await?;
         Ok(self.complete.take())
     }
@@ -76,7 +88,7 @@ impl Observer {
     async fn step_filtered(
         &mut self,
         filter: impl FnOnce(Event) -> Option<Event>,
-    ) -> Result<(), CommandError> {
+    ) -> Result<(), JoinError> {
         let wakeup = self.started + Duration::from_millis(self.state.next_wakeup().0);
         let input = tokio::select! {
             event = self.events.recv() => {
@@ -84,7 +96,7 @@ impl Observer {
             }
             Some(answer) = self.requests.join_next() => {
                 let (peer, about, contribution) = answer.map_err(|error| {
-                    CommandError::Failed(format!("a question to a peer failed: {error}"))
+                    JoinError::Peer(format!("a question to a peer failed: {error}"))
                 })?;
                 self.descriptions.extend(about.map(|about| (peer, about)));
                 self.contributions.extend(contribution.map(|it| (peer, it)));
@@ -140,7 +152,7 @@ impl Observer {
     pub(crate) async fn gather(
         &mut self,
         all: Vec<(Checkpoint, Vec<NodeId>)>,
-    ) -> Result<Option<BTreeMap<ShardId, Bytes>>, CommandError> {
+    ) -> Result<Option<BTreeMap<ShardId, Bytes>>, JoinError> {
         let (net, count) = (self.net.clone(), all.len());
         let ask = |(checkpoint, mut holders): (Checkpoint, Vec<NodeId>)| {
             net.fetch(checkpoint.blob, holders.pop()?);

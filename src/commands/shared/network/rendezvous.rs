@@ -7,24 +7,17 @@ use std::{
 
 use ffp2p_files::{check_own_folder, claim_private_folder, create_private_folder};
 
-use crate::{cli::NetworkArgs, commands::shared::error::CommandError};
-
-impl NetworkArgs {
-    /// A named folder must be usable. An unusable default falls back to the next candidate.
-    pub(crate) fn rendezvous(&self) -> Result<Option<PathBuf>, CommandError> {
-        let Some(folder) = &self.rendezvous else { return Ok(default_folder(candidates())) };
-        let made = if folder.exists() && !folder.is_dir() {
-            Err(io::Error::new(io::ErrorKind::NotADirectory, "it is not a folder"))
-        } else {
-            create_private_folder(folder).and_then(|()| try_to_write(folder))
-        };
-        made.map_err(|error| {
-            let folder = folder.display();
-            let text = format!("--rendezvous {folder}: {error}; name a folder you can write to");
-            CommandError::Usage(text)
-        })?;
-        Ok(Some(folder.clone()))
+/// Creates a folder that the user named, and checks that it is usable.
+pub(crate) fn prepare_folder(folder: &Path) -> io::Result<()> {
+    if folder.exists() && !folder.is_dir() {
+        return Err(io::Error::new(io::ErrorKind::NotADirectory, "it is not a folder"));
     }
+    create_private_folder(folder).and_then(|()| try_to_write(folder))
+}
+
+/// The first default folder that is usable.
+pub(crate) fn usual_folder() -> Option<PathBuf> {
+    default_folder(candidates())
 }
 
 struct Candidate {

@@ -11,13 +11,13 @@ use serde_json::json;
 
 use super::observer::Observer;
 use crate::{
-    commands::shared::{error::CommandError, storage::run_summary::Summary},
+    commands::shared::storage::run_summary::Summary,
     data::{PRIVATE, kind_of},
     description::{self, preparation::Preparation},
+    events::speed,
     model::eval_event,
-    node::{MAX_MACHINES, NodeError},
+    node::{JoinError, MAX_MACHINES, NodeError},
     spec::{Setting, Spec, typed_settings},
-    view,
 };
 
 /// For commands that can continue without a run.
@@ -94,7 +94,7 @@ pub(super) async fn survey(
 }
 
 /// Listens for a few seconds. Finding no run is not an error.
-pub(crate) async fn discover_runs(network: &ffp2p_net::Config) -> Result<Discovery, CommandError> {
+pub(crate) async fn discover_runs(network: &ffp2p_net::Config) -> Result<Discovery, JoinError> {
     match survey(network, LISTEN_TIME, LISTEN_TIME).await {
         Err(SurveyError::Start(error)) => Err(NodeError::from(error).into()),
         found => Ok(found.unwrap_or_default()),
@@ -116,7 +116,7 @@ pub(crate) fn join_flags(settings: &[Setting]) -> String {
 
 impl FoundRun {
     /// Completes the summary as an onlooker of the run.
-    async fn observe(&mut self, mut network: ffp2p_net::Config) -> Result<(), CommandError> {
+    async fn observe(&mut self, mut network: ffp2p_net::Config) -> Result<(), JoinError> {
         description::aim(&mut network, self.id);
         let spec = self.spec()?.clone();
         let mut observer = Observer::join(&spec, Role::Onlooker, network).await?;
@@ -146,8 +146,8 @@ impl FoundRun {
         self.summary.name.clone()
     }
 
-    pub(crate) fn spec(&self) -> Result<&Spec, CommandError> {
-        let failed = |why: &String| CommandError::Failed(format!("run {}: {why}", self.id.short()));
+    pub(crate) fn spec(&self) -> Result<&Spec, JoinError> {
+        let failed = |why: &String| JoinError::Peer(format!("run {}: {why}", self.id.short()));
         self.spec.as_ref().map_err(failed)
     }
 
@@ -213,7 +213,7 @@ impl FoundRun {
                 1000.. => "complete".to_owned(),
                 permille if progress.millisteps == 0 => format!("{} % done", permille / 10),
                 permille => {
-                    let speed = view::speed(progress.millisteps as f64 / 1e3);
+                    let speed = speed(progress.millisteps as f64 / 1e3);
                     format!("{} % done, {speed}", permille / 10)
                 }
             };

@@ -7,17 +7,14 @@ use std::time::{Duration, Instant};
 use ffp2p_net::{Config, SurveyError};
 
 use super::{
-    access::{Unlock, locked_error, unlock},
-    config::on_any_port,
+    defaults::on_any_port,
     run_discovery::{Discovery, FoundRun, LISTEN_TIME, discover_runs, survey},
 };
 use crate::{
-    commands::shared::{
-        error::CommandError, naming::run_name, output::progress_notes::note, run_choice::choose_run,
-    },
+    commands::shared::{naming::run_name, output::progress_notes::note, run_choice::choose_run},
     description::{aim, preparation::Preparation},
     events::EventSink,
-    node::{NodeError, wait_for_end},
+    node::{JoinError, NodeError, wait_for_end},
 };
 
 /// The wait for more runs after the first. It exceeds the longest delay before a peer dials.
@@ -45,7 +42,7 @@ impl Discovery {
     }
 
     /// The preparation whose end decides which run is meant.
-    fn awaited(&self, asked: Option<&str>) -> Result<Option<&Preparation>, CommandError> {
+    fn awaited(&self, asked: Option<&str>) -> Result<Option<&Preparation>, JoinError> {
         if asked.is_some() {
             return Ok(self.preparing.iter().find(|it| it.name.as_deref() == asked));
         }
@@ -56,7 +53,7 @@ impl Discovery {
             return Ok(self.preparing.first());
         }
         let text = format!("there are several runs; choose one with --run: {}", all.join(", "));
-        Err(CommandError::Usage(text))
+        Err(JoinError::Several(text))
     }
 
     fn for_choice(self, asked: Option<&str>) -> Self {
@@ -70,7 +67,7 @@ pub(crate) async fn await_preparations(
     mut around: Discovery,
     asked: Option<&str>,
     sink: &mut dyn EventSink,
-) -> Result<Discovery, CommandError> {
+) -> Result<Discovery, JoinError> {
     let (began, mut said) = (Instant::now(), None);
     loop {
         around = around.for_choice(asked);
@@ -100,14 +97,14 @@ async fn search(network: &Config) -> Result<Discovery, SurveyError> {
     survey(network, LISTEN_TIME, LISTEN_TIME).await
 }
 
-/// Finds the requested run, or the only one, and points `network` at it. Prompts for the secret if needed.
+/// Finds the requested run, or the only one, and points `network` at it.
 pub(crate) async fn find_run(
     network: &mut Config,
     asked: Option<&str>,
-) -> Result<FoundRun, CommandError> {
-    let around = search_or_unlock(network).await?.for_choice(asked);
+) -> Result<FoundRun, JoinError> {
+    let around = search_open(network).await?.for_choice(asked);
     match around.awaited(asked)? {
-        Some(awaited) => Err(CommandError::Preparing(awaited.to_string())),
+        Some(awaited) => Err(JoinError::Preparing(awaited.to_string())),
         None => choose(network, around.runs, asked),
     }
 }
@@ -117,8 +114,8 @@ pub(crate) async fn await_run(
     network: &mut Config,
     asked: Option<&str>,
     sink: &mut dyn EventSink,
-) -> Result<FoundRun, CommandError> {
-    let around = search_or_unlock(network).await?;
+) -> Result<FoundRun, JoinError> {
+    let around = search_open(network).await?;
     let around = await_preparations(network, around, asked, sink).await?;
     choose(network, around.runs, asked)
 }
@@ -136,20 +133,14 @@ pub(crate) async fn until_real_run(network: &Config) {
     }
 }
 
-async fn search_or_unlock(network: &mut Config) -> Result<Discovery, CommandError> {
-    let is_empty = |around: &Discovery| around.runs.is_empty() && around.preparing.is_empty();
-    let mut around = search(network).await;
-    while let Ok(found) = &around
-        && is_empty(found)
-        && unlock(network, &found.locked, "cancels")? == Unlock::Given
-    {
-        around = search(network).await;
-    }
-    match around {
-        Ok(around) if is_empty(&around) => Err(locked_error(network, &around.locked)),
+async fn search_open(network: &Config) -> Result<Discovery, JoinError> {
+    match search(network).await {
+        Ok(around) if around.runs.is_empty() && around.preparing.is_empty() => {
+            Err(JoinError::locked(network, &around.locked))
+        }
         Ok(around) => Ok(around),
         Err(SurveyError::Start(error)) => Err(NodeError::from(error).into()),
-        Err(error) => Err(CommandError::NothingYet(format!(
+        Err(error) => Err(JoinError::NoRun(format!(
             "{error}\nstart a node with `ffp2p join`, or name one with --peer HOST:PORT"
         ))),
     }
@@ -159,7 +150,7 @@ fn choose(
     network: &mut Config,
     mut runs: Vec<FoundRun>,
     asked: Option<&str>,
-) -> Result<FoundRun, CommandError> {
+) -> Result<FoundRun, JoinError> {
     // If several hosts run `up` with equal settings, prefer this host's run unless another is named.
     let name = Some(run_name(&network.machine));
     let own = runs.iter().find(|run| run.name() == name).map(FoundRun::run_id);

@@ -150,6 +150,13 @@ impl Signals {
         self.hand_to(Listener::Node(control));
     }
 
+    /// From now on requests arrive in this queue.
+    pub(crate) fn controls(&self) -> mpsc::Receiver<Control> {
+        let (control, controls) = mpsc::channel(CONTROL_CAPACITY);
+        self.watch(control);
+        controls
+    }
+
     /// From now on a request ends the process.
     pub(crate) fn unwatch(&self) {
         self.hand_to(Listener::Nobody);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{
     cache::{keep_model, kept_model},
-    commands::shared::error::CommandError,
+    config::InputError,
     data::{Data, DataError, Source},
     features::{cached_file, initial_weights},
     model::begin_with,
@@ -48,8 +48,8 @@ pub(crate) fn cache_start_model(checked: &Run) {
 pub(crate) fn with_local_start_model(
     checked: Run,
     named: Option<&Path>,
-) -> Result<Run, CommandError> {
-    let wrong = |text: String| Err(CommandError::Usage(text));
+) -> Result<Run, InputError> {
+    let wrong = |text: String| Err(InputError::Wrong(text));
     let Some(blob) = checked.spec.start.as_ref().and_then(StartName::blob) else {
         return match named {
             None => Ok(checked),

@@ -9,9 +9,8 @@ use serde_json::{Value, json};
 
 use crate::{
     commands::shared::naming::host_name,
-    dashboard::read_log,
     data::listed_names,
-    events::{Event, EventSink},
+    events::{Event, EventSink, log_file},
     spec::Spec,
     store::{KeptRun, StateDir},
 };
@@ -46,7 +45,9 @@ impl Summary {
             let mut summary = Self::default();
             let log =
                 run.log().filter(|log| log.metadata().is_ok_and(|it| it.len() <= MAX_LOG_BYTES));
-            if let Some(Err(error)) = log.map(|log| read_log(&log, |event| summary.apply(event))) {
+            if let Some(Err(error)) =
+                log.map(|log| log_file::read(&log, |event, _, _| summary.apply(event)))
+            {
                 tracing::debug!(%error, "a run is listed without its accuracy");
             }
             summary

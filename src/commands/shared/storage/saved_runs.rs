@@ -1,11 +1,11 @@
 //! Finds and describes the runs in the user's state folder.
 
-use std::time::SystemTime;
+use std::{cmp::Reverse, path::Path, time::SystemTime};
 
 use super::run_summary::Summary;
 use crate::{
-    commands::shared::{error::CommandError, run_choice::check_id_prefix},
-    store::{KeptRun, StateDir},
+    commands::shared::run_choice::{check_id_prefix, choose_run},
+    store::{Disk, KeptRun, StateDir, kept::KeptError, other_version},
     text::{duration, megabytes},
 };
 
@@ -15,15 +15,15 @@ pub(crate) fn saved_runs() -> Vec<KeptRun> {
 }
 
 /// The only run with this id prefix.
-pub(crate) fn find_saved<'a>(runs: &'a [KeptRun], id: &str) -> Result<&'a KeptRun, CommandError> {
+pub(crate) fn find_saved<'a>(runs: &'a [KeptRun], id: &str) -> Result<&'a KeptRun, KeptError> {
     check_id_prefix(id)?;
     let mut found = runs.iter().filter(|run| run.id().to_string().starts_with(id));
     match (found.next(), found.next()) {
         (Some(run), None) => Ok(run),
-        (Some(_), Some(_)) => Err(CommandError::Usage(format!(
+        (Some(_), Some(_)) => Err(KeptError::Invalid(format!(
             "{id}: several run ids begin with this; write more digits"
         ))),
-        (None, _) => Err(CommandError::Usage(format!(
+        (None, _) => Err(KeptError::Invalid(format!(
             "{id}: no run that is kept here has such an id; `ffp2p runs` lists them"
         ))),
     }
@@ -73,4 +73,33 @@ pub(crate) fn saved_as_text(run: &KeptRun) -> String {
     let name = summary.name.as_ref().map_or_else(String::new, |name| format!("  {name}"));
     let facts = summary.in_words(&run.spec);
     format!("{id}{name}  {data}  {facts}; {progress}, {size}, {old}, in {}", run.folder.display())
+}
+
+/// The most recently used run that matches `asked`, even if unfinished: an older model could be mistaken for its
+/// result.
+pub(crate) fn latest_saved(
+    runs: Vec<KeptRun>,
+    asked: Option<&str>,
+) -> Result<Option<KeptRun>, KeptError> {
+    let (named, mut others): (Vec<_>, Vec<_>) = runs
+        .into_iter()
+        .partition(|run| asked.is_none() || Summary::of(run).name.as_deref() == asked);
+    let digits = asked.filter(|asked| named.is_empty() && check_id_prefix(asked).is_ok());
+    others.retain(|run| digits.is_some_and(|digits| run.id().to_string().starts_with(digits)));
+    if others.is_empty() {
+        return Ok(named.into_iter().min_by_key(|run| Reverse(run.last_used())));
+    }
+    choose_run(others, |run| (run.id().to_string(), None), digits).map(Some)
+}
+
+/// Why a folder among the runs holds none.
+pub(crate) fn unreadable_as_text(folder: &Path) -> String {
+    let version = Disk::stores(folder).iter().find_map(|store| other_version(store));
+    let (folder, own) = (folder.display(), env!("CARGO_PKG_VERSION"));
+    match version {
+        Some(version) => format!(
+            "the run in {folder} was written by {version}; this is ffp2p {own}, so open it with that version"
+        ),
+        None => format!("no run can be read in {folder}: its spec is missing or damaged"),
+    }
 }

@@ -5,10 +5,10 @@
 use std::path::Path;
 
 use crate::{
-    commands::shared::{error::CommandError, output::progress_notes::note},
+    commands::shared::output::progress_notes::note,
     events::EventSink,
     spec::Spec,
-    store::{Disk, Durability, StateDir, StoreUser},
+    store::{Disk, Durability, StateDir, StoreError, StoreUser},
 };
 
 /// Turns off `--store` or `--dashboard`. A folder of this name is `./none`.
@@ -30,7 +30,7 @@ pub(crate) fn open_store(
     spec: &Spec,
     user: StoreUser,
     sink: &mut dyn EventSink,
-) -> Result<OpenStore, CommandError> {
+) -> Result<OpenStore, StoreError> {
     let (disk, durability) = match store {
         Some(none) if none == Path::new(NONE) => (None, Durability::None),
         Some(folder) => (Some(Disk::open(folder, spec)?), Durability::Required),

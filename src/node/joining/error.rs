@@ -1,0 +1,110 @@
+//! Why a run cannot be found, joined or exported.
+
+use std::io;
+
+use crate::{
+    config::{InputError, SpecArgsError},
+    data::DataError,
+    features::FeaturesError,
+    model::ModelError,
+    node::error::NodeError,
+    sharing::SharingError,
+    store::{StoreError, kept::KeptError},
+};
+
+/// Why a run cannot be found, joined or exported. Messages name the flags of the program.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum JoinError {
+    /// No run was found, or none of the given name.
+    #[error("{0}")]
+    NoRun(String),
+    /// There are several runs, and none was named.
+    #[error("{0}")]
+    Several(String),
+    /// The only nodes that answer have a secret, and it was not given.
+    #[error("the run at {} {}", at.join(", "), if *has_secret { OTHER_SECRET } else { NO_SECRET })]
+    #[non_exhaustive]
+    Locked {
+        /// Their addresses.
+        at: Vec<String>,
+        /// Whether another secret was given.
+        has_secret: bool,
+    },
+    /// The run's first machine is still reading its data.
+    #[error("{0}")]
+    Preparing(String),
+    /// The run has no complete model yet.
+    #[error("{0}")]
+    Unfinished(String),
+    /// A peer's spec or answer cannot be used.
+    #[error("{0}")]
+    Peer(String),
+    /// A name, a file or a setting does not fit the run.
+    #[error("{0}")]
+    Input(String),
+    /// The pretrained network is neither here, nor can it be had.
+    #[error("the pretrained network is not on this machine, and {why}; {advice}")]
+    #[non_exhaustive]
+    NoBackbone {
+        /// Why it was not fetched.
+        why: String,
+        /// How to supply it.
+        advice: String,
+    },
+    /// The settings give no run.
+    #[error(transparent)]
+    Spec(#[from] SpecArgsError),
+    /// The data set cannot be read.
+    #[error(transparent)]
+    Data(#[from] DataError),
+    /// The features of photos cannot be computed.
+    #[error(transparent)]
+    Features(#[from] FeaturesError),
+    /// The data set cannot be fetched.
+    #[error(transparent)]
+    Sharing(#[from] SharingError),
+    /// A store cannot be used.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The node or its network failed.
+    #[error(transparent)]
+    Node(#[from] NodeError),
+    /// The model cannot be assembled.
+    #[error(transparent)]
+    Model(#[from] ModelError),
+    /// The system gave no threads for the network.
+    #[error("no async runtime: {0}")]
+    Runtime(#[source] io::Error),
+}
+
+const OTHER_SECRET: &str = "has another secret than the one that was given, or none";
+const NO_SECRET: &str = "is locked: give its secret with --secret, or in a file with --secret=FILE";
+
+impl JoinError {
+    pub(crate) fn locked(network: &ffp2p_net::Config, at: &[String]) -> Self {
+        Self::Locked { at: at.to_vec(), has_secret: network.secret.is_some() }
+    }
+}
+
+impl From<KeptError> for JoinError {
+    fn from(error: KeptError) -> Self {
+        match error {
+            KeptError::Invalid(text) => Self::Input(text),
+            KeptError::Several(text) => Self::Several(text),
+            KeptError::NoRun(text) => Self::NoRun(text),
+            KeptError::Unfinished(text) => Self::Unfinished(text),
+            KeptError::Store(error) => error.into(),
+            KeptError::Model(error) => error.into(),
+        }
+    }
+}
+
+impl From<InputError> for JoinError {
+    fn from(error: InputError) -> Self {
+        match error {
+            InputError::Wrong(text) => Self::Input(text),
+            InputError::Model(error) => error.into(),
+        }
+    }
+}

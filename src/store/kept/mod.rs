@@ -1,0 +1,5 @@
+//! The runs that stores keep, as a user finds, lists and exports them.
+
+mod error;
+
+pub(crate) use error::KeptError;
