@@ -36,6 +36,8 @@
     allow(dead_code, unused, reason = "some helpers serve only the commands")
 )]
 
+#[cfg(feature = "net")]
+mod advice;
 pub mod bench;
 mod cache;
 pub mod checkpoint;
@@ -43,7 +45,7 @@ pub mod checkpoint;
 pub mod cli;
 #[cfg(feature = "cli")]
 pub mod commands;
-#[cfg(feature = "cli")]
+#[cfg(feature = "net")]
 pub mod config;
 #[cfg(feature = "cli")]
 pub mod dashboard;
@@ -55,13 +57,19 @@ pub mod features;
 mod folders;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+#[cfg(feature = "cli")]
+mod invite;
 pub mod model;
+#[cfg(feature = "net")]
+mod naming;
 #[cfg(feature = "net")]
 pub mod node;
 #[cfg(feature = "cli")]
+mod own_program;
+#[cfg(feature = "net")]
 mod pilot;
 pub mod pool;
-#[cfg(feature = "cli")]
+#[cfg(feature = "net")]
 pub mod project;
 pub mod schedule;
 pub mod sequential;

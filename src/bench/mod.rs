@@ -3,7 +3,7 @@
 //! The two are timed alternately and the median counts, so a busy machine slows both alike.
 
 mod clock;
-#[cfg(feature = "cli")]
+#[cfg(feature = "net")]
 mod tuning;
 
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ use crate::{
     spec::Run,
 };
 use clock::Clocked;
-#[cfg(feature = "cli")]
+#[cfg(feature = "net")]
 pub(crate) use tuning::tuning_seconds;
 
 /// The minimum duration of one measurement.

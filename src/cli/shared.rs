@@ -157,7 +157,7 @@ pub struct NodeArgs {
 ///
 /// # Errors
 /// If it is invalid; the message lists the allowed characters.
-pub(crate) fn parse_name(text: &str) -> Result<String, String> {
+pub(super) fn parse_name(text: &str) -> Result<String, String> {
     if is_node_name(text) {
         return Ok(text.to_owned());
     }

@@ -3,8 +3,13 @@
 use ffp2p_net::{Diagnosis, Echo, Finding, Neighbour, examine};
 use serde_json::json;
 
-use super::shared::{error::CommandError, network::runtime::runtime};
-use crate::{cli::DoctorArgs, ff::Rounding, node::NodeError, view::line};
+use super::shared::error::CommandError;
+use crate::{
+    cli::DoctorArgs,
+    ff::Rounding,
+    node::{NodeError, joining::network::runtime::runtime},
+    view::line,
+};
 
 /// How to open the ports, by system.
 const FIREWALLS: [(&str, &str); 4] = [

@@ -22,10 +22,10 @@ mod train;
 mod up;
 mod verify;
 
+#[doc(hidden)]
+pub use crate::own_program::is_started_by_a_loader;
 pub use open::is_started_by_a_person;
 pub use shared::error::CommandError;
-#[doc(hidden)]
-pub use shared::own_program::is_started_by_a_loader;
 
 use crate::cli::Command;
 

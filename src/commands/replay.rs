@@ -2,14 +2,13 @@
 
 use std::path::PathBuf;
 
-use super::shared::{
-    error::CommandError, network::runtime::runtime, storage::saved_runs::find_saved,
-};
+use super::shared::error::CommandError;
 use crate::{
     cli::ReplayArgs,
     dashboard::{Dashboard, curves_of},
     events::Event,
-    store::{KeptRun, StateDir},
+    node::joining::network::runtime::runtime,
+    store::{KeptRun, StateDir, kept::listing::find_saved},
     view::line,
 };
 

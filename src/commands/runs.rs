@@ -6,21 +6,18 @@ use std::collections::BTreeMap;
 
 use super::{
     machine::report_kept,
-    shared::{
-        checks::ALL,
-        error::CommandError,
-        network::{
-            run_discovery::{
-                Discovery, add_details, discover_runs, locked_as_json, preparation_as_json,
-            },
-            runtime::runtime,
-        },
-        storage::saved_runs::{find_saved, saved_as_json, saved_as_text, unreadable_as_text},
-    },
+    shared::{checks::ALL, error::CommandError},
 };
 use crate::{
     cli::{RunsArgs, RunsCommand},
-    store::StateDir,
+    node::joining::{
+        discovery::{Discovery, add_details, discover_runs, locked_as_json, preparation_as_json},
+        network::runtime::runtime,
+    },
+    store::{
+        StateDir,
+        kept::listing::{find_saved, saved_as_json, saved_as_text, unreadable_as_text},
+    },
     text::megabytes,
     traces::layouts,
     view::line,

@@ -8,18 +8,16 @@ use ffp2p_net::{AboutData, Contribution};
 use ffp2p_proto::{Audits, Config, Kept, MAX_MEMBERS, PeerView, Role, Snapshot};
 use serde_json::json;
 
-use super::shared::{
-    error::CommandError,
-    network::{
-        access::find_and_unlock, observer::Observer, run_discovery::join_flags, runtime::runtime,
-    },
-};
+use super::shared::{access::find_and_unlock, error::CommandError};
 use crate::{
     cli::StatusArgs,
     data::kind_of,
     description,
     model::eval_event,
-    node::time_shares,
+    node::{
+        joining::{discovery::join_flags, network::runtime::runtime, observer::Observer},
+        time_shares,
+    },
     spec::{Setting, Spec, typed_settings},
     text::duration,
     view::{line, sentence, time_spent, trained},

@@ -4,21 +4,19 @@ use super::shared::{
     backbone::check_given,
     checks::{check_out, thread_count},
     error::CommandError,
-    output::{
-        event_sinks::event_sinks,
-        progress_notes::report_data,
-        recipe_notes::{report_duration, report_recipe},
-        run_notes::RunNotes,
-    },
+    event_sinks::event_sinks,
+    run_notes::RunNotes,
     signals::Signals,
-    storage::{
-        store_choice::{OpenStore, open_store},
-        upgrades::{record_flags, resume_across_upgrade},
-    },
 };
 use crate::{
+    advice::recipe::{report_duration, report_recipe},
     cli::TrainArgs,
-    store::StoreUser,
+    config::upgrades::{record_flags, resume_across_upgrade},
+    events::notes::report_data,
+    store::{
+        StoreUser,
+        kept::opening::{OpenStore, open_store},
+    },
     train::{TrainOptions, train_and_store},
 };
 

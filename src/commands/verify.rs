@@ -4,14 +4,16 @@ use super::shared::{
     backbone::{require_backbone, require_initial_weights},
     checks::{load_model, thread_count},
     error::CommandError,
-    output::progress_notes::{file_progress, note, report_data},
     signals::Signals,
-    storage::run_inputs::{local_data, with_local_start_model},
 };
 use crate::{
     cli::VerifyArgs,
+    config::run_inputs::{local_data, with_local_start_model},
     data::{Data, PRIVATE, Reading, Source, kind_of},
-    events::EventSink,
+    events::{
+        EventSink,
+        notes::{file_progress, note, report_data},
+    },
     model::Model,
     sharing,
     spec::{Run, Spec},

@@ -1,15 +1,18 @@
 //! From flags and a TOML file to a checked run.
 
+#[cfg(feature = "cli")]
 mod args;
 mod checking;
-#[cfg(test)]
+#[cfg(all(test, feature = "cli"))]
 mod page_tests;
-#[cfg(test)]
+#[cfg(all(test, feature = "cli"))]
 mod photo_tests;
-#[cfg(test)]
+pub(crate) mod run_inputs;
+#[cfg(all(test, feature = "cli"))]
 mod table_tests;
-#[cfg(test)]
+#[cfg(all(test, feature = "cli"))]
 mod tests;
+pub(crate) mod upgrades;
 
 use std::path::PathBuf;
 
@@ -20,6 +23,7 @@ use crate::{
     spec::{Run, SpecBuilder, SpecError},
     text::shown_path,
 };
+#[cfg(feature = "cli")]
 pub use args::{SpecArgs, SpecFlags};
 
 /// Why the flags and the spec file give no spec.

@@ -7,6 +7,7 @@ mod assets;
 mod curves_csv;
 mod event_history;
 pub(crate) mod home;
+pub(crate) mod http;
 mod log;
 mod prometheus;
 mod server;

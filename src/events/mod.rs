@@ -3,6 +3,7 @@
 //! Rule: scripts rely on these names and meanings. Events and fields may be added, but none may change.
 
 pub(crate) mod log_file;
+pub(crate) mod notes;
 mod parts;
 mod rate;
 pub(crate) mod ready;

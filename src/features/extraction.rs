@@ -59,7 +59,7 @@ fn file_key(file: &FileHash, bits: Option<u8>, turn: Turn) -> FileHash {
 }
 
 /// Removes the features of these image files from the cache, however they were read.
-#[cfg(feature = "cli")]
+#[cfg(feature = "net")]
 pub(crate) fn forget_photos(files: &std::collections::BTreeSet<FileHash>) {
     let ways = (1..=16).flat_map(|bits| [Turn::First, Turn::Last].map(|turn| (Some(bits), turn)));
     let keys = ways.flat_map(|(bits, turn)| files.iter().map(move |it| file_key(it, bits, turn)));

@@ -2,7 +2,7 @@
 //!
 //! The features are the run's data set, so peers need neither the photos nor the backbone.
 //!
-//! Rule: the library downloads nothing; only the program calls `download`. A backbone that is not in the cache is an
+//! Rule: nothing is downloaded unless the caller allows it. A backbone that is not in the cache is an
 //! error, never a reason to train on pixels instead.
 //!
 //! ```no_run
@@ -17,7 +17,7 @@
 
 mod backbone;
 mod default_choice;
-#[cfg(feature = "cli")]
+#[cfg(feature = "net")]
 pub(crate) mod download;
 mod error;
 mod extraction;
@@ -36,7 +36,7 @@ pub(crate) use default_choice::{
 pub use error::FeaturesError;
 pub use extraction::extract;
 pub(crate) use extraction::extract_turned;
-#[cfg(feature = "cli")]
+#[cfg(feature = "net")]
 pub(crate) use extraction::forget_photos;
 pub(crate) use hub_file::{HubFile, blob_of, initial_weights};
 pub(crate) use reduction::reduce;

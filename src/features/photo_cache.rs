@@ -84,7 +84,7 @@ impl PhotoCache {
 }
 
 /// Overwrites the records with these keys, for every backbone. Records never move, so this needs no lock.
-#[cfg(feature = "cli")]
+#[cfg(feature = "net")]
 pub(super) fn erase(keys: &std::collections::BTreeSet<FileHash>) {
     let erase = |path: &Path, len: usize| -> io::Result<()> {
         let mut file = File::options().write(true).open(path)?;

@@ -1,6 +1,5 @@
 //! A trained model: loading, saving, evaluation and prediction.
 
-mod class_report;
 mod error;
 mod export_hint;
 mod formats;
@@ -10,10 +9,10 @@ mod judgement;
 mod labels;
 mod prediction;
 mod provenance;
+pub(crate) mod report;
 mod scoring;
 mod trained_network;
 
-pub(crate) use class_report::class_report;
 pub use error::ModelError;
 pub(crate) use export_hint::{how_to_export, quoted};
 pub(crate) use formats::FileKind;

@@ -19,7 +19,7 @@ pub use error::SharingError;
 pub(crate) use fetch_log::{FetchLog, Fetched};
 pub(crate) use fetching::{Wanted, fetch};
 pub(crate) use model_file::fetch_model;
-#[cfg(feature = "cli")]
+#[cfg(feature = "net")]
 pub(crate) use read_cache::forget_sets;
 pub(crate) use read_cache::{read, read_for, read_photos, read_previews};
 pub(crate) use serving::{Demand, Serving, manifest};

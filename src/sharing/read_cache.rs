@@ -253,7 +253,7 @@ fn save(cache: &Cache, path: &Path, stamp: String, data: &Data) -> Option<()> {
 }
 
 /// Removes the cached sets that have one of these image files, or one of these ids.
-#[cfg(feature = "cli")]
+#[cfg(feature = "net")]
 pub(crate) fn forget_sets(images: &std::collections::BTreeSet<FileHash>, ids: &[String]) {
     let Ok(cache) = Cache::of_user() else { return };
     for path in

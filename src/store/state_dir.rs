@@ -173,7 +173,7 @@ impl StateDir {
     }
 
     /// The source that [`StateDir::note_data`] has noted.
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "net")]
     pub(crate) fn data_of(&self, spec: &Spec) -> Option<String> {
         String::from_utf8(read_small(&self.folder(spec).join(DATA), MAX_DATA_BYTES)?).ok()
     }

@@ -1,10 +1,7 @@
 //! `ffp2p join`: runs one node until the run is complete or the user stops it.
 
-mod federated_tables;
-mod run_loader;
 mod run_selection;
 mod selected_run;
-mod unfinished_runs;
 
 use std::io::{BufRead as _, Read as _, Write as _};
 use std::{
@@ -18,39 +15,44 @@ use ffp2p_proto::Config;
 use tokio::{runtime::Runtime, sync::mpsc};
 
 use super::shared::{
+    access::enforce_saved_guards,
     backbone::require_backbone,
     checks::{check_out, thread_count},
     error::CommandError,
-    network::{
-        access::enforce_saved_guards,
-        defaults::{as_visitor, on_any_port},
-        runtime::runtime,
-    },
-    output::{
-        event_sinks::event_sinks,
-        progress_notes::{note, report_data},
-        recipe_notes::report_duration,
-        run_notes::RunNotes,
-        tuning_notes::exposure_note,
-    },
+    event_sinks::event_sinks,
     protocol_config::protocol_config,
+    run_notes::RunNotes,
     signals::{CONTROL_CAPACITY, Signals},
-    storage::{
-        run_inputs::{cache_start_model, record_data_path, recorded_data_path},
-        store_choice::{OpenStore, open_store},
-        upgrades::record_flags,
-    },
 };
 use crate::{
+    advice::{recipe::report_duration, tuning::exposure_note},
     cli::{JoinArgs, NodeArgs},
-    config::{Given, SpecArgsError},
+    config::{
+        Given, SpecArgsError,
+        run_inputs::{cache_start_model, record_data_path, recorded_data_path},
+        upgrades::record_flags,
+    },
     description::{aim, group_id},
-    events::EventSink,
+    events::{
+        EventSink,
+        notes::{note, report_data},
+    },
     model::FileKind,
-    node::{Control, Departure, Ending, Fits, Freedom, Move, Network, Node, NodeError, Settings},
-    store::{StoreUser, Untrained},
+    node::{
+        Control, Departure, Ending, Fits, Freedom, Move, Network, Node, NodeError, Settings,
+        joining::{
+            federated_tables::adopt_statistics,
+            network::{
+                defaults::{as_visitor, on_any_port},
+                runtime::runtime,
+            },
+        },
+    },
+    store::{
+        StoreUser, Untrained,
+        kept::opening::{OpenStore, open_store},
+    },
 };
-use federated_tables::adopt_statistics;
 use run_selection::{select_real_run, select_run};
 use selected_run::SelectedRun;
 

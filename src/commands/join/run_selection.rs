@@ -7,29 +7,29 @@ use std::{
     time::Duration,
 };
 
-use super::{
-    selected_run::{Candidate, Choice, SelectedRun, load},
-    unfinished_runs::{as_found, resumable_runs, saved_by_id, several_unfinished},
-};
+use super::selected_run::{Candidate, Choice, SelectedRun, load};
 use crate::{
     cli::{JoinArgs, NodeArgs},
     commands::shared::{
+        access::{Unlock, find_and_unlock, unlock},
         error::CommandError,
-        network::{
-            access::{Unlock, find_and_unlock, unlock},
-            run_discovery::{Discovery, FoundRun, add_details, discover_runs},
-            run_search::await_preparations,
-        },
-        output::progress_notes::note,
-        run_choice::check_run,
-        storage::saved_runs::saved_as_text,
     },
     config::Given,
     data::Reading,
-    events::EventSink,
-    node::JoinError,
+    events::{EventSink, notes::note},
+    node::{
+        JoinError,
+        joining::{
+            discovery::{Discovery, FoundRun, add_details, discover_runs},
+            search::await_preparations,
+            unfinished_runs::{as_found, resumable_runs, saved_by_id, several_unfinished},
+        },
+    },
     spec::SpecBuilder,
-    store::KeptRun,
+    store::{
+        KeptRun,
+        kept::{choice::check_run, listing::saved_as_text},
+    },
     view::line,
 };
 

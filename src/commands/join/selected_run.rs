@@ -1,19 +1,25 @@
 //! Makes the run that `join` has chosen ready to train, and announces it meanwhile.
 
-use super::{federated_tables::find_federated_run, run_loader::load_run};
 use crate::{
+    advice::recipe::report_recipe,
     cli::JoinArgs,
     commands::shared::{
         backbone::{check_given, may_download},
         error::CommandError,
-        network::{defaults::on_any_port, run_discovery::FoundRun},
-        output::{progress_notes::note, recipe_notes::report_recipe},
-        storage::upgrades::{resume_across_upgrade, resume_chosen_run},
     },
-    config::Given,
+    config::{
+        Given,
+        upgrades::{resume_across_upgrade, resume_chosen_run},
+    },
     description::preparation::announcement,
-    events::EventSink,
-    node::Announcement,
+    events::{EventSink, notes::note},
+    node::{
+        Announcement,
+        joining::{
+            discovery::FoundRun, federated_tables::find_federated_run, loading::load_run,
+            network::defaults::on_any_port,
+        },
+    },
     spec::Run,
     store::{Guard, KeptRun},
 };

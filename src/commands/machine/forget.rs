@@ -13,8 +13,9 @@ use super::kept_files;
 use crate::{
     cache,
     cli::ForgetArgs,
-    commands::shared::{error::CommandError, network::rendezvous::default_folders},
+    commands::shared::error::CommandError,
     folders,
+    node::joining::network::rendezvous::default_folders,
     project::Projects,
     store::StateDir,
     text::{megabytes, shown_path},

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use super::access::issue_ticket;
+use crate::dashboard::home::access::issue_ticket;
 
 /// Programs in which a double click starts a file.
 const FILE_MANAGERS: &str = "caja dolphin nautilus nemo pcmanfm pcmanfm-qt plasmashell thunar";

@@ -2,16 +2,7 @@
 //!
 //! Rule: the page has no logic of its own. It calls [`crate::project`], and trains in a process of its own.
 
-mod access;
-mod actions;
-mod fetches;
 mod launch;
-mod listing;
-mod routes;
-mod session;
-mod sharing;
-mod training;
-mod uploads;
 mod worker;
 
 use std::{
@@ -23,16 +14,15 @@ use std::{
 
 use ffp2p_files::{atomic_file::replace_private, open_private_file};
 
-use self::{access::Access, session::Session};
-use super::shared::{
-    backbone::may_download,
-    error::CommandError,
-    network::{http::serve, runtime::runtime},
-    signals::Signals,
-};
+use super::shared::{backbone::may_download, error::CommandError, signals::Signals};
 use crate::{
     cli::{NetworkArgs, OpenArgs},
-    dashboard::{self, home::Host},
+    dashboard::{
+        self,
+        home::{Host, access::Access, routes, session::Session},
+        http::serve,
+    },
+    node::joining::network::runtime::runtime,
     project::Projects,
     text::shown_path,
     view::line,

@@ -13,13 +13,14 @@ use std::{
 };
 
 use crate::{
+    advice::recipe::report_recipe,
     cli::NetworkArgs,
     commands::shared::{
         backbone::check_given,
         checks::{check_out, thread_count},
         error::CommandError,
-        output::{progress_notes::report_data, recipe_notes::report_recipe},
     },
+    events::notes::report_data,
     project::Project,
     store::{Disk, Durability},
     train::{TrainOptions, train},

@@ -1,12 +1,11 @@
 //! `ffp2p projects`: lists and changes the projects of `ffp2p open`.
 
-use super::shared::{
-    backbone::require_backbone, error::CommandError, own_program::SECRET_VARIABLE,
-};
+use super::shared::{backbone::require_backbone, error::CommandError};
 use crate::{
     cli::{ProjectsArgs, ProjectsCommand as Command},
     data::counted,
     model::quoted,
+    own_program::SECRET_VARIABLE,
     project::{Project, Projects, Step, UNDO_DAYS},
     text::{duration, shown, shown_path},
     view::line,

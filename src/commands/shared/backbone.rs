@@ -8,16 +8,16 @@ use std::{
 use console::Term;
 use ffp2p_net::Config;
 
-use super::{
-    error::CommandError,
-    output::{pixel_notes::pixel_note, progress_notes::note},
-    pretrained::{Supply, check_or_resume, check_with_best_weights, load_backbone, with_backbone},
-};
+use super::error::CommandError;
 use crate::{
+    advice::pixels::pixel_note,
     cli::NetworkArgs,
     config::{Given, SpecFlags},
-    events::{Event, EventSink},
+    events::{Event, EventSink, notes::note},
     features::{initial_weights, weights_file},
+    node::joining::backbone::{
+        Supply, check_or_resume, check_with_best_weights, load_backbone, with_backbone,
+    },
     spec::{Run, Spec},
     view::complain,
 };

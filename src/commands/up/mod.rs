@@ -12,23 +12,23 @@ use super::shared::{
     backbone::check_given,
     checks::{check_out, thread_count},
     error::CommandError,
-    naming::run_name,
-    network::{defaults::machine_identity, runtime::runtime},
-    output::{
-        event_sinks::event_sinks, progress_notes::note, recipe_notes::report_duration,
-        run_notes::RunNotes, tuning_notes::exposure_note,
-    },
+    event_sinks::event_sinks,
     protocol_config::protocol_config,
+    run_notes::RunNotes,
     signals::{CONTROL_CAPACITY, Signals},
-    storage::upgrades::resume_across_upgrade,
 };
 use crate::{
+    advice::{recipe::report_duration, tuning::exposure_note},
     cli::{NodeArgs, UpArgs},
-    config::{Given, SpecArgsError},
+    config::{Given, SpecArgsError, upgrades::resume_across_upgrade},
     description::preparation::announcement,
-    events::{Event, EventSink},
+    events::{Event, EventSink, notes::note},
     model::Model,
-    node::{Announcement, Control},
+    naming::run_name,
+    node::{
+        Announcement, Control,
+        joining::network::{defaults::machine_identity, runtime::runtime},
+    },
     pool::Pool,
     spec::{Placement, Spec},
 };

@@ -16,14 +16,12 @@ use crate::{
     cli::{NetworkArgs, NodeArgs},
     commands::{
         join::{HAS_SIBLINGS, SIBLING},
-        shared::{
-            error::CommandError,
-            naming::{host_name, numbered},
-            own_program::{self, SECRET_VARIABLE},
-            storage::store_choice::NONE,
-        },
+        shared::error::CommandError,
     },
     events::Event,
+    naming::{host_name, numbered},
+    own_program::{self, SECRET_VARIABLE},
+    store::kept::opening::NONE,
 };
 
 const QUEUE_CAPACITY: usize = 1024;

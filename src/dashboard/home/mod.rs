@@ -2,8 +2,17 @@
 //!
 //! Rule: the page has no logic of its own. It calls [`crate::project`], and trains in a process of its own.
 
+pub(crate) mod access;
+mod actions;
 mod error;
+mod fetches;
 mod host;
+mod listing;
+pub(crate) mod routes;
+pub(crate) mod session;
+mod sharing;
+mod training;
+mod uploads;
 
 pub(crate) use error::PageError;
 pub(crate) use host::Host;

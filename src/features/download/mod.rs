@@ -4,6 +4,7 @@
 
 mod environment;
 mod failure;
+pub(crate) mod notes;
 mod partial_file;
 mod proxy;
 mod request;

@@ -2,6 +2,15 @@
 //!
 //! Rule: nothing here prompts or prints. It reports to a sink, and an error says what the user could supply.
 
+pub(crate) mod backbone;
+pub(crate) mod discovery;
 mod error;
+pub(crate) mod federated_tables;
+pub(crate) mod loading;
+pub(crate) mod model_fetching;
+pub(crate) mod network;
+pub(crate) mod observer;
+pub(crate) mod search;
+pub(crate) mod unfinished_runs;
 
 pub use error::JoinError;

@@ -1,5 +1,10 @@
 //! The runs that stores keep, as a user finds, lists and exports them.
 
+pub(crate) mod assembly;
+pub(crate) mod choice;
 mod error;
+pub(crate) mod listing;
+pub(crate) mod opening;
+pub(crate) mod summary;
 
 pub(crate) use error::KeptError;

@@ -1,0 +1,166 @@
+//! The one process of the page, which trains a project or shares it, and the changes between the two.
+//!
+//! Rule: only [`Trainer::share`] opens a project to the network, for one run. Any change to the examples ends that.
+
+use serde::Serialize;
+
+use super::{
+    Host, PageError,
+    training::{Audience, Phase, Training},
+};
+use crate::{
+    project::{Beginning, Examples, Project, Projects},
+    text::shown,
+};
+
+#[derive(Debug)]
+pub(crate) struct Trainer {
+    host: Host,
+    training: Option<Training>,
+    /// The project's stamp when it was last compared with what is shared.
+    stamp: String,
+    /// The id of a project whose sharing has ended by itself, and why.
+    ended: Option<(String, String)>,
+}
+
+/// What the page says about a project's process.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct State {
+    pub(super) process: Option<Phase>,
+    /// Whether a node runs for it.
+    pub(super) shared: bool,
+    /// Whether that node has read the data, and answers.
+    listening: bool,
+    /// Why the sharing has ended, unless the owner ended it.
+    ended: Option<String>,
+}
+
+impl Trainer {
+    pub(super) fn new(host: Host) -> Self {
+        Self { host, training: None, stamp: String::new(), ended: None }
+    }
+
+    fn of(&self, project: &Project) -> Option<&Training> {
+        self.training.as_ref().filter(|it| it.project().name() == project.name())
+    }
+
+    pub(super) fn state(&self, project: &Project) -> State {
+        let training = self.of(project);
+        State {
+            process: training.map(Training::phase),
+            shared: training.is_some_and(Training::is_shared),
+            listening: training.is_some_and(|it| it.is_shared() && it.is_listening()),
+            ended: self.ended.clone().filter(|it| it.0 == project.id()).map(|it| it.1),
+        }
+    }
+
+    /// Without a secret of its own, a project is locked by that of the environment.
+    fn audience(&self, project: &Project) -> Result<Audience, PageError> {
+        Ok(Audience::Network { secret: project.read_secret()?.or(self.host.secret.clone()) })
+    }
+
+    /// Ends the present process, unless it trains another project.
+    fn make_way(&mut self, project: &Project, why: &str) -> Result<(), PageError> {
+        let other = self.training.as_ref().filter(|_| self.of(project).is_none());
+        if let Some(other) = other.filter(|it| it.phase() == Phase::Training) {
+            let name = shown(other.project().name());
+            return Err(PageError::Usage(format!(
+                "{name} is training; wait for the end, or stop it"
+            )));
+        }
+        self.ended = None;
+        self.end(why);
+        Ok(())
+    }
+
+    pub(super) fn train(
+        &mut self,
+        project: &Project,
+        beginning: Beginning,
+    ) -> Result<(), PageError> {
+        project.read_secret()?;
+        self.make_way(project, "another training began")?;
+        let attempt = project.begin_attempt(beginning)?;
+        self.training = Some(Training::start(attempt, Audience::Nobody, &self.host)?);
+        Ok(())
+    }
+
+    /// Serves the project's run, finished or not. Unless `may_train` is set, no training begins.
+    pub(super) fn share(&mut self, project: &Project, may_train: bool) -> Result<(), PageError> {
+        let audience = self.audience(project)?;
+        if !may_train && !self.is_shareable(project) {
+            let text = "the project has changed since it was trained; train it again to share it";
+            return Err(PageError::Usage(text.to_owned()));
+        }
+        if self.of(project).is_some_and(|it| it.is_shared() && *it.audience() == audience) {
+            return Ok(());
+        }
+        self.make_way(project, "another project was shared")?;
+        self.ended.take_if(|it| it.0 == project.id());
+        let attempt =
+            project.attempt().map_or_else(|| project.begin_attempt(Beginning::Continue), Ok)?;
+        self.training = Some(Training::start(attempt, audience, &self.host)?);
+        self.stamp.clear();
+        Ok(())
+    }
+
+    /// Whether there is a run on the present examples that is finished or in progress.
+    pub(super) fn is_shareable(&self, project: &Project) -> bool {
+        self.of(project).is_some_and(|it| it.phase() == Phase::Training)
+            || project.attempt().is_some_and(|it| it.is_finished())
+    }
+
+    /// A training that is in progress continues privately.
+    pub(super) fn unshare(&mut self, project: &Project) -> Result<(), PageError> {
+        if self.state(project).shared {
+            self.training = None;
+            if let Some(attempt) = project.attempt().filter(|it| !it.is_finished()) {
+                self.training = Some(Training::start(attempt, Audience::Nobody, &self.host)?);
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops the process. If it was sharing, the page will say why that ended.
+    pub(crate) fn end(&mut self, why: &str) {
+        if let Some(training) = self.training.take().filter(Training::is_shared) {
+            self.ended = Some((training.project_id().to_owned(), why.to_owned()));
+        }
+    }
+
+    /// Stops the project's process, if it has one.
+    pub(super) fn release(&mut self, project: &Project, why: &str) {
+        if self.of(project).is_some() {
+            self.end(why);
+        }
+    }
+
+    /// Stops a process whose project has gone, or is no longer what its owner chose to share.
+    pub(super) fn check(&mut self, projects: &Projects) {
+        let Some(training) = &self.training else { return };
+        if let Some(why) = training.take_failure_to_serve() {
+            self.ended = Some((training.project_id().to_owned(), why));
+        }
+        let project = projects.open(training.project().name()).ok();
+        let Some(project) = project.filter(|it| it.id() == training.project_id()) else {
+            return self.end("the project was renamed or deleted");
+        };
+        let Some(training) = self.training.as_ref().filter(|it| it.is_shared()) else { return };
+        let stamp = project.stamp();
+        if stamp == self.stamp {
+            return;
+        }
+        if Examples::of(&project) != *training.examples() {
+            self.end("the project was changed");
+        } else if !self.audience(&project).is_ok_and(|it| it == *training.audience()) {
+            self.end("the project's settings were changed");
+        }
+        self.stamp = stamp;
+    }
+
+    /// After a change on the page, which may fall into the same tick of the file system's clock as the last.
+    pub(super) fn check_anew(&mut self, projects: &Projects) {
+        self.stamp.clear();
+        self.check(projects);
+    }
+}

@@ -1,0 +1,159 @@
+//! Files on their way from the browser into a project. They go to a temporary folder, piece by piece.
+//!
+//! Rule: an upload states its size first and cannot exceed it. Its folder goes when it is dropped.
+
+use std::{
+    fs::{self, File},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+    sync::atomic::{AtomicU64, Ordering},
+};
+
+use tempfile::TempDir;
+
+use super::PageError;
+use crate::{
+    project::{MAX_PHOTOS, class_folder, file_name, is_hidden},
+    text::{shown, thousands},
+};
+
+const MAX_BYTES: u64 = 64 << 30;
+/// Folders above a file, at most.
+const MAX_DEPTH: usize = 32;
+/// Files with these endings are sources of their own, unless they lie in a folder.
+const CONTAINERS: [&str; 6] = [".zip", ".tar", ".tar.gz", ".tgz", ".csv", ".tsv"];
+/// The folder for loose files whose name was taken.
+const SAME: &str = "same";
+
+#[derive(Debug)]
+pub(super) struct Upload {
+    folder: TempDir,
+    files_left: AtomicU64,
+    bytes_left: AtomicU64,
+}
+
+/// Returns how much was left before.
+fn take(left: &AtomicU64, amount: u64) -> Result<u64, PageError> {
+    let taken =
+        left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(amount));
+    taken.map_err(|_| {
+        PageError::Usage("more arrived than was announced; add the files again".to_owned())
+    })
+}
+
+fn unwritable(error: io::Error) -> PageError {
+    PageError::Failed(format!("the files cannot be stored: {error}; check that the disk has room"))
+}
+
+impl Upload {
+    pub(super) fn begin(parent: &Path, files: u64, bytes: u64) -> Result<Self, PageError> {
+        if files > MAX_PHOTOS as u64 || bytes > MAX_BYTES {
+            let (most, size) = (thousands(MAX_PHOTOS as u64), MAX_BYTES >> 30);
+            return Err(PageError::Usage(format!(
+                "a project takes at most {most} files and {size} GiB; add fewer, or train with --data folder:PATH"
+            )));
+        }
+        let folder = tempfile::tempdir_in(parent).map_err(unwritable)?;
+        Ok(Self { folder, files_left: files.into(), bytes_left: bytes.into() })
+    }
+
+    /// Creates the file for a relative path with `/` between its parts. It never replaces an earlier one.
+    pub(super) fn create(&self, path: &str) -> Result<File, PageError> {
+        // A folder may name a class, which keeps every character.
+        let folder = |it: &str| if is_hidden(it) { file_name(it) } else { class_folder(it) };
+        let mut parts: Vec<&str> = path.split('/').collect();
+        let name = parts.pop().map(file_name).unwrap_or_default();
+        let parts: Vec<String> = parts.into_iter().map(folder).chain([name.clone()]).collect();
+        // `file_name` leaves nothing of `.` and `..`.
+        if parts.len() > MAX_DEPTH || parts.iter().any(String::is_empty) {
+            return Err(PageError::Usage(format!(
+                "{:.100} is no path inside a folder; rename it",
+                shown(path)
+            )));
+        }
+        let number = take(&self.files_left, 1)?.to_string();
+        let is_container =
+            parts.len() == 1 && CONTAINERS.iter().any(|it| path.to_lowercase().ends_with(it));
+        let mut file = self.folder.path().join(if is_container { "single" } else { "files" });
+        // A photo keeps its name in a folder of its own, so that the project knows it when it comes again.
+        let second = match &parts[..parts.len() - 1] {
+            [] if is_container => file.join(format!("{number} {name}")),
+            [] => self.folder.path().join(SAME).join(number).join(&name),
+            folders => file.join(folders.join("/")).join(format!("({number})")).join(&name),
+        };
+        file.extend(&parts);
+        let create = |file: &Path| {
+            file.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| File::create_new(file))
+        };
+        match create(&file) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => create(&second),
+            created => created,
+        }
+        .map_err(unwritable)
+    }
+
+    pub(super) fn append(&self, file: &mut File, piece: &[u8]) -> Result<(), PageError> {
+        take(&self.bytes_left, piece.len() as u64)?;
+        file.write_all(piece).map_err(unwritable)
+    }
+
+    /// Each archive or table, and the folders of all other files. Loose photos count only for a class.
+    pub(super) fn sources(&self, has_class: bool) -> Vec<PathBuf> {
+        let single =
+            fs::read_dir(self.folder.path().join("single")).into_iter().flatten().flatten();
+        let files = Some(self.folder.path().join("files")).filter(|it| it.exists());
+        let same = Some(self.folder.path().join(SAME)).filter(|it| has_class && it.exists());
+        single.map(|it| it.path()).chain(files).chain(same).collect()
+    }
+
+    /// A message without the temporary folder, which means nothing to the user.
+    pub(super) fn without_folder(&self, message: &str) -> String {
+        let [single, files] =
+            ["single/", "files"].map(|it| self.folder.path().join(it).display().to_string());
+        message.replace(&single, "").replace(&files, "these files")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_upload_stays_in_its_folder_and_within_its_size() {
+        let parent = tempfile::tempdir().unwrap();
+        assert!(Upload::begin(parent.path(), 100_000, 1).is_err());
+        let upload = Upload::begin(parent.path(), 2, 5).unwrap();
+        for path in ["../a.png", "/a.png", "a/./b.png", "a/.. /b.png", "", &"a/".repeat(40)] {
+            assert!(upload.create(path).is_err(), "{path}");
+        }
+        let mut file = upload.create("cat/..\\a.png").unwrap();
+        assert!(
+            upload.append(&mut file, b"four").is_ok() && upload.append(&mut file, b"more").is_err()
+        );
+        assert!(upload.create("Set.ZIP").is_ok() && upload.create("third.png").is_err());
+        let sources = upload.sources(true);
+        assert!(sources[0].ends_with("Set.ZIP") && sources[1].join("cat/.._a.png").exists());
+        drop(upload);
+        assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn files_of_one_name_all_arrive() {
+        let parent = tempfile::tempdir().unwrap();
+        let projects = crate::project::Projects::at(parent.path().join("projects")).unwrap();
+        let loose = ["a.png"; 4];
+        let sorted = ["Who?/a.png", "Who?/a.png", "b/a:.png", "b/a?.png"];
+        for (paths, class, names) in
+            [(loose, Some("x"), &["x"][..]), (sorted, None, &["Who?", "b"])]
+        {
+            let upload = Upload::begin(parent.path(), 4, 10_000).unwrap();
+            for (shade, path) in (0..).zip(paths) {
+                let png = crate::data::png_file([1, 8, 8], &[shade; 64]).unwrap();
+                upload.append(&mut upload.create(path).unwrap(), &png).unwrap();
+            }
+            let project = projects.create(names[0]).unwrap();
+            assert_eq!(project.add(&upload.sources(class.is_some()), class).unwrap().photos, 4);
+            assert_eq!(project.classes().into_iter().map(|it| it.name).collect::<Vec<_>>(), names);
+        }
+    }
+}

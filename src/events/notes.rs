@@ -1,0 +1,40 @@
+//! Notes on loading data and on other slow tasks.
+
+use std::time::{Duration, Instant};
+
+use super::{Event, EventSink};
+use crate::{data::Data, text::thousands};
+
+pub(crate) fn note(sink: &mut dyn EventSink, message: impl Into<String>) {
+    sink.on_event(&Event::Note { message: message.into() });
+}
+
+pub(crate) fn report_data(sink: &mut dyn EventSink, data: &Data) {
+    if let Some(message) = data.found() {
+        note(sink, message);
+    }
+}
+
+pub(crate) fn file_progress(sink: &mut dyn EventSink) -> impl FnMut(usize, usize) {
+    progress_notes(sink, "reading files")
+}
+
+/// A progress callback. It reports after a second, then whenever the elapsed time has doubled.
+pub(crate) fn progress_notes(sink: &mut dyn EventSink, task: &str) -> impl FnMut(usize, usize) {
+    let start = || (Instant::now(), Duration::from_secs(1));
+    let ((mut began, mut next), mut before) = (start(), 0);
+    move |done, of| {
+        // Photos are read a second time for their features.
+        if done < std::mem::replace(&mut before, done) {
+            (began, next) = start();
+        }
+        let passed = began.elapsed();
+        if passed < next || done == 0 {
+            return;
+        }
+        next = passed * 2;
+        let left = passed.as_secs_f64() / done as f64 * of.saturating_sub(done) as f64;
+        let (done, of) = (thousands(done as u64), thousands(of as u64));
+        note(sink, format!("{task}: {done} of {of}, about {left:.0} s left"));
+    }
+}

@@ -1,0 +1,53 @@
+//! Notes on the progress of a download.
+
+use std::time::{Duration, Instant};
+
+use super::Progress;
+use crate::{
+    events::{EventSink, notes::note},
+    text::{duration, megabytes},
+};
+
+/// The pause between notes doubles from a second to this.
+const MAX_PAUSE: Duration = Duration::from_secs(10);
+
+/// A progress callback for a file of `size` bytes, which `what` describes.
+pub(crate) fn download_notes(
+    sink: &mut dyn EventSink,
+    what: &str,
+    size: u64,
+) -> impl FnMut(Progress) {
+    let (mut began, mut before, mut next) = (Instant::now(), 0, Duration::from_secs(1));
+    move |progress| {
+        let message = match progress {
+            Progress::OtherProcess => format!("waiting for another process that downloads {what}"),
+            Progress::Begun { kept } => {
+                (began, before) = (Instant::now(), kept);
+                let resumed = (kept > 0).then(|| format!(", resuming after {}", megabytes(kept)));
+                format!(
+                    "downloading {what}{}; it is kept for later runs",
+                    resumed.unwrap_or_default()
+                )
+            }
+            Progress::Received(done) => {
+                let passed = began.elapsed();
+                // After a restart the earlier bytes no longer count.
+                before = if done <= before { 0 } else { before };
+                if passed < next {
+                    return;
+                }
+                next = passed + passed.min(MAX_PAUSE);
+                let left = passed.as_secs_f64() * (size - done) as f64 / (done - before) as f64;
+                let (done, size) = (megabytes(done), megabytes(size));
+                format!("downloading: {done} of {size}, about {} left", duration(left))
+            }
+            Progress::Retry { why, wait } if wait.is_zero() => {
+                format!("download: {why}; trying again")
+            }
+            Progress::Retry { why, wait } => {
+                format!("download: {why}; trying again in {}", duration(wait.as_secs_f64()))
+            }
+        };
+        note(sink, message);
+    }
+}

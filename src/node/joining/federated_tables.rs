@@ -1,0 +1,42 @@
+//! Federated runs on tables. Their spec has the column statistics of one machine, so equal flags give a different
+//! run on each; the others read their tables with that machine's statistics, and join it.
+
+use super::discovery::{FoundRun, discover_runs};
+use crate::{
+    config::{Given, upgrades::on_given_data},
+    node::JoinError,
+    spec::{Placement, Run, Spec, shape_of},
+};
+
+fn has_private_tables(spec: &Spec) -> bool {
+    spec.placement == Placement::Federated && !spec.form.table.is_empty()
+}
+
+/// The run of `spec` on this machine's table, if it differs from `own` only by its columns' statistics.
+pub(crate) fn adopt_statistics(spec: &Spec, own: &Run, given: &Given) -> Option<Run> {
+    let (theirs, ours) = (&spec.form, &own.spec.form);
+    let is_alike = has_private_tables(spec)
+        && has_private_tables(&own.spec)
+        && (&theirs.classes, &theirs.conventions) == (&ours.classes, &ours.conventions);
+    let run = is_alike.then(|| on_given_data(spec, own, given, &mut |_: &_| ()))??;
+    let shape = given.init.as_ref().map(|_| shape_of(&own.spec)).unwrap_or_default();
+    let typed = given.settings.clone().or(shape).build(&run.data).ok()?;
+    (Spec { start: own.spec.start.clone(), ..typed } == *spec).then_some(run)
+}
+
+/// Searches before starting a node, so that this machine's own statistics are not announced needlessly.
+pub(crate) async fn find_federated_run(
+    own: &Run,
+    given: &Given,
+    network: &ffp2p_net::Config,
+) -> Result<Option<(FoundRun, Run)>, JoinError> {
+    if !has_private_tables(&own.spec) {
+        return Ok(None);
+    }
+    let mut runs = discover_runs(network).await?.runs;
+    runs.sort_by_key(|run| (run.id != own.spec.run_id(), run.id));
+    Ok(runs.into_iter().find_map(|found| {
+        let run = adopt_statistics(found.spec.as_ref().ok()?, own, given)?;
+        Some((found, run))
+    }))
+}

@@ -1,0 +1,133 @@
+//! Gets the inputs of an existing run from the user's files, the cache or its peers.
+
+use std::path::Path;
+
+use super::{
+    backbone::{Supply, with_backbone},
+    discovery::FoundRun,
+    unfinished_runs::{saved_data, saved_test_shares},
+};
+use crate::{
+    cache::kept_model,
+    config::{
+        Given,
+        run_inputs::{local_data, with_local_start_model},
+    },
+    data::{Data, PRIVATE, Reading, Source},
+    description::{aim, run_info},
+    events::{
+        EventSink,
+        notes::{file_progress, note},
+    },
+    model::begin_with,
+    node::{JoinError, NodeError},
+    sharing::{self, Cache, Wanted, fetch},
+    spec::{Run, StartName},
+    store::KeptRun,
+};
+
+/// Loads or fetches the data set and the starting model of an existing run.
+pub(crate) async fn load_run(
+    found: FoundRun,
+    kept: Option<KeptRun>,
+    given: &Given,
+    network: &mut ffp2p_net::Config,
+    may_download: fn(&str) -> bool,
+    sink: &mut dyn EventSink,
+) -> Result<Run, JoinError> {
+    if found.is_full() {
+        return Err(NodeError::Full.into());
+    }
+    let spec = found.spec()?.clone();
+    if kept.is_none() {
+        aim(network, found.id);
+    }
+    note(sink, format!("joining run {}", found.in_words()));
+    let flags = found.flags();
+    if !flags.is_empty() {
+        note(sink, format!("its settings: {flags}"));
+    }
+    if kept.is_none() && spec.network.shards().len() == 1 && spec.network.branches == 1 {
+        note(
+            sink,
+            "one machine is enough for this run; this one keeps a copy, and takes over if need be",
+        );
+    }
+    let data = load_data(&found, given, kept, network, may_download, sink).await?;
+    let checked = Run::of(spec, data)
+        .map_err(|error| JoinError::Input(format!("run {}: {error}", found.label())))?;
+    with_start_model(checked, given.init.as_deref(), network).await
+}
+
+/// Reads, generates or fetches a run's data set.
+async fn load_data(
+    found: &FoundRun,
+    given: &Given,
+    kept: Option<KeptRun>,
+    network: &ffp2p_net::Config,
+    may_download: fn(&str) -> bool,
+    sink: &mut dyn EventSink,
+) -> Result<Data, JoinError> {
+    let spec = found.spec()?;
+    let shares = kept.as_ref().map_or_else(|| found.test_shares(), saved_test_shares);
+    let mut read = |own: &str| {
+        let source: Source = own.parse()?;
+        let mut with = |test_share| {
+            let reading = Reading { test_share, ..given.reading.clone() };
+            with_backbone(Supply::on(network, may_download), sink, |sink| {
+                sharing::read_for(spec, &source, reading.clone(), &mut file_progress(sink))
+            })
+        };
+        let first = with(given.reading.test_share);
+        let matches = |data: &Data| data.has_id(&spec.data);
+        if given.reading.test_share.is_some()
+            || spec.data.starts_with(PRIVATE)
+            || first.as_ref().is_ok_and(matches)
+        {
+            return first;
+        }
+        // The spec does not have --test-share, although its data depend on it.
+        shares.iter().find_map(|share| with(Some(*share)).ok().filter(matches)).map_or(first, Ok)
+    };
+    if let Some(own) = &given.data {
+        return read(own);
+    }
+    if let Some(kept) = kept {
+        return local_data(&spec.data)?.map_or_else(|| saved_data(&kept, read), Ok);
+    }
+    if spec.data.starts_with(PRIVATE) {
+        let text = "in this run each machine trains on data of its own, which stay there; name yours \
+                    with --data, and the run with --run";
+        return Err(JoinError::Input(text.to_owned()));
+    }
+    if given.reading != Reading::default() {
+        let text = "--image-size and --test-share are for the files of --data; leave them out to get the run's own";
+        return Err(JoinError::Input(text.to_owned()));
+    }
+    if let Some(source) = Source::of_id(&spec.data) {
+        return Ok(source.open()?);
+    }
+    let cache = Cache::of_user()?;
+    let (run, network) = (run_info(spec, network, None, None), network.clone());
+    Ok(fetch(Wanted { run, id: &spec.data, network, cache: &cache }, sink).await?)
+}
+
+/// Takes the starting model from the named file, the cache or a peer.
+async fn with_start_model(
+    checked: Run,
+    named: Option<&Path>,
+    network: &ffp2p_net::Config,
+) -> Result<Run, JoinError> {
+    let blob = checked.spec.start.as_ref().and_then(StartName::blob);
+    let Some(blob) = blob.filter(|_| named.is_none()) else {
+        return Ok(with_local_start_model(checked, named)?);
+    };
+    let file = match kept_model(blob) {
+        Some(file) => file,
+        None => {
+            let run = run_info(&checked.spec, network, None, None);
+            sharing::fetch_model(run, blob, network.clone()).await?
+        }
+    };
+    Ok(begin_with(checked, Path::new("the model that the run begins with"), file)?)
+}

@@ -1,0 +1,112 @@
+//! Fetches a model from the peers of a live run.
+
+use std::time::Duration;
+
+use ffp2p_net::BlobSource;
+use ffp2p_proto::{Checkpoint, Role, ShardId, Snapshot};
+
+use super::observer::Observer;
+use crate::{
+    events::{EventSink, notes::note},
+    model::Model,
+    node::JoinError,
+    spec::Spec,
+    store::kept::assembly::unfinished_message,
+    text::thousands,
+};
+
+/// How long peers get to announce their checkpoints.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// How long `--now` listens before it chooses a step.
+const LISTEN_TIME: Duration = Duration::from_secs(2);
+
+/// How long `--now` goes on choosing later steps. Nodes discard checkpoints as they train.
+const RETRY_TIME: Duration = Duration::from_secs(20);
+
+/// How long `--now` waits for a later step before it tries the same one again.
+const NEXT_STEP_TIMEOUT: Duration = Duration::from_secs(2);
+
+const GONE: &str = "no node delivered its checkpoints before discarding them. Export on a machine that \
+    trains, or run `ffp2p pause` on those machines first; --wait waits for the end";
+
+/// What to do about a run that is not complete. With neither, that is an error.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Patience {
+    /// Take its model as it is.
+    pub(crate) now: bool,
+    pub(crate) wait: bool,
+}
+
+/// Joins as an observer until every shard's last checkpoint is here.
+pub(crate) async fn from_lan(
+    spec: &Spec,
+    network: ffp2p_net::Config,
+    patience: Patience,
+    sink: &mut dyn EventSink,
+) -> Result<Model, JoinError> {
+    note(sink, format!("found run {}", spec.run_id().short()));
+    let mut observer = Observer::join(spec, Role::Observer, network).await?;
+    let model = loop {
+        if let Some(complete) = observer.step().await? {
+            break final_model(&observer, spec, &complete);
+        }
+        if patience.now && latest_step(&observer).is_some() && observer.elapsed() > LISTEN_TIME {
+            break partial_model(&mut observer, spec, sink).await;
+        }
+        let missing = missing(spec, &observer.snapshot()).filter(|_| !patience.wait);
+        if let Some(missing) = missing.filter(|_| observer.elapsed() > ANNOUNCE_TIMEOUT) {
+            break Err(JoinError::Unfinished(missing));
+        }
+    };
+    observer.leave().await;
+    model
+}
+
+fn final_model(
+    observer: &Observer,
+    spec: &Spec,
+    complete: &[Checkpoint],
+) -> Result<Model, JoinError> {
+    let get = |shard: ShardId| observer.store().get(&complete.get(usize::from(shard.0))?.blob.hash);
+    Ok(Model::assemble(spec, spec.network.steps, observer.snapshot().provenance, get)?)
+}
+
+/// The model of the latest step whose checkpoints can still be fetched.
+async fn partial_model(
+    observer: &mut Observer,
+    spec: &Spec,
+    sink: &mut dyn EventSink,
+) -> Result<Model, JoinError> {
+    let deadline = observer.elapsed() + RETRY_TIME;
+    while observer.elapsed() < deadline {
+        let Snapshot { furthest, provenance, .. } = observer.snapshot();
+        let Some(step) = furthest.first().map(|(it, _)| it.step) else { break };
+        if let Some(mut found) = observer.gather(furthest).await? {
+            let (done, steps) = (thousands(step), thousands(spec.network.steps));
+            note(sink, format!("this is the model after step {done} of {steps}"));
+            return Ok(Model::assemble(spec, step, provenance, |shard| found.remove(&shard))?);
+        }
+        // Wait for a newly announced step: its checkpoints will last the longest.
+        let (known, until) = (latest_step(observer), observer.elapsed() + NEXT_STEP_TIMEOUT);
+        while latest_step(observer) <= known && observer.elapsed() < until {
+            if let Some(complete) = observer.step().await? {
+                return final_model(observer, spec, &complete);
+            }
+        }
+    }
+    Err(JoinError::Unfinished(GONE.to_owned()))
+}
+
+/// The latest step for which every shard has a checkpoint.
+fn latest_step(observer: &Observer) -> Option<u64> {
+    observer.snapshot().furthest.first().map(|(it, _)| it.step)
+}
+
+/// The error message, if the run is unfinished.
+fn missing(spec: &Spec, snapshot: &Snapshot) -> Option<String> {
+    let (steps, shards) = (spec.network.steps, &snapshot.shards);
+    let is_open = shards.iter().any(|shard| shard.checkpoint.is_none_or(|(step, _)| step < steps));
+    let done: Vec<u64> = shards.iter().map(|shard| shard.done).collect();
+    is_open.then(|| format!("{}, and --wait waits for the end", unfinished_message(&done, steps)))
+}

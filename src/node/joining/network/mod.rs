@@ -1,0 +1,5 @@
+//! How this machine reaches its peers.
+
+pub(crate) mod defaults;
+pub(crate) mod rendezvous;
+pub(crate) mod runtime;

@@ -1,0 +1,165 @@
+//! Finds the run that a user means, and waits for it if its first machine is still reading the data.
+//!
+//! Rule: a demonstration is meant only if there is nothing else.
+
+use std::time::{Duration, Instant};
+
+use ffp2p_net::{Config, SurveyError};
+
+use super::{
+    discovery::{Discovery, FoundRun, LISTEN_TIME, discover_runs, survey},
+    network::defaults::on_any_port,
+};
+use crate::{
+    description::{aim, preparation::Preparation},
+    events::{EventSink, notes::note},
+    naming::run_name,
+    node::{JoinError, NodeError, wait_for_end},
+    store::kept::choice::choose_run,
+};
+
+/// The wait for more runs after the first. It exceeds the longest delay before a peer dials.
+const GRACE_PERIOD: Duration = Duration::from_millis(1_500);
+
+/// For commands that fail without a run.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// The longest wait for announced runs. One core computes the features of the largest set sooner.
+const MAX_WAIT: Duration = Duration::from_secs(24 * 3600);
+
+/// The pause between searches while a demonstration is being followed.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+impl Discovery {
+    /// Leaves out demonstrations if somebody has asked for a run, and an unnamed preparation if a run is
+    /// being trained, which it probably joins.
+    fn asked_for(mut self) -> Self {
+        if !self.preparing.is_empty() || !self.runs.iter().all(FoundRun::is_demonstration) {
+            self.runs.retain(|run| !run.is_demonstration());
+        }
+        let is_training = self.runs.iter().any(FoundRun::is_unfinished);
+        self.preparing.retain(|it| it.name.is_some() || !is_training);
+        self
+    }
+
+    /// The preparation whose end decides which run is meant.
+    fn awaited(&self, asked: Option<&str>) -> Result<Option<&Preparation>, JoinError> {
+        if asked.is_some() {
+            return Ok(self.preparing.iter().find(|it| it.name.as_deref() == asked));
+        }
+        let training = self.runs.iter().filter(|run| run.is_unfinished()).map(FoundRun::label);
+        let named = self.preparing.iter().filter_map(|it| it.name.clone());
+        let all: Vec<String> = training.chain(named).collect();
+        if self.preparing.is_empty() || all.len() < 2 {
+            return Ok(self.preparing.first());
+        }
+        let text = format!("there are several runs; choose one with --run: {}", all.join(", "));
+        Err(JoinError::Several(text))
+    }
+
+    fn for_choice(self, asked: Option<&str>) -> Self {
+        if asked.is_some() { self } else { self.asked_for() }
+    }
+}
+
+/// Waits for the run that `around` announces, if any, and returns what is there afterwards.
+pub(crate) async fn await_preparations(
+    network: &Config,
+    mut around: Discovery,
+    asked: Option<&str>,
+    sink: &mut dyn EventSink,
+) -> Result<Discovery, JoinError> {
+    let (began, mut said) = (Instant::now(), None);
+    loop {
+        around = around.for_choice(asked);
+        let left = MAX_WAIT.checked_sub(began.elapsed());
+        let (Some(awaited), Some(left)) = (around.awaited(asked)?, left) else { break };
+        let text = awaited.to_string();
+        if said.as_ref() != Some(&text) {
+            note(sink, format!("{text}; waiting for it"));
+        }
+        said = Some(text);
+        wait_for_end(network, awaited, left).await.map_err(NodeError::from)?;
+        around = search(network).await.unwrap_or_default();
+    }
+    if said.is_some() && around.runs.iter().all(FoundRun::is_demonstration) {
+        note(sink, "that machine has stopped before its run began");
+    }
+    Ok(around)
+}
+
+/// A demonstration is no reason to stop listening early: a real run may be just beginning.
+async fn search(network: &Config) -> Result<Discovery, SurveyError> {
+    let around = survey(network, SEARCH_TIMEOUT, GRACE_PERIOD).await?;
+    let is_all_demonstration = around.runs.iter().all(FoundRun::is_demonstration);
+    if around.runs.is_empty() || !around.preparing.is_empty() || !is_all_demonstration {
+        return Ok(around);
+    }
+    survey(network, LISTEN_TIME, LISTEN_TIME).await
+}
+
+/// Finds the requested run, or the only one, and points `network` at it.
+pub(crate) async fn find_run(
+    network: &mut Config,
+    asked: Option<&str>,
+) -> Result<FoundRun, JoinError> {
+    let around = search_open(network).await?.for_choice(asked);
+    match around.awaited(asked)? {
+        Some(awaited) => Err(JoinError::Preparing(awaited.to_string())),
+        None => choose(network, around.runs, asked),
+    }
+}
+
+/// As [`find_run`], but waits for a run that is being prepared.
+pub(crate) async fn await_run(
+    network: &mut Config,
+    asked: Option<&str>,
+    sink: &mut dyn EventSink,
+) -> Result<FoundRun, JoinError> {
+    let around = search_open(network).await?;
+    let around = await_preparations(network, around, asked, sink).await?;
+    choose(network, around.runs, asked)
+}
+
+/// Returns when somebody asks for a real run, to which the demonstrations will give way.
+pub(crate) async fn until_real_run(network: &Config) {
+    let network = on_any_port(network);
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let around = discover_runs(&network).await.unwrap_or_default();
+        let is_real = |run: &FoundRun| run.is_joinable() && !run.is_demonstration();
+        if !around.preparing.is_empty() || around.runs.iter().any(is_real) {
+            return;
+        }
+    }
+}
+
+async fn search_open(network: &Config) -> Result<Discovery, JoinError> {
+    match search(network).await {
+        Ok(around) if around.runs.is_empty() && around.preparing.is_empty() => {
+            Err(JoinError::locked(network, &around.locked))
+        }
+        Ok(around) => Ok(around),
+        Err(SurveyError::Start(error)) => Err(NodeError::from(error).into()),
+        Err(error) => Err(JoinError::NoRun(format!(
+            "{error}\nstart a node with `ffp2p join`, or name one with --peer HOST:PORT"
+        ))),
+    }
+}
+
+fn choose(
+    network: &mut Config,
+    mut runs: Vec<FoundRun>,
+    asked: Option<&str>,
+) -> Result<FoundRun, JoinError> {
+    // If several hosts run `up` with equal settings, prefer this host's run unless another is named.
+    let name = Some(run_name(&network.machine));
+    let own = runs.iter().find(|run| run.name() == name).map(FoundRun::run_id);
+    runs.retain(|run| {
+        let is_named = asked.is_some() && run.name().as_deref() == asked;
+        Some(run.run_id()) != own || run.name() == name || is_named
+    });
+    let run = choose_run(runs, |run| (run.run_id().to_string(), run.name()), asked)?;
+    aim(network, run.id);
+    Ok(run)
+}

@@ -1,0 +1,105 @@
+//! The saved runs that `join` can resume when no peer trains them, as after a power cut.
+
+use std::time::{Duration, SystemTime};
+
+use super::discovery::FoundRun;
+use crate::{
+    data::{Data, PRIVATE, Source, kind_of},
+    node::JoinError,
+    spec::{Spec, typed_settings},
+    store::{
+        KeptRun, Origin,
+        kept::{
+            listing::{find_saved, saved_as_text, saved_runs},
+            summary::Summary,
+        },
+    },
+};
+
+/// An older run is resumed only if the user names it.
+const MAX_AGE: Duration = Duration::from_secs(30 * 24 * 3600);
+
+/// Whether a plain `join` would start this run anyway.
+fn is_default(spec: &Spec) -> bool {
+    let is_on_digits = Source::of_id(&spec.data) == Some(Source::DIGITS);
+    is_on_digits && spec.start.is_none() && typed_settings(spec, None).is_empty()
+}
+
+/// Recent unfinished runs that this machine can train, the latest first, except the default run.
+pub(crate) fn resumable_runs() -> Vec<KeptRun> {
+    let is_stale = |at: SystemTime| at.elapsed().is_ok_and(|age| age > MAX_AGE);
+    let is_resumable = |run: &KeptRun| {
+        let is_open = !run.in_use && !run.is_complete() && run.spec.is_trainable_here();
+        run.has_nodes() && is_open && !is_default(&run.spec) && !is_stale(run.last_used())
+    };
+    saved_runs().into_iter().filter(is_resumable).collect()
+}
+
+pub(crate) fn saved_by_id(id: &str) -> Option<KeptRun> {
+    let runs = saved_runs();
+    let id = find_saved(&runs, id).ok()?.id();
+    runs.into_iter().find(|run| run.id() == id)
+}
+
+pub(crate) fn several_unfinished(runs: &[KeptRun]) -> JoinError {
+    let list: Vec<_> = runs.iter().map(saved_as_text).collect();
+    JoinError::Several(format!(
+        "nobody trains here now, but several unfinished runs are kept; resume one with --run ID, or start \
+         the default run with --new:\n{}",
+        list.join("\n")
+    ))
+}
+
+pub(crate) fn as_found(run: &KeptRun) -> FoundRun {
+    FoundRun {
+        id: run.id(),
+        spec: Ok(run.spec.clone()),
+        about: None,
+        is_locked: false,
+        summary: Summary::of(run),
+    }
+}
+
+/// The `--test-share` that was typed for a kept run, if any.
+pub(crate) fn saved_test_shares(run: &KeptRun) -> Vec<f64> {
+    let flags = run.stores.iter().flat_map(|store| Origin::all(store)).filter_map(|it| it.flags);
+    let share = flags.flatten().skip_while(|flag| flag != "--test-share").nth(1);
+    share.and_then(|share| share.parse().ok()).into_iter().collect()
+}
+
+/// Reads a saved run's data set from its recorded path.
+///
+/// # Errors
+/// If it has moved or changed.
+pub(crate) fn saved_data(
+    run: &KeptRun,
+    read: impl FnOnce(&str) -> Result<Data, JoinError>,
+) -> Result<Data, JoinError> {
+    let Spec { data: id, .. } = &run.spec;
+    let matches = |data: &Data| data.has_id(id) || id.starts_with(PRIVATE);
+    let source = run.data();
+    let found = source.as_deref().and_then(|source| read(source).ok()).filter(matches);
+    found.ok_or_else(|| {
+        let source = source.map_or_else(String::new, |source| format!(", which was {source}"));
+        let (kind, id) = (kind_of(id), run.id().short());
+        let kind = if kind == "private" { "folder" } else { kind };
+        JoinError::Input(format!(
+            "run {id} is kept here, but not its data set{source}: name that with --run {id} --data {kind}:PATH"
+        ))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::StartName;
+
+    #[test]
+    fn a_run_on_other_data_or_from_a_model_is_not_the_default_one() {
+        let default = Spec::builder().build(&Data::open("digits").unwrap()).unwrap();
+        assert!(is_default(&default));
+        let start = Some(StartName { file: "ab".to_owned(), size: 1 });
+        assert!(!is_default(&Spec { start, ..default.clone() }));
+        assert!(!is_default(&Spec { data: "mnist:v1:ab".to_owned(), ..default }));
+    }
+}

@@ -1,0 +1,74 @@
+//! Assembles a model from checkpoints on disk.
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+use ffp2p_proto::{NodeId, ShardId, Span};
+
+use super::{KeptError, choice::choose_run};
+use crate::{
+    model::Model,
+    sequential::NO_NODE,
+    spec::Spec,
+    store::{Disk, read_blob},
+};
+
+/// The requested run, or the only one, and its stores. `dir` is a store, or a folder of stores as written by
+/// `up --store`.
+pub(crate) fn stored_run(
+    dir: &Path,
+    asked: Option<&str>,
+) -> Result<(Spec, Vec<PathBuf>), KeptError> {
+    let (stores, mut runs) = (Disk::stores(dir), BTreeMap::new());
+    for store in &stores {
+        runs.extend(Disk::runs(store)?.into_iter().map(|spec| (spec.run_id(), spec)));
+    }
+    let runs: Vec<_> = runs.into_iter().collect();
+    let (_, spec) = choose_run(runs, |(id, _)| (id.to_string(), None), asked)?;
+    Ok((spec, stores))
+}
+
+/// Assembles the final model, or with `now` the latest complete step. One replica of each shard is read.
+pub(crate) fn assemble(spec: &Spec, stores: &[PathBuf], now: bool) -> Result<Model, KeptError> {
+    let (plan, mut copies) = (spec.plan(), BTreeMap::<_, Vec<_>>::new());
+    for store in stores {
+        for (it, blobs) in Disk::listed(store, spec)? {
+            copies.entry((it.step, it.shard)).or_default().push((it, blobs));
+        }
+    }
+    let at = |shard: ShardId, step: u64| {
+        let mut copies = copies.get(&(step, shard))?.iter();
+        copies.find_map(|(it, blobs)| read_blob(blobs, it.blob.hash, it.blob.size).ok()?)
+    };
+    let read_all = |step: u64| {
+        let shards = plan.model_shards().map(|shard| Some((shard, at(shard, step)?)));
+        Some((step, shards.collect::<Option<BTreeMap<_, _>>>()?))
+    };
+    let mut steps = copies.keys().rev().filter(|(_, shard)| shard.0 == 0).map(|(step, _)| *step);
+    let (step, mut blobs) =
+        steps.find_map(read_all).unwrap_or((spec.network.steps, BTreeMap::new()));
+    if step < spec.network.steps && !now {
+        return Err(KeptError::Unfinished(unfinished_message(&[step], spec.network.steps)));
+    }
+    // The map removes replicas. Checkpoints of `train` name no node.
+    let trained: BTreeMap<(ShardId, u64), NodeId> = copies
+        .values()
+        .flatten()
+        .filter(|(it, _)| it.by != NO_NODE && plan.model_shards().any(|shard| shard == it.shard))
+        .map(|(it, _)| ((it.shard, plan.chapter_ending(it.step)), it.by))
+        .collect();
+    let span = |((shard, chapter), by)| Span { shard, first: chapter, last: chapter, by };
+    let provenance = trained.into_iter().map(span).collect();
+    // If no step is complete, the error must name the shard that is really missing.
+    let get = |shard| blobs.remove(&shard).or_else(|| at(shard, step));
+    Ok(Model::assemble(spec, step, provenance, get)?)
+}
+
+/// `done` has the steps of each shard.
+pub(crate) fn unfinished_message(done: &[u64], steps: u64) -> String {
+    let sum: u128 = done.iter().map(|done| u128::from(*done)).sum();
+    let percent = (100 * sum).checked_div(u128::from(steps) * done.len() as u128).unwrap_or(0);
+    format!("the run is {} % done; --now exports the model as it is", percent.min(99))
+}

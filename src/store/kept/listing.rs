@@ -1,0 +1,108 @@
+//! Finds and describes the runs in the user's state folder.
+
+use std::{cmp::Reverse, path::Path, time::SystemTime};
+
+use super::{
+    KeptError,
+    choice::{check_id_prefix, choose_run},
+    summary::Summary,
+};
+use crate::{
+    store::{Disk, KeptRun, StateDir, other_version},
+    text::{duration, megabytes},
+};
+
+/// Empty if the user has no home folder.
+pub(crate) fn saved_runs() -> Vec<KeptRun> {
+    StateDir::of_user().map(|state| state.runs()).unwrap_or_default()
+}
+
+/// The only run with this id prefix.
+pub(crate) fn find_saved<'a>(runs: &'a [KeptRun], id: &str) -> Result<&'a KeptRun, KeptError> {
+    check_id_prefix(id)?;
+    let mut found = runs.iter().filter(|run| run.id().to_string().starts_with(id));
+    match (found.next(), found.next()) {
+        (Some(run), None) => Ok(run),
+        (Some(_), Some(_)) => Err(KeptError::Invalid(format!(
+            "{id}: several run ids begin with this; write more digits"
+        ))),
+        (None, _) => Err(KeptError::Invalid(format!(
+            "{id}: no run that is kept here has such an id; `ffp2p runs` lists them"
+        ))),
+    }
+}
+
+/// The saved steps of the slowest shard.
+fn steps(run: &KeptRun) -> u64 {
+    run.steps.iter().copied().min().unwrap_or(0)
+}
+
+/// Seconds since the last checkpoint, if any.
+fn age(run: &KeptRun) -> Option<u64> {
+    let age = SystemTime::now().duration_since(run.changed).map_or(0, |age| age.as_secs());
+    (run.changed != SystemTime::UNIX_EPOCH).then_some(age)
+}
+
+pub(crate) fn saved_as_json(run: &KeptRun) -> String {
+    let kept = serde_json::json!({
+        "event": "kept",
+        "run": run.id().to_string(),
+        "data": run.spec.data,
+        "layers": run.spec.network.layers.without_products(),
+        "step": steps(run),
+        "steps": run.spec.network.steps,
+        "complete": run.is_complete(),
+        "in_use": run.in_use,
+        "bytes": run.bytes,
+        "seconds_old": age(run),
+        "folder": run.folder.display().to_string(),
+    });
+    Summary::of(run).added_to(kept, Some(&run.spec))
+}
+
+pub(crate) fn saved_as_text(run: &KeptRun) -> String {
+    let progress = match (run.in_use, run.is_complete()) {
+        (true, _) => "in use".to_owned(),
+        (false, true) => "complete".to_owned(),
+        (false, false) => format!("step {} of {}", steps(run), run.spec.network.steps),
+    };
+    let old = age(run).map_or_else(
+        || "nothing trained".to_owned(),
+        |age| format!("{} old", duration(age as f64)),
+    );
+    let data = format!("{:.30}  {}", run.spec.data, run.spec.network.layers);
+    let (id, size) = (run.id().short(), megabytes(run.bytes));
+    let summary = Summary::of(run);
+    let name = summary.name.as_ref().map_or_else(String::new, |name| format!("  {name}"));
+    let facts = summary.in_words(&run.spec);
+    format!("{id}{name}  {data}  {facts}; {progress}, {size}, {old}, in {}", run.folder.display())
+}
+
+/// The most recently used run that matches `asked`, even if unfinished: an older model could be mistaken for its
+/// result.
+pub(crate) fn latest_saved(
+    runs: Vec<KeptRun>,
+    asked: Option<&str>,
+) -> Result<Option<KeptRun>, KeptError> {
+    let (named, mut others): (Vec<_>, Vec<_>) = runs
+        .into_iter()
+        .partition(|run| asked.is_none() || Summary::of(run).name.as_deref() == asked);
+    let digits = asked.filter(|asked| named.is_empty() && check_id_prefix(asked).is_ok());
+    others.retain(|run| digits.is_some_and(|digits| run.id().to_string().starts_with(digits)));
+    if others.is_empty() {
+        return Ok(named.into_iter().min_by_key(|run| Reverse(run.last_used())));
+    }
+    choose_run(others, |run| (run.id().to_string(), None), digits).map(Some)
+}
+
+/// Why a folder among the runs holds none.
+pub(crate) fn unreadable_as_text(folder: &Path) -> String {
+    let version = Disk::stores(folder).iter().find_map(|store| other_version(store));
+    let (folder, own) = (folder.display(), env!("CARGO_PKG_VERSION"));
+    match version {
+        Some(version) => format!(
+            "the run in {folder} was written by {version}; this is ffp2p {own}, so open it with that version"
+        ),
+        None => format!("no run can be read in {folder}: its spec is missing or damaged"),
+    }
+}

@@ -1,0 +1,151 @@
+//! The facts that tell runs apart in a list: name, machines, classes, seed, objective and accuracy.
+//!
+//! Rule: a summary is only displayed. A run never depends on it.
+
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::{
+    data::listed_names,
+    events::{Event, EventSink, log_file},
+    naming::host_name,
+    spec::Spec,
+    store::{KeptRun, StateDir},
+};
+
+const MAX_MACHINES: usize = 64;
+
+/// The largest log that is read in place of a missing summary.
+const MAX_LOG_BYTES: u64 = 16 << 20;
+
+const WRITE_EVERY: Duration = Duration::from_secs(10);
+
+/// The facts about a run that its spec does not hold.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Summary {
+    pub(crate) name: Option<String>,
+    machines: Vec<String>,
+    /// The latest epoch that was scored, and its accuracy.
+    score: Option<(u64, f64)>,
+}
+
+impl Summary {
+    fn stored(runs: &StateDir, id: &str) -> Option<Self> {
+        let mut summary: Self = serde_json::from_slice(&runs.summary(id)?).ok()?;
+        summary.name.take_if(|name| !ffp2p_net::is_node_name(name));
+        Some(summary)
+    }
+
+    /// The summary of a run in the user's folder.
+    pub(crate) fn of(run: &KeptRun) -> Self {
+        let runs = StateDir::of_user().ok();
+        runs.and_then(|runs| Self::stored(&runs, &run.id().to_string())).unwrap_or_else(|| {
+            let mut summary = Self::default();
+            let log =
+                run.log().filter(|log| log.metadata().is_ok_and(|it| it.len() <= MAX_LOG_BYTES));
+            if let Some(Err(error)) =
+                log.map(|log| log_file::read(&log, |event, _, _| summary.apply(event)))
+            {
+                tracing::debug!(%error, "a run is listed without its accuracy");
+            }
+            summary
+        })
+    }
+
+    pub(crate) fn apply(&mut self, event: &Event) {
+        if let Event::Ready { peer, name, .. } | Event::Peer { peer, name, .. } = event {
+            if peer.is_empty() {
+                self.add_machine(&host_name());
+            } else if name != peer {
+                self.add_machine(name);
+            }
+        } else if let Event::Eval { epoch, softmax_accuracy, .. } = *event
+            && self.score.is_none_or(|(latest, _)| epoch >= latest)
+        {
+            self.score = Some((epoch, softmax_accuracy));
+        }
+    }
+
+    /// Drops the key digits that distinguish duplicate names.
+    pub(crate) fn add_machine(&mut self, name: &str) {
+        let name = name.split_once(" (").map_or(name, |(name, _)| name).to_owned();
+        if self.machines.len() < MAX_MACHINES && !self.machines.contains(&name) {
+            self.machines.push(name);
+        }
+    }
+
+    pub(crate) fn in_words(&self, spec: &Spec) -> String {
+        let (network, objective) = (&spec.network, json!(spec.network.objective));
+        let classes = listed_names(&spec.form.names(network.classes));
+        let objective = objective.as_str().unwrap_or_default();
+        let mut text = format!("classes {classes}; objective {objective}, seed {}", network.seed);
+        if let Some((epoch, accuracy)) = self.score {
+            text += &format!("; accuracy {:.2} % after epoch {epoch}", accuracy * 100.0);
+        }
+        if !self.machines.is_empty() {
+            text += &format!("; on {}", listed_names(&self.machines));
+        }
+        text
+    }
+
+    /// Adds the summary to the JSON object `run`, and serialises it.
+    pub(crate) fn added_to(&self, mut run: Value, spec: Option<&Spec>) -> String {
+        run["name"] = json!(self.name);
+        run["machines"] = json!(self.machines);
+        run["classes"] = json!(spec.map(|spec| spec.form.names(spec.network.classes)));
+        run["objective"] = json!(spec.map(|spec| spec.network.objective));
+        run["seed"] = json!(spec.map(|spec| spec.network.seed));
+        run["epoch"] = json!(self.score.map(|(epoch, _)| epoch));
+        run["accuracy"] = json!(self.score.map(|(_, accuracy)| accuracy));
+        run.to_string()
+    }
+}
+
+/// A sink that also keeps the summary in the run's folder.
+pub(crate) struct SummaryWriter {
+    sink: Box<dyn EventSink>,
+    runs: StateDir,
+    run: Option<String>,
+    summary: Summary,
+    written: Summary,
+    due: Instant,
+}
+
+impl SummaryWriter {
+    pub(crate) fn new(sink: Box<dyn EventSink>, runs: StateDir) -> Self {
+        let (summary, written) = Default::default();
+        Self { sink, runs, run: None, summary, written, due: Instant::now() }
+    }
+
+    fn write(&mut self) {
+        let Some(run) = self.run.as_ref().filter(|_| self.summary != self.written) else { return };
+        if let Err(error) = self.runs.note_summary(run, json!(self.summary).to_string().as_bytes())
+        {
+            tracing::debug!(%error, "the summary of the run is not kept");
+        }
+        (self.written, self.due) = (self.summary.clone(), Instant::now() + WRITE_EVERY);
+    }
+}
+
+impl EventSink for SummaryWriter {
+    fn on_run_name(&mut self, name: &str) {
+        self.summary.name = Some(name.to_owned());
+        self.sink.on_run_name(name);
+    }
+
+    fn on_event(&mut self, event: &Event) {
+        if let Event::Ready { run, .. } = event
+            && self.run.replace(run.clone()).is_none()
+        {
+            let before = Summary::stored(&self.runs, run).unwrap_or_default();
+            self.summary = Summary { name: self.summary.name.take().or(before.name), ..before };
+        }
+        self.summary.apply(event);
+        if matches!(event, Event::Done { .. } | Event::Stopped(_)) || Instant::now() >= self.due {
+            self.write();
+        }
+        self.sink.on_event(event);
+    }
+}
