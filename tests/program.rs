@@ -9,7 +9,7 @@ mod commands {
     mod cli;
     mod data_sets;
     mod divergence;
-    mod features;
+    pub(crate) mod features;
     mod kernels;
     mod machine;
     mod models;

@@ -8,7 +8,7 @@ use clap::Args;
 use ffp2p_net::{MAX_NODE_NAME, is_node_name};
 use ffp2p_proto::AUDIT_ALL;
 
-use crate::config::SpecFlags;
+use crate::{config::SpecFlags, node::joining::lan::AUDIT_PERCENT};
 
 /// The output of a command.
 #[derive(Args, Clone, Debug, Default)]
@@ -96,7 +96,7 @@ pub struct KeepArgs {
     pub(crate) copy_space: u64,
     /// Percent of this node's work to spend on checking other nodes' results; `all` checks every result, and
     /// 0 none
-    #[arg(long, value_name = "PERCENT|all", default_value = "5", value_parser = parse_audit)]
+    #[arg(long, value_name = "PERCENT|all", default_value_t = AUDIT_PERCENT, value_parser = parse_audit)]
     pub(crate) audit: u64,
 }
 

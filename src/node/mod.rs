@@ -1,6 +1,6 @@
 //! A node: connects the state machine of `ffp2p-proto` to the network, the trainer and the store.
 //!
-//! `driver` is the event loop, and `shell` routes between it and the components, which communicate
+//! A program begins with [`Lan`]. `driver` is the event loop, and `shell` routes between it and the components, which communicate
 //! through bounded queues. Only the state machine assigns work.
 
 mod audit;
@@ -24,7 +24,7 @@ pub(crate) use error::MAX_MACHINES;
 pub use error::NodeError;
 pub use ffp2p_net::{Config as Network, Listen};
 pub(crate) use inputs::input_of;
-pub use joining::JoinError;
+pub use joining::{FoundRun, JoinError, Lan};
 pub(crate) use peers::{
     announcement::{Announcement, wait_for_end},
     departure::{Departure, Fits, Freedom, Move},

@@ -2,19 +2,28 @@
 
 use std::{fs, path::Path, process::Command};
 
-use crate::support::{grey_png, said};
+use ffp2p::model::Model;
+
+use crate::{
+    commands::features::{on, write_backbone, write_photos},
+    support::{Node, events, grey_png, said},
+};
 
 /// Lines of an example, at most.
 const MAX_LINES: usize = 60;
+const MAX_JOINING_LINES: usize = 25;
 
-/// Runs an example and returns its output.
-fn run(name: &str, files: &[&Path]) -> String {
+/// Builds an example. The long tests build those that join with the feature `net` alone.
+fn example(name: &str, most_lines: usize, joins: bool) -> Command {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("examples/{name}.rs"));
     let source = fs::read_to_string(file).unwrap();
-    assert!(source.starts_with("//! ") && source.lines().count() <= MAX_LINES, "{name}");
+    assert!(source.starts_with("//! ") && source.lines().count() <= most_lines, "{name}");
     // With the whole workspace, as it is tested: alone, an example would have its dependencies built anew.
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["build", "--quiet", "--locked", "--workspace", "--example", name]);
+    if joins && std::env::var_os("FFP2P_LONG_TESTS").is_some() {
+        cargo.args(["--no-default-features", "--features=ffp2p/net"]);
+    }
     if !cfg!(debug_assertions) {
         cargo.arg("--release");
     }
@@ -27,7 +36,20 @@ fn run(name: &str, files: &[&Path]) -> String {
     let built = cargo.current_dir(env!("CARGO_MANIFEST_DIR")).status().unwrap();
     assert!(built.success(), "{name} cannot be built");
     let programs = Path::new(env!("CARGO_BIN_EXE_ffp2p")).parent().unwrap();
-    let mut example = Command::new(programs.join("examples").join(name));
+    Command::new(programs.join("examples").join(name))
+}
+
+/// An example that joins, with the environment of a `machine` in `folder`.
+fn joining(name: &str, folder: &Path, machine: &str) -> Command {
+    let (mut example, like) = (example(name, MAX_JOINING_LINES, true), on(folder, machine, &[]));
+    example.envs(like.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    example.env("XDG_STATE_HOME", folder.join(machine)).current_dir(folder);
+    example
+}
+
+/// Runs an example and returns its output.
+fn run(name: &str, files: &[&Path]) -> String {
+    let mut example = example(name, MAX_LINES, false);
     example.args(files);
     let (code, out, err) = said(example);
     assert_eq!(code, 0, "{name}: {out}\n{err}");
@@ -66,4 +88,36 @@ fn own_images() {
     let out = run("own_images", &[file.path()]);
     let classes: Vec<_> = out.lines().filter_map(|line| line.rsplit(' ').next()).collect();
     assert_eq!(classes, ["0", "1", "1"], "{out}");
+}
+
+#[test]
+fn a_program_joins_a_run_and_another_exports_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let [join, export] = ["join", "export"].map(|name| joining(name, folder, name));
+    let rows: String = (0..80).map(|at| format!("{}.5,{}\n", at * 17 % 41, at % 2)).collect();
+    fs::write(folder.join("rows.csv"), format!("x,kind\n{rows}")).unwrap();
+    let mut node =
+        Node::start(on(folder, "first", &["join", "--json", "--data=rows.csv", "--epochs=2"]));
+    let model = node.wait("done")["model"].as_str().unwrap().to_owned();
+
+    let (code, out, err) = said(join);
+    assert!(code == 0 && events(&out).iter().any(|it| it["event"] == "fetching"), "{out}{err}");
+    assert_eq!(Model::load(&folder.join("joined.safetensors")).unwrap().hash().to_string(), model);
+    assert!(events(&out).last().unwrap()["store"].is_string(), "checkpoints are kept: {out}");
+    let (code, out, err) = said(export);
+    assert!(code == 0 && out.ends_with(&format!("model {model}\n")), "{out}{err}");
+}
+
+#[test]
+fn a_program_tunes_with_a_machine_that_joins() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_backbone(&folder.join("net.safetensors"));
+    write_photos(folder);
+    let mut tune = joining("tune", folder, "first");
+    tune.args(["pets", "net.safetensors"]);
+    let mut helper = Node::start(on(folder, "second", &["join", "--json", "--wait"]));
+    let mut program = Node::start(tune);
+    assert_eq!(program.wait("done")["model"], helper.wait("done")["model"]);
 }

@@ -4,12 +4,7 @@ mod run_selection;
 mod selected_run;
 
 use std::io::{BufRead as _, Read as _, Write as _};
-use std::{
-    hash::{BuildHasher as _, RandomState},
-    io,
-    ops::ControlFlow,
-    thread,
-};
+use std::{io, ops::ControlFlow, thread};
 
 use ffp2p_proto::Config;
 use tokio::{runtime::Runtime, sync::mpsc};
@@ -42,6 +37,7 @@ use crate::{
         Control, Departure, Ending, Fits, Freedom, Move, Network, Node, NodeError, Settings,
         joining::{
             federated_tables::adopt_statistics,
+            lan::private_seed,
             network::{
                 defaults::{as_visitor, on_any_port},
                 runtime::runtime,
@@ -246,11 +242,6 @@ impl Session {
         }
         Box::new(notes)
     }
-}
-
-/// `RandomState` has random keys, which peers cannot learn.
-fn private_seed() -> u64 {
-    RandomState::new().hash_one(())
 }
 
 async fn run_node(

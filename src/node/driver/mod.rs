@@ -113,6 +113,15 @@ impl Node {
         Ok(self.shell.completion.read_model(self.state.snapshot().provenance).transpose()?)
     }
 
+    /// As [`Node::train`], for a node that nobody pauses or stops.
+    ///
+    /// # Errors
+    /// As [`Node::run`].
+    pub async fn finish(self) -> Result<Model, NodeError> {
+        let (_control, controls) = mpsc::channel(1);
+        self.train(controls).await?.ok_or(NodeError::Stopped("node"))
+    }
+
     /// As [`Node::run`], but the node ends early if it meets another run that it is free to leave for.
     pub(crate) async fn run_or_leave(
         mut self,

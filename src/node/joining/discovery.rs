@@ -30,7 +30,7 @@ const HEARTBEAT_WAIT: Duration = Duration::from_millis(700);
 
 /// A run as its peers describe it.
 #[derive(Debug)]
-pub(crate) struct FoundRun {
+pub struct FoundRun {
     /// Whether it was found with a secret.
     pub(crate) is_locked: bool,
     /// Its id on the network; unverified if `spec` is an error.
@@ -138,15 +138,22 @@ impl FoundRun {
     }
 
     /// The id that its stores and its model have.
-    pub(crate) fn run_id(&self) -> Hash {
+    #[must_use]
+    pub fn run_id(&self) -> Hash {
         self.spec.as_ref().map_or(self.id, Spec::run_id)
     }
 
-    pub(crate) fn name(&self) -> Option<String> {
+    /// Its name, if it has one.
+    #[must_use]
+    pub fn name(&self) -> Option<String> {
         self.summary.name.clone()
     }
 
-    pub(crate) fn spec(&self) -> Result<&Spec, JoinError> {
+    /// Its settings.
+    ///
+    /// # Errors
+    /// If this version cannot use them.
+    pub fn spec(&self) -> Result<&Spec, JoinError> {
         let failed = |why: &String| JoinError::Peer(format!("run {}: {why}", self.id.short()));
         self.spec.as_ref().map_err(failed)
     }
@@ -155,7 +162,9 @@ impl FoundRun {
         description::is_demonstration(self.about.as_ref())
     }
 
-    pub(crate) fn is_unfinished(&self) -> bool {
+    /// Whether it is still being trained.
+    #[must_use]
+    pub fn is_unfinished(&self) -> bool {
         self.about.as_ref().is_some_and(|it| it.progress.permille < 1000)
     }
 
@@ -183,7 +192,9 @@ impl FoundRun {
         usize::from(self.workers()) >= MAX_MACHINES
     }
 
-    pub(crate) fn workers(&self) -> u16 {
+    /// The number of machines that train it.
+    #[must_use]
+    pub fn workers(&self) -> u16 {
         self.about.as_ref().map_or(0, |about| about.progress.workers)
     }
 
@@ -193,7 +204,9 @@ impl FoundRun {
         self.name().map_or_else(|| id.to_string(), |name| format!("{name} ({id})"))
     }
 
-    pub(crate) fn in_words(&self) -> String {
+    /// The line that `ffp2p runs` prints.
+    #[must_use]
+    pub fn in_words(&self) -> String {
         let spec = match &self.spec {
             Ok(spec) => spec,
             Err(why) => return format!("{}  {why}", self.label()),

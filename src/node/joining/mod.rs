@@ -6,6 +6,7 @@ pub(crate) mod backbone;
 pub(crate) mod discovery;
 mod error;
 pub(crate) mod federated_tables;
+pub(crate) mod lan;
 pub(crate) mod loading;
 pub(crate) mod model_fetching;
 pub(crate) mod network;
@@ -13,4 +14,6 @@ pub(crate) mod observer;
 pub(crate) mod search;
 pub(crate) mod unfinished_runs;
 
+pub use discovery::FoundRun;
 pub use error::JoinError;
+pub use lan::Lan;

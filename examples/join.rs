@@ -1,0 +1,16 @@
+//! Joins whatever run is on the network, helps to train it, and saves the model as `joined.safetensors`.
+
+#![allow(clippy::print_stdout, reason = "it talks to its user")]
+
+use std::{env, error::Error, path::Path};
+
+use ffp2p::{events::Event, node::Lan};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let lan = Lan::new()?.secret(env::var("FFP2P_SECRET").ok().as_deref())?;
+    let node = lan.join(|event: &Event| println!("{}", event.to_json())).await?;
+    let model = node.finish().await?;
+    model.save(Path::new("joined.safetensors"))?;
+    Ok(())
+}

@@ -1,0 +1,24 @@
+//! Fine-tunes a ResNet-18 on a folder of photos, with all machines that join: `tune FOLDER [WEIGHTS]`.
+
+#![allow(clippy::print_stdout, reason = "it talks to its user")]
+
+use std::{env, error::Error, path::Path};
+
+use ffp2p::{
+    config::Given,
+    events::Event,
+    node::Lan,
+    spec::{Features, Spec},
+};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let folder = env::args().nth(1).ok_or("name a folder with a subfolder for each class")?;
+    let weights = env::args().nth(2).map_or(Features::Resnet18, |it| Features::File(it.into()));
+    let settings = Spec::builder().tune(true).features(weights);
+    let given = Given { data: Some(format!("folder:{folder}")), settings, ..Given::default() };
+    let lan = Lan::new()?.secret(env::var("FFP2P_SECRET").ok().as_deref())?.allow_download();
+    let node = lan.start(&given, |event: &Event| println!("{}", event.to_json())).await?;
+    node.finish().await?.save(Path::new("tuned.safetensors"))?;
+    Ok(())
+}

@@ -1,0 +1,213 @@
+//! The entry point for programs: what `ffp2p join`, `runs` and `export` do, without flags and prompts.
+
+use std::hash::{BuildHasher as _, RandomState};
+
+use ffp2p_net::{Config as Network, DEFAULT_PORT, Listen, Secret};
+
+use super::{
+    backbone::{Supply, check_or_resume},
+    discovery::{FoundRun, add_details, discover_runs},
+    error::JoinError,
+    federated_tables::find_federated_run,
+    loading::load_run,
+    model_fetching::{Patience, from_lan},
+    network::{
+        defaults::{as_visitor, machine_identity, on_any_port},
+        rendezvous::usual_folder,
+    },
+    search::await_run,
+};
+use crate::{
+    advice::tuning::exposure_note,
+    config::{
+        Given,
+        run_inputs::{cache_start_model, record_data_path},
+        upgrades::{record_flags, resume_across_upgrade},
+    },
+    events::{
+        EventSink,
+        notes::{note, report_data},
+    },
+    model::Model,
+    naming::host_name,
+    node::{driver::Node, types::Settings},
+    spec::Run,
+    store::{
+        StoreUser,
+        kept::opening::{OpenStore, open_store},
+    },
+};
+
+/// The percentage of other peers' chapters that a node trains again, unless it is told otherwise.
+pub(crate) const AUDIT_PERCENT: u64 = 5;
+
+/// Decides which chapters are audited. `RandomState` has random keys, which peers cannot learn.
+pub(crate) fn private_seed() -> u64 {
+    RandomState::new().hash_one(())
+}
+
+/// This machine's network, on which it finds, joins and starts runs. Its methods need a Tokio runtime.
+///
+/// Its nodes have the defaults of `ffp2p join`: they audit their peers, and keep checkpoints in the user's folder, so
+/// that the same call resumes after a crash. Unlike the command, they end once every peer has the model.
+///
+/// ```no_run
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// use ffp2p::{events::Event, node::Lan};
+///
+/// let show = |event: &Event| println!("{}", event.to_json());
+/// let model = Lan::new()?.run("pets").join(show).await?.finish().await?;
+/// model.save("pets.safetensors".as_ref())?;
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct Lan {
+    network: Network,
+    run: Option<String>,
+    threads: Option<usize>,
+    may_download: fn(&str) -> bool,
+}
+
+impl Lan {
+    /// The network of the command without flags: this host's name and identity, the usual port, and multicast DNS.
+    ///
+    /// # Errors
+    /// If the file with this machine's identity is damaged.
+    pub fn new() -> Result<Self, JoinError> {
+        Ok(Self::with_network(Network {
+            name: host_name(),
+            listen: Listen::Everywhere(DEFAULT_PORT),
+            rendezvous: usual_folder(),
+            machine: machine_identity()?,
+            mdns: true,
+            ..Network::default()
+        }))
+    }
+
+    /// A network with other addresses, peers or an allow list.
+    #[must_use]
+    pub fn with_network(network: Network) -> Self {
+        Self { network, run: None, threads: None, may_download: |_| false }
+    }
+
+    /// Meets only machines with this secret. With `None`, anybody on the network can join and gets the data.
+    ///
+    /// # Errors
+    /// If it is too short or too long.
+    pub fn secret(mut self, secret: Option<&str>) -> Result<Self, JoinError> {
+        let secret = secret.map(Secret::derive).transpose();
+        self.network.secret = secret.map_err(|error| JoinError::Input(error.to_string()))?;
+        Ok(self)
+    }
+
+    /// Chooses among several runs by a name or the first digits of an id. It also names a run that is started.
+    #[must_use]
+    pub fn run(self, name: &str) -> Self {
+        Self { run: Some(name.to_owned()), ..self }
+    }
+
+    /// Trains with this many threads, instead of all cores.
+    #[must_use]
+    pub fn threads(self, threads: usize) -> Self {
+        Self { threads: Some(threads.max(1)), ..self }
+    }
+
+    /// Lets the pretrained network be downloaded if neither this machine nor a peer has it.
+    #[must_use]
+    pub fn allow_download(self) -> Self {
+        Self { may_download: |_| true, ..self }
+    }
+
+    /// Listens for a few seconds, and returns the runs that answer.
+    ///
+    /// # Errors
+    /// If the network cannot be started.
+    pub async fn runs(&self) -> Result<Vec<FoundRun>, JoinError> {
+        let visitor = as_visitor(self.network.clone());
+        let mut runs = discover_runs(&visitor).await?.runs;
+        add_details(&mut runs, &visitor).await;
+        Ok(runs)
+    }
+
+    /// Finds the run, fetches its data set and its initial weights, and starts a node for it.
+    ///
+    /// # Errors
+    /// If there is no run or more than one, it is locked, or its inputs cannot be had.
+    pub async fn join(&self, mut sink: impl EventSink + 'static) -> Result<Node, JoinError> {
+        let mut visitor = as_visitor(self.network.clone());
+        let found = await_run(&mut visitor, self.run.as_deref(), &mut sink).await?;
+        let (name, given) = (found.name(), Given::default());
+        let run = load_run(found, None, &given, &mut visitor, self.may_download, &mut sink).await?;
+        let network = Network { run: visitor.run, ..self.network.clone() };
+        self.node(run, name, None, network, sink).await
+    }
+
+    /// Reads the data, which blocks the calling thread, and starts a node for the run that `given` describes. Machines
+    /// that give the same settings share one run. Peers get the data set; with `tune`, that is the reduced photos.
+    ///
+    /// # Errors
+    /// If the data or a setting is wrong, or the pretrained network cannot be had.
+    pub async fn start(
+        &self,
+        given: &Given,
+        mut sink: impl EventSink + 'static,
+    ) -> Result<Node, JoinError> {
+        let visitor = on_any_port(&as_visitor(self.network.clone()));
+        let run = check_or_resume(given, None, Supply::on(&visitor, self.may_download), &mut sink)?;
+        let run = resume_across_upgrade(run, given, None, &mut sink);
+        let run = find_federated_run(&run, given, &visitor).await?.map_or(run, |(_, run)| run);
+        report_data(&mut sink, &run.data);
+        exposure_note(&run.spec, &self.network).into_iter().for_each(|it| note(&mut sink, it));
+        self.node(run, self.run.clone(), Some(given), self.network.clone(), sink).await
+    }
+
+    /// Waits for the end of the run, and fetches its model from any peer. This machine does no work for it.
+    ///
+    /// # Errors
+    /// If there is no run or more than one, or it is locked.
+    pub async fn export(&self, sink: impl EventSink) -> Result<Model, JoinError> {
+        self.fetch(Patience { now: false, wait: true }, sink).await
+    }
+
+    /// As [`Lan::export`], but takes the model of an unfinished run as it is.
+    ///
+    /// # Errors
+    /// As [`Lan::export`], and if the run has no checkpoints yet.
+    pub async fn export_now(&self, sink: impl EventSink) -> Result<Model, JoinError> {
+        self.fetch(Patience { now: true, wait: false }, sink).await
+    }
+
+    async fn fetch(
+        &self,
+        patience: Patience,
+        mut sink: impl EventSink,
+    ) -> Result<Model, JoinError> {
+        let mut visitor = as_visitor(self.network.clone());
+        let found = await_run(&mut visitor, self.run.as_deref(), &mut sink).await?;
+        from_lan(found.spec()?, visitor, patience, &mut sink).await
+    }
+
+    async fn node(
+        &self,
+        run: Run,
+        name: Option<String>,
+        given: Option<&Given>,
+        network: Network,
+        mut sink: impl EventSink + 'static,
+    ) -> Result<Node, JoinError> {
+        let OpenStore { disk, durability } =
+            open_store(None, &run.spec, StoreUser::Node, &mut sink)?;
+        if let Some(given) = given.filter(|_| disk.is_some()) {
+            record_flags(disk.as_ref(), given);
+            record_data_path(&run.spec, given.data.as_deref());
+        }
+        cache_start_model(&run);
+        name.iter().for_each(|name| sink.on_run_name(name));
+        let mut settings = Settings { name, durability, ..Settings::default() };
+        settings.threads = self.threads.unwrap_or(settings.threads);
+        (settings.config.audit_percent, settings.config.audit_seed) =
+            (AUDIT_PERCENT, private_seed());
+        (settings.config.on_disk, settings.disk) = (disk.is_some(), disk);
+        Ok(Node::start(run, network, settings, Box::new(sink)).await?)
+    }
+}
