@@ -4,8 +4,11 @@ use super::shared::{backbone::check_to_measure, checks::thread_count, error::Com
 use crate::{
     bench::{StepCost, peak_memory, step},
     cli::{BenchArgs, BenchCommand},
-    ff::Phase,
-    ff::{Kernel, Products},
+    events::{
+        report_parts::{BatchCost, PhaseCost},
+        reports::Report,
+    },
+    ff::{Kernel, Phase, Products},
     pool::Pool,
     spec::Spec,
     train::TrainError,
@@ -31,42 +34,43 @@ pub(super) fn run(args: BenchArgs) -> Result<(), CommandError> {
     let rounds = usize::from(args.rounds);
     let cost = pool.inside(|| step(&checked, threads, rounds, &pool)).map_err(TrainError::from)?;
     if args.json {
-        line(&json(&checked.spec, threads, &cost).to_string());
+        line(&report(&checked.spec, threads, &cost).to_json());
     } else {
         table(&checked.spec, threads, &cost);
     }
     Ok(())
 }
 
-fn json(spec: &Spec, threads: usize, cost: &StepCost) -> serde_json::Value {
+fn report(spec: &Spec, threads: usize, cost: &StepCost) -> Report {
     let layers = 0..spec.network.depth();
     let cells = layers.flat_map(|layer| PHASES.map(|(phase, name)| (layer, phase, name)));
     let phases = cells.map(|(layer, phase, name)| {
         let seconds = spent(cost, layer, phase);
-        serde_json::json!({ "layer": layer, "phase": name, "thread_seconds": seconds })
+        PhaseCost { layer, phase: name, thread_seconds: seconds }
     });
-    let batches = cost.activation_batches.iter().map(|it| {
-        serde_json::json!({ "bytes": it.bytes, "encode_seconds": it.encode, "decode_seconds": it.decode })
+    let batches = cost.activation_batches.iter().map(|it| BatchCost {
+        bytes: it.bytes,
+        encode_seconds: it.encode,
+        decode_seconds: it.decode,
     });
     let batches: Vec<_> = batches.collect();
-    serde_json::json!({
-        "event": "bench",
-        "layers": spec.network.layers.without_products(),
-        "products": spec.network.layers.products(),
-        "kernel": Kernel::chosen().name(),
-        "batch_size": spec.network.batch_size,
-        "threads": threads,
-        "samples_per_second": spec.network.batch_size as f64 / cost.step,
-        "gflops": cost.operations as f64 / cost.step / 1e9,
-        "products_gflops": cost.operations as f64 / cost.products / 1e9,
-        "ratio": cost.ratio(),
-        "step_seconds": cost.step,
-        "input_seconds": cost.input,
-        "phases": phases.collect::<Vec<_>>(),
-        "activation_batches": batches,
-        "handing_on": batches,
-        "peak_memory_bytes": peak_memory(),
-    })
+    Report::Bench {
+        layers: spec.network.layers.clone(),
+        products: spec.network.layers.products(),
+        kernel: Kernel::chosen().name(),
+        batch_size: spec.network.batch_size,
+        threads,
+        samples_per_second: spec.network.batch_size as f64 / cost.step,
+        gflops: cost.operations as f64 / cost.step / 1e9,
+        products_gflops: cost.operations as f64 / cost.products / 1e9,
+        ratio: cost.ratio(),
+        step_seconds: cost.step,
+        input_seconds: cost.input,
+        phases: phases.collect(),
+        activation_batches: batches.clone(),
+        handing_on: batches,
+        peak_memory_bytes: peak_memory(),
+    }
 }
 
 /// Thread-seconds spent in a phase of a layer.

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     cli::{DataArgs, DataCommand},
+    events::{report_parts::CachedData, reports::Report},
     sharing::{Cache, CachedSet},
     text::megabytes,
     traces::layouts,
@@ -20,7 +21,7 @@ pub(super) fn run(args: DataArgs) -> Result<(), CommandError> {
             if sets.is_empty() && !args.json {
                 line(&format!("no data set is cached in {}", cache.path().display()));
             }
-            sets.iter().for_each(|set| line(&describe("data", set, args.json)));
+            sets.iter().for_each(|set| line(&describe(set, false, args.json)));
         }
         Some(DataCommand::Rm { mut names }) => {
             if names.iter().any(|name| name == ALL) {
@@ -28,7 +29,7 @@ pub(super) fn run(args: DataArgs) -> Result<(), CommandError> {
             }
             for name in names {
                 let removed = cache.remove(&name)?;
-                line(&describe("removed", &removed, args.json));
+                line(&describe(&removed, true, args.json));
                 report_kept(&removed.folder, layouts::data_set, args.json);
             }
         }
@@ -36,17 +37,15 @@ pub(super) fn run(args: DataArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-fn describe(event: &str, set: &CachedSet, json: bool) -> String {
+fn describe(set: &CachedSet, is_removed: bool, json: bool) -> String {
     let CachedSet { name, folder, bytes, is_complete } = set;
     let folder = folder.display();
     if json {
-        let folder = folder.to_string();
-        return serde_json::json!({
-            "event": event, "name": name, "bytes": bytes, "complete": is_complete, "folder": folder,
-        })
-        .to_string();
+        let (name, folder) = (name.clone(), folder.to_string());
+        let set = CachedData { name, bytes: *bytes, complete: *is_complete, folder };
+        return if is_removed { Report::Removed(set) } else { Report::Data(set) }.to_json();
     }
     let whole = if *is_complete { "" } else { ", incomplete" };
-    let removed = if event == "removed" { "removed " } else { "" };
+    let removed = if is_removed { "removed " } else { "" };
     format!("{removed}{name}  {}{whole}, in {folder}", megabytes(*bytes))
 }

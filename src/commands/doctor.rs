@@ -1,11 +1,11 @@
 //! `ffp2p doctor`: explains why nodes do not find each other.
 
 use ffp2p_net::{Diagnosis, Echo, Finding, Neighbour, examine};
-use serde_json::json;
 
 use super::shared::error::CommandError;
 use crate::{
     cli::DoctorArgs,
+    events::{report_parts, reports::Report},
     ff::Rounding,
     node::{NodeError, joining::network::runtime::runtime},
     view::line,
@@ -38,8 +38,11 @@ pub(super) fn run(args: DoctorArgs) -> Result<(), CommandError> {
         line("looking around for ten seconds ...");
     }
     let diagnosis = runtime()?.block_on(examine(network)).map_err(NodeError::from)?;
-    let text =
-        if args.json { as_json(&diagnosis, &machine) } else { as_text(&diagnosis, &machine) };
+    let text = if args.json {
+        report(&diagnosis, machine).to_json()
+    } else {
+        as_text(&diagnosis, &machine)
+    };
     line(&text);
     Ok(())
 }
@@ -118,44 +121,43 @@ fn describe_neighbour(neighbour: &Neighbour) -> String {
     format!("{} at {at}, {run}; {came}, {port}, {heard}", met.name)
 }
 
-fn as_json(diagnosis: &Diagnosis, machine: &str) -> String {
-    let echo = |echo: &Option<Echo>| match echo {
-        None => json!(null),
-        Some(Echo::Heard) => json!("heard"),
-        Some(Echo::Silent) => json!("silent"),
-        Some(Echo::Failed(why)) => json!(why),
+fn report(diagnosis: &Diagnosis, machine: String) -> Report {
+    let echo = |echo: &Echo| match echo {
+        Echo::Heard => "heard".to_owned(),
+        Echo::Silent => "silent".to_owned(),
+        Echo::Failed(why) => why.clone(),
     };
-    let interfaces = diagnosis
-        .interfaces
-        .iter()
-        .map(|it| json!({ "name": it.name, "address": it.ip.to_string(), "prefix": it.prefix }));
-    let met = diagnosis.neighbours.iter().map(|it| {
-        json!({
-            "name": it.met.name,
-            "listens": it.met.listens.iter().map(ToString::to_string).collect::<Vec<_>>(),
-            "run": it.met.run.map(|run| run.to_string()),
-            "came": it.met.came,
-            "heard": it.met.heard,
-            "port": it.port.as_ref().map(|port| port.as_ref().err().map_or("open", |why| why)),
-        })
+    let [ipv4, ipv6] = diagnosis.multicast.each_ref().map(|it| it.as_ref().map(echo));
+    let interfaces = diagnosis.interfaces.iter().map(|it| report_parts::Interface {
+        name: it.name.clone(),
+        address: it.ip.to_string(),
+        prefix: it.prefix,
+    });
+    let met = diagnosis.neighbours.iter().map(|it| report_parts::Met {
+        name: it.met.name.clone(),
+        listens: it.met.listens.iter().map(ToString::to_string).collect(),
+        run: it.met.run.map(|run| run.to_string()),
+        came: it.met.came,
+        heard: it.met.heard,
+        port: it.port.clone().map(|port| port.err().unwrap_or_else(|| "open".to_owned())),
     });
     let unreached = diagnosis.report.unreached.iter().map(|it| {
-        let tried = it.tried.iter().map(|(at, why)| json!({ "at": at, "why": why }));
-        tried.collect::<Vec<_>>()
+        it.tried.iter().cloned().map(|(at, why)| report_parts::Tried { at, why }).collect()
     });
-    let findings =
-        diagnosis.findings.iter().map(|it| json!({ "cause": it.code(), "text": it.to_string() }));
-    json!({
-        "event": "doctor",
-        "machine": machine,
-        "rounding": Rounding::measured().to_string(),
-        "interfaces": interfaces.collect::<Vec<_>>(),
-        "listening": diagnosis.report.listening.iter().map(ToString::to_string).collect::<Vec<_>>(),
-        "multicast": { "ipv4": echo(&diagnosis.multicast[0]), "ipv6": echo(&diagnosis.multicast[1]) },
-        "rendezvous": diagnosis.report.rendezvous.as_ref().map(|(folder, _)| folder.display().to_string()),
-        "met": met.collect::<Vec<_>>(),
-        "unreached": unreached.collect::<Vec<_>>(),
-        "findings": findings.collect::<Vec<_>>(),
-    })
-    .to_string()
+    let finding = |it: &Finding| report_parts::Finding { cause: it.code(), text: it.to_string() };
+    Report::Doctor {
+        machine,
+        rounding: Rounding::measured().to_string(),
+        interfaces: interfaces.collect(),
+        listening: diagnosis.report.listening.iter().map(ToString::to_string).collect(),
+        multicast: report_parts::Multicast { ipv4, ipv6 },
+        rendezvous: diagnosis
+            .report
+            .rendezvous
+            .as_ref()
+            .map(|(folder, _)| folder.display().to_string()),
+        met: met.collect(),
+        unreached: unreached.collect(),
+        findings: diagnosis.findings.iter().map(finding).collect(),
+    }
 }

@@ -12,7 +12,10 @@ use super::shared::{
 use crate::{
     cli::EvalArgs,
     data::{Data, Reading, Source},
-    events::notes::{file_progress, progress_notes},
+    events::{
+        notes::{file_progress, progress_notes},
+        reports::Report,
+    },
     ff::Objective,
     model::{
         Judgement, other_correct,
@@ -53,22 +56,20 @@ pub(super) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let fraction = |correct: u32| f64::from(correct) / f64::from(found.samples.max(1));
     let (softmax, other) =
         (fraction(found.softmax_correct), fraction(other_correct(&model.spec, found)));
-    let (name, field) = match network.objective {
-        Objective::Goodness => ("goodness", "goodness_accuracy"),
-        Objective::Softmax => ("last layer", "last_layer_accuracy"),
-    };
+    let by_goodness = network.objective == Objective::Goodness;
+    let name = if by_goodness { "goodness" } else { "last layer" };
     let hash = model.hash().to_string();
     if args.json {
-        let answer = serde_json::json!({
-            "event": "eval",
-            "samples": found.samples,
-            "softmax_accuracy": softmax,
-            field: other,
-            "model": hash,
-            "classes": names,
-            "confusion": judged.confusion,
-        });
-        line(&answer.to_string());
+        let report = Report::Eval {
+            model: hash,
+            samples: found.samples,
+            softmax_accuracy: softmax,
+            goodness_accuracy: by_goodness.then_some(other),
+            last_layer_accuracy: (!by_goodness).then_some(other),
+            classes: names.clone(),
+            confusion: judged.confusion.clone(),
+        };
+        line(&report.to_json());
     } else {
         let lead = |is_lead| if is_lead { " (the run's)" } else { "" };
         let by_softmax = model.spec.classifier == Classifier::Softmax;

@@ -6,6 +6,7 @@ use super::shared::{checks::load_model, error::CommandError};
 use crate::{
     cli::InspectArgs,
     data::{Column, kind_of, listed_names},
+    events::{report_parts::Trainer, reports::Report},
     features::{HubFile, initial_weights},
     model::{Model, ModelError, Trainers, trainers},
     spec::{Setting, typed_settings},
@@ -23,7 +24,7 @@ pub(super) fn run(args: InspectArgs) -> Result<(), CommandError> {
     let trained = args.trained_by.as_deref().map(|path| trainers(path, &model.spec));
     let trained = trained.transpose().map_err(usage)?;
     if args.json {
-        line(&as_json(&model, trained.as_deref()).to_string());
+        line(&report(&model, trained.as_deref()).to_json());
     } else {
         describe(&model);
         for (at, layer) in trained.iter().flatten().enumerate() {
@@ -37,36 +38,26 @@ fn weights(model: &Model) -> u64 {
     model.network.tensors().iter().map(|tensor| tensor.data.len() as u64).sum()
 }
 
-fn as_json(model: &Model, trained: Option<&[Trainers]>) -> serde_json::Value {
-    let spec = &model.spec;
-    let flag = |it: Setting| (it.flag, serde_json::Value::from(it.value));
-    let settings: serde_json::Map<_, _> =
-        typed_settings(spec, None).into_iter().map(flag).collect();
-    let mut answer = serde_json::json!({
-        "event": "inspect",
-        "model": model.hash().to_string(),
-        "run": spec.run_id().to_string(),
-        "data": spec.data,
-        "sample": spec.form.to_string(),
-        "classes": spec.form.names(spec.network.classes),
-        "layers": spec.network.layers.to_string(),
-        "weights": weights(model),
-        "settings": settings,
-    });
-    if !spec.form.table.is_empty() {
-        answer["label"] = spec.form.conventions.label().into();
-        answer["inputs"] = Column::by_source(&spec.form.table).map(Column::source).collect();
+fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
+    let (spec, form) = (&model.spec, &model.spec.form);
+    let trainer =
+        |(peer, chapters): &(NodeId, u64)| Trainer { peer: peer.to_hex(), chapters: *chapters };
+    Report::Inspect {
+        model: model.hash().to_string(),
+        run: spec.run_id().to_string(),
+        data: spec.data.clone(),
+        sample: form.to_string(),
+        classes: form.names(spec.network.classes),
+        layers: spec.network.layers.to_string(),
+        weights: weights(model),
+        settings: typed_settings(spec, None).into_iter().map(|it| (it.flag, it.value)).collect(),
+        label: (!form.table.is_empty()).then(|| form.conventions.label().map(str::to_owned)),
+        inputs: Column::by_source(&form.table).map(|it| Column::source(it).to_owned()).collect(),
+        backbone: form.backbone().map(|it| it.hash().to_owned()),
+        drawn: spec.background().in_words().map(|[learnt, _]| learnt),
+        trained_by: trained
+            .map(|all| all.iter().map(|it| it.iter().map(trainer).collect()).collect()),
     }
-    if let Some(backbone) = spec.form.backbone() {
-        answer["backbone"] = backbone.hash().into();
-    }
-    if let Some([learnt, _]) = spec.background().in_words() {
-        answer["drawn"] = learnt.into();
-    }
-    if let Some(layers) = trained {
-        answer["trained_by"] = layers.iter().map(trainers_as_json).collect();
-    }
-    answer
 }
 
 fn describe(model: &Model) {
@@ -125,11 +116,6 @@ fn input(column: &[Column]) -> String {
         column.iter().filter_map(|it| it.text.clone()).filter(|it| !it.is_empty()).collect();
     let name = shown(Column::source(column));
     if texts.is_empty() { name.into_owned() } else { format!("{name} ({})", listed_names(&texts)) }
-}
-
-fn trainers_as_json(layer: &Trainers) -> serde_json::Value {
-    let one = |(peer, chapters): &(NodeId, u64)| serde_json::json!({ "peer": peer.to_hex(), "chapters": chapters });
-    layer.iter().map(one).collect()
 }
 
 /// Each trainer's share of the recorded chapters.

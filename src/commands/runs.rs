@@ -79,7 +79,7 @@ fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
         line(&if args.json { run.as_json() } else { run.in_words() });
     }
     for run in preparing {
-        line(&if args.json { preparation_as_json(&run) } else { run.to_string() });
+        line(&if args.json { preparation_as_json(run) } else { run.to_string() });
     }
     for at in locked {
         let text = || match network.secret {

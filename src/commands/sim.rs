@@ -9,6 +9,10 @@ use super::shared::{
 use crate::{
     bench,
     cli::SimArgs,
+    events::{
+        report_parts::{NewcomerSpeed, Remedy, Stall},
+        reports::Report,
+    },
     ff::Delta,
     pool::Pool,
     sim::{Churn, CostModel, Link, MAX_NODES, MAX_PER_HOUR, Newcomer, Prediction, Rehearsal},
@@ -66,13 +70,6 @@ fn rehearsal(args: &SimArgs, checked: &Run) -> Result<Rehearsal, CommandError> {
     })
 }
 
-/// A flag with which more nodes than the limit are worthwhile.
-struct Remedy {
-    flag: String,
-    nodes: usize,
-    speed_up: f64,
-}
-
 /// Simulates each setting that adds parallel work or saves traffic, with the first number of nodes above the limit.
 fn remedy(args: &SimArgs, run: &Run, found: &[Prediction], limit: usize) -> Option<Remedy> {
     let (spec, plain) = (&run.spec, Spec::builder);
@@ -104,7 +101,7 @@ fn print_rows(
     for &nodes in nodes {
         match simulation.predict(nodes) {
             Ok(next) => {
-                line(&if as_json { json(&next).to_string() } else { row(&next) });
+                line(&if as_json { report(&next).to_json() } else { row(&next) });
                 if let Some(newcomer) = next.newcomer.filter(|_| !as_json) {
                     line(&newcomer_line(newcomer));
                 }
@@ -115,10 +112,10 @@ fn print_rows(
                 if found.is_empty() {
                     return Err(CommandError::Failed(text));
                 }
-                let event = |name| serde_json::json!({ "event": name, "nodes": nodes, "reason": reason.to_string() });
                 if as_json {
-                    // Older scripts expect `still`.
-                    ["stalled", "still"].iter().for_each(|name| line(&event(name).to_string()));
+                    let stall = Stall { nodes, reason: reason.to_string() };
+                    line(&Report::Stalled(stall.clone()).to_json());
+                    line(&Report::Still(stall).to_json());
                 } else {
                     line(&text);
                 }
@@ -207,31 +204,30 @@ fn newcomer_line(newcomer: Newcomer) -> String {
     )
 }
 
-fn json(found: &Prediction) -> serde_json::Value {
-    serde_json::json!({
-        "event": "sim",
-        "nodes": found.nodes,
-        "busy": found.busy,
-        "alone_seconds": found.alone_seconds,
-        "together_seconds": found.together_seconds,
-        "speed_up": found.speed_up(),
-        "ceiling": found.ceiling,
-        "share": found.speed_up() / found.ceiling,
-        "megabytes_a_link_and_epoch": found.megabytes,
-        "network_share": found.network,
-        "network_seconds": found.network * found.together_seconds * found.nodes as f64,
-        "crashes": found.crashes,
-        "trained_again": found.again,
-        "chapters_simulated": found.chapters_simulated,
-        "chapters": found.chapters,
-        "newcomer": found.newcomer.map(|it| serde_json::json!({
-            "joined_seconds": it.at,
-            "lowest_before": it.lowest_before,
-            "lowest_after": it.lowest_after,
-            "slow_seconds": it.slow_seconds,
-            "later": it.later,
-        })),
-    })
+fn report(found: &Prediction) -> Report {
+    Report::Sim {
+        nodes: found.nodes,
+        busy: found.busy,
+        alone_seconds: found.alone_seconds,
+        together_seconds: found.together_seconds,
+        speed_up: found.speed_up(),
+        ceiling: found.ceiling,
+        share: found.speed_up() / found.ceiling,
+        megabytes_a_link_and_epoch: found.megabytes,
+        network_share: found.network,
+        network_seconds: found.network * found.together_seconds * found.nodes as f64,
+        crashes: found.crashes,
+        trained_again: found.again,
+        chapters_simulated: found.chapters_simulated,
+        chapters: found.chapters,
+        newcomer: found.newcomer.map(|it| NewcomerSpeed {
+            joined_seconds: it.at,
+            lowest_before: it.lowest_before,
+            lowest_after: it.lowest_after,
+            slow_seconds: it.slow_seconds,
+            later: it.later,
+        }),
+    }
 }
 
 fn print_conclusion(found: &[Prediction], stalled: bool, remedy: Option<&Remedy>, as_json: bool) {
@@ -240,14 +236,13 @@ fn print_conclusion(found: &[Prediction], stalled: bool, remedy: Option<&Remedy>
     }
     let last = found.last().filter(|_| stalled).map(|it| it.nodes);
     let stops = scaling_limit(found).or(last);
-    let event = serde_json::json!({
-        "event": "pays",
-        "until_nodes": stops,
-        "margin_percent": MIN_GAIN_PERCENT,
-        "remedy": remedy.map(|it| serde_json::json!({ "flag": it.flag, "nodes": it.nodes, "speed_up": it.speed_up })),
-    });
+    let report = Report::Pays {
+        until_nodes: stops,
+        margin_percent: MIN_GAIN_PERCENT,
+        remedy: remedy.cloned(),
+    };
     line(&match stops {
-        _ if as_json => event.to_string(),
+        _ if as_json => report.to_json(),
         Some(nodes) => format!(
             "It stops paying at {nodes} nodes: from there, twice as many gain less than {MIN_GAIN_PERCENT} %."
         ),

@@ -13,6 +13,10 @@ use crate::{
     cli::StatusArgs,
     data::kind_of,
     description,
+    events::{
+        report_parts::{DataStatus, PeerStatus, ShardStatus},
+        reports::Report,
+    },
     model::eval_event,
     node::{
         joining::{discovery::join_flags, network::runtime::runtime, observer::Observer},
@@ -46,7 +50,7 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
         let observer = Observer::listen(spec, network, listen_time()).await?;
         let data = observer.descriptions().values().find_map(|about| about.data.as_ref());
         let status = Status { spec, observer: &observer, snapshot: observer.snapshot(), data };
-        let text = if args.json { status.as_json() } else { status.as_table() };
+        let text = if args.json { status.report().to_json() } else { status.as_table() };
         observer.leave().await;
         Ok::<_, CommandError>(text)
     })?;
@@ -84,77 +88,73 @@ impl Status<'_> {
         })
     }
 
-    fn as_json(&self) -> String {
+    fn report(&self) -> Report {
         let Self { spec, snapshot, .. } = self;
         let peers: Vec<_> = snapshot.peers.iter().skip(1).map(|peer| self.peer(peer)).collect();
         let shards: Vec<_> = snapshot
             .shards
             .iter()
-            .map(|shard| {
-                json!({
-                    "shard": shard.shard.0,
-                    "row": shard.shard.0,
-                    "peer": shard.owner.map(|(peer, _)| peer.to_string()),
-                    "name": shard.owner.map(|(peer, _)| self.observer.name(peer)),
-                    "term": shard.owner.map(|(_, term)| term.0),
-                    "step": shard.done,
-                    "checkpoint": shard.checkpoint.map(|(step, _)| step),
-                    "copies": shard.checkpoint.map(|(_, copies)| copies),
-                })
+            .map(|shard| ShardStatus {
+                shard: shard.shard.0,
+                row: shard.shard.0,
+                peer: shard.owner.map(|(peer, _)| peer.to_string()),
+                name: shard.owner.map(|(peer, _)| self.observer.name(peer)),
+                term: shard.owner.map(|(_, term)| term.0),
+                step: shard.done,
+                checkpoint: shard.checkpoint.map(|(step, _)| step),
+                copies: shard.checkpoint.map(|(_, copies)| copies),
             })
             .collect();
         let data = self.data;
         let samples = data.and_then(|data| data.samples);
-        let typed = self.typed().into_iter().map(|flag| (flag.flag, flag.value.into()));
-        json!({
-            "event": "status",
-            "run": spec.run_id().to_string(),
-            "steps": spec.network.steps,
-            "data": {
-                "id": spec.data,
-                "kind": kind_of(&spec.data),
-                "form": data.map(|data| &data.form),
-                "classes": spec.network.classes,
-                "train": samples.map(|(train, _)| train),
-                "test": samples.map(|(_, test)| test),
+        let typed = self.typed().into_iter().map(|flag| (flag.flag, flag.value));
+        Report::Status {
+            run: spec.run_id().to_string(),
+            steps: spec.network.steps,
+            data: DataStatus {
+                id: spec.data.clone(),
+                kind: kind_of(&spec.data).to_owned(),
+                form: data.map(|data| data.form.clone()),
+                classes: spec.network.classes,
+                train: samples.map(|(train, _)| train),
+                test: samples.map(|(_, test)| test),
             },
-            "layers": spec.network.layers.without_products(),
-            "objective": spec.network.objective,
-            "flags": typed.collect::<serde_json::Map<_, _>>(),
-            "age_seconds": self.age(),
-            "audits": self.audits(),
-            "peers": peers,
-            "shards": shards,
-            "rows": shards,
-            "bytes_in": self.observer.traffic().bytes_in,
-            "bytes_out": self.observer.traffic().bytes_out,
-        })
-        .to_string()
+            layers: spec.network.layers.clone(),
+            objective: spec.network.objective,
+            flags: typed.collect(),
+            age_seconds: self.age(),
+            audits: self.audits(),
+            peers,
+            shards: shards.clone(),
+            rows: shards,
+            bytes_in: self.observer.traffic().bytes_in,
+            bytes_out: self.observer.traffic().bytes_out,
+        }
     }
 
-    fn peer(&self, peer: &PeerView) -> serde_json::Value {
+    fn peer(&self, peer: &PeerView) -> PeerStatus {
         let contribution = self.observer.contribution(peer.id);
-        json!({
-            "peer": peer.id.to_string(),
-            "name": self.observer.name(peer.id),
-            "role": match peer.role {
+        PeerStatus {
+            peer: peer.id.to_string(),
+            name: self.observer.name(peer.id),
+            role: match peer.role {
                 Role::Worker => "worker",
                 Role::Paused => "paused",
                 Role::Observer | Role::Onlooker => "observer",
             },
-            "leaving": peer.leaving,
-            "age_seconds": self.age_of(peer),
-            "mmacs_per_second": peer.speed,
-            "share": contribution.map(Contribution::share),
-            "speedup": contribution.and_then(Contribution::speedup),
-            "time": contribution.map(time_shares),
-            "awaited": contribution.and_then(|it| self.awaited(it)),
-            "batch_bytes": peer.kept.batches,
-            "checkpoint_bytes": peer.kept.checkpoints,
-            "on_disk": peer.kept.on_disk,
-            "full": peer.kept.full,
-            "audits": peer.audits,
-        })
+            leaving: peer.leaving,
+            age_seconds: self.age_of(peer),
+            mmacs_per_second: peer.speed,
+            share: contribution.map(Contribution::share),
+            speedup: contribution.and_then(Contribution::speedup),
+            time: contribution.map(time_shares),
+            awaited: contribution.and_then(|it| self.awaited(it)),
+            batch_bytes: peer.kept.batches,
+            checkpoint_bytes: peer.kept.checkpoints,
+            on_disk: peer.kept.on_disk,
+            full: peer.kept.full,
+            audits: peer.audits,
+        }
     }
 
     fn awaited(&self, by: Contribution) -> Option<String> {

@@ -4,9 +4,13 @@
 
 pub(crate) mod log_file;
 pub(crate) mod notes;
+#[cfg(test)]
+mod page_tests;
 mod parts;
 mod rate;
 pub(crate) mod ready;
+pub(crate) mod report_parts;
+pub(crate) mod reports;
 
 use serde::{Deserialize, Serialize};
 
@@ -224,7 +228,8 @@ pub enum Event {
         /// Chapters whose first layer was trained again to verify a new peer.
         probed: u64,
     },
-    /// The confusion matrix of an epoch. Only the scoring node reports it, before its `eval`.
+    /// The confusion matrix of an epoch. The scoring node reports it before its `eval`. If nodes shared
+    /// the last score, one of them reports it later, and a `join` that stays does so after `done`.
     Confusion {
         /// The epoch, from 1.
         epoch: u64,
@@ -235,7 +240,7 @@ pub enum Event {
     Eval {
         /// The epoch, from 1.
         epoch: u64,
-        /// Number of test samples scored.
+        /// Number of test samples scored: up to 2,000, and all after the last epoch.
         samples: u32,
         /// Accuracy of the heads, in one neutral pass.
         softmax_accuracy: f64,
@@ -312,7 +317,7 @@ pub enum Event {
         /// How many times as fast as this node alone the run advanced while the node trained.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         speedup: Option<f64>,
-        /// The share of its time, since its first step, that went to each activity.
+        /// The share of its time, since its first step, that went to each activity, such as `training`.
         #[serde(default)]
         time: std::collections::BTreeMap<String, f64>,
         /// The name of the peer that it waited for longest.

@@ -41,7 +41,7 @@ pub struct Former {
     /// Whether it is the reporting node.
     #[serde(default, skip_serializing_if = "is_false")]
     pub own: bool,
-    /// `silent`, `left`, `leaving` or `paused`; `None` if the work was only rebalanced.
+    /// `silent`, `left`, `leaving` or `paused`; absent if the work was only rebalanced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }

@@ -7,13 +7,12 @@ use std::time::Duration;
 use ffp2p_net::{About, SurveyError};
 use ffp2p_proto::{Hash, Role};
 use futures::future::join_all;
-use serde_json::json;
 
 use super::observer::Observer;
 use crate::{
     data::{PRIVATE, kind_of},
     description::{self, preparation::Preparation},
-    events::speed,
+    events::{reports::Report, speed},
     model::eval_event,
     node::{JoinError, MAX_MACHINES, NodeError},
     spec::{Setting, Spec, typed_settings},
@@ -251,32 +250,31 @@ impl FoundRun {
         let progress = self.about.as_ref().map(|about| about.progress);
         let data = self.about.as_ref().and_then(|about| about.data.as_ref());
         let samples = data.and_then(|data| data.samples);
-        let run = json!({
-            "event": "run",
-            "run": self.run_id().to_string(),
-            "data": spec.map(|spec| &spec.data),
-            "form": data.map(|data| &data.form),
-            "train": samples.map(|(train, _)| train),
-            "test": samples.map(|(_, test)| test),
-            "layers": spec.map(|spec| spec.network.layers.without_products()),
-            "steps": spec.map(|spec| spec.network.steps),
-            "done": progress.map(|it| f64::from(it.permille) / 1e3),
-            "steps_per_second": progress.map(|it| it.millisteps as f64 / 1e3),
-            "peers": progress.map(|it| it.workers),
-            "locked": self.is_locked,
-            "trainable": spec.map(Spec::is_trainable_here),
-            "problem": self.spec.as_ref().err(),
-        });
-        self.summary.added_to(run, spec)
+        let report = Report::Run {
+            run: self.run_id().to_string(),
+            data: spec.map(|spec| spec.data.clone()),
+            form: data.map(|data| data.form.clone()),
+            train: samples.map(|(train, _)| train),
+            test: samples.map(|(_, test)| test),
+            layers: spec.map(|spec| spec.network.layers.clone()),
+            steps: spec.map(|spec| spec.network.steps),
+            done: progress.map(|it| f64::from(it.permille) / 1e3),
+            steps_per_second: progress.map(|it| it.millisteps as f64 / 1e3),
+            peers: progress.map(|it| it.workers),
+            locked: self.is_locked,
+            trainable: spec.map(Spec::is_trainable_here),
+            problem: self.spec.as_ref().err().cloned(),
+            facts: self.summary.facts(spec),
+        };
+        report.to_json()
     }
 }
 
 pub(crate) fn locked_as_json(at: &str) -> String {
-    json!({ "event": "run", "run": null, "at": at, "locked": true }).to_string()
+    Report::Locked { run: (), at: at.to_owned(), locked: true }.to_json()
 }
 
-pub(crate) fn preparation_as_json(it: &Preparation) -> String {
+pub(crate) fn preparation_as_json(it: Preparation) -> String {
     let Preparation { name, machine, activity, .. } = it;
-    json!({ "event": "preparing", "name": name, "machine": machine, "activity": activity })
-        .to_string()
+    Report::Preparing { name, machine, activity }.to_json()
 }

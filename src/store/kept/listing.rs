@@ -8,6 +8,7 @@ use super::{
     summary::Summary,
 };
 use crate::{
+    events::reports::Report,
     store::{Disk, KeptRun, StateDir, other_version},
     text::{duration, megabytes},
 };
@@ -44,20 +45,20 @@ fn age(run: &KeptRun) -> Option<u64> {
 }
 
 pub(crate) fn saved_as_json(run: &KeptRun) -> String {
-    let kept = serde_json::json!({
-        "event": "kept",
-        "run": run.id().to_string(),
-        "data": run.spec.data,
-        "layers": run.spec.network.layers.without_products(),
-        "step": steps(run),
-        "steps": run.spec.network.steps,
-        "complete": run.is_complete(),
-        "in_use": run.in_use,
-        "bytes": run.bytes,
-        "seconds_old": age(run),
-        "folder": run.folder.display().to_string(),
-    });
-    Summary::of(run).added_to(kept, Some(&run.spec))
+    let report = Report::Kept {
+        run: run.id().to_string(),
+        data: run.spec.data.clone(),
+        layers: run.spec.network.layers.clone(),
+        step: steps(run),
+        steps: run.spec.network.steps,
+        complete: run.is_complete(),
+        in_use: run.in_use,
+        bytes: run.bytes,
+        seconds_old: age(run),
+        folder: run.folder.display().to_string(),
+        facts: Summary::of(run).facts(Some(&run.spec)),
+    };
+    report.to_json()
 }
 
 pub(crate) fn saved_as_text(run: &KeptRun) -> String {

@@ -5,11 +5,11 @@
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     data::listed_names,
-    events::{Event, EventSink, log_file},
+    events::{Event, EventSink, log_file, report_parts::RunFacts},
     naming::host_name,
     spec::Spec,
     store::{KeptRun, StateDir},
@@ -90,16 +90,16 @@ impl Summary {
         text
     }
 
-    /// Adds the summary to the JSON object `run`, and serialises it.
-    pub(crate) fn added_to(&self, mut run: Value, spec: Option<&Spec>) -> String {
-        run["name"] = json!(self.name);
-        run["machines"] = json!(self.machines);
-        run["classes"] = json!(spec.map(|spec| spec.form.names(spec.network.classes)));
-        run["objective"] = json!(spec.map(|spec| spec.network.objective));
-        run["seed"] = json!(spec.map(|spec| spec.network.seed));
-        run["epoch"] = json!(self.score.map(|(epoch, _)| epoch));
-        run["accuracy"] = json!(self.score.map(|(_, accuracy)| accuracy));
-        run.to_string()
+    pub(crate) fn facts(&self, spec: Option<&Spec>) -> RunFacts {
+        RunFacts {
+            name: self.name.clone(),
+            machines: self.machines.clone(),
+            classes: spec.map(|spec| spec.form.names(spec.network.classes)),
+            objective: spec.map(|spec| spec.network.objective),
+            seed: spec.map(|spec| spec.network.seed),
+            epoch: self.score.map(|(epoch, _)| epoch),
+            accuracy: self.score.map(|(_, accuracy)| accuracy),
+        }
     }
 }
 

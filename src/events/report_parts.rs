@@ -1,0 +1,218 @@
+//! Structs inside reports. The rule for events applies.
+
+use std::collections::BTreeMap;
+
+use ffp2p_proto::Audits;
+use serde::Serialize;
+
+use crate::ff::Objective;
+
+#[derive(Debug, Serialize)]
+pub(crate) struct RunFacts {
+    /// The run's name, or null.
+    pub(crate) name: Option<String>,
+    /// The names of its machines.
+    pub(crate) machines: Vec<String>,
+    /// Their names, by label.
+    pub(crate) classes: Option<Vec<String>>,
+    /// As `--objective`.
+    pub(crate) objective: Option<Objective>,
+    /// As `--seed`.
+    pub(crate) seed: Option<u64>,
+    /// The latest epoch that was scored, or null.
+    pub(crate) epoch: Option<u64>,
+    /// Its accuracy.
+    pub(crate) accuracy: Option<f64>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct CachedData {
+    /// As `data rm` takes it.
+    pub(crate) name: String,
+    /// Its size on disk.
+    pub(crate) bytes: u64,
+    /// Whether all of it is here.
+    pub(crate) complete: bool,
+    /// Where it is kept.
+    pub(crate) folder: String,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct DataStatus {
+    /// Its id.
+    pub(crate) id: String,
+    /// As in `--data`.
+    pub(crate) kind: String,
+    /// The form of a sample in words, or null.
+    pub(crate) form: Option<String>,
+    /// Their number.
+    pub(crate) classes: usize,
+    /// Training samples, or null.
+    pub(crate) train: Option<u32>,
+    /// Test samples, or null.
+    pub(crate) test: Option<u32>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct PeerStatus {
+    /// First digits of its key.
+    pub(crate) peer: String,
+    /// Its display name.
+    pub(crate) name: String,
+    /// `worker`, `paused` or `observer`.
+    pub(crate) role: &'static str,
+    /// Whether it is handing its work over.
+    pub(crate) leaving: bool,
+    /// Time since it started, or null.
+    pub(crate) age_seconds: Option<u64>,
+    /// Its speed, in millions of multiply-accumulates.
+    pub(crate) mmacs_per_second: u64,
+    /// As in `contribution`, or null.
+    pub(crate) share: Option<f64>,
+    /// Likewise.
+    pub(crate) speedup: Option<f64>,
+    /// Likewise.
+    pub(crate) time: Option<BTreeMap<String, f64>>,
+    /// Likewise.
+    pub(crate) awaited: Option<String>,
+    /// Activation batches that it holds.
+    pub(crate) batch_bytes: u64,
+    /// Checkpoints that it holds.
+    pub(crate) checkpoint_bytes: u64,
+    /// Whether it has a store.
+    pub(crate) on_disk: bool,
+    /// Whether it has no room for more copies.
+    pub(crate) full: bool,
+    /// Its own counts.
+    pub(crate) audits: Audits,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct ShardStatus {
+    /// Its number.
+    pub(crate) shard: u16,
+    /// The earlier name of `shard`.
+    pub(crate) row: u16,
+    /// Its owner, or null.
+    pub(crate) peer: Option<String>,
+    /// The owner's name.
+    pub(crate) name: Option<String>,
+    /// The lease's term.
+    pub(crate) term: Option<u64>,
+    /// Steps done.
+    pub(crate) step: u64,
+    /// The step of its furthest checkpoint, or null.
+    pub(crate) checkpoint: Option<u64>,
+    /// Peers that hold that.
+    pub(crate) copies: Option<usize>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Trainer {
+    /// A node's key.
+    pub(crate) peer: String,
+    /// How many it trained.
+    pub(crate) chapters: u64,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Interface {
+    /// The interface.
+    pub(crate) name: String,
+    /// Its IP address.
+    pub(crate) address: String,
+    /// Bits of its network.
+    pub(crate) prefix: u8,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Multicast {
+    /// `heard`, `silent`, the system's error, or null without an address.
+    pub(crate) ipv4: Option<String>,
+    /// Likewise.
+    pub(crate) ipv6: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Met {
+    /// The node's name.
+    pub(crate) name: String,
+    /// Its addresses.
+    pub(crate) listens: Vec<String>,
+    /// Its run, or null.
+    pub(crate) run: Option<String>,
+    /// Whether it made the connection.
+    pub(crate) came: bool,
+    /// Whether it was heard by multicast.
+    pub(crate) heard: bool,
+    /// `open`, an error, or null if it was not tried.
+    pub(crate) port: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Tried {
+    /// An address.
+    pub(crate) at: String,
+    /// What went wrong there.
+    pub(crate) why: String,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Finding {
+    /// A stable name.
+    pub(crate) cause: &'static str,
+    /// The explanation and the remedy.
+    pub(crate) text: String,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct PhaseCost {
+    /// From 0.
+    pub(crate) layer: usize,
+    /// Its name.
+    pub(crate) phase: &'static str,
+    /// Its time, summed over the threads.
+    pub(crate) thread_seconds: f64,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct BatchCost {
+    /// Size of an activation batch.
+    pub(crate) bytes: usize,
+    /// Time to encode it.
+    pub(crate) encode_seconds: f64,
+    /// Time to decode it.
+    pub(crate) decode_seconds: f64,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct NewcomerSpeed {
+    /// When the last machine joins.
+    pub(crate) joined_seconds: f64,
+    /// Speed in the slowest two seconds before that. Speeds are relative to the 20 s before it joins.
+    pub(crate) lowest_before: f64,
+    /// The same afterwards.
+    pub(crate) lowest_after: f64,
+    /// The longest time below 0.90.
+    pub(crate) slow_seconds: f64,
+    /// Speed from eight seconds later on.
+    pub(crate) later: f64,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Stall {
+    /// Machines.
+    pub(crate) nodes: usize,
+    /// In words.
+    pub(crate) reason: String,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Remedy {
+    /// As it is typed.
+    pub(crate) flag: String,
+    /// The machines that it was simulated with.
+    pub(crate) nodes: usize,
+    /// What they reach.
+    pub(crate) speed_up: f64,
+}

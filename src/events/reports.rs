@@ -1,0 +1,285 @@
+//! What commands other than a training print with `--json`. The rule for events applies.
+
+use std::collections::BTreeMap;
+
+use ffp2p_proto::Audits;
+use serde::Serialize;
+
+use super::report_parts::{
+    BatchCost, CachedData, DataStatus, Finding, Interface, Met, Multicast, NewcomerSpeed,
+    PeerStatus, PhaseCost, Remedy, RunFacts, ShardStatus, Stall, Trainer, Tried,
+};
+use crate::ff::{Architecture, Objective, Products};
+
+/// One JSON object, with its name in kebab-case under `event`.
+#[derive(Debug, Serialize)]
+#[serde(tag = "event", rename_all = "kebab-case")]
+pub(crate) enum Report {
+    /// Of `runs`: a run on the network. What its peers do not say is null.
+    Run {
+        /// The run id.
+        run: String,
+        /// The id of its data set.
+        data: Option<String>,
+        /// The form of a sample, in words.
+        form: Option<String>,
+        /// Training samples.
+        train: Option<u32>,
+        /// Test samples.
+        test: Option<u32>,
+        /// The input and the layers, as a list.
+        layers: Option<Architecture>,
+        /// Steps of the run.
+        steps: Option<u64>,
+        /// The share that is done, from 0 to 1.
+        done: Option<f64>,
+        /// Its speed.
+        steps_per_second: Option<f64>,
+        /// Number of workers.
+        peers: Option<u16>,
+        /// Whether it was found with a secret.
+        locked: bool,
+        /// False where this machine rounds differently, and could only keep copies.
+        trainable: Option<bool>,
+        /// Why its spec cannot be used.
+        problem: Option<String>,
+        #[serde(flatten)]
+        facts: RunFacts,
+    },
+    /// Of `runs`: a node whose secret this machine lacks.
+    #[serde(rename = "run")]
+    Locked {
+        /// Always null.
+        run: (),
+        /// Its address.
+        at: String,
+        /// Always true.
+        locked: bool,
+    },
+    /// Of `runs`: a run whose first machine is still reading its data.
+    Preparing {
+        /// The run's name, or null.
+        name: Option<String>,
+        /// The machine's name, or null.
+        machine: Option<String>,
+        /// What it is doing, in words.
+        activity: &'static str,
+    },
+    /// Of `runs`: a run on this machine's disk.
+    Kept {
+        /// The run id.
+        run: String,
+        /// The id of its data set.
+        data: String,
+        /// The input and the layers, as a list.
+        layers: Architecture,
+        /// Steps that are kept of the slowest shard.
+        step: u64,
+        /// Steps of the run.
+        steps: u64,
+        /// Whether it has the whole model.
+        complete: bool,
+        /// Whether a process has it open.
+        in_use: bool,
+        /// Its size on disk.
+        bytes: u64,
+        /// Time since its last checkpoint, or null.
+        seconds_old: Option<u64>,
+        /// Where it is kept.
+        folder: String,
+        #[serde(flatten)]
+        facts: RunFacts,
+    },
+    /// Of `data`: a cached data set, or cached features.
+    Data(CachedData),
+    /// Of `data rm`.
+    Removed(CachedData),
+    /// Of `status`.
+    Status {
+        /// The run id.
+        run: String,
+        /// Steps of the run.
+        steps: u64,
+        /// Its data set.
+        data: DataStatus,
+        /// The input and the layers, as a list.
+        layers: Architecture,
+        /// As `--objective`.
+        objective: Objective,
+        /// The settings that differ from their defaults.
+        flags: BTreeMap<String, String>,
+        /// Age of the oldest worker, or null.
+        age_seconds: Option<u64>,
+        /// The sums of the peers' counts, as in the event `audits`, and whether the `last` chapter was checked.
+        audits: Audits,
+        /// The other members.
+        peers: Vec<PeerStatus>,
+        /// Bottom first.
+        shards: Vec<ShardStatus>,
+        /// The earlier name of `shards`.
+        rows: Vec<ShardStatus>,
+        /// Bytes that the command received.
+        bytes_in: u64,
+        /// Bytes that it sent.
+        bytes_out: u64,
+    },
+    /// Of `eval`.
+    Eval {
+        /// The model's hash.
+        model: String,
+        /// Number of test samples.
+        samples: u32,
+        /// As in a training.
+        softmax_accuracy: f64,
+        /// As in a training.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        goodness_accuracy: Option<f64>,
+        /// As in a training.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        last_layer_accuracy: Option<f64>,
+        /// Their names, by label.
+        classes: Vec<String>,
+        /// Samples by true class (row) and predicted class (column).
+        confusion: Vec<Vec<u32>>,
+    },
+    /// Of `inspect`.
+    Inspect {
+        /// The model's hash.
+        model: String,
+        /// The run id.
+        run: String,
+        /// The id of its data set.
+        data: String,
+        /// The form of a sample, in words.
+        sample: String,
+        /// Their names, by label.
+        classes: Vec<String>,
+        /// As `--layers` takes them.
+        layers: String,
+        /// Their number.
+        weights: u64,
+        /// The settings that differ from their defaults.
+        settings: BTreeMap<String, String>,
+        /// Only for tables: the label column, or null.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        label: Option<Option<String>>,
+        /// Only for tables: the columns that it reads.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        inputs: Vec<String>,
+        /// Only for models on features: the hash of the pretrained network.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        backbone: Option<String>,
+        /// Only for drawings: `light on dark` or `dark on light`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        drawn: Option<&'static str>,
+        /// Only with `--trained-by`: a list for each layer.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        trained_by: Option<Vec<Vec<Trainer>>>,
+    },
+    /// Of `doctor`.
+    Doctor {
+        /// This machine's identity.
+        machine: String,
+        /// `usual`, or a number where this processor rounds differently.
+        rounding: String,
+        /// Its addresses.
+        interfaces: Vec<Interface>,
+        /// The addresses that the test listened on.
+        listening: Vec<String>,
+        /// Whether it hears its own multicast.
+        multicast: Multicast,
+        /// The folder in which nodes of this host meet, or null.
+        rendezvous: Option<String>,
+        /// The nodes that answered.
+        met: Vec<Met>,
+        /// A list for each peer that was found and not reached.
+        unreached: Vec<Vec<Tried>>,
+        /// What keeps nodes apart.
+        findings: Vec<Finding>,
+    },
+    /// Of `bench step`.
+    Bench {
+        /// The input and the layers, as a list.
+        layers: Architecture,
+        /// As `--products`.
+        products: Products,
+        /// The kernel for integers.
+        kernel: &'static str,
+        /// Samples per step.
+        batch_size: usize,
+        /// Training threads.
+        threads: usize,
+        /// The speed of training.
+        samples_per_second: f64,
+        /// The same in operations.
+        gflops: f64,
+        /// That of the bare products, in floats.
+        products_gflops: f64,
+        /// The first over the second.
+        ratio: f64,
+        /// Time of a step.
+        step_seconds: f64,
+        /// Time to prepare its samples.
+        input_seconds: f64,
+        /// The parts of a step.
+        phases: Vec<PhaseCost>,
+        /// One for each layer.
+        activation_batches: Vec<BatchCost>,
+        /// The earlier name of `activation_batches`.
+        handing_on: Vec<BatchCost>,
+        /// Null where the system does not say.
+        peak_memory_bytes: Option<u64>,
+    },
+    /// Of `sim`: the forecast for one number of machines.
+    Sim {
+        /// Machines.
+        nodes: usize,
+        /// Those that trained.
+        busy: usize,
+        /// Time on one machine.
+        alone_seconds: f64,
+        /// Time on all.
+        together_seconds: f64,
+        /// The first over the second.
+        speed_up: f64,
+        /// The most that the run allows.
+        ceiling: f64,
+        /// The speed-up over the ceiling.
+        share: f64,
+        /// Traffic.
+        megabytes_a_link_and_epoch: f64,
+        /// The share of the machines' time that goes to the network.
+        network_share: f64,
+        /// The same in seconds, summed over the machines.
+        network_seconds: f64,
+        /// Simulated crashes.
+        crashes: u64,
+        /// The share of the work that was done twice.
+        trained_again: f64,
+        /// The chapters from which the rest is extrapolated.
+        chapters_simulated: u64,
+        /// Chapters of the run.
+        chapters: u64,
+        /// With `--joins`; otherwise null, as for a run that is too short.
+        newcomer: Option<NewcomerSpeed>,
+    },
+    /// Of `sim`: the run makes no progress.
+    Stalled(Stall),
+    /// The earlier name of `stalled`, which it follows.
+    Still(Stall),
+    /// Of `sim`: up to which number more machines help.
+    Pays {
+        /// From here on, twice as many gain less than the margin; null if they always gain more.
+        until_nodes: Option<usize>,
+        /// That margin.
+        margin_percent: f64,
+        /// A flag with which more machines help, or null.
+        remedy: Option<Remedy>,
+    },
+}
+
+impl Report {
+    pub(crate) fn to_json(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default()
+    }
+}
