@@ -39,8 +39,12 @@ pub struct Architecture {
 #[derive(Serialize, Deserialize)]
 pub(super) struct SpecFields {
     layers: Architecture,
-    #[serde(default, skip_serializing_if = "super::settings::is_default")]
+    #[serde(default, skip_serializing_if = "is_f32")]
     products: Products,
+}
+
+fn is_f32(products: &Products) -> bool {
+    *products == Products::F32
 }
 
 impl SpecFields {

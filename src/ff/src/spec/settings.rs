@@ -112,7 +112,7 @@ pub struct NetworkSpec {
     pub seed: u64,
 }
 
-pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
