@@ -8,7 +8,7 @@ use std::error::Error;
 
 use ffp2p::{
     data::Data,
-    sim::{Churn, CostModel, Rehearsal},
+    sim::{Churn, CostModel, Simulation},
     spec::{Placement, Spec},
 };
 
@@ -19,8 +19,8 @@ fn main() -> Result<(), Box<dyn Error>> {
 
     // Machines of 50 GFLOP/s in a LAN; `ffp2p bench step` measures this one.
     let costs = CostModel::default_for(&run.spec.network, run.data.is_drawn());
-    let steady = Rehearsal::new(&run, costs, vec![50.0], "lan".parse()?);
-    let crashing = Rehearsal { churn: Churn { per_hour: 20.0 }, ..steady.clone() };
+    let steady = Simulation::new(&run, costs, vec![50.0], "lan".parse()?);
+    let crashing = Simulation { churn: Churn { per_hour: 20.0 }, ..steady.clone() };
 
     println!("nodes  speed-up  with crashes  ceiling");
     for nodes in [1, 2, 4] {

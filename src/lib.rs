@@ -49,6 +49,7 @@ pub mod commands;
 pub mod config;
 #[cfg(feature = "cli")]
 pub mod dashboard;
+mod deprecated;
 #[cfg(feature = "net")]
 mod description;
 pub mod diverged;
@@ -85,14 +86,14 @@ pub mod view;
 
 pub use blake3;
 pub use bytes;
+#[expect(deprecated, reason = "the old names stay public")]
+pub use deprecated::export;
 pub use ffp2p_data as data;
 use ffp2p_data::text;
 pub use ffp2p_ff as ff;
 #[cfg(feature = "net")]
 pub use ffp2p_net as net;
 pub use ffp2p_proto as proto;
-/// The earlier name of [`model`].
-pub use model as export;
 pub use ndarray;
 #[cfg(feature = "net")]
 pub use tokio;

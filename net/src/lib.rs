@@ -17,6 +17,7 @@ mod access;
 mod address;
 mod config;
 mod connection;
+mod deprecated;
 mod diagnosis;
 mod discovery;
 mod dispatch;
@@ -40,6 +41,8 @@ pub use address::parse_listen;
 pub use config::{Config, Listen, RunInfo};
 pub use connection::ports::DEFAULT_PORT;
 pub use connection::unreachable::{UnreachablePeer, Via};
+#[expect(deprecated, reason = "the old names stay public")]
+pub use deprecated::{ALONE_AFTER, KeptOut, MAX_BROADCAST, MAX_MESSAGE, MIN_SECRET, Unreached};
 pub use diagnosis::examination::{Diagnosis, examine};
 pub use diagnosis::facts::{Interface, Neighbour};
 pub use diagnosis::findings::Finding;

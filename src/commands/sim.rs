@@ -15,7 +15,7 @@ use crate::{
     },
     ff::Delta,
     pool::Pool,
-    sim::{Churn, CostModel, Link, MAX_NODES, MAX_PER_HOUR, Newcomer, Prediction, Rehearsal},
+    sim::{Churn, CostModel, Link, MAX_NODES, MAX_PER_HOUR, Newcomer, Prediction, Simulation},
     spec::{Run, Spec},
     train::TrainError,
     view::line,
@@ -46,7 +46,7 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
         return Err(usage("churn", args.churn, format!("choose 0 to {MAX_PER_HOUR} an hour")));
     }
     let checked = check_to_measure(args.spec.clone())?;
-    let simulation = rehearsal(&args, &checked)?;
+    let simulation = simulation(&args, &checked)?;
     if !args.json {
         print_header(&simulation, &args);
     }
@@ -56,17 +56,17 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-fn rehearsal(args: &SimArgs, checked: &Run) -> Result<Rehearsal, CommandError> {
+fn simulation(args: &SimArgs, checked: &Run) -> Result<Simulation, CommandError> {
     let link: Link = args.link.parse().map_err(|error| usage("link", &args.link, error))?;
     let config = protocol_config(&args.keep)?;
     let (costs, gflops) = machines(args, checked)?;
-    Ok(Rehearsal {
+    Ok(Simulation {
         churn: Churn { per_hour: args.churn },
         joins: args.joins,
         config,
         seed: args.sim_seed,
         chapters: args.chapters,
-        ..Rehearsal::new(checked, costs, gflops, link)
+        ..Simulation::new(checked, costs, gflops, link)
     })
 }
 
@@ -84,7 +84,7 @@ fn remedy(args: &SimArgs, run: &Run, found: &[Prediction], limit: usize) -> Opti
     ];
     let tried = changes.into_iter().filter_map(|change| {
         let (flag, changed) = (change.to_flags().join(" "), run.with(change)?);
-        let simulation = rehearsal(args, Some(&changed).filter(|it| it.spec != *spec)?).ok()?;
+        let simulation = simulation(args, Some(&changed).filter(|it| it.spec != *spec)?).ok()?;
         Some(Remedy { flag, nodes, speed_up: simulation.predict(nodes).ok()?.speed_up() })
     });
     let worthwhile = tried.filter(|it| it.speed_up >= best * (1.0 + MIN_GAIN_PERCENT / 100.0));
@@ -93,7 +93,7 @@ fn remedy(args: &SimArgs, run: &Run, found: &[Prediction], limit: usize) -> Opti
 
 /// One line for each number of nodes, up to the first with which the run stalls.
 fn print_rows(
-    simulation: &Rehearsal,
+    simulation: &Simulation,
     nodes: &[usize],
     as_json: bool,
 ) -> Result<(Vec<Prediction>, bool), CommandError> {
@@ -160,7 +160,7 @@ fn machines(args: &SimArgs, checked: &Run) -> Result<(CostModel, Vec<f64>), Comm
     Ok((costs, vec![gflops]))
 }
 
-fn print_header(simulation: &Rehearsal, args: &SimArgs) {
+fn print_header(simulation: &Simulation, args: &SimArgs) {
     let spec = &simulation.spec;
     let layers = &spec.network.layers;
     let gflops =

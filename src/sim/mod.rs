@@ -19,6 +19,8 @@ use ffp2p_proto::{
     },
 };
 
+#[expect(deprecated, reason = "the old names stay public")]
+pub use crate::deprecated::Rehearsal;
 use crate::{
     checkpoint,
     ff::{NetworkSpec, Shard, encoded_len},
@@ -58,18 +60,18 @@ const STALL_FACTOR: f64 = 20.0;
 /// A run to simulate.
 ///
 /// ```
-/// use ffp2p::{data::Data, sim::{CostModel, Rehearsal}, spec::{Placement, Spec}};
+/// use ffp2p::{data::Data, sim::{CostModel, Simulation}, spec::{Placement, Spec}};
 ///
 /// let data = Data::open("digits:2000+100")?;
 /// let settings = Spec::builder().layers([784, 400, 400]).epochs(20);
 /// let run = settings.placement(Placement::AllLayers).check(data)?;
 /// let costs = CostModel::default_for(&run.spec.network, true);
-/// let rehearsal = Rehearsal::new(&run, costs, vec![50.0], "lan".parse()?);
-/// assert!(rehearsal.predict(2)?.speed_up() > 1.1);
+/// let simulation = Simulation::new(&run, costs, vec![50.0], "lan".parse()?);
+/// assert!(simulation.predict(2)?.speed_up() > 1.1);
 /// # Ok::<_, Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug)]
-pub struct Rehearsal {
+pub struct Simulation {
     /// The spec of the run.
     pub spec: Spec,
     /// Training samples of the data set.
@@ -155,7 +157,7 @@ fn layers(network: &NetworkSpec) -> impl Iterator<Item = Shard> {
     (0..network.depth()).map(|layer| Shard { layer, index: 0 })
 }
 
-impl Rehearsal {
+impl Simulation {
     /// The run of a checked spec on machines of `gflops`, each with a `link`.
     #[must_use]
     pub fn new(checked: &Run, costs: CostModel, gflops: Vec<f64>, link: Link) -> Self {
@@ -316,7 +318,7 @@ struct Idle {
 const COPIES: f64 = 7.0;
 
 impl Idle {
-    fn of(simulation: &Rehearsal, plan: &Plan, nodes: usize) -> Self {
+    fn of(simulation: &Simulation, plan: &Plan, nodes: usize) -> Self {
         let interval = simulation.config.heartbeat_interval_ms(MAX_SIMULATED - 1 + nodes) as f64;
         let beats = nodes as f64 * 1e3 / interval;
         let leases = if plan.is_by_chapter() { plan.layers.len() } else { plan.shard_count() };

@@ -4,14 +4,14 @@ use super::*;
 use crate::{data::Data, ff::Delta, spec::Placement};
 
 /// Four layers of two shards, and machines of 100 GFLOP/s.
-fn simulation(placement: Placement, link: &str) -> Rehearsal {
+fn simulation(placement: Placement, link: &str) -> Simulation {
     let settings = Spec::builder().layers([784, 1500, 1500, 1500, 1500]).epochs(40).shards(2);
     let settings = settings.delta(Delta::F32);
     let data = Data::open("digits:20000+100").unwrap();
     let checked = settings.placement(placement).check(data).unwrap();
     let costs = CostModel::default_for(&checked.spec.network, checked.data.is_drawn());
     let link = link.parse().unwrap();
-    Rehearsal { chapters: Some(16), ..Rehearsal::new(&checked, costs, vec![100.0], link) }
+    Simulation { chapters: Some(16), ..Simulation::new(&checked, costs, vec![100.0], link) }
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn predictions_are_within_a_fifth_of_the_lab() {
         let run = flags.check().unwrap();
         let costs = CostModel::default_for(&run.spec.network, false);
         let mut lab =
-            Rehearsal::new(&run, costs, vec![gflops.parse().unwrap()], "lan".parse().unwrap());
+            Simulation::new(&run, costs, vec![gflops.parse().unwrap()], "lan".parse().unwrap());
         lab.config.audit_percent = 5;
         let predicted = lab.predict(machines.parse().unwrap()).unwrap().speed_up();
         assert!(
@@ -122,7 +122,7 @@ fn long_chapters_with_adaptive_negatives_keep_four_machines_busy() {
     let run = paper.check(Data::open("digits:60000+100").unwrap()).unwrap();
     let costs = CostModel::default_for(&run.spec.network, false);
     let found =
-        Rehearsal::new(&run, costs, vec![100.0], "lan".parse().unwrap()).predict(4).unwrap();
+        Simulation::new(&run, costs, vec![100.0], "lan".parse().unwrap()).predict(4).unwrap();
     assert!(
         found.busy == 4 && found.speed_up() > 0.9 * found.ceiling && found.ceiling > 3.5,
         "{found:?}"

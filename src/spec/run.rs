@@ -16,9 +16,6 @@ pub struct Run {
     pub start: Option<Start>,
 }
 
-/// The former name of [`Run`].
-pub type Checked = Run;
-
 impl SpecBuilder {
     /// Applies the recipe and the defaults, and checks everything against the data set.
     ///

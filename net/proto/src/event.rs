@@ -3,7 +3,7 @@
 //! Rule: the shell decides nothing. It answers every [`Output::Load`], [`Output::Train`],
 //! [`Output::Refresh`], [`Output::Merge`], [`Output::Fetch`], [`Output::Evaluate`], [`Output::Audit`]
 //! and [`Output::Probe`] with exactly one [`Input`] that repeats its keys. The trainer accepts steps
-//! only in order ([`Plan::can_train`], [`Plan::can_hand_on`]), so one refusal also fails the steps
+//! only in order ([`Plan::can_train`], [`Plan::can_refresh`]), so one refusal also fails the steps
 //! queued behind it. An unreadable blob is reported as [`Input::Lost`], and the job that needed it
 //! fails.
 

@@ -8,6 +8,7 @@
 
 mod audit;
 mod config;
+mod deprecated;
 mod event;
 #[cfg(any(test, fuzzing, feature = "sim"))]
 mod fake;

@@ -150,7 +150,7 @@ impl Plan {
 
     /// Whether a trainer that has done `done` steps has just finished the branch of `step`, and may
     /// refresh it.
-    pub fn can_hand_on(&self, shard: ShardId, done: u64, step: u64) -> bool {
+    pub fn can_refresh(&self, shard: ShardId, done: u64, step: u64) -> bool {
         self.is_refreshed(shard) && step < done && done == self.branch_end(step)
     }
 

@@ -7,7 +7,7 @@ use std::fmt;
 use argon2::{Algorithm, Argon2, Params, Version};
 
 /// Minimum length in characters.
-const MIN_SECRET: usize = 8;
+pub(crate) const MIN_SECRET: usize = 8;
 
 /// Maximum length in bytes.
 const MAX_SECRET: usize = 1024;

@@ -17,7 +17,7 @@ use crate::connection::dialer::Dialer;
 use crate::discovery::report::{MdnsReport, Report};
 use crate::wire::greeting::Greeting;
 
-const ALONE_AFTER: Duration = Duration::from_secs(10);
+pub(crate) const ALONE_AFTER: Duration = Duration::from_secs(10);
 
 const MAX_HEARD: usize = 256;
 

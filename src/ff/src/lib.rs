@@ -44,6 +44,7 @@
 
 mod backbone;
 mod change;
+mod deprecated;
 mod encoding;
 mod layer;
 mod limits;
@@ -61,12 +62,14 @@ mod tests;
 
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
 pub use change::{Change, Mean, RowKind};
+#[expect(deprecated, reason = "the old names stay public")]
+pub use deprecated::Frame;
 pub use encoding::{DecodeError, decode, decode_all, encode, encoded_len, round};
 pub use ffp2p_kernels::Kernel;
 pub use layer::Layer;
 pub use limits::{MAX_BRANCHES, SpecError};
 pub use machine::{ProductBaseline, Rounding};
-pub use map::{Frame, Map};
+pub use map::Map;
 pub use network::{
     Answers, Below, Evaluation, Layers, Network, NetworkError, Tensor, TensorView, answer,
     evaluate, hash_layers, model_hash,

@@ -12,9 +12,6 @@ pub struct Map {
     pub width: usize,
 }
 
-/// Another name for [`Map`].
-pub type Frame = Map;
-
 impl Map {
     /// A map with a single position.
     #[must_use]
@@ -26,12 +23,6 @@ impl Map {
     #[must_use]
     pub fn positions(self) -> usize {
         self.height.saturating_mul(self.width)
-    }
-
-    /// Another name for [`Map::positions`].
-    #[must_use]
-    pub fn places(self) -> usize {
-        self.positions()
     }
 
     /// Limits height and width to `side`.

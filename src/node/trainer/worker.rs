@@ -330,7 +330,7 @@ impl<'a> Worker<'a> {
     fn refresh(&mut self, at: Step, reads: StepInputs<'_>) -> Reply {
         let Step { shard, load, step } = at;
         let refused = |bad| Reply::Refused { shard, load, step, bad };
-        let can = |plan: &Plan, done| plan.can_hand_on(shard, done, step);
+        let can = |plan: &Plan, done| plan.can_refresh(shard, done, step);
         let Some(mut loaded) = self.take(at, can) else { return refused(None) };
         let place = self.places[usize::from(shard.0)];
         let done = match self.forward(place, &mut loaded.state, step, reads) {

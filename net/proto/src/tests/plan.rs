@@ -73,9 +73,9 @@ fn only_shards_with_readers_are_refreshed() {
     assert!(plan.is_refreshed(ShardId(0)) && !plan.is_refreshed(ShardId(3)));
     assert_eq!((plan.chapter_end(9), plan.chapter_end(10), plan.chapter_end(24)), (10, 20, 25));
     let (shard, top) = (ShardId(0), ShardId(3));
-    let finish_step = (0..30).filter(|&step| plan.can_hand_on(shard, 20, step));
-    assert!(finish_step.eq(10..20) && plan.can_hand_on(shard, 25, 24));
-    assert!(!plan.can_hand_on(shard, 15, 14) && !plan.can_hand_on(top, 20, 10));
+    let finish_step = (0..30).filter(|&step| plan.can_refresh(shard, 20, step));
+    assert!(finish_step.eq(10..20) && plan.can_refresh(shard, 25, 24));
+    assert!(!plan.can_refresh(shard, 15, 14) && !plan.can_refresh(top, 20, 10));
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn a_branch_ends_where_the_next_begins_and_the_last_with_its_chapter() {
     assert_eq!(ends(&plan), [2, 5, 7, 10, 12, 15, 17, 20, 21, 22, 23, 25]);
     assert_eq!(ends(&Plan { branches: 1, ..plan.clone() }), [10, 20, 25]);
     let plan = Plan { refreshed: true, ..plan };
-    assert!((0..30).filter(|&step| plan.can_hand_on(ShardId(0), 5, step)).eq(2..5));
+    assert!((0..30).filter(|&step| plan.can_refresh(ShardId(0), 5, step)).eq(2..5));
 }
 
 #[test]

@@ -125,12 +125,6 @@ impl ShardState {
         self.hidden.iter().chain([&self.head])
     }
 
-    /// As [`ShardState::iter`], without the extra parameters.
-    #[must_use]
-    pub fn parameters(&self) -> [&Parameter; 5] {
-        [&self.weights, &self.bias, &self.hidden[0], &self.hidden[1], &self.head]
-    }
-
     /// The parameter with this index in [`NetworkSpec::parameters`].
     pub(crate) fn parameter(&self, at: usize) -> &Parameter {
         self.iter().nth(at).expect("the shard has the parameters of its spec")

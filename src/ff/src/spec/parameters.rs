@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::{NetworkSpec, Objective, Shard};
-use crate::optimizer::{Optimizer, ParameterSpec};
+use crate::optimizer::ParameterSpec;
 
 /// The parameters of a head: two hidden layers and the output.
 const OF_HEAD: usize = 3;
@@ -22,22 +22,10 @@ impl NetworkSpec {
     }
 
     /// The five parameters that every layer has.
-    fn common_parameters(&self, shard: Shard) -> [ParameterSpec; 5] {
+    pub(crate) fn common_parameters(&self, shard: Shard) -> [ParameterSpec; 5] {
         let all = self.wiring(shard).parameters;
         let head = all.len() - OF_HEAD;
         [0, 1, head, head + 1, head + 2].map(|at| all[at])
-    }
-
-    /// The shapes of [`NetworkSpec::parameters`], without the extra ones.
-    #[must_use]
-    pub fn tensor_shapes(&self, shard: Shard) -> [(usize, usize); 5] {
-        self.common_parameters(shard).map(|it| it.shape())
-    }
-
-    /// The optimisers of [`NetworkSpec::parameters`], without the extra ones.
-    #[must_use]
-    pub fn optimizers(&self, shard: Shard) -> [Optimizer; 5] {
-        self.common_parameters(shard).map(|it| self.optimizer.for_group(it.group))
     }
 
     /// The number of a shard's weights, without biases and the head's output, which are small.

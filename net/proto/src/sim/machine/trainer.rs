@@ -1,6 +1,6 @@
 //! A simulated trainer with one thread.
 //!
-//! Rule: like a real one, it accepts exactly the steps of [`Plan::can_train`] and [`Plan::can_hand_on`].
+//! Rule: like a real one, it accepts exactly the steps of [`Plan::can_train`] and [`Plan::can_refresh`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -337,7 +337,7 @@ impl Trainer {
     ) -> Result<Option<Input>, String> {
         let Output::Refresh { shard, load, step, inputs, feedback } = job else { return Ok(None) };
         let (shard, load, step) = (*shard, *load, *step);
-        let can = |done| plan.can_hand_on(shard, done, step);
+        let can = |done| plan.can_refresh(shard, done, step);
         let Some(loaded) = self.loaded(shard, load, can) else { return Ok(None) };
         let Some(inputs) = store.read(inputs)? else { return Ok(None) };
         let Some(table) = store.read(feedback.as_slice())? else { return Ok(None) };

@@ -120,7 +120,7 @@ impl Alone {
         if let Output::Load { shard, load, begin, .. } = *job {
             self.shards.insert(shard, (load, begin));
         } else if let Output::Refresh { shard, load, step, .. } = *job {
-            return at(shard, load).is_some_and(|done| self.plan.can_hand_on(shard, done, step));
+            return at(shard, load).is_some_and(|done| self.plan.can_refresh(shard, done, step));
         } else if let Output::Train { shard, load, step, .. } = *job {
             if !at(shard, load).is_some_and(|done| self.plan.can_train(shard, done, step)) {
                 return false;

@@ -1,0 +1,11 @@
+//! Names of earlier versions. Programs that use them still compile; this package does not use them.
+
+use crate::{id::ShardId, plan::Plan};
+
+impl Plan {
+    /// The earlier name of [`Plan::can_refresh`].
+    #[deprecated(note = "use `can_refresh`")]
+    pub fn can_hand_on(&self, shard: ShardId, done: u64, step: u64) -> bool {
+        self.can_refresh(shard, done, step)
+    }
+}
