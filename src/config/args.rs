@@ -38,8 +38,8 @@ macro_rules! parser {
 
 fn data_help() -> String {
     format!(
-        "Data set, such as `folder:PATH` or `csv:FILE` [default: digits]\n\n\
-         One of `{}`. A folder has a subfolder of images for each class, or `train/CLASS` and `test/CLASS`, and \
+        "Data set: a file or a folder of photos or tables [default: digits]\n\n\
+         Its kind is detected, or named as one of `{}`. A folder has a subfolder of images for each class, or `train/CLASS` and `test/CLASS`, and \
          may be an archive. `csv:FILE:LABEL` names a table's label column. `digits` are generated.",
         crate::data::Source::FORMS.join("`, `")
     )
@@ -61,7 +61,7 @@ macro_rules! args {
             #[arg(long, value_name = "FILE", help_heading = DATA)]
             #[serde(skip)]
             pub spec: Option<PathBuf>,
-            /// Data set, such as `folder:PATH` or `csv:FILE` [default: digits]
+            /// Data set: a file or a folder of photos or tables [default: digits]
             #[arg(long, value_name = "SET", long_help = data_help(), help_heading = DATA)]
             pub data: Option<String>,
             /// Start from this model's weights, layers and input format

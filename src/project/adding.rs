@@ -7,7 +7,7 @@ use std::{
     fs::{self, File},
     io::{Read as _, Write as _},
     mem,
-    path::{Path, PathBuf},
+    path::PathBuf,
 };
 
 use ffp2p_files::atomic_file;
@@ -22,7 +22,7 @@ use super::{
     photos::thumbnail_of,
 };
 use crate::{
-    data::{FoundImage, ImageFlaw, MAX_FILE, counted, is_container, visit_images},
+    data::{FoundImage, ImageFlaw, MAX_FILE, counted, holds_table, is_container, visit_images},
     pool::Pool,
     text::{folded, shown, shown_path, thousands},
 };
@@ -65,18 +65,15 @@ struct Incoming<'a> {
 }
 
 impl Project {
-    /// Copies images, folders and archives into the project, or one CSV file. Without `class`, their folders name
+    /// Copies images, folders and archives into the project, or one table. Without `class`, their folders name
     /// the classes.
     ///
     /// # Errors
     /// If a source cannot be read, has too many photos, or has no usable one. The project is unchanged then.
     pub fn add(&self, sources: &[PathBuf], class: Option<&str>) -> Result<Added, ProjectError> {
-        let is_table = |it: &Path| {
-            it.extension()
-                .is_some_and(|it| ["csv", "tsv"].iter().any(|known| it.eq_ignore_ascii_case(known)))
-        };
         if let [table] = sources
-            && is_table(table)
+            && table.is_file()
+            && holds_table(table)
         {
             return self.set_table(table).map(|()| Added::default());
         }

@@ -223,6 +223,7 @@ impl Project {
         self.folder.join("photos")
     }
 
+    /// The file as it was added. Its content tells its format.
     pub(super) fn table_path(&self) -> PathBuf {
         self.folder.join("table.csv")
     }

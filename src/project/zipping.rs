@@ -11,6 +11,7 @@ use super::{
     folder::Project,
     names::listed,
 };
+use crate::data::table_ending;
 
 impl Project {
     /// Writes `train/CLASS/` and perhaps `test/CLASS/`, or the table.
@@ -18,7 +19,8 @@ impl Project {
     /// # Errors
     /// If the file cannot be written.
     pub fn write_zip(&self, path: &Path) -> Result<(), ProjectError> {
-        let mut files = vec![("table.csv".to_owned(), self.table_path())];
+        let mut files =
+            vec![(format!("table.{}", table_ending(&self.table_path())), self.table_path())];
         files.retain(|(_, table)| table.exists());
         for (class, split) in
             self.class_folders().iter().flat_map(|class| SPLITS.map(|split| (class, split)))

@@ -21,7 +21,10 @@ const MAX_BYTES: u64 = 64 << 30;
 /// Folders above a file, at most.
 const MAX_DEPTH: usize = 32;
 /// Files with these endings are sources of their own, unless they lie in a folder.
-const CONTAINERS: [&str; 6] = [".zip", ".tar", ".tar.gz", ".tgz", ".csv", ".tsv"];
+const CONTAINERS: [&str; 17] = [
+    ".zip", ".tar", ".gz", ".tgz", ".csv", ".tsv", ".xlsx", ".xlsm", ".xls", ".xlsb", ".ods",
+    ".jsonl", ".ndjson", ".json", ".arff", ".tab", ".parquet",
+];
 /// The folder for loose files whose name was taken.
 const SAME: &str = "same";
 

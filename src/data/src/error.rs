@@ -15,7 +15,7 @@ use crate::{
 const MAX_QUOTED: usize = 120;
 
 /// A library's error about a file, in one line.
-fn start_of(text: &str) -> String {
+pub(crate) fn start_of(text: &str) -> String {
     let text = text.split("when getting").next().unwrap_or_default();
     shown(text.trim_end()).chars().take(MAX_QUOTED).collect()
 }
@@ -47,7 +47,7 @@ pub enum DataError {
         /// The text as it was written.
         given: String,
     },
-    /// The text is a path without a kind such as `folder:`.
+    /// The text is the path of something that is no data set.
     #[error("`{}` is {}: {way}", shown(given), form.is)]
     Bare {
         /// The text as it was written.

@@ -7,7 +7,7 @@ const START: u64 = 262;
 
 const IMAGE: &str = "write folder:PATH of the folder above train/ and test/, not a single image";
 const UNZIP: &str = "write folder:FILE if it has a folder of images for each class; if it is NumPy's, write npz:FILE";
-const UNPACK: &str = "unpack it and write folder:PATH of the folder above train/ and test/, or pack \
+pub(crate) const UNPACK: &str = "unpack it and write folder:PATH of the folder above train/ and test/, or pack \
                       that as a .tar.gz";
 const ARCHIVE: &str = "write folder:FILE if it is a .tar or a .tar.gz of train/ and test/; unpack it \
                        (tar xf FILE) if it is CIFAR-10 or MNIST, and write cifar10:DIR or mnist:DIR";
@@ -18,7 +18,14 @@ const ANY: &str = "write folder:PATH of images in train/<class>/ and test/<class
 
 /// Tables have no signature, and are recognised by their extension.
 pub(crate) const TABLE: &str = "a table";
-const TABLES: [&str; 2] = [".csv", ".tsv"];
+const TABLES: [&str; 8] =
+    [".csv", ".tsv", ".csv.gz", ".tsv.gz", ".jsonl", ".ndjson", ".arff", ".tab"];
+
+/// Bytes that tell whether a file is text.
+const TEXT_START: usize = 1 << 16;
+
+/// Text has at most one control character in this many bytes; compressed data has one in 32.
+const RARE_CONTROLS: usize = 200;
 
 pub(crate) const ZIP: &str = "a zip archive";
 pub(crate) const GZIP: &str = "packed with gzip";
@@ -45,13 +52,81 @@ pub(crate) const HEIC: Form = Form {
           an iPhone takes JPEGs with Settings > Camera > Formats > Most Compatible",
 };
 
+const NAME_TABLE: &str = "write csv:FILE, or csv:FILE:COLUMN with that of the labels";
+const SAVE_AS: &str = "open it and save the table as .xlsx or as CSV";
+
+pub(crate) const XLSX: Form = Form { is: "an Excel workbook", way: NAME_TABLE };
+pub(crate) const XLSB: Form = Form { is: "a binary Excel workbook (.xlsb)", way: SAVE_AS };
+pub(crate) const ODS: Form = Form { is: "an OpenDocument spreadsheet or text", way: SAVE_AS };
+pub(crate) const NUMBERS: Form = Form { is: "a spreadsheet of Numbers", way: SAVE_AS };
+
+/// The advice to convert a file with this function of pandas.
+macro_rules! by_pandas {
+    ($read:literal) => {
+        concat!(
+            "save the table as CSV, for example with pandas.",
+            $read,
+            "(FILE).to_csv(\"table.csv\", index=False)"
+        )
+    };
+}
+
+/// Tables that are not read: signature, type and advice.
+const BINARY_TABLES: [(&[u8], &str, &str); 11] = [
+    (b"PAR1\x15", "a Parquet file", by_pandas!("read_parquet")),
+    (b"ARROW1\0", "an Arrow or Feather file", by_pandas!("read_feather")),
+    (b"FEA1\0", "a Feather file", by_pandas!("read_feather")),
+    (
+        b"\xff\xff\xff\xff",
+        "an Arrow stream",
+        "save the table as CSV, for example with to_csv() of its data set",
+    ),
+    (
+        b"\xd0\xcf\x11\xe0",
+        "an old Excel workbook (.xls), or one with a password",
+        "open it and save the table as .xlsx without a password, or as CSV",
+    ),
+    (
+        b"SQLite format 3\0",
+        "an SQLite database",
+        "save the table as CSV: sqlite3 -header -csv FILE 'select * from TABLE'",
+    ),
+    (b"$FL2@", "an SPSS file", by_pandas!("read_spss")),
+    (b"<stata_dta>", "a Stata file", by_pandas!("read_stata")),
+    (b"\0\0\0\0\0\0\0\0\0\0\0\0\xc2\xea\x81\x60", "a SAS file", by_pandas!("read_sas")),
+    (b"RDX2\n", "a workspace of R", "save the table as CSV with write.csv()"),
+    (b"RDX3\n", "a workspace of R", "save the table as CSV with write.csv()"),
+];
+
+/// Recognises a table in a format that has to be converted.
+pub(crate) fn binary_table(start: &[u8]) -> Option<Form> {
+    let found = BINARY_TABLES.iter().find(|(magic, ..)| start.starts_with(magic));
+    found.map(|&(_, is, way)| Form { is, way })
+}
+
+/// Whether decoded text, which begins with no space, is neither binary nor markup.
+pub(crate) fn is_text(text: &[u8]) -> bool {
+    let start = &text[..text.len().min(TEXT_START)];
+    let is_markup =
+        matches!(start, [b'<', first, ..] if first.is_ascii_alphabetic() || b"!?".contains(first));
+    let controls = start.iter().filter(|byte| **byte < 8).count();
+    !start.is_empty() && !is_markup && controls * RARE_CONTROLS <= start.len()
+}
+
+/// Whether a file with these first bytes is text that may be a table.
+pub(crate) fn is_plain_text(start: &[u8]) -> bool {
+    let is_utf16 = start.starts_with(b"\xff\xfe") || start.starts_with(b"\xfe\xff");
+    let is_other = start.starts_with(b"%PDF") || lfs_pointer(start).is_some();
+    is_utf16 || is_text(start.trim_ascii_start()) && !is_other
+}
+
 /// Recognises a Git LFS pointer.
 pub fn lfs_pointer(start: &[u8]) -> Option<Form> {
     start.starts_with(b"version https://git-lfs").then_some(LFS)
 }
 
 /// Signature, type and advice.
-const SIGNATURES: [(&[u8], &str, &str); 21] = [
+const SIGNATURES: [(&[u8], &str, &str); 20] = [
     (b"\x89PNG\r\n\x1a\n", "a PNG image", IMAGE),
     (b"\xff\xd8\xff", "a JPEG image", IMAGE),
     (b"GIF8", "a GIF image", IMAGE),
@@ -68,7 +143,6 @@ const SIGNATURES: [(&[u8], &str, &str); 21] = [
     (b"Rar!\x1a\x07", "a RAR archive", UNPACK),
     (b"\x93NUMPY", "a single array of NumPy", ARRAYS),
     (b"\x89HDF", "an HDF5 file", ARRAYS),
-    (b"PAR1", "a Parquet file", ARRAYS),
     (b"\x80\x02", "a Python pickle", ARRAYS),
     (b"\x80\x03", "a Python pickle", ARRAYS),
     (b"\x80\x04", "a Python pickle", ARRAYS),
@@ -82,6 +156,7 @@ pub(crate) fn of(start: &[u8]) -> Option<Form> {
         return form(is, way);
     }
     match start {
+        _ if binary_table(start).is_some() => binary_table(start),
         [] => form("empty", ANY),
         [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => {
             form("a WebP image", IMAGE)
@@ -96,10 +171,10 @@ pub(crate) fn of(start: &[u8]) -> Option<Form> {
 pub(crate) fn of_file(path: &Path) -> Form {
     let other = |is| Form { is, way: ANY };
     if has_ending(path, &TABLES) && path.is_file() {
-        return Form {
-            is: TABLE,
-            way: "write csv:FILE, or csv:FILE:COLUMN with that of the labels",
-        };
+        return Form { is: TABLE, way: NAME_TABLE };
+    }
+    if has_ending(path, &[".xlsx", ".xlsm"]) && path.is_file() {
+        return XLSX;
     }
     if path.is_dir() {
         return other("a folder");

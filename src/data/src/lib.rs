@@ -6,6 +6,7 @@
 
 mod backbone_id;
 mod column;
+mod contents;
 mod conventions;
 mod digits;
 mod error;
@@ -48,6 +49,7 @@ pub use source::{
 // Hidden items serve the `ffp2p` package and may change in any version.
 #[doc(hidden)]
 pub use crate::{
+    contents::{holds_table, table_ending},
     conventions::Background,
     file_type::lfs_pointer,
     formats::{

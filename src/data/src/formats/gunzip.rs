@@ -11,7 +11,7 @@ pub(super) const TRAILING_BYTES: &str =
 
 /// An input that is unpacked if it starts like gzip.
 #[derive(Debug)]
-pub(super) struct MaybeGzip<R> {
+pub(crate) struct MaybeGzip<R> {
     plain: Option<R>,
     /// The current member; `None` after the last.
     member: Option<GzDecoder<R>>,
@@ -19,7 +19,7 @@ pub(super) struct MaybeGzip<R> {
 }
 
 impl<R: BufRead> MaybeGzip<R> {
-    pub(super) fn new(mut input: R) -> io::Result<Self> {
+    pub(crate) fn new(mut input: R) -> io::Result<Self> {
         let (plain, member) = match input.fill_buf()?.starts_with(&MAGIC) {
             true => (None, Some(GzDecoder::new(input))),
             false => (Some(input), None),

@@ -3,7 +3,7 @@
 mod cifar10;
 pub(crate) mod csv;
 pub(crate) mod folder;
-mod gunzip;
+pub(crate) mod gunzip;
 mod idx;
 mod input;
 mod mnist;
@@ -76,14 +76,14 @@ impl Source {
             Self::Cifar10 { dir } => cifar10::open(dir),
             Self::Folder { path } => folder::open(path, reading, hints, watch),
             Self::Npz { file } => npz::open(file, reading),
-            Self::Csv { path, label } => csv::open(path, label.as_deref(), reading, hints),
+            Self::Csv { path, label } => csv::open(path, label.as_deref(), reading, hints, watch),
         }
         .map_err(DataError::or_pointer)
     }
 }
 
 impl Data {
-    /// Opens the set of this name, as `--data` takes it: `digits`, `digits:TRAIN+TEST`, `mnist:DIR`, ...
+    /// Opens the set of this name, as `--data` takes it: `digits`, `digits:TRAIN+TEST`, `mnist:DIR`, a path, ...
     ///
     /// # Errors
     /// If the name is unknown, or the set cannot be used.

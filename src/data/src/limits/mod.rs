@@ -1,6 +1,7 @@
 //! The limits that bound the memory of a data set.
 
 pub(crate) mod memory;
+pub(crate) mod threads;
 
 use std::io;
 

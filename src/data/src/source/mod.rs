@@ -9,7 +9,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::file_type::{GZIP, TABLE, TAR, ZIP, has_ending, of_file};
+use crate::{
+    contents::{holds_arrays, holds_table},
+    file_type::{GZIP, TAR, ZIP, has_ending, of_file},
+};
 
 /// The largest generated split: 500,000 images take 392 MB.
 pub const MOST_DIGITS: u32 = 500_000;
@@ -52,9 +55,9 @@ pub enum Source {
         /// The .npz file.
         file: PathBuf,
     },
-    /// A CSV table.
+    /// A table: CSV, an Excel workbook, JSON Lines, ARFF or Orange's format, packed or not.
     Csv {
-        /// The file, or the folder of `train.csv` and `test.csv`.
+        /// The file, or the folder or zip of `train.csv` and `test.csv`.
         path: PathBuf,
         /// The label column; detected by default.
         label: Option<String>,
@@ -91,20 +94,17 @@ const FORMATS: &[Format] = &[
         syntax: "folder:PATH",
         source: |path, _| Source::Folder { path },
         detect: |path| {
-            of_file(path).is == TAR
-                || of_file(path).is == ZIP && has_ending(path, &[".zip"])
+            let is_archive = [TAR, ZIP].contains(&of_file(path).is)
                 || of_file(path).is == GZIP && has_ending(path, &[".tar.gz", ".tgz"])
+                || path.is_file() && has_ending(path, &[".tar"]);
+            is_archive && !holds_arrays(path) && !holds_table(path)
         },
     },
-    Format {
-        syntax: "npz:FILE",
-        source: |file, _| Source::Npz { file },
-        detect: |path| of_file(path).is == ZIP && has_ending(path, &[".npz"]),
-    },
+    Format { syntax: "npz:FILE", source: |file, _| Source::Npz { file }, detect: holds_arrays },
     Format {
         syntax: "csv:FILE[:LABEL]",
         source: |path, label| Source::Csv { path, label },
-        detect: |path| of_file(path).is == TABLE || contains(path, &["train.csv"]),
+        detect: holds_table,
     },
 ];
 
@@ -124,10 +124,11 @@ fn contains(folder: &Path, names: &[&str]) -> bool {
     names.iter().any(|name| folder.join(name).exists())
 }
 
-/// The kind of the set at `path`. A folder that no format claims is assumed to hold images.
-fn detect(path: &Path) -> Option<&'static str> {
+/// The source at `path`, by what is there. A folder that no format claims is assumed to hold images.
+fn detect(path: &Path) -> Option<Source> {
     let format = FORMATS.iter().find(|format| (format.detect)(path));
-    format.map(Format::kind).or(path.is_dir().then_some("folder"))
+    let source = format.map(|format| (format.source)(path.to_owned(), None));
+    source.or_else(|| path.is_dir().then(|| Source::Folder { path: path.to_owned() }))
 }
 
 /// The kind that an id starts with. The id may come from an untrusted peer.

@@ -1,4 +1,4 @@
-//! Parses the value of `--data`, and suggests a correction if it is invalid.
+//! Parses the value of `--data`: a kind and its arguments, or a path whose kind is detected.
 
 use std::{
     path::{Path, PathBuf},
@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{FORMATS, MOST_DIGITS, Source, detect};
-use crate::{digits::VERSION, error::DataError, file_type, text::shown};
+use crate::{digits::VERSION, error::DataError, file_type};
 
 impl Source {
     /// The generated set with this id; `None` for sets of files and for other generator versions.
@@ -27,11 +27,18 @@ impl FromStr for Source {
                 parse_digits(sizes).ok_or_else(|| DataError::Sizes { given: given.to_owned() })
             }
             _ => {
-                let format =
-                    FORMATS.iter().find(|it| it.kind() == kind).ok_or_else(|| unknown(given))?;
-                let text = rest
-                    .filter(|it| !it.is_empty())
-                    .ok_or(DataError::NoPath { kind: format.kind() })?;
+                let Some(format) = FORMATS.iter().find(|it| it.kind() == kind) else {
+                    return bare(given);
+                };
+                let Some(text) = rest.filter(|it| !it.is_empty()) else {
+                    // A folder may be called `mnist`.
+                    let is_there = Path::new(given).exists();
+                    return if is_there {
+                        bare(given)
+                    } else {
+                        Err(DataError::NoPath { kind: format.kind() })
+                    };
+                };
                 let path = at_home(text, std::env::home_dir());
                 let (path, label) =
                     split_label(&path).filter(|_| format.takes_label()).unwrap_or((path, None));
@@ -63,23 +70,26 @@ fn at_home(text: &str, home: Option<PathBuf>) -> PathBuf {
     }
 }
 
-/// The error about a text that names no kind of set: it may be a path.
-fn unknown(given: &str) -> DataError {
+/// A text that names no kind of set: a path, or that of a table with its label column.
+fn bare(given: &str) -> Result<Source, DataError> {
     let path = at_home(given, std::env::home_dir());
     if path.exists() {
-        let form = file_type::of_file(&path);
-        let way = match detect(&path) {
-            Some(kind) => format!("write {kind}:{}", shown(given)),
-            None => form.way.to_owned(),
-        };
-        return DataError::Bare { given: given.to_owned(), form, way };
+        return detect(&path).ok_or_else(|| {
+            let form = file_type::of_file(&path);
+            DataError::Bare { given: given.to_owned(), form, way: form.way.to_owned() }
+        });
+    }
+    if let Some((path, label)) = split_label(&path)
+        && matches!(detect(&path), Some(Source::Csv { .. }))
+    {
+        return Ok(Source::Csv { path, label });
     }
     // No kind contains these characters.
-    let is_path = given.starts_with(['.', '~']) || given.contains(['/', '\\']);
-    match is_path && !given.contains(':') {
+    let kind = given.split(':').next().unwrap_or_default();
+    Err(match kind.contains(['.', '~', '/', '\\']) {
         true => DataError::Absent { path },
         false => DataError::Unknown { given: given.to_owned() },
-    }
+    })
 }
 
 /// `TRAIN+TEST` or `TRAIN+TEST:SEED`; `None` if a number is malformed or a size out of bounds.
@@ -93,7 +103,10 @@ fn parse_digits(text: &str) -> Option<Source> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shape::Shape;
+    use crate::{
+        fixtures::{gzip, zip},
+        shape::Shape,
+    };
 
     fn message(text: &str) -> String {
         text.parse::<Source>().unwrap_err().to_string()
@@ -154,45 +167,71 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_bare_path_gets_a_suggestion() {
+    /// The kind of a folder with these files, which is also that of its zip.
+    #[track_caller]
+    fn kind_of_files(files: &[(&str, &[u8])]) -> String {
         let dir = tempfile::tempdir().unwrap();
-        let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
-        for (name, bytes) in [
-            ("set.npz", &b"PK\x03\x04"[..]),
-            ("set.tar.gz", b"\x1f\x8b"),
-            ("set.zip", b"PK\x03\x04"),
-            ("a.csv", b"x,y"),
-            ("a.png", b"\x89PNG\r\n\x1a\n"),
-        ] {
-            std::fs::write(path(name), bytes).unwrap();
+        for (name, bytes) in files {
+            let file = dir.path().join("set").join(name);
+            std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+            std::fs::write(file, bytes).unwrap();
         }
-        for (name, says) in [
-            ("", "is a folder: write folder:"),
-            ("set.npz", "is a zip archive: write npz:"),
-            ("set.tar.gz", "is packed with gzip: write folder:"),
-            ("set.zip", "is a zip archive: write folder:"),
-            ("a.png", "is a PNG image: write folder:PATH"),
-            ("a.csv", "is a table: write csv:"),
-            ("nothing", "there is no such file or folder"),
-        ] {
-            let message = message(&path(name));
-            assert!(message.contains(says), "{message}");
+        std::fs::write(dir.path().join("download"), zip(files)).unwrap();
+        let [folder, zip] = ["set", "download"].map(|it| kind(&dir.path().join(it)));
+        assert!(folder == zip || ["mnist", "cifar10"].contains(&&*folder), "{folder}, {zip}");
+        folder
+    }
+
+    fn kind(path: &Path) -> String {
+        match path.to_str().unwrap().parse::<Source>() {
+            Ok(source) => source.to_string().split(':').next().unwrap().to_owned(),
+            Err(error) => error.to_string(),
         }
+    }
+
+    #[test]
+    fn a_file_is_recognised_by_its_content() {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, bytes, says) in [
+            ("set.npz", &b"PK\x03\x04"[..], "npz"),
+            ("arrays", &zip(&[("x_train.npy", b"")]), "npz"),
+            ("book", &zip(&[("a.png", b""), ("xl/workbook.xml", b"")]), "csv"),
+            ("set.tar.gz", &gzip(&[0; 1024]), "folder"),
+            ("set.zip", b"PK\x03\x04", "folder"),
+            ("a.csv", b"x,y", "csv"),
+            ("iris", b"BMI,y", "csv"),
+            ("rows.gz", &gzip(b"x,y"), "csv"),
+            ("part", b"PAR1\x15\0", "csv"),
+        ] {
+            std::fs::write(dir.path().join(name), bytes).unwrap();
+            assert_eq!(kind(&dir.path().join(name)), says, "{name}");
+        }
+        let (path, label) = (dir.path().join("a.csv"), Some("y".to_owned()));
+        let with_label = format!("{}:y", path.display()).parse::<Source>().unwrap();
+        assert_eq!(with_label, Source::Csv { path, label });
+        std::fs::write(dir.path().join("a.png"), b"\x89PNG\r\n\x1a\n").unwrap();
+        assert!(kind(&dir.path().join("a.png")).contains("is a PNG image: write folder:PATH"));
+        assert!(message("nothing.csv").contains("there is no such file or folder"));
         let message = message("./no\x1b[31mthing");
         assert!(message.contains("no\\u{1b}[31mthing: there is no"), "{message}");
     }
 
     #[test]
     fn a_folder_is_recognised_by_its_files() {
-        for (name, kind) in [
+        let list = b"id,label\np1,a\np2,b\np3,a\np4,b\n";
+        for (names, kind) in [
             ("train-images-idx3-ubyte.gz", "mnist"),
             ("data_batch_1.bin", "cifar10"),
             ("train.csv", "csv"),
+            ("iris/rows.jsonl README.txt", "csv"),
+            ("train.csv age.png fare.png sex.png port.png label.png", "csv"),
+            ("train.csv all/p1.jpg all/p2.jpg all/p3.jpg all/p4.jpg", "folder"),
+            ("sizes.csv cat/a.png cat/b.png dog/a.png dog/b.png", "folder"),
+            ("notes.txt cat/a.heic dog/a.heic", "folder"),
+            ("README.txt", "folder"),
         ] {
-            let dir = tempfile::tempdir().unwrap();
-            std::fs::write(dir.path().join(name), b"?").unwrap();
-            assert_eq!(detect(dir.path()), Some(kind));
+            let files: Vec<_> = names.split(' ').map(|name| (name, &list[..])).collect();
+            assert_eq!(kind_of_files(&files), kind, "{names}");
         }
     }
 

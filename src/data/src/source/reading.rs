@@ -31,7 +31,7 @@ pub struct Reading {
     pub table: Vec<Column>,
 }
 
-/// A progress callback: files read, files in all.
+/// A progress callback: files read, files in all; of a table, hundredths of the work.
 pub type Watch<'a> = dyn FnMut(usize, usize) + 'a;
 
 impl Reading {

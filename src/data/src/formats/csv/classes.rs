@@ -1,6 +1,7 @@
 //! The classes in a table's label column.
 //!
-//! They are sorted, numbers by value, so that the order of the rows does not matter.
+//! They are sorted, numbers by value, so that the order of the rows does not matter. `1` and `1.0` are one class;
+//! `007` and `7` are two, because leading zeros make a code.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,6 +9,7 @@ use super::{number::Numeral, sheet::Sheet, vocabulary::is_missing};
 use crate::{
     error::DataError,
     limits::MAX_CLASSES,
+    source::hints::{Hints, Rules},
     text::{composed, folded, shown, thousands},
 };
 
@@ -17,8 +19,19 @@ const MANY_LABELS: usize = 20;
 #[derive(Debug)]
 pub(super) struct Classes {
     pub(super) names: Vec<String>,
-    are_numbers: bool,
+    naming: Naming,
     labels: BTreeMap<String, u8>,
+    /// The label of each text in the table that the classes come from.
+    of_texts: BTreeMap<String, u8>,
+}
+
+/// How cells become the names of classes.
+#[derive(Debug)]
+struct Naming {
+    are_numbers: bool,
+    keeps_zeros: bool,
+    /// The classes of a model, if the table is read for one.
+    known: Vec<String>,
 }
 
 impl Classes {
@@ -28,6 +41,7 @@ impl Classes {
         column: usize,
         rows: &[usize],
         least: usize,
+        hints: &Hints,
     ) -> Result<Self, DataError> {
         let mut texts: BTreeMap<&str, Option<f64>> = BTreeMap::new();
         for &row in rows {
@@ -46,13 +60,16 @@ impl Classes {
             let text = shown(sheet.cell(row, column));
             return error_at(Some(row), format!("{text} is a fraction; {quantity}"));
         }
+        let keeps_zeros = hints.rules == Rules::Current;
+        let naming = Naming { are_numbers, keeps_zeros, known: hints.classes.clone() };
         let mut names: Vec<(f64, String)> = texts
             .iter()
-            .map(|(text, number)| {
-                (number.unwrap_or(f64::INFINITY), name(text, *number, are_numbers))
-            })
+            .map(|(text, number)| (number.unwrap_or(f64::INFINITY), naming.name(text, *number)))
             .collect();
-        names.sort_by(|a, b| if are_numbers { a.0.total_cmp(&b.0) } else { a.1.cmp(&b.1) });
+        names.sort_by(|a, b| a.1.cmp(&b.1));
+        if are_numbers {
+            names.sort_by(|a, b| a.0.total_cmp(&b.0));
+        }
         let mut names: Vec<String> = names.into_iter().map(|(_, name)| name).collect();
         let mut seen = BTreeSet::new();
         names.retain(|name| seen.insert(composed(name)));
@@ -72,8 +89,13 @@ impl Classes {
                 format!("{least} classes or more are needed, and it has {found}"),
             );
         }
-        let labels = names.iter().map(|name| composed(name)).zip(0..=u8::MAX).collect();
-        Ok(Self { names, are_numbers, labels })
+        let labels: BTreeMap<_, _> =
+            names.iter().map(|name| composed(name)).zip(0..=u8::MAX).collect();
+        let label = |(text, number): (&&str, &Option<f64>)| {
+            Some(((*text).to_owned(), *labels.get(&composed(&naming.name(text, *number)))?))
+        };
+        let of_texts = texts.iter().filter_map(label).collect();
+        Ok(Self { names, naming, labels, of_texts })
     }
 
     /// Names two classes that are probably one.
@@ -97,7 +119,13 @@ impl Classes {
 
     pub(super) fn label(&self, sheet: &Sheet, row: usize, column: usize) -> Result<u8, DataError> {
         let text = sheet.cell(row, column);
-        let name = name(text, plain_number(sheet, row, column), self.are_numbers);
+        // Another table may have another decimal mark.
+        let is_certain = !self.naming.are_numbers || !text.contains(['.', ',']);
+        if let Some(label) = self.of_texts.get(text).filter(|_| is_certain) {
+            return Ok(*label);
+        }
+        let name = self.naming.name(text, plain_number(sheet, row, column));
+        let name = self.naming.among(&self.names, name);
         let unknown = || {
             let reason = format!("the class `{}` is not in train.csv", shown(text));
             sheet.error_at(Some(row), Some(column), reason)
@@ -106,12 +134,29 @@ impl Classes {
     }
 }
 
-/// Numbers are named by their value, so that 1 and 1.0 are one class.
-fn name(text: &str, number: Option<f64>, are_numbers: bool) -> String {
-    match number.filter(|_| are_numbers) {
-        // Adding 0 turns -0 into 0.
-        Some(number) => (number + 0.0).to_string(),
-        None => text.to_owned(),
+impl Naming {
+    /// Numbers are named by their value and their leading zeros.
+    fn name(&self, text: &str, number: Option<f64>) -> String {
+        let Some(number) = number.filter(|_| self.are_numbers) else { return text.to_owned() };
+        let digits = Numeral::of(text).map_or("", |it| it.digits);
+        let is_code = self.keeps_zeros && digits.starts_with('0');
+        let width = digits.bytes().take_while(|it| is_code && it.is_ascii_digit()).count();
+        let size = number.abs().to_string();
+        let zeros = "0".repeat(width.saturating_sub(size.len()));
+        // -0 is 0.
+        let sign = if number < 0.0 { "-" } else { "" };
+        self.among(&self.known, format!("{sign}{zeros}{size}"))
+    }
+
+    /// The name itself, or else the only one of `classes` that has its value. Spreadsheets drop leading zeros,
+    /// and so did the models up to version 0.2.0.
+    fn among(&self, classes: &[String], name: String) -> String {
+        let value = |it: &str| it.parse::<i128>().ok();
+        let Some(own) = value(&name).filter(|_| self.are_numbers && self.keeps_zeros) else {
+            return name;
+        };
+        let mut equal = classes.iter().filter(|it| value(it) == Some(own));
+        equal.next().filter(|_| equal.next().is_none()).cloned().unwrap_or(name)
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Neither is an input: in a sorted table they give the class away, and they say nothing about new rows.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 
 use super::{
     sheet::Sheet,
@@ -68,13 +68,17 @@ fn groups(sheet: &Sheet, column: usize, label: usize) -> Option<usize> {
     if !is_id(name) && !is_subject(name) && !are_codes {
         return None;
     }
-    let mut labels = BTreeMap::<&str, BTreeSet<&str>>::new();
+    // The label of each group, unless it has several.
+    let mut labels = HashMap::<&str, Option<&str>>::new();
     for (group, label) in sheet.cells(column).zip(sheet.cells(label)) {
-        labels.entry(group).or_default().insert(label);
+        labels.entry(group).or_insert(Some(label)).take_if(|it| *it != label);
+    }
+    if !(MIN_GROUPS..sheet.rows()).contains(&labels.len()) {
+        return None;
     }
     // `store_id` is an ordinary category unless it determines the label, and `subject` may be a school
     // subject.
-    let settles_label = labels.values().filter(|it| it.len() == 1).count() * 10 >= labels.len() * 9;
+    let settles_label = labels.values().flatten().count() * 10 >= labels.len() * 9;
     let is_numbered = labels.keys().any(|group| has_digit(group));
     let changes =
         sheet.cells(column).zip(sheet.cells(column).skip(1)).filter(|(a, b)| a != b).count();
@@ -82,5 +86,5 @@ fn groups(sheet: &Sheet, column: usize, label: usize) -> Option<usize> {
         true => settles_label || is_numbered,
         false => settles_label && (is_id(name) || changes < labels.len()),
     };
-    (names_groups && (MIN_GROUPS..sheet.rows()).contains(&labels.len())).then_some(labels.len())
+    names_groups.then_some(labels.len())
 }

@@ -34,7 +34,9 @@ pub(super) fn choose(
         Column::by_source(inputs).filter_map(|it| sheet.find(Column::source(it))).collect();
     let is_free = |it: &usize| !taken.contains(it) && sheet.cells(*it).any(|cell| !cell.is_empty());
     let free: Vec<usize> = (0..sheet.names().len()).filter(is_free).collect();
-    let choice = of_model(sheet, &free, hints).or_else(|| by_name(sheet, &free));
+    let declared = sheet.declared_label().filter(|column| free.contains(column));
+    let declared = declared.map(|column| (column, "as the header says"));
+    let choice = of_model(sheet, &free, hints).or(declared).or_else(|| by_name(sheet, &free));
     let (column, reason) = choice.or_else(|| by_position(sheet, &free)).ok_or_else(|| {
         let reason = match sheet.rows() {
             0 => "it has no rows",

@@ -6,59 +6,56 @@
 mod classes;
 mod dialect;
 mod encoder;
+mod files;
 mod identifiers;
 mod inputs;
 mod label_column;
 mod number;
 mod prediction;
+mod readers;
 mod rows;
 mod sheet;
 mod spreadsheet;
 mod vocabulary;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::{
     column::Column,
     conventions::Conventions,
     error::DataError,
     images::Images,
-    limits::larger_split,
     set::{Data, Split},
-    source::{hints::Hints, reading::Reading},
+    source::{
+        hints::Hints,
+        reading::{Reading, Watch},
+    },
     split::{
-        self, TEST_NAMES, TRAIN_NAMES,
+        self,
         order::{Sample, hold_out, interleave},
     },
     summary::counted,
-    text::{shown, shown_path},
+    text::shown,
 };
 use classes::Classes;
 use encoder::{BadCell, Encoder};
+use files::{Tables, tables};
 pub use prediction::Questions;
 use rows::LabelledRows;
 use sheet::Sheet;
 pub use spreadsheet::Spreadsheet;
 
-/// The table to learn from, and the one to test on if there is one.
-struct Tables {
-    first: LabelledRows,
-    test: Option<LabelledRows>,
-    /// Whether the first table is only tested on.
-    is_test: bool,
-    remarks: Vec<String>,
-}
-
-/// Opens a file, or a folder with `train.csv` and optionally `test.csv`.
+/// Opens a file, or a folder or a zip with `train.csv` and optionally `test.csv`.
 pub(crate) fn open(
     path: &Path,
     label: Option<&str>,
     reading: &Reading,
     hints: &Hints,
+    watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    let Tables { first, test, is_test, mut remarks } = tables(path, label, reading, hints)?;
+    let Tables { first, test, is_test, mut remarks } = tables(path, label, reading, hints, watch)?;
     let LabelledRows { sheet, column, rows, .. } = &first;
-    let classes = Classes::of(sheet, *column, rows, if reading.test_only { 1 } else { 2 })?;
+    let classes = Classes::of(sheet, *column, rows, if reading.test_only { 1 } else { 2 }, hints)?;
     remarks.extend(classes.remark());
     remarks.extend([&first].into_iter().chain(&test).flat_map(|it| it.remarks.clone()));
     let group = identifiers::group_column(sheet, *column).filter(|_| !hints.is_legacy());
@@ -105,72 +102,6 @@ pub(crate) fn open(
 /// If the file is not a table.
 pub fn column_names(file: &Path) -> Result<Vec<String>, DataError> {
     Ok(Sheet::open(file, None, &[], &[])?.names().to_vec())
-}
-
-/// The tables in a folder that have one of these names, in any case.
-fn files_named(folder: &Path, stems: &[&str]) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let ranked = entries.filter_map(|entry| {
-        let name = entry.file_name().to_string_lossy().to_lowercase();
-        let stem = name.strip_suffix(".csv").or_else(|| name.strip_suffix(".tsv"))?;
-        Some((stems.iter().position(|it| *it == stem)?, entry.path()))
-    });
-    let mut ranked: Vec<_> = ranked.collect();
-    ranked.sort();
-    ranked.into_iter().map(|(_, file)| file).collect()
-}
-
-fn tables(
-    path: &Path,
-    named: Option<&str>,
-    reading: &Reading,
-    hints: &Hints,
-) -> Result<Tables, DataError> {
-    let open = |file: &Path| Sheet::open(file, named, &reading.table, &hints.classes);
-    let mut others = files_named(path, &TEST_NAMES);
-    let (file, is_test) = match files_named(path, &TRAIN_NAMES).into_iter().next() {
-        Some(file) => (file, false),
-        None if reading.test_only && !others.is_empty() => (others.remove(0), true),
-        None if path.is_dir() => (path.join("train.csv"), false),
-        None => (path.to_owned(), false),
-    };
-    let sheet = open(&file)?;
-    if sheet.names().len() < 2 {
-        let reason = "it has only one column; separate the cells with commas, semicolons or tabs";
-        return Err(sheet.error_at(None, None, reason.to_owned()));
-    }
-    let others = others.iter().filter(|_| !is_test).map(|file| Ok((file, open(file)?)));
-    let others: Vec<_> = others.collect::<Result<_, DataError>>()?;
-    // The test table of a competition has every column but the label.
-    let lacking = others.first().filter(|_| sheet.header().is_some()).and_then(|(_, other)| {
-        let mut lacking = sheet.names().iter().filter(|name| other.find(name).is_none());
-        lacking.next().filter(|_| lacking.next().is_none()).map(String::as_str)
-    });
-    let (column, remark) = label_column::choose(&sheet, named.or(lacking), &reading.table, hints)?;
-    let (mut remarks, mut test) = (vec![remark], None);
-    for (file, other) in others {
-        let has_labels = |it: &usize| other.cells(*it).any(|cell| !["", "?"].contains(&cell));
-        if let Some(column) = other.find(&sheet.names()[column]).filter(has_labels) {
-            check_rows(&other, column, 1.0)?;
-            test = Some((other, column));
-            break;
-        }
-        remarks.push(format!("{} has no labels (`ffp2p predict` answers it)", shown_path(file)));
-    }
-    if test.is_none() || !reading.test_only {
-        check_rows(&sheet, column, if is_test || test.is_some() { 1.0 } else { reading.share() })?;
-    }
-    let test = test.map(|(other, column)| LabelledRows::of(other, column, hints)).transpose()?;
-    Ok(match test {
-        Some(first) if reading.test_only => Tables { first, test: None, is_test: true, remarks },
-        _ => Tables { first: LabelledRows::of(sheet, column, hints)?, test, is_test, remarks },
-    })
-}
-
-/// Checks the number of labelled rows, of which a `share` is held out, before any cell is parsed.
-fn check_rows(sheet: &Sheet, label: usize, share: f64) -> Result<(), DataError> {
-    let rows = sheet.cells(label).filter(|cell| !cell.is_empty()).count();
-    inputs::check_size(sheet, 1, larger_split(rows, share))
 }
 
 /// Encodes both splits, and adds remarks on bad cells and short rows.

@@ -5,10 +5,15 @@
 use std::collections::BTreeMap;
 
 use super::{classes::Classes, sheet::Sheet};
-use crate::{error::DataError, source::hints::Hints, split::order::Sample, summary::counted};
+use crate::{
+    error::DataError, limits::threads, source::hints::Hints, split::order::Sample, summary::counted,
+};
 
 /// If more than one row in this many is too long, cells contain the separator and the table is refused.
 const LONG_ROWS: usize = 10;
+
+/// Rows that a thread hashes at a time.
+const BATCH: usize = 1 << 14;
 
 pub(super) struct LabelledRows {
     pub(super) sheet: Sheet,
@@ -43,14 +48,7 @@ impl LabelledRows {
                 format!("{rows} {reason} left out, the first in line {line}")
             }));
         }
-        let hash = |&row: &usize| {
-            let mut hasher = blake3::Hasher::new();
-            for column in 0..sheet.names().len() {
-                hasher.update(sheet.cell(row, column).as_bytes()).update(b"\n");
-            }
-            hasher.finalize()
-        };
-        let hashes = rows.iter().map(hash).collect();
+        let hashes = hashes(&sheet, &rows);
         Ok(Self { sheet, column, rows, hashes, remarks })
     }
 
@@ -76,4 +74,22 @@ impl LabelledRows {
         };
         (0..self.sheet.rows()).map(group).collect()
     }
+}
+
+/// The hash of the cells of each row.
+fn hashes(sheet: &Sheet, rows: &[usize]) -> Vec<blake3::Hash> {
+    let (batches, columns): (Vec<_>, _) = (rows.chunks(BATCH).collect(), sheet.names().len());
+    let of_batch = |batch: usize| -> Vec<blake3::Hash> {
+        let mut bytes = Vec::new();
+        let hash = |&row: &usize| {
+            bytes.clear();
+            for column in 0..columns {
+                bytes.extend_from_slice(sheet.cell(row, column).as_bytes());
+                bytes.push(b'\n');
+            }
+            blake3::hash(&bytes)
+        };
+        batches[batch].iter().map(hash).collect()
+    };
+    threads::map(batches.len(), rows.len() * columns, of_batch, &mut |_| {}).concat()
 }

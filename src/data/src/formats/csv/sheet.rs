@@ -7,16 +7,22 @@ use std::{
 };
 
 use super::{
-    dialect::{self, Expected, Parsed},
-    number::notation::Notation,
+    dialect::parsed::{Expected, Parsed},
+    files::choice::choose,
+    number::columns::Numbers,
+    readers::{self, table_file::TableFile},
     vocabulary::{is_missing, loose_name},
 };
 use crate::{
     column::Column,
     error::{DataError, unreadable},
     limits::memory,
+    source::{
+        hints::{Hints, Rules},
+        reading::Watch,
+    },
     summary::listed_names,
-    text::shown,
+    text::{shown, shown_path},
 };
 
 #[derive(Debug)]
@@ -30,24 +36,50 @@ pub(super) struct Sheet {
     by_loose_name: BTreeMap<String, Option<usize>>,
     /// The columns that a model reads as numbers, and the size of those in training.
     sizes: Vec<(usize, f64)>,
-    /// Detected on first use, so that a table past a limit is refused before its cells are parsed.
-    notations: OnceLock<Vec<Notation>>,
+    /// Read on first use, so that a table past a limit is refused before its cells are parsed.
+    numbers: OnceLock<Vec<Numbers>>,
 }
 
 impl Sheet {
-    /// Reads a file. A known `label`, `inputs` and `classes` resolve ambiguities.
+    /// Reads a file, or the main table of a folder or a zip. A known `label`, `inputs` and `classes` resolve
+    /// ambiguities. With `inputs` its rows are to be answered, so a table to test on comes first.
     pub(super) fn open(
         file: &Path,
         label: Option<&str>,
         inputs: &[Column],
         classes: &[String],
     ) -> Result<Self, DataError> {
-        let texts = inputs.iter().filter_map(|it| it.text.as_ref()).chain(classes);
+        let (choice, is_question) = (choose(file, true)?, !inputs.is_empty());
+        let test = choice.tests.first().filter(|_| is_question);
+        let expected = Expected { is_question, ..expected(label, inputs, classes) };
+        let mut sheet = Self::of(test.unwrap_or(&choice.first), &expected, inputs, &mut |_, _| {})?;
+        sheet.parsed.remarks.extend(test.map(|it| format!("read {}", shown_path(it.path()))));
+        Ok(sheet)
+    }
+
+    /// Reads a table of a set.
+    pub(super) fn read(
+        table: &TableFile,
+        label: Option<&str>,
+        inputs: &[Column],
+        hints: &Hints,
+        watch: &mut Watch<'_>,
+    ) -> Result<Self, DataError> {
         let expected = Expected {
-            names: Column::by_source(inputs).map(Column::source).chain(label).collect(),
-            texts: texts.map(String::as_str).collect(),
+            label: hints.label.as_deref(),
+            is_only_csv: hints.rules < Rules::Current,
+            ..expected(label, inputs, &hints.classes)
         };
-        let parsed = dialect::parse(file, &expected)?;
+        Self::of(table, &expected, inputs, watch)
+    }
+
+    fn of(
+        table: &TableFile,
+        expected: &Expected<'_>,
+        inputs: &[Column],
+        watch: &mut Watch<'_>,
+    ) -> Result<Self, DataError> {
+        let parsed = readers::parse(table, expected, watch)?;
         let (mut names, mut by_name, mut by_loose_name) =
             (Vec::new(), BTreeMap::new(), BTreeMap::new());
         let written: BTreeSet<&String> = parsed.header.iter().collect();
@@ -65,13 +97,13 @@ impl Sheet {
             names.push(name);
         }
         let sheet = Self {
-            file: file.to_owned(),
+            file: table.path().to_owned(),
             parsed,
             names,
             by_name,
             by_loose_name,
             sizes: Vec::new(),
-            notations: OnceLock::new(),
+            numbers: OnceLock::new(),
         };
         let size = |it: &Column| Some((sheet.find(&it.name)?, it.mean.abs().max(it.deviation)));
         let fields = Column::fields(inputs).map(|(it, _)| it);
@@ -79,16 +111,15 @@ impl Sheet {
         Ok(Self { sizes, ..sheet })
     }
 
-    fn notations(&self) -> &[Notation] {
-        self.notations.get_or_init(|| {
-            let columns = 0..self.names.len();
-            let mut notations: Vec<_> = columns.map(|it| Notation::of(self.cells(it))).collect();
-            Notation::resolve(&mut notations, self.separator());
-            for &(column, size) in &self.sizes {
-                notations[column].fit(self.cells(column), size);
-            }
-            notations
-        })
+    /// Parses the numbers of all columns, unless that has been done.
+    #[inline]
+    pub(super) fn read_numbers(&self, watch: &mut Watch<'_>) -> &[Numbers] {
+        self.numbers.get_or_init(|| Numbers::of(&self.parsed, &self.sizes, watch))
+    }
+
+    /// The column that the file itself names as the label.
+    pub(super) fn declared_label(&self) -> Option<usize> {
+        self.parsed.label
     }
 
     /// Room for the encoded inputs of its rows.
@@ -111,8 +142,9 @@ impl Sheet {
 
     /// Remarks on guesses and skipped rows.
     pub(super) fn remarks(&self) -> Vec<String> {
-        let guess = self.notations().iter().zip(&self.names).find_map(|(notation, name)| {
-            let (cell, value) = notation.guess()?;
+        let mut columns = self.read_numbers(&mut |_, _| {}).iter().zip(&self.names);
+        let guess = columns.find_map(|(numbers, name)| {
+            let (cell, value) = numbers.notation.guess()?;
             Some(format!("`{cell}` in `{}` is read as {value}", shown(name)))
         });
         self.parsed.remarks.iter().cloned().chain(guess).collect()
@@ -123,6 +155,7 @@ impl Sheet {
     }
 
     /// The text of a cell, without the spaces around it.
+    #[inline]
     pub(super) fn cell(&self, row: usize, column: usize) -> &str {
         self.parsed.records.cell(self.parsed.samples[row], column)
     }
@@ -147,8 +180,10 @@ impl Sheet {
         Some(self.cell(row, column)).filter(|cell| !is_missing(cell)).unwrap_or_default()
     }
 
+    /// A look-up; fastest down a column, in the order of the rows.
+    #[inline]
     pub(super) fn number(&self, row: usize, column: usize) -> Option<f64> {
-        self.notations()[column].read(self.cell(row, column))
+        self.read_numbers(&mut |_, _| {})[column].at(row, || self.cell(row, column))
     }
 
     /// The column of this name, or the only one that differs from it in case and punctuation alone.
@@ -183,5 +218,20 @@ impl Sheet {
     /// The line of a row in the file, from 1.
     pub(super) fn line(&self, row: usize) -> usize {
         self.parsed.records.line(self.parsed.samples[row])
+    }
+}
+
+fn expected<'a>(
+    label: Option<&'a str>,
+    inputs: &'a [Column],
+    classes: &'a [String],
+) -> Expected<'a> {
+    let texts = inputs.iter().filter_map(|it| it.text.as_ref()).chain(classes);
+    Expected {
+        names: Column::by_source(inputs).map(Column::source).chain(label).collect(),
+        texts: texts.map(String::as_str).collect(),
+        are_numbered: !inputs.is_empty()
+            && inputs.iter().all(|it| it.name.parse::<usize>().is_ok()),
+        ..Expected::default()
     }
 }

@@ -38,7 +38,11 @@ fn has(list: &str, word: &str) -> bool {
 }
 
 pub(super) fn is_missing(cell: &str) -> bool {
-    cell.len() <= 4 && MISSING.iter().any(|missing| cell.eq_ignore_ascii_case(missing))
+    // Most cells are numbers, which one byte rules out.
+    let is_number = cell.as_bytes().last().is_some_and(u8::is_ascii_digit);
+    cell.len() <= 4
+        && !is_number
+        && MISSING.iter().any(|missing| cell.eq_ignore_ascii_case(missing))
 }
 
 /// A name without case, spaces and punctuation; unchanged if it has nothing else.

@@ -3,7 +3,7 @@
 //! CSV libraries let a stray quote swallow all rows up to the next quote. Here a cell spans lines only if it
 //! is closed properly and those lines do not look like rows.
 
-use std::{io, ops::Range};
+use std::{borrow::Cow, io, ops::Range};
 
 use memchr::{memchr, memchr_iter, memchr2_iter, memchr3};
 
@@ -17,12 +17,12 @@ pub(super) const NO_SEPARATOR: u8 = b'\n';
 
 /// How cells are written.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Syntax {
+pub(crate) struct Syntax {
     /// An ASCII character; a space stands for any number of them.
-    pub(super) separator: u8,
+    pub(crate) separator: u8,
     pub(super) quote: u8,
     /// The usual number of cells in a row; 0 while it is unknown.
-    pub(super) width: usize,
+    pub(crate) width: usize,
 }
 
 /// The rows of a file that are not blank, each with any number of cells.
@@ -57,11 +57,17 @@ impl Records {
 
     /// Splits `text`, up to `most` rows.
     pub(super) fn of(text: &str, syntax: Syntax, most: usize) -> Self {
-        Self::default().split(text, syntax, most)
+        Self::default().split(text, syntax, most, |_, _| {})
     }
 
-    /// As [`Records::of`], in reserved memory.
-    pub(super) fn split(self, text: &str, syntax: Syntax, most: usize) -> Self {
+    /// As [`Records::of`], in reserved memory. `watch` gets the line and the bytes that are left.
+    pub(super) fn split(
+        self,
+        text: &str,
+        syntax: Syntax,
+        most: usize,
+        mut watch: impl FnMut(usize, usize),
+    ) -> Self {
         let mut all = self;
         let mut cursor = Cursor { rest: text, syntax, line: 1, stray_quote: None };
         while !cursor.rest.is_empty() && !all.is_truncated {
@@ -75,21 +81,41 @@ impl Records {
                     break;
                 }
             }
-            if all.text.len() == length {
-                all.ends.truncate(first);
-            } else {
-                all.rows.push((line, first..all.ends.len()));
-            }
+            all.end_row(line, first, length);
+            watch(line, cursor.rest.len());
             all.is_truncated |= all.rows.len() > most;
         }
         Self { stray_quote: cursor.stray_quote, ..all }
     }
 
-    pub(super) fn count(&self) -> usize {
+    /// Appends a row of another format. The caller bounds the text and the cells.
+    pub(crate) fn push_row<'a>(&mut self, line: usize, cells: impl Iterator<Item = &'a str>) {
+        let (first, length) = (self.ends.len(), self.text.len());
+        for cell in cells {
+            self.text.push_str(trimmed(cell));
+            self.ends.push(u32::try_from(self.text.len()).unwrap_or(u32::MAX));
+        }
+        self.end_row(line, first, length);
+    }
+
+    /// Keeps the row that began at this cell and this length of the text, unless it is blank.
+    fn end_row(&mut self, line: usize, first: usize, length: usize) {
+        if self.text.len() == length {
+            self.ends.truncate(first);
+        } else {
+            self.rows.push((line, first..self.ends.len()));
+        }
+    }
+
+    pub(crate) fn text_length(&self) -> usize {
+        self.text.len()
+    }
+
+    pub(crate) fn count(&self) -> usize {
         self.rows.len()
     }
 
-    pub(super) fn cell_count(&self) -> usize {
+    pub(crate) fn cell_count(&self) -> usize {
         self.ends.len()
     }
 
@@ -113,6 +139,7 @@ impl Records {
     }
 
     /// A cell without the spaces around it; empty beyond the end of its row.
+    #[inline]
     pub(crate) fn cell(&self, row: usize, column: usize) -> &str {
         let Some(at) = self.rows[row].1.clone().nth(column) else { return "" };
         let start = at.checked_sub(1).map_or(0, |before| self.ends[before]);
@@ -140,25 +167,35 @@ impl Cursor<'_> {
     /// Appends the next cell, which is in this column.
     fn cell(&mut self, text: &mut String, column: usize) {
         let quote = char::from(self.syntax.quote);
-        self.rest = self.rest.trim_start_matches([' ', '\u{feff}']);
-        let mut quoted = String::new();
-        if let Some(inner) = self.rest.strip_prefix(quote) {
+        if !self.rest.as_bytes().first().is_some_and(u8::is_ascii_graphic) {
+            self.rest = self.rest.trim_start_matches([' ', '\u{feff}']);
+        }
+        let mut quoted = Cow::Borrowed("");
+        if self.rest.as_bytes().first() == Some(&self.syntax.quote) {
+            let inner = &self.rest[1..];
             self.rest = inner;
             if let Some(end) = self.closing_quote(column) {
                 let cell = &inner[..end];
-                self.line += cell.matches(['\n', '\r']).count() - cell.matches("\r\n").count();
-                quoted = cell.replace(&String::from_iter([quote; 2]), &quote.to_string());
+                quoted = Cow::Borrowed(cell);
+                if memchr3(self.syntax.quote, b'\n', b'\r', cell.as_bytes()).is_some() {
+                    self.line += cell.matches(['\n', '\r']).count() - cell.matches("\r\n").count();
+                    quoted =
+                        cell.replace(&String::from_iter([quote; 2]), &quote.to_string()).into();
+                }
                 self.rest = &inner[end + 1..];
             } else {
                 self.stray_quote.get_or_insert(self.line);
             }
         }
-        let end = memchr3(self.syntax.separator, b'\n', b'\r', self.rest.as_bytes());
+        // Cells are too short for a search with vectors to pay.
+        let separator = self.syntax.separator;
+        let end = self.rest.bytes().position(|it| it == separator || it == b'\n' || it == b'\r');
         let (bare, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
         self.rest = rest;
         match quoted.is_empty() {
-            true => text.push_str(bare.trim_matches(is_padding)),
-            false => text.push_str((quoted + bare).trim_matches(is_padding)),
+            true => text.push_str(trimmed(bare)),
+            false if bare.is_empty() => text.push_str(trimmed(&quoted)),
+            false => text.push_str(trimmed(&(quoted + bare))),
         }
     }
 
@@ -194,6 +231,10 @@ impl Cursor<'_> {
 
     /// Consumes a separator (true) or the end of the line (false).
     fn has_next_cell(&mut self) -> bool {
+        if self.rest.as_bytes().first().is_some_and(u8::is_ascii_graphic) {
+            self.rest = &self.rest[1..];
+            return true;
+        }
         let rest = self.rest.trim_start_matches(' ');
         let next_line = rest.strip_prefix("\r\n").or_else(|| rest.strip_prefix(['\n', '\r']));
         if next_line.is_some() || rest.is_empty() {
@@ -202,6 +243,15 @@ impl Cursor<'_> {
         }
         self.rest = &self.rest[1..];
         true
+    }
+}
+
+#[inline]
+fn trimmed(cell: &str) -> &str {
+    let ends = cell.as_bytes().first().zip(cell.as_bytes().last());
+    match ends.is_none_or(|(first, last)| first.is_ascii_graphic() && last.is_ascii_graphic()) {
+        true => cell,
+        false => cell.trim_matches(is_padding),
     }
 }
 

@@ -1,6 +1,8 @@
 //! A number as people write it: with thousands separators, a currency, a percent sign or a unit.
 
+pub(super) mod columns;
 pub(super) mod notation;
+mod plain;
 
 /// Signs that group digits and are never a decimal mark.
 const GROUPING: [char; 7] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '’', '٬'];
@@ -59,6 +61,9 @@ impl<'a> Numeral<'a> {
                 exponent: "",
                 unit: "",
             });
+        }
+        if cell.bytes().all(|it| it.is_ascii() && !it.is_ascii_digit()) {
+            return None;
         }
         // Spreadsheets protect numbers as '12 or ="12", and accountants write (12) for -12.
         let cell = cell.trim_start_matches('=').trim_matches(['\'', '"']);

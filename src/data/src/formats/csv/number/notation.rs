@@ -2,7 +2,9 @@
 //!
 //! `1,234` is ambiguous. The other cells of its column decide, then the other columns, then the separator.
 
-use super::{Mark, Numeral};
+use std::collections::BTreeMap;
+
+use super::{Mark, Numeral, plain::Plain};
 use crate::formats::csv::vocabulary::most_frequent;
 
 #[derive(Clone, Debug)]
@@ -14,37 +16,101 @@ pub(crate) struct Notation {
     is_proven: bool,
     /// A cell with two meanings, if nothing in the column tells which is meant.
     ambiguous: Option<String>,
+    /// The marks of the plain cells that have two meanings, and whether there are numbers that are not plain.
+    doubtful: [bool; 2],
+    has_others: bool,
+}
+
+/// What the cells of a column say about its notation.
+#[derive(Default)]
+struct Evidence<'a> {
+    /// The cells that make sense with only one mark, for each [`Mark`].
+    proofs: [usize; 2],
+    numbers: usize,
+    units: BTreeMap<&'a str, usize>,
+    /// The sizes of the whole numbers, and the smaller of those with two meanings, until there is a proof.
+    whole: Vec<f64>,
+    two_readings: Vec<f64>,
+    example: Option<&'a str>,
+}
+
+impl<'a> Evidence<'a> {
+    /// Counts a cell by its values with a decimal point and with a decimal comma.
+    #[inline]
+    fn add(&mut self, values: (Option<f64>, Option<f64>), digits: &'a str, unit: &'a str) {
+        match values {
+            (None, None) => return,
+            (Some(_), None) => self.proofs[Mark::Point as usize] += 1,
+            (None, Some(_)) => self.proofs[Mark::Comma as usize] += 1,
+            _ if self.proofs != [0, 0] => {}
+            (Some(point), Some(comma)) if point == comma => self.whole.push(point.abs()),
+            (Some(point), Some(comma)) => {
+                self.two_readings.push(point.abs().min(comma.abs()));
+                self.example.get_or_insert(digits);
+            }
+        }
+        self.numbers += 1;
+        if !unit.is_empty() {
+            *self.units.entry(singular(unit)).or_default() += 1;
+        }
+    }
 }
 
 impl Notation {
-    pub(crate) fn of<'a>(cells: impl Iterator<Item = &'a str>) -> Self {
-        let (mut proofs, mut units) = (Vec::new(), Vec::new());
-        let (mut whole, mut two_readings, mut example) = (Vec::new(), Vec::new(), None);
-        for written in cells.filter_map(Numeral::of) {
-            let point = written.value(Mark::Point);
-            let has_mark = written.digits.bytes().any(|it| matches!(it, b'.' | b','));
-            match (point, if has_mark { written.value(Mark::Comma) } else { point }) {
-                (None, None) => continue,
-                (Some(_), None) => proofs.push(Mark::Point),
-                (None, Some(_)) => proofs.push(Mark::Comma),
-                (Some(point), Some(comma)) if point == comma => whole.push(point.abs()),
-                (Some(point), Some(comma)) => {
-                    two_readings.push(point.abs().min(comma.abs()));
-                    example.get_or_insert(written.digits);
-                }
+    /// Also appends the first reading of each cell to `values`, for [`Notation::complete`].
+    pub(crate) fn of<'a>(
+        cells: impl Iterator<Item = &'a str>,
+        mut values: Option<&mut Vec<f64>>,
+    ) -> Self {
+        let (mut seen, mut doubtful, mut has_others) = (Evidence::default(), [false; 2], false);
+        for cell in cells {
+            let plain = Plain::of(cell);
+            if let Some(Plain { value, mark, grouped }) = plain {
+                let readings = match mark {
+                    None => (Some(value), Some(value)),
+                    Some(Mark::Point) => (Some(value), grouped),
+                    Some(Mark::Comma) => (grouped, Some(value)),
+                };
+                doubtful[mark.unwrap_or(Mark::Point) as usize] |= grouped.is_some();
+                seen.add(readings, cell.strip_prefix('-').unwrap_or(cell), "");
+            } else if let Some(written) = Numeral::of(cell) {
+                let point = written.value(Mark::Point);
+                let has_mark = written.digits.bytes().any(|it| matches!(it, b'.' | b','));
+                let comma = if has_mark { written.value(Mark::Comma) } else { point };
+                has_others = true;
+                seen.add((point, comma), written.digits, written.unit);
             }
-            units.push(singular(written.unit));
+            if let Some(values) = &mut values {
+                values.push(plain.map_or(f64::NAN, |it| it.value));
+            }
         }
+        let Evidence { proofs: [commas, points], numbers, units, whole, two_readings, example } =
+            seen;
         // A rare unit, as in `5more` or `2k`, marks an odd cell.
-        let unit = most_frequent(units.iter().filter(|unit| !unit.is_empty()));
-        let unit = unit.filter(|(_, count)| count * 3 >= units.len());
-        let unit = unit.map(|(unit, _)| (*unit).to_owned()).unwrap_or_default();
-        let proven = most_frequent(proofs.into_iter()).map(|(mark, _)| mark);
-        let by_size =
-            example.filter(|_| are_thousands(whole, two_readings)).map(|it| mark_in(it).other());
-        let mark = proven.or(by_size);
+        let unit = units.into_iter().max_by_key(|(_, count)| *count);
+        let unit = unit.filter(|(_, count)| count * 3 >= numbers);
+        let unit = unit.map(|(unit, _)| unit.to_owned()).unwrap_or_default();
+        let is_proven = commas + points > 0;
+        let proven = is_proven.then_some(if commas > points { Mark::Comma } else { Mark::Point });
+        let mark = proven.or_else(|| {
+            example.filter(|_| are_thousands(whole, two_readings)).map(|it| mark_in(it).other())
+        });
         let ambiguous = example.filter(|_| mark.is_none()).map(str::to_owned);
-        Self { mark: mark.unwrap_or(Mark::Point), unit, is_proven: proven.is_some(), ambiguous }
+        Self { mark: mark.unwrap_or(Mark::Point), unit, is_proven, ambiguous, doubtful, has_others }
+    }
+
+    /// For a column whose format leaves no doubt.
+    pub(crate) fn use_point(&mut self) {
+        (self.mark, self.ambiguous) = (Mark::Point, None);
+    }
+
+    /// Reads the cells again whose first reading is not that of the decided notation.
+    pub(crate) fn complete<'a>(&self, cells: impl Iterator<Item = &'a str>, values: &mut [f64]) {
+        let has_thousands = self.doubtful[self.mark.other() as usize];
+        if has_thousands || self.has_others {
+            let open = values.iter_mut().zip(cells).filter(|(it, _)| has_thousands || it.is_nan());
+            open.for_each(|(value, cell)| *value = self.read(cell).unwrap_or(f64::NAN));
+        }
     }
 
     /// Decides the ambiguous columns of a file by its other columns, or else by its separator.
@@ -70,6 +136,9 @@ impl Notation {
 
     /// The number in a cell, with the other decimal mark as a fallback.
     pub(crate) fn read(&self, cell: &str) -> Option<f64> {
+        if let Some(Plain { value, mark, grouped }) = Plain::of(cell) {
+            return Some(grouped.filter(|_| mark != Some(self.mark)).unwrap_or(value));
+        }
         let fits = |unit: &str| unit.is_empty() || singular(unit).eq_ignore_ascii_case(&self.unit);
         let written = Numeral::of(cell).filter(|it| fits(it.unit))?;
         written.value(self.mark).or_else(|| written.value(self.mark.other()))

@@ -23,6 +23,7 @@ pub(super) fn open_bytes(bytes: &[u8], label: Option<&str>) -> Result<Data, Data
         label,
         &Reading { test_share: Some(0.34), ..Reading::default() },
         &Hints::default(),
+        &mut |_, _| {},
     )
 }
 
@@ -102,7 +103,8 @@ fn test_csv_is_scaled_like_train_csv() {
     let write = |name: &str, text: &str| fs::write(place.path().join(name), text).unwrap();
     write("train.csv", "x,kind\n1,a\n3,b\n1,a\n3,b\n");
     write("test.csv", "kind,x\nb,2\n");
-    let open = || super::open(place.path(), None, &Reading::default(), &Hints::default());
+    let open =
+        || super::open(place.path(), None, &Reading::default(), &Hints::default(), &mut |_, _| {});
     let data = open().unwrap();
     assert_eq!((data.shape().train, data.test(1).0.row(0)), (4, &[128][..]));
     write("test.csv", "kind,x\nc,2\n");

@@ -1,0 +1,88 @@
+//! Reads the table to learn from and the one to test on, and finds their label column.
+
+pub(super) mod choice;
+
+use std::path::Path;
+
+use super::{
+    inputs, label_column, readers::table_file::TableFile, rows::LabelledRows, sheet::Sheet,
+};
+use crate::{
+    error::DataError,
+    limits::larger_split,
+    source::{
+        hints::{Hints, Rules},
+        reading::{Reading, Watch},
+    },
+    text::shown_path,
+};
+
+/// The table to learn from, and the one to test on if there is one.
+pub(super) struct Tables {
+    pub(super) first: LabelledRows,
+    pub(super) test: Option<LabelledRows>,
+    /// Whether the first table is only tested on.
+    pub(super) is_test: bool,
+    pub(super) remarks: Vec<String>,
+}
+
+/// `watch` hears of the first table, up to `NUMBERS_READ` hundredths.
+pub(super) fn tables(
+    path: &Path,
+    named: Option<&str>,
+    reading: &Reading,
+    hints: &Hints,
+    watch: &mut Watch<'_>,
+) -> Result<Tables, DataError> {
+    let open = |file: &TableFile, watch: &mut Watch<'_>| {
+        Sheet::read(file, named, &reading.table, hints, watch)
+    };
+    let choice = choice::choose(path, reading.test_only)?;
+    let (sheet, is_test) = (open(&choice.first, watch)?, choice.is_test);
+    if sheet.names().len() < 2 {
+        let reason = "it has only one column; separate the cells with commas, semicolons or tabs";
+        return Err(sheet.error_at(None, None, reason.to_owned()));
+    }
+    let (mut others, mut remarks) = (Vec::new(), Vec::from_iter(choice.remark));
+    // Earlier versions did not look at other formats.
+    for file in
+        choice.tests.iter().filter(|_| hints.rules == Rules::Current || !choice.are_doubtful)
+    {
+        match open(file, &mut |_, _| {}) {
+            Err(error) if choice.are_doubtful => remarks.push(format!("not tested on {error}")),
+            other => others.push((file.path(), other?)),
+        }
+    }
+    // The test table of a competition has every column but the label.
+    let lacking = others.first().filter(|_| sheet.header().is_some()).and_then(|(_, other)| {
+        let mut lacking = sheet.names().iter().filter(|name| other.find(name).is_none());
+        lacking.next().filter(|_| lacking.next().is_none()).map(String::as_str)
+    });
+    let (column, remark) = label_column::choose(&sheet, named.or(lacking), &reading.table, hints)?;
+    remarks.insert(0, remark);
+    let mut test = None;
+    for (file, other) in others {
+        let has_labels = |it: &usize| other.cells(*it).any(|cell| !["", "?"].contains(&cell));
+        if let Some(column) = other.find(&sheet.names()[column]).filter(has_labels) {
+            check_rows(&other, column, 1.0)?;
+            test = Some((other, column));
+            break;
+        }
+        remarks.push(format!("{} has no labels (`ffp2p predict` answers it)", shown_path(file)));
+    }
+    if test.is_none() || !reading.test_only {
+        check_rows(&sheet, column, if is_test || test.is_some() { 1.0 } else { reading.share() })?;
+        sheet.read_numbers(watch);
+    }
+    let test = test.map(|(other, column)| LabelledRows::of(other, column, hints)).transpose()?;
+    Ok(match test {
+        Some(first) if reading.test_only => Tables { first, test: None, is_test: true, remarks },
+        _ => Tables { first: LabelledRows::of(sheet, column, hints)?, test, is_test, remarks },
+    })
+}
+
+/// Checks the number of labelled rows, of which a `share` is held out, before any cell is parsed.
+fn check_rows(sheet: &Sheet, label: usize, share: f64) -> Result<(), DataError> {
+    let rows = sheet.cells(label).filter(|cell| !cell.is_empty()).count();
+    inputs::check_size(sheet, 1, larger_split(rows, share))
+}

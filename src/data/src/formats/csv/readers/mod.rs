@@ -1,0 +1,46 @@
+//! The formats of tables. Each becomes the records that the equal CSV file has.
+//!
+//! Rule: a format is recognised by the content of a file, never by its name.
+
+mod arff;
+mod grid;
+mod json;
+mod orange;
+pub(super) mod table_file;
+mod workbook;
+
+use super::dialect::{
+    self,
+    parsed::{Expected, Parsed},
+};
+use crate::{contents::names::is_arff, error::DataError, source::reading::Watch};
+use table_file::{Content, TableFile};
+
+pub(super) fn parse(
+    table: &TableFile,
+    expected: &Expected<'_>,
+    watch: &mut Watch<'_>,
+) -> Result<Parsed, DataError> {
+    let file = table.path();
+    let bytes = match table.content()? {
+        Content::Workbook(bytes) => return workbook::parse(file, &bytes, expected, watch),
+        Content::Other(bytes) => bytes,
+    };
+    let (text, remark) = dialect::decode(file, &bytes, expected)?;
+    let mut parsed = if !expected.is_only_csv && json::is_json(&text) {
+        json::parse(file, &text, expected, watch)?
+    } else if !expected.is_only_csv && is_arff(&text) {
+        arff::parse(file, &text, expected, watch)?
+    } else {
+        let (records, syntax) = dialect::split(file, &text, expected, watch)?;
+        match orange::Header::of(&records, syntax).filter(|_| !expected.is_only_csv) {
+            Some(header) => header.parse(&records, syntax, expected),
+            None => dialect::arrange(records, syntax.width, syntax.separator, expected),
+        }
+    };
+    parsed.remarks.splice(..0, remark);
+    Ok(parsed)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,148 @@
+//! The headers of Orange: rows of names, types and flags, or one row of names such as `cD#species`.
+
+use crate::{
+    formats::csv::{
+        dialect::{
+            Records, Syntax,
+            parsed::{Expected, Parsed},
+        },
+        number::Numeral,
+    },
+    summary::{counted, listed_names},
+};
+
+const TYPES: [&str; 12] = [
+    "",
+    "c",
+    "continuous",
+    "numeric",
+    "d",
+    "discrete",
+    "s",
+    "string",
+    "text",
+    "t",
+    "time",
+    "basket",
+];
+
+const MISSING: [&str; 2] = ["?", "~"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    Input,
+    Class,
+    /// Flagged as `meta`, `ignore` or `weight`, or a free text.
+    Unused,
+}
+
+pub(super) struct Header {
+    columns: Vec<(String, Role)>,
+    /// The records that it takes.
+    rows: usize,
+}
+
+impl Header {
+    pub(super) fn of(records: &Records, syntax: Syntax) -> Option<Self> {
+        let has_rows = records.count() > 1;
+        has_rows.then(|| Self::in_rows(records, syntax).or_else(|| Self::in_names(records)))?
+    }
+
+    fn in_rows(records: &Records, syntax: Syntax) -> Option<Self> {
+        // Blank rows are no records, and either of the two may be blank.
+        let in_line = |offset: usize| {
+            (1..records.count().min(3)).find(|row| records.line(*row) == records.line(0) + offset)
+        };
+        let (types, flags, width) = (in_line(1), in_line(2), records.width(0));
+        let cells = |row: Option<usize>| -> Vec<&str> {
+            (0..width).map(|column| row.map_or("", |row| records.cell(row, column))).collect()
+        };
+        let rows = 1 + types.iter().chain(&flags).count();
+        let (types, flags) = (cells(types), cells(flags));
+        let roles: Vec<Role> = flags.iter().map(|it| role(it)).collect::<Option<_>>()?;
+        // A list of values stands for `discrete`.
+        let is_list =
+            |cell: &str| cell.contains(' ') && !cell.contains(|it| it == '(' || it == '[');
+        let is_type = |cell: &&str| TYPES.contains(cell) || is_list(cell);
+        let is_spelt = |cell: &&str| ["continuous", "discrete"].contains(cell);
+        let has_letters = syntax.separator == b'\t' && types.iter().any(|it| it.len() == 1);
+        // Single letters may also be the values of an ordinary table.
+        let is_certain = flags.contains(&"class") || types.iter().any(is_spelt) || has_letters;
+        let is_header = is_certain
+            && types.iter().all(is_type)
+            && flags.iter().any(|flag| flag.is_empty() || flag.contains('='))
+            && !records.cells(0).all(Numeral::is_number);
+        let column = |((name, role), kind): ((&str, Role), &&str)| {
+            let is_text = role == Role::Input && ["s", "string", "text", "basket"].contains(kind);
+            (name.to_owned(), if is_text { Role::Unused } else { role })
+        };
+        let columns = records.cells(0).zip(roles).zip(&types).map(column).collect();
+        is_header.then_some(Self { columns, rows })
+    }
+
+    fn in_names(records: &Records) -> Option<Self> {
+        let column = |cell: &str| {
+            let is_marks = |marks: &str| {
+                (1..=2).contains(&marks.len()) && marks.chars().all(|it| "cmiwCDST".contains(it))
+            };
+            match cell.split_once('#').filter(|(marks, name)| is_marks(marks) && !name.is_empty()) {
+                Some((marks, name)) if marks.contains('c') => (name.to_owned(), Role::Class),
+                Some((marks, name)) if marks.contains(['m', 'i', 'w', 'S']) => {
+                    (name.to_owned(), Role::Unused)
+                }
+                Some((_, name)) => (name.to_owned(), Role::Input),
+                None => (cell.to_owned(), Role::Input),
+            }
+        };
+        let has_class =
+            records.cells(0).any(|cell| cell.starts_with("cD#") || cell.starts_with("cC#"));
+        has_class.then(|| Self { columns: records.cells(0).map(column).collect(), rows: 1 })
+    }
+
+    /// The table without its unused columns. Those that a model or the user names stay, and so do all in a
+    /// table that is written back.
+    pub(super) fn parse(
+        self,
+        records: &Records,
+        syntax: Syntax,
+        expected: &Expected<'_>,
+    ) -> Parsed {
+        let is_kept: Vec<bool> = (self.columns.iter())
+            .map(|(name, role)| {
+                *role != Role::Unused || expected.is_question || expected.needs(name)
+            })
+            .collect();
+        let mut rows = Records::default();
+        for row in self.rows..records.count() {
+            let cells = records.cells(row).enumerate();
+            let kept = cells.filter(|(column, _)| is_kept.get(*column) != Some(&false));
+            rows.push_row(
+                records.line(row),
+                kept.map(|(_, it)| if MISSING.contains(&it) { "" } else { it }),
+            );
+        }
+        let (kept, left): (Vec<_>, Vec<_>) =
+            self.columns.into_iter().zip(is_kept).partition(|it| it.1);
+        let label = kept.iter().position(|((_, role), _)| *role == Role::Class);
+        let [kept, left] =
+            [kept, left].map(|it| it.into_iter().map(|((name, _), _)| name).collect::<Vec<_>>());
+        let mut parsed = Parsed { label, ..Parsed::of_rows(kept, rows, syntax.separator) };
+        parsed.remarks.extend((!left.is_empty()).then(|| {
+            let (columns, names) = (counted(left.len(), "column"), listed_names(&left));
+            format!("{columns} left out as the header says: {names}")
+        }));
+        parsed
+    }
+}
+
+/// `None` if the cell is not a list of flags. A word with `=` is a note on the column.
+fn role(flags: &str) -> Option<Role> {
+    let words = flags.split_whitespace().take_while(|word| !word.contains('='));
+    words
+        .map(|word| match word {
+            "c" | "class" => Some(Role::Class),
+            "m" | "meta" | "i" | "ignore" | "w" | "weight" => Some(Role::Unused),
+            _ => None,
+        })
+        .try_fold(Role::Input, |_, role| role)
+}

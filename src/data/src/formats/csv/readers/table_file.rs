@@ -1,0 +1,145 @@
+//! A table on its own or in a zip, and its content without the packing.
+//!
+//! Rule: however often it is packed, it unpacks to no more than the outermost file allows.
+
+use std::{
+    io::{self, Cursor, Read},
+    ops::ControlFlow,
+    path::{Path, PathBuf},
+};
+
+use zip::ZipArchive;
+
+use crate::{
+    contents::{
+        names::{self, Standing, TableName},
+        walk::{Member, open_zip, walk_zip},
+    },
+    error::{DataError, start_of, unreadable},
+    file_type::{self, GZIP, XLSX, ZIP},
+    formats::{
+        csv::dialect::parsed::{MAX_TEXT, refused, too_much_text},
+        gunzip::MaybeGzip,
+        input::read_file,
+    },
+    limits,
+};
+
+/// Packings around one table, as in a zip of `train.csv.zip`.
+const MAX_PACKINGS: usize = 3;
+
+#[derive(Clone, Debug)]
+pub(crate) struct TableFile {
+    /// The path for messages; that of a zip goes on inside it.
+    path: PathBuf,
+    /// The zip that it is in, and its number there.
+    member: Option<(PathBuf, usize)>,
+}
+
+pub(super) enum Content {
+    /// A whole .xlsx file.
+    Workbook(Vec<u8>),
+    Other(Vec<u8>),
+}
+
+impl TableFile {
+    pub(crate) fn at(path: &Path) -> Self {
+        Self { path: path.to_owned(), member: None }
+    }
+
+    /// A file in this folder or zip.
+    pub(crate) fn within(container: &Path, member: &Member) -> Self {
+        Self {
+            path: container.join(member.name.trim_start_matches('/')),
+            member: member.index.map(|index| (container.to_owned(), index)),
+        }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(super) fn content(&self) -> Result<Content, DataError> {
+        let file = &self.path;
+        let (mut bytes, length) = self.stored()?;
+        for _ in 0..MAX_PACKINGS {
+            bytes = match file_type::of(&bytes).map(|form| form.is) {
+                Some(GZIP) => unpack(file, MaybeGzip::new(&bytes[..]), length)?,
+                Some(ZIP) => {
+                    let mut zip = ZipArchive::new(Cursor::new(&bytes[..]))
+                        .map_err(|error| damaged(file, &error.into()))?;
+                    let Some(index) = only_table(file, &zip)? else {
+                        return Ok(Content::Workbook(bytes));
+                    };
+                    unpack(file, zip.by_index(index).map_err(io::Error::from), length)?
+                }
+                _ => break,
+            };
+        }
+        Ok(Content::Other(bytes))
+    }
+
+    /// Its bytes, and the length of the file on the disk.
+    fn stored(&self) -> Result<(Vec<u8>, u64), DataError> {
+        let file = &self.path;
+        if let Some((zip, index)) = &self.member {
+            let length = zip.metadata().map_err(unreadable(zip))?.len();
+            let mut zip = open_zip(zip).map_err(|error| damaged(zip, &error))?;
+            let bytes = unpack(file, zip.by_index(*index).map_err(io::Error::from), length)?;
+            return Ok((bytes, length));
+        }
+        if !file.exists() {
+            return Err(DataError::Absent { path: file.clone() });
+        }
+        let bytes = read_file(file, MAX_TEXT)?.ok_or_else(|| too_much_text(file))?;
+        let length = bytes.len() as u64;
+        Ok((bytes, length))
+    }
+}
+
+/// The number of the table in a zip; `None` if the zip is an Excel workbook.
+fn only_table(file: &Path, zip: &ZipArchive<Cursor<&[u8]>>) -> Result<Option<usize>, DataError> {
+    let (mut workbook, mut best) = (None, None::<(Standing, Option<usize>)>);
+    walk_zip(zip, &mut |member| {
+        workbook = workbook.or_else(|| names::workbook(&member.name));
+        let standing = TableName::of(&member.name).map(|it| it.standing.max(Standing::Other));
+        best = match (best, standing.or((zip.len() == 1).then_some(Standing::Possible))) {
+            (Some((old, _)), Some(new)) if new == old => Some((old, None)),
+            (old, Some(new)) if old.is_none_or(|(old, _)| new < old) => Some((new, member.index)),
+            (old, _) => old,
+        };
+        ControlFlow::Continue(())
+    });
+    match (workbook, best) {
+        (Some(XLSX), _) => Ok(None),
+        (Some(form), _) => Err(DataError::Form { path: file.to_owned(), form }),
+        (None, Some((_, Some(index)))) => Ok(Some(index)),
+        (None, Some((_, None))) => {
+            Err(refused(file, "it is a zip of several tables; unpack it and name one"))
+        }
+        (None, None) => Err(refused(
+            file,
+            "it is a zip archive without a table; write folder:FILE if it has photos, or save the \
+             table as CSV",
+        )),
+    }
+}
+
+/// All of `input`, which is packed in a file of this `length`.
+fn unpack(file: &Path, input: io::Result<impl Read>, length: u64) -> Result<Vec<u8>, DataError> {
+    let (most, mut bytes) = (limits::max_unpacked(length).min(MAX_TEXT), Vec::new());
+    let read = input.and_then(|input| input.take(most + 1).read_to_end(&mut bytes));
+    match read.map_err(|error| damaged(file, &error))? as u64 {
+        read if read <= most => Ok(bytes),
+        _ if most == MAX_TEXT => Err(too_much_text(file)),
+        _ => Err(unreadable(file)(limits::unpacks_too_far(length))),
+    }
+}
+
+pub(super) fn damaged(file: &Path, error: &io::Error) -> DataError {
+    let error = start_of(&error.to_string());
+    refused(
+        file,
+        format!("it cannot be unpacked ({error}); fetch it again, or save the table as CSV"),
+    )
+}
