@@ -13,7 +13,7 @@ pub struct PredictArgs {
     /// The exported model
     #[arg(value_name = "MODEL")]
     pub(crate) model: PathBuf,
-    /// Images, folders, archives or `-` for standard input; CSV files if the model was trained on a table
+    /// Images, folders, archives or `-` for standard input; tables if the model was trained on one
     #[arg(value_name = "FILE", required = true)]
     pub(crate) files: Vec<PathBuf>,
     /// Write a CSV file: the input rows or image names, plus the columns prediction and confidence

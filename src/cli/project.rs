@@ -40,7 +40,7 @@ pub enum ProjectsCommand {
         /// The project
         project: String,
     },
-    /// Copy photos, folders, archives or one CSV file into a project, which is made if need be
+    /// Copy photos, folders, archives or one table into a project, which is made if need be
     #[command(
         after_help = "Examples:\n  ffp2p projects add pets pets.zip\n  ffp2p projects add pets --class cat tom.jpg"
     )]

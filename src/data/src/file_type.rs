@@ -3,7 +3,7 @@
 use std::{fs::File, io::Read, path::Path};
 
 /// Bytes that are read: up to the end of tar's signature.
-const START: u64 = 262;
+pub(crate) const START: u64 = 262;
 
 const IMAGE: &str = "write folder:PATH of the folder above train/ and test/, not a single image";
 const UNZIP: &str = "write folder:FILE if it has a folder of images for each class; if it is NumPy's, write npz:FILE";

@@ -1,22 +1,13 @@
-//! What a file, a folder or a zip holds, as far as names and first bytes tell.
+//! What a file, a folder or an archive holds, as far as names and first bytes tell.
 
 pub(crate) mod names;
 pub(crate) mod walk;
 
-use std::{
-    collections::BTreeSet,
-    fs::File,
-    io::{BufReader, Read as _},
-    ops::ControlFlow,
-    path::Path,
-};
+use std::{collections::BTreeSet, fs::File, io::Read as _, ops::ControlFlow, path::Path};
 
-use crate::{
-    file_type::{self, TABLE, ZIP, has_ending},
-    formats::gunzip::MaybeGzip,
-};
+use crate::file_type::{self, TABLE, ZIP, has_ending};
 use names::{Standing, TableName, is_photo};
-use walk::{Member, walk};
+use walk::{Member, is_tar, start, walk};
 
 /// Bytes that tell whether a file is text.
 const START: u64 = 4096;
@@ -31,10 +22,10 @@ const FEW_PHOTOS: usize = 4;
 const MAX_LISTS: usize = 8;
 const LIST_START: u64 = 1 << 16;
 
-/// Whether this is a table in any format, or a folder or a zip with tables that do not label photos.
+/// Whether this is a table in any format, or a folder or an archive with tables that do not label photos.
 pub fn holds_table(path: &Path) -> bool {
     let form = file_type::of_file(path).is;
-    if path.is_dir() || form == ZIP {
+    if path.is_dir() || form == ZIP || is_tar(path) {
         return holds_only_tables(path);
     }
     if !path.is_file() || is_photo(&path.to_string_lossy()) {
@@ -54,16 +45,16 @@ pub(crate) fn holds_arrays(path: &Path) -> bool {
         return false;
     }
     let mut has_arrays = false;
-    walk(path, &mut |member| {
+    drop(walk(path, &mut |member| {
         has_arrays = member.name.ends_with(".npy") && !member.name.contains('/');
         if has_arrays { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    });
+    }));
     has_arrays || has_ending(path, &[".npz"])
 }
 
 fn holds_only_tables(path: &Path) -> bool {
     let (mut tables, mut photos, mut is_workbook) = (Vec::new(), Vec::new(), false);
-    walk(path, &mut |member| {
+    drop(walk(path, &mut |member| {
         is_workbook = member.index.is_some() && names::workbook(&member.name).is_some();
         if is_photo(&member.name) {
             photos.push(member.name);
@@ -74,7 +65,7 @@ fn holds_only_tables(path: &Path) -> bool {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         }
-    });
+    }));
     let is_certain = |table: &Member| {
         TableName::of(&table.name).is_some_and(|it| it.standing != Standing::Possible)
     };
@@ -90,7 +81,8 @@ fn are_samples(path: &Path, photos: &[String], tables: &[Member]) -> bool {
         return true;
     }
     tables.iter().any(|table| {
-        let bytes = table.start(path, LIST_START);
+        let mut bytes = Vec::new();
+        drop(table.read(path, LIST_START, &mut bytes));
         let text = String::from_utf8_lossy(&bytes);
         // A chart may be named after a column or a class.
         let rows = text.split_once('\n').map_or("", |(_, rows)| rows);
@@ -100,27 +92,20 @@ fn are_samples(path: &Path, photos: &[String], tables: &[Member]) -> bool {
     })
 }
 
-/// The first bytes of a file, unpacked if it is gzip; none if it cannot be read.
-fn start(file: &Path, count: u64) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let input = File::open(file).and_then(|file| MaybeGzip::new(BufReader::new(file)));
-    // What was read before an error still tells the type.
-    drop(input.and_then(|input| input.take(count).read_to_end(&mut bytes)));
-    bytes
-}
-
 /// The usual ending of a table with this content, whatever its name.
 pub fn table_ending(file: &Path) -> &'static str {
     let mut start = Vec::new();
     drop(File::open(file).and_then(|file| file.take(START).read_to_end(&mut start)));
     let mut is_workbook = false;
-    walk(file, &mut |member| {
+    drop(walk(file, &mut |member| {
         is_workbook |= names::workbook(&member.name).is_some();
         ControlFlow::Continue(())
-    });
+    }));
     match (file_type::of(&start).map(|form| form.is), start.trim_ascii_start()) {
         _ if is_workbook => "xlsx",
         (Some(ZIP), _) => "zip",
+        (Some(file_type::TAR), _) => "tar",
+        _ if is_tar(file) => "tar.gz",
         (Some(file_type::GZIP), _) => "csv.gz",
         (_, [b'{', ..]) => "jsonl",
         (_, [b'[', rest @ ..]) if rest.trim_ascii_start().starts_with(b"{") => "json",

@@ -1,6 +1,7 @@
-//! Lists the files of a folder or a zip, without the hidden ones.
+//! Lists the files of a folder, a zip or a tar, without the hidden ones.
 
 use std::{
+    cell::Cell,
     collections::VecDeque,
     fs::{self, File},
     io::{self, BufReader, Read, Seek},
@@ -10,7 +11,11 @@ use std::{
 
 use zip::ZipArchive;
 
-use crate::limits::MAX_SAMPLES;
+use crate::{
+    file_type::{self, TAR},
+    formats::gunzip::MaybeGzip,
+    limits::{self, MAX_SAMPLES},
+};
 
 /// Entries of the folder itself that are looked at.
 const MAX_ENTRIES: usize = 2 * MAX_SAMPLES;
@@ -19,46 +24,122 @@ const MAX_ENTRIES: usize = 2 * MAX_SAMPLES;
 const MAX_INNER: usize = 20_000;
 const MAX_DEPTH: usize = 6;
 
-/// A file in a folder or a zip.
+/// Bytes of a tar that are looked through.
+const MAX_TAR: u64 = 2 << 30;
+
+/// Bytes before the content of a file in a tar. The library holds its long names in memory.
+const MAX_TAR_HEADERS: u64 = 1 << 20;
+
+/// A file in a folder or an archive.
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     /// Its path in there, with `/` between the parts.
     pub(crate) name: String,
-    /// Its number in a zip.
+    /// Its number in an archive.
     pub(crate) index: Option<usize>,
 }
 
 type OnMember<'a> = dyn FnMut(Member) -> ControlFlow<()> + 'a;
 
 impl Member {
-    /// Its first bytes; none if it cannot be read.
-    pub(super) fn start(&self, container: &Path, count: u64) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        let mut read = |input: &mut dyn Read| input.take(count).read_to_end(&mut bytes);
-        drop(match self.index {
-            Some(at) => open_zip(container).and_then(|mut zip| read(&mut zip.by_index(at)?)),
-            None => File::open(container.join(&self.name)).and_then(|mut file| read(&mut file)),
-        });
-        bytes
+    /// Appends up to `count` of its bytes.
+    pub(crate) fn read(&self, container: &Path, count: u64, bytes: &mut Vec<u8>) -> io::Result<()> {
+        let mut read = |input: &mut dyn Read| input.take(count).read_to_end(bytes).map(drop);
+        match self.index {
+            None => read(&mut File::open(container.join(&self.name))?),
+            Some(index) if is_tar(container) => {
+                let mut result = Err(io::ErrorKind::UnexpectedEof.into());
+                visit_tar(container, &mut |member, content| {
+                    if member.index != Some(index) {
+                        return ControlFlow::Continue(());
+                    }
+                    result = read(content);
+                    ControlFlow::Break(())
+                })?;
+                result
+            }
+            Some(index) => read(&mut open_zip(container)?.by_index(index)?),
+        }
     }
 }
 
-pub(crate) fn open_zip(path: &Path) -> io::Result<ZipArchive<BufReader<File>>> {
+fn open_zip(path: &Path) -> io::Result<ZipArchive<BufReader<File>>> {
     Ok(ZipArchive::new(BufReader::new(File::open(path)?))?)
 }
 
-/// Visits the files of a folder, the outer ones first, or of a zip. Anything else has none.
-pub(crate) fn walk(path: &Path, each: &mut OnMember<'_>) {
-    let mut signature = [0; 2];
+/// The first bytes of a file, unpacked if it is gzip; none if it cannot be read.
+pub(super) fn start(file: &Path, count: u64) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let input = File::open(file).and_then(|file| MaybeGzip::new(BufReader::new(file)));
+    // What was read before an error still tells the type.
+    drop(input.and_then(|input| input.take(count).read_to_end(&mut bytes)));
+    bytes
+}
+
+/// Whether this is a tar, packed or not.
+pub(super) fn is_tar(path: &Path) -> bool {
+    path.is_file() && file_type::of(&start(path, file_type::START)).is_some_and(|it| it.is == TAR)
+}
+
+/// Visits the files of a folder, the outer ones first, or of an archive. Anything else has none.
+///
+/// Fails if a tar is damaged, after the files before the damage.
+pub(crate) fn walk(path: &Path, each: &mut OnMember<'_>) -> io::Result<()> {
     // Reading a pipe would use up its content.
     if !path.is_file() {
         walk_folder(path, each);
-    } else if File::open(path).and_then(|mut file| file.read_exact(&mut signature)).is_ok()
-        && signature == *b"PK"
+    } else if is_tar(path) {
+        visit_tar(path, &mut |member, _| each(member))?;
+    } else if start(path, 2) == b"PK"
         && let Ok(zip) = open_zip(path)
     {
         walk_zip(&zip, each);
     }
+    Ok(())
+}
+
+/// A reader that ends with an error when its allowance is used up.
+struct Allowed<'a, R>(R, &'a Cell<u64>);
+
+impl<R: Read> Read for Allowed<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.0.read(buffer)?;
+        let left = self.1.get().checked_sub(count as u64);
+        self.1.set(left.ok_or_else(|| io::Error::other("a name is too long"))?);
+        Ok(count)
+    }
+}
+
+type OnContent<'a> = dyn FnMut(Member, &mut dyn Read) -> ControlFlow<()> + 'a;
+
+fn visit_tar(path: &Path, each: &mut OnContent<'_>) -> io::Result<()> {
+    let (file, allowance) = (File::open(path)?, Cell::new(MAX_TAR_HEADERS));
+    let most = limits::max_unpacked(file.metadata()?.len()).min(MAX_TAR);
+    let input = MaybeGzip::new(BufReader::new(file))?.take(most);
+    let mut archive = tar::Archive::new(Allowed(input, &allowance));
+    for (index, entry) in archive.entries()?.take(MAX_ENTRIES).enumerate() {
+        let mut entry = entry?;
+        let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+        let (size, kind) = (entry.size(), entry.header().entry_type());
+        // A sparse file has holes of any size.
+        if kind.is_gnu_sparse() {
+            return Err(io::Error::other("it has a sparse file"));
+        }
+        allowance.set(size.saturating_add(MAX_TAR_HEADERS));
+        let member = Member { name: name.trim_start_matches("./").to_owned(), index: Some(index) };
+        let mut content = (&mut entry).take(size);
+        if kind.is_file()
+            && !name.split('/').any(is_hidden)
+            && each(member, &mut content).is_break()
+        {
+            return Ok(());
+        }
+        io::copy(&mut content, &mut io::sink())?;
+        if content.limit() > 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn walk_zip(zip: &ZipArchive<impl Read + Seek>, each: &mut OnMember<'_>) {

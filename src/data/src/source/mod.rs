@@ -57,7 +57,7 @@ pub enum Source {
     },
     /// A table: CSV, an Excel workbook, JSON Lines, ARFF or Orange's format, packed or not.
     Csv {
-        /// The file, or the folder or zip of `train.csv` and `test.csv`.
+        /// The file, or the folder or archive of `train.csv` and `test.csv`.
         path: PathBuf,
         /// The label column; detected by default.
         label: Option<String>,

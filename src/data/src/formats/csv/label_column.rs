@@ -51,7 +51,7 @@ pub(super) fn choose(
 fn of_model(sheet: &Sheet, free: &[usize], hints: &Hints) -> Option<Choice> {
     let has_classes = |column: &usize| {
         let known = sheet.cells(*column).filter(|cell| hints.classes.iter().any(|it| it == cell));
-        known.count() * 2 > sheet.rows()
+        !hints.classes.is_empty() && known.count() * 2 > sheet.rows()
     };
     let named = hints.label.as_deref().and_then(|name| sheet.find(name));
     Some((named.or_else(|| free.iter().copied().rfind(has_classes))?, "as in training"))

@@ -45,7 +45,7 @@ use rows::LabelledRows;
 use sheet::Sheet;
 pub use spreadsheet::Spreadsheet;
 
-/// Opens a file, or a folder or a zip with `train.csv` and optionally `test.csv`.
+/// Opens a file, or a folder or an archive with `train.csv` and optionally `test.csv`.
 pub(crate) fn open(
     path: &Path,
     label: Option<&str>,

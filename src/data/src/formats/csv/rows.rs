@@ -15,12 +15,15 @@ const LONG_ROWS: usize = 10;
 /// Rows that a thread hashes at a time.
 const BATCH: usize = 1 << 14;
 
+type Hash = [u8; blake3::OUT_LEN];
+
 pub(super) struct LabelledRows {
     pub(super) sheet: Sheet,
     pub(super) column: usize,
-    /// The rows that are used, and the hash of each.
+    /// The rows that are used.
     pub(super) rows: Vec<usize>,
-    hashes: Vec<blake3::Hash>,
+    /// The same by their hashes. Splits are sorted by those, which is fast if they lie in that order.
+    hashes: Vec<(Hash, usize)>,
     pub(super) remarks: Vec<String>,
 }
 
@@ -52,17 +55,17 @@ impl LabelledRows {
         Ok(Self { sheet, column, rows, hashes, remarks })
     }
 
-    /// Fails if a label is not among the classes.
+    /// The rows by class and hash. Fails if a label is not among the classes.
     pub(super) fn samples(&self, classes: &Classes) -> Result<Vec<Sample<'_>>, DataError> {
-        let rows = self.rows.iter().zip(&self.hashes);
-        rows.map(|(&row, hash)| {
-            Ok(Sample {
-                label: classes.label(&self.sheet, row, self.column)?,
-                key: hash.as_bytes(),
-                row,
-            })
-        })
-        .collect()
+        let mut labels = vec![0; self.sheet.rows()];
+        for &row in &self.rows {
+            labels[row] = classes.label(&self.sheet, row, self.column)?;
+        }
+        let samples =
+            self.hashes.iter().map(|(key, row)| Sample { label: labels[*row], key, row: *row });
+        let mut samples: Vec<_> = samples.collect();
+        samples.sort_by_key(|it| it.label);
+        Ok(samples)
     }
 
     /// For each row of the sheet, the first one with the same text in `column`.
@@ -76,10 +79,10 @@ impl LabelledRows {
     }
 }
 
-/// The hash of the cells of each row.
-fn hashes(sheet: &Sheet, rows: &[usize]) -> Vec<blake3::Hash> {
+/// The rows, sorted by the hash of their cells.
+fn hashes(sheet: &Sheet, rows: &[usize]) -> Vec<(Hash, usize)> {
     let (batches, columns): (Vec<_>, _) = (rows.chunks(BATCH).collect(), sheet.names().len());
-    let of_batch = |batch: usize| -> Vec<blake3::Hash> {
+    let of_batch = |batch: usize| -> Vec<(Hash, usize)> {
         let mut bytes = Vec::new();
         let hash = |&row: &usize| {
             bytes.clear();
@@ -87,9 +90,12 @@ fn hashes(sheet: &Sheet, rows: &[usize]) -> Vec<blake3::Hash> {
                 bytes.extend_from_slice(sheet.cell(row, column).as_bytes());
                 bytes.push(b'\n');
             }
-            blake3::hash(&bytes)
+            (*blake3::hash(&bytes).as_bytes(), row)
         };
         batches[batch].iter().map(hash).collect()
     };
-    threads::map(batches.len(), rows.len() * columns, of_batch, &mut |_| {}).concat()
+    let mut all = threads::map(batches.len(), rows.len() * columns, of_batch, &mut |_| {}).concat();
+    let start = |it: &(Hash, usize)| it.0.first_chunk().copied().map(u64::from_be_bytes);
+    all.sort_unstable_by(|a, b| start(a).cmp(&start(b)).then_with(|| a.cmp(b)));
+    all
 }

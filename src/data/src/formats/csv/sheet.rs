@@ -41,7 +41,7 @@ pub(super) struct Sheet {
 }
 
 impl Sheet {
-    /// Reads a file, or the main table of a folder or a zip. A known `label`, `inputs` and `classes` resolve
+    /// Reads a file, or the main table of a folder or an archive. A known `label`, `inputs` and `classes` resolve
     /// ambiguities. With `inputs` its rows are to be answered, so a table to test on comes first.
     pub(super) fn open(
         file: &Path,

@@ -1,4 +1,4 @@
-//! Which tables of a folder or a zip are trained and tested on, by their names.
+//! Which tables of a folder or an archive are trained and tested on, by their names.
 
 use std::{ops::ControlFlow, path::Path};
 
@@ -8,7 +8,10 @@ use crate::{
         walk::{Member, walk},
     },
     error::DataError,
-    formats::csv::{dialect::parsed::refused, readers::table_file::TableFile},
+    formats::csv::{
+        dialect::parsed::refused,
+        readers::table_file::{TableFile, damaged},
+    },
     split::{TEST_NAMES, TRAIN_NAMES},
     summary::listed_names,
 };
@@ -61,7 +64,7 @@ impl Candidate {
 
 /// The tables at `path`. With `test_only`, one to test on is enough.
 pub(crate) fn choose(path: &Path, test_only: bool) -> Result<Choice, DataError> {
-    let mut tables = candidates(path);
+    let mut tables = candidates(path)?;
     if tables.is_empty() || tables.len() == 1 && !path.is_dir() {
         let first =
             TableFile::at(&if path.is_dir() { path.join("train.csv") } else { path.into() });
@@ -96,9 +99,9 @@ pub(crate) fn choose(path: &Path, test_only: bool) -> Result<Choice, DataError> 
 }
 
 /// The files that may be tables; none in a workbook, whose zip is one table.
-fn candidates(path: &Path) -> Vec<Candidate> {
+fn candidates(path: &Path) -> Result<Vec<Candidate>, DataError> {
     let mut tables = Vec::new();
-    walk(path, &mut |member| {
+    let walked = walk(path, &mut |member| {
         if member.index.is_some() && names::workbook(&member.name).is_some() {
             tables.clear();
             return ControlFlow::Break(());
@@ -111,7 +114,7 @@ fn candidates(path: &Path) -> Vec<Candidate> {
         }
         ControlFlow::Continue(())
     });
-    tables
+    walked.map(|()| tables).map_err(|error| damaged(path, &error))
 }
 
 /// The tables with the least rank.

@@ -1,6 +1,8 @@
 //! The numbers of a table by column. Each cell is parsed once, as long as the values fit their bound.
 
-use super::notation::Notation;
+use std::ops::Range;
+
+use super::notation::{Evidence, Notation};
 use crate::{
     formats::csv::dialect::parsed::{NUMBERS_READ, Parsed, SPLIT, WHOLE},
     limits::{memory, threads},
@@ -9,6 +11,9 @@ use crate::{
 
 /// Values that are kept, which take 512 MiB. The columns beyond are parsed at each use.
 const MAX_KEPT: usize = 1 << 26;
+
+/// Columns that are read side by side: their cells share lines of the processor's cache.
+const GROUP: usize = 5;
 
 #[derive(Debug)]
 pub(crate) struct Numbers {
@@ -22,23 +27,18 @@ impl Numbers {
     pub(crate) fn of(table: &Parsed, sizes: &[(usize, f64)], watch: &mut Watch<'_>) -> Vec<Self> {
         let (rows, columns) = (table.samples.len(), table.header.len());
         let cells = |column| table.samples.iter().map(move |row| table.records.cell(*row, column));
-        let survey = |column: usize| {
-            let room = ((column + 1) * rows <= MAX_KEPT).then(|| memory::reserved(rows).ok());
-            let mut values = room.flatten();
-            let notation = Notation::of(cells(column), values.as_mut());
-            (notation, values.unwrap_or_default())
-        };
-        let mut report =
-            |column| watch(SPLIT + (NUMBERS_READ - SPLIT) * (column + 1) / columns, WHOLE);
-        let (mut notations, values): (Vec<_>, Vec<_>) =
-            threads::map(columns, rows * columns, survey, &mut report).into_iter().unzip();
+        let groups = columns.div_ceil(GROUP);
+        let of_group = |at: usize| survey(table, at * GROUP..columns.min((at + 1) * GROUP));
+        let mut report = |at| watch(SPLIT + (NUMBERS_READ - SPLIT) * (at + 1) / groups, WHOLE);
+        let found = threads::map(groups, rows * columns, of_group, &mut report);
+        let (mut notations, values): (Vec<_>, Vec<_>) = found.into_iter().flatten().unzip();
         table.numeric.iter().for_each(|column| notations[*column].use_point());
         Notation::resolve(&mut notations, table.separator);
         for &(column, size) in sizes {
             notations[column].fit(cells(column), size);
         }
         let settle = |(column, (notation, mut values)): (usize, (Notation, Vec<f64>))| {
-            notation.complete(cells(column), &mut values);
+            notation.complete(|row| table.records.cell(table.samples[row], column), &mut values);
             Self { notation, values }
         };
         notations.into_iter().zip(values).enumerate().map(settle).collect()
@@ -52,4 +52,24 @@ impl Numbers {
             None => self.notation.read(cell()),
         }
     }
+}
+
+/// The notation that each of these columns has on its own, and the first readings of its cells.
+fn survey(table: &Parsed, columns: Range<usize>) -> Vec<(Notation, Vec<f64>)> {
+    let rows = table.samples.len();
+    let room =
+        |column: usize| memory::reserved(rows).ok().filter(|_| (column + 1) * rows <= MAX_KEPT);
+    let mut found: Vec<_> = columns.clone().map(|it| (Evidence::default(), room(it))).collect();
+    for &row in &table.samples {
+        for (column, (seen, values)) in columns.clone().zip(&mut found) {
+            let value = seen.see(table.records.cell(row, column));
+            if let Some(values) = values {
+                values.push(value);
+            }
+        }
+    }
+    found
+        .into_iter()
+        .map(|(seen, values)| (Notation::of(seen), values.unwrap_or_default()))
+        .collect()
 }

@@ -23,7 +23,7 @@ pub(crate) struct Notation {
 
 /// What the cells of a column say about its notation.
 #[derive(Default)]
-struct Evidence<'a> {
+pub(super) struct Evidence<'a> {
     /// The cells that make sense with only one mark, for each [`Mark`].
     proofs: [usize; 2],
     numbers: usize,
@@ -32,9 +32,34 @@ struct Evidence<'a> {
     whole: Vec<f64>,
     two_readings: Vec<f64>,
     example: Option<&'a str>,
+    doubtful: [bool; 2],
+    has_others: bool,
 }
 
 impl<'a> Evidence<'a> {
+    /// Counts a cell, and returns its first reading for [`Notation::complete`].
+    #[inline]
+    pub(super) fn see(&mut self, cell: &'a str) -> f64 {
+        if let Some(Plain { value, mark, grouped }) = Plain::of(cell) {
+            let readings = match mark {
+                None => (Some(value), Some(value)),
+                Some(Mark::Point) => (Some(value), grouped),
+                Some(Mark::Comma) => (grouped, Some(value)),
+            };
+            self.doubtful[mark.unwrap_or(Mark::Point) as usize] |= grouped.is_some();
+            self.add(readings, cell.strip_prefix('-').unwrap_or(cell), "");
+            return value;
+        }
+        if let Some(written) = Numeral::of(cell) {
+            let point = written.value(Mark::Point);
+            let has_mark = written.digits.bytes().any(|it| matches!(it, b'.' | b','));
+            let comma = if has_mark { written.value(Mark::Comma) } else { point };
+            self.has_others = true;
+            self.add((point, comma), written.digits, written.unit);
+        }
+        f64::NAN
+    }
+
     /// Counts a cell by its values with a decimal point and with a decimal comma.
     #[inline]
     fn add(&mut self, values: (Option<f64>, Option<f64>), digits: &'a str, unit: &'a str) {
@@ -57,35 +82,10 @@ impl<'a> Evidence<'a> {
 }
 
 impl Notation {
-    /// Also appends the first reading of each cell to `values`, for [`Notation::complete`].
-    pub(crate) fn of<'a>(
-        cells: impl Iterator<Item = &'a str>,
-        mut values: Option<&mut Vec<f64>>,
-    ) -> Self {
-        let (mut seen, mut doubtful, mut has_others) = (Evidence::default(), [false; 2], false);
-        for cell in cells {
-            let plain = Plain::of(cell);
-            if let Some(Plain { value, mark, grouped }) = plain {
-                let readings = match mark {
-                    None => (Some(value), Some(value)),
-                    Some(Mark::Point) => (Some(value), grouped),
-                    Some(Mark::Comma) => (grouped, Some(value)),
-                };
-                doubtful[mark.unwrap_or(Mark::Point) as usize] |= grouped.is_some();
-                seen.add(readings, cell.strip_prefix('-').unwrap_or(cell), "");
-            } else if let Some(written) = Numeral::of(cell) {
-                let point = written.value(Mark::Point);
-                let has_mark = written.digits.bytes().any(|it| matches!(it, b'.' | b','));
-                let comma = if has_mark { written.value(Mark::Comma) } else { point };
-                has_others = true;
-                seen.add((point, comma), written.digits, written.unit);
-            }
-            if let Some(values) = &mut values {
-                values.push(plain.map_or(f64::NAN, |it| it.value));
-            }
-        }
-        let Evidence { proofs: [commas, points], numbers, units, whole, two_readings, example } =
+    pub(super) fn of(seen: Evidence<'_>) -> Self {
+        let Evidence { numbers, units, whole, two_readings, example, doubtful, has_others, .. } =
             seen;
+        let [commas, points] = seen.proofs;
         // A rare unit, as in `5more` or `2k`, marks an odd cell.
         let unit = units.into_iter().max_by_key(|(_, count)| *count);
         let unit = unit.filter(|(_, count)| count * 3 >= numbers);
@@ -105,11 +105,11 @@ impl Notation {
     }
 
     /// Reads the cells again whose first reading is not that of the decided notation.
-    pub(crate) fn complete<'a>(&self, cells: impl Iterator<Item = &'a str>, values: &mut [f64]) {
+    pub(crate) fn complete<'a>(&self, cell: impl Fn(usize) -> &'a str, values: &mut [f64]) {
         let has_thousands = self.doubtful[self.mark.other() as usize];
         if has_thousands || self.has_others {
-            let open = values.iter_mut().zip(cells).filter(|(it, _)| has_thousands || it.is_nan());
-            open.for_each(|(value, cell)| *value = self.read(cell).unwrap_or(f64::NAN));
+            let open = values.iter_mut().enumerate().filter(|(_, it)| has_thousands || it.is_nan());
+            open.for_each(|(row, value)| *value = self.read(cell(row)).unwrap_or(f64::NAN));
         }
     }
 

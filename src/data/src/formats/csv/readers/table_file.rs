@@ -1,4 +1,4 @@
-//! A table on its own or in a zip, and its content without the packing.
+//! A table on its own or in an archive, and its content without the packing.
 //!
 //! Rule: however often it is packed, it unpacks to no more than the outermost file allows.
 
@@ -13,7 +13,7 @@ use zip::ZipArchive;
 use crate::{
     contents::{
         names::{self, Standing, TableName},
-        walk::{Member, open_zip, walk_zip},
+        walk::{Member, walk_zip},
     },
     error::{DataError, start_of, unreadable},
     file_type::{self, GZIP, XLSX, ZIP},
@@ -30,10 +30,10 @@ const MAX_PACKINGS: usize = 3;
 
 #[derive(Clone, Debug)]
 pub(crate) struct TableFile {
-    /// The path for messages; that of a zip goes on inside it.
+    /// The path for messages; that of an archive goes on inside it.
     path: PathBuf,
-    /// The zip that it is in, and its number there.
-    member: Option<(PathBuf, usize)>,
+    /// The archive that it is in.
+    member: Option<(PathBuf, Member)>,
 }
 
 pub(super) enum Content {
@@ -47,11 +47,11 @@ impl TableFile {
         Self { path: path.to_owned(), member: None }
     }
 
-    /// A file in this folder or zip.
+    /// A file in this folder or archive.
     pub(crate) fn within(container: &Path, member: &Member) -> Self {
         Self {
             path: container.join(member.name.trim_start_matches('/')),
-            member: member.index.map(|index| (container.to_owned(), index)),
+            member: member.index.map(|_| (container.to_owned(), member.clone())),
         }
     }
 
@@ -82,11 +82,12 @@ impl TableFile {
     /// Its bytes, and the length of the file on the disk.
     fn stored(&self) -> Result<(Vec<u8>, u64), DataError> {
         let file = &self.path;
-        if let Some((zip, index)) = &self.member {
-            let length = zip.metadata().map_err(unreadable(zip))?.len();
-            let mut zip = open_zip(zip).map_err(|error| damaged(zip, &error))?;
-            let bytes = unpack(file, zip.by_index(*index).map_err(io::Error::from), length)?;
-            return Ok((bytes, length));
+        if let Some((archive, member)) = &self.member {
+            let length = archive.metadata().map_err(unreadable(archive))?.len();
+            return Ok((
+                bounded(file, length, |most, bytes| member.read(archive, most, bytes))?,
+                length,
+            ));
         }
         if !file.exists() {
             return Err(DataError::Absent { path: file.clone() });
@@ -127,16 +128,25 @@ fn only_table(file: &Path, zip: &ZipArchive<Cursor<&[u8]>>) -> Result<Option<usi
 
 /// All of `input`, which is packed in a file of this `length`.
 fn unpack(file: &Path, input: io::Result<impl Read>, length: u64) -> Result<Vec<u8>, DataError> {
+    bounded(file, length, |most, bytes| input?.take(most).read_to_end(bytes).map(drop))
+}
+
+/// What `read` appends, which is told how many bytes it may.
+fn bounded(
+    file: &Path,
+    length: u64,
+    read: impl FnOnce(u64, &mut Vec<u8>) -> io::Result<()>,
+) -> Result<Vec<u8>, DataError> {
     let (most, mut bytes) = (limits::max_unpacked(length).min(MAX_TEXT), Vec::new());
-    let read = input.and_then(|input| input.take(most + 1).read_to_end(&mut bytes));
-    match read.map_err(|error| damaged(file, &error))? as u64 {
+    read(most + 1, &mut bytes).map_err(|error| damaged(file, &error))?;
+    match bytes.len() as u64 {
         read if read <= most => Ok(bytes),
         _ if most == MAX_TEXT => Err(too_much_text(file)),
         _ => Err(unreadable(file)(limits::unpacks_too_far(length))),
     }
 }
 
-pub(super) fn damaged(file: &Path, error: &io::Error) -> DataError {
+pub(crate) fn damaged(file: &Path, error: &io::Error) -> DataError {
     let error = start_of(&error.to_string());
     refused(
         file,

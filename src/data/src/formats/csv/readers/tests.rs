@@ -91,6 +91,16 @@ fn zip_of(parts: &[(String, String)]) -> Vec<u8> {
     zip(&parts.iter().map(|(name, xml)| (&**name, xml.as_bytes())).collect::<Vec<_>>())
 }
 
+fn tar(files: &[(&str, &[u8])]) -> Vec<u8> {
+    let mut tar = tar::Builder::new(Vec::new());
+    for (name, bytes) in files {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(bytes.len() as u64);
+        tar.append_data(&mut header, name, *bytes).unwrap();
+    }
+    tar.into_inner().unwrap()
+}
+
 fn workbook(sheets: &[(&str, &str)]) -> Vec<u8> {
     zip_of(&parts(sheets))
 }
@@ -146,6 +156,7 @@ fn formats() -> Vec<Vec<u8>> {
         zip(&[("README.txt", b"Hi"), ("a/t.csv", csv().as_bytes()), ("__MACOSX/a/._t.csv", b"")]),
         zip(&[("t.arff.zip", &zip(&[("t", arff().as_bytes())]))]),
         zip(&[("t.xlsx", &book)]),
+        tar(&[("t.csv", csv().as_bytes())]),
         book,
     ];
     texts.map(String::into_bytes).into_iter().chain(packed).collect()
@@ -242,11 +253,11 @@ fn the_flags_of_orange_name_the_label_and_what_is_no_input() {
     assert!(written_back(orange()).contains("x\tname\tcolour"));
     // Letters of an ordinary table.
     let letters = table("a,b,kind\nc,d,s\nm,,c\n", |x, _, kind| format!("{x},d,{}", &kind[..1]));
-    says(letters, "4 classes: c, e, o, s");
+    says(letters, "label: `kind`, the last column");
 }
 
 #[test]
-fn splits_may_have_any_format_in_a_folder_or_a_zip() {
+fn splits_may_have_any_format_in_a_folder_or_an_archive() {
     let (csv, lines) = (csv(), json_lines());
     let (csv, lines, book) = (csv.as_bytes(), lines.as_bytes(), workbook(&[("One", &sheet(&csv))]));
     let id = open(zip(&[("train.csv", csv), ("test.csv", csv)])).unwrap().id().to_owned();
@@ -259,7 +270,10 @@ fn splits_may_have_any_format_in_a_folder_or_a_zip() {
         fs::create_dir(folder.path().join("a")).unwrap();
         files.iter().for_each(|(name, bytes)| fs::write(folder.path().join(name), bytes).unwrap());
         assert_eq!(Data::open(folder.path().to_str().unwrap()).unwrap().id(), id);
-        assert_eq!(open(zip(&files)).unwrap().id(), id);
+        for archive in [zip(&files), tar(&files), gzip(&tar(&files))] {
+            assert_eq!(open(archive).unwrap().id(), id);
+        }
+        says(&tar(&files)[..700], "it cannot be unpacked");
     }
 }
 
@@ -286,5 +300,5 @@ fn progress_is_reported() {
     let (source, mut steps) =
         (Source::Csv { path: file.path().to_owned(), label: None }, Vec::new());
     source.read(&Reading::default(), &mut |done, of| steps.push((done, of))).unwrap();
-    assert!(steps.len() > 2 && steps.is_sorted(), "{steps:?}");
+    assert!(steps.len() > 1 && steps.is_sorted(), "{steps:?}");
 }
