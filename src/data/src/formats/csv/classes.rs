@@ -62,17 +62,7 @@ impl Classes {
         }
         let keeps_zeros = hints.rules == Rules::Current;
         let naming = Naming { are_numbers, keeps_zeros, known: hints.classes.clone() };
-        let mut names: Vec<(f64, String)> = texts
-            .iter()
-            .map(|(text, number)| (number.unwrap_or(f64::INFINITY), naming.name(text, *number)))
-            .collect();
-        names.sort_by(|a, b| a.1.cmp(&b.1));
-        if are_numbers {
-            names.sort_by(|a, b| a.0.total_cmp(&b.0));
-        }
-        let mut names: Vec<String> = names.into_iter().map(|(_, name)| name).collect();
-        let mut seen = BTreeSet::new();
-        names.retain(|name| seen.insert(composed(name)));
+        let names = naming.sorted(&texts);
         let count = names.len();
         if count > MAX_CLASSES {
             let found =
@@ -135,6 +125,20 @@ impl Classes {
 }
 
 impl Naming {
+    /// The different names of these texts, which come with their numbers.
+    fn sorted(&self, texts: &BTreeMap<&str, Option<f64>>) -> Vec<String> {
+        let mut names: Vec<(f64, String)> = texts
+            .iter()
+            .map(|(text, number)| (number.unwrap_or(f64::INFINITY), self.name(text, *number)))
+            .collect();
+        names.sort_by(|a, b| a.1.cmp(&b.1));
+        if self.are_numbers {
+            names.sort_by(|a, b| a.0.total_cmp(&b.0));
+        }
+        let mut seen = BTreeSet::new();
+        names.into_iter().map(|(_, name)| name).filter(|name| seen.insert(composed(name))).collect()
+    }
+
     /// Numbers are named by their value and their leading zeros.
     fn name(&self, text: &str, number: Option<f64>) -> String {
         let Some(number) = number.filter(|_| self.are_numbers) else { return text.to_owned() };

@@ -95,7 +95,8 @@ pub(crate) fn too_many_columns(file: &Path) -> DataError {
 }
 
 fn too_large(file: &Path, most: &str) -> DataError {
-    refused(file, format!("it has more than {most}, the limit of a table; use a part of it"))
+    let reason = format!("it has more than {most}, the limit of a table; use a part of it");
+    refused(file, reason)
 }
 
 pub(crate) fn refused(file: &Path, reason: impl Into<String>) -> DataError {

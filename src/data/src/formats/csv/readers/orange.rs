@@ -61,8 +61,7 @@ impl Header {
         let (types, flags) = (cells(types), cells(flags));
         let roles: Vec<Role> = flags.iter().map(|it| role(it)).collect::<Option<_>>()?;
         // A list of values stands for `discrete`.
-        let is_list =
-            |cell: &str| cell.contains(' ') && !cell.contains(|it| it == '(' || it == '[');
+        let is_list = |cell: &str| cell.contains(' ') && !cell.contains(['(', '[']);
         let is_type = |cell: &&str| TYPES.contains(cell) || is_list(cell);
         let is_spelt = |cell: &&str| ["continuous", "discrete"].contains(cell);
         let has_letters = syntax.separator == b'\t' && types.iter().any(|it| it.len() == 1);
