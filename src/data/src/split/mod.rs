@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 pub(crate) use leaks::{image_leak_warning, row_leak_warning};
 use order::{Sample, hold_out};
-pub(crate) use photos::photo_groups;
+pub(crate) use photos::{in_two_classes, photo_groups};
 
 /// Names of the splits, in order of preference.
 pub(crate) const TRAIN_NAMES: [&str; 3] = ["train", "training", "trainset"];

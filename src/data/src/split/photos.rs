@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{order::Sample, thumbnail::Thumbnail};
-use crate::shape::Dims;
+use crate::{set::features::FileHash, shape::Dims, summary::counted};
 
 /// Pairs of images that are compared, at most. In larger sets only neighbours by name are.
 const MAX_PAIRS: usize = 30_000_000;
@@ -67,6 +67,26 @@ pub(crate) fn photo_groups(
         }
     }
     (groups, related)
+}
+
+/// A remark on identical files in different classes. `files` has the hash of each row that could be read.
+pub(crate) fn in_two_classes(
+    files: &[Option<FileHash>],
+    class: impl Fn(usize) -> usize,
+    path: impl Fn(usize) -> String,
+) -> Option<String> {
+    let mut rows: Vec<usize> = (0..files.len()).filter(|row| files[*row].is_some()).collect();
+    rows.sort_by_key(|row| (&files[*row], class(*row)));
+    let copies = rows.chunk_by(|a, b| files[*a] == files[*b]);
+    let pairs = copies.map(|rows| (rows[0], rows[rows.len() - 1]));
+    let pairs: Vec<_> = pairs.filter(|(one, other)| class(*one) != class(*other)).collect();
+    let (one, other) = pairs.iter().min()?;
+    Some(format!(
+        "{} in two classes or more: {} is identical to {} (keep each in one class)",
+        counted(pairs.len(), "photo"),
+        path(*one),
+        path(*other)
+    ))
 }
 
 /// The median distance of neighbours in the order of the hashes, which is a random one.

@@ -25,6 +25,8 @@ const UNSUPPORTED_IMAGES: [&str; 23] = [
     "j2k", "jp2", "jxl", "nef", "orf", "psd", "raf", "rw2", "svg", "tga",
 ];
 
+const LIST_WORDS: &str = "label train test val metadata annotation";
+
 /// Folders and files that systems and storage devices make: never part of a set.
 const SYSTEM: [&str; 16] = [
     "icon\r",
@@ -60,6 +62,23 @@ pub(super) fn unsupported_image(name: &[u8]) -> Option<&'static str> {
 
 pub(super) fn is_image(name: &[u8]) -> bool {
     ending(name, &IMAGES).is_some()
+}
+
+/// A name without the ending of an image, whether that is read or not.
+pub(super) fn without_ending(name: &str) -> &str {
+    let has_ending = is_image(name.as_bytes()) || unsupported_image(name.as_bytes()).is_some();
+    name.rsplit_once('.').filter(|_| has_ending).map_or(name, |(stem, _)| stem)
+}
+
+/// Whether a file may be a list of labels. A competition's form for the answers only looks like one.
+pub(super) fn is_list(name: &[u8]) -> bool {
+    let lower = String::from_utf8_lossy(name).to_lowercase();
+    // Sets for detection have a text for each image, so only some names count.
+    let is_named = LIST_WORDS.split(' ').any(|word| lower.contains(word))
+        && lower.bytes().filter(u8::is_ascii_digit).count() < 2;
+    !["submi", "predict"].iter().any(|word| lower.contains(word))
+        && (ending(name, &["csv", "tsv", "jsonl", "ndjson"]).is_some()
+            || is_named && ending(name, &["txt", "json"]).is_some())
 }
 
 /// Whether version 0.1.0 read it.

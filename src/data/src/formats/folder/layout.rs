@@ -29,6 +29,8 @@ const EXTRAS: &str =
 const MONTHS: &str =
     "january february march april may june july august september october november december";
 
+pub(super) const SEVERAL_SETS: &str = "more than one folder with a train/";
+
 pub(super) struct Layout<S> {
     /// The entries of each split: its classes, and stray files. A class may have several folders.
     pub(super) splits: [Option<Vec<Entry<S>>>; 2],
@@ -84,9 +86,7 @@ impl<T: FileTree> Finder<'_, T> {
             with_images.iter().filter_map(|it| Some((*it, self.splits(&self.list(it))?)));
         let inner = match (sets.next(), &with_images[..]) {
             (Some(_), _) if sets.next().is_some() => {
-                return Err(self
-                    .tree
-                    .layout_error("more than one folder with a train/".to_owned()));
+                return Err(self.tree.layout_error(SEVERAL_SETS.to_owned()));
             }
             (Some(set), _) => Some(set),
             (None, []) => None,

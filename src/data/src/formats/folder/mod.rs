@@ -1,4 +1,5 @@
-//! Image files in a folder, a .zip, a .tar or a .tar.gz: `CLASS/`, or `train/CLASS/` and `test/CLASS/`.
+//! Image files in a folder, a .zip, a .tar or a .tar.gz: `CLASS/`, or `train/CLASS/` and `test/CLASS/`, or
+//! with their labels in a list or in their names.
 
 mod archive;
 mod archive_index;
@@ -6,6 +7,7 @@ mod decode;
 mod directory;
 mod file_names;
 mod file_tree;
+mod labels;
 mod layout;
 mod pixel_buffer;
 mod samples;
@@ -28,16 +30,16 @@ use crate::{
 use archive::Archive;
 use directory::Directory;
 use file_tree::FileTree;
-use walk::inventory;
-use zip_file::ZipFile;
+use labels::{LABELS_REMARK, inventory};
+use zip_file::{ZIP_REMARK, ZipFile};
 
 /// Evaluates `$body` with `$tree` bound to the folder or archive at `$path`.
 macro_rules! with_tree {
-    ($path:expr, |$tree:ident| $body:expr) => {
+    ($path:expr, $hints:expr, |$tree:ident| $body:expr) => {
         if $path.is_dir() {
             Directory::open($path).and_then(|$tree| $body)
         } else if file_type::of_file($path).is == file_type::ZIP {
-            ZipFile::open($path).and_then(|$tree| $body)
+            ZipFile::open($path, $hints).and_then(|$tree| $body)
         } else {
             expect_type($path, &[file_type::GZIP, file_type::TAR])
                 .and_then(|()| Archive::open($path))
@@ -52,7 +54,16 @@ pub(super) fn open(
     hints: &Hints,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    with_tree!(path, |tree| samples::load(&tree, reading, hints, watch))
+    with_tree!(path, hints, |tree| samples::load(&tree, reading, hints, watch))
+}
+
+impl Data {
+    /// Whether version 0.2.0 may have made another set of the same image files.
+    #[doc(hidden)]
+    pub fn has_newer_layout(&self) -> bool {
+        let is_newer = |it: &String| it.starts_with(LABELS_REMARK) || it.starts_with(ZIP_REMARK);
+        self.remarks().iter().any(is_newer)
+    }
 }
 
 /// Whether the path is a folder or an archive.
@@ -86,7 +97,7 @@ pub fn visit_images(
     most: usize,
     each: &mut OnFound<'_>,
 ) -> Result<Vec<String>, DataError> {
-    with_tree!(path, |tree| visit(&tree, by_class, most, each))
+    with_tree!(path, &Hints::default(), |tree| visit(&tree, by_class, most, each))
 }
 
 fn visit<T: FileTree>(
@@ -130,7 +141,8 @@ pub fn images_below(
     each: &mut OnImage<'_>,
 ) -> Option<Result<Option<String>, DataError>> {
     let batch_size = if path.is_dir() { 1 } else { usize::MAX };
-    is_container(path).then(|| with_tree!(path, |tree| read_all(&tree, batch_size, each)))
+    is_container(path)
+        .then(|| with_tree!(path, &Hints::default(), |tree| read_all(&tree, batch_size, each)))
 }
 
 /// An archive is one batch. A folder is read file by file, so that an unreadable file does not stop the rest.
@@ -154,7 +166,7 @@ fn read_all<T: FileTree>(
 /// Raise this when decoding changes, to invalidate cached sets.
 const PIXEL_VERSION: u32 = 3;
 
-/// A cache key from the paths, sizes and modification times of the files.
+/// A cache key from the paths, sizes and modification times of the files, and from their labels.
 pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<String> {
     let mut all = blake3::Hasher::new();
     all.update(format!("{PIXEL_VERSION} {reading:?}").as_bytes());
@@ -167,7 +179,9 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
     if path.is_dir() {
         let found = inventory(&Directory::open(path).ok()?, reading.test_only, hints).ok()?;
         found.splits.iter().flatten().try_for_each(|image| add(&image.location))?;
-        let rest = (found.classes, found.prefixes, found.has_test_split, found.remarks);
+        // A list can change the labels and the split of the same files.
+        let labels = found.splits.map(|it| it.iter().map(|image| image.class).collect::<Vec<_>>());
+        let rest = (labels, found.classes, found.prefixes, found.has_test_split, found.remarks);
         all.update(format!("{rest:?}").as_bytes());
     } else {
         add(&path.canonicalize().ok()?)?;

@@ -3,13 +3,14 @@
 //! Rule: with a test split, images are ordered by name. Otherwise file hashes decide the order and the split,
 //! and names matter only if they mark copies or frames.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, mem::take};
 
 use super::{
     decode::decode_all,
     file_tree::FileTree,
+    labels::inventory,
     pixel_buffer::{Abort, PixelBuffer, check_split},
-    walk::{Image, Inventory, inventory},
+    walk::{Image, Inventory},
 };
 use crate::{
     conventions::Conventions,
@@ -42,15 +43,15 @@ pub(super) fn load<T: FileTree>(
     hints: &Hints,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    let Inventory { classes, splits: [train, test], prefixes, has_test_split, mut remarks } =
-        inventory(tree, reading.test_only, hints)?;
-    let train_count = train.len();
+    let mut set = inventory(tree, reading.test_only, hints)?;
+    let ([train, test], mut remarks) = (take(&mut set.splits), take(&mut set.remarks));
+    let (train_count, classes, has_test_split) = (train.len(), &set.classes, set.has_test_split);
     let share = if has_test_split { 0.0 } else { reading.share() };
     let split = larger_split(train_count, share).max(test.len());
     let images: Vec<Image<T::Location>> = train.into_iter().chain(test).collect();
     let (mut buffer, bits) =
         decode_uniform(tree, &images, split, reading, hints, &mut remarks, watch)?;
-    let (hashes, side) = (std::mem::take(&mut buffer.hashes), buffer.usual_side());
+    let (hashes, side) = (take(&mut buffer.hashes), buffer.usual_side());
     let place = |row: usize| {
         let Image { class, name, .. } = &images[row];
         let key = if has_test_split { name.as_slice() } else { hashes[row].as_ref()?.as_slice() };
@@ -71,10 +72,10 @@ pub(super) fn load<T: FileTree>(
         }
         _ => hold_out(samples, reading.share()),
     };
+    let path = |row: usize| path_of(&set, usize::from(row >= train_count), &images[row]);
+    remarks.extend(split::in_two_classes(&hashes, |row| images[row].class, path));
     if let Some((row, flaw)) = buffer.first.take() {
-        let (prefix, image) = (&prefixes[usize::from(row >= train_count)], &images[row]);
-        let name = format!("{prefix}{}/{}", shown(&classes[image.class]), shown_bytes(&image.name));
-        let more = buffer.unusable - 1;
+        let (name, more) = (path(row), buffer.unusable - 1);
         // Unusable images are an error only if they empty a class or the test split.
         if splits[1].is_empty() || images.iter().any(|image| !labels.contains(&image.class)) {
             return Err(DataError::Image { set: tree.path().to_owned(), name, flaw, more });
@@ -92,8 +93,14 @@ pub(super) fn load<T: FileTree>(
     let (dims, splits) = into_splits(tree, buffer, splits)?;
     remarks.extend(split::image_leak_warning(&splits, dims));
     let conventions = Conventions { bits, ..Conventions::default() };
-    let data = Data::of_images("folder", dims, &classes, classes.len(), splits);
+    let data = Data::of_images("folder", dims, classes, classes.len(), splits);
     Ok(data.with_remarks(remarks).with_files(files, side).with_conventions(conventions))
+}
+
+/// An image's path in the set, for a message.
+fn path_of<S>(set: &Inventory<S>, split: usize, image: &Image<S>) -> String {
+    let folder = set.has_class_folders.then(|| format!("{}/", shown(&set.classes[image.class])));
+    format!("{}{}{}", set.prefixes[split], folder.unwrap_or_default(), shown_bytes(&image.name))
 }
 
 /// The images at one size and depth, and the bits that 16-bit images use if fewer than all. `split` is the

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    file_names::{LeftOut, is_ignored, is_image, is_legacy_image},
+    file_names::{LeftOut, is_ignored, is_image, is_legacy_image, is_list},
     file_tree::{Entry, FileTree, Kind},
     layout::{self, Layout},
 };
@@ -17,6 +17,9 @@ use crate::{
 
 /// Nesting of folders below a class.
 const MAX_DEPTH: usize = 32;
+
+/// Lists of labels that are read. Further ones count as other files.
+const MAX_LISTS: usize = 64;
 
 /// An image file; `name` is its path below the folder of its class.
 pub(super) struct Image<S> {
@@ -32,9 +35,32 @@ pub(super) struct Inventory<S> {
     pub(super) splits: [Vec<Image<S>>; 2],
     /// The path prefix of each split.
     pub(super) prefixes: [String; 2],
+    /// If not, the names of the images follow the prefix at once.
+    pub(super) has_class_folders: bool,
     /// If not, all images are in the first split.
     pub(super) has_test_split: bool,
     pub(super) remarks: Vec<String>,
+}
+
+/// What a search for class folders has met, whether or not they make a set.
+#[derive(Default)]
+pub(super) struct Seen {
+    /// The folders that would be the classes.
+    pub(super) classes: Vec<String>,
+    /// Whether they lie in a folder with the very name of a split, as those of a project do.
+    pub(super) is_in_split: bool,
+    /// Whether the search ended at a fault that other labels would only hide.
+    pub(super) has_fault: bool,
+    /// Whether there may be a list of labels.
+    pub(super) has_list: bool,
+}
+
+/// All files, named by their whole paths.
+pub(super) struct Survey<S> {
+    pub(super) images: Vec<Image<S>>,
+    /// Files that may be lists of labels.
+    pub(super) lists: Vec<Image<S>>,
+    pub(super) left: LeftOut,
 }
 
 struct Walk<'a, T: FileTree> {
@@ -44,6 +70,9 @@ struct Walk<'a, T: FileTree> {
     /// Names of the folders that are not looked into.
     others: BTreeSet<Vec<u8>>,
     folders: usize,
+    seen: Seen,
+    /// Collects the lists of labels, if they are wanted.
+    lists: Option<Vec<Image<T::Location>>>,
 }
 
 /// The sorted class names of a split, and its images.
@@ -52,21 +81,48 @@ type SplitFiles<S> = (Vec<String>, Vec<Image<S>>);
 /// Images, and a remark on the other files.
 type Listing<S> = (Vec<Image<S>>, Option<String>);
 
-/// Lists a set. With `test_only` it may lack `train/`; then the classes are those of `test/`.
-pub(super) fn inventory<T: FileTree>(
+/// Lists a set whose classes are folders. With `test_only` it may lack `train/`; then the classes are those
+/// of `test/`.
+pub(super) fn by_folders<T: FileTree>(
     tree: &T,
     test_only: bool,
     hints: &Hints,
-) -> Result<Inventory<T::Location>, DataError> {
+) -> (Result<Inventory<T::Location>, DataError>, Seen) {
     let mut walk = Walk::new(tree, hints.is_legacy());
+    let found = inventory(&mut walk, test_only, hints);
+    let has_several_sets =
+        matches!(&found, Err(DataError::Layout { reason, .. }) if reason == layout::SEVERAL_SETS);
+    (found, Seen { has_fault: has_several_sets || walk.seen.has_fault, ..walk.seen })
+}
+
+pub(super) fn survey<T: FileTree>(tree: &T) -> Result<Survey<T::Location>, DataError> {
+    let (mut walk, mut images) =
+        (Walk { lists: Some(Vec::new()), ..Walk::new(tree, false) }, Vec::new());
+    walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
+    Ok(Survey { images, lists: walk.lists.unwrap_or_default(), left: walk.left })
+}
+
+fn inventory<T: FileTree>(
+    walk: &mut Walk<'_, T>,
+    test_only: bool,
+    hints: &Hints,
+) -> Result<Inventory<T::Location>, DataError> {
+    let tree = walk.tree;
     let Layout { splits: [train, test], prefixes, others, remark } =
         layout::find(tree, test_only, hints)?;
     others.iter().for_each(|entry| walk.leave_out(&entry.name, entry.kind));
     let (first, has_test) = (usize::from(train.is_none()), test.is_some());
+    walk.seen.is_in_split = matches!(prefixes[first].as_str(), "train/" | "test/");
     let splits = [
-        walk.split(&prefixes[0], true, train.unwrap_or_default())?,
-        walk.split(&prefixes[1], false, test.unwrap_or_default())?,
+        walk.split(&prefixes[0], true, train.unwrap_or_default()),
+        walk.split(&prefixes[1], false, test.unwrap_or_default()),
     ];
+    walk.seen.has_fault = splits.iter().any(Result::is_err);
+    let [train, test] = splits;
+    let splits = [train?, test?];
+    if first == 1 {
+        walk.seen.classes.clone_from(&splits[1].0);
+    }
     // Evaluation needs no training images.
     for ((prefix, (_, images)), is_needed) in
         prefixes.iter().zip(&splits).zip([!test_only, has_test])
@@ -92,7 +148,14 @@ pub(super) fn inventory<T: FileTree>(
         [remark, tested, empty_classes(&classes, &splits[first].1), walk.unused(), tree.remark()];
     let remarks = remarks.into_iter().flatten().collect();
     let [train, test] = splits.map(|split| label(tree, &classes, split, &prefixes[1]));
-    Ok(Inventory { classes, splits: [train?, test?], prefixes, has_test_split: has_test, remarks })
+    Ok(Inventory {
+        classes,
+        splits: [train?, test?],
+        prefixes,
+        has_class_folders: true,
+        has_test_split: has_test,
+        remarks,
+    })
 }
 
 /// All images, regardless of the layout.
@@ -133,7 +196,8 @@ fn label<T: FileTree>(
 
 impl<'a, T: FileTree> Walk<'a, T> {
     fn new(tree: &'a T, is_legacy: bool) -> Self {
-        Self { tree, is_legacy, left: LeftOut::default(), others: BTreeSet::new(), folders: 0 }
+        let (left, others, seen) = Default::default();
+        Self { tree, is_legacy, left, others, folders: 0, seen, lists: None }
     }
 
     /// A remark on the files and folders that are left out.
@@ -146,8 +210,13 @@ impl<'a, T: FileTree> Walk<'a, T> {
         (!parts.is_empty()).then(|| parts.join("; "))
     }
 
+    fn wants_list(&self, name: &[u8]) -> bool {
+        self.lists.as_ref().is_some_and(|lists| lists.len() < MAX_LISTS) && is_list(name)
+    }
+
     /// A file or a folder that is in no class.
     fn leave_out(&mut self, name: &[u8], kind: Kind) {
+        self.seen.has_list |= kind == Kind::File && is_list(name);
         match kind {
             _ if is_ignored(name) => {}
             Kind::File if is_image(name) => {
@@ -183,6 +252,13 @@ impl<'a, T: FileTree> Walk<'a, T> {
                     classes.len(),
                     &mut images,
                 )?;
+            }
+            if is_train
+                && (images.len() > before
+                    || self.left.total() == left
+                    || self.left.images() > unread)
+            {
+                self.seen.classes.push(String::from_utf8_lossy(&parts[0].name).into_owned());
             }
             if images.len() > before || is_train && self.left.total() == left {
                 let text = String::from_utf8(parts[0].name.clone());
@@ -235,6 +311,10 @@ impl<'a, T: FileTree> Walk<'a, T> {
                         return Err(self.tree.layout_error(reason));
                     }
                     images.push(Image { class, name: [prefix, &name].concat(), location });
+                }
+                Kind::File if self.wants_list(&name) => {
+                    let list = Image { class, name: [prefix, &name].concat(), location };
+                    self.lists.get_or_insert_default().push(list);
                 }
                 Kind::Folder
                     if ancestors.iter().any(|inner| self.tree.is_loop(&location, inner)) =>

@@ -7,61 +7,140 @@ use std::{
     path::Path,
 };
 
+use zip::result::ZipError;
+
 use super::{
     archive_index::{Index, MAX_PATH, Node},
     file_tree::{Entry, FileTree, OnFile},
 };
 use crate::{
     error::{DataError, unreadable},
-    formats::zip_archive::{self, Archive},
+    formats::zip_archive::{
+        self, Archive,
+        code_page::{CodePage, Words},
+    },
     limits::{self, MAX_FILE},
     picture::ImageFlaw,
+    source::hints::{Hints, Rules},
     text::shown,
 };
+
+/// The start of the remarks on what version 0.2.0 read in another way.
+pub(super) const ZIP_REMARK: &str = "in the zip,";
+
+/// Links that are followed. Each is unpacked and keeps its target in memory.
+const MAX_LINKS: usize = 100_000;
+
+/// The flag of an entry whose name is UTF-8.
+const IS_UTF8: u16 = 1 << 11;
 
 pub(super) struct ZipFile<'a> {
     path: &'a Path,
     archive: RefCell<Archive>,
     index: Index,
     max_unpacked: u64,
+    remark: Option<String>,
+    /// Earlier versions refused the whole archive.
+    skips_damaged: bool,
+}
+
+/// How names are read that the archive does not mark as UTF-8.
+struct Names {
+    page: CodePage,
+    /// Whether those that are valid UTF-8 are so only by chance.
+    are_all: bool,
 }
 
 impl<'a> ZipFile<'a> {
-    pub(super) fn open(path: &'a Path) -> Result<Self, DataError> {
+    pub(super) fn open(path: &'a Path, hints: &Hints) -> Result<Self, DataError> {
         let file = File::open(path).map_err(unreadable(path))?;
         let length = file.metadata().map_err(unreadable(path))?.len();
         let mut archive = zip_archive::open(file).map_err(|it| damaged(path, it))?;
-        let index = index(&mut archive, length).map_err(|it| damaged(path, it))?;
-        let max_unpacked = limits::max_unpacked(length);
-        Ok(Self { path, archive: RefCell::new(archive), index, max_unpacked })
+        let is_current = hints.rules == Rules::Current;
+        let names = is_current.then(|| Names::guess(&archive, &hints.classes)).flatten();
+        let (index, links) = index(&mut archive, length, names.as_ref(), is_current)
+            .map_err(|it| damaged(path, it))?;
+        let advice = "if they look wrong, unpack it and use the folder";
+        let remarks = [
+            names.map(|it| format!("{ZIP_REMARK} names are read as {} ({advice})", it.page.name)),
+            (links > 0).then(|| format!("{ZIP_REMARK} links to its own files are followed")),
+        ];
+        Ok(Self {
+            path,
+            archive: RefCell::new(archive),
+            index,
+            max_unpacked: limits::max_unpacked(length),
+            remark: remarks.into_iter().flatten().reduce(|one, other| format!("{one}; {other}")),
+            skips_damaged: is_current,
+        })
+    }
+}
+
+impl Names {
+    /// `None` if all names are UTF-8.
+    fn guess(archive: &Archive, known: &[String]) -> Option<Self> {
+        let (mut all, mut invalid, mut has_invalid) = (Words::default(), Words::default(), false);
+        let entries = (0..archive.len()).filter_map(|at| archive.by_index_data(at).ok());
+        for entry in entries.filter(|it| it.flags().as_u16() & IS_UTF8 == 0) {
+            all.add(entry.name_raw());
+            if std::str::from_utf8(entry.name_raw()).is_err() {
+                invalid.add(entry.name_raw());
+                has_invalid = true;
+            }
+        }
+        let are_all = !all.are_mostly_utf8();
+        let words = if are_all { all } else { invalid };
+        has_invalid.then(|| Self { page: words.code_page(known), are_all })
     }
 
-    /// `None` if the file is too large.
-    fn unpack(&self, position: usize) -> io::Result<Option<Vec<u8>>> {
-        let mut archive = self.archive.borrow_mut();
-        let (file, mut bytes) = (archive.by_index(position)?, Vec::new());
-        let size = file.size();
-        if size > MAX_FILE {
-            return Ok(None);
-        }
-        // The byte beyond the end makes the library compare the checksum.
-        match file.take(size + 1).read_to_end(&mut bytes)? as u64 == size {
-            true => Ok(Some(bytes)),
-            false => Err(io::Error::other("a file does not have its stated size")),
+    fn read(&self, name: &[u8], flags: u16) -> String {
+        match std::str::from_utf8(name) {
+            Ok(name) if !self.are_all || flags & IS_UTF8 != 0 => name.to_owned(),
+            Ok(_) | Err(_) => self.page.decode(name).into_owned(),
         }
     }
+}
+
+/// `None` if the file has more than `most` bytes.
+fn unpack(archive: &mut Archive, position: usize, most: u64) -> Result<Option<Vec<u8>>, ZipError> {
+    let (file, mut bytes) = (archive.by_index(position)?, Vec::new());
+    let size = file.size();
+    if size > most {
+        return Ok(None);
+    }
+    // The byte beyond the end makes the library compare the checksum.
+    match file.take(size + 1).read_to_end(&mut bytes)? as u64 == size {
+        true => Ok(Some(bytes)),
+        false => Err(io::Error::other("a file does not have its stated size").into()),
+    }
+}
+
+/// Whether one file is to blame, rather than the disk, a password or a method of packing.
+fn is_damage(error: &ZipError) -> bool {
+    let ZipError::Io(error) = error else { return matches!(error, ZipError::InvalidArchive(_)) };
+    error.raw_os_error().is_none() && error.kind() != io::ErrorKind::Unsupported
 }
 
 fn damaged(path: &Path, source: io::Error) -> DataError {
     DataError::Archive { file: path.to_owned(), source }
 }
 
-fn index(archive: &mut Archive, length: u64) -> io::Result<Index> {
-    let (mut index, mut total) = (Index::new(), 0_u64);
+/// The entries by name, and the number of links among them.
+fn index(
+    archive: &mut Archive,
+    length: u64,
+    names: Option<&Names>,
+    follows_links: bool,
+) -> io::Result<(Index, usize)> {
+    let (mut index, mut total, mut links) = (Index::new(), 0_u64, 0);
     for position in 0..archive.len() {
-        let file = archive.by_index_raw(position)?;
+        let file = archive.by_index_data(position)?;
+        let name = match names {
+            Some(names) => names.read(file.name_raw(), file.flags().as_u16()),
+            None => file.name()?.into_owned(),
+        };
         // Some Windows programs separate folders with backslashes.
-        let name = file.name()?.replace('\\', "/");
+        let (name, is_link) = (name.replace('\\', "/"), file.is_symlink());
         total = total.saturating_add(file.size());
         let added = match () {
             () if name.len() > MAX_PATH => return Err(io::Error::other("a path is too long")),
@@ -69,12 +148,17 @@ fn index(archive: &mut Archive, length: u64) -> io::Result<Index> {
                 return Err(limits::unpacks_too_far(length));
             }
             () if name.ends_with('/') => index.add_folder(name.as_bytes()).map(drop),
-            () if file.is_symlink() => index.add(name.as_bytes(), Node::Other),
+            () if is_link && follows_links && links < MAX_LINKS => {
+                links += 1;
+                let target = unpack(archive, position, MAX_PATH as u64).ok().flatten();
+                index.add_symlink(name.as_bytes(), &target.unwrap_or_default())
+            }
+            () if is_link => index.add(name.as_bytes(), Node::Other),
             () => index.add(name.as_bytes(), Node::File(position)),
         };
         added.map_err(|reason| io::Error::other(format!("{} {reason}", shown(&name))))?;
     }
-    Ok(index)
+    Ok((index, links))
 }
 
 impl FileTree for ZipFile<'_> {
@@ -98,8 +182,15 @@ impl FileTree for ZipFile<'_> {
 
     fn read(&self, files: &[&usize], each: &mut OnFile<'_>) -> Result<(), DataError> {
         for (at, position) in files.iter().enumerate() {
-            let bytes = self.unpack(**position).map_err(|it| damaged(self.path, it))?;
-            if !each(at, bytes.as_deref().ok_or(ImageFlaw::Heavy)) {
+            let bytes = match unpack(&mut self.archive.borrow_mut(), **position, MAX_FILE) {
+                Ok(bytes) => bytes.ok_or(ImageFlaw::Heavy),
+                Err(error) if self.skips_damaged && is_damage(&error) => {
+                    Err(ImageFlaw::Damaged("it cannot be unpacked".to_owned()))
+                }
+                Err(ZipError::Io(error)) => return Err(damaged(self.path, error)),
+                Err(error) => return Err(damaged(self.path, error.into())),
+            };
+            if !each(at, bytes.as_deref().map_err(ImageFlaw::clone)) {
                 break;
             }
         }
@@ -111,6 +202,6 @@ impl FileTree for ZipFile<'_> {
     }
 
     fn remark(&self) -> Option<String> {
-        None
+        self.remark.clone()
     }
 }

@@ -5,6 +5,7 @@
 //!
 //! Rule: an archive is read whole or refused.
 
+pub(super) mod code_page;
 mod directory;
 mod end_record;
 mod patched;

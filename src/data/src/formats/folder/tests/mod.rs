@@ -3,6 +3,7 @@
 mod layouts;
 mod limits;
 mod oddities;
+mod zips;
 
 use std::fs;
 

@@ -1,0 +1,118 @@
+//! Sorts labelled images into classes and splits.
+
+use std::collections::BTreeSet;
+
+use super::words::{Path, Role, common_folder};
+use crate::{
+    error::DataError,
+    formats::folder::{
+        file_tree::FileTree,
+        walk::{Image, Inventory, Survey},
+    },
+    limits::MAX_CLASSES,
+    summary::{counted, listed},
+    text::{position, shown, shown_bytes},
+};
+
+/// The start of the remark on labels that are not folders.
+pub(in crate::formats::folder) const LABELS_REMARK: &str = "the labels are taken from";
+
+/// What a reader of labels has found.
+pub(super) struct Labels {
+    /// The label and the split of each image, if it has a label.
+    pub(super) of_images: Vec<Option<(String, Role)>>,
+    /// Completes "the labels are taken from".
+    pub(super) origin: String,
+    /// Whether the files themselves call them labels.
+    pub(super) are_certain: bool,
+    /// The number of lists that were used.
+    pub(super) lists: usize,
+    pub(super) remark: Option<String>,
+}
+
+pub(super) fn assemble<T: FileTree>(
+    tree: &T,
+    Survey { images, lists, mut left }: Survey<T::Location>,
+    paths: &[Path],
+    labels: Labels,
+    test_only: bool,
+) -> Result<Inventory<T::Location>, DataError> {
+    let roles: BTreeSet<Role> = labels.of_images.iter().flatten().map(|it| it.1).collect();
+    let (train, test) = (roles.first().copied(), roles.last().copied());
+    // A test split alone is all there is to train on, but for an evaluation it stays what it is.
+    let is_tested_only = test_only && train != Some(Role::Train);
+    let train = train.filter(|_| !is_tested_only);
+    let test = test.filter(|it| Some(*it) != train);
+    let classes = classes(tree, &labels, train.or(test), test_only)?;
+    let (mut splits, mut unlabelled) = ([Vec::new(), Vec::new()], BTreeSet::new());
+    for ((image, label), path) in images.into_iter().zip(&labels.of_images).zip(paths) {
+        match label {
+            None => {
+                left.count("without a label");
+                unlabelled.insert(path.text.split_once('/').map(|it| it.0));
+            }
+            Some((_, role)) if ![train, test].contains(&Some(*role)) => {
+                left.count("for validation");
+            }
+            Some((label, role)) => {
+                let class = classes.binary_search(label).ok().or_else(|| position(&classes, label));
+                let class = class.ok_or_else(|| {
+                    let reason =
+                        format!("the class {} is only among the test images", shown(label));
+                    refusal(tree, format!("{reason}; add some to train on, or remove it"))
+                })?;
+                splits[usize::from(Some(*role) == test)].push(Image { class, ..image });
+            }
+        }
+    }
+    (labels.lists..lists.len()).for_each(|_| left.count("not images"));
+    let prefixes = splits.each_mut().map(|split| take_folder(split));
+    let folders: Vec<_> = unlabelled.iter().flatten().map(|it| format!("{}/", shown(it))).collect();
+    let tested = test.map(|_| match &prefixes {
+        [one, other] if one != other && !other.is_empty() => format!("those in {other}"),
+        _ => "those that are marked so".to_owned(),
+    });
+    let remarks = [
+        Some(format!("{LABELS_REMARK} {}", labels.origin)),
+        labels.remark,
+        tested.map(|those| format!("the test images are {those}")),
+        left.in_words(),
+        (!folders.is_empty())
+            .then(|| format!("images without a label are in {}", listed(folders.into_iter()))),
+        left.advice().map(str::to_owned),
+        tree.remark(),
+    ];
+    let remarks = remarks.into_iter().flatten().collect();
+    let has_test_split = test.is_some();
+    Ok(Inventory { classes, splits, prefixes, has_class_folders: false, has_test_split, remarks })
+}
+
+/// The sorted labels of one split.
+fn classes(
+    tree: &impl FileTree,
+    labels: &Labels,
+    split: Option<Role>,
+    test_only: bool,
+) -> Result<Vec<String>, DataError> {
+    let own = labels.of_images.iter().flatten().filter(|it| Some(it.1) == split);
+    let names: BTreeSet<&String> = own.map(|it| &it.0).collect();
+    let least = if test_only { 1 } else { 2 };
+    if !(least..=MAX_CLASSES).contains(&names.len()) {
+        let (found, origin) = (counted(names.len(), "class"), &labels.origin);
+        let reason = format!("{found} in {origin}, where {least} to {MAX_CLASSES} are needed");
+        return Err(refusal(tree, format!("{reason}; change the labels, or use other images")));
+    }
+    Ok(names.into_iter().cloned().collect())
+}
+
+/// Takes the folder that the images share from their names, and returns it.
+fn take_folder<S>(images: &mut [Image<S>]) -> String {
+    let folder = common_folder(images.iter().map(|it| &it.name[..])).to_vec();
+    images.iter_mut().for_each(|image| drop(image.name.drain(..folder.len())));
+    shown_bytes(&folder)
+}
+
+/// An error about the labels. `reason` also says what to do.
+pub(super) fn refusal(tree: &impl FileTree, reason: String) -> DataError {
+    DataError::Table { file: tree.path().to_owned(), place: String::new(), reason }
+}

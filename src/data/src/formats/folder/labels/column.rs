@@ -1,0 +1,226 @@
+//! Finds the labels among the columns of a list: in one column, or as a 1 in the column of each class.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use csv::StringRecord;
+
+use super::words::{Role, has, words};
+use crate::{limits::MAX_CLASSES, summary::listed, text::shown};
+
+/// The names of a label column, in order of preference. Words such as `id` and `name` may follow.
+const LABELS: [&str; 3] = [
+    "label",
+    "label labels class classes classname target",
+    "category categories species breed diagnosis dx level grade tag tags emotion disease defect",
+];
+/// The names of a column that gives the split.
+const SPLITS: &str = "split set subset usage partition dataset data phase";
+/// Words in the names of columns that describe the file or its origin.
+const OTHERS: &str = "width height size xmin xmax ymin ymax fold kfold index unnamed url license licence \
+                      author source date time age price score caption prompt description patient";
+/// With fewer rows, labels need not repeat.
+const FEW_ROWS: usize = 12;
+/// The length of a label, and of a header, which may be one.
+pub(super) const MAX_LABEL: usize = 255;
+
+/// The rows of a list that name an image.
+pub(super) struct Rows<'a> {
+    pub(super) header: Vec<String>,
+    /// The column with the names of the images.
+    pub(super) names: usize,
+    pub(super) rows: Vec<&'a StringRecord>,
+}
+
+pub(super) struct Column {
+    /// The label of each row; empty if it has none.
+    pub(super) labels: Vec<String>,
+    /// Completes "the labels are taken from ... of FILE".
+    pub(super) name: String,
+    /// Whether its header or its form says that it has labels.
+    pub(super) is_certain: bool,
+}
+
+/// Why a list gives no labels. The text completes the sentence "FILE ...".
+pub(super) enum Lack {
+    /// It is about something else.
+    NoLabels,
+    /// It may have labels, and another list may have better ones.
+    Unclear(String),
+    /// It has labels that cannot be used.
+    Unusable(String),
+}
+
+/// The split that a cell in a column of this name stands for.
+pub(super) fn role_in(header: &str, cell: &str) -> Option<Role> {
+    match (&words(header)[..], bit(cell)) {
+        ([is, split], Some(bit)) if is == "is" => match (Role::of(split)?, bit) {
+            (role, true) => Some(role),
+            (Role::Train, false) => Some(Role::Test),
+            (Role::Validation | Role::Test, false) => Some(Role::Train),
+        },
+        (words, _) if words.iter().any(|it| has(SPLITS, it)) => Role::of(cell),
+        _ => None,
+    }
+}
+
+fn bit(cell: &str) -> Option<bool> {
+    match cell {
+        "1" | "1.0" | "true" | "True" | "TRUE" => Some(true),
+        "0" | "0.0" | "false" | "False" | "FALSE" => Some(false),
+        _ => None,
+    }
+}
+
+fn rank(header: &str) -> Option<usize> {
+    let words = words(header);
+    // `class_0` and `class_1` are columns of single classes.
+    let (first, rest) = words.split_first().filter(|_| !header.contains(char::is_numeric))?;
+    match rest {
+        [] => LABELS.iter().position(|names| has(names, first)),
+        [last] if has("id name idx index", last) => {
+            LABELS.iter().position(|names| has(names, first)).map(|rank| rank.max(1))
+        }
+        [last] => has("label labels class", last).then_some(2),
+        _ => None,
+    }
+}
+
+impl Rows<'_> {
+    fn cells(&self, column: usize) -> impl Iterator<Item = &str> {
+        self.rows.iter().map(move |row| row.get(column).unwrap_or_default())
+    }
+
+    fn values(&self, column: usize) -> BTreeSet<&str> {
+        self.cells(column).filter(|it| !it.is_empty()).collect()
+    }
+
+    fn name_of(&self, row: usize) -> String {
+        format!("{:.100}", shown(self.rows[row].get(self.names).unwrap_or_default()))
+    }
+
+    fn title(&self, column: usize) -> String {
+        match self.header[column].as_str() {
+            "" => (column + 1).to_string(),
+            name => format!("`{:.100}`", shown(name)),
+        }
+    }
+
+    pub(super) fn labels(&self) -> Result<Column, Lack> {
+        let is_split = |at: usize| self.cells(at).all(|it| role_in(&self.header[at], it).is_some());
+        let is_used = |at: &usize| {
+            *at != self.names && self.cells(*at).any(|it| !it.is_empty()) && !is_split(*at)
+        };
+        let others: Vec<usize> = (0..self.header.len()).filter(is_used).collect();
+        let is_flag = |at: &usize| {
+            !self.header[*at].is_empty()
+                && self.cells(*at).all(|it| it.is_empty() || bit(it).is_some())
+        };
+        let flags: Vec<usize> = others.iter().copied().filter(is_flag).collect();
+        let best = others.iter().filter_map(|at| rank(&self.header[*at])).min();
+        let has_one = |row: &&&StringRecord| {
+            flags.iter().filter(|at| row.get(**at).and_then(bit) == Some(true)).count() == 1
+        };
+        // Among other columns, flags may as well describe the image.
+        let are_classes = flags.len() == others.len() && best.is_none_or(|best| best > 1)
+            || best.is_none() && self.rows.iter().filter(has_one).count() * 2 > self.rows.len();
+        if flags.len() > 1 && are_classes {
+            return self.one_hot(&flags);
+        }
+        let may_be = |at: &usize| match best {
+            Some(_) => rank(&self.header[*at]) == best,
+            None => self.could_be_classes(*at, others.len() == 1),
+        };
+        let candidates: Vec<usize> = others.iter().copied().filter(may_be).collect();
+        let first = *candidates.first().ok_or(Lack::NoLabels)?;
+        if !candidates[1..].iter().all(|at| self.are_alike(first, *at)) {
+            let names = listed(candidates.iter().map(|at| self.title(*at)));
+            let why = format!(
+                "has several columns that may be the class ({names}); name the right one `label`"
+            );
+            return Err(if best.is_some() { Lack::Unusable(why) } else { Lack::Unclear(why) });
+        }
+        // Of a class's number and its name, the name tells more.
+        let named = others.iter().copied().filter(|at| rank(&self.header[*at]).is_some());
+        let is_text = |at: &usize| self.cells(*at).any(|it| it.contains(char::is_alphabetic));
+        let mut twins = candidates.iter().copied().chain(named).filter(is_text);
+        self.single(twins.find(|at| self.are_alike(first, *at)).unwrap_or(first), best.is_some())
+    }
+
+    fn could_be_classes(&self, column: usize, is_alone: bool) -> bool {
+        let values = self.values(column);
+        let repeats = values.len() * 2 <= self.rows.len();
+        let fits =
+            (2..=MAX_CLASSES).contains(&values.len()) && !values.iter().any(|it| is_quantity(it));
+        (repeats && (fits || is_alone) || is_alone && self.rows.len() < FEW_ROWS)
+            && !words(&self.header[column]).iter().any(|it| has(OTHERS, it))
+    }
+
+    /// Whether two columns sort the rows in the same way.
+    fn are_alike(&self, one: usize, other: usize) -> bool {
+        let pairs: BTreeSet<_> = self.cells(one).zip(self.cells(other)).collect();
+        [one, other].iter().all(|at| self.cells(*at).collect::<BTreeSet<_>>().len() == pairs.len())
+    }
+
+    fn single(&self, column: usize, is_certain: bool) -> Result<Column, Lack> {
+        let name = format!("the column {}", self.title(column));
+        let lack = if is_certain { Lack::Unusable } else { Lack::Unclear };
+        let labels: Vec<String> = self.cells(column).map(plain).collect();
+        let values: BTreeSet<&str> = labels.iter().map(String::as_str).collect();
+        if let Some(odd) = values.iter().find(|it| is_quantity(it) || it.len() > MAX_LABEL) {
+            let odd = shown(odd);
+            return Err(lack(format!(
+                "has values such as `{odd:.40}` in {name}; give classes there"
+            )));
+        }
+        let are_tags = words(&self.header[column]) == ["tags"];
+        if let Some(row) = labels.iter().position(|it| is_several(it, &values, are_tags)) {
+            return Err(lack(self.several(row, &labels[row])));
+        }
+        Ok(Column { labels, name, is_certain })
+    }
+
+    fn one_hot(&self, flags: &[usize]) -> Result<Column, Lack> {
+        // Roboflow has this column for images without a class.
+        let is_class = |at: &&usize| self.header[**at] != "Unlabeled";
+        let names: BTreeMap<usize, String> =
+            flags.iter().filter(is_class).map(|at| (*at, self.header[*at].clone())).collect();
+        let label = |(row, cells): (usize, &&StringRecord)| {
+            let set = names.iter().filter(|(at, _)| cells.get(**at).and_then(bit) == Some(true));
+            match &set.map(|it| it.1.as_str()).collect::<Vec<_>>()[..] {
+                [] => Ok(String::new()),
+                [one] => Ok((*one).to_owned()),
+                several => Err(Lack::Unusable(self.several(row, &several.join(", ")))),
+            }
+        };
+        let labels = self.rows.iter().enumerate().map(label).collect::<Result<_, _>>()?;
+        Ok(Column { labels, name: "the columns of 0 and 1".to_owned(), is_certain: true })
+    }
+
+    fn several(&self, row: usize, labels: &str) -> String {
+        format!(
+            "gives {} several labels ({:.100}), where an image has one class; keep one label for each",
+            self.name_of(row),
+            shown(labels)
+        )
+    }
+}
+
+/// A label without what pandas adds: the brackets of a list, and `.0` in a column with gaps.
+fn plain(cell: &str) -> String {
+    if let Some(items) = cell.strip_prefix('[').and_then(|it| it.strip_suffix(']')) {
+        let items = items.split(',').map(|it| it.trim().trim_matches(['\'', '"']));
+        return items.collect::<Vec<_>>().join("|");
+    }
+    cell.strip_suffix(".0").filter(|it| it.parse::<i64>().is_ok()).unwrap_or(cell).to_owned()
+}
+
+fn is_quantity(cell: &str) -> bool {
+    cell.parse::<f64>().is_ok_and(|it| it.is_finite() && it.fract() != 0.0)
+}
+
+/// Commas and spaces also occur in names, so they separate only what is a label elsewhere.
+fn is_several(label: &str, all: &BTreeSet<&str>, are_tags: bool) -> bool {
+    label.contains(['|', ';'])
+        || label.contains(',') && label.split(',').any(|it| all.contains(it.trim()))
+        || label.contains(' ') && (are_tags || label.split_whitespace().all(|it| all.contains(it)))
+}

@@ -1,0 +1,151 @@
+//! Labels in the names of files: `cat.0.jpg`, `pitted_surface_12.jpg`, `cloudy7.jpg`, `0001_frog.png`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    assembly::Labels,
+    words::{Path, Role, has, words},
+};
+use crate::{
+    formats::folder::file_names::without_ending,
+    text::{composed, folded, position, shown},
+};
+
+/// Words that cameras and programs put into names.
+const MEANINGLESS: &str = "img image images imag imgp cimg mvimg mg dsc dscn dscf dsci pxl dji gopr gp gh gx pict \
+    pic picture photo foto bild pano vid video frame scan screenshot bildschirmfoto capture snapshot whatsapp \
+    wp fb received download untitled file sample id copy dcim dcp hpim kimg sdc mvi cam jpg jpeg png";
+/// Words that are meaningless before a bare number only, as in `P1010001`, `SAM_0001` and `Screen Shot 2024`.
+const CAMERAS: [&str; 6] = ["p", "sam", "win", "screen shot", "signal", "mov"];
+/// Words whose number is the class, as in `class2_17.jpg`.
+const NUMBERED: &str = "class label category type grade digit";
+const SEPARATORS: [char; 7] = ['_', '-', '.', ' ', '(', ')', '#'];
+
+/// Images that a class has on average, at least. With fewer, the names are those of single things.
+const MIN_AVERAGE: usize = 3;
+/// Of this many images, one may lack a label.
+const ONE_IN: usize = 10;
+
+/// The labels, or else why there are none. One class is enough if it is among the `known` ones.
+pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
+    let role = |path: &Path| path.role().unwrap_or(Role::Train);
+    let first = paths.iter().map(role).min().unwrap_or(Role::Train);
+    // Beside a folder `train/`, others hold images to ask about.
+    let has_train = paths.iter().any(|it| it.role() == Some(Role::Train));
+    let is_used = |path: &Path| !has_train || path.role().is_some();
+    let found: Vec<_> = paths.iter().map(|it| label(it.file()).filter(|_| is_used(it))).collect();
+    let own = || paths.iter().zip(&found).filter(|it| is_used(it.0) && role(it.0) == first);
+    // The spelling and the size of each class.
+    let mut classes = BTreeMap::<String, (&String, usize)>::new();
+    for label in own().filter_map(|it| it.1.as_ref()) {
+        classes.entry(folded(label)).or_insert((label, 0)).1 += 1;
+    }
+    let is_known = |name: &str| position(known, name).is_some();
+    classes.retain(|name, class| class.1 > 1 || is_known(name));
+    let class = |label: &Option<String>| Some(classes.get(&folded(label.as_ref()?))?.0);
+    let (total, labelled) = (own().count(), classes.values().map(|it| it.1).sum::<usize>());
+    let roles: BTreeSet<Role> = classes.keys().filter_map(|name| Role::of(name)).collect();
+    let are_classes = classes.len() > 1 && labelled >= MIN_AVERAGE * classes.len()
+        || !classes.is_empty() && classes.keys().all(|name| is_known(name));
+    let odd =
+        own().find(|it| class(it.1).is_none()).filter(|_| (total - labelled) * ONE_IN > total);
+    let example = own().find(|it| class(it.1).is_some());
+    let (None, Some((example, label)), true, 0 | 1) = (odd, example, are_classes, roles.len())
+    else {
+        let name = odd.or(example).map(|it| it.0.file()).unwrap_or_default();
+        return Err(format!("file names such as {} do not tell classes apart", shown(name)));
+    };
+    let of_image = |(path, label): (&Path, _)| Some((class(label)?.clone(), role(path)));
+    Ok(Labels {
+        of_images: paths.iter().zip(&found).map(of_image).collect(),
+        origin: format!(
+            "the file names (`{}` of {})",
+            shown(label.as_deref().unwrap_or_default()),
+            shown(example.file())
+        ),
+        are_certain: false,
+        lists: 0,
+        remark: None,
+    })
+}
+
+/// The words before the first number, or else those after the only one.
+fn label(file: &str) -> Option<String> {
+    // Roboflow appends the old ending and a hash.
+    let stem = composed(without_ending(file.split(".rf.").next().unwrap_or_default()));
+    let stem = &stem[..hash_at(&stem).unwrap_or(stem.len())];
+    let is_digit = |it: char| it.is_ascii_digit();
+    let (before, rest) = stem.split_at(stem.find(is_digit).unwrap_or(stem.len()));
+    let after = rest.trim_start_matches(is_digit);
+    let name = folded(before.trim_matches(SEPARATORS));
+    if has(NUMBERED, &name) && after.contains(is_digit) {
+        return Some(stem[..stem.len() - after.len()].to_owned());
+    }
+    let is_camera = CAMERAS.contains(&name.as_str()) && rest.len() - after.len() >= 4;
+    let is_last = after.starts_with(SEPARATORS) && !after.contains(is_digit);
+    meaningful(before).filter(|_| !is_camera).or_else(|| meaningful(after).filter(|_| is_last))
+}
+
+/// Where a long hexadecimal word begins, whose first letters are no label.
+fn hash_at(stem: &str) -> Option<usize> {
+    let is_hash = |word: &str| {
+        let after_letters = word.trim_start_matches(|it: char| it.is_ascii_alphabetic());
+        word.len() >= 6
+            && word.bytes().all(|it| it.is_ascii_hexdigit())
+            && word.contains(char::is_alphabetic)
+            && (word.len() >= 8 || after_letters.contains(char::is_alphabetic))
+            && !has("bad face bee", &folded(&word[..word.len() - after_letters.len()]))
+    };
+    let mut at = 0;
+    stem.split(SEPARATORS).find_map(|word| {
+        at += word.len() + 1;
+        is_hash(word).then(|| at - word.len() - 1)
+    })
+}
+
+/// The text without meaningless words at its ends; `None` if nothing is left.
+fn meaningful(text: &str) -> Option<String> {
+    let is_empty = |word: &str| {
+        has(MEANINGLESS, &folded(word)) || words(word).iter().all(|it| has(MEANINGLESS, it))
+    };
+    let mut text = text.trim_matches(SEPARATORS);
+    while let Some((_, rest)) = text.split_once(SEPARATORS).filter(|it| is_empty(it.0)) {
+        text = rest;
+    }
+    while let Some((rest, _)) = text.rsplit_once(SEPARATORS).filter(|it| is_empty(it.1)) {
+        text = rest;
+    }
+    (!is_empty(text)).then(|| text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::label;
+
+    #[test]
+    fn a_label_is_what_stands_beside_the_number() {
+        for (file, expected) in [
+            ("cat.0.jpg", "cat"),
+            ("rolled-in_scale_12.jpg", "rolled-in_scale"),
+            ("cloudy7.JPG", "cloudy"),
+            ("bad00017.png", "bad"),
+            ("Käfer (3).png", "Käfer"),
+            ("0001_frog.png", "frog"),
+            ("img_17_dog.png", "dog"),
+            ("dog_img_17.png", "dog"),
+            ("class2_17.png", "class2"),
+            ("cat_ab3f9c21.png", "cat"),
+            ("cat_3_jpg.rf.03f1.jpg", "cat"),
+            ("IMG_0001.jpg", ""),
+            ("IMG_0001 copy.jpg", ""),
+            ("DSC_0001.jpg", ""),
+            ("P1010001.jpg", ""),
+            ("PXL_20240501_101112.jpg", ""),
+            ("WhatsApp Image 2024-05-01 at 10.11.12 AM.jpeg", ""),
+            ("ab3f9c21.png", ""),
+            ("3_17.png", ""),
+        ] {
+            assert_eq!(label(file).unwrap_or_default(), expected, "{file}");
+        }
+    }
+}

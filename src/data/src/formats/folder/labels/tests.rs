@@ -1,0 +1,237 @@
+//! Sets as competitions and data hubs hand them out.
+
+use std::{collections::BTreeMap, fs, io::Write as _, path::Path};
+
+use crate::{
+    Data, Hints, Reading, Rules, Source,
+    fixtures::png,
+    formats::folder::tests::{put, tar},
+};
+
+type Files = BTreeMap<String, Vec<u8>>;
+
+/// Twenty lines or names. `#` is a number, `@` its class, and `%` and `&` are 1 for a cat and for a dog.
+fn each(pattern: &str) -> impl Iterator<Item = String> {
+    (0..20).map(move |at| {
+        let [class, cat, dog] = [["cat", "1", "0"], ["dog", "0", "1"]][at % 2];
+        let line = pattern.replace('#', &at.to_string()).replace('~', ["x", "y"][at / 10]);
+        line.replace('@', class).replace('%', cat).replace('&', dog)
+    })
+}
+
+/// Images by patterns, and lists as `FILE:HEADER:PATTERN`.
+fn files(images: &str, lists: &[&str]) -> Files {
+    let images =
+        images.split(' ').flat_map(each).zip(0..).map(|(it, grey)| (it, png(3, 2, &[grey])));
+    let lists = lists.iter().map(|list| {
+        let [name, header, row] = list.splitn(3, ':').collect::<Vec<_>>()[..] else { panic!() };
+        let rows = each(row).collect::<Vec<_>>().join("\r\n");
+        (name.to_owned(), format!("{header}\n{rows}\n").into_bytes())
+    });
+    images.chain(lists).collect()
+}
+
+fn read(path: &Path, test_only: bool, hints: &Hints) -> Result<Data, String> {
+    let (source, reading) =
+        (Source::Folder { path: path.to_owned() }, Reading { test_only, ..Reading::default() });
+    source.read_with(&reading, hints, &mut |_, _| {}).map_err(|error| error.to_string())
+}
+
+fn folder(files: &Files) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    files.iter().for_each(|(name, bytes)| put(dir.path(), name, bytes));
+    dir
+}
+
+/// The `found` line or the error. The folder, its zip, its tar and an evaluation have to agree.
+fn answer(images: &str, lists: &[&str]) -> String {
+    let (files, packed) = (files(images, lists), tempfile::tempdir().unwrap());
+    let dir = folder(&files);
+    let [zipped, tarred] = ["set.zip", "set.tar"].map(|it| packed.path().join(it));
+    fs::write(&tarred, tar(dir.path(), "around")).unwrap();
+    let mut zip = zip::ZipWriter::new(fs::File::create(&zipped).unwrap());
+    for (name, bytes) in files.iter().rev() {
+        zip.start_file(name, zip::write::SimpleFileOptions::default()).unwrap();
+        zip.write_all(bytes).unwrap();
+    }
+    zip.finish().unwrap();
+    let data = match read(dir.path(), false, &Hints::default()) {
+        Ok(data) => data,
+        Err(error) => return format!("refused: {error}"),
+    };
+    let known = Hints { classes: data.names().to_vec(), ..Hints::default() };
+    for (path, test_only, hints) in
+        [(&*zipped, false, &Hints::default()), (&tarred, false, &known), (dir.path(), true, &known)]
+    {
+        assert_eq!(read(path, test_only, hints).unwrap().id(), data.id(), "{images} {lists:?}");
+    }
+    data.found().unwrap()
+}
+
+#[track_caller]
+fn check(cases: &[(&str, &[&str], &str)]) {
+    let wrong = cases.iter().filter_map(|(images, lists, says)| {
+        let answer = answer(images, lists);
+        let is_right = says.split(" .. ").all(|part| answer.contains(part));
+        (!is_right).then(|| format!("{images} {lists:?}: {answer}\n"))
+    });
+    let wrong: String = wrong.collect();
+    assert!(wrong.is_empty(), "{wrong}");
+}
+
+const HELD_OUT: &str = "18 images to train on and 2 to .. cat, dog; the labels are taken from";
+const OWN_SPLIT: &str = "20 images to train on and 20 to .. cat, dog; the labels are taken from";
+
+#[test]
+fn lists_give_the_labels() {
+    let both = "train/#.png test/#.png";
+    check(&[
+        (both, &["labels.csv:id,label:#,@", "sample_submission.csv:id,label:#,cat"], HELD_OUT),
+        (
+            both,
+            &["trainLabels.csv:\u{feff}id;breed:00#;@"],
+            "`breed` of trainLabels.csv .. 20 without a",
+        ),
+        (
+            both,
+            &["Training_set.csv:filename,label:#.png,@", "Testing_set.csv:filename:#.png"],
+            HELD_OUT,
+        ),
+        (both, &["train.csv:id,age,target:#,~,@", "test.csv:id,age:#,~"], HELD_OUT),
+        (both, &["train.csv:id,label:#,@", "test.csv:id,label:#,-1"], HELD_OUT),
+        (both, &["train.csv:id,label:#,@", "test.csv:id,label:#,@"], OWN_SPLIT),
+        (both, &["train.txt::train/#.png @", "test.txt::test\\#.png @"], OWN_SPLIT),
+        (
+            "train/train/#.png test/test/#.png",
+            &["train.csv:id,has_cat:#.png,%"],
+            "2 classes; the labels",
+        ),
+        (
+            "train_images/#.png test_images/t#.png",
+            &["meta/train.tsv:image_id\tkind:#.jpg\t@"],
+            HELD_OUT,
+        ),
+        ("images/#.png", &["data.csv:,path,label,class_name:#,/old/images/#.png,&,@"], HELD_OUT),
+        ("p#.png", &["labels.csv::p#,@"], HELD_OUT),
+        ("#.png", &["labels.csv:id,label:#,@", "classes.csv:id,name:#,c#"], HELD_OUT),
+        ("all/a#.png all/b#.png", &["train.csv:f,label:a#,@", "val.csv:f,label:b#,@"], OWN_SPLIT),
+        (
+            "a#.png b#.png",
+            &["a.csv:f,kind,split:a#,@,train", "b.csv:f,kind,split:b#,@,test"],
+            OWN_SPLIT,
+        ),
+        (
+            "train/#.png",
+            &[r##"train/metadata.jsonl::{"file_name":"#.png","text":"a #","label":"@"}"##],
+            HELD_OUT,
+        ),
+        ("set_part_~/#.png", &["meta.csv:lesion,image_id,dx,sex:l#,#,@,~"], HELD_OUT),
+        ("patient#/scan.png", &["labels.csv:path,label:patient#/scan.png,@"], HELD_OUT),
+        ("images/#.png figures/plot.png", &["a.csv:id,kind:#,@"], HELD_OUT),
+        ("traindata/#.png testdata/#.png", &["a.csv:file_name,text:#.png,@"], HELD_OUT),
+        ("#.png", &["a.csv:id,class_0,class_1:#,%,&"], "2 classes: class_0, class_1"),
+        ("site_~/#.png", &["labels.csv:id,label:#,@"], HELD_OUT),
+        (
+            "train/#.png valid/#.png test/#.png",
+            &[
+                "train/_classes.csv:filename, Unlabeled, cat, dog:#.png, 0, %, &",
+                "valid/_classes.csv:filename, cat, dog:#.png, &, %",
+                "test/_classes.csv:filename, cat, dog:#.png, %, &",
+            ],
+            "20 images to train on and 20 .. cat, dog; .. those in test/; 20 files left out: 20 for validation",
+        ),
+    ]);
+}
+
+#[test]
+fn names_give_the_labels() {
+    check(&[
+        ("train/@.#.png test1/#.png", &[], "cat, dog; the labels are taken from the file names"),
+        ("train/@_#.png test/@_#.png", &[], OWN_SPLIT),
+        ("IMAGES/@#.png", &[], HELD_OUT),
+        ("#_@.png", &["sizes.csv:file,width:#_@.png,#"], HELD_OUT),
+        ("train/images/@/@_#.png validation/images/@/@_#.png", &[], OWN_SPLIT),
+    ]);
+}
+
+#[test]
+fn what_is_ambiguous_is_refused() {
+    let (both, one) = ("train/#.png test/#.png", "images/#.png");
+    check(&[
+        (both, &[], "refused .. test/, train/ look like a split .. no list .. add a labels.csv"),
+        ("train/IMG_#.png train/DSC_#.png val/IMG_#.png", &[], "refused .. DSC_0.png do not tell"),
+        ("train_#.png test_#.png", &[], "refused .. do not tell"),
+        ("train_@/#.png test_@/#.png", &[], "refused .. look like a split"),
+        (both, &["labels.csv:id,label:other#,@"], "refused .. labels.csv names none of these"),
+        (both, &["train/metadata.csv:file_name,text:#.png,a #"], "refused .. no column of classes"),
+        (one, &["a.csv:id,kind,colour:#,@,~"], "refused .. (`kind`, `colour`); name the right one"),
+        (one, &["a.csv:id,cat,dog:#,%,1"], "refused .. gives 0 several labels (cat, dog)"),
+        (one, &["a.csv:id,tags:#,@ ~"], "refused .. several labels"),
+        (one, &[r##"metadata.jsonl::{"file_name":"#.png","labels":["@","~"]}"##], "several labels"),
+        (one, &["a.csv:filename,class:#.png,@\n#.png,~"], "refused .. several labels"),
+        (one, &["a.csv:id,label:#,@", "b.csv:id,label:#,~"], "refused .. the lists disagree"),
+        (one, &["a.csv:id,target:#,%.5"], "refused .. values such as `0.5`"),
+        ("images1/#.png images2/#.png", &["a.csv:id,label:#,@"], "refused .. fits both"),
+        (
+            both,
+            &["train.csv:id,label:#,@", "test.csv:id,label:#,~"],
+            "refused .. x is only among the test",
+        ),
+    ]);
+}
+
+#[test]
+fn folders_that_name_classes_stay_the_classes() {
+    let cases: [(&str, &[&str]); 7] = [
+        ("@/#.png", &["labels.csv:id,label:#,%"]),
+        ("@/#.png", &["metadata.csv:file_name,place:@/#.png,~"]),
+        ("@/#.png", &["labels.csv:id,label:#,cat|dog"]),
+        ("@/~_#.png", &[]),
+        ("grade%/~_#.png", &[]),
+        ("train/@/#.png test/#.png", &["train.csv:id,label:#,@"]),
+        ("train/batch%/~_#.png", &[]),
+    ];
+    for (images, lists) in cases {
+        let dir = folder(&files(images, lists));
+        let [old, new] = [Rules::V02, Rules::Current]
+            .map(|rules| read(dir.path(), false, &Hints { rules, ..Hints::default() }).unwrap());
+        assert!(old.id() == new.id() && !new.has_newer_layout(), "{images} {lists:?}");
+    }
+}
+
+#[test]
+fn earlier_rules_stay_and_a_changed_list_is_noticed() {
+    let dir = folder(&files("train/#.png test/t#.png", &["labels.csv:id,label:#,@"]));
+    let old = read(dir.path(), false, &Hints { rules: Rules::V02, ..Hints::default() }).unwrap();
+    assert_eq!(old.names(), ["test", "train"]);
+    assert!(read(dir.path(), false, &Hints::default()).unwrap().has_newer_layout());
+    let source = Source::Folder { path: dir.path().to_owned() };
+    let stamp = || source.stamp(&Reading::default(), &Hints::default()).unwrap();
+    let (before, list) = (stamp(), fs::read_to_string(dir.path().join("labels.csv")).unwrap());
+    put(dir.path(), "labels.csv", list.replace("\n0,cat", "\n0,dog").as_bytes());
+    assert_ne!(stamp(), before);
+}
+
+#[test]
+fn a_photo_in_two_classes_is_named() {
+    let dir = folder(&files("@/#.png", &[]));
+    fs::copy(dir.path().join("cat/2.png"), dir.path().join("dog/copy.png")).unwrap();
+    let found = read(dir.path(), false, &Hints::default()).unwrap().found().unwrap();
+    assert!(
+        found.contains("1 photo in two classes or more: cat/2.png is identical to dog/copy.png")
+    );
+}
+
+#[test]
+fn no_damaged_list_makes_the_reader_panic() {
+    let lists = ["a.csv:id,label,split:é#,[@],train", r##"a.jsonl::{"f":"é#","cat":%,"dog":&}"##];
+    for list in lists {
+        let mut files = files("é#.png", &[list]);
+        let (dir, (name, bytes)) = (folder(&files), files.pop_first().unwrap());
+        for bytes in crate::fixtures::corrupted(&bytes).take(150) {
+            put(dir.path(), &name, &bytes);
+            Source::Folder { path: dir.path().to_owned() }
+                .stamp(&Reading::default(), &Hints::default());
+        }
+    }
+}
