@@ -64,7 +64,7 @@ pub(crate) fn read(
 }
 
 /// Reads files with the options of the run `spec`. The run's own files get their original split, so
-/// that no model is tested on its training samples.
+/// that no model is tested on its training samples, also if an earlier version read them in another way.
 pub(crate) fn read_for(
     spec: &Spec,
     source: &Source,
@@ -72,26 +72,68 @@ pub(crate) fn read_for(
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
     let (reading, hints) = (reading.or(spec.form.reading(source)), spec.hints());
-    if let Some(frame) = spec.form.frame().filter(|_| spec.form.conventions.has_photos()) {
-        let images = read_previews(source, &reading, &hints, watch)?;
-        return read_photos(source, &images, frame, watch);
-    }
-    let found = read(source, &reading, &hints, watch);
-    if let Some(backbone) = spec.form.backbone() {
-        return features_for(spec, found?, source, backbone, watch);
-    }
-    // Only a second read can tell a legacy split from other files of the same kind.
-    let is_settled = |data: &Data| {
-        kind_of(data.id()) != kind_of(&spec.data)
-            || data.has_id(&spec.data)
-            || data.shape().train == 0
+    let by = |rules, watch: &mut Watch<'_>| {
+        let hints = Hints { rules, ..hints.clone() };
+        match spec.form.conventions.has_photos() {
+            true => read_previews(source, &reading, &hints, watch),
+            false => Ok(read(source, &reading, &hints, watch)?),
+        }
     };
-    let may_be_legacy = spec.form.conventions.may_be_legacy()
-        && matches!(source, Source::Folder { .. } | Source::Csv { .. })
-        && !found.as_ref().is_ok_and(is_settled);
-    let legacy =
-        may_be_legacy.then(|| read(source, &reading, &Hints { rules: Rules::V01, ..hints }, watch));
-    Ok(legacy.and_then(Result::ok).filter(|data| data.has_id(&spec.data)).map_or(found, Ok)?)
+    let found = by(Rules::Current, watch);
+    let earlier = earlier_rules(spec, source, found.as_ref().ok());
+    // Features and photos take long, so they are first made only of sets that have the run's classes.
+    let is_plain = !spec.form.conventions.has_photos() && spec.form.backbone().is_none();
+    let may_be_own =
+        |data: &Data| is_plain || data.names() == spec.form.names(spec.network.classes);
+    let (found, waiting) = match found {
+        Ok(data) if !may_be_own(&data) => (Ok(data), true),
+        found => (found.and_then(|data| as_samples(spec, data, source, watch)), false),
+    };
+    if !waiting && found.as_ref().is_ok_and(|data| earlier.is_empty() || data.has_id(&spec.data)) {
+        return found;
+    }
+    for rules in earlier {
+        let data = by(rules, watch).ok().filter(may_be_own);
+        let data = data.and_then(|data| as_samples(spec, data, source, watch).ok());
+        if let Some(own) = data.filter(|data| data.has_id(&spec.data)) {
+            return Ok(own);
+        }
+    }
+    if waiting { as_samples(spec, found?, source, watch) } else { found }
+}
+
+/// The rules of earlier versions under which the files may be the run's set, and another than `found`.
+fn earlier_rules(spec: &Spec, source: &Source, found: Option<&Data>) -> Vec<Rules> {
+    let is_table = matches!(source, Source::Csv { .. });
+    if !is_table && !matches!(source, Source::Folder { .. })
+        || found.is_some_and(|data| kind_of(data.id()) != kind_of(&spec.data))
+    {
+        return Vec::new();
+    }
+    // Only a second read can tell an earlier split from other files of the same kind.
+    let may_be_split = found.is_none_or(|data| data.shape().train > 0);
+    let has_changed =
+        if is_table { may_be_split } else { found.is_none_or(Data::has_newer_layout) };
+    let may_be_legacy = may_be_split && spec.form.conventions.may_be_legacy();
+    has_changed
+        .then_some(Rules::V02)
+        .into_iter()
+        .chain(may_be_legacy.then_some(Rules::V01))
+        .collect()
+}
+
+/// What the run takes as samples: the set as it was read, its features, or its photos.
+fn as_samples(
+    spec: &Spec,
+    data: Data,
+    source: &Source,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    match (spec.form.backbone(), spec.form.frame()) {
+        (Some(backbone), _) => features_for(spec, data, source, backbone, watch),
+        (None, Some(frame)) => read_photos(source, &data, frame, watch),
+        (None, None) => Ok(data),
+    }
 }
 
 /// The features of photos. A run of version 0.2.0 gets those that its data id names, so that it can go on.
@@ -319,5 +361,26 @@ mod tests {
         assert_eq!(cache.list().len(), 1, "and its set is removed");
         assert_eq!((read(Duration::ZERO, &plain).2, entries()), (0, 1));
         assert_eq!((read(Duration::ZERO, &half).2, entries()), (21, 2), "another way to read them");
+    }
+
+    #[test]
+    fn a_run_of_an_earlier_version_finds_its_set() {
+        let (place, mut list) = (tempfile::tempdir().unwrap(), "id,label\n".to_owned());
+        for at in 0..40 {
+            let folder = place.path().join(["train", "test"][usize::from(at) / 20]);
+            let image = crate::data::png_file([1, 8, 8], &[at; 64]).unwrap();
+            fs::create_dir_all(&folder).unwrap();
+            fs::write(folder.join(format!("{at}.png")), image).unwrap();
+            list.push_str(&format!("{at},{}\n", at % 2));
+        }
+        let (source, plain) = (Source::Folder { path: place.path().into() }, Reading::default());
+        let hints = Hints { rules: Rules::V02, ..Hints::default() };
+        let old = source.read_with(&plain, &hints, &mut |_, _| {}).unwrap();
+        let spec = Spec::builder().batch_size(4).build(&old).unwrap();
+        let id =
+            || read_for(&spec, &source, plain.clone(), &mut |_, _| {}).unwrap().id().to_owned();
+        assert_eq!(id(), old.id(), "where the files are refused today");
+        fs::write(place.path().join("labels.csv"), list).unwrap();
+        assert_eq!(id(), old.id(), "where they are another set");
     }
 }
