@@ -4,6 +4,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ffi::OsStr,
     fs::{self, File},
     io::{Read as _, Write as _},
     mem,
@@ -22,7 +23,7 @@ use super::{
     photos::thumbnail_of,
 };
 use crate::{
-    data::{FoundImage, ImageFlaw, MAX_FILE, counted, holds_table, is_container, visit_images},
+    data::{FileHash, FoundImage, ImageFlaw, MAX_FILE, counted, holds_table, is_container, visit_images},
     pool::Pool,
     text::{folded, shown, shown_path, thousands},
 };
@@ -31,6 +32,9 @@ use crate::{
 pub const MAX_PHOTOS: usize = 20_000;
 /// Files that are decoded at a time.
 const BATCH: usize = 8;
+
+const LIST_APART: &str = "add a table alone; if it lists the labels of photos, put it into one folder or zip \
+                          with them, and add that";
 
 /// The result of adding files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -59,14 +63,23 @@ struct Incoming<'a> {
     batch: Vec<(Place, Vec<u8>)>,
     accepted: Vec<Place>,
     duplicates: usize,
+    /// The first class of each new file, by its hash.
+    classes: BTreeMap<FileHash, String>,
+    /// The files that came for several classes, and the first of them in words.
+    in_two_classes: (BTreeSet<FileHash>, String),
     /// The number of unusable images, and the flaw of the first.
     unusable: (usize, String),
     failure: Option<ProjectError>,
 }
 
+pub(crate) fn is_table(path: &Path) -> bool {
+    let is_known = |it: &OsStr| ["csv", "tsv"].iter().any(|known| it.eq_ignore_ascii_case(known));
+    path.extension().is_some_and(is_known)
+}
+
 impl Project {
-    /// Copies images, folders and archives into the project, or one table. Without `class`, their folders name
-    /// the classes.
+    /// Copies images, folders and archives into the project, or one table. Without `class`, their folders, a list
+    /// among them or their names give the classes.
     ///
     /// # Errors
     /// If a source cannot be read, has too many photos, or has no usable one. The project is unchanged then.
@@ -79,6 +92,9 @@ impl Project {
         }
         if self.has_table() {
             return refused("this project has a table; make a new project for photos");
+        }
+        if let Some(list) = sources.iter().find(|it| class.is_none() && is_table(it)) {
+            return refused(format!("{}: {LIST_APART}", shown_path(list)));
         }
         let (mut incoming, mut remarks) = (Incoming::new(self)?, Vec::new());
         for source in sources {
@@ -172,6 +188,8 @@ impl<'a> Incoming<'a> {
             batch: Vec::new(),
             accepted: Vec::new(),
             duplicates: 0,
+            classes: BTreeMap::new(),
+            in_two_classes: Default::default(),
             unusable: (0, String::new()),
             failure: None,
         })
@@ -218,6 +236,15 @@ impl<'a> Incoming<'a> {
         }
     }
 
+    fn note_class(&mut self, file: FileHash, place: &Place) {
+        let first = self.classes.entry(file).or_insert_with(|| place.class.clone());
+        let (files, example) = &mut self.in_two_classes;
+        if *first != place.class && files.insert(file) && files.len() == 1 {
+            let [name, one, other] = [&place.name, first, &place.class].map(|it| shown(it));
+            *example = format!("{name} came for {one} and for {other}; check where it belongs");
+        }
+    }
+
     /// Writes a photo under a free name, unless the project has it under this one.
     fn stage(
         &mut self,
@@ -225,12 +252,12 @@ impl<'a> Incoming<'a> {
         file: &[u8],
         thumbnail: &[u8],
     ) -> Result<(), ProjectError> {
+        let hash = blake3::hash(file);
+        self.note_class(*hash.as_bytes(), &place);
         let (stem, ending) = place.name.rsplit_once('.').unwrap_or((&place.name, "jpg"));
         // Cameras reuse names, so a second candidate comes from the content.
-        let candidates = [
-            format!("{stem}.{ending}"),
-            format!("{stem}-{}.{ending}", &blake3::hash(file).to_hex()[..12]),
-        ];
+        let candidates =
+            [format!("{stem}.{ending}"), format!("{stem}-{}.{ending}", &hash.to_hex()[..12])];
         let is_same = |name: &String| {
             self.names.get(&folded(name)).is_some_and(|it| fs::read(it).is_ok_and(|it| it == file))
         };
@@ -264,6 +291,9 @@ impl<'a> Incoming<'a> {
             (self.duplicates > 0)
                 .then(|| format!("{} here already", counted(self.duplicates, "photo"))),
         );
+        let (files, example) = &self.in_two_classes;
+        let photos = counted(files.len(), "photo");
+        remarks.extend(files.first().map(|_| format!("{photos} in two classes: {example}")));
         if self.accepted.is_empty() && self.duplicates == 0 {
             return refused(
                 ["no photo was added".to_owned()]

@@ -24,6 +24,7 @@ mod trained;
 mod undo;
 mod zipping;
 
+pub(crate) use adding::is_table;
 pub use adding::{Added, MAX_PHOTOS};
 pub use classes::Class;
 pub use error::ProjectError;

@@ -203,3 +203,14 @@ fn unreadable_settings_never_mean_no_secret() {
         );
     }
 }
+
+#[test]
+fn a_list_in_a_zip_gives_the_classes_and_a_photo_in_two_is_named() {
+    let (folder, _, project) = empty();
+    let photos = (0..4).map(|at| (format!("train/{at}.png"), png(at % 3)));
+    let list = ("train.csv".to_owned(), b"id,label\n0,a/b\n1,c\n2,a/b\n3,c\n".to_vec());
+    let remarks = project.add(&zip(folder.path(), photos.chain([list])), None).unwrap().remarks;
+    assert_eq!(counts(&project), ["a/b 2", "c 2"]);
+    assert!(remarks[0].ends_with("`label` of train.csv"), "{remarks:?}");
+    assert!(remarks[1].starts_with("1 photo in two classes: 3.png"), "{remarks:?}");
+}

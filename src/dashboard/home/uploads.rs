@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use super::PageError;
 use crate::{
-    project::{MAX_PHOTOS, class_folder, file_name, is_hidden},
+    project::{MAX_PHOTOS, class_folder, file_name, is_hidden, is_table},
     text::{shown, thousands},
 };
 
@@ -101,12 +101,17 @@ impl Upload {
     }
 
     /// Each archive or table, and the folders of all other files. Loose photos count only for a class.
+    /// A table that comes with other files moves to them, because it may list their labels.
     pub(super) fn sources(&self, has_class: bool) -> Vec<PathBuf> {
-        let single =
-            fs::read_dir(self.folder.path().join("single")).into_iter().flatten().flatten();
         let files = Some(self.folder.path().join("files")).filter(|it| it.exists());
+        let stays = |it: &fs::DirEntry| {
+            let beside = files.as_ref().filter(|_| is_table(&it.path()));
+            beside.is_none_or(|files| fs::rename(it.path(), files.join(it.file_name())).is_err())
+        };
+        let single = fs::read_dir(self.folder.path().join("single")).into_iter().flatten();
+        let single: Vec<_> = single.flatten().filter(stays).collect();
         let same = Some(self.folder.path().join(SAME)).filter(|it| has_class && it.exists());
-        single.map(|it| it.path()).chain(files).chain(same).collect()
+        single.iter().map(|it| it.path()).chain(files).chain(same).collect()
     }
 
     /// A message without the temporary folder, which means nothing to the user.
@@ -138,6 +143,23 @@ mod tests {
         assert!(sources[0].ends_with("Set.ZIP") && sources[1].join("cat/.._a.png").exists());
         drop(upload);
         assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn a_list_that_is_dropped_with_photos_gives_their_classes() {
+        let parent = tempfile::tempdir().unwrap();
+        let projects = crate::project::Projects::at(parent.path().join("projects")).unwrap();
+        let upload = Upload::begin(parent.path(), 5, 10_000).unwrap();
+        let put =
+            |path: &str, bytes: &[u8]| upload.append(&mut upload.create(path).unwrap(), bytes);
+        put("labels.csv", b"id,label\n0,cat\n1,dog\n2,cat\n3,dog\n").unwrap();
+        for at in 0..4 {
+            let png = crate::data::png_file([1, 8, 8], &[at; 64]).unwrap();
+            put(&format!("train/{at}.png"), &png).unwrap();
+        }
+        let project = projects.create("pets").unwrap();
+        assert_eq!(project.add(&upload.sources(false), None).unwrap().photos, 4);
+        assert!(project.classes().into_iter().map(|it| it.name).eq(["cat", "dog"]));
     }
 
     #[test]
