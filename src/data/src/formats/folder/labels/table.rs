@@ -94,9 +94,9 @@ impl Table {
             match json(text)? {
                 Value::Array(objects) => objects.into_iter().try_for_each(add)?,
                 one if one.get("file_name").is_some() => add(one)?,
-                other => {
-                    let mut pairs = other.as_object().into_iter().flatten();
-                    pairs.try_for_each(|(file, it)| {
+                Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+                Value::Object(pairs) => {
+                    pairs.into_iter().try_for_each(|(file, it)| {
                         add(serde_json::json!({"file": file, "label": it}))
                     })?;
                 }
