@@ -69,7 +69,7 @@ fn folder(dir: &Path) -> String {
         let class_folder = dir.join(half).join(class);
         fs::create_dir_all(&class_folder).unwrap();
         for (i, name) in ["1.png", "2.png"].iter().enumerate() {
-            let bytes = grey_png(4, &[(40 * i + class.len()) as u8; 16]);
+            let bytes = grey_png(4, &[40 * i as u8 + class.as_bytes()[0]; 16]);
             fs::write(class_folder.join(name), bytes).unwrap();
         }
     }
