@@ -23,7 +23,9 @@ use super::{
     photos::thumbnail_of,
 };
 use crate::{
-    data::{FileHash, FoundImage, ImageFlaw, MAX_FILE, counted, holds_table, is_container, visit_images},
+    data::{
+        FileHash, FoundImage, ImageFlaw, MAX_FILE, counted, holds_table, is_container, visit_images,
+    },
     pool::Pool,
     text::{folded, shown, shown_path, thousands},
 };

@@ -44,8 +44,9 @@ pub(crate) struct Picture {
     pub(crate) dims: Dims,
     /// The pixels, plane by plane.
     pub(crate) pixels: Vec<u8>,
-    /// That of the file, before any resizing.
+    /// Those of the file, before any resizing.
     pub(crate) shorter_side: usize,
+    pub(crate) longer_side: usize,
     /// Whether an Exif orientation was applied.
     pub(crate) rotated: bool,
     /// The bits that its samples need, if they are stored in 16.
@@ -82,6 +83,7 @@ fn decode_for(bytes: &[u8], target: Target, bits: Option<u8>) -> Result<Picture,
     let mut orientation = exif::orientation(container::exif(&exif));
     let rotated = orientation.is_some();
     let shorter_side = image.dims.height.min(image.dims.columns);
+    let longer_side = image.dims.height.max(image.dims.columns);
     let turns_first = matches!(target, Target::Photo(frame) if frame.turns_first());
     let (image, margins) = match orientation.take_if(|_| turns_first) {
         Some(orientation) => exif::upright(orientation, image)?,
@@ -95,7 +97,7 @@ fn decode_for(bytes: &[u8], target: Target, bits: Option<u8>) -> Result<Picture,
     let mut pixels = Vec::with_capacity(dims.values());
     dims.planes(&interleaved, &mut pixels);
     let dims = orientation.map_or(dims, |it| exif::apply(it, dims, &mut pixels));
-    Ok(Picture { dims, pixels, shorter_side, rotated, bits: depth.needed() })
+    Ok(Picture { dims, pixels, shorter_side, longer_side, rotated, bits: depth.needed() })
 }
 
 /// Whether a file asks to be rotated or mirrored. No pixel is decoded.

@@ -38,6 +38,7 @@ use crate::{
     text::shown,
 };
 use classes::Classes;
+use dialect::parsed::{FITTED, NUMBERS_READ, REPORTED_ROWS, WHOLE};
 use encoder::{BadCell, Encoder};
 use files::{Tables, tables};
 pub use prediction::Questions;
@@ -77,12 +78,15 @@ pub(crate) fn open(
         let split = if train.is_empty() { &tested } else { &train };
         let rows: Vec<usize> = split.iter().map(|row| row.row).collect();
         let left;
-        (inputs, left) = inputs::fit(sheet, *column, group, &rows, hints)?;
+        let mut report = |done| {
+            watch(NUMBERS_READ + (FITTED - NUMBERS_READ) * done / sheet.names().len(), WHOLE)
+        };
+        (inputs, left) = inputs::fit(sheet, *column, group, &rows, hints, &mut report)?;
         remarks.extend(left.into_iter().chain(inputs::giveaway::remark(sheet, &inputs, &train)));
     }
     inputs::check_size(sheet, inputs.len(), train.len().max(tested.len()))?;
     let parts = [(sheet, &train[..]), (&test.as_ref().unwrap_or(&first).sheet, &tested[..])];
-    let splits = encode(parts, &inputs, &mut remarks)?;
+    let splits = encode(parts, &inputs, &mut remarks, watch)?;
     if test.is_none() && !train.is_empty() {
         remarks.extend(group.map(|group| {
             format!("rows with the same `{}` are held out as a group", shown(&sheet.names()[group]))
@@ -109,19 +113,32 @@ fn encode(
     splits: [(&Sheet, &[Sample<'_>]); 2],
     inputs: &[Column],
     remarks: &mut Vec<String>,
+    watch: &mut Watch<'_>,
 ) -> Result<[Split; 2], DataError> {
     let (mut count, mut first, mut short) = (0, None::<(BadCell, &Sheet)>, Vec::new());
+    let (mut done, all) = (0, splits[0].1.len() + splits[1].1.len());
     let [train, test] = splits.map(|(sheet, rows)| {
         let encoder = Encoder::new(sheet, inputs)?;
         let mut pixels = sheet.reserved(rows.len() * inputs.len())?;
-        for &Sample { row, .. } in rows {
+        pixels.resize(rows.len() * inputs.len(), 0);
+        // Reading the rows in the order of the file is many times faster.
+        let mut places: Vec<(usize, usize)> = rows.iter().map(|it| it.row).zip(0..).collect();
+        places.sort_unstable();
+        let mut bytes = Vec::new();
+        for (row, at) in places {
+            bytes.clear();
             short.extend(encoder.is_short(row).then(|| sheet.line(row)));
-            encoder.encode(row, &mut pixels, |odd| {
+            encoder.encode(row, &mut bytes, |odd| {
                 count += usize::from(odd.is_numeric);
                 if odd.is_numeric && first.is_none_or(|(first, _)| odd.row < first.row) {
                     first = Some((odd, sheet));
                 }
             });
+            pixels[at * bytes.len()..][..bytes.len()].copy_from_slice(&bytes);
+            done += 1;
+            if done % REPORTED_ROWS == 0 {
+                watch(FITTED + (WHOLE - FITTED) * done / all, WHOLE);
+            }
         }
         let labels = rows.iter().map(|row| row.label).collect();
         Ok::<_, DataError>(Split::new(Images { width: inputs.len(), pixels }, labels))

@@ -6,6 +6,7 @@ use crate::{
     limits::{self, in_units, memory},
     picture::{ImageFlaw, Picture},
     shape::Dims,
+    source::reading::{NARROW_REMARK, OBLONG_REMARK},
 };
 
 #[derive(Debug, Default)]
@@ -21,6 +22,9 @@ pub(super) struct PixelBuffer {
     pub(super) hashes: Vec<Option<[u8; 32]>>,
     /// The shorter side of each file.
     pub(super) sides: Vec<usize>,
+    /// The files that are 1.4 times as long as wide, and twice.
+    oblong: usize,
+    narrow: usize,
     pub(super) rotated: usize,
     /// The most bits that a 16-bit image needs.
     pub(super) bits: Option<u8>,
@@ -57,7 +61,8 @@ impl PixelBuffer {
         image: Result<(Picture, [u8; 32]), ImageFlaw>,
         is_resized: bool,
     ) {
-        let (Picture { dims, pixels, shorter_side, rotated, bits }, hash) = match image {
+        let (Picture { dims, pixels, shorter_side, longer_side, rotated, bits }, hash) = match image
+        {
             Ok(image) => image,
             Err(ImageFlaw::Large { .. }) if !is_resized => {
                 return self.abort = Some(Abort::NeedsResizing);
@@ -82,6 +87,8 @@ impl PixelBuffer {
         self.pixels[row * planes.len()..][..planes.len()].copy_from_slice(&planes);
         self.hashes[row] = Some(hash);
         self.sides.push(shorter_side);
+        self.oblong += usize::from(5 * longer_side >= 7 * shorter_side);
+        self.narrow += usize::from(longer_side >= 2 * shorter_side);
         self.bits = self.bits.max(bits);
         self.rotated += usize::from(rotated);
     }
@@ -114,6 +121,15 @@ impl PixelBuffer {
             }
         }
         true
+    }
+
+    /// Says so if most files are far from square.
+    pub(super) fn shape_remark(&self) -> Option<String> {
+        let remarks = [(self.narrow, NARROW_REMARK), (self.oblong, OBLONG_REMARK)];
+        remarks
+            .into_iter()
+            .find(|(count, _)| 2 * count > self.sides.len())
+            .map(|it| it.1.to_owned())
     }
 
     /// The median of the files' shorter sides.

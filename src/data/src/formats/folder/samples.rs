@@ -83,6 +83,7 @@ pub(super) fn load<T: FileTree>(
         let count = counted(buffer.unusable, "image");
         remarks.push(format!("{count} left out: {name} {flaw}{}", also_unusable(more)));
     }
+    remarks.extend(buffer.shape_remark());
     let rotated = Some(buffer.rotated).filter(|count| *count > 0);
     remarks.extend(rotated.map(|count| format!("{} {TURNED_REMARK}", counted(count, "image"))));
     if !has_test_split && !splits[0].is_empty() {

@@ -14,10 +14,12 @@ pub(crate) const MAX_TEXT: u64 = 1 << 30;
 
 pub(crate) const MAX_ROWS: usize = 2 * MAX_SAMPLES;
 
-/// Progress is told in hundredths: these are done when the text is split, and when the numbers are read.
+/// Progress is told in hundredths: these are done when the text is split, the numbers are read, and the inputs are
+/// fitted.
 pub(crate) const WHOLE: usize = 100;
 pub(crate) const SPLIT: usize = 25;
 pub(crate) const NUMBERS_READ: usize = 50;
+pub(crate) const FITTED: usize = 75;
 
 /// Rows between reports of progress.
 pub(crate) const REPORTED_ROWS: usize = 1 << 14;

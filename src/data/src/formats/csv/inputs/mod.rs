@@ -9,7 +9,7 @@ use super::{identifiers::is_row_id, sheet::Sheet};
 use crate::{
     column::{Column, dates::DatePart},
     error::DataError,
-    limits::{self, MAX_PIXELS},
+    limits::{self, MAX_PIXELS, threads},
     source::hints::Hints,
     summary::counted,
     text::{shown, thousands},
@@ -43,13 +43,14 @@ const EMPTY: &str = "empty";
 const CONSTANT: &str = "always the same";
 const VARIED: &str = "too many different texts";
 
-/// Fits the inputs on `rows`. Also returns a remark on the columns that are left out.
+/// Fits the inputs on `rows`. Also returns a remark on the columns that are left out. `watch` gets the columns done.
 pub(super) fn fit(
     sheet: &Sheet,
     label: usize,
     group: Option<usize>,
     rows: &[usize],
     hints: &Hints,
+    watch: &mut dyn FnMut(usize),
 ) -> Result<(Vec<Column>, Option<String>), DataError> {
     let ignored = hints.ignored.iter().map(|name| sheet.column(name));
     let mut unused: BTreeMap<usize, &str> = BTreeMap::new();
@@ -58,9 +59,17 @@ pub(super) fn fit(
         unused.insert(column?, "--ignore");
     }
     if !hints.is_detailed {
-        return each_column(sheet, label, &unused, |column| standardised(sheet, column, rows));
+        return each_column(
+            sheet,
+            label,
+            &unused,
+            |column| standardised(sheet, column, rows),
+            watch,
+        );
     }
-    let (profiles, remark) = each_column(sheet, label, &unused, |it| profiles(sheet, it, rows))?;
+    let sample = Sample::of(rows);
+    let (profiles, remark) =
+        each_column(sheet, label, &unused, |it| profiles(sheet, it, &sample), watch)?;
     let ramps = (rows.len().isqrt() / 4).clamp(2, MAX_RAMPS);
     let mut detail = Detail { ramps, categories: MAX_CATEGORIES };
     loop {
@@ -76,17 +85,24 @@ pub(super) fn fit(
 }
 
 /// Fits all columns but the label and the `unused` ones, and names those that are left out.
-fn each_column<T>(
+fn each_column<T: Send + Sync>(
     sheet: &Sheet,
     label: usize,
     unused: &BTreeMap<usize, &'static str>,
-    fit: impl Fn(usize) -> Fitted<T>,
+    fit: impl Fn(usize) -> Fitted<T> + Sync,
+    watch: &mut dyn FnMut(usize),
 ) -> Result<(Vec<T>, Option<String>), DataError> {
     let (mut inputs, mut left) = (Vec::new(), BTreeMap::<&str, Vec<String>>::new());
-    for column in (0..sheet.names().len()).filter(|&column| column != label) {
-        let is_empty = || sheet.cells(column).all(str::is_empty);
-        let reason = unused.get(&column).copied().or_else(|| is_empty().then_some(EMPTY));
-        match reason.map_or_else(|| fit(column), Err) {
+    let of_column = |column: usize| match unused.get(&column) {
+        _ if column == label => Ok(Vec::new()),
+        Some(reason) => Err(*reason),
+        None if sheet.cells(column).all(str::is_empty) => Err(EMPTY),
+        None => fit(column),
+    };
+    let columns = sheet.names().len();
+    let all = threads::map(columns, columns * sheet.rows(), of_column, watch);
+    for (column, fitted) in all.into_iter().enumerate() {
+        match fitted {
             // A trailing separator does not start a column.
             Err(EMPTY) if sheet.header().is_none_or(|header| header[column].is_empty()) => {}
             Ok(found) => inputs.extend(found),
@@ -119,22 +135,39 @@ fn numbers(sheet: &Sheet, column: usize, rows: &[usize]) -> Option<Fitted<f64>> 
     })
 }
 
+/// The training rows that profiles are made from. Those that are read in bulk are in the order of the file, which is
+/// many times faster, and has no effect on a profile.
+struct Sample<'a> {
+    by_hash: &'a [usize],
+    some: Vec<usize>,
+    /// Empty if `some` are all.
+    all: Vec<usize>,
+}
+
+impl<'a> Sample<'a> {
+    fn of(by_hash: &'a [usize]) -> Self {
+        // A prime step keeps clear of the order of the classes.
+        let step = [1, 3, 7].into_iter().find(|it| by_hash.len() <= it * MAX_SAMPLED).unwrap_or(11);
+        let mut some: Vec<usize> = by_hash.iter().copied().step_by(step).collect();
+        let mut all = if step > 1 { by_hash.to_vec() } else { Vec::new() };
+        some.sort_unstable();
+        all.sort_unstable();
+        Self { by_hash, some, all }
+    }
+}
+
 /// One profile for numbers or categories, and one for each part of a date that varies.
-fn profiles(sheet: &Sheet, column: usize, rows: &[usize]) -> Fitted<Profile> {
+fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>) -> Fitted<Profile> {
     let name = &sheet.names()[column];
-    // A prime step keeps clear of the order of the classes.
-    let step = [1, 3, 7, 11].into_iter().find(|it| rows.len() <= it * MAX_SAMPLED).unwrap_or(13);
-    let sampled: Vec<usize> = rows.iter().copied().step_by(step).collect();
-    if let Some(found) = numbers(sheet, column, &sampled) {
+    if let Some(found) = numbers(sheet, column, &rows.some) {
         let mut found = found?;
-        if step > 1 {
-            let all = rows.iter().filter_map(|&row| sheet.number(row, column).map(|it| [it; 2]));
-            found.extend(all.reduce(|a, b| [a[0].min(b[0]), a[1].max(b[1])]).into_iter().flatten());
-        }
+        let all = rows.all.iter().filter_map(|&row| sheet.number(row, column).map(|it| [it; 2]));
+        found.extend(all.reduce(|a, b| [a[0].min(b[0]), a[1].max(b[1])]).into_iter().flatten());
         return Profile::of_numbers(name, found).map(|it| vec![it]).ok_or(CONSTANT);
     }
-    let texts = sampled.iter().map(|&row| sheet.text(row, column));
-    let Some(parts) = DatePart::all_of(texts.clone().filter(|it| !it.is_empty()).take(MAX_DATES))
+    let texts = rows.some.iter().map(|&row| sheet.text(row, column));
+    let first = rows.by_hash.iter().map(|&row| sheet.text(row, column)).filter(|it| !it.is_empty());
+    let Some(parts) = DatePart::all_of(first.take(MAX_DATES).collect::<Vec<_>>().into_iter())
     else {
         return Profile::of_texts(name, texts).map(|it| vec![it]);
     };
@@ -168,15 +201,19 @@ fn standardised(sheet: &Sheet, column: usize, rows: &[usize]) -> Fitted<Column> 
 /// Whether a column is one of numbers, perhaps with odd cells, judged by all its rows.
 fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
     let has_number = |row: &usize| sheet.number(*row, column).is_some();
-    let (numbers, mut odd): (Vec<_>, Vec<_>) = (0..sheet.rows()).partition(has_number);
-    odd.retain(|row| !sheet.text(*row, column).is_empty());
-    if odd.len() * RARE_TEXTS <= numbers.len() {
+    let is_odd = |row: &usize| !has_number(row) && !sheet.text(*row, column).is_empty();
+    let (numbers, odd) = ((0..sheet.rows()).filter(has_number), (0..sheet.rows()).filter(is_odd));
+    let count = numbers.clone().count();
+    if odd.clone().nth(count / RARE_TEXTS).is_none() {
         return true;
     }
+    if count == 0 {
+        return false;
+    }
     // Limits of detection, such as `<0.1` and `<0.2`, count as one text.
-    let text = |row: &usize| sheet.cell(*row, column).split(['<', '>', '≤', '≥']).next();
-    let [numbers, odd] =
-        [numbers, odd].map(|rows| rows.iter().map(text).collect::<BTreeSet<_>>().len());
+    let text = |row: usize| sheet.cell(row, column).split(['<', '>', '≤', '≥']).next();
+    let numbers = numbers.map(text).collect::<BTreeSet<_>>().len();
+    let odd = odd.map(text).collect::<BTreeSet<_>>().len();
     numbers > FEW_NUMBERS.min(sheet.rows() / 2) && numbers > 3 * odd
 }
 

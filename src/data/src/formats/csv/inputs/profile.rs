@@ -37,7 +37,9 @@ pub(super) enum Profile {
 
 impl Profile {
     /// `None` for a constant.
-    pub(super) fn of_numbers(name: &str, numbers: Vec<f64>) -> Option<Self> {
+    pub(super) fn of_numbers(name: &str, mut numbers: Vec<f64>) -> Option<Self> {
+        // Sums must not depend on the order of the rows.
+        numbers.sort_unstable_by(f64::total_cmp);
         let standardised = Column::of(name, None, &numbers)?;
         Some(Self::Numbers { standardised, distribution: Distribution::of(numbers)? })
     }
