@@ -40,18 +40,17 @@ impl Schedule {
     ///
     /// # Errors
     /// If the data set is smaller than a batch. A checked spec rules this out.
-    pub fn new(checked: &Run, threads: usize) -> Result<Self, crate::data::BatchSizeError> {
-        let (seed, n) = (checked.spec.network.seed, checked.data.shape().train);
-        let balanced_set = checked.spec.form.conventions.balanced.then(|| checked.data.clone());
+    pub fn new(run: &Run, threads: usize) -> Result<Self, crate::data::BatchSizeError> {
+        let (seed, n) = (run.spec.network.seed, run.data.shape().train);
+        let balanced_set = run.spec.form.conventions.balanced.then(|| run.data.clone());
         let order: Order =
             Box::new(move |epoch| match (epoch_order(seed, epoch, n), &balanced_set) {
                 (order, Some(data)) => balanced(&order, data.train_labels()),
                 (order, None) => order,
             });
-        let batch_size = checked.spec.network.batch_size as u32;
+        let batch_size = run.spec.network.batch_size as u32;
         let batches = Batches::new(n, batch_size, order)?;
-        let (spec, data, start) =
-            (checked.spec.clone(), checked.data.clone(), checked.start.clone());
+        let (spec, data, start) = (run.spec.clone(), run.data.clone(), run.start.clone());
         Ok(Self { spec, data, batches, threads, start })
     }
 

@@ -100,40 +100,40 @@ pub enum TrainError {
 /// # Errors
 /// If the training diverges or is stopped, the store cannot be read, or `out` cannot be written.
 pub fn train(
-    checked: &Run,
+    run: &Run,
     options: TrainOptions,
     sink: &mut dyn EventSink,
 ) -> Result<Model, TrainError> {
-    train_and_store(checked, options, sink).map(|(model, _)| model)
+    train_and_store(run, options, sink).map(|(model, _)| model)
 }
 
 /// As [`train`], with the failure of the store, for a caller that does not hold on to the model.
 pub(crate) fn train_and_store(
-    checked: &Run,
+    run: &Run,
     options: TrainOptions,
     sink: &mut dyn EventSink,
 ) -> Result<(Model, Option<TrainError>), TrainError> {
     let started = Instant::now();
     let TrainOptions { threads, out, disk, durability, stop } = options;
-    sink.on_event(&ready(&checked.spec, String::new(), String::new(), Vec::new()));
+    sink.on_event(&ready(&run.spec, String::new(), String::new(), Vec::new()));
     let (writer, stored) = disk.map(Checkpointer::open).transpose()?.unzip();
-    let schedule = Schedule::new(checked, threads)?;
-    let mut run = Sequential::new(checked.spec.clone(), schedule);
-    let kept_step = run.resume(&stored.unwrap_or_default());
+    let schedule = Schedule::new(run, threads)?;
+    let mut sequential = Sequential::new(run.spec.clone(), schedule);
+    let kept_step = sequential.resume(&stored.unwrap_or_default());
     let checkpointing = Checkpointing { writer, step: kept_step, durability, failure: None };
     let (pool, rate) = (Pool::new(threads), StepRate::start());
     let mut training =
-        Training { checked, run, pool, sink, rate, chapters: 0, checkpointing, stop };
+        Training { run, sequential, pool, sink, rate, chapters: 0, checkpointing, stop };
     training.report_resumed();
     let trained = training.run();
-    checked.data.check()?;
+    run.data.check()?;
     trained?;
-    let Training { run, mut checkpointing, sink, chapters, .. } = training;
+    let Training { sequential, mut checkpointing, sink, chapters, .. } = training;
     checkpointing.close(sink);
     let store = checkpointing.folder();
-    let trained = vec![chapters; checked.spec.network.shards().len()];
-    let (spec, step) = (checked.spec.clone(), checked.spec.network.steps);
-    let model = Model { spec, network: run.into_network(), provenance: Vec::new(), step };
+    let trained = vec![chapters; run.spec.network.shards().len()];
+    let (spec, step) = (run.spec.clone(), run.spec.network.steps);
+    let model = Model { spec, network: sequential.into_network(), provenance: Vec::new(), step };
     let hash = model.hash().to_string();
     let saved = out.as_deref().map_or(Ok(()), |path| model.save(path));
     let needs_file = store.is_none() && (out.is_some() || durability != Durability::None);
@@ -177,9 +177,9 @@ impl Checkpointing {
     }
 
     /// Saves the run, if it can be resumed from this point.
-    fn keep(&mut self, run: &Sequential, sink: &mut dyn EventSink) {
-        let (Some(writer), Some(step)) = (&mut self.writer, run.step()) else { return };
-        match writer.keep(run.checkpoints()) {
+    fn keep(&mut self, sequential: &Sequential, sink: &mut dyn EventSink) {
+        let (Some(writer), Some(step)) = (&mut self.writer, sequential.step()) else { return };
+        match writer.keep(sequential.checkpoints()) {
             Ok(()) => self.step = step,
             Err(error) => self.give_up(error, sink),
         }
@@ -203,8 +203,8 @@ impl Checkpointing {
 
 /// A run in progress.
 struct Training<'a> {
-    checked: &'a Run,
-    run: Sequential,
+    run: &'a Run,
+    sequential: Sequential,
     pool: Pool,
     sink: &'a mut dyn EventSink,
     rate: StepRate,
@@ -217,18 +217,18 @@ struct Training<'a> {
 impl Training<'_> {
     /// Trains the remaining chapters, unless it is stopped.
     fn run(&mut self) -> Result<(), TrainError> {
-        let plan = self.checked.spec.plan();
-        let mut done = vec![self.checkpointing.step; self.checked.spec.network.shards().len()];
+        let plan = self.run.spec.plan();
+        let mut done = vec![self.checkpointing.step; self.run.spec.network.shards().len()];
         self.report_progress(&done);
-        while let Some(from) = self.run.step().filter(|step| *step < plan.steps) {
+        while let Some(from) = self.sequential.step().filter(|step| *step < plan.steps) {
             let chapter = plan.chapter_of(from);
             let is_stopped = self.stop.load(Ordering::Relaxed);
             let losses = if is_stopped { None } else { self.chapter(chapter, &mut done)? };
-            self.checkpointing.keep(&self.run, self.sink);
+            self.checkpointing.keep(&self.sequential, self.sink);
             let Some(losses) = losses else { return Err(self.interrupted(done)) };
             self.chapters += 1;
             self.report_chapter(chapter, &losses);
-            if self.run.step() == Some(plan.steps) {
+            if self.sequential.step() == Some(plan.steps) {
                 self.report_progress(&done);
             }
             plan.epochs_ending(plan.chapter_end(from)).for_each(|epoch| self.score(epoch));
@@ -238,7 +238,7 @@ impl Training<'_> {
 
     /// Trains a chapter, or what is left of it, until it is stopped; `done` follows the shards' steps.
     fn chapter(&mut self, chapter: u64, done: &mut [u64]) -> Result<Option<Vec<f64>>, Diverged> {
-        let Self { run, pool, sink, rate, stop, .. } = self;
+        let Self { sequential, pool, sink, rate, stop, .. } = self;
         let mut go_on = |steps: &[u64]| {
             done.copy_from_slice(steps);
             if rate.elapsed() >= PROGRESS {
@@ -246,12 +246,13 @@ impl Training<'_> {
             }
             !stop.load(Ordering::Relaxed)
         };
-        pool.inside(|| run.chapter_while(chapter, pool, &mut go_on))
+        pool.inside(|| sequential.chapter_while(chapter, pool, &mut go_on))
     }
 
     fn score(&mut self, epoch: u64) {
-        let Run { spec, data, .. } = self.checked;
-        let Ok((score, counts)) = score(&mut self.run.network(), spec, data, epoch, &self.pool);
+        let Run { spec, data, .. } = self.run;
+        let Ok((score, counts)) =
+            score(&mut self.sequential.network(), spec, data, epoch, &self.pool);
         if data.check().is_ok() {
             self.sink.on_event(&Event::Confusion { epoch, counts });
             self.sink.on_event(&eval_event(spec, &score));
@@ -271,7 +272,7 @@ impl Training<'_> {
 
     /// Reports the step from which a stored run resumes.
     fn report_resumed(&mut self) {
-        let Run { spec, .. } = self.checked;
+        let Run { spec, .. } = self.run;
         let (step, steps) = (self.checkpointing.step, spec.network.steps);
         let Some(folder) = self.checkpointing.folder().filter(|_| step > 0) else { return };
         let shards = vec![step; spec.network.shards().len()];
@@ -293,7 +294,7 @@ impl Training<'_> {
         self.sink.on_event(&Event::Stopped(Stopped {
             kept: vec![self.checkpointing.step; shards.len()],
             shards,
-            steps: self.checked.spec.network.steps,
+            steps: self.run.spec.network.steps,
             alone: true,
             store: self.checkpointing.folder(),
         }));

@@ -142,15 +142,15 @@ pub(crate) fn machine_limit(given: &Given, run: &Run) -> Option<String> {
 }
 
 /// Estimates the duration of a convolutional run, and suggests how to shorten it.
-pub(crate) fn report_duration(sink: &mut dyn EventSink, checked: &Run, threads: usize) {
-    let spec = &checked.spec;
-    let is_short = spec.network.steps < MIN_TIMED_STEPS && !checked.data.are_photos();
+pub(crate) fn report_duration(sink: &mut dyn EventSink, run: &Run, threads: usize) {
+    let spec = &run.spec;
+    let is_short = spec.network.steps < MIN_TIMED_STEPS && !run.data.are_photos();
     if !spec.network.layers.is_convolutional() || is_short {
         return;
     }
     let pool = Pool::new(threads);
-    let Ok(seconds) = pool.inside(|| bench::whole_run(checked, threads, &pool)) else { return };
-    if checked.data.are_photos() {
+    let Ok(seconds) = pool.inside(|| bench::whole_run(run, threads, &pool)) else { return };
+    if run.data.are_photos() {
         return note(sink, duration_note(spec, seconds));
     }
     let mut message =

@@ -101,13 +101,13 @@ impl StepCost {
 /// # Errors
 /// If the data set is smaller than a mini-batch.
 pub fn step(
-    checked: &Run,
+    run: &Run,
     threads: usize,
     rounds: usize,
     workers: &dyn Workers,
 ) -> Result<StepCost, BatchSizeError> {
-    let mut bench = Bench::new(checked, threads)?;
-    let spec = checked.spec.network.clone();
+    let mut bench = Bench::new(run, threads)?;
+    let spec = run.spec.network.clone();
     let mut baseline = ProductBaseline::new(&spec);
     baseline.run(workers);
     let began = Instant::now();
@@ -141,18 +141,18 @@ pub fn step(
 /// # Errors
 /// If the data set is smaller than a mini-batch.
 pub(crate) fn whole_run(
-    checked: &Run,
+    run: &Run,
     threads: usize,
     workers: &dyn Workers,
 ) -> Result<f64, BatchSizeError> {
-    let mut bench = Bench::new(checked, threads)?;
+    let mut bench = Bench::new(run, threads)?;
     let (began, mut steps) = (Instant::now(), Vec::new());
     // The first step is slow, because it is the first to use its memory.
     while steps.len() < TIMED_STEPS && (steps.len() < 2 || began.elapsed() < LONG_TIMING) {
         steps.push(timed(1, || bench.steps(1, workers)));
     }
     let step = median(steps.split_off(1));
-    let (spec, test) = (&checked.spec, checked.data.shape().test as usize);
+    let (spec, test) = (&run.spec, run.data.shape().test as usize);
     let between = (spec.epochs - 1) as f64 * scored_samples(spec, 0).min(test) as f64;
     // The last score uses floats, whatever the steps do.
     let scored = between + gain(&spec.network) * (test * usize::from(spec.network.views)) as f64;
@@ -173,10 +173,10 @@ struct Bench {
 }
 
 impl Bench {
-    fn new(checked: &Run, threads: usize) -> Result<Self, BatchSizeError> {
-        let schedule = Schedule::new(checked, threads)?;
+    fn new(run: &Run, threads: usize) -> Result<Self, BatchSizeError> {
+        let schedule = Schedule::new(run, threads)?;
         schedule.draw(threads);
-        let network = Network::init(checked.spec.network.clone());
+        let network = Network::init(run.spec.network.clone());
         Ok(Self { network, schedule, at: 0, pixels: Array2::default((0, 0)) })
     }
 

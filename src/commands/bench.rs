@@ -29,14 +29,14 @@ const PHASES: [(Phase, &str); 7] = [
 pub(super) fn run(args: BenchArgs) -> Result<(), CommandError> {
     let BenchCommand::Step(args) = args.command;
     let threads = thread_count(args.threads, 1)?;
-    let checked = check_to_measure(args.spec)?;
+    let run = check_to_measure(args.spec)?;
     let pool = Pool::new(threads);
     let rounds = usize::from(args.rounds);
-    let cost = pool.inside(|| step(&checked, threads, rounds, &pool)).map_err(TrainError::from)?;
+    let cost = pool.inside(|| step(&run, threads, rounds, &pool)).map_err(TrainError::from)?;
     if args.json {
-        line(&report(&checked.spec, threads, &cost).to_json());
+        line(&report(&run.spec, threads, &cost).to_json());
     } else {
-        table(&checked.spec, threads, &cost);
+        table(&run.spec, threads, &cost);
     }
     Ok(())
 }

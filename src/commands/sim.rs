@@ -45,28 +45,28 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
     if !(0.0..=MAX_PER_HOUR).contains(&args.churn) {
         return Err(usage("churn", args.churn, format!("choose 0 to {MAX_PER_HOUR} an hour")));
     }
-    let checked = check_to_measure(args.spec.clone())?;
-    let simulation = simulation(&args, &checked)?;
+    let run = check_to_measure(args.spec.clone())?;
+    let simulation = simulation(&args, &run)?;
     if !args.json {
         print_header(&simulation, &args);
     }
     let (found, stalled) = print_rows(&simulation, &nodes, args.json)?;
-    let remedy = scaling_limit(&found).and_then(|limit| remedy(&args, &checked, &found, limit));
+    let remedy = scaling_limit(&found).and_then(|limit| remedy(&args, &run, &found, limit));
     print_conclusion(&found, stalled, remedy.as_ref(), args.json);
     Ok(())
 }
 
-fn simulation(args: &SimArgs, checked: &Run) -> Result<Simulation, CommandError> {
+fn simulation(args: &SimArgs, run: &Run) -> Result<Simulation, CommandError> {
     let link: Link = args.link.parse().map_err(|error| usage("link", &args.link, error))?;
     let config = protocol_config(&args.keep)?;
-    let (costs, gflops) = machines(args, checked)?;
+    let (costs, gflops) = machines(args, run)?;
     Ok(Simulation {
         churn: Churn { per_hour: args.churn },
         joins: args.joins,
         config,
         seed: args.sim_seed,
         chapters: args.chapters,
-        ..Simulation::new(checked, costs, gflops, link)
+        ..Simulation::new(run, costs, gflops, link)
     })
 }
 
@@ -142,19 +142,19 @@ fn checked_nodes(nodes: &[usize]) -> Result<Vec<usize>, CommandError> {
 }
 
 /// The cost of the machines' work, and their speeds.
-fn machines(args: &SimArgs, checked: &Run) -> Result<(CostModel, Vec<f64>), CommandError> {
-    let network = &checked.spec.network;
+fn machines(args: &SimArgs, run: &Run) -> Result<(CostModel, Vec<f64>), CommandError> {
+    let network = &run.spec.network;
     if !args.gflops.is_empty() {
-        return Ok((CostModel::default_for(network, checked.data.is_drawn()), args.gflops.clone()));
+        return Ok((CostModel::default_for(network, run.data.is_drawn()), args.gflops.clone()));
     }
     let threads = thread_count(args.threads, 1)?;
     let pool = Pool::new(threads);
     let began = Instant::now();
-    if checked.data.is_drawn() {
-        checked.data.train(threads);
+    if run.data.is_drawn() {
+        run.data.train(threads);
     }
-    let drawing = began.elapsed().as_secs_f64() / f64::from(checked.data.shape().train);
-    let cost = pool.inside(|| bench::step(checked, threads, ROUNDS, &pool));
+    let drawing = began.elapsed().as_secs_f64() / f64::from(run.data.shape().train);
+    let cost = pool.inside(|| bench::step(run, threads, ROUNDS, &pool));
     let cost = cost.map_err(TrainError::from)?;
     let (costs, gflops) = CostModel::measured(network, &cost, drawing);
     Ok((costs, vec![gflops]))

@@ -25,24 +25,24 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let threads = thread_count(args.threads, 1)?;
     let given = args.spec.read()?;
     let mut sink = event_sinks(&args.output, false, args.store.is_none())?;
-    let checked = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
-    let checked = resume_across_upgrade(checked, &given, args.store.as_deref(), &mut *sink);
-    check_out(args.output.out.as_deref(), &checked.spec)?;
-    report_data(&mut *sink, &checked.data);
-    report_recipe(&mut *sink, &given, &checked);
-    report_duration(&mut *sink, &checked, threads);
+    let run = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
+    let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
+    check_out(args.output.out.as_deref(), &run.spec)?;
+    report_data(&mut *sink, &run.data);
+    report_recipe(&mut *sink, &given, &run);
+    report_duration(&mut *sink, &run, threads);
     let store = args.store.as_deref();
     let OpenStore { disk, durability } =
-        open_store(store, &checked.spec, StoreUser::Train, &mut *sink)?;
+        open_store(store, &run.spec, StoreUser::Train, &mut *sink)?;
     record_flags(disk.as_ref(), &given);
     let mut sink = RunNotes::new(sink, &args.output);
-    sink.explain_score(&checked);
-    sink.judge_photos(&given, &checked, threads);
+    sink.explain_score(&run);
+    sink.judge_photos(&given, &run, threads);
     if args.output.has_page() {
-        sink.replay(&args.output, &checked.spec, store.is_none() && disk.is_some());
+        sink.replay(&args.output, &run.spec, store.is_none() && disk.is_some());
     }
     let (out, stop) = (args.output.out, signals.flag());
     let options = TrainOptions { threads, out, disk, durability, stop };
-    let (_, failure) = train_and_store(&checked, options, &mut sink)?;
+    let (_, failure) = train_and_store(&run, options, &mut sink)?;
     failure.map_or(Ok(()), |error| Err(error.into()))
 }

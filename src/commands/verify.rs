@@ -34,16 +34,16 @@ pub(super) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     let mut sink = view::for_stdout(args.json);
     let data = data_of(&model.spec, &args, &mut *sink)?;
     report_data(&mut *sink, &data);
-    let checked = Run::of(model.spec.clone(), data)
+    let run = Run::of(model.spec.clone(), data)
         .map_err(|error| CommandError::Usage(format!("{}: {error}", shown_path(&args.model))))?;
     if args.init.is_none() {
         require_initial_weights(&model.spec)?;
     }
-    let checked = with_local_start_model(checked, args.init.as_deref())?;
+    let run = with_local_start_model(run, args.init.as_deref())?;
     let message = "training the run again, to compare; this takes as long as on one machine";
     note(&mut *sink, message);
     let options = TrainOptions { threads, stop: signals.flag(), ..TrainOptions::default() };
-    let again = train(&checked, options, &mut *sink)?;
+    let again = train(&run, options, &mut *sink)?;
     if let Some(tensor) = difference(&model, &again) {
         return Err(CommandError::Failed(format!(
             "{} is not what its run gives: {tensor} is the first tensor that differs; somebody changed it, or a \

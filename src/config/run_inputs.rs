@@ -32,9 +32,9 @@ pub(crate) fn recorded_data_path(spec: &Spec) -> Option<String> {
 }
 
 /// Caches the starting model, so that the run can resume without `--init`.
-pub(crate) fn cache_start_model(checked: &Run) {
-    let blob = checked.spec.start.as_ref().and_then(StartName::blob);
-    if let Some((blob, start)) = blob.zip(checked.start.as_ref())
+pub(crate) fn cache_start_model(run: &Run) {
+    let blob = run.spec.start.as_ref().and_then(StartName::blob);
+    if let Some((blob, start)) = blob.zip(run.start.as_ref())
         && let Err(error) = keep_model(blob, &start.file)
     {
         tracing::debug!(%error, "the model that the run begins with is not kept");
@@ -45,14 +45,11 @@ pub(crate) fn cache_start_model(checked: &Run) {
 ///
 /// # Errors
 /// If the model is missing or has the wrong hash.
-pub(crate) fn with_local_start_model(
-    checked: Run,
-    named: Option<&Path>,
-) -> Result<Run, InputError> {
+pub(crate) fn with_local_start_model(run: Run, named: Option<&Path>) -> Result<Run, InputError> {
     let wrong = |text: String| Err(InputError::Wrong(text));
-    let Some(blob) = checked.spec.start.as_ref().and_then(StartName::blob) else {
+    let Some(blob) = run.spec.start.as_ref().and_then(StartName::blob) else {
         return match named {
-            None => Ok(checked),
+            None => Ok(run),
             Some(_) => wrong("the run begins with no model: leave --init out".to_owned()),
         };
     };
@@ -61,7 +58,7 @@ pub(crate) fn with_local_start_model(
             Ok(file) => (path, Bytes::from(file)),
             Err(error) => return wrong(format!("--init {}: {error}", shown_path(path))),
         },
-        None => match kept_model(blob).or_else(|| cached_file(&initial_weights(&checked.spec)?)) {
+        None => match kept_model(blob).or_else(|| cached_file(&initial_weights(&run.spec)?)) {
             Some(file) => (Path::new("the model that the run begins with"), file),
             None => {
                 let name = blob.hash.short();
@@ -74,7 +71,7 @@ pub(crate) fn with_local_start_model(
     if ffp2p_proto::Hash::of(&file) != blob.hash {
         return wrong(format!("{}: the run begins with another model", shown_path(name)));
     }
-    Ok(begin_with(checked, name, file)?)
+    Ok(begin_with(run, name, file)?)
 }
 
 /// The data set with this id, if it can be generated or is cached.

@@ -85,8 +85,8 @@ mod tests {
     #[test]
     fn a_stored_network_is_the_one_that_was_stored() {
         let data = Data::open("digits:200+300").unwrap();
-        let checked = Spec::builder().layers([784, 30, 20]).shards(2).check(data).unwrap();
-        let spec = &checked.spec;
+        let run = Spec::builder().layers([784, 30, 20]).shards(2).check(data).unwrap();
+        let spec = &run.spec;
         let network = Network::init(spec.network.clone());
         let encode = |(shard, state): (&Shard, &ShardState)| {
             Bytes::from(checkpoint::encode(state, &spec.network, *shard))
@@ -95,7 +95,7 @@ mod tests {
         let bytes: Vec<Bytes> = shards.iter().zip(network.shards()).map(encode).collect();
         let mut stored = Stored::at(spec, 0, |shard| bytes.get(usize::from(shard.0)).cloned());
         assert_eq!(stored.hash().unwrap().0, *network.model_hash().as_bytes());
-        let (images, labels) = checked.data.test(1);
+        let (images, labels) = run.data.test(1);
         let pixels = gather(images, &(0..300).collect::<Vec<_>>());
         let found = evaluate(&mut stored, &pixels, labels, &Inline).unwrap();
         assert_eq!(found, network.evaluate(&pixels, labels, &Inline));

@@ -23,8 +23,8 @@ fn is_of_head(tensor: &Tensor) -> bool {
 ///
 /// # Errors
 /// If the file is neither, or has other layers.
-pub(crate) fn begin_with(mut checked: Run, name: &Path, file: Bytes) -> Result<Run, ModelError> {
-    let (spec, start) = (&checked.spec, StartName::of(&file));
+pub(crate) fn begin_with(mut run: Run, name: &Path, file: Bytes) -> Result<Run, ModelError> {
+    let (spec, start) = (&run.spec, StartName::of(&file));
     let is_resnet =
         SafeTensors::deserialize(&file).is_ok_and(|it| it.tensor("conv1.weight").is_ok());
     let wrong = |reason: String| ModelError::File { path: name.display().to_string(), reason };
@@ -35,9 +35,9 @@ pub(crate) fn begin_with(mut checked: Run, name: &Path, file: Bytes) -> Result<R
     if start.blob().is_none() {
         return Err(wrong("a run cannot begin with one of more than 1 GiB".to_owned()));
     }
-    checked.spec.start = Some(start);
-    checked.start = Some(Start { file, network: network.into() });
-    Ok(checked)
+    run.spec.start = Some(start);
+    run.start = Some(Start { file, network: network.into() });
+    Ok(run)
 }
 
 fn of_model(spec: &Spec, name: &Path, file: &[u8]) -> Result<Network, ModelError> {

@@ -30,14 +30,14 @@ pub(super) enum Scope {
 /// Trains `chapter` from its starting checkpoints, reusing the `known` branches if it goes layer by layer.
 /// `None` if `proceed` stopped it, training failed, or a checkpoint does not belong to this run.
 pub(super) fn recompute(
-    checked: &Run,
+    run: &Run,
     chapter: u64,
     scope: Scope,
     (starts, known): Given<'_>,
     scorer: &Scorer<'_>,
     proceed: impl Fn() -> bool,
 ) -> Option<Outcome> {
-    let (spec, schedule) = (&checked.spec, Schedule::new(checked, 1).ok()?);
+    let (spec, schedule) = (&run.spec, Schedule::new(run, 1).ok()?);
     // Yields to training between steps.
     let next = || {
         scorer.turn();
@@ -48,7 +48,7 @@ pub(super) fn recompute(
         Scope::AllLayers => is_smaller_by_layers(spec).then(|| spec.network.depth()),
     };
     let ((ends, bytes), changes) = if let Some(layers) = layers {
-        let run = ByLayers {
+        let sequential = ByLayers {
             schedule,
             chapter,
             starts,
@@ -57,16 +57,16 @@ pub(super) fn recompute(
             buffers: &|| scorer.buffers(),
             proceed: &next,
         };
-        let (ends, changes) = run.train(layers)?;
+        let (ends, changes) = sequential.train(layers)?;
         (ends.into_iter().map(hashed).unzip(), changes)
     } else {
-        let mut run = Sequential::new(spec.clone(), schedule);
-        if run.resume(starts) != spec.plan().chapter_start(chapter) {
+        let mut sequential = Sequential::new(spec.clone(), schedule);
+        if sequential.resume(starts) != spec.plan().chapter_start(chapter) {
             return None;
         }
         scorer.turn();
-        let changes = run.chapter_with_changes(chapter, scorer, &mut |_| next()).ok()??;
-        (run.checkpoints().into_iter().map(|(it, bytes)| (it.blob, bytes)).unzip(), changes)
+        let changes = sequential.chapter_with_changes(chapter, scorer, &mut |_| next()).ok()??;
+        (sequential.checkpoints().into_iter().map(|(it, bytes)| (it.blob, bytes)).unzip(), changes)
     };
     Some((Recomputed { ends, changes }, bytes))
 }
@@ -100,18 +100,19 @@ mod tests {
             plain().delta(Delta::F32).activations(ActivationKind::Refreshed),
             plain().objective(Objective::Softmax).branches(3).shards(2),
         ] {
-            let checked = settings.check(Data::open("digits:200+20").unwrap()).unwrap();
-            let first = checked.spec.network.shards_per_layer;
-            let mut run =
-                Sequential::new(checked.spec.clone(), Schedule::new(&checked, 1).unwrap());
+            let run = settings.check(Data::open("digits:200+20").unwrap()).unwrap();
+            let first = run.spec.network.shards_per_layer;
+            let mut sequential = Sequential::new(run.spec.clone(), Schedule::new(&run, 1).unwrap());
             let mut starts = Vec::new();
             for chapter in 0..2 {
-                let changes =
-                    run.chapter_with_changes(chapter, &Inline, &mut |_| true).unwrap().unwrap();
+                let changes = sequential
+                    .chapter_with_changes(chapter, &Inline, &mut |_| true)
+                    .unwrap()
+                    .unwrap();
                 let (scope, scorer) = (Scope::FirstLayer, gate.scorer(Activity::Checking));
                 let (made, _) =
-                    recompute(&checked, chapter, scope, (&starts, &[]), &scorer, || true).unwrap();
-                starts = run.checkpoints()[..first].to_vec();
+                    recompute(&run, chapter, scope, (&starts, &[]), &scorer, || true).unwrap();
+                starts = sequential.checkpoints()[..first].to_vec();
                 assert!(made.ends.iter().eq(starts.iter().map(|(it, _)| &it.blob)));
                 assert!(made.changes.iter().eq(changes.chunks(first).step_by(2).flatten()));
             }
@@ -129,23 +130,23 @@ mod tests {
             (plain().objective(Objective::Softmax).branches(3).shards(2), true),
             (plain().activations(ActivationKind::Refreshed), false),
         ] {
-            let checked = settings.check(Data::open("digits:200+20").unwrap()).unwrap();
-            assert_eq!(is_smaller_by_layers(&checked.spec), by_layers);
-            assert_chapters_are_recomputed(checked);
+            let run = settings.check(Data::open("digits:200+20").unwrap()).unwrap();
+            assert_eq!(is_smaller_by_layers(&run.spec), by_layers);
+            assert_chapters_are_recomputed(run);
         }
     }
 
-    fn assert_chapters_are_recomputed(checked: Run) {
-        let mut run = Sequential::new(checked.spec.clone(), Schedule::new(&checked, 1).unwrap());
+    fn assert_chapters_are_recomputed(run: Run) {
+        let mut sequential = Sequential::new(run.spec.clone(), Schedule::new(&run, 1).unwrap());
         let gate = ComputeGate::new(Pool::new(1));
         gate.leave();
         let mut starts = Vec::new();
         for chapter in 0..3 {
-            let changes = run.chapter_with_changes(chapter, &Inline, &mut |_| true).unwrap();
-            let ends = run.checkpoints();
+            let changes = sequential.chapter_with_changes(chapter, &Inline, &mut |_| true).unwrap();
+            let ends = sequential.checkpoints();
             let again = |starts: &[_], proceed: bool| {
                 recompute(
-                    &checked,
+                    &run,
                     chapter,
                     Scope::AllLayers,
                     (starts, &[]),
@@ -160,10 +161,10 @@ mod tests {
             let (given, scorer) =
                 ([(0, vec![Bytes::new(); ends.len()])], gate.scorer(Activity::Checking));
             let outcome =
-                recompute(&checked, chapter, Scope::AllLayers, (&starts, &given), &scorer, || true);
+                recompute(&run, chapter, Scope::AllLayers, (&starts, &given), &scorer, || true);
             assert_eq!(
                 outcome.is_none(),
-                checked.spec.network.is_merged() && is_smaller_by_layers(&checked.spec)
+                run.spec.network.is_merged() && is_smaller_by_layers(&run.spec)
             );
             drop(scorer);
             assert_eq!(again(&starts, false), None);

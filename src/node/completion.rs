@@ -53,7 +53,7 @@ pub(super) struct Assembled {
 }
 
 pub(super) struct Completion {
-    checked: Run,
+    run: Run,
     out: Option<PathBuf>,
     durability: Durability,
     store: Arc<BlobStore>,
@@ -78,7 +78,7 @@ pub(super) struct Completion {
 
 impl Completion {
     pub(super) fn new(
-        checked: Run,
+        run: Run,
         out: Option<PathBuf>,
         durability: Durability,
         store: Arc<BlobStore>,
@@ -86,7 +86,7 @@ impl Completion {
         ends_by_itself: bool,
     ) -> Self {
         Self {
-            checked,
+            run,
             out,
             durability,
             store,
@@ -112,7 +112,7 @@ impl Completion {
     /// Scores the network made of these checkpoints.
     pub(super) fn score(&mut self, epoch: u64, checkpoints: Vec<Hash>) {
         let (spec, data, gate) =
-            (self.checked.spec.clone(), self.checked.data.clone(), Arc::clone(&self.gate));
+            (self.run.spec.clone(), self.run.data.clone(), Arc::clone(&self.gate));
         // Set now: by the time the task starts, the state machine may have raised the priority.
         self.gate.hurry(false);
         let part = spec.plan().score_part(epoch);
@@ -142,12 +142,12 @@ impl Completion {
 
     /// Asks for the confusion matrix of the final model. Not with private data, where each node has its own test set.
     pub(super) fn want_confusion(&mut self) {
-        self.lacks_confusion = !self.checked.spec.data.starts_with(PRIVATE);
+        self.lacks_confusion = !self.run.spec.data.starts_with(PRIVATE);
     }
 
     /// A task that computes that matrix, if it is wanted: peers share only the accuracy.
     fn confusion(&mut self) -> Option<impl FnOnce() -> Vec<TaskResult> + use<>> {
-        let (Run { spec, data, .. }, gate) = (self.checked.clone(), Arc::clone(&self.gate));
+        let (Run { spec, data, .. }, gate) = (self.run.clone(), Arc::clone(&self.gate));
         let get = self.reader(self.ends.clone());
         self.lacks_confusion.then_some(move || {
             let (scorer, epoch) = (gate.scorer(Activity::Scoring), spec.plan().epochs());
@@ -165,10 +165,9 @@ impl Completion {
         scope: Scope,
         own: Vec<(u16, Vec<Hash>)>,
     ) {
-        let (checked, shards, store) =
-            (self.checked.clone(), starts.len(), Arc::clone(&self.store));
+        let (run, shards, store) = (self.run.clone(), starts.len(), Arc::clone(&self.store));
         let (gate, cancelled) = (Arc::clone(&self.gate), Arc::clone(&self.cancelled));
-        let (step, mut get) = (checked.spec.plan().chapter_start(chapter), self.reader(starts));
+        let (step, mut get) = (run.spec.plan().chapter_start(chapter), self.reader(starts));
         self.tasks.spawn_blocking(move || {
             let shards = (0..shards).map(|shard| ShardId(shard as u16));
             let starts: Option<Vec<_>> =
@@ -179,9 +178,8 @@ impl Completion {
             let own: Vec<_> = own.into_iter().filter_map(read).collect();
             let scorer = gate.scorer(Activity::Checking);
             let proceed = || !cancelled.load(Ordering::Relaxed);
-            let train = |starts: Vec<_>| {
-                recompute(&checked, chapter, scope, (&starts, &own), &scorer, proceed)
-            };
+            let train =
+                |starts: Vec<_>| recompute(&run, chapter, scope, (&starts, &own), &scorer, proceed);
             let outcome = starts.and_then(|starts| gate.pool().aside(|| train(starts)));
             vec![TaskResult::Audited(chapter, outcome)]
         });
@@ -217,8 +215,7 @@ impl Completion {
         self.assembling = true;
         // Training is over, and whatever follows it needs the room.
         self.gate.free_buffers();
-        let (spec, store, out) =
-            (self.checked.spec.clone(), Arc::clone(&self.store), self.out.clone());
+        let (spec, store, out) = (self.run.spec.clone(), Arc::clone(&self.store), self.out.clone());
         let checkpoints: Vec<Hash> = checkpoints.iter().map(|it| it.blob.hash).collect();
         let get = self.reader(checkpoints.clone());
         let confusion = self.confusion().filter(|_| self.ends_by_itself);
@@ -256,7 +253,7 @@ impl Completion {
     }
 
     pub(super) fn data(&self) -> &Data {
-        &self.checked.data
+        &self.run.data
     }
 
     pub(super) fn is_assembling(&self) -> bool {
@@ -307,7 +304,7 @@ impl Completion {
 
     /// The whole model, once the run is complete.
     pub(super) fn read_model(&self, provenance: Vec<Span>) -> Option<Result<Model, ModelError>> {
-        let spec = &self.checked.spec;
+        let spec = &self.run.spec;
         let get = |shard: ShardId| self.store.get(self.ends.get(usize::from(shard.0))?);
         self.model.map(|_| Model::assemble(spec, spec.network.steps, provenance, get))
     }

@@ -8,7 +8,7 @@ use std::{
     fs::{self, File},
     io::{Read as _, Write as _},
     mem,
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 use ffp2p_files::atomic_file;

@@ -52,26 +52,26 @@ pub(crate) struct Serving {
 }
 
 /// The manifest of the run's data set, if the set is shared.
-pub(crate) fn manifest(checked: &Run) -> Option<Bytes> {
+pub(crate) fn manifest(run: &Run) -> Option<Bytes> {
     // With private data the spec identifies only the sample format, so the ids differ.
-    let is_named = checked.spec.data == checked.data.id();
-    let manifest = checked.data.manifest().filter(|_| is_named)?.to_bytes();
+    let is_named = run.spec.data == run.data.id();
+    let manifest = run.data.manifest().filter(|_| is_named)?.to_bytes();
     (manifest.len() <= MAX_MANIFEST).then(|| manifest.into())
 }
 
 impl Serving {
-    pub(crate) fn new(store: Arc<dyn BlobSource>, checked: &Run) -> Self {
-        let set = manifest(checked).map(|manifest| Set {
-            data: checked.data.clone(),
+    pub(crate) fn new(store: Arc<dyn BlobSource>, run: &Run) -> Self {
+        let set = manifest(run).map(|manifest| Set {
+            data: run.data.clone(),
             hash: Hash::of(&manifest),
             manifest,
-            pieces: checked
+            pieces: run
                 .data
                 .manifest()
                 .map_or_else(BTreeMap::new, |it| it.hashes().map(Hash).zip(0..).collect()),
         });
-        let start = checked.start.as_ref().map(|it| (Hash::of(&it.file), it.file.clone()));
-        let backbone = checked.spec.form.backbone().cloned();
+        let start = run.start.as_ref().map(|it| (Hash::of(&it.file), it.file.clone()));
+        let backbone = run.spec.form.backbone().cloned();
         let (demand, log) = (Arc::default(), Arc::default());
         Self { store, set, start, backbone, backbone_file: OnceLock::new(), demand, log }
     }

@@ -160,8 +160,8 @@ fn layers(network: &NetworkSpec) -> impl Iterator<Item = Shard> {
 impl Simulation {
     /// The run of a checked spec on machines of `gflops`, each with a `link`.
     #[must_use]
-    pub fn new(checked: &Run, costs: CostModel, gflops: Vec<f64>, link: Link) -> Self {
-        let (spec, shape) = (checked.spec.clone(), checked.data.shape());
+    pub fn new(run: &Run, costs: CostModel, gflops: Vec<f64>, link: Link) -> Self {
+        let (spec, shape) = (run.spec.clone(), run.data.shape());
         let (churn, config) = (Churn::default(), Config::default());
         Self {
             spec,

@@ -8,10 +8,10 @@ fn simulation(placement: Placement, link: &str) -> Simulation {
     let settings = Spec::builder().layers([784, 1500, 1500, 1500, 1500]).epochs(40).shards(2);
     let settings = settings.delta(Delta::F32);
     let data = Data::open("digits:20000+100").unwrap();
-    let checked = settings.placement(placement).check(data).unwrap();
-    let costs = CostModel::default_for(&checked.spec.network, checked.data.is_drawn());
+    let run = settings.placement(placement).check(data).unwrap();
+    let costs = CostModel::default_for(&run.spec.network, run.data.is_drawn());
     let link = link.parse().unwrap();
-    Simulation { chapters: Some(16), ..Simulation::new(&checked, costs, vec![100.0], link) }
+    Simulation { chapters: Some(16), ..Simulation::new(&run, costs, vec![100.0], link) }
 }
 
 #[test]

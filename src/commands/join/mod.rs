@@ -103,7 +103,7 @@ impl Session {
         visitor: Network,
         sink: &mut dyn EventSink,
     ) -> Result<(), CommandError> {
-        let (out, spec) = (self.args.node.output.out.as_deref(), &selected.checked.spec);
+        let (out, spec) = (self.args.node.output.out.as_deref(), &selected.run.spec);
         spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
         if out.is_some_and(|out| FileKind::of(out).is_complete()) {
             require_backbone(spec, Some(&on_any_port(&visitor)))?;
@@ -113,9 +113,9 @@ impl Session {
             aim(&mut self.network, group_id(spec, name));
         }
         check_out(out, spec)?;
-        report_data(sink, &selected.checked.data);
+        report_data(sink, &selected.run.data);
         if selected.is_new && !self.args.leave_on_eof {
-            report_duration(sink, &selected.checked, self.threads);
+            report_duration(sink, &selected.run, self.threads);
         }
         // A newcomer that has fetched the photos needs no warning.
         let is_owner = selected.announcement.is_some() || self.given.data.is_some();
@@ -130,8 +130,8 @@ impl Session {
         if id != spec.run_id() {
             aim(&mut self.network, id);
         }
-        if let Some(adopted) = adopt_statistics(&spec, &selected.checked, &self.given) {
-            selected.checked = adopted;
+        if let Some(adopted) = adopt_statistics(&spec, &selected.run, &self.given) {
+            selected.run = adopted;
         }
         selected.name = name.or(selected.name.take());
         selected.is_demonstration = false;
@@ -161,17 +161,17 @@ impl Session {
     ) -> Result<Option<Departure>, CommandError> {
         let announcement = selected.announcement.take();
         let JoinArgs { ref node, exit_when_done, leave_on_eof, .. } = self.args;
-        let (checked, name, is_default_store) =
-            (&selected.checked, selected.name.clone(), node.store.is_none());
+        let (run, name, is_default_store) =
+            (&selected.run, selected.name.clone(), node.store.is_none());
         let OpenStore { disk, durability } =
-            open_store(node.store.as_deref(), &checked.spec, StoreUser::Node, &mut *sink)?;
+            open_store(node.store.as_deref(), &run.spec, StoreUser::Node, &mut *sink)?;
         disk.iter().try_for_each(|disk| {
             enforce_saved_guards(&mut self.network, disk, is_default_store || leave_on_eof)
         })?;
         record_flags(disk.as_ref().filter(|_| selected.is_new), &self.given);
         if is_default_store && disk.is_some() {
-            record_data_path(&checked.spec, self.given.data.as_deref());
-            cache_start_model(checked);
+            record_data_path(&run.spec, self.given.data.as_deref());
+            cache_start_model(run);
         }
         name.iter().for_each(|name| sink.on_run_name(name));
         // `up` prints these notes once for all its nodes.
@@ -187,7 +187,7 @@ impl Session {
             if let Some(announcement) = announcement {
                 announcement.end().await;
             }
-            let (run, network) = (checked.clone(), self.network.clone());
+            let (run, network) = (run.clone(), self.network.clone());
             let mut started =
                 Node::start_as(selected.is_demonstration, run, network, settings, sink).await?;
             if node.output.has_page() && !exit_when_done {
@@ -196,7 +196,7 @@ impl Session {
             run_node(started, freedom, &self.signals, leave_on_eof).await
         })?;
         let abandoned = untrained.filter(|_| match &departure {
-            Some(Departure::Move(to)) => to.spec != checked.spec,
+            Some(Departure::Move(to)) => to.spec != run.spec,
             Some(Departure::GiveWay { is_complete, .. }) => !is_complete,
             None => false,
         });
@@ -208,7 +208,7 @@ impl Session {
 
     /// The runs that the node may switch to. Work that was stored before it started is never abandoned.
     fn freedom(&self, selected: &SelectedRun, is_untrained: bool) -> Freedom {
-        let (own, given) = (selected.checked.clone(), self.given.clone());
+        let (own, given) = (selected.run.clone(), self.given.clone());
         let fits = Fits(Box::new(move |spec| {
             is_untrained && adopt_statistics(spec, &own, &given).is_some()
         }));
@@ -225,15 +225,15 @@ impl Session {
         selected: &SelectedRun,
         on_disk: bool,
     ) -> Box<dyn EventSink> {
-        let (NodeArgs { output, store, .. }, spec) = (&self.args.node, &selected.checked.spec);
+        let (NodeArgs { output, store, .. }, spec) = (&self.args.node, &selected.run.spec);
         let mut notes = RunNotes::new(sink, output);
         notes.cached_data(spec);
-        notes.explain_score(&selected.checked);
+        notes.explain_score(&selected.run);
         let data = self.given.data.clone().or_else(|| recorded_data_path(spec));
-        notes.judge_photos(&Given { data, ..self.given.clone() }, &selected.checked, self.threads);
+        notes.judge_photos(&Given { data, ..self.given.clone() }, &selected.run, self.threads);
         if selected.is_new && self.moves == 0 {
             notes.started(spec, selected.name.as_deref());
-            notes.machine_limit(&self.given, &selected.checked);
+            notes.machine_limit(&self.given, &selected.run);
         }
         if !self.args.exit_when_done {
             notes.stays(on_disk || output.out.is_some());

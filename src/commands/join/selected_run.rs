@@ -25,7 +25,7 @@ use crate::{
 };
 
 pub(super) struct SelectedRun {
-    pub(super) checked: Run,
+    pub(super) run: Run,
     pub(super) name: Option<String>,
     /// Whether the flags describe it, rather than a peer or the store.
     pub(super) is_new: bool,
@@ -75,9 +75,9 @@ pub(super) async fn load(
             kept.as_ref().filter(is_guarded).map(|kept| announce(&name, kept.data().as_deref()));
         let mut beside =
             if announcement.is_some() { on_any_port(network) } else { network.clone() };
-        let checked = load_run(found, kept, given, &mut beside, may_download, sink).await?;
+        let run = load_run(found, kept, given, &mut beside, may_download, sink).await?;
         network.run = beside.run;
-        return Ok(SelectedRun { checked, name, is_new: false, is_demonstration, announcement });
+        return Ok(SelectedRun { run, name, is_new: false, is_demonstration, announcement });
     }
     // A name means that somebody wants this run.
     let is_demonstration = matches!(choice, Choice::Demonstration) && name.is_none();
@@ -86,20 +86,20 @@ pub(super) async fn load(
     // A node of `up` may have a new store beside those that hold the run.
     let stores =
         if args.chosen.is_some() { store.and_then(std::path::Path::parent) } else { store };
-    let checked = check_given(given, stores, Some(&beside), sink)?;
-    let checked = match &args.chosen {
-        Some(id) => resume_chosen_run(checked, given, store, id, sink),
-        None => resume_across_upgrade(checked, given, store, sink),
+    let run = check_given(given, stores, Some(&beside), sink)?;
+    let run = match &args.chosen {
+        Some(id) => resume_chosen_run(run, given, store, id, sink),
+        None => resume_across_upgrade(run, given, store, sink),
     };
-    report_recipe(sink, given, &checked);
-    let (checked, name) = match find_federated_run(&checked, given, &beside).await? {
-        Some((found, checked)) => {
+    report_recipe(sink, given, &run);
+    let (run, name) = match find_federated_run(&run, given, &beside).await? {
+        Some((found, run)) => {
             note(sink, format!("joining run {}", found.in_words()));
-            (checked, name.or_else(|| found.name()))
+            (run, name.or_else(|| found.name()))
         }
-        None => (checked, name),
+        None => (run, name),
     };
-    Ok(SelectedRun { checked, name, is_new: true, is_demonstration, announcement })
+    Ok(SelectedRun { run, name, is_new: true, is_demonstration, announcement })
 }
 
 /// A run, with its saved state if it was found on disk and not on the network.

@@ -46,18 +46,17 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
         std::process::exit(CommandError::Interrupted.exit_code().into());
     });
     let (given, mut sink) = (attempt.given(), view::for_stdout(true));
-    let checked =
-        check_given(&given, Some(&attempt.store()), Some(&network.visitor()?), &mut *sink)?;
-    check_out(Some(&attempt.out()), &checked.spec)?;
-    report_data(&mut *sink, &checked.data);
-    report_recipe(&mut *sink, &given, &checked);
+    let run = check_given(&given, Some(&attempt.store()), Some(&network.visitor()?), &mut *sink)?;
+    check_out(Some(&attempt.out()), &run.spec)?;
+    report_data(&mut *sink, &run.data);
+    report_recipe(&mut *sink, &given, &run);
     let options = TrainOptions {
         threads: thread_count(None, 1)?,
         out: Some(attempt.out()),
-        disk: Some(Disk::open(&attempt.store(), &checked.spec)?),
+        disk: Some(Disk::open(&attempt.store(), &run.spec)?),
         durability: Durability::BestEffort,
         stop,
     };
     has_begun.store(true, Ordering::Relaxed);
-    Ok(train(&checked, options, &mut *sink).map(drop)?)
+    Ok(train(&run, options, &mut *sink).map(drop)?)
 }

@@ -58,9 +58,9 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let mut sink = event_sinks(&args.output, true, args.store.is_none())?;
     let runtime = runtime()?;
     let announced = announce(&args, &given, secret.as_deref(), &runtime)?;
-    let checked = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
-    let checked = resume_across_upgrade(checked, &given, args.store.as_deref(), &mut *sink);
-    let spec = checked.spec.clone();
+    let run = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
+    let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
+    let spec = run.spec.clone();
     spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
     match &args.output.out {
         Some(_) => check_out(args.output.out.as_deref(), &spec)?,
@@ -76,7 +76,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
             args.output.out = Some(DEFAULT_OUT.into());
         }
     }
-    report_duration(&mut *sink, &checked, Pool::default_threads(1));
+    report_duration(&mut *sink, &run, Pool::default_threads(1));
     if let Some(exposure) = exposure_note(&spec, &args.network.node_with(secret.as_deref())?) {
         note(&mut *sink, exposure);
     }
@@ -89,10 +89,10 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     args.name.iter().for_each(|name| sink.on_run_name(name));
     let mut notes = RunNotes::new(sink, &args.output);
     args.name.iter().for_each(|name| notes.invite(name));
-    notes.machine_limit(&given, &checked);
-    notes.judge_photos(&given, &checked, Pool::default_threads(1));
+    notes.machine_limit(&given, &run);
+    notes.judge_photos(&given, &run, Pool::default_threads(1));
     // The nodes read their own.
-    drop(checked);
+    drop(run);
     if args.output.dashboard.is_none() || args.output.has_page() {
         notes.replay(&args.output, &spec, args.store.is_none());
     }

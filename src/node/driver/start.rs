@@ -44,27 +44,27 @@ impl Node {
     /// If the network or the store cannot be used, no peer could fetch a checkpoint of the spec, or the stored run was
     /// locked and `network` is not.
     pub async fn start(
-        checked: Run,
+        run: Run,
         network: ffp2p_net::Config,
         settings: Settings,
         sink: Box<dyn EventSink>,
     ) -> Result<Self, NodeError> {
-        Self::start_as(false, checked, network, settings, sink).await
+        Self::start_as(false, run, network, settings, sink).await
     }
 
     /// As [`Node::start`]. Peers are told whether the run `is_demonstration`.
     pub(crate) async fn start_as(
         is_demonstration: bool,
-        checked: Run,
+        run: Run,
         network: ffp2p_net::Config,
         settings: Settings,
         sink: Box<dyn EventSink>,
     ) -> Result<Self, NodeError> {
-        checked.spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(NodeError::Spec)?;
+        run.spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(NodeError::Spec)?;
         let (has_secret, has_list) = (network.secret.is_some(), network.allowed.is_some());
         settings.disk.iter().try_for_each(|it| Guard::enforce(it, has_secret, has_list, false))?;
         let (mut node, restored) =
-            Self::assemble(is_demonstration, checked, network, settings, sink).await?;
+            Self::assemble(is_demonstration, run, network, settings, sink).await?;
         node.restore(restored)?;
         node.check_rounding()?;
         Ok(node)
@@ -73,26 +73,26 @@ impl Node {
     /// The node, and the checkpoints in its store.
     async fn assemble(
         is_demonstration: bool,
-        checked: Run,
+        run: Run,
         network: ffp2p_net::Config,
         settings: Settings,
         sink: Box<dyn EventSink>,
     ) -> Result<(Self, Vec<Checkpoint>), NodeError> {
         let Settings { threads, nice, name, config, out, disk, durability } = settings;
-        let warning = warning(&checked, &network);
-        let (spec, plan, about) = (checked.spec.clone(), checked.spec.plan(), about_data(&checked));
+        let warning = warning(&run, &network);
+        let (spec, plan, about) = (run.spec.clone(), run.spec.plan(), about_data(&run));
         let about = if is_demonstration { as_demonstration(about) } else { about };
         let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
-        let run = run_info(&checked.spec, &network, name, Some(about.clone()));
-        let capacity = Capacity::new(run.id);
+        let info = run_info(&run.spec, &network, name, Some(about.clone()));
+        let capacity = Capacity::new(info.id);
         let remembered = disk.as_ref().map(|disk| disk.store().join("peers"));
-        let network = ffp2p_net::Config { run: Some(run), remembered, ..network };
+        let network = ffp2p_net::Config { run: Some(info), remembered, ..network };
         let name = network.name.clone();
         let (store_sender, store_events) = mpsc::channel(STORE_QUEUE);
         let (store, restored) = BlobStore::open(disk, store_sender)?;
-        store.make_room_for(checkpoints_len(&checked.spec.network));
-        let (store, schedule) = (Arc::new(store), Schedule::new(&checked, threads)?);
-        let blobs = Arc::new(Serving::new(Arc::clone(&store) as Arc<dyn BlobSource>, &checked));
+        store.make_room_for(checkpoints_len(&run.spec.network));
+        let (store, schedule) = (Arc::new(store), Schedule::new(&run, threads)?);
+        let blobs = Arc::new(Serving::new(Arc::clone(&store) as Arc<dyn BlobSource>, &run));
         let joiners = Joiners::new(blobs.demand().filter(|_| config.exit_when_done));
         let (fetches, exits) = (blobs.log(), config.exit_when_done);
         let (net, events) = ffp2p_net::spawn(network, blobs).await?;
@@ -100,10 +100,10 @@ impl Node {
         let gate = Arc::new(ComputeGate::new(Pool::with(threads, nice)));
         let trainer = Trainer::start(schedule, Arc::clone(&gate), sender, plan.is_by_chapter())
             .map_err(NodeError::NoThread)?;
-        let state = first_state(net.id(), &checked, config);
+        let state = first_state(net.id(), &run, config);
         let blobs = Arc::clone(&store);
         let shell = Shell {
-            completion: Completion::new(checked, out.clone(), durability, blobs, gate, exits),
+            completion: Completion::new(run, out.clone(), durability, blobs, gate, exits),
             other_runs: OtherRuns::new(spec.clone(), about, is_demonstration),
             reporter: Reporter::new(sink, spec.clone(), net.id(), name, warning),
             spec,

@@ -27,18 +27,18 @@ const BETWEEN: u64 = 60;
 const LOSSES: usize = 6;
 
 /// A node without peers.
-async fn node(checked: Run) -> Node {
-    node_with(checked, Settings { threads: 1, ..Settings::default() }).await
+async fn node(run: Run) -> Node {
+    node_with(run, Settings { threads: 1, ..Settings::default() }).await
 }
 
-async fn node_with(checked: Run, settings: Settings) -> Node {
+async fn node_with(run: Run, settings: Settings) -> Node {
     let network = ffp2p_net::Config {
         listen: ffp2p_net::Listen::At(vec!["127.0.0.1:0".parse().unwrap()]),
         mdns: false,
         ..ffp2p_net::Config::default()
     };
     let sink = Box::new(|_: &Event| ());
-    Node::start(checked, network, settings, sink).await.unwrap()
+    Node::start(run, network, settings, sink).await.unwrap()
 }
 
 async fn close(mut node: Node) {
@@ -48,8 +48,8 @@ async fn close(mut node: Node) {
 }
 
 /// Trains on one node while blobs are lost. Returns the model and the number of losses.
-async fn model_of_a_lossy_node(checked: Run) -> (Option<Hash>, usize) {
-    let mut node = node(checked).await;
+async fn model_of_a_lossy_node(run: Run) -> (Option<Hash>, usize) {
+    let mut node = node(run).await;
     let (store, is_over) = (Arc::clone(&node.shell.store), Arc::new(AtomicBool::new(false)));
     let over = Arc::clone(&is_over);
     let losing = std::thread::spawn(move || {
@@ -82,10 +82,10 @@ async fn a_store_that_loses_blobs_changes_nothing() {
         let settings = Spec::builder().layers([784, 12, 12]).epochs(10).batch_size(20);
         let settings = settings.chapter_steps(10).negatives(Negatives::Adaptive);
         let data = Data::open("digits:400+40").unwrap();
-        let checked = settings.placement(placement).check(data).unwrap();
+        let run = settings.placement(placement).check(data).unwrap();
         let options = TrainOptions { threads: 1, ..TrainOptions::default() };
-        let expected = train(&checked, options, &mut |_: &Event| ()).unwrap().hash();
-        let (model, lost) = model_of_a_lossy_node(checked).await;
+        let expected = train(&run, options, &mut |_: &Event| ()).unwrap().hash();
+        let (model, lost) = model_of_a_lossy_node(run).await;
         assert_eq!(model, Some(expected), "{placement:?}");
         assert!(lost > 0, "{placement:?}: nothing was lost");
     }
@@ -111,8 +111,8 @@ async fn a_machine_that_rounds_differently_takes_no_work() {
 #[tokio::test(flavor = "multi_thread")]
 async fn cancelled_scoring_reports_nothing() {
     let data = Data::open("digits:400+40").unwrap();
-    let checked = Spec::builder().layers([784, 12]).check(data).unwrap();
-    let mut node = node(checked).await;
+    let run = Spec::builder().layers([784, 12]).check(data).unwrap();
+    let mut node = node(run).await;
     let completion = &mut node.shell.completion;
     completion.score(1, vec![Hash([0; 32])]);
     assert_eq!(completion.next().await.unwrap().unwrap().len(), 2, "a lost one, and no score");
@@ -125,19 +125,19 @@ async fn cancelled_scoring_reports_nothing() {
 #[tokio::test]
 async fn a_named_store_that_fails_at_the_end_costs_no_model() {
     let settings = Spec::builder().layers([784, 8]).epochs(1).batch_size(20);
-    let checked = settings.check(Data::open("digits:200+20").unwrap()).unwrap();
+    let run = settings.check(Data::open("digits:200+20").unwrap()).unwrap();
     let folder = tempfile::tempdir().unwrap();
     let broken = |name: &str| {
-        let disk = Disk::open(&folder.path().join(name), &checked.spec).unwrap();
+        let disk = Disk::open(&folder.path().join(name), &run.spec).unwrap();
         std::fs::remove_dir(disk.blobs()).unwrap();
         (Some(disk), Some(folder.path().join(name).join("model")), Durability::Required)
     };
     let (disk, out, durability) = broken("train");
     let options = TrainOptions { disk, out, durability, ..TrainOptions::default() };
-    let model = train(&checked, options, &mut |_: &Event| ()).unwrap();
+    let model = train(&run, options, &mut |_: &Event| ()).unwrap();
     let (disk, out, durability) = broken("node");
     let settings = Settings { disk, out, durability, ..Settings::default() };
-    let node = node_with(checked, settings).await;
+    let node = node_with(run, settings).await;
     let ended = tokio::time::timeout(TIMEOUT, node.run(mpsc::channel(1).1)).await.unwrap();
     assert!(matches!(ended, Err(NodeError::Store(_))), "{ended:?}");
     for name in ["train/model", "node/model"] {

@@ -54,9 +54,9 @@ pub(crate) async fn load_run(
         );
     }
     let data = load_data(&found, given, kept, network, may_download, sink).await?;
-    let checked = Run::of(spec, data)
+    let run = Run::of(spec, data)
         .map_err(|error| JoinError::Input(format!("run {}: {error}", found.label())))?;
-    with_start_model(checked, given.init.as_deref(), network).await
+    with_start_model(run, given.init.as_deref(), network).await
 }
 
 /// Reads, generates or fetches a run's data set.
@@ -114,20 +114,20 @@ async fn load_data(
 
 /// Takes the starting model from the named file, the cache or a peer.
 async fn with_start_model(
-    checked: Run,
+    run: Run,
     named: Option<&Path>,
     network: &ffp2p_net::Config,
 ) -> Result<Run, JoinError> {
-    let blob = checked.spec.start.as_ref().and_then(StartName::blob);
+    let blob = run.spec.start.as_ref().and_then(StartName::blob);
     let Some(blob) = blob.filter(|_| named.is_none()) else {
-        return Ok(with_local_start_model(checked, named)?);
+        return Ok(with_local_start_model(run, named)?);
     };
     let file = match kept_model(blob) {
         Some(file) => file,
         None => {
-            let run = run_info(&checked.spec, network, None, None);
-            sharing::fetch_model(run, blob, network.clone()).await?
+            let info = run_info(&run.spec, network, None, None);
+            sharing::fetch_model(info, blob, network.clone()).await?
         }
     };
-    Ok(begin_with(checked, Path::new("the model that the run begins with"), file)?)
+    Ok(begin_with(run, Path::new("the model that the run begins with"), file)?)
 }

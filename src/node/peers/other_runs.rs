@@ -183,9 +183,9 @@ mod tests {
     use crate::{data::Data, description::about_data};
 
     fn none() -> OtherRuns {
-        let checked = Spec::builder().check(Data::open("digits:200+20").unwrap()).unwrap();
-        let about = about_data(&checked);
-        OtherRuns::new(checked.spec, about, false)
+        let run = Spec::builder().check(Data::open("digits:200+20").unwrap()).unwrap();
+        let about = about_data(&run);
+        OtherRuns::new(run.spec, about, false)
     }
 
     fn run(number: usize) -> Hash {

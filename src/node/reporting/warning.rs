@@ -3,9 +3,9 @@
 use crate::{sharing::manifest, spec::Run};
 
 /// `None` if a secret or an allow list protects the run.
-pub(crate) fn warning(checked: &Run, network: &ffp2p_net::Config) -> Option<&'static str> {
+pub(crate) fn warning(run: &Run, network: &ffp2p_net::Config) -> Option<&'static str> {
     let is_open = network.secret.is_none() && network.allowed.is_none();
-    is_open.then(|| match manifest(checked) {
+    is_open.then(|| match manifest(run) {
         Some(_) => {
             "this run is open: anybody on this network can join it, and is given its data set; \
              --secret locks it (--placement federated keeps data where they are)"

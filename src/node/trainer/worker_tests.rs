@@ -19,8 +19,8 @@ fn spec() -> SpecBuilder {
 }
 
 fn with_worker(settings: &SpecBuilder, work: impl FnOnce(&mut Worker<'_>)) {
-    let checked = settings.check(Data::open("digits:80+10").unwrap()).unwrap();
-    let schedule = Schedule::new(&checked, 1).unwrap();
+    let run = settings.check(Data::open("digits:80+10").unwrap()).unwrap();
+    let schedule = Schedule::new(&run, 1).unwrap();
     work(&mut Worker::new(schedule, &ComputeGate::new(Pool::new(1))));
 }
 
