@@ -24,20 +24,8 @@ const SMALL_SIDE: usize = 32;
 pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec, data, .. }: &Run) {
     let network = &spec.network;
     report_choices(sink, given, spec, data);
-    if let Some(frame) =
-        spec.form.frame().filter(|_| given.settings.crop.is_none() && given.init.is_none())
-    {
-        if frame.is_squeezed() {
-            note(
-                sink,
-                "each photo is squeezed whole into a square; --crop true uses only its middle",
-            );
-        } else if data.has_oblong_files() {
-            note(
-                sink,
-                "only the central square of a photo is used, so if objects lie near its ends, add --crop false",
-            );
-        }
+    if given.settings.crop.is_none() && given.init.is_none() {
+        crop_note(spec, data).into_iter().for_each(|message| note(sink, message));
     }
     if data.backbone().is_some() && given.settings.features.is_none() && given.init.is_none() {
         let Cues { handedness, position, .. } = data.previews().cues();
@@ -82,6 +70,15 @@ pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec,
         if matters {
             note(sink, format!("{cue} may tell these classes apart, {effect}"));
         }
+    }
+}
+
+fn crop_note(spec: &Spec, data: &Data) -> Option<&'static str> {
+    match spec.form.frame()?.is_squeezed() {
+        true => Some("each photo is squeezed whole into a square; --crop true uses only its middle"),
+        false => data.has_oblong_files().then_some(
+            "only the central square of a photo is used, so if objects lie near its ends, add --crop false",
+        ),
     }
 }
 

@@ -21,7 +21,7 @@ impl Table {
     fn new(header: &str, rows: usize, mut row: impl FnMut(Draw<'_>) -> String) -> Self {
         let (mut stream, mut text) = (Key::new(1, Purpose::Data).stream(), format!("{header}\n"));
         for _ in 0..rows {
-            writeln!(text, "{}", row(&mut |bound| stream.below(bound as _) as u32)).unwrap();
+            writeln!(text, "{}", row(&mut |bound| stream.below(bound))).unwrap();
         }
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("a.csv"), text).unwrap();
@@ -128,8 +128,8 @@ fn a_column_that_repeats_the_label_is_named_and_can_be_ignored() {
 fn commands_and_programs_for_one_input_a_number_still_work() {
     let table =
         Table::new("x,z,label", 200, |draw| format!("{},{},{}", draw(50), draw(50), draw(2)));
-    for flags in [("layers", "2,8"), ("recipe", "none"), ("placement", "federated")] {
-        let spec = table.run(&[flags]).unwrap().spec;
+    for flag in [("layers", "2,8"), ("recipe", "none"), ("placement", "federated")] {
+        let spec = table.run(&[flag, ("objective", "softmax")]).unwrap().spec;
         assert_eq!((spec.form.table.len(), spec.form.conventions.temperature), (2, None));
     }
     let (model, _) = table.trained(&[("epochs", "2")]);

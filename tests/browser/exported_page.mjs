@@ -205,7 +205,7 @@ async function pictures(browser) {
   await askAbout(browser, trainOnImages('features', (at) => png(16, 16, waves(at)), `--features=${resolve(process.env.FFP2P_BACKBONE)}`), [
     ['turned.png', png(90, 70, waves(40), { chunks: [chunk('eXIf', exif(6))] }), 0.3], ['huge.jpg', turnedJpeg(huge, 6), LOSSY],
   ]);
-  const tuning = ['--tune', '--image-size=32', '--batch-size=7', '--epochs=2', `--features=${resolve(process.env.FFP2P_BACKBONE)}`];
+  const tuning = ['--tune', '--crop=false', '--image-size=32', '--batch-size=7', '--epochs=2', `--features=${resolve(process.env.FFP2P_BACKBONE)}`];
   await askAbout(browser, train('tuned', 'folder:features', ...tuning), [
     ['oblong.png', png(90, 70, waves(40), { chunks: [chunk('eXIf', exif(6))] })],
   ]);

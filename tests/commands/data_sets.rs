@@ -145,7 +145,7 @@ fn a_table_needs_no_other_flag_and_its_model_reads_other_tables() {
     let flags = [&data[..], "--epochs=20", "--out", &model];
     let (code, out, err) = run(&[&["train"], &flags[..]].concat());
     assert_eq!(code, 0, "{err}");
-    assert!(out.contains("2 numbers each, 2 classes: high, low"), "{out}");
+    assert!(out.contains("4 inputs each, 2 classes: high, low"), "{out}");
     assert!(out.contains("the recipe chose ") && out.contains("--objective softmax"), "{out}");
     let hash = out.lines().next_back().unwrap().to_owned();
     let up = ["up", "-n", "2", "--no-mdns", "--rendezvous", &path("meet")];

@@ -65,7 +65,7 @@ def check_table(ffp2p, folder):
     np.testing.assert_allclose(found.max(1), [json.loads(line)["probability"] for line in said.splitlines()], atol=1e-5)
 
 
-def check_photos(ffp2p, folder, images):
+def check_photos(ffp2p, folder, images, crop):
     """An ONNX file with a backbone takes photos of any size, and answers as `predict` does."""
     model, sizes = folder / "backbone.safetensors", [(320, 240), (100, 333), (1001, 700), (224, 224)]
     for number, image in enumerate(images[:24]):
@@ -74,7 +74,7 @@ def check_photos(ffp2p, folder, images):
         planes = np.stack([image[0], images[number + 30][0], 255 - image[0]], axis=2)
         Image.fromarray(planes).resize(sizes[number // 2 % 4]).save(path)
     paths = sorted((folder / "coloured").glob("*/*"))[::3]
-    for words in (["train", "--store=none", "--epochs=10", f"--data=folder:{folder / 'coloured'}", "--out", model],
+    for words in (["train", "--store=none", "--epochs=10", f"--crop={crop}", f"--data=folder:{folder / 'coloured'}", "--out", model],
                   ["export", model, "--out", model.with_suffix(".onnx")], ["predict", model, *paths, "--json"]):
         said = subprocess.run([ffp2p, *words], check=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True).stdout
     photos = [np.ascontiguousarray(np.asarray(Image.open(path)).transpose(2, 0, 1)) for path in paths]
@@ -83,7 +83,7 @@ def check_photos(ffp2p, folder, images):
     # A feature near the middle between two bytes may be rounded the other way.
     np.testing.assert_allclose([session.run(None, {"image": it[None]})[1].max() for it in photos], ours, atol=5e-3)
     np.testing.assert_allclose([it.max() for it in by_opencv(model, photos)], ours, atol=5e-3)
-    print(f"a backbone: onnxruntime and OpenCV agree on {len(paths)} photos of four sizes")
+    print(f"a backbone, --crop {crop}: onnxruntime and OpenCV agree on {len(paths)} photos of four sizes")
 
 
 def by_numpy(model, images):
@@ -115,7 +115,8 @@ def main():
     with tempfile.TemporaryDirectory() as folder:
         folder = pathlib.Path(folder)
         check_table(ffp2p, folder)
-        check_photos(ffp2p, folder, images)
+        check_photos(ffp2p, folder, images, "true")
+        check_photos(ffp2p, folder, images, "false")
         photos = folder / "photos"
         photos.mkdir()
         for number, image in enumerate(images):

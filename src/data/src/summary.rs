@@ -18,6 +18,9 @@ pub(crate) fn describe(
     let (noun, form) = match table.len() {
         0 if are_features => ("image", format!("{} each", counted(shape.width, "feature"))),
         0 => ("image", shape.dims().to_string()),
+        inputs if Column::are_detailed(table) => {
+            ("row", format!("{} each", counted(inputs, "input")))
+        }
         inputs => ("row", format!("{} each", counted(inputs, "number"))),
     };
     let samples = match (shape.train, shape.test) {

@@ -73,8 +73,8 @@ mod tests {
         let chosen = |asked: Option<&str>| choose_run(runs(), names, asked);
         assert_eq!(chosen(Some("cats")).unwrap(), "bbbb3");
         assert_eq!(chosen(Some("bbbb")).unwrap(), "bbbb3");
-        assert!(matches!(chosen(Some("aaaa")), Err(KeptError::Invalid(_))));
-        assert!(matches!(chosen(None), Err(KeptError::Invalid(_))));
+        assert!(matches!(chosen(Some("aaaa")), Err(KeptError::Several(_))));
+        assert!(matches!(chosen(None), Err(KeptError::Several(_))));
         assert!(matches!(chosen(Some("cccc")), Err(KeptError::NoRun(_))));
         assert_eq!(choose_run(vec!["x".to_owned()], names, None).unwrap(), "x");
         assert!(matches!(chosen(Some("my cats")), Err(KeptError::Invalid(_))));

@@ -102,6 +102,16 @@ mod tests {
     }
 
     #[test]
+    fn a_squeezed_image_keeps_its_ends() {
+        let dims = Dims { height: 32, columns: 128, channels: 1 };
+        let pixels = (0..dims.values()).map(|at| if at % 128 < 16 { 200 } else { 0 }).collect();
+        let image = Raster { dims, scale: 1, pixels };
+        let corner =
+            |is_squeezed| square(&image, [0, 0], Frame::whole(32).squeezed(is_squeezed)).1[0];
+        assert_eq!([corner(false), corner(true)], [0, 200]);
+    }
+
+    #[test]
     fn an_image_of_the_right_size_is_only_cropped() {
         let dims = Dims { height: 235, columns: 244, channels: 1 };
         let pixels = (0..dims.values()).map(|at| (at % 244 + 3 * (at / 244)) as u8).collect();

@@ -11,8 +11,9 @@ use crate::{column::Column, set::Split, shape::Dims};
 const MAX_EXAMINED: usize = 100;
 const MIN_EXAMINED: usize = 5;
 
-/// Bytes of the training split that they are compared with.
+/// Bytes of the training split that they are compared with, and rows of a table.
 const MAX_COMPARED: usize = 64 << 20;
+const MAX_ROWS: usize = 40_000;
 
 /// Near copies of one sample, at most.
 const MAX_COPIES: usize = 50;
@@ -38,7 +39,7 @@ pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option
         let mut values = BTreeSet::new();
         let is_varied =
             |row| values.insert(level(train.row(row), column)) && values.len() >= MIN_VALUES;
-        *is_numeric && (0..train.count().min(MAX_COMPARED / 256)).any(is_varied)
+        *is_numeric && (0..train.count().min(MAX_ROWS)).any(is_varied)
     };
     let measured: Vec<Range<usize>> = ends.filter(is_measured).map(|(column, _)| column).collect();
     if measured.len() < 2 {
@@ -52,7 +53,7 @@ pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option
     };
     // With few inputs, wide gaps come by chance.
     let factor = 3 + 16 / measured.len() as u64;
-    let examined = Examined::of(splits, features)?;
+    let examined = Examined::of(splits, MAX_ROWS, features)?;
     let copied =
         Some(examined.percent(distance, |sorted| has_gap(sorted, factor))).filter(|it| *it >= 40);
     let advice = "name related rows in a column `group`, or give train.csv and test.csv";
@@ -63,7 +64,7 @@ pub(crate) fn image_leak_warning(splits: &[Split; 2], dims: Dims) -> Option<Stri
     let is_copied = |sorted: &[u64]| {
         sorted.first().is_some_and(|it| *it < UNRELATED / 50) || has_gap(sorted, 2)
     };
-    let examined = Examined::of(splits, |pixels| Thumbnail::of(dims, pixels))?;
+    let examined = Examined::of(splits, usize::MAX, |pixels| Thumbnail::of(dims, pixels))?;
     let percent = examined.percent(Thumbnail::distance, is_copied);
     (percent >= 30)
         .then(|| warning(percent, "images", "put photos of other scenes into test/CLASS"))
@@ -87,12 +88,12 @@ struct Examined<T> {
 }
 
 impl<T> Examined<T> {
-    fn of([train, test]: &[Split; 2], features: impl Fn(&[u8]) -> T) -> Option<Self> {
+    fn of([train, test]: &[Split; 2], most: usize, features: impl Fn(&[u8]) -> T) -> Option<Self> {
         let first = |split: &Split, count: usize| -> Vec<(u8, T)> {
             let labels = split.labels().iter().take(count).enumerate();
             labels.map(|(row, label)| (*label, features(split.images(1).row(row)))).collect()
         };
-        let most = MAX_COMPARED / train.images(1).width().max(256);
+        let most = most.min(MAX_COMPARED / train.images(1).width().max(256));
         Some(Self { train: first(train, most), test: first(test, MAX_EXAMINED) })
             .filter(|it| it.test.len() >= MIN_EXAMINED)
     }

@@ -3,6 +3,7 @@
 use std::io;
 
 use crate::{
+    backbone_id::BackboneId,
     limits::{self, in_units, memory},
     picture::{ImageFlaw, Picture},
     shape::Dims,
@@ -22,7 +23,7 @@ pub(super) struct PixelBuffer {
     pub(super) hashes: Vec<Option<[u8; 32]>>,
     /// The shorter side of each file.
     pub(super) sides: Vec<usize>,
-    /// The files that are 1.4 times as long as wide, and twice.
+    /// The photos that are 1.4 times as long as wide, and twice.
     oblong: usize,
     narrow: usize,
     pub(super) rotated: usize,
@@ -87,8 +88,10 @@ impl PixelBuffer {
         self.pixels[row * planes.len()..][..planes.len()].copy_from_slice(&planes);
         self.hashes[row] = Some(hash);
         self.sides.push(shorter_side);
-        self.oblong += usize::from(5 * longer_side >= 7 * shorter_side);
-        self.narrow += usize::from(longer_side >= 2 * shorter_side);
+        if shorter_side >= BackboneId::MIN_SIDE {
+            self.oblong += usize::from(5 * longer_side >= 7 * shorter_side);
+            self.narrow += usize::from(longer_side >= 2 * shorter_side);
+        }
         self.bits = self.bits.max(bits);
         self.rotated += usize::from(rotated);
     }

@@ -50,7 +50,10 @@ impl Profile {
         texts: impl Iterator<Item = &'a str>,
     ) -> Result<Self, &'static str> {
         let (mut spellings, mut rows) = (HashMap::<&str, usize>::new(), 0);
-        texts.inspect(|_| rows += 1).for_each(|text| *spellings.entry(text).or_default() += 1);
+        for text in texts {
+            *spellings.entry(text).or_default() += 1;
+            rows += 1;
+        }
         let mut merged = BTreeMap::<String, (usize, (usize, &str))>::new();
         for (text, count) in spellings {
             let (all, usual) = merged.entry(folded(text)).or_default();
