@@ -6,9 +6,12 @@ use clap::Command;
 const COMMON: [(&str, &str); 11] = [
     ("invite", "add run port secret"),
     ("open", "dashboard no-browser peer"),
-    ("join", "data epochs image-size layers run wait name out dashboard threads peer secret"),
-    ("up", "nodes data epochs image-size layers objective name out dashboard threads secret"),
-    ("train", "data init image-size epochs batch-size layers objective lr out dashboard threads"),
+    ("join", "data tune epochs layers run wait name out dashboard threads peer secret"),
+    ("up", "nodes data tune epochs layers objective name out dashboard threads secret"),
+    (
+        "train",
+        "data tune features init epochs batch-size layers objective lr out dashboard threads",
+    ),
     ("export", "out format run wait now peer secret"),
     ("status", "json run peer secret"),
     ("doctor", "json peer secret"),

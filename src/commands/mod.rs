@@ -3,13 +3,11 @@
 mod bench;
 mod data;
 mod doctor;
-mod eval;
-mod export;
-mod inspect;
 mod invite;
 mod join;
 mod machine;
 mod manual;
+mod models;
 mod open;
 mod predict;
 mod projects;
@@ -20,7 +18,6 @@ mod sim;
 mod status;
 mod train;
 mod up;
-mod verify;
 
 #[doc(hidden)]
 pub use crate::own_program::is_started_by_a_loader;
@@ -53,11 +50,11 @@ pub fn run(command: Command) -> Result<(), CommandError> {
         Command::Join(args) => join::run(args),
         Command::Up(args) => up::run(args),
         Command::Train(args) => train::run(args),
-        Command::Export(args) => export::run(args),
+        Command::Export(args) => models::export::run(args),
         Command::Predict(args) => predict::run(args),
-        Command::Inspect(args) => inspect::run(args),
-        Command::Eval(args) => eval::run(args),
-        Command::Verify(args) => verify::run(args),
+        Command::Inspect(args) => models::inspect::run(args),
+        Command::Eval(args) => models::eval::run(args),
+        Command::Verify(args) => models::verify::run(args),
         Command::Status(args) => status::run(args),
         Command::Replay(args) => replay::run(args),
         Command::Doctor(args) => doctor::run(args),

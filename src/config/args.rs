@@ -71,7 +71,7 @@ macro_rules! args {
             pub init: Option<PathBuf>,
             /// Crop and resize images to N x N pixels [default: their size; 64 if large or mixed]
             ///
-            /// For `folder:` data. At most 147; with `--tune`, 32 to 224.
+            /// For `folder:` data. At most 147, and it means training on pixels; with `--tune`, 32 to 224.
             #[arg(long, value_name = "N", help_heading = DATA)]
             pub image_size: Option<usize>,
             /// Share of each class held out for testing [default: 0.1]
@@ -173,8 +173,9 @@ impl SettingArg for Arg {
     }
 
     fn describe(self, help: &str, default: &str, notes: &str) -> Self {
-        let short = format!("{} [default: {default}]", help.trim().trim_end_matches('.'));
-        let long = format!("{short}\n\n{}", notes.trim());
+        // Recipes override most defaults, and `-h` has no room to say so.
+        let short = help.trim().trim_end_matches('.').to_owned();
+        let long = format!("{short} [default: {default}]\n\n{}", notes.trim());
         self.help(short).long_help(long.trim_end().to_owned())
     }
 }

@@ -114,7 +114,7 @@ fn help_shows_the_defaults() {
     let command = SpecFlags::augment_args(clap::Command::new("test"));
     let mut compared = 0;
     for argument in command.get_arguments() {
-        let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
+        let help = argument.get_long_help().map(ToString::to_string).unwrap_or_default();
         let Some((_, default)) = help.split_once("[default: ") else { continue };
         let default = default.split([';', ']']).next().unwrap();
         let flag = argument.get_long().unwrap();

@@ -2,14 +2,14 @@
 
 use std::{path::Path, time::SystemTime};
 
-use super::shared::{
-    access::find_and_unlock,
-    backbone::require_backbone,
-    checks::{check_out, check_writable, load_model},
-    error::CommandError,
-};
 use crate::{
     cli::ExportArgs,
+    commands::shared::{
+        access::find_and_unlock,
+        backbone::require_backbone,
+        checks::{check_out, check_writable, load_model},
+        error::CommandError,
+    },
     events::{Event, EventSink, notes::note},
     model::{FileKind, Model},
     node::joining::{
@@ -33,7 +33,7 @@ use ffp2p_files::output_file;
 const ELSEWHERE: &str =
     "`ffp2p runs` lists the runs, --run ID takes one, and --store DIR reads another folder";
 
-pub(super) fn run(args: ExportArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     check_args(&args)?;
     let mut sink = view::for_stdout(args.json);
     let mut network = None;

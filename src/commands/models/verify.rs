@@ -1,13 +1,13 @@
 //! `ffp2p verify`: retrains a model's run locally and compares the bytes.
 
-use super::shared::{
-    backbone::{require_backbone, require_initial_weights},
-    checks::{load_model, thread_count},
-    error::CommandError,
-    signals::Signals,
-};
 use crate::{
     cli::VerifyArgs,
+    commands::shared::{
+        backbone::{require_backbone, require_initial_weights},
+        checks::{load_model, thread_count},
+        error::CommandError,
+        signals::Signals,
+    },
     config::run_inputs::{local_data, with_local_start_model},
     data::{Data, PRIVATE, Reading, Source, kind_of},
     events::{
@@ -22,7 +22,7 @@ use crate::{
     view,
 };
 
-pub(super) fn run(args: VerifyArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     let signals = Signals::listen()?;
     let threads = thread_count(args.threads, 1)?;
     let model = load_model(&args.model)?;

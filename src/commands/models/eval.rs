@@ -4,13 +4,13 @@ use std::path::Path;
 
 use ffp2p_files::output_file;
 
-use super::shared::{
-    backbone::require_backbone,
-    checks::{check_writable, load_model, thread_count},
-    error::CommandError,
-};
 use crate::{
     cli::EvalArgs,
+    commands::shared::{
+        backbone::require_backbone,
+        checks::{check_writable, load_model, thread_count},
+        error::CommandError,
+    },
     data::{Data, Reading, Source},
     events::{
         notes::{file_progress, progress_notes},
@@ -28,7 +28,7 @@ use crate::{
     view::{self, line},
 };
 
-pub(super) fn run(args: EvalArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let pool = Pool::new(thread_count(args.threads, 1)?);
     let kinds = "a .csv file, or an .svg picture";
     check_output("--confusion", args.confusion.as_deref(), &["csv", "svg"], kinds)?;

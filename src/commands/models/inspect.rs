@@ -2,9 +2,9 @@
 
 use ffp2p_proto::NodeId;
 
-use super::shared::{checks::load_model, error::CommandError};
 use crate::{
     cli::InspectArgs,
+    commands::shared::{checks::load_model, error::CommandError},
     data::{Column, kind_of, listed_names},
     events::{report_parts::Trainer, reports::Report},
     features::{HubFile, initial_weights},
@@ -18,7 +18,7 @@ use crate::{
 const MAX_CLASSES: usize = 20;
 const MAX_MACHINES: usize = 8;
 
-pub(super) fn run(args: InspectArgs) -> Result<(), CommandError> {
+pub(crate) fn run(args: InspectArgs) -> Result<(), CommandError> {
     let usage = |error: ModelError| CommandError::Usage(error.to_string());
     let model = load_model(&args.model)?;
     let trained = args.trained_by.as_deref().map(|path| trainers(path, &model.spec));
