@@ -7,18 +7,27 @@
 //!
 //! Rule: only the command line reads flags, settings files and the environment to configure a run.
 //!
-//! - [`spec`] determines a run, [`data`] has its samples, [`ff`] is the mathematics.
-//! - [`train`] trains a run alone, [`node`] together with others; both report [`events`].
+//! # What a program needs
+//!
+//! - [`node::Lan`] finds, joins, starts and exports runs on the network, and [`train::train`] trains alone.
+//! - [`config::Given`] names a data set and settings, as the command's flags do. [`spec::SpecBuilder`] has the
+//!   settings, and [`data::Data`] the samples.
+//! - [`events::Event`] is what happens meanwhile, and [`model::Model`] the result.
+//!
+//! # The other modules
+//!
+//! - [`ff`] is the mathematics.
 //! - [`net`] and [`proto`] have the types of the network and of the decisions, such as secrets and hashes.
 //! - [`features`] turns photos into the outputs of a pretrained network.
 //! - [`sharing`] gives data sets to peers and fetches them.
-//! - [`model`] has the trained model, [`store`] the runs that are kept on disk.
+//! - [`store`] has the runs that are kept on disk.
 //! - [`project`] keeps the photos or the table that a user collects, with their model.
 //! - [`sim`] simulates a run in virtual time, [`mod@bench`] times a step of it.
 //! - [`schedule`], [`sequential`], [`checkpoint`] and [`diverged`] are the building blocks of training.
-//! - [`view`] shows events, [`config`], [`cli`] and [`commands`] are the command line.
+//! - [`view`] shows events, [`cli`] and [`commands`] are the command line.
 //!
-//! Without the default feature `cli`, the library trains alone and uses models. The feature `net` adds nodes.
+//! Without the default feature `cli`, the library trains alone and uses models. The feature `net` adds nodes,
+//! `config` and `project`.
 //!
 //! ```
 //! use ffp2p::{data::Data, events::Event, spec::Spec, train::{TrainOptions, train}};

@@ -212,11 +212,60 @@ fn messages_are_quoted_verbatim() {
 #[test]
 fn the_tests_that_promises_name_exist() {
     let all: String = sources().iter().map(|path| fs::read_to_string(path).unwrap()).collect();
-    for page in [include_str!("../docs/SECURITY.md"), include_str!("../docs/RECOVERY.md")] {
-        let is_name =
-            |it: &&str| it.contains('_') && it.chars().all(|c| c == '_' || c.is_alphanumeric());
-        for name in page.split('`').filter(is_name) {
-            assert!(all.contains(&format!("fn {name}()")), "there is no test {name}");
+    let (_, promises) =
+        include_str!("../docs/TESTING.md").split_once("## Promises and their tests").unwrap();
+    let rows =
+        promises.lines().skip_while(|it| !it.starts_with('|')).take_while(|it| it.starts_with('|'));
+    for name in rows.flat_map(|row| row.split('`').skip(1).step_by(2)) {
+        assert!(all.contains(&format!("fn {name}()")), "there is no test {name}");
+    }
+}
+
+/// The heading of a link's `#fragment` must exist, too.
+#[test]
+fn links_lead_to_headings() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let anchor = |heading: &str| {
+        let kept = |it: &char| it.is_alphanumeric() || [' ', '-'].contains(it);
+        heading.trim().to_lowercase().chars().filter(kept).collect::<String>().replace(' ', "-")
+    };
+    for path in files("docs", ".md")
+        .into_iter()
+        .chain(["README.md", "CHANGELOG.md"].map(|it| root.join(it)))
+    {
+        let text = fs::read_to_string(&path).unwrap();
+        let links =
+            text.split("](").skip(1).filter_map(|rest| rest.split(')').next()?.split_once('#'));
+        for (file, fragment) in links.filter(|(file, _)| !file.contains("://")) {
+            let target = if file.is_empty() { path.clone() } else { path.with_file_name(file) };
+            let page = fs::read_to_string(target).unwrap();
+            let mut headings =
+                page.lines().filter(|it| it.starts_with('#')).map(|it| it.trim_start_matches('#'));
+            assert!(
+                headings.any(|it| anchor(it) == fragment),
+                "{} links to {file}#{fragment}",
+                path.display()
+            );
         }
     }
+}
+
+/// The modules of the main package, from the top. None uses a module of a higher layer.
+const LAYERS: [&str; 5] = [
+    "commands",
+    "cli dashboard invite own_program view",
+    "node project",
+    "advice config description pilot sharing",
+    "bench cache checkpoint diverged events features folders model naming pool schedule sequential sim spec store traces train",
+];
+
+#[test]
+fn no_module_uses_a_higher_layer() {
+    let layer = |module: &str| LAYERS.iter().position(|it| it.split(' ').any(|it| it == module));
+    let package = imports::Package::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
+    let is_upward = |(from, to): &(String, String)| {
+        layer(from).zip(layer(to)).is_some_and(|(from, to)| to < from)
+    };
+    let upward: Vec<_> = package.top_imports().into_iter().filter(is_upward).collect();
+    assert!(upward.is_empty(), "{upward:?}");
 }

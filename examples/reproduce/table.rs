@@ -16,9 +16,9 @@ pub(crate) fn page(runs: &[Experiment], results: &Results) -> String {
     let mut page = INTRODUCTION.to_owned();
     let groups: BTreeSet<&str> = runs.iter().map(|run| run.group.as_str()).collect();
     for group in groups.into_iter().rev() {
-        let head = "| run | softmax | other classifier | the paper | best published | minutes |";
+        let head = "| run | softmax | other classifier | the paper | best published |";
         // Writing to a string cannot fail.
-        let _ = writeln!(page, "\n### {group}\n\n{head}\n|---|---|---|---|---|---|");
+        let _ = writeln!(page, "\n### {group}\n\n{head}\n|---|---|---|---|---|");
         let mut specs = String::new();
         for run in runs.iter().filter(|run| run.group == group) {
             let Some(row) = row(run, results) else { continue };
@@ -46,7 +46,5 @@ fn row(run: &Experiment, results: &Results) -> Option<String> {
         if each.len() == 1 { each.concat() } else { format!("{mean:.2} ({})", each.join(", ")) }
     };
     let (softmax, other) = (mean(|line| line.softmax), mean(|line| line.other));
-    let seconds = lines.iter().map(|line| line.seconds).sum::<f64>() / lines.len() as f64;
-    let (name, minutes) = (&run.name, seconds / 60.0);
-    Some(format!("| {name} | {softmax} | {other} | {paper} | {best} | {minutes:.0} |\n"))
+    Some(format!("| {} | {softmax} | {other} | {paper} | {best} |\n", run.name))
 }

@@ -1,8 +1,8 @@
-//! Generates the tables of `docs/EVENTS.md` from the types and their comments, and checks that the page is current.
+//! Generates the tables of `docs/WATCHING.md` from the types and their comments, and checks that the page is current.
 
 use std::collections::BTreeMap;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/EVENTS.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/WATCHING.md");
 const BEGIN: &str = "<!-- Generated from src/events. -->\n";
 const END: &str = "\n<!-- End of the generated part. -->";
 
@@ -87,7 +87,7 @@ fn the_events_page_is_current() {
     let types = types(&sources);
     let all = |name: &str| types[name].iter().map(|it| section(it, &types)).collect::<String>();
     let text = format!(
-        "\n## During a training\n{}\n## Of other commands\n{}",
+        "\n### During a training\n{}\n### Of other commands\n{}",
         all("Event"),
         all("Report")
     );

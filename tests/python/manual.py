@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Whether the commands of README, QUICKSTART and DATA run as they are printed.
+"""Whether the commands of README, NETWORK and DATA run as they are printed.
 
     unshare -rn python tests/python/manual.py target/debug/ffp2p
 
 Each `ffp2p` line of an `sh` block goes to a shell, in a folder with the files that the pages name. Each `join` gets a home of
 its own, as on another machine, and stays until the end of its page. Needs numpy, pillow, and a network namespace of its own.
-Blocks with `--tune` are left to tuning.py.
+Blocks with `--tune`, and those around them in the README, are left to tuning.py.
 """
 import os
 import pathlib
@@ -20,7 +20,7 @@ import numpy as np
 from PIL import Image
 
 ROOT = pathlib.Path(__file__).parents[2]
-PAGES = ["README.md", "docs/QUICKSTART.md", "docs/DATA.md"]
+PAGES = ["README.md", "docs/NETWORK.md", "docs/DATA.md"]
 
 # Seconds for one command.
 LIMIT = "900"
@@ -40,7 +40,8 @@ def make_files(folder):
 
 def commands(page):
     blocks = re.findall(r"```sh\n(.*?)```", (ROOT / page).read_text(), re.S)
-    found = [line for block in blocks if "--tune" not in block for line in block.splitlines() if line.startswith("ffp2p ")]
+    blocks = [block for block in blocks if not re.search(r"--tune|\bcells\b|\Affp2p join\n", block)]
+    found = [line for block in blocks for line in block.splitlines() if line.startswith("ffp2p ")]
     assert found, f"{page} has no commands"
     return found
 

@@ -54,6 +54,17 @@ impl Package {
         package
     }
 
+    /// Which top-level module imports which.
+    pub(crate) fn top_imports(&self) -> BTreeSet<(String, String)> {
+        let of = |(module, code): (&Module, &String)| {
+            let tops = |path: String| {
+                Some((module.first()?.clone(), self.absolute(module, &path)?.first()?.clone()))
+            };
+            uses(code).1.into_iter().filter_map(tops).collect::<Vec<_>>()
+        };
+        self.code.iter().flat_map(of).collect()
+    }
+
     /// The imports that lie on a cycle.
     pub(crate) fn cycles(&self) -> Vec<String> {
         let mut edges = BTreeSet::new();
