@@ -90,6 +90,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let mut notes = RunNotes::new(sink, &args.output);
     args.name.iter().for_each(|name| notes.invite(name));
     notes.machine_limit(&given, &run);
+    notes.explain_score(&run);
     notes.judge_photos(&given, &run, Pool::default_threads(1));
     // The nodes read their own.
     drop(run);
