@@ -56,8 +56,6 @@ pub enum Control {
     Pause,
     /// Take work again.
     Resume,
-    /// The same command started this peer, so its first result needs no check.
-    Sibling(ffp2p_proto::NodeId),
 }
 
 /// How a node ended.

@@ -6,7 +6,7 @@ mod selected_run;
 use std::io::{BufRead as _, Read as _, Write as _};
 use std::{io, ops::ControlFlow, thread};
 
-use ffp2p_proto::Config;
+use ffp2p_proto::{Config, NodeId};
 use tokio::{runtime::Runtime, sync::mpsc};
 
 use super::shared::{
@@ -245,19 +245,19 @@ impl Session {
 }
 
 async fn run_node(
-    node: Node,
+    mut node: Node,
     freedom: Freedom,
     signals: &Signals,
     leave_on_eof: bool,
 ) -> Result<Option<Departure>, CommandError> {
     let (control, controls) = mpsc::channel(CONTROL_CAPACITY);
     let reading = leave_on_eof.then(|| {
-        let control = control.clone();
+        let (control, siblings) = (control.clone(), node.siblings());
         if std::env::var_os(HAS_SIBLINGS).is_some() {
             // Events have only the start of a key. If this fails, the others verify this node.
             let _ = writeln!(io::stderr(), "{SIBLING}{}", node.id().to_hex());
         }
-        thread::spawn(move || wait_for_eof(&control))
+        thread::spawn(move || wait_for_eof(&control, &siblings))
     });
     signals.watch(control);
     let ending = match node.run_or_leave(controls, freedom).await? {
@@ -288,13 +288,13 @@ pub(super) const HAS_SIBLINGS: &str = "FFP2P_HAS_SIBLINGS";
 const MAX_LINE: u64 = 128;
 
 /// The program that started this node is gone when standard input ends.
-fn wait_for_eof(control: &mpsc::Sender<Control>) {
+fn wait_for_eof(control: &mpsc::Sender<Control>, siblings: &mpsc::Sender<NodeId>) {
     let (mut input, mut line) = (io::stdin().lock(), Vec::new());
     while input.by_ref().take(MAX_LINE).read_until(b'\n', &mut line).is_ok_and(|read| read > 0) {
         let key = str::from_utf8(&line).ok().and_then(|it| it.trim_end().strip_prefix(SIBLING));
         if let Some(key) = key.and_then(ffp2p_proto::Hash::from_hex) {
             // Fails only once the node has ended.
-            let _ = control.blocking_send(Control::Sibling(ffp2p_proto::NodeId(key.0)));
+            let _ = siblings.blocking_send(NodeId(key.0));
         }
         line.clear();
     }

@@ -165,7 +165,6 @@ async fn watch(
                 }
             },
             Some(control) = controls.recv() => match control {
-                Control::Sibling(_) => {}
                 Control::Pause | Control::Resume => nodes.pause(control == Control::Pause),
                 Control::Stop | Control::Abandon => {
                     stops += 1;

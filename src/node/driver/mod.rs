@@ -68,6 +68,8 @@ pub struct Node {
     events: mpsc::Receiver<ffp2p_net::Event>,
     answers: mpsc::Receiver<Reply>,
     store_events: mpsc::Receiver<StoreEvent>,
+    /// Peers that the same command started; closed unless [`Node::siblings`] was called.
+    siblings: mpsc::Receiver<ffp2p_proto::NodeId>,
     started: Instant,
     finished: bool,
     freedom: Freedom,
@@ -89,6 +91,13 @@ impl Node {
     #[cfg(feature = "cli")]
     pub(crate) fn id(&self) -> ffp2p_proto::NodeId {
         self.shell.net.id()
+    }
+
+    /// Takes the peers that the same command started, whose first results need no check.
+    pub(crate) fn siblings(&mut self) -> mpsc::Sender<ffp2p_proto::NodeId> {
+        let (sender, siblings) = mpsc::channel(super::error::MAX_MACHINES);
+        self.siblings = siblings;
+        sender
     }
 
     /// Runs until the run is complete or the node is stopped.
@@ -162,6 +171,7 @@ impl Node {
                     }
                     self.on_control(control)?;
                 }
+                Some(peer) = self.siblings.recv() => self.state.vouch_for(peer),
                 answer = self.answers.recv() => {
                     let answer = answer.ok_or(NodeError::Stopped("trainer"))?;
                     let inputs = self.shell.on_trainer(answer);
@@ -196,10 +206,6 @@ impl Node {
             return Ok(());
         }
         let input = match control {
-            Control::Sibling(peer) => {
-                self.state.vouch_for(peer);
-                return Ok(());
-            }
             Control::Stop | Control::Abandon => {
                 let note = "leaving: handing over shards; press Ctrl-C again to stop at once";
                 if self.shell.completion.model().is_none() {

@@ -126,6 +126,7 @@ impl Node {
             store_events,
             started: Instant::now(),
             finished: false,
+            siblings: mpsc::channel(1).1,
             freedom: Freedom::default(),
             departure: None,
         };
