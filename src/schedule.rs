@@ -42,7 +42,7 @@ impl Schedule {
     /// If the data set is smaller than a batch. A checked spec rules this out.
     pub fn new(run: &Run, threads: usize) -> Result<Self, crate::data::BatchSizeError> {
         let (seed, n) = (run.spec.network.seed, run.data.shape().train);
-        let balanced_set = run.spec.form.conventions.balanced.then(|| run.data.clone());
+        let balanced_set = run.spec.form.conventions.details().balanced.then(|| run.data.clone());
         let order: Order =
             Box::new(move |epoch| match (epoch_order(seed, epoch, n), &balanced_set) {
                 (order, Some(data)) => balanced(&order, data.train_labels()),

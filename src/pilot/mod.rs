@@ -59,14 +59,15 @@ pub(crate) fn refined(mut run: Run, settings: &SpecBuilder) -> Run {
         if let Ok(spec) = settings.clone().epochs(epochs).build(&run.data) {
             run.spec = spec;
         }
-        run.spec.form.conventions.temperature = Some(fit.hundredths);
+        run.spec.form.conventions.edit(|it| it.temperature = Some(fit.hundredths));
     }
     if run.spec.form.backbone().is_some() {
-        run.spec.form.conventions.familiar = Familiar::of(run.data.train(1)).map(|it| it.to_text());
+        let familiar = Familiar::of(run.data.train(1)).map(|it| it.to_text());
+        run.spec.form.conventions.edit(|it| it.familiar = familiar);
     }
     if run.spec.canonical().len() > MAX_SPEC_BYTES {
         // The names of the classes have taken the room.
-        (run.spec.form.conventions.familiar, run.spec.form.conventions.temperature) = (None, None);
+        run.spec.form.conventions.edit(|it| (it.familiar, it.temperature) = (None, None));
     }
     run
 }
@@ -91,7 +92,7 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
     for epochs in lengths.into_iter().rev() {
         let held_out: Option<Vec<HeldOut>> =
             pool.map(&splits, |split| split.trial(run, epochs)).into_iter().collect();
-        let fit = Fit::of(&held_out?, spec.form.conventions.balanced);
+        let fit = Fit::of(&held_out?, spec.form.conventions.details().balanced);
         let least = best.map_or(f64::INFINITY, |(_, best)| best.loss);
         worse = if fit.loss > WORSE * least { worse + 1 } else { 0 };
         best = if fit.loss < least { Some((epochs, fit)) } else { best };

@@ -16,13 +16,15 @@ impl Spec {
         let background = measured.filter(|it| *it != self.implied_background());
         let background = data.are_photos().then_some(Background::Photos).or(background);
         let backbone = data.backbone().cloned();
-        self.form.conventions = Conventions { background, backbone, ..data.conventions().clone() };
+        self.form.conventions = Conventions { backbone, ..data.conventions().clone() };
+        self.form.conventions.edit(|it| it.background = background);
         self
     }
 
     /// The background of the training images.
     pub(crate) fn background(&self) -> Background {
-        let recorded = self.form.conventions.background.filter(|it| *it != Background::Photos);
+        let recorded =
+            self.form.conventions.details().background.filter(|it| *it != Background::Photos);
         recorded.unwrap_or_else(|| self.implied_background())
     }
 

@@ -40,7 +40,8 @@ impl SampleForm {
         let (channels, height, width) = (shape.channels, shape.height, shape.columns());
         let backbone = data.backbone().cloned();
         let background = data.are_photos().then_some(Background::Photos);
-        let conventions = Conventions { backbone, background, ..Conventions::default() };
+        let mut conventions = Conventions { backbone, ..Conventions::default() };
+        conventions.edit(|it| it.background = background);
         Self { channels, height, width, classes, table: data.table().to_vec(), conventions }
     }
 
@@ -55,7 +56,7 @@ impl SampleForm {
         let tuned = self
             .conventions
             .has_photos()
-            .then(|| Frame::whole(self.height).squeezed(self.conventions.squeezed));
+            .then(|| Frame::whole(self.height).squeezed(self.conventions.details().squeezed));
         tuned.or(self.backbone().map(BackboneId::frame))
     }
 

@@ -3,7 +3,7 @@
 use super::{
     MAX_SPEC_BYTES, Problem, Spec, SpecBuilder, SpecError, Start, UnfitError, check::require,
 };
-use crate::data::{Conventions, Data};
+use crate::data::{Data, Details};
 
 /// A checked spec with its open data set.
 #[derive(Clone, Debug)]
@@ -37,8 +37,10 @@ impl SpecBuilder {
     pub(super) fn build_valid(&self, data: &Data) -> Result<Spec, SpecError> {
         let settings = self.clone().or(self.chosen(data));
         let mut spec = settings.build_without_recipe(data)?.with_conventions(data);
-        spec.form.conventions.balanced = self.balance == Some(true);
-        spec.form.conventions.squeezed = self.crop == Some(false) && data.are_photos();
+        spec.form.conventions.edit(|it| {
+            it.balanced = self.balance == Some(true);
+            it.squeezed = self.crop == Some(false) && data.are_photos();
+        });
         require(spec.canonical().len() <= MAX_SPEC_BYTES, "data", data.id(), Problem::ClassNames)?;
         Ok(spec)
     }
@@ -76,8 +78,9 @@ impl Run {
 /// Builds `original` again, and keeps the parts that follow neither from settings nor from samples.
 fn rebuild(original: &Spec, changed: SpecBuilder, data: &Data) -> Result<Spec, SpecError> {
     let mut spec = changed.or(SpecBuilder::of(original)).build_valid(data)?;
-    let Conventions { balanced, squeezed, .. } = spec.form.conventions;
-    spec.form.conventions = Conventions { balanced, squeezed, ..original.form.conventions.clone() };
+    let &Details { balanced, squeezed, .. } = spec.form.conventions.details();
+    spec.form.conventions = original.form.conventions.clone();
+    spec.form.conventions.edit(|it| (it.balanced, it.squeezed) = (balanced, squeezed));
     spec.rounding = original.rounding;
     spec.start = original.start.clone();
     Ok(spec.named_as(original, data))

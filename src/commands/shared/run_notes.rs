@@ -137,8 +137,11 @@ impl EventSink for RunNotes {
             && let Some(Spec { form, network, .. }) =
                 self.unexplained.take_if(|it| it.epochs == *epoch)
         {
-            let report =
-                class_report(&form.names(network.classes), counts, form.conventions.balanced);
+            let report = class_report(
+                &form.names(network.classes),
+                counts,
+                form.conventions.details().balanced,
+            );
             self.last.splice(..0, report);
         }
         // A node that stays computes the matrix after it is done.

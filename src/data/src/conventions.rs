@@ -31,43 +31,82 @@ impl Background {
 
 /// How the training files were understood and weighed, and what a model needs to know of them afterwards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[serde(from = "Fields", into = "Fields")]
 pub struct Conventions {
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub label: Option<String>,
     /// Bits that 16-bit images use, if fewer than all.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub bits: Option<u8>,
-    /// Recorded only where the kind of the set does not imply it.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The background, and all that came after version 0.2.0, whose fields are fixed. `None` if there is nothing.
+    /// Use [`Conventions::details`] and [`Conventions::edit`].
     #[doc(hidden)]
-    pub background: Option<Background>,
+    pub background: Option<Details>,
     /// Whether the names of the class folders were not recorded, as in format 2.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
     pub nameless: bool,
     /// The backbone that turns a photo into a sample.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub backbone: Option<BackboneId>,
+}
+
+/// The part of [`Conventions`] that can grow.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Details {
+    /// Recorded only where the kind of the set does not imply it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub background: Option<Background>,
     /// Whether photos for tuning are squeezed into their square. A backbone's id says that for itself.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub squeezed: bool,
     /// Whether training draws all classes equally often.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub balanced: bool,
     /// The divisor of the scores that calibrates probabilities, in hundredths.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub temperature: Option<u16>,
     /// A summary of the training photos' features, in Base64.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub familiar: Option<String>,
+}
+
+static NO_DETAILS: Details = Details {
+    background: None,
+    squeezed: false,
+    balanced: false,
+    temperature: None,
+    familiar: None,
+};
+
+/// Conventions as one JSON object.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Fields {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    label: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bits: Option<u8>,
+    #[serde(flatten)]
+    details: Details,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    nameless: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backbone: Option<BackboneId>,
+}
+
+impl From<Fields> for Conventions {
+    fn from(Fields { label, bits, details, nameless, backbone }: Fields) -> Self {
+        let background = Some(details).filter(|it| *it != NO_DETAILS);
+        Self { label, bits, background, nameless, backbone }
+    }
+}
+
+impl From<Conventions> for Fields {
+    fn from(Conventions { label, bits, background, nameless, backbone }: Conventions) -> Self {
+        Self { label, bits, details: background.unwrap_or_default(), nameless, backbone }
+    }
 }
 
 impl Conventions {
@@ -77,16 +116,27 @@ impl Conventions {
         self.label.as_deref()
     }
 
+    #[doc(hidden)]
+    pub fn details(&self) -> &Details {
+        self.background.as_ref().unwrap_or(&NO_DETAILS)
+    }
+
+    #[doc(hidden)]
+    pub fn edit(&mut self, change: impl FnOnce(&mut Details)) {
+        change(self.background.get_or_insert_default());
+        self.background.take_if(|it| *it == NO_DETAILS);
+    }
+
     /// Whether the samples are photos for tuning.
     #[doc(hidden)]
     pub fn has_photos(&self) -> bool {
-        self.background == Some(Background::Photos)
+        self.details().background == Some(Background::Photos)
     }
 
     /// The divisor of the scores, if the model is calibrated.
     #[doc(hidden)]
     pub fn divisor(&self) -> Option<f32> {
-        self.temperature.map(|it| f32::from(it.max(1)) / 100.0)
+        self.details().temperature.map(|it| f32::from(it.max(1)) / 100.0)
     }
 
     /// Whether a version before 0.2.0 may have written these.

@@ -50,7 +50,7 @@ pub use source::{
 #[doc(hidden)]
 pub use crate::{
     contents::{holds_table, table_ending},
-    conventions::Background,
+    conventions::{Background, Details},
     file_type::lfs_pointer,
     formats::{
         csv::{Questions, Spreadsheet, column_names},

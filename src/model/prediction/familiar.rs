@@ -70,7 +70,7 @@ impl Familiar {
 
     /// The summary that a spec records, if it is well formed.
     pub(crate) fn in_spec(spec: &Spec) -> Option<Self> {
-        let bytes = STANDARD.decode(spec.form.conventions.familiar.as_ref()?).ok()?;
+        let bytes = STANDARD.decode(spec.form.conventions.details().familiar.as_ref()?).ok()?;
         let (limits, centres) = bytes.split_first_chunk()?;
         let is_sound = centres.len() == CENTRES * ResNet::STAGE_FEATURES
             && spec.form.width == ResNet::STAGE_FEATURES;

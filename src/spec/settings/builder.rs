@@ -132,7 +132,7 @@ macro_rules! builder {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
                     ignore: None,
-                    balance: spec.form.conventions.balanced.then_some(true),
+                    balance: spec.form.conventions.details().balanced.then_some(true),
                     crop: spec.form.frame().is_some_and(|it| it.is_squeezed()).then_some(false),
                     tune: spec.form.conventions.has_photos().then_some(true),
                     features: spec.form.conventions.backbone.as_ref().map(spec::Features::of),
