@@ -3,7 +3,7 @@
 mod event_merger;
 mod nodes;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use ffp2p_files::output_file;
 use tokio::{runtime::Runtime, sync::mpsc};
@@ -64,17 +64,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
     match &args.output.out {
         Some(_) => check_out(args.output.out.as_deref(), &spec)?,
-        None => {
-            // The user did not name this file, so a failure is not a usage error.
-            let refused = |error: CommandError| CommandError::Failed(error.to_string());
-            check_out(Some(Path::new(DEFAULT_OUT)), &spec).map_err(refused)?;
-            back_up_other_model(&spec, &mut *sink).map_err(|error| {
-                CommandError::Failed(format!(
-                    "{DEFAULT_OUT}: {error}; name another file with --out"
-                ))
-            })?;
-            args.output.out = Some(DEFAULT_OUT.into());
-        }
+        None => args.output.out = Some(default_out(&spec, &mut *sink)?),
     }
     report_duration(&mut *sink, &run, Pool::default_threads(1));
     if let Some(exposure) = exposure_note(&spec, &args.network.node_with(secret.as_deref())?) {
@@ -102,6 +92,16 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     flags.extend(is_apart.then(|| "--apart".to_owned()));
     let launch = Launch { args: &args, spec: flags, secret };
     runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))
+}
+
+/// The user did not name this file, so a failure is not a usage error.
+fn default_out(spec: &Spec, sink: &mut dyn EventSink) -> Result<PathBuf, CommandError> {
+    let refused = |error: CommandError| CommandError::Failed(error.to_string());
+    check_out(Some(Path::new(DEFAULT_OUT)), spec).map_err(refused)?;
+    back_up_other_model(spec, sink).map_err(|error| {
+        CommandError::Failed(format!("{DEFAULT_OUT}: {error}; name another file with --out"))
+    })?;
+    Ok(DEFAULT_OUT.into())
 }
 
 /// Lets other machines know of the run while its data are being read.
