@@ -84,10 +84,9 @@ impl Node {
         let about = if is_demonstration { as_demonstration(about) } else { about };
         let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
         let info = run_info(&run.spec, &network, name, Some(about.clone()));
-        let capacity = Capacity::new(info.id);
+        let (capacity, name) = (Capacity::new(info.id), network.name.clone());
         let remembered = disk.as_ref().map(|disk| disk.store().join("peers"));
         let network = ffp2p_net::Config { run: Some(info), remembered, ..network };
-        let name = network.name.clone();
         let (store_sender, store_events) = mpsc::channel(STORE_QUEUE);
         let (store, restored) = BlobStore::open(disk, store_sender)?;
         store.make_room_for(checkpoints_len(&run.spec.network));
