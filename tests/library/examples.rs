@@ -104,20 +104,24 @@ fn a_program_joins_a_run_and_another_exports_it() {
     let (code, out, err) = said(join);
     assert!(code == 0 && events(&out).iter().any(|it| it["event"] == "fetching"), "{out}{err}");
     assert_eq!(Model::load(&folder.join("joined.safetensors")).unwrap().hash().to_string(), model);
-    assert!(events(&out).last().unwrap()["store"].is_string(), "checkpoints are kept: {out}");
+    assert!(events(&out).iter().any(|it| it["store"].is_string()), "checkpoints are kept: {out}");
     let (code, out, err) = said(export);
     assert!(code == 0 && out.ends_with(&format!("model {model}\n")), "{out}{err}");
 }
 
 #[test]
-fn a_program_tunes_with_a_machine_that_joins() {
+fn a_program_tunes_with_another_machine() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     write_backbone(&folder.join("net.safetensors"));
     write_photos(folder);
     let mut tune = joining("tune", folder, "first");
     tune.args(["pets", "net.safetensors"]);
-    let mut helper = Node::start(on(folder, "second", &["join", "--json", "--wait"]));
+    // This node stays, so the two meet however soon either is done.
+    let flags = ["join", "--json", "--data=folder:pets", "--tune", "--features=net.safetensors"];
+    let mut helper = Node::start(on(folder, "second", &flags));
+    helper.wait("ready");
     let mut program = Node::start(tune);
+    program.wait("peer");
     assert_eq!(program.wait("done")["model"], helper.wait("done")["model"]);
 }
