@@ -95,6 +95,8 @@ impl Duties {
             Command::FetchContribution(from, reply) => {
                 self.outbound.fetch_contribution(io, peers, from, reply);
             }
+            Command::Post(bulletin) => self.inbound.post(bulletin),
+            Command::FetchBulletin(from, to) => self.outbound.fetch_bulletin(io, peers, from, to),
             Command::Report(reply) => {
                 let report = self.report();
                 self.io.work.spawn_blocking(move || {

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, Message, NodeId};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -32,6 +33,8 @@ pub(crate) enum Command {
     Describe(Progress),
     SetContribution(Contribution),
     FetchContribution(NodeId, oneshot::Sender<Contribution>),
+    Post(Bytes),
+    FetchBulletin(NodeId, oneshot::Sender<Bytes>),
     Report(oneshot::Sender<Report>),
 }
 
@@ -145,6 +148,19 @@ impl Handle {
     pub async fn fetch_contribution(&self, from: NodeId) -> Option<Contribution> {
         let (reply, answer) = oneshot::channel();
         self.commands.send(Command::FetchContribution(from, reply)).await.ok()?;
+        answer.await.ok()
+    }
+
+    /// Replaces this node's bulletin: bytes of the application's choice, which every member of the run can read.
+    /// One of more than [`MAX_BULLETIN`](crate::MAX_BULLETIN) bytes is never delivered.
+    pub fn post(&self, bulletin: Bytes) {
+        self.queue(Command::Post(bulletin));
+    }
+
+    /// Waits for the bulletin of a member of the run; `None` if it does not answer.
+    pub async fn fetch_bulletin(&self, from: NodeId) -> Option<Bytes> {
+        let (reply, answer) = oneshot::channel();
+        self.commands.send(Command::FetchBulletin(from, reply)).await.ok()?;
         answer.await.ok()
     }
 

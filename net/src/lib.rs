@@ -64,4 +64,4 @@ pub use wire::about::{About, AboutData, Activity, Contribution, Described, Progr
 #[cfg(any(test, fuzzing))]
 pub use wire::fuzz;
 pub use wire::greeting::{MAX_NODE_NAME, is_node_name, to_node_name};
-pub use wire::limits::{MAX_CHUNK, MAX_SPEC};
+pub use wire::limits::{MAX_BULLETIN, MAX_CHUNK, MAX_SPEC};

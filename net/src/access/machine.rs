@@ -11,8 +11,11 @@ use std::str::FromStr;
 
 use ffp2p_files::atomic_file::{create_private, folder_of};
 use ffp2p_files::create_private_folder;
+use ffp2p_proto::NodeId;
 use libp2p::PeerId;
 use libp2p::identity::{PublicKey, ed25519};
+
+use crate::wire::node_id::peer_id;
 
 /// Bytes of a machine's public key.
 const ID: usize = 32;
@@ -70,6 +73,20 @@ impl Machine {
         let mut certificate = [0; CERTIFICATE];
         certificate.copy_from_slice(&[&DOMAIN[..], &self.id().0, &signature].concat());
         certificate
+    }
+
+    /// A proof that `node` runs on this machine, for [`MachineId::of_node`].
+    #[must_use]
+    pub fn certificate(&self, node: NodeId) -> Vec<u8> {
+        peer_id(node).map(|node| self.certify(&node).to_vec()).unwrap_or_default()
+    }
+}
+
+impl MachineId {
+    /// The machine that made this [`Machine::certificate`]; `None` unless it was made for `node`.
+    #[must_use]
+    pub fn of_node(node: NodeId, certificate: &[u8]) -> Option<Self> {
+        verify_certificate(certificate.try_into().ok()?, &peer_id(node)?)
     }
 }
 

@@ -34,13 +34,14 @@ pub(crate) struct Inbound {
     started: Instant,
     progress: Progress,
     contribution: Contribution,
+    bulletin: Bytes,
     blobs: Arc<dyn BlobSource>,
 }
 
 impl Inbound {
     pub(crate) fn new(run: Option<RunInfo>, blobs: Arc<dyn BlobSource>) -> Self {
-        let (progress, contribution) = Default::default();
-        Self { run, started: Instant::now(), progress, contribution, blobs }
+        let (progress, contribution, bulletin) = Default::default();
+        Self { run, started: Instant::now(), progress, contribution, bulletin, blobs }
     }
 
     pub(crate) fn describe(&mut self, progress: Progress) {
@@ -49,6 +50,10 @@ impl Inbound {
 
     pub(crate) fn set_contribution(&mut self, contribution: Contribution) {
         self.contribution = contribution;
+    }
+
+    pub(crate) fn post(&mut self, bulletin: Bytes) {
+        self.bulletin = bulletin;
     }
 
     /// Answers a request, now or once its blobs were looked up.
@@ -87,6 +92,7 @@ impl Inbound {
             RequestKind::Peers => members(peers, peer),
             RequestKind::Flush => Answer::Ack,
             RequestKind::Contribution => Answer::Contribution(self.contribution),
+            RequestKind::Bulletin => Answer::Bulletin(self.bulletin.clone()),
         })
     }
 
@@ -161,7 +167,7 @@ mod tests {
         Peers::new(Greeting::new("own", "lab", Some(OURS)))
     }
 
-    fn kinds() -> [RequestKind; 4] {
+    fn kinds() -> [RequestKind; 5] {
         let parts = vec![Part { hash: OURS, offset: 0, len: 1 }];
         let message = messages::encode(&Message::Goodbye, MAX_MESSAGE).unwrap();
         [
@@ -169,6 +175,7 @@ mod tests {
             RequestKind::Blobs(parts),
             RequestKind::Peers,
             RequestKind::Flush,
+            RequestKind::Bulletin,
         ]
     }
 
@@ -204,12 +211,13 @@ mod tests {
         let member = peers.get(&member).unwrap();
         let mut reply =
             |kind| inbound().reply(&mut io, &peers, member, Request { run: OURS, kind });
-        let [message, blobs, list, flush] = kinds();
+        let [message, blobs, list, flush, bulletin] = kinds();
         assert_eq!(reply(message), Reply::Now(Answer::Ack));
         assert_eq!(reply(RequestKind::Message(Bytes::from_static(b"?"))), Reply::Now(Answer::Ack));
         assert!(matches!(reply(blobs), Reply::Blobs(parts) if parts.len() == 1));
         assert!(matches!(reply(list), Reply::Now(Answer::Peers(_))));
         assert_eq!(reply(flush), Reply::Now(Answer::Ack));
+        assert_eq!(reply(bulletin), Reply::Now(Answer::Bulletin(Bytes::new())));
         let received = Event::Received { from: NodeId([1; 32]), message: Message::Goodbye };
         assert_eq!(events.try_recv(), Ok(received));
         assert!(events.try_recv().is_err(), "what cannot be read is dropped");

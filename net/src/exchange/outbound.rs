@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, Message, NodeId};
 use libp2p::PeerId;
 use libp2p::request_response::{OutboundFailure, OutboundRequestId};
@@ -36,6 +37,7 @@ enum Pending {
     Parts(Vec<WantedPart>),
     Spec(SpecReply),
     Contribution(oneshot::Sender<Contribution>),
+    Bulletin(oneshot::Sender<Bytes>),
     Peers,
     Flush,
 }
@@ -140,6 +142,19 @@ impl Outbound {
         }
     }
 
+    /// Every failure drops `reply`.
+    pub(crate) fn fetch_bulletin(
+        &mut self,
+        io: &mut Io,
+        peers: &Peers,
+        from: NodeId,
+        reply: oneshot::Sender<Bytes>,
+    ) {
+        if let Some(id) = peer_id(from).filter(|id| peers.same_run(id)) {
+            self.request(io, &id, RequestKind::Bulletin, Pending::Bulletin(reply));
+        }
+    }
+
     /// Queues a fetch for the next [`Outbound::request_parts`].
     pub(crate) fn fetch(&mut self, io: &mut Io, peers: &Peers, blob: BlobRef, from: NodeId) {
         if peer_id(from).filter(|id| peers.same_run(id)).is_none() {
@@ -182,6 +197,11 @@ impl Outbound {
                     let _ = reply.send(contribution);
                 }
             }
+            Some(Pending::Bulletin(reply)) => {
+                if let Answer::Bulletin(bulletin) = answer {
+                    let _ = reply.send(bulletin);
+                }
+            }
             Some(Pending::Flush) | None => {}
         }
         Vec::new()
@@ -204,7 +224,10 @@ impl Outbound {
                 tracing::debug!(peer = %id, "a message is lost: {error}");
                 self.acknowledged(&id);
             }
-            Some(Pending::Peers | Pending::Flush | Pending::Contribution(_)) | None => {}
+            Some(
+                Pending::Peers | Pending::Flush | Pending::Contribution(_) | Pending::Bulletin(_),
+            )
+            | None => {}
         }
     }
 
@@ -317,6 +340,7 @@ fn error_of(answer: &Answer) -> FetchError {
         Answer::Busy => FetchError::Busy,
         Answer::OtherRun => FetchError::OtherRun,
         Answer::Ack
+        | Answer::Bulletin(_)
         | Answer::Contribution(_)
         | Answer::Parts(_)
         | Answer::Spec { .. }

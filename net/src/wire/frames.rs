@@ -11,7 +11,7 @@ use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::StreamProtocol;
 
 use crate::wire::about::Contribution;
-use crate::wire::limits::{MAX_ABOUT, MAX_CHUNK, MAX_MESSAGE, MAX_PARTS, MAX_SPEC};
+use crate::wire::limits::{MAX_ABOUT, MAX_BULLETIN, MAX_CHUNK, MAX_MESSAGE, MAX_PARTS, MAX_SPEC};
 
 /// The protocol all requests use.
 pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/8/ask");
@@ -50,6 +50,8 @@ pub(crate) enum RequestKind {
     Flush,
     /// Version 0.2.0 does not know it, and ends the stream.
     Contribution,
+    /// Likewise unknown to version 0.2.0.
+    Bulletin,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,6 +75,8 @@ pub(crate) enum Answer {
     /// The peer is in another run.
     OtherRun,
     Contribution(Contribution),
+    /// What the peer's application has posted.
+    Bulletin(Bytes),
 }
 
 impl Answer {
@@ -82,6 +86,7 @@ impl Answer {
             Self::Parts(parts) => parts.iter().flatten().map(Bytes::len).sum(),
             Self::Spec { spec, about } => spec.len() + about.len(),
             Self::Peers(_)
+            | Self::Bulletin(_)
             | Self::Ack
             | Self::NotFound
             | Self::Busy
@@ -208,6 +213,7 @@ pub(crate) async fn read_request<T: AsyncRead + Unpin>(io: &mut T) -> io::Result
         3 => RequestKind::Peers,
         4 => RequestKind::Flush,
         5 => RequestKind::Contribution,
+        6 => RequestKind::Bulletin,
         other => return Err(invalid(format!("unknown request {other}"))),
     };
     Ok(Request { run, kind })
@@ -227,6 +233,7 @@ pub(crate) async fn read_answer<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<
         5 => Answer::Busy,
         6 => Answer::OtherRun,
         7 => Answer::Contribution(Contribution::from_bytes(read_array(io).await?)),
+        8 => Answer::Bulletin(read_bytes(io, MAX_BULLETIN).await?),
         other => return Err(invalid(format!("unknown answer {other}"))),
     })
 }
@@ -242,6 +249,7 @@ pub(crate) async fn write_request<T: AsyncWrite + Unpin>(
         RequestKind::Peers => 3,
         RequestKind::Flush => 4,
         RequestKind::Contribution => 5,
+        RequestKind::Bulletin => 6,
     };
     io.write_all(&[tag]).await?;
     io.write_all(&run.0).await?;
@@ -256,9 +264,11 @@ pub(crate) async fn write_request<T: AsyncWrite + Unpin>(
             }
             Ok(())
         }
-        RequestKind::Spec | RequestKind::Peers | RequestKind::Flush | RequestKind::Contribution => {
-            Ok(())
-        }
+        RequestKind::Spec
+        | RequestKind::Peers
+        | RequestKind::Flush
+        | RequestKind::Contribution
+        | RequestKind::Bulletin => Ok(()),
     }
 }
 
@@ -275,6 +285,7 @@ pub(crate) async fn write_answer<T: AsyncWrite + Unpin>(
         Answer::Busy => 5,
         Answer::OtherRun => 6,
         Answer::Contribution(_) => 7,
+        Answer::Bulletin(_) => 8,
     };
     io.write_all(&[tag]).await?;
     match answer {
@@ -285,6 +296,7 @@ pub(crate) async fn write_answer<T: AsyncWrite + Unpin>(
         }
         Answer::Peers(bytes) => write_bytes(io, &bytes, MAX_MESSAGE).await,
         Answer::Contribution(it) => io.write_all(&it.to_bytes()).await,
+        Answer::Bulletin(bytes) => write_bytes(io, &bytes, MAX_BULLETIN).await,
         Answer::Ack | Answer::NotFound | Answer::Busy | Answer::OtherRun => Ok(()),
     }
 }

@@ -47,6 +47,7 @@ fn requests() -> Vec<(&'static str, Request)> {
         ("request-peers", request(RequestKind::Peers)),
         ("request-flush", request(RequestKind::Flush)),
         ("request-contribution", request(RequestKind::Contribution)),
+        ("request-bulletin", request(RequestKind::Bulletin)),
     ]
 }
 
@@ -63,6 +64,7 @@ fn answers() -> Vec<(&'static str, Answer)> {
         ("answer-busy", Answer::Busy),
         ("answer-other-run", Answer::OtherRun),
         ("answer-contribution", Answer::Contribution(Contribution::new(0.27, Some(3.2)))),
+        ("answer-bulletin", Answer::Bulletin(Bytes::from_static(b"posted"))),
     ]
 }
 

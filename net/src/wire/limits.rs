@@ -34,6 +34,9 @@ pub(crate) const MAX_PARTS: usize = 32;
 /// Bytes of a run's spec.
 pub const MAX_SPEC: usize = 64 * 1024;
 
+/// Bytes of a node's bulletin.
+pub const MAX_BULLETIN: usize = 128 * 1024;
+
 /// Bytes of an encoded [`About`](crate::wire::about::About).
 pub(crate) const MAX_ABOUT: usize = 1024;
 
