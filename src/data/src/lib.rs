@@ -53,14 +53,14 @@ pub use crate::{
     conventions::{Background, Details},
     file_type::lfs_pointer,
     formats::{
-        csv::{Questions, Spreadsheet, column_names},
+        csv::{Questions, Spreadsheet, column_names, first_rows},
         folder::{FoundImage, images_below, is_container, visit_images},
     },
     frame::{Frame, PHOTO_SIDE, Turn},
     limits::MAX_FILE,
     picture::{is_turned, photo, picture, png_file, reframed, shorter_side},
     probes::Cues,
-    set::{assembly, features::FileHash, manifest, photos::PhotoWriter},
+    set::{assembly, features::FileHash, manifest, photos::PhotoWriter, pooled::FeatureRow},
     source::{
         PRIVATE, UNKNOWN,
         hints::{Hints, Rules},

@@ -10,6 +10,7 @@ pub(crate) mod features;
 mod legacy_id;
 pub mod manifest;
 pub(crate) mod photos;
+pub(crate) mod pooled;
 
 use std::{
     fmt,

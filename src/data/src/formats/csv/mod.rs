@@ -108,6 +108,16 @@ pub fn column_names(file: &Path) -> Result<Vec<String>, DataError> {
     Ok(Sheet::open(file, None, &[], &[])?.names().to_vec())
 }
 
+/// The cells of a table's first rows.
+///
+/// # Errors
+/// If the file is not a table.
+pub fn first_rows(file: &Path, count: usize) -> Result<Vec<Vec<String>>, DataError> {
+    let sheet = Sheet::open(file, None, &[], &[])?;
+    let row = |row| (0..sheet.names().len()).map(|at| sheet.cell(row, at).to_owned()).collect();
+    Ok((0..sheet.rows().min(count)).map(row).collect())
+}
+
 /// Encodes both splits, and adds remarks on bad cells and short rows.
 fn encode(
     splits: [(&Sheet, &[Sample<'_>]); 2],

@@ -1,0 +1,111 @@
+//! Sets that are put together from several sources: features of photos that were computed elsewhere, and a machine's
+//! own images under the classes of a federated run.
+
+use super::{Data, Split, features::FileHash, manifest::Manifest, pieces};
+use crate::{
+    backbone_id::BackboneId,
+    images::Images,
+    shape::Dims,
+    source::{kind_of, reading::Reading},
+    split::order::{Sample, hold_out, interleave},
+    text::position,
+};
+
+/// The features of one photo.
+#[derive(Clone, Debug)]
+pub struct FeatureRow {
+    /// The hash of the file that they come from. It decides their place in the set.
+    pub file: FileHash,
+    /// The index of its class.
+    pub label: u8,
+    /// Whether it lay in a test split.
+    pub is_test: bool,
+    /// Equally many in all rows.
+    pub features: Vec<u8>,
+}
+
+impl Data {
+    /// A set of features. Unless some rows are for testing, a share of each class is held out. The order of `rows` has
+    /// no effect. `None` if a split would be empty.
+    #[doc(hidden)]
+    pub fn from_features(
+        backbone: &BackboneId,
+        names: &[String],
+        rows: &[FeatureRow],
+        reading: &Reading,
+    ) -> Option<Self> {
+        let width = rows.first()?.features.len();
+        let samples = rows.iter().enumerate();
+        let samples = samples.map(|(row, it)| Sample { label: it.label, key: &it.file, row });
+        let (test, train): (Vec<_>, Vec<_>) = samples.partition(|it| rows[it.row].is_test);
+        let splits = if test.is_empty() { hold_out(train, reading.share()) } else { [train, test] };
+        if splits.iter().any(Vec::is_empty) {
+            return None;
+        }
+        let splits = splits.map(interleave);
+        let files = splits.iter().flatten().map(|it| rows[it.row].file).collect();
+        let splits = splits.map(|samples| {
+            let pixels = samples.iter().flat_map(|it| &rows[it.row].features).copied().collect();
+            Split::new(Images { width, pixels }, samples.iter().map(|it| it.label).collect())
+        });
+        let dims = Dims { height: 1, columns: width, channels: 1 };
+        let manifest = Manifest::of(dims, names, names.len(), &pieces(&splits));
+        let manifest = manifest.with_backbone(Some(backbone.clone()));
+        Some(Self::of_manifest("folder", manifest, splits).with_files(files, backbone.side()))
+    }
+
+    /// The same images with their labels in the order of `names`, which may have further classes. `None` if one of
+    /// the images is in a class that `names` lacks.
+    #[doc(hidden)]
+    pub fn with_classes(&self, names: &[String]) -> Option<Self> {
+        let labels: Vec<_> = self.names().iter().map(|it| position(names, it)).collect();
+        let relabelled = |images: &Images, own: &[u8]| {
+            let own = own.iter().map(|it| u8::try_from((*labels.get(usize::from(*it))?)?).ok());
+            let images = Images { width: images.width, pixels: images.pixels.clone() };
+            Some(Split::new(images, own.collect::<Option<_>>()?))
+        };
+        let (test, test_labels) = self.test(1);
+        let splits =
+            [relabelled(self.train(1), self.train_labels())?, relabelled(test, test_labels)?];
+        let data =
+            Self::of_images(kind_of(self.id()), self.shape().dims(), names, names.len(), splits);
+        Some(Self { content: data.content, ..self.clone() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(all: &[&str]) -> Vec<String> {
+        all.iter().map(|it| (*it).to_owned()).collect()
+    }
+
+    #[test]
+    fn the_order_of_arrival_has_no_effect() {
+        let row = |at: u8| FeatureRow {
+            file: [at; 32],
+            label: at % 2,
+            is_test: false,
+            features: vec![at; 3],
+        };
+        let backbone = BackboneId::torchvision().with_stages(96);
+        let set = |rows: Vec<FeatureRow>| {
+            Data::from_features(&backbone, &names(&["a", "b"]), &rows, &Reading::default())
+        };
+        let data = set((0..40).map(row).collect()).unwrap();
+        assert_eq!(data.id(), set((0..40).rev().map(row).collect()).unwrap().id());
+        assert_eq!((data.shape().train, data.shape().test), (36, 4));
+        assert_eq!(data.train(1).row(5), [data.files()[5][0]; 3]);
+        assert!(set((0..4).map(row).collect()).is_none());
+    }
+
+    #[test]
+    fn labels_follow_the_names_of_the_run() {
+        let data = Data::from_images([1, 1, 1], (&[7, 8], &[0, 1]), (&[9], &[1])).unwrap();
+        let wider = data.with_classes(&names(&["1", "x", "0"])).unwrap();
+        assert_eq!((wider.train_labels(), wider.test_labels()), (&[2, 0][..], &[0][..]));
+        assert_eq!((wider.shape().classes, wider.train(1).row(1)), (3, &[8][..]));
+        assert!(data.with_classes(&names(&["1", "x"])).is_none());
+    }
+}
