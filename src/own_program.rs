@@ -7,6 +7,9 @@ use std::{env, ffi::OsString, io, path::PathBuf, process::Command};
 /// Hands a secret to the program. Other users can read a command line.
 pub(crate) const SECRET_VARIABLE: &str = "FFP2P_SECRET";
 
+/// The line on standard input that ends `join --hold`.
+pub(crate) const GO: &str = "go";
+
 /// The arguments that the loader took for itself: its options, and last the program.
 #[cfg(target_os = "linux")]
 fn loader_arguments() -> Vec<OsString> {

@@ -118,7 +118,7 @@ pub enum Command {
 /// `ffp2p join`
 #[derive(Args, Clone, Debug)]
 pub struct JoinArgs {
-    /// Join the run with this name or id prefix, and use its settings
+    /// Join the run or the invitation with this name or id prefix, and use its settings
     #[arg(long, value_name = "NAME|ID")]
     pub(crate) run: Option<String>,
     /// Wait for a run on the LAN that this machine can help with, and join it
@@ -136,6 +136,12 @@ pub struct JoinArgs {
     /// Leave when standard input closes: for programs that start nodes
     #[arg(long, hide = true)]
     pub(crate) leave_on_eof: bool,
+    /// Take no work until the line `go` comes on standard input: for the page
+    #[arg(long, hide = true, requires = "leave_on_eof")]
+    pub(crate) hold: bool,
+    /// Take the end of standard input as Ctrl-C, also while waiting for a run: for the page
+    #[arg(long, hide = true, conflicts_with = "leave_on_eof")]
+    pub(crate) stop_on_eof: bool,
     /// The id of the run that `up` chose for these flags
     #[arg(long, hide = true, value_name = "ID")]
     pub(crate) chosen: Option<String>,

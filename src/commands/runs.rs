@@ -11,7 +11,10 @@ use super::{
 use crate::{
     cli::{RunsArgs, RunsCommand},
     node::joining::{
-        discovery::{Discovery, add_details, discover_runs, locked_as_json, preparation_as_json},
+        discovery::{
+            Discovery, add_details, discover_runs, invitation_as_json, locked_as_json,
+            preparation_as_json,
+        },
         network::runtime::runtime,
     },
     store::{
@@ -70,9 +73,10 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
 fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
     let network = args.network.visitor()?;
     let runtime = runtime()?;
-    let Discovery { mut runs, locked, preparing } = runtime.block_on(discover_runs(&network))?;
+    let Discovery { mut runs, locked, preparing, invitations } =
+        runtime.block_on(discover_runs(&network))?;
     runtime.block_on(add_details(&mut runs, &network));
-    if runs.is_empty() && locked.is_empty() && preparing.is_empty() && !args.json {
+    if runs.len() + locked.len() + preparing.len() + invitations.len() == 0 && !args.json {
         line("no run is trained here now; start one with `ffp2p join`");
     }
     for run in runs {
@@ -80,6 +84,9 @@ fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
     }
     for run in preparing {
         line(&if args.json { preparation_as_json(run) } else { run.to_string() });
+    }
+    for it in invitations {
+        line(&if args.json { invitation_as_json(it) } else { it.to_string() });
     }
     for at in locked {
         let text = || match network.secret {

@@ -5,7 +5,9 @@ use std::path::Path;
 use super::{Given, SpecArgsError};
 use crate::{
     data::{BackboneId, Data, Frame, Hints, PHOTO_SIDE, Reading, Source, Watch},
-    features::{self, Fallback, FeaturesError, PixelCause, pixel_causes},
+    features::{
+        self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
+    },
     ff::Objective,
     model::{Model, ModelError, begin_with},
     pilot, sharing,
@@ -163,6 +165,11 @@ impl Given {
         watch: &mut Watch<'_>,
     ) -> Result<Data, SpecArgsError> {
         let asked = self.settings.features.as_ref();
+        let is_plain =
+            asked.is_none() && causes_in_settings(&self.settings, &self.reading).is_empty();
+        if let Some(pooled) = Pooled::find(source).filter(|_| is_plain) {
+            return Ok(pooled.read(&self.reading, watch)?);
+        }
         if let Some(asked) = asked.filter(|it| **it != Features::None) {
             // Before the reading, the download and the features, which take long.
             features::resolve(asked, fallback)?;

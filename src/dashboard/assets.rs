@@ -25,6 +25,8 @@ const STYLE: &str = "text/css; charset=utf-8";
 pub(super) const INDEX: Asset = Asset { kind: HTML, text: include_str!("page/index.html") };
 /// The page of `ffp2p open`.
 pub(crate) const HOME: Asset = Asset { kind: HTML, text: include_str!("page/home/index.html") };
+/// The page of an invitation's guests.
+pub(crate) const GUEST: Asset = Asset { kind: HTML, text: include_str!("page/guest/index.html") };
 
 macro_rules! assets {
     ($($name:literal: $kind:ident,)*) => {
@@ -40,6 +42,10 @@ const OTHERS: &[(&str, Asset)] = assets![
     "event_stream.js": SCRIPT,
     "format.js": SCRIPT,
     "grid.js": SCRIPT,
+    "guest/api.js": SCRIPT,
+    "guest/guest.css": STYLE,
+    "guest/main.js": SCRIPT,
+    "guest/reduce.js": SCRIPT,
     "header.js": SCRIPT,
     "history.js": SCRIPT,
     "home/api.js": SCRIPT,
@@ -79,7 +85,7 @@ mod tests {
     #[test]
     fn every_file_of_the_page_is_served() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/dashboard/page");
-        for part in ["", "home/"] {
+        for part in ["", "guest/", "home/"] {
             let files = fs::read_dir(folder.join(part)).unwrap().flatten();
             for file in files.filter(|it| it.path().is_file()) {
                 let name = format!("{part}{}", file.file_name().display());

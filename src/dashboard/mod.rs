@@ -26,7 +26,7 @@ use crate::{
     events::{Event, EventSink, log_file},
     text::shown_path,
 };
-pub(crate) use assets::{HOME, named as asset};
+pub(crate) use assets::{GUEST, HOME, named as asset};
 pub use log::Logged;
 use server::{Server, ServerState};
 pub(crate) use server::{add_security_headers, has_local_host, query_value};

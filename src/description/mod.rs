@@ -3,6 +3,7 @@
 //! Rule: private data are described only by their form, never by their number of samples.
 
 pub(crate) mod difference;
+pub(crate) mod invitation;
 pub(crate) mod preparation;
 
 use ffp2p_net::{About, AboutData, Config, RunInfo};

@@ -65,6 +65,15 @@ pub(crate) enum Report {
         /// What it is doing, in words.
         activity: &'static str,
     },
+    /// Of `runs`: a project whose host invites others to add photos.
+    Invitation {
+        /// What `join --run` takes besides the name.
+        id: String,
+        /// The project's name.
+        name: String,
+        /// The host's name.
+        machine: String,
+    },
     /// Of `runs`: a run on this machine's disk.
     Kept {
         /// The run id.

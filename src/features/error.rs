@@ -63,6 +63,9 @@ pub enum FeaturesError {
     /// The reduced photos cannot be written.
     #[error("the reduced photos cannot be kept: {0}")]
     Disk(String),
+    /// A project's photos and the features of its contributors make no data set.
+    #[error("{}: too few examples to train and to test on; add more to at least two classes", shown_path(.0))]
+    TooFew(PathBuf),
     /// A photo disappeared or changed between listing and reading.
     #[error("{}: a photo changed while it was read; run the command again", shown_path(.0))]
     Changed(PathBuf),

@@ -52,6 +52,31 @@ pub(crate) fn extract_turned(
     Ok(images.with_features(id.clone(), feature_count(id), features))
 }
 
+/// Passes image files to its argument.
+pub(super) type Visit<'a> = dyn FnMut(&mut dyn FnMut(&[u8])) + 'a;
+
+/// The features of each of `files`, or `None` if it is no usable image. `visit` is called if the cache lacks any.
+pub(super) fn of_image_files(
+    files: &[FileHash],
+    id: &BackboneId,
+    visit: &mut Visit<'_>,
+    watch: &mut Watch<'_>,
+) -> Result<Vec<Option<Vec<u8>>>, FeaturesError> {
+    if files.is_empty() {
+        return Ok(Vec::new());
+    }
+    let backbone = Backbone::cached(id)?;
+    let key = |file: &FileHash| file_key(file, None, Turn::First);
+    let prepare = |file: &[u8]| photo(file, None, id.frame()).ok();
+    let mut work = Extraction::new(files.iter().map(key), (id, &backbone), &prepare, watch);
+    if !work.missing.is_empty() {
+        visit(&mut |file| work.offer(key(blake3::hash(file).as_bytes()), file));
+        work.flush();
+    }
+    let rows = files.iter().zip(work.features.chunks_exact(feature_count(id)));
+    Ok(rows.map(|(it, row)| (!work.missing.contains_key(&key(it))).then(|| row.to_vec())).collect())
+}
+
 /// The cache key of a file's features. Those of [`Turn::Last`] are the keys of version 0.2.0.
 fn file_key(file: &FileHash, bits: Option<u8>, turn: Turn) -> FileHash {
     let suffix: &[u8] = if turn == Turn::Last { b"" } else { b"upright" };

@@ -18,11 +18,15 @@
 mod backbone;
 mod default_choice;
 #[cfg(feature = "net")]
+pub(crate) mod delivery;
+#[cfg(feature = "net")]
 pub(crate) mod download;
 mod error;
 mod extraction;
 mod hub_file;
 mod photo_cache;
+#[cfg(feature = "net")]
+pub(crate) mod pooled;
 mod reduction;
 
 pub use backbone::Backbone;

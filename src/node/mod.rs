@@ -9,6 +9,7 @@ mod completion;
 mod driver;
 mod error;
 mod inputs;
+pub(crate) mod invitation;
 mod jobs;
 pub(crate) mod joining;
 mod peers;

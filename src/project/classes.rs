@@ -127,6 +127,12 @@ impl Project {
         self.marks().into_iter().map(class).collect()
     }
 
+    /// The same without listing their photos, which is quick.
+    pub(crate) fn classes_without_photos(&self) -> Vec<Class> {
+        let class = |Mark { id, name, folder, .. }| Class { photos: Vec::new(), name, id, folder };
+        self.marks().into_iter().map(class).collect()
+    }
+
     /// The present name of the class with this [`Class::id`].
     ///
     /// # Errors

@@ -10,7 +10,10 @@ use crate::{
     bench,
     config::{Given, SpecArgsError},
     data::{PHOTO_SIDE, photo, shorter_side},
-    features::{Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_weights, feature_side},
+    features::{
+        Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_weights, feature_side,
+        pooled::{Pooled, is_features},
+    },
     pool::Pool,
     text::shown,
     train::TrainError,
@@ -33,7 +36,8 @@ impl Project {
     pub fn estimate(&self) -> Result<f64, ProjectError> {
         self.settings()?;
         let threads = Pool::default_threads(1);
-        if self.model().is_ok_and(|model| model.spec.form.conventions.has_photos()) {
+        let is_tuned = || self.model().is_ok_and(|model| model.spec.form.conventions.has_photos());
+        if self.given(false).init.is_some() && is_tuned() {
             let (photos, weights) = (self.photo_count(), default_weights(Fallback::Allowed));
             if let Some(seconds) = bench::tuning_seconds(&weights, photos, self.photo_side()?) {
                 return Ok(OVERHEAD + seconds / threads as f64);
@@ -63,11 +67,21 @@ impl Project {
 
     /// The shorter side of its photos, judged by a few.
     pub(crate) fn photo_side(&self) -> Result<usize, ProjectError> {
-        let some = some_of(&self.photo_files()?)?;
-        Ok(some.iter().filter_map(|file| shorter_side(file)).max().unwrap_or(PHOTO_SIDE))
+        Ok(self.side_of_photos()?.unwrap_or(PHOTO_SIDE))
     }
 
-    /// All photos, if there are enough to train on.
+    /// The same; `None` if no photo is here.
+    pub(super) fn side_of_photos(&self) -> Result<Option<usize>, ProjectError> {
+        Ok(some_of(&self.files_here())?.iter().filter_map(|file| shorter_side(file)).max())
+    }
+
+    /// Without the photos that stayed on other machines.
+    fn files_here(&self) -> Vec<PathBuf> {
+        let files = self.marks().into_iter().flat_map(|class| self.files(&class.folder));
+        files.filter(|it| !is_features(&it.0)).map(|it| it.1).collect()
+    }
+
+    /// The photos that are here, if there are enough examples to train on.
     fn photo_files(&self) -> Result<Vec<PathBuf>, ProjectError> {
         let classes = self.classes();
         if classes.len() < 2 {
@@ -79,25 +93,22 @@ impl Project {
                 shown(&class.name)
             ));
         }
-        Ok(classes
-            .iter()
-            .flat_map(|class| self.files(&class.folder))
-            .map(|(_, file)| file)
-            .collect())
+        Ok(self.files_here())
     }
 
     /// Thread-seconds for reading the photos and for the features of the new ones; `None` for small pictures.
     fn seconds_for_features(&self) -> Result<Option<f64>, ProjectError> {
         let files = self.photo_files()?;
         let (timed, side) = (some_of(&files)?, self.photo_side()?);
-        if side < MIN_PHOTO_SIDE {
-            return Ok(None);
-        }
-        let id = default_weights(Fallback::Allowed).with_stages(feature_side(side));
+        let id = match Pooled::find(&self.source()) {
+            Some(pooled) => pooled.backbone().clone(),
+            None if side < MIN_PHOTO_SIDE => return Ok(None),
+            None => default_weights(Fallback::Allowed).with_stages(feature_side(side)),
+        };
         let began = Instant::now();
         let pixels: Vec<_> =
             timed.iter().filter_map(|file| photo(file, None, id.frame()).ok()).collect();
-        let reading = began.elapsed().as_secs_f64() / timed.len() as f64;
+        let reading = began.elapsed().as_secs_f64() / timed.len().max(1) as f64;
         let backbone = Backbone::cached(&id).ok();
         let features = backbone.zip(pixels.first()).map_or(USUAL_FEATURES, |(backbone, pixels)| {
             let began = Instant::now();
@@ -112,6 +123,6 @@ impl Project {
 }
 
 fn some_of(files: &[PathBuf]) -> Result<Vec<Vec<u8>>, ProjectError> {
-    let some = files.iter().step_by(files.len().div_ceil(TIMED));
+    let some = files.iter().step_by(files.len().div_ceil(TIMED).max(1));
     some.map(|it| fs::read(it).map_err(failed(it))).collect()
 }

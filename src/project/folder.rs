@@ -20,6 +20,10 @@ use crate::{config::Given, data::Source, text::shown_path};
 
 const MAX_PROJECTS: usize = 1000;
 const SETTINGS: &str = "settings.json";
+const CONTRIBUTORS: &str = "contributors";
+const WAITING: &str = ".waiting";
+/// Marks a project that was made for another machine's invitation.
+const JOINED: &str = ".joined";
 const ID: &str = ".id";
 const ID_DIGITS: usize = 12;
 
@@ -139,6 +143,27 @@ impl Projects {
         Ok(project)
     }
 
+    /// A new project, with a number after its name if that is taken.
+    pub(super) fn create_numbered(&self, name: &str) -> Result<Project, ProjectError> {
+        let numbered = (2..=MAX_PROJECTS).map(|it| format!("{name} {it}"));
+        let mut made = [name.to_owned()].into_iter().chain(numbered).map(|it| self.create(&it));
+        let free = made.find(|it| !matches!(it, Err(ProjectError::Taken(_))));
+        free.unwrap_or_else(|| Err(ProjectError::Taken(name.to_owned())))
+    }
+
+    /// The project for this machine's photos in another machine's invitation. `key` finds it again.
+    pub(crate) fn for_invitation(&self, name: &str, key: &str) -> Result<Project, ProjectError> {
+        let is_it =
+            |it: &Project| fs::read(it.folder.join(JOINED)).is_ok_and(|it| it == key.as_bytes());
+        if let Some(known) = self.list().into_iter().find(is_it) {
+            return Ok(known);
+        }
+        let project = self.create_numbered(name)?;
+        replace_private(&project.folder.join(JOINED), key.as_bytes())
+            .map_err(failed(&project.folder))?;
+        Ok(project)
+    }
+
     /// Gives a project another name.
     ///
     /// # Errors
@@ -195,7 +220,7 @@ impl Project {
             let inner: Vec<_> = listed(&folder, true).iter().map(|it| folder.join(it)).collect();
             inner.into_iter().chain([folder])
         };
-        let own = ["", ".undo", SETTINGS].map(|it| self.folder.join(it));
+        let own = ["", ".undo", SETTINGS, CONTRIBUTORS, WAITING].map(|it| self.folder.join(it));
         let paths = folders(self.photos_path()).flat_map(folders).chain(own);
         let paths = paths.chain([self.table_path(), self.model_path()]);
         let times: Vec<_> =
@@ -223,6 +248,15 @@ impl Project {
         self.folder.join("photos")
     }
 
+    /// It exists once anybody has contributed.
+    pub(super) fn contributors_path(&self) -> PathBuf {
+        self.folder.join(CONTRIBUTORS)
+    }
+
+    pub(super) fn waiting_path(&self) -> PathBuf {
+        self.folder.join(WAITING)
+    }
+
     /// The file as it was added. Its content tells its format.
     pub(super) fn table_path(&self) -> PathBuf {
         self.folder.join("table.csv")
@@ -245,11 +279,12 @@ impl Project {
         }
     }
 
-    /// The settings that train it. Unless `afresh` is set, a model of photos is the starting point.
+    /// The settings that train it. Unless `afresh` is set, a model of photos is the starting point,
+    /// except in a project that others have contributed to.
     #[must_use]
     pub fn given(&self, afresh: bool) -> Given {
-        // A table trains in seconds, and its columns may have changed.
-        let continues = !afresh && !self.has_table();
+        // A table trains in seconds, and its columns may have changed. A contributor who was taken out must leave no trace.
+        let continues = !afresh && !self.has_table() && !self.contributors_path().exists();
         let init = Some(self.model_path()).filter(|model| continues && model.exists());
         Given { data: Some(self.source().to_string()), init, ..Given::default() }
     }

@@ -5,14 +5,17 @@
 //! ```text
 //! photos/train/CLASS/NAME   photos/test/CLASS/NAME   thumbnails/NAME.png   table.csv
 //! settings.json   model.safetensors   trained.json   events.jsonl   review.json   fetched.json   .id   .undo/
+//! contributors/ID.json   photos/train/CLASS/from-ID-NAME.features   .waiting/   .joined
 //! ```
 //!
 //! Rule: the folder is the only state, and every change is an atomic write or a rename.
 
 mod adding;
 mod classes;
+mod contributors;
 mod error;
 mod estimate;
+mod example;
 mod folder;
 mod names;
 mod photos;
@@ -27,6 +30,7 @@ mod zipping;
 pub(crate) use adding::is_table;
 pub use adding::{Added, MAX_PHOTOS};
 pub use classes::Class;
+pub(crate) use contributors::{Contributor, Kind};
 pub use error::ProjectError;
 pub use folder::{Project, Projects};
 pub(crate) use names::{class_folder, file_name, is_hidden};

@@ -86,6 +86,24 @@ pub(super) fn class_name(text: &str) -> Result<String, ProjectError> {
     }
 }
 
+/// How the name of a contributor's photo begins.
+const CONTRIBUTED: &str = "from-";
+/// The hexadecimal digits of a contributor's id.
+const CONTRIBUTOR_DIGITS: usize = 16;
+
+pub(super) fn is_contributor_id(id: &str) -> bool {
+    id.len() == CONTRIBUTOR_DIGITS && id.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
+pub(super) fn contributed_name(contributor: &str, photo: &str, ending: &str) -> String {
+    format!("{CONTRIBUTED}{contributor}-{photo}{ending}")
+}
+
+/// The id of the contributor of a photo; `None` for the host's own.
+pub(super) fn contributor_of(photo: &str) -> Option<&str> {
+    Some(photo.strip_prefix(CONTRIBUTED)?.split_once('-')?.0).filter(|it| is_contributor_id(it))
+}
+
 /// One component of a path, with `_` for forbidden characters. A long name keeps its end, which has the extension.
 pub(crate) fn file_name(text: &str) -> String {
     let name = composed(text).replace(is_forbidden, "_");

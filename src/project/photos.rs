@@ -9,9 +9,13 @@ use super::{
     names::listed,
     undo::{Act, record},
 };
-use crate::data::{ImageFlaw, picture, png_file};
+use crate::{
+    data::{ImageFlaw, picture, png_file},
+    features::pooled::is_features,
+};
 
 const THUMBNAIL: [usize; 3] = [3, 112, 112];
+const LARGE: [usize; 3] = [3, 448, 448];
 
 /// Where a photo is.
 pub(super) struct Place {
@@ -23,7 +27,11 @@ pub(super) struct Place {
 
 /// The central square of an image, as a small PNG file.
 pub(super) fn thumbnail_of(file: &[u8]) -> Result<Vec<u8>, ImageFlaw> {
-    png_file(THUMBNAIL, &picture(file, THUMBNAIL, None)?)
+    square_of(file, THUMBNAIL)
+}
+
+fn square_of(file: &[u8], shape: [usize; 3]) -> Result<Vec<u8>, ImageFlaw> {
+    png_file(shape, &picture(file, shape, None)?)
         .map_err(|error| ImageFlaw::Damaged(error.to_string()))
 }
 
@@ -130,7 +138,7 @@ impl Project {
         })
     }
 
-    fn remove_thumbnail(&self, photo: &str) {
+    pub(super) fn remove_thumbnail(&self, photo: &str) {
         // It may never have been made.
         let _ = fs::remove_file(self.thumbnail_path(photo));
     }
@@ -141,6 +149,9 @@ impl Project {
     /// If there is no such photo, or it is damaged.
     pub fn thumbnail(&self, photo: &str) -> Result<Vec<u8>, ProjectError> {
         let file = self.locate(photo, None)?.file;
+        if is_features(photo) {
+            return refused("this photo stayed on its machine; look at it there");
+        }
         let path = self.thumbnail_path(photo);
         if let Some(kept) = fs::read(&path).ok().filter(|it| !it.is_empty()) {
             return Ok(kept);
@@ -152,8 +163,15 @@ impl Project {
         Ok(made)
     }
 
+    /// The same at four times the side. It is not kept.
+    pub(crate) fn large_thumbnail(&self, photo: &str) -> Result<Vec<u8>, ProjectError> {
+        let file = self.locate(photo, None)?.file;
+        square_of(&fs::read(&file).map_err(failed(&file))?, LARGE)
+            .or_else(|flaw| refused(format!("{photo} {flaw}")))
+    }
+
     /// On Windows, `fs::rename` takes paths beyond 260 characters, and `atomic_file` does not.
-    fn keep_thumbnail(&self, photo: &str, png: &[u8]) -> io::Result<()> {
+    pub(super) fn keep_thumbnail(&self, photo: &str, png: &[u8]) -> io::Result<()> {
         let folder = self.path().join("thumbnails");
         fs::create_dir_all(&folder)?;
         let part = tempfile::NamedTempFile::new_in(folder)?.into_temp_path();

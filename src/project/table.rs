@@ -15,7 +15,10 @@ use super::{
     names::known,
     undo::{Act, CONTENT, record},
 };
-use crate::{data::column_names, text::shown_path};
+use crate::{
+    data::{column_names, first_rows},
+    text::shown_path,
+};
 
 /// A table as training would read it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -27,7 +30,11 @@ pub struct Table {
     pub label: Option<String>,
     /// What was read and left out, or why it cannot be trained on with this label.
     pub found: String,
+    /// The cells of its first rows.
+    pub rows: Vec<Vec<String>>,
 }
+
+const SHOWN_ROWS: usize = 5;
 
 impl Project {
     pub(super) fn set_table(&self, file: &Path) -> Result<(), ProjectError> {
@@ -77,14 +84,15 @@ impl Project {
     pub fn table(&self) -> Option<Table> {
         let path = Some(self.table_path()).filter(|path| path.exists())?;
         let columns = column_names(&path).unwrap_or_default();
+        let rows = first_rows(&path, SHOWN_ROWS).unwrap_or_default();
         Some(match self.source().open() {
             Ok(data) => {
                 let label = data.conventions().label().map(str::to_owned);
-                Table { columns, label, found: data.found().unwrap_or_default() }
+                Table { columns, label, found: data.found().unwrap_or_default(), rows }
             }
             Err(error) => {
                 let label = self.settings().ok().and_then(|it| it.label);
-                Table { columns, label, found: error.to_string() }
+                Table { columns, label, found: error.to_string(), rows }
             }
         })
     }

@@ -11,10 +11,10 @@ use super::{
     folder::Project,
     names::listed,
 };
-use crate::data::table_ending;
+use crate::{data::table_ending, features::pooled::is_features};
 
 impl Project {
-    /// Writes `train/CLASS/` and perhaps `test/CLASS/`, or the table.
+    /// Writes `train/CLASS/` and perhaps `test/CLASS/`, or the table. Photos that stayed on other machines are left out.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -29,6 +29,7 @@ impl Project {
             files.extend(
                 listed(&folder, false)
                     .iter()
+                    .filter(|it| !is_features(it))
                     .map(|it| (format!("{split}/{class}/{it}"), folder.join(it))),
             );
         }

@@ -16,10 +16,10 @@ use serde::{Deserialize, Serialize};
 use super::cache::{Cache, Opened};
 use crate::{
     data::{
-        BackboneId, Conventions, Data, DataError, FileHash, Frame, Hints, Reading, Rules, Source,
-        Turn, Watch, kind_of,
+        BackboneId, Conventions, Data, DataError, FileHash, Frame, Hints, PRIVATE, Reading, Rules,
+        Source, Turn, Watch, kind_of,
     },
-    features::{self, FeaturesError},
+    features::{self, FeaturesError, pooled::Pooled},
     spec::Spec,
     store::StateDir,
     traces::{Traces, layouts},
@@ -71,11 +71,16 @@ pub(crate) fn read_for(
     reading: Reading,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
+    if let Some(pooled) =
+        Pooled::find(source).filter(|it| spec.form.backbone() == Some(it.backbone()))
+    {
+        return pooled.read(&reading, watch);
+    }
     let (reading, hints) = (reading.or(spec.form.reading(source)), spec.hints());
     let by = |rules, watch: &mut Watch<'_>| {
         let hints = Hints { rules, ..hints.clone() };
         match spec.form.conventions.has_photos() {
-            true => read_previews(source, &reading, &hints, watch),
+            true => Ok(in_classes_of(spec, read_previews(source, &reading, &hints, watch)?)),
             false => Ok(read(source, &reading, &hints, watch)?),
         }
     };
@@ -100,6 +105,14 @@ pub(crate) fn read_for(
         }
     }
     if waiting { as_samples(spec, found?, source, watch) } else { found }
+}
+
+/// A machine of a federated run need not have photos of every class.
+fn in_classes_of(spec: &Spec, images: Data) -> Data {
+    let names = spec.form.names(spec.network.classes);
+    let differs =
+        spec.data.starts_with(PRIVATE) && images.shape().train > 0 && images.names() != names;
+    differs.then(|| images.with_classes(&names)).flatten().unwrap_or(images)
 }
 
 /// The rules of earlier versions under which the files may be the run's set, and another than `found`.

@@ -247,7 +247,8 @@ pub enum ForeignSpecError {
 pub enum UnfitError {
     /// The ids differ.
     #[error(
-        "the run trains on another data set ({wanted}) than this one ({given}); name the same files, with the same --test-share"
+        "the run trains on another data set ({wanted}) than this one ({given}); name the same files, with the same --test-share. \
+         To add other photos to a project, its host presses Invite others first"
     )]
     Data {
         /// The id of the data set.

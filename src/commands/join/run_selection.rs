@@ -7,11 +7,11 @@ use std::{
     time::Duration,
 };
 
-use super::selected_run::{Candidate, Choice, SelectedRun, load};
+use super::selected_run::{Choice, SelectedRun, Target, load};
 use crate::{
     cli::{JoinArgs, NodeArgs},
     commands::shared::{
-        access::{Unlock, find_and_unlock, unlock},
+        access::{Unlock, unlock, unlocking},
         error::CommandError,
     },
     config::Given,
@@ -21,7 +21,7 @@ use crate::{
         JoinError,
         joining::{
             discovery::{Discovery, FoundRun, add_details, discover_runs},
-            search::await_preparations,
+            search::{Joinable, await_joinable, await_preparations},
             unfinished_runs::{as_found, resumable_runs, saved_by_id, several_unfinished},
         },
     },
@@ -38,19 +38,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Attempts that the user has at the prompt.
 const MAX_ANSWERS: usize = 5;
-
-/// Chooses a run and loads its inputs. `node` is the network of the node that will train it, and `network` that of
-/// the search. If the run is locked, this prompts for its secret and stores it in `network`.
-pub(super) async fn select_run(
-    args: &JoinArgs,
-    given: &Given,
-    node: &ffp2p_net::Config,
-    network: &mut ffp2p_net::Config,
-    sink: &mut dyn EventSink,
-) -> Result<SelectedRun, CommandError> {
-    let choice = choose(args, given, network, sink).await?;
-    load(choice, args, given, node, network, sink).await
-}
 
 /// The run to go on with after a demonstration has given way. With several it never asks: nobody may be watching.
 pub(super) async fn select_real_run(
@@ -76,12 +63,13 @@ pub(super) async fn select_real_run(
     load(choice, args, given, node, network, sink).await
 }
 
-async fn choose(
+/// If the run is locked, this prompts for its secret and stores it in `network`.
+pub(super) async fn choose(
     args: &JoinArgs,
     given: &Given,
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
-) -> Result<Choice, CommandError> {
+) -> Result<Target, CommandError> {
     let JoinArgs { ref node, ref run, wait, new, .. } = *args;
     let reads_as_usual =
         given.reading == Reading::default() || given.data.is_some() || run.is_some();
@@ -95,30 +83,33 @@ async fn choose(
         }
         Some(run) => {
             check_run(run)?;
-            Ok(find_named(network, run, sink).await?.into())
+            find_named(network, run, sink).await
         }
         None if wait && !is_plain => {
             let text = "--wait: its settings come from the run; leave the other ones out";
             Err(CommandError::Usage(text.to_owned()))
         }
         None if wait => Ok((wait_for_run(network, sink).await?, None).into()),
-        None if new || !is_plain || given.data.is_some() => Ok(Choice::Flags),
+        None if new || !is_plain || given.data.is_some() => Ok(Target::Run(Choice::Flags)),
         None => discover_or_resume(network, node, sink).await,
     }
 }
 
-/// Looks for a run on the network, then on disk.
+/// Looks for an invitation or a run on the network, then for a run on disk.
 async fn find_named(
     network: &mut ffp2p_net::Config,
     run: &str,
     sink: &mut dyn EventSink,
-) -> Result<Candidate, CommandError> {
-    match find_and_unlock(network, Some(run), Some(sink)).await {
+) -> Result<Target, CommandError> {
+    match unlocking(network, async |network| await_joinable(network, Some(run), sink).await).await {
         Err(CommandError::NothingYet(nobody)) => {
             let kept = saved_by_id(run).ok_or(CommandError::NothingYet(nobody))?;
-            Ok((as_found(&kept), Some(kept)))
+            Ok((as_found(&kept), Some(kept)).into())
         }
-        found => Ok((found?, None)),
+        found => Ok(match found? {
+            Joinable::Run(run) => (*run, None).into(),
+            Joinable::Invitation(invitation) => Target::Invitation(invitation),
+        }),
     }
 }
 
@@ -170,19 +161,22 @@ fn resume_unfinished(
     Ok(run.map_or(Choice::Demonstration, |run| (as_found(&run), Some(run)).into()))
 }
 
-/// For a plain `join`: a run on the network, or else an unfinished run on disk.
+/// For a plain `join`: an invitation or a run on the network, or else an unfinished run on disk.
 async fn discover_or_resume(
     network: &mut ffp2p_net::Config,
     node: &NodeArgs,
     sink: &mut dyn EventSink,
-) -> Result<Choice, CommandError> {
+) -> Result<Target, CommandError> {
     let mut around = discover_runs(network).await?;
-    while around.runs.is_empty() && around.preparing.is_empty() {
+    while around.runs.is_empty() && around.preparing.is_empty() && around.invitations.is_empty() {
         match unlock(network, &around.locked, "starts a run of your own")? {
             Unlock::Given => around = discover_runs(network).await?,
-            Unlock::Declined => return Ok(Choice::Flags),
+            Unlock::Declined => return Ok(Target::Run(Choice::Flags)),
             Unlock::NotAsked => break,
         }
+    }
+    if let Some(invitation) = around.invitation(None)? {
+        return Ok(Target::Invitation(invitation));
     }
     around = await_preparations(network, around, None, sink).await?;
     if around.runs.len() > 1 {
@@ -197,7 +191,7 @@ async fn discover_or_resume(
     let is_interactive = !node.output.json && std::io::stdin().is_terminal();
     if found.is_empty() {
         let kept = if node.store.is_none() { resumable_runs() } else { Vec::new() };
-        return resume_unfinished(kept, is_interactive, sink);
+        return resume_unfinished(kept, is_interactive, sink).map(Target::Run);
     }
     if found.len() > 1 && is_interactive {
         return prompt(found, FoundRun::in_words).map(|run| (run, None).into());
@@ -207,7 +201,10 @@ async fn discover_or_resume(
         let text = format!("there are several runs; choose one with --run:\n{}", list.join("\n"));
         return Err(CommandError::Usage(text));
     }
-    Ok(found.into_iter().next().map_or(Choice::Demonstration, |run| (run, None).into()))
+    Ok(found
+        .into_iter()
+        .next()
+        .map_or(Target::Run(Choice::Demonstration), |run| (run, None).into()))
 }
 
 fn prompt<T>(mut found: Vec<T>, in_words: impl Fn(&T) -> String) -> Result<T, CommandError> {

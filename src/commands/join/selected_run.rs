@@ -11,7 +11,7 @@ use crate::{
         Given,
         upgrades::{resume_across_upgrade, resume_chosen_run},
     },
-    description::preparation::announcement,
+    description::{invitation::Invitation, preparation::announcement},
     events::{EventSink, notes::note},
     node::{
         Announcement,
@@ -33,6 +33,18 @@ pub(super) struct SelectedRun {
     pub(super) is_demonstration: bool,
     /// Stands in for the node until that starts.
     pub(super) announcement: Option<Announcement>,
+}
+
+/// What `join` has chosen.
+pub(super) enum Target {
+    Run(Choice),
+    Invitation(Invitation),
+}
+
+impl From<Candidate> for Target {
+    fn from(candidate: Candidate) -> Self {
+        Self::Run(candidate.into())
+    }
 }
 
 /// Where the run comes from.

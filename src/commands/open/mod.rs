@@ -19,7 +19,7 @@ use crate::{
     cli::{NetworkArgs, OpenArgs},
     dashboard::{
         self,
-        home::{Host, access::Access, routes, session::Session},
+        home::{Host, access::Access, routes, session::Session, together},
         http::serve,
     },
     node::joining::network::runtime::runtime,
@@ -59,14 +59,14 @@ pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
     let address = access.own_address();
     replace_private(&path, address.as_bytes()).map_err(failed)?;
     let session = Arc::new(Session::new(projects.clone(), host(&args.network)?)?);
-    session.watch();
+    together::watch(&session);
     announce(&access, at);
     show(&address, projects.path(), &args);
 
     let routes = routes::routes(Arc::clone(&session), Arc::new(access));
     let runtime = runtime()?;
     let served = runtime.block_on(serve(listener, routes, signals.controls()));
-    session.trainer().end("the page was closed");
+    session.close();
     // Requests in progress may be cut off: each change to a project is atomic.
     runtime.shutdown_background();
     served.map_err(|error| CommandError::Failed(format!("the page has ended: {error}")))

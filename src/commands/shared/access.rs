@@ -126,11 +126,20 @@ pub(crate) async fn find_and_unlock(
     asked: Option<&str>,
     mut sink: Option<&mut dyn EventSink>,
 ) -> Result<FoundRun, CommandError> {
+    let find = async |network: &mut Config| match &mut sink {
+        Some(sink) => await_run(network, asked, *sink).await,
+        None => find_run(network, asked).await,
+    };
+    unlocking(network, find).await
+}
+
+/// Searches again whenever the user types a secret for what is locked.
+pub(crate) async fn unlocking<T>(
+    network: &mut Config,
+    mut find: impl AsyncFnMut(&mut Config) -> Result<T, JoinError>,
+) -> Result<T, CommandError> {
     loop {
-        let found = match &mut sink {
-            Some(sink) => await_run(network, asked, *sink).await,
-            None => find_run(network, asked).await,
-        };
+        let found = find(network).await;
         match &found {
             Err(JoinError::Locked { at, .. })
                 if unlock(network, at, "cancels")? == Unlock::Given => {}

@@ -132,7 +132,7 @@ impl From<InputError> for CommandError {
 impl From<PageError> for CommandError {
     fn from(error: PageError) -> Self {
         match error {
-            PageError::Usage(text) => Self::Usage(text),
+            PageError::Usage(text) | PageError::Gone(text) => Self::Usage(text),
             PageError::Failed(text) => Self::Failed(text),
         }
     }

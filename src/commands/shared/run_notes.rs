@@ -19,6 +19,9 @@ use crate::{
 /// Why `join` does not end with its run.
 const STAYS: &str = "the run is complete. This node stays so that other machines can fetch the model; Ctrl-C ends it";
 
+const UNUSED: &str = "this machine has trained nothing: unless it took part earlier, the model has not learnt from its data. \
+     To include them, start the run again on all machines, with another --seed";
+
 /// A sink that forwards all events and inserts the notes.
 pub(crate) struct RunNotes {
     sink: Box<dyn EventSink>,
@@ -33,6 +36,8 @@ pub(crate) struct RunNotes {
     comparison: Option<JoinHandle<String>>,
     /// The run whose last confusion matrix is still to be explained.
     unexplained: Option<Spec>,
+    /// Whether the run is federated, and this machine has trained no step of it yet.
+    has_unused_data: bool,
 }
 
 impl RunNotes {
@@ -47,6 +52,7 @@ impl RunNotes {
             verdict: None,
             comparison: None,
             unexplained: None,
+            has_unused_data: false,
         }
     }
 
@@ -72,6 +78,11 @@ impl RunNotes {
     /// Says at the end what the accuracy hides.
     pub(crate) fn explain_score(&mut self, run: &Run) {
         self.unexplained = (!run.data.is_drawn()).then(|| run.spec.clone());
+    }
+
+    /// Says at the end if a federated run was complete without this machine's data.
+    pub(crate) fn watch_private_data(&mut self, spec: &Spec) {
+        self.has_unused_data = spec.plan().is_private();
     }
 
     fn begin_verdict(&mut self) {
@@ -132,7 +143,9 @@ impl EventSink for RunNotes {
             *accuracy = Some(*softmax_accuracy);
         } else if matches!(event, Event::Done { .. }) {
             self.begin_verdict();
+            self.last.extend(self.has_unused_data.then(|| UNUSED.to_owned()));
         }
+        self.has_unused_data &= !matches!(event, Event::Training { .. });
         if let Event::Confusion { epoch, counts } = event
             && let Some(Spec { form, network, .. }) =
                 self.unexplained.take_if(|it| it.epochs == *epoch)

@@ -48,7 +48,7 @@ pub(crate) fn issue_ticket(projects: &Path) -> io::Result<String> {
 }
 
 /// Compares in constant time.
-fn is_same(given: &[u8], secret: &str) -> bool {
+pub(super) fn is_same(given: &[u8], secret: &str) -> bool {
     blake3::hash(given) == blake3::hash(secret.as_bytes())
 }
 

@@ -1,9 +1,17 @@
 //! The requests of the page, and the library calls that carry them out.
 
+use std::sync::Arc;
+
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{PageError, access::PASSWORD_LENGTH, listing, session::Session};
+use super::{
+    PageError,
+    access::PASSWORD_LENGTH,
+    listing,
+    session::Session,
+    together::{inviting, joining},
+};
 use crate::{
     naming::random_text,
     project::{Beginning, Project, Step},
@@ -28,7 +36,12 @@ pub(super) struct Request {
 #[serde(rename_all = "kebab-case")]
 enum Action {
     Overview {},
-    Runs {},
+    Runs { secret: Option<String> },
+    Join { run: String, photos: bool, secret: Option<String> },
+    HelpAny { on: bool },
+    Leave {},
+    Example {},
+    Scores {},
     Pulse {},
     UndoProject { step: u64 },
     PurgeProject { step: u64 },
@@ -60,6 +73,9 @@ enum Change {
     Tune {},
     Share { train: bool },
     Unshare {},
+    Invite {},
+    Uninvite {},
+    RemoveContributor { contributor: String },
     Undo { step: u64 },
     Purge { step: u64 },
 }
@@ -72,12 +88,17 @@ fn deleted_project(session: &Session, id: u64) -> Result<Step, PageError> {
     session.projects().steps().into_iter().find(|it| it.id() == id).map_or_else(outdated, Ok)
 }
 
-pub(super) fn answer(session: &Session, request: Request) -> Result<Value, PageError> {
+pub(super) fn answer(session: &Arc<Session>, request: Request) -> Result<Value, PageError> {
     let Request { project: name, id, class_id, within, action } = request;
     let (projects, project) = (session.projects(), || session.project(&name, id.as_deref()));
     Ok(match action {
         Action::Overview {} => listing::overview(session),
-        Action::Runs {} => listing::runs(session)?,
+        Action::Runs { secret } => joining::runs(session, secret.as_deref())?,
+        Action::Join { run, photos, secret } => joining::join(session, run, photos, secret)?.into(),
+        Action::HelpAny { on } => joining::help_with_any(session, on)?.into(),
+        Action::Leave {} => joining::help_with_any(session, false)?.into(),
+        Action::Example {} => session.change(|| projects.create_example())?.name().into(),
+        Action::Scores {} => json!(project()?.scores()?),
         Action::Pulse {} if name.is_empty() => listing::pulse(session, &projects.list()).into(),
         Action::Pulse {} => listing::pulse(session, project().ok().as_slice()).into(),
         Action::UndoProject { step } => session.change(|| -> Result<_, PageError> {
@@ -125,29 +146,47 @@ impl Change {
     }
 }
 
-/// A run that is shared stays so, under the new lock.
-fn lock(session: &Session, project: &Project, is_locked: bool) -> Result<(), PageError> {
+/// A run that is shared stays so, and an invitation stays open, under the new lock.
+fn lock(session: &Arc<Session>, project: &Project, is_locked: bool) -> Result<(), PageError> {
     if project.read_secret()?.is_some() == is_locked {
         return Ok(());
     }
     let secret = is_locked.then(|| random_text(PASSWORD_LENGTH)).transpose();
     let mut trainer = session.trainer();
     project.set_secret(secret.map_err(|error| PageError::Failed(error.to_string()))?)?;
-    if trainer.state(project).shared { trainer.share(project, false) } else { Ok(()) }
+    if trainer.state(project).shared {
+        trainer.share(project, false)?;
+    }
+    drop(trainer);
+    session.gathering_of(project).map_or(Ok(()), |_| inviting::invite(session, project))
+}
+
+/// Refuses a change that the project's processes rule out, and ends those that it would break.
+fn make_way(session: &Session, project: &Project, change: &Change) -> Result<(), PageError> {
+    use Change::{Invite, Lock, Remove, Rename, Share, Train, Tune, Uninvite, Unshare};
+    if !matches!(change, Lock { .. } | Share { .. } | Unshare {} | Invite {} | Uninvite {}) {
+        session.require_idle(project)?;
+    }
+    if matches!(change, Rename { .. } | Remove {}) {
+        session.trainer().release(project, "the project was renamed or deleted");
+        session.helper().take_if(|it| it.uses(project));
+    }
+    let is_joined = session.helper().as_ref().is_some_and(|it| it.joined(project).is_some());
+    if is_joined && matches!(change, Train { .. } | Tune {} | Share { .. } | Invite {}) {
+        let text =
+            "these photos go to another machine's project, which trains them; leave that first";
+        return Err(PageError::Usage(text.to_owned()));
+    }
+    Ok(())
 }
 
 fn apply(
-    session: &Session,
+    session: &Arc<Session>,
     project: &Project,
     change: Change,
     within: Option<&str>,
 ) -> Result<Value, PageError> {
-    if !matches!(change, Change::Lock { .. } | Change::Share { .. } | Change::Unshare {}) {
-        session.require_idle(project)?;
-    }
-    if matches!(change, Change::Rename { .. } | Change::Remove {}) {
-        session.trainer().release(project, "the project was renamed or deleted");
-    }
+    make_way(session, project, &change)?;
     Ok(match change {
         Change::Rename { name } => session.projects().rename(project, &name)?.name().into(),
         Change::Remove {} => json!(session.projects().remove(project)?),
@@ -168,9 +207,19 @@ fn apply(
         Change::Lock { locked } => json!(lock(session, project, locked)?),
         Change::Train { afresh } => {
             let beginning = if afresh { Beginning::Afresh } else { Beginning::Continue };
-            json!(session.trainer().train(project, beginning)?)
+            json!(inviting::train(session, project, |_| Ok(beginning))?)
         }
-        Change::Tune {} => json!(session.trainer().train(project, Beginning::Tune)?),
+        Change::Tune {} => {
+            json!(inviting::train(session, project, |it| inviting::tuning(project, it))?)
+        }
+        Change::Invite {} if session.gathering_of(project).is_some() => Value::Null,
+        Change::Invite {} => json!(inviting::invite(session, project)?),
+        Change::Uninvite {} => {
+            json!(session.gathering_of(project).map(|_| session.replace_gathering(None)))
+        }
+        Change::RemoveContributor { contributor } => {
+            json!(project.remove_contributor(&contributor)?)
+        }
         Change::Share { train } => json!(session.trainer().share(project, train)?),
         Change::Unshare {} => json!(session.trainer().unshare(project)?),
         Change::Undo { step } | Change::Purge { step }

@@ -1,4 +1,11 @@
-//! Why a request of the page fails.
+//! Why a request of the page fails, and how that is answered.
+
+use axum::{
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use serde_json::Value;
+use tokio::task::spawn_blocking;
 
 use crate::{
     data::DataError, model::ModelError, node::JoinError, project::ProjectError,
@@ -12,6 +19,9 @@ pub(crate) enum PageError {
     Usage(String),
     #[error("{0}")]
     Failed(String),
+    /// A guest's link is of no open invitation.
+    #[error("{0}")]
+    Gone(String),
 }
 
 impl From<ProjectError> for PageError {
@@ -42,7 +52,45 @@ impl From<ModelError> for PageError {
 
 impl From<JoinError> for PageError {
     fn from(error: JoinError) -> Self {
-        let kind = if matches!(error, JoinError::Features(_)) { Self::Usage } else { Self::Failed };
+        let kind = if matches!(error, JoinError::Features(_) | JoinError::Input(_)) {
+            Self::Usage
+        } else {
+            Self::Failed
+        };
         kind(error.to_string())
     }
+}
+
+/// The answer for an error.
+pub(super) struct Refusal(PageError);
+
+impl<E: Into<PageError>> From<E> for Refusal {
+    fn from(error: E) -> Self {
+        Self(error.into())
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        let status = match self.0 {
+            PageError::Usage(_) => StatusCode::BAD_REQUEST,
+            PageError::Failed(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            PageError::Gone(_) => StatusCode::GONE,
+        };
+        (status, format!("{}\n", self.0)).into_response()
+    }
+}
+
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, PageError> + Send + 'static,
+) -> Result<T, Refusal> {
+    Ok(spawn_blocking(work).await.map_err(failed)??)
+}
+
+pub(super) fn failed(error: impl ToString) -> PageError {
+    PageError::Failed(error.to_string())
+}
+
+pub(super) fn as_json(value: &Value) -> Response {
+    ([(header::CONTENT_TYPE, "application/json")], value.to_string()).into_response()
 }

@@ -8,15 +8,17 @@ use std::{
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde_json::{Value, json};
 
-use super::{PageError, fetches::fetches, session::Session, training::run_name};
+use super::{
+    PageError,
+    fetches::fetches,
+    session::Session,
+    together::{helper::Helper, inviting},
+    training::run_name,
+};
 use crate::{
     advice::tuning::offer,
     data::{BackboneId, Column, listed_names},
     features::{HubFile, cached_file},
-    node::joining::{
-        discovery::{Discovery, FoundRun, discover_runs},
-        network::runtime::runtime,
-    },
     pool::Pool,
     project::{Attempt, MAX_UNDO_STEPS, Project, Step, Trained},
     store::{
@@ -28,9 +30,18 @@ use crate::{
 
 /// A text that differs whenever the page must show these projects anew.
 pub(super) fn pulse(session: &Session, projects: &[Project]) -> String {
-    let project = |it: &Project| json!([it.stamp(), session.trainer().state(it)]);
+    let project = |it: &Project| {
+        let state = session.trainer().state(it);
+        json!([it.stamp(), state, inviting::company(session, it)])
+    };
+    let helping = session.helper().as_ref().map(Helper::overview);
     let deleted: Vec<_> = session.projects().steps().iter().map(Step::id).collect();
-    let all = json!([session.changes(), deleted, projects.iter().map(project).collect::<Vec<_>>()]);
+    let all = json!([
+        session.changes(),
+        deleted,
+        helping,
+        projects.iter().map(project).collect::<Vec<_>>()
+    ]);
     blake3::hash(all.to_string().as_bytes()).to_string()
 }
 
@@ -48,6 +59,7 @@ pub(super) fn overview(session: &Session) -> Value {
         json!({
             "name": project.name(), "id": project.id(), "classes": classes.len(), "photos": photos, "table": project.has_table(),
             "trained": project.model_path().exists(), "process": state.process, "shared": state.shared,
+            "invited": session.gathering_of(project).is_some(),
         })
     };
     let of_project = |project: &Project| {
@@ -61,30 +73,15 @@ pub(super) fn overview(session: &Session) -> Value {
         let summary = Summary::of(run);
         json!({ "run": run.id().short(), "name": summary.name, "about": summary.in_words(&run.spec) })
     };
+    let helping = session.helper().as_ref().map(Helper::overview);
     let owned: Vec<_> =
         projects.iter().flat_map(|it| it.own_runs(&runs)).map(KeptRun::id).collect();
     let others = runs.iter().filter(|run| run.is_complete() && !owned.contains(&run.id()));
     json!({
-        "pulse": pulse, "projects": projects.iter().map(project).collect::<Vec<_>>(),
+        "helping": helping, "pulse": pulse, "projects": projects.iter().map(project).collect::<Vec<_>>(),
         "models": projects.iter().filter_map(of_project).chain(others.map(of_run)).collect::<Vec<_>>(),
         "deleted": session.projects().steps().iter().map(step).collect::<Vec<_>>(),
     })
-}
-
-/// The runs on this network. Listening takes a few seconds.
-pub(super) fn runs(session: &Session) -> Result<Value, PageError> {
-    let network = &session.host().visitor;
-    // A thread of its own is outside the server's runtime.
-    let found = std::thread::scope(|scope| {
-        scope.spawn(|| runtime()?.block_on(discover_runs(network))).join()
-    });
-    let Discovery { runs, locked, .. } =
-        found.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-    let open = runs.iter().map(|run: &FoundRun| json!({ "about": run.in_words(), "join": format!("ffp2p join --run {}", run.id.short()) }));
-    let locked = locked.iter().map(
-        |at| json!({ "about": format!("a locked run at {at}"), "join": "ffp2p join --secret" }),
-    );
-    Ok(open.chain(locked).collect())
 }
 
 fn model(trained: &Trained) -> Value {
@@ -113,7 +110,11 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     let undo = steps.first().map(
         |latest| json!({ "latest": step(latest), "count": steps.len(), "most": MAX_UNDO_STEPS }),
     );
+    let invitation = inviting::ways_in(session, project)
+        .map(|(link, line)| json!({ "qr": qr_code(&link), "link": link, "line": line + unlock }));
+    let joined = session.helper().as_ref().and_then(|it| it.joined(project));
     json!({
+        "invitation": invitation, "contributors": inviting::contributors(session, project), "joined": joined,
         "name": project.name(), "id": project.id(), "pulse": pulse, "folder": project.path().display().to_string(),
         "classes": project.classes(), "table": project.table(), "model": project.trained().ok().as_ref().map(model),
         "process": state.process, "sharing": state, "shareable": is_shareable, "fetched": fetches(project),
@@ -147,7 +148,8 @@ fn tuning(project: &Project) -> Option<String> {
     let (model, accuracy) = (project.model().ok()?, project.quick_accuracy()?);
     let (side, threads) = (project.photo_side().ok()?, Pool::default_threads(1));
     let words = offer(model.spec.form.backbone()?, accuracy, project.photo_count(), side, threads)?;
-    Some(format!("Tuning {words}."))
+    let federated = " Photos that stayed on other machines are trained on there, so those machines must be present (a federated run).";
+    Some(format!("Tuning {words}.{}", if project.has_remote_photos() { federated } else { "" }))
 }
 
 /// The complete lines of a project's log from byte `from` on, and the phase of its process before they were read.

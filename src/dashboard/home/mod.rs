@@ -11,6 +11,7 @@ mod listing;
 pub(crate) mod routes;
 pub(crate) mod session;
 mod sharing;
+pub(crate) mod together;
 mod training;
 mod uploads;
 

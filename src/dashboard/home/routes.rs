@@ -22,12 +22,13 @@ use futures::{StreamExt as _, stream};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::task::{block_in_place, spawn_blocking};
+use tokio::task::block_in_place;
 
 use super::{
     PageError,
     access::{Access, guard},
     actions,
+    error::{Refusal, as_json, blocking, failed},
     session::Session,
     training::{ffp2p, last_line},
 };
@@ -52,31 +53,12 @@ struct Parameters {
     project: String,
     id: Option<String>,
     photo: String,
+    large: bool,
     upload: String,
     path: String,
     format: String,
     /// A stored run, instead of a project.
     run: Option<String>,
-}
-
-/// The answer for an error.
-struct Refusal(PageError);
-
-impl<E: Into<PageError>> From<E> for Refusal {
-    fn from(error: E) -> Self {
-        Self(error.into())
-    }
-}
-
-impl IntoResponse for Refusal {
-    fn into_response(self) -> Response {
-        let status = if matches!(self.0, PageError::Usage(_)) {
-            StatusCode::BAD_REQUEST
-        } else {
-            StatusCode::INTERNAL_SERVER_ERROR
-        };
-        (status, format!("{}\n", self.0)).into_response()
-    }
 }
 
 type Shared = State<Arc<Session>>;
@@ -93,20 +75,6 @@ pub(crate) fn routes(session: Arc<Session>, access: Arc<Access>) -> Router {
         .route("/download", get(download))
         .layer(from_fn_with_state(access, guard))
         .with_state(session)
-}
-
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, PageError> + Send + 'static,
-) -> Result<T, Refusal> {
-    Ok(spawn_blocking(work).await.map_err(failed)??)
-}
-
-fn failed(error: impl ToString) -> PageError {
-    PageError::Failed(error.to_string())
-}
-
-fn as_json(value: &Value) -> Response {
-    ([(header::CONTENT_TYPE, "application/json")], value.to_string()).into_response()
 }
 
 async fn act(State(session): Shared, body: Bytes) -> Result<Response, Refusal> {
@@ -135,7 +103,9 @@ async fn thumbnail(
     Query(asked): Query<Parameters>,
 ) -> Result<Response, Refusal> {
     let png = blocking(move || {
-        Ok(session.project(&asked.project, asked.id.as_deref())?.thumbnail(&asked.photo)?)
+        let (project, photo) =
+            (session.project(&asked.project, asked.id.as_deref())?, &asked.photo);
+        Ok(if asked.large { project.large_thumbnail(photo) } else { project.thumbnail(photo) }?)
     })
     .await?;
     Ok(([(header::CONTENT_TYPE, "image/png")], png).into_response())
@@ -209,7 +179,10 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
         return Err(PageError::Usage(format!("choose one of {}", DOWNLOADS.join(", "))));
     }
     let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
-    let path = folder.path().join(format!("download.{}", asked.format));
+    // An exported page takes its title from the name of its file.
+    let named = session.project(&asked.project, asked.id.as_deref()).ok();
+    let stem = named.as_ref().map_or("model", Project::name);
+    let path = folder.path().join(format!("{stem}.{}", asked.format));
     let has_run = |project: &Project| {
         project.model().is_ok_and(|it| Some(it.spec.run_id().short()) == asked.run)
     };

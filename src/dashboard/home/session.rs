@@ -1,4 +1,4 @@
-//! The state of the page's server: the training, the uploads and the loaded model. Projects have theirs on disk.
+//! The state of the page's server: the training, the invitation, the uploads and the loaded model. Projects have theirs on disk.
 //!
 //! Rule: one change at a time, and none to a project while it trains.
 
@@ -10,8 +10,6 @@ use std::{
         Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering},
     },
-    thread,
-    time::Duration,
 };
 
 use ffp2p_files::create_private_folder;
@@ -20,6 +18,7 @@ use super::{
     Host, PageError,
     access::PASSWORD_LENGTH,
     sharing::Trainer,
+    together::{gathering::Gathering, helper::Helper},
     training::{Phase, locked},
     uploads::Upload,
 };
@@ -33,8 +32,6 @@ use crate::{
 
 /// A further upload replaces the oldest, which a closed tab has probably left.
 const MAX_UPLOADS: usize = 8;
-/// How often the shared project is checked for changes that other programs made.
-const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug)]
 pub(crate) struct Session {
@@ -48,6 +45,10 @@ pub(crate) struct Session {
     trainer: Mutex<Trainer>,
     uploads: Mutex<VecDeque<(String, Arc<Upload>)>>,
     model: Mutex<Option<LoadedModel>>,
+    gathering: Mutex<Option<Arc<Gathering>>>,
+    /// The port for guests, from the first invitation on.
+    guest_port: Mutex<Option<u16>>,
+    helper: Mutex<Option<Helper>>,
 }
 
 #[derive(Debug)]
@@ -70,18 +71,53 @@ impl Session {
             .map_err(|error| PageError::Failed(format!("{}: {error}", shown_path(&scratch))))?;
         let (changing, changes, uploads, model) = Default::default();
         let trainer = Mutex::new(Trainer::new(host.clone()));
-        Ok(Self { projects, host, scratch, changing, changes, trainer, uploads, model })
+        let (gathering, guest_port, helper) = Default::default();
+        Ok(Self {
+            projects,
+            host,
+            scratch,
+            changing,
+            changes,
+            trainer,
+            uploads,
+            model,
+            gathering,
+            guest_port,
+            helper,
+        })
     }
 
-    /// Lets changes from a terminal or a file manager end the sharing too, even if no page is open.
-    pub(crate) fn watch(self: &Arc<Self>) {
-        let session = Arc::downgrade(self);
-        thread::spawn(move || {
-            while let Some(session) = session.upgrade() {
-                session.trainer().check(&session.projects);
-                thread::sleep(WATCH_INTERVAL);
-            }
-        });
+    /// Ends all that other machines see. The invitation goes first, so that its machines finish a training by themselves.
+    pub(crate) fn close(&self) {
+        self.replace_gathering(None);
+        self.trainer().end("the page was closed");
+        *self.helper() = None;
+    }
+
+    /// The invitation that is open.
+    pub(super) fn gathering(&self) -> Option<Arc<Gathering>> {
+        locked(&self.gathering).clone()
+    }
+
+    pub(super) fn gathering_of(&self, project: &Project) -> Option<Arc<Gathering>> {
+        self.gathering().filter(|it| it.is_of(project))
+    }
+
+    pub(super) fn replace_gathering(&self, new: Option<Gathering>) {
+        let old = std::mem::replace(&mut *locked(&self.gathering), new.map(Arc::new));
+        old.iter().for_each(|it| it.end());
+    }
+
+    pub(super) fn guest_port(&self) -> MutexGuard<'_, Option<u16>> {
+        locked(&self.guest_port)
+    }
+
+    pub(super) fn helper(&self) -> MutexGuard<'_, Option<Helper>> {
+        locked(&self.helper)
+    }
+
+    pub(super) fn is_training(&self, project: &Project) -> bool {
+        self.trainer().state(project).process == Some(Phase::Training)
     }
 
     pub(super) fn projects(&self) -> &Projects {
@@ -119,7 +155,7 @@ impl Session {
     }
 
     pub(super) fn require_idle(&self, project: &Project) -> Result<(), PageError> {
-        if self.trainer().state(project).process == Some(Phase::Training) {
+        if self.is_training(project) {
             return usage("this project is training; wait for the end, or stop it");
         }
         Ok(())

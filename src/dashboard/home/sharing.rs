@@ -1,6 +1,7 @@
 //! The one process of the page, which trains a project or shares it, and the changes between the two.
 //!
-//! Rule: only [`Trainer::share`] opens a project to the network, for one run. Any change to the examples ends that.
+//! Rule: a project is open to the network only through [`Trainer::share`], or for the machines of its invitation. That
+//! lasts for one run, and any change to the examples ends it.
 
 use serde::Serialize;
 
@@ -9,7 +10,7 @@ use super::{
     training::{Audience, Phase, Training},
 };
 use crate::{
-    project::{Beginning, Examples, Project, Projects},
+    project::{Attempt, Beginning, Examples, Project, Projects},
     text::shown,
 };
 
@@ -73,16 +74,37 @@ impl Trainer {
         Ok(())
     }
 
+    /// In the company of an invitation's machines, the run is shared and waits for them.
     pub(super) fn train(
         &mut self,
         project: &Project,
         beginning: Beginning,
+        has_company: bool,
     ) -> Result<(), PageError> {
-        project.read_secret()?;
+        let network = self.audience(project)?;
         self.make_way(project, "another training began")?;
+        let is_federated = |it: Attempt| !it.is_finished() && it.federation().is_some();
+        // An interrupted federated run cannot go on without its machines.
+        let beginning = match beginning {
+            Beginning::Continue if !has_company && project.attempt().is_some_and(is_federated) => {
+                Beginning::Afresh
+            }
+            beginning => beginning,
+        };
         let attempt = project.begin_attempt(beginning)?;
-        self.training = Some(Training::start(attempt, Audience::Nobody, &self.host)?);
+        let audience = if has_company { network } else { Audience::Nobody };
+        self.training = Some(Training::start(attempt, audience, has_company, &self.host)?);
+        self.stamp.clear();
         Ok(())
+    }
+
+    /// Lets a training begin whose invitation has ended.
+    pub(super) fn release_hold(&mut self) {
+        self.training.iter_mut().for_each(Training::release);
+    }
+
+    pub(super) fn training(&mut self, project: &Project) -> Option<&mut Training> {
+        self.training.as_mut().filter(|it| it.project().name() == project.name())
     }
 
     /// Serves the project's run, finished or not. Unless `may_train` is set, no training begins.
@@ -99,7 +121,7 @@ impl Trainer {
         self.ended.take_if(|it| it.0 == project.id());
         let attempt =
             project.attempt().map_or_else(|| project.begin_attempt(Beginning::Continue), Ok)?;
-        self.training = Some(Training::start(attempt, audience, &self.host)?);
+        self.training = Some(Training::start(attempt, audience, false, &self.host)?);
         self.stamp.clear();
         Ok(())
     }
@@ -110,12 +132,15 @@ impl Trainer {
             || project.attempt().is_some_and(|it| it.is_finished())
     }
 
-    /// A training that is in progress continues privately.
+    /// A training that is in progress continues privately, unless it is federated.
     pub(super) fn unshare(&mut self, project: &Project) -> Result<(), PageError> {
         if self.state(project).shared {
             self.training = None;
-            if let Some(attempt) = project.attempt().filter(|it| !it.is_finished()) {
-                self.training = Some(Training::start(attempt, Audience::Nobody, &self.host)?);
+            if let Some(attempt) =
+                project.attempt().filter(|it| !it.is_finished() && it.federation().is_none())
+            {
+                self.training =
+                    Some(Training::start(attempt, Audience::Nobody, false, &self.host)?);
             }
         }
         Ok(())

@@ -4,7 +4,7 @@
 //! Rule: the process leaves when its standard input closes, so it never outlives the page for long.
 
 use std::{
-    io::{self, BufRead as _, BufReader, Read as _},
+    io::{self, BufRead as _, BufReader, Read as _, Write as _},
     process::{Child, ChildStderr, ChildStdout, Command, Stdio},
     sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
     thread,
@@ -18,7 +18,7 @@ use super::{Host, PageError, fetches::note_fetch};
 use crate::{
     dashboard::Logged,
     events::{Event, EventSink as _},
-    own_program::{self, SECRET_VARIABLE},
+    own_program::{self, GO, SECRET_VARIABLE},
     project::{Attempt, Examples, Project},
 };
 
@@ -45,11 +45,19 @@ pub(super) enum Audience {
     Network { secret: Option<String> },
 }
 
+/// What a process says of itself once it has read the data.
+#[derive(Clone, Debug)]
+pub(super) struct Announced {
+    pub(super) peer: String,
+    pub(super) run: String,
+    pub(super) listen: Vec<String>,
+}
+
 #[derive(Debug)]
 struct Status {
     phase: Phase,
     is_running: bool,
-    is_listening: bool,
+    node: Option<Announced>,
     /// Why the process ended after the model was saved.
     complaint: Option<String>,
 }
@@ -59,6 +67,8 @@ pub(super) struct Training {
     attempt: Attempt,
     project_id: String,
     audience: Audience,
+    /// Whether it takes no work until [`Training::release`].
+    is_held: bool,
     child: Child,
     status: Arc<Mutex<Status>>,
     /// Disconnected when the process has ended.
@@ -104,7 +114,7 @@ fn command(attempt: &Attempt, audience: &Audience) -> io::Result<Command> {
     Ok(command)
 }
 
-fn complaint(stderr: ChildStderr) -> String {
+pub(super) fn complaint(stderr: ChildStderr) -> String {
     let (mut stderr, mut kept) = (stderr.take(MAX_COMPLAINT_BYTES), Vec::new());
     // A broken pipe only shortens the message.
     let _ = stderr.read_to_end(&mut kept).and_then(|_| io::copy(stderr.get_mut(), &mut io::sink()));
@@ -121,7 +131,9 @@ fn follow(
     for line in BufReader::new(stdout).lines().map_while(Result::ok) {
         note_fetch(attempt.project(), &line);
         let Ok(event) = serde_json::from_str::<Event>(&line) else { continue };
-        locked(status).is_listening |= matches!(event, Event::Ready { .. });
+        if let Event::Ready { peer, run, listen, .. } = event.clone() {
+            locked(status).node = Some(Announced { peer, run, listen });
+        }
         log.iter_mut().for_each(|log| log.on_event(&event));
         if !matches!(event, Event::Done { .. }) || log.take().is_none() {
             continue;
@@ -144,6 +156,7 @@ impl Training {
     pub(super) fn start(
         attempt: Attempt,
         audience: Audience,
+        is_held: bool,
         host: &Host,
     ) -> Result<Self, PageError> {
         let failed =
@@ -157,6 +170,7 @@ impl Training {
         let mut child = command(&attempt, &audience)
             .map_err(failed)?
             .args(&host.flags)
+            .args(is_held.then_some("--hold"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -169,7 +183,7 @@ impl Training {
             .ok_or_else(|| failed(io::ErrorKind::BrokenPipe.into()))?;
         let complaints = thread::spawn(move || complaint(stderr));
         let phase = if log.is_some() { Phase::Training } else { Phase::Serving };
-        let status = Status { phase, is_running: true, is_listening: false, complaint: None };
+        let status = Status { phase, is_running: true, node: None, complaint: None };
         let (status, (end, ended)) = (Arc::new(Mutex::new(status)), mpsc::sync_channel(0));
         let (shared, followed) = (Arc::clone(&status), attempt.clone());
         thread::spawn(move || {
@@ -184,7 +198,7 @@ impl Training {
             }
             drop(end);
         });
-        Ok(Self { project_id: project.id(), attempt, audience, child, status, ended })
+        Ok(Self { project_id: project.id(), attempt, audience, is_held, child, status, ended })
     }
 
     pub(super) fn project(&self) -> &Project {
@@ -212,7 +226,28 @@ impl Training {
     }
 
     pub(super) fn is_listening(&self) -> bool {
-        locked(&self.status).is_listening
+        locked(&self.status).node.is_some()
+    }
+
+    /// `None` unless it is shared and has read its data.
+    pub(super) fn announced(&self) -> Option<Announced> {
+        self.is_shared().then(|| locked(&self.status).node.clone())?
+    }
+
+    pub(super) fn attempt(&self) -> &Attempt {
+        &self.attempt
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        self.is_held
+    }
+
+    pub(super) fn release(&mut self) {
+        if let Some(input) = self.child.stdin.as_mut().filter(|_| self.is_held) {
+            // The process may have ended.
+            let _ = writeln!(input, "{GO}");
+        }
+        self.is_held = false;
     }
 
     /// Why a node that had a finished run to serve has ended, once.

@@ -11,7 +11,11 @@ use futures::future::join_all;
 use super::observer::Observer;
 use crate::{
     data::{PRIVATE, kind_of},
-    description::{self, preparation::Preparation},
+    description::{
+        self,
+        invitation::{Invitation, is_invitation},
+        preparation::Preparation,
+    },
     events::{reports::Report, speed},
     model::eval_event,
     node::{JoinError, MAX_MACHINES, NodeError},
@@ -47,6 +51,7 @@ pub(crate) struct Discovery {
     pub(crate) locked: Vec<String>,
     /// Runs that are about to start.
     pub(crate) preparing: Vec<Preparation>,
+    pub(crate) invitations: Vec<Invitation>,
 }
 
 /// Searches for `wait`, but only for `further` after the first run is found.
@@ -56,6 +61,8 @@ pub(super) async fn survey(
     further: Duration,
 ) -> Result<Discovery, SurveyError> {
     let mut found = ffp2p_net::survey(network.clone(), wait, further).await?;
+    let invitations = found.runs.iter().filter_map(Invitation::of).collect();
+    found.runs.retain(|it| !is_invitation(it.run));
     let mut preparing: Vec<Preparation> = Vec::new();
     found.runs.retain(|it| {
         let Some(new) = Preparation::of(it.run, &it.spec, it.about.as_ref()) else { return true };
@@ -89,7 +96,7 @@ pub(super) async fn survey(
         }
     };
     let runs = found.runs.into_iter().map(run).collect();
-    Ok(Discovery { runs, locked: found.locked, preparing })
+    Ok(Discovery { runs, locked: found.locked, preparing, invitations })
 }
 
 /// Listens for a few seconds. Finding no run is not an error.
@@ -277,4 +284,8 @@ pub(crate) fn locked_as_json(at: &str) -> String {
 pub(crate) fn preparation_as_json(it: Preparation) -> String {
     let Preparation { name, machine, activity, .. } = it;
     Report::Preparing { name, machine, activity }.to_json()
+}
+
+pub(crate) fn invitation_as_json(it: Invitation) -> String {
+    Report::Invitation { id: it.id.to_string(), name: it.name, machine: it.host_name }.to_json()
 }

@@ -1,6 +1,9 @@
 //! The entry point for programs: what `ffp2p join`, `runs` and `export` do, without flags and prompts.
 
-use std::hash::{BuildHasher as _, RandomState};
+use std::{
+    hash::{BuildHasher as _, RandomState},
+    path::Path,
+};
 
 use ffp2p_net::{Config as Network, DEFAULT_PORT, Listen, Secret};
 
@@ -15,7 +18,7 @@ use super::{
         defaults::{as_visitor, machine_identity, on_any_port},
         rendezvous::usual_folder,
     },
-    search::await_run,
+    search::{Joinable, await_joinable, await_run},
 };
 use crate::{
     advice::tuning::exposure_note,
@@ -30,7 +33,11 @@ use crate::{
     },
     model::Model,
     naming::host_name,
-    node::{driver::Node, types::Settings},
+    node::{
+        driver::Node,
+        invitation::{Invited, Member},
+        types::Settings,
+    },
     spec::Run,
     store::{
         StoreUser,
@@ -140,6 +147,34 @@ impl Lan {
         let run = load_run(found, None, &given, &mut visitor, self.may_download, &mut sink).await?;
         let network = Network { run: visitor.run, ..self.network.clone() };
         self.node(run, name, None, network, sink).await
+    }
+
+    /// Finds an invitation, and hands over the features of the photos in `folder`, which blocks the calling thread. It
+    /// then waits for the host's next training with them, and starts a node for it. The photos stay on this machine.
+    ///
+    /// # Errors
+    /// If there is no invitation or more than one, the photos cannot be read, or the invitation ends first.
+    pub async fn contribute(
+        &self,
+        folder: &Path,
+        mut sink: impl EventSink + 'static,
+    ) -> Result<Node, JoinError> {
+        let mut visitor = as_visitor(self.network.clone());
+        let found = await_joinable(&mut visitor, self.run.as_deref(), &mut sink).await?;
+        let Joinable::Invitation(invitation) = found else {
+            return Err(JoinError::NoRun(
+                "there is a run, but no invitation; its host presses Invite others".into(),
+            ));
+        };
+        let (network, folder) = (self.network.clone(), Some(folder.to_owned()));
+        let mut member = Member::connect(invitation, network, folder, self.may_download).await?;
+        let invited = member.next_training(&mut sink).await;
+        member.leave().await;
+        let ended = || {
+            JoinError::NoRun("the invitation has ended before a training; ask for a new one".into())
+        };
+        let Invited { run, name, network, .. } = invited?.ok_or_else(ended)?;
+        self.node(run, Some(name), None, network, sink).await
     }
 
     /// Reads the data, which blocks the calling thread, and starts a node for the run that `given` describes. Machines

@@ -11,11 +11,11 @@ use super::{
     network::defaults::on_any_port,
 };
 use crate::{
-    description::{aim, preparation::Preparation},
+    description::{aim, invitation::Invitation, preparation::Preparation},
     events::{EventSink, notes::note},
     naming::run_name,
     node::{JoinError, NodeError, wait_for_end},
-    store::kept::choice::choose_run,
+    store::kept::{KeptError, choice::choose_run},
 };
 
 /// The wait for more runs after the first. It exceeds the longest delay before a peer dials.
@@ -29,6 +29,9 @@ const MAX_WAIT: Duration = Duration::from_secs(24 * 3600);
 
 /// The pause between searches while a demonstration is being followed.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+const NO_HOST: &str =
+    "machines of an invitation answer, but not its host; ask for a new invitation";
 
 impl Discovery {
     /// Leaves out demonstrations if somebody has asked for a run, and an unnamed preparation if a run is
@@ -55,6 +58,24 @@ impl Discovery {
         }
         let text = format!("there are several runs; choose one with --run: {}", all.join(", "));
         Err(JoinError::Several(text))
+    }
+
+    /// The invitation that is meant. It comes before a run of its name, which is one of its trainings.
+    pub(crate) fn invitation(&self, asked: Option<&str>) -> Result<Option<Invitation>, JoinError> {
+        let is_other = |name: Option<String>| {
+            self.invitations.iter().all(|it| Some(&it.name) != name.as_ref())
+        };
+        let runs = self.runs.iter().filter(|it| !it.is_demonstration()).map(FoundRun::name);
+        if asked.is_none()
+            && runs.chain(self.preparing.iter().map(|it| it.name.clone())).any(is_other)
+        {
+            return Ok(None);
+        }
+        let names = |it: &Invitation| (it.id.to_string(), Some(it.name.clone()));
+        match choose_run(self.invitations.clone(), names, asked) {
+            Err(KeptError::NoRun(_)) => Ok(None),
+            chosen => Ok(Some(chosen?)),
+        }
     }
 
     fn for_choice(self, asked: Option<&str>) -> Self {
@@ -106,7 +127,7 @@ pub(crate) async fn find_run(
     let around = search_open(network).await?.for_choice(asked);
     match around.awaited(asked)? {
         Some(awaited) => Err(JoinError::Preparing(awaited.to_string())),
-        None => choose(network, around.runs, asked),
+        None => choose(network, around, asked),
     }
 }
 
@@ -118,7 +139,28 @@ pub(crate) async fn await_run(
 ) -> Result<FoundRun, JoinError> {
     let around = search_open(network).await?;
     let around = await_preparations(network, around, asked, sink).await?;
-    choose(network, around.runs, asked)
+    choose(network, around, asked)
+}
+
+/// What a machine can join.
+#[derive(Debug)]
+pub(crate) enum Joinable {
+    Run(Box<FoundRun>),
+    Invitation(Invitation),
+}
+
+/// As [`await_run`], but an invitation counts too.
+pub(crate) async fn await_joinable(
+    network: &mut Config,
+    asked: Option<&str>,
+    sink: &mut dyn EventSink,
+) -> Result<Joinable, JoinError> {
+    let around = search_open(network).await?;
+    if let Some(invitation) = around.invitation(asked)? {
+        return Ok(Joinable::Invitation(invitation));
+    }
+    let around = await_preparations(network, around, asked, sink).await?;
+    choose(network, around, asked).map(|run| Joinable::Run(Box::new(run)))
 }
 
 /// Returns when somebody asks for a real run, to which the demonstrations will give way.
@@ -136,8 +178,13 @@ pub(crate) async fn until_real_run(network: &Config) {
 
 async fn search_open(network: &Config) -> Result<Discovery, JoinError> {
     match search(network).await {
-        Ok(around) if around.runs.is_empty() && around.preparing.is_empty() => {
-            Err(JoinError::locked(network, &around.locked))
+        Ok(around)
+            if around.runs.len() + around.preparing.len() + around.invitations.len() == 0 =>
+        {
+            Err(match around.locked.is_empty() {
+                true => JoinError::NoRun(NO_HOST.to_owned()),
+                false => JoinError::locked(network, &around.locked),
+            })
         }
         Ok(around) => Ok(around),
         Err(SurveyError::Start(error)) => Err(NodeError::from(error).into()),
@@ -149,9 +196,14 @@ async fn search_open(network: &Config) -> Result<Discovery, JoinError> {
 
 fn choose(
     network: &mut Config,
-    mut runs: Vec<FoundRun>,
+    Discovery { mut runs, invitations, .. }: Discovery,
     asked: Option<&str>,
 ) -> Result<FoundRun, JoinError> {
+    if let Some(invitation) = invitations.first().filter(|_| runs.is_empty()) {
+        return Err(JoinError::NoRun(format!(
+            "no run is trained here now; there is only {invitation}"
+        )));
+    }
     // If several hosts run `up` with equal settings, prefer this host's run unless another is named.
     let name = Some(run_name(&network.machine));
     let own = runs.iter().find(|run| run.name() == name).map(FoundRun::run_id);

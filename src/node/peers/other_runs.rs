@@ -14,6 +14,7 @@ use crate::{
     data::PRIVATE,
     description::{
         difference::{Side, difference},
+        invitation::is_invitation,
         is_demonstration, is_id_of,
         preparation::is_preparation,
     },
@@ -63,7 +64,8 @@ impl OtherRuns {
 
     /// Requests another run's spec, once per run. Announcements matter only to a demonstration.
     pub(crate) fn ask(&mut self, net: &Handle, peer: NodeId, run: Hash, version: String) {
-        if is_preparation(run) && !self.is_demonstration || !self.is_new(run) {
+        let is_no_run = is_invitation(run) || is_preparation(run) && !self.is_demonstration;
+        if is_no_run || !self.is_new(run) {
             return tracing::debug!(%peer, %run, "it trains another run, too");
         }
         let net = net.clone();

@@ -3,13 +3,14 @@
 //! A model agrees with the labels that it was trained on, right or wrong. So each training photo is judged by a model
 //! that has not seen it (cross-validation). That takes seconds on features; on pixels, only test photos are judged.
 
+mod judges;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
 };
 
 use ffp2p_files::atomic_file;
-use ndarray::ArrayView1;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -17,17 +18,8 @@ use super::{
     folder::Project,
     trained::Trained,
 };
-use crate::{
-    config::SpecArgsError,
-    data::{Data, FileHash, Reading},
-    model::Model,
-    pool::Pool,
-    sharing,
-    spec::{SampleForm, Spec},
-    train::{TrainOptions, train},
-};
+use crate::{data::Reading, model::Model, sharing};
 
-const FOLDS: u32 = 4;
 const FILE: &str = "review.json";
 
 /// The class that a model sees in a photo.
@@ -51,6 +43,9 @@ pub struct Guess {
 struct Review {
     model: String,
     guesses: BTreeMap<String, Guess>,
+    /// Whether a photo is recognised by a model that saw none of its contributor's.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    unseen: BTreeMap<String, bool>,
 }
 
 impl Project {
@@ -83,6 +78,11 @@ impl Project {
         Ok(named.collect())
     }
 
+    /// After [`Project::review`]; empty with fewer than three contributors.
+    pub(super) fn unseen_review(&self) -> Result<BTreeMap<String, bool>, ProjectError> {
+        Ok(self.kept_review(&self.model()?).unwrap_or_default().unseen)
+    }
+
     /// The share of the review's photos that a model on features gets right.
     pub(crate) fn quick_accuracy(&self) -> Option<f64> {
         self.model().ok()?.spec.form.backbone()?;
@@ -112,12 +112,16 @@ impl Project {
         let id =
             |folder: &String| marks.iter().find(|it| it.folder == *folder).map(|it| it.id.clone());
         let ids: Vec<_> = data.names().iter().map(|it| id(it).unwrap_or_default()).collect();
-        let by_content = guesses(model, trained.class_ids(), &data, &ids)?;
+        let answers = judges::cross_validate(model, trained.class_ids(), &data, &ids)?;
         let files = marks.iter().flat_map(|class| self.files(&class.folder));
-        let named = files.filter_map(|(name, file)| {
-            Some((name, by_content.get(blake3::hash(&fs::read(file).ok()?).as_bytes())?.clone()))
+        let hashed = |(name, file)| Some((name, *blake3::hash(&fs::read(file).ok()?).as_bytes()));
+        let photos: Vec<(String, _)> = files.filter_map(hashed).collect();
+        let guesses = photos.iter().filter_map(|(name, file)| {
+            let (class, probability) = answers.get(file)?.clone();
+            Some((name.clone(), Guess { class, probability, label: 0, truth: 0 }))
         });
-        let review = Review { model: model.hash().to_string(), guesses: named.collect() };
+        let (guesses, unseen) = (guesses.collect(), judges::judge_unseen(&data, &photos));
+        let review = Review { model: model.hash().to_string(), guesses, unseen };
         if trained.is_changed() || marks != self.marks() {
             return refused("the project changed while its photos were checked; try again");
         }
@@ -130,56 +134,4 @@ impl Project {
         // There may be none.
         let _ = fs::remove_file(self.path().join(FILE));
     }
-}
-
-/// The model and the data each have their own order of class ids.
-fn guesses(
-    model: &Model,
-    model_ids: &[String],
-    data: &Data,
-    data_ids: &[String],
-) -> Result<BTreeMap<FileHash, Guess>, ProjectError> {
-    let pool = Pool::new(Pool::default_threads(1));
-    let (train_files, test_files) = data.files().split_at(data.train_labels().len());
-    if !SampleForm::of(data).has_samples_of(&model.spec.form) {
-        return refused("the photos have another size than the model's; train again");
-    }
-    let answers = model.probabilities(data.test(1).0, &pool);
-    let mut all: BTreeMap<_, _> = test_files
-        .iter()
-        .zip(answers.rows())
-        .map(|(file, row)| (*file, best(model, model_ids, row)))
-        .collect();
-    if data.backbone().is_none() || train_files.len() < 2 * FOLDS as usize {
-        return Ok(all);
-    }
-    // Each class is dealt out evenly.
-    let (labels, mut order) = (data.train_labels(), (0..data.shape().train).collect::<Vec<_>>());
-    order.sort_by_key(|sample| labels[*sample as usize]);
-    for fold in 0..FOLDS {
-        let of = |is_held_out: bool| -> Vec<u32> {
-            (0..)
-                .zip(&order)
-                .filter(|(at, _)| (at % FOLDS == fold) == is_held_out)
-                .map(|(_, it)| *it)
-                .collect()
-        };
-        let run = Spec::builder().check(data.part(&of(false), 1)).map_err(SpecArgsError::Spec)?;
-        let judge =
-            train(&run, TrainOptions { threads: 1, ..TrainOptions::default() }, &mut |_: &_| ())?;
-        let answers = judge.probabilities(data.part(&of(true), 1).train(1), &pool);
-        all.extend(
-            of(true)
-                .into_iter()
-                .zip(answers.rows())
-                .map(|(it, row)| (train_files[it as usize], best(&judge, data_ids, row))),
-        );
-    }
-    Ok(all)
-}
-
-fn best(model: &Model, ids: &[String], probabilities: ArrayView1<'_, f32>) -> Guess {
-    let answer = model.prediction(probabilities.to_vec());
-    let class = ids.get(answer.label).cloned().unwrap_or_default();
-    Guess { probability: answer.probabilities[answer.label], class, label: 0, truth: 0 }
 }

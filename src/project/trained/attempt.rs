@@ -9,7 +9,7 @@ use std::{fs, io, path::PathBuf};
 use ffp2p_files::{atomic_file, create_private_folder};
 use serde::{Deserialize, Serialize};
 
-use super::examples::Examples;
+use super::{examples::Examples, federation::Federation};
 use crate::{
     config::Given,
     model::Model,
@@ -36,16 +36,21 @@ struct Note {
     /// The accuracy of the quick model that the tuning replaces.
     #[serde(default)]
     quick: Option<f64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    federation: Option<Federation>,
+    /// The id of its run, once it is finished.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    run: Option<String>,
 }
 
 /// What a training starts from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Beginning {
     /// An interrupted training, or else the project's model.
     Continue,
     Afresh,
     /// The pretrained network.
-    Tune,
+    Tune(Option<Federation>),
 }
 
 /// A training, finished or not.
@@ -63,12 +68,33 @@ fn model_hash(project: &Project) -> Option<String> {
 impl Project {
     /// The latest training, unless the examples or the model have changed since.
     pub(crate) fn attempt(&self) -> Option<Attempt> {
+        self.latest_attempt().filter(|Attempt { note, .. }| {
+            note.version == env!("CARGO_PKG_VERSION")
+                && note.examples == Examples::of(self)
+                && note.model == model_hash(self)
+        })
+    }
+
+    /// Whether its latest training has finished, as this run.
+    pub(crate) fn has_model_of(&self, run: &str) -> bool {
+        self.latest_attempt().is_some_and(|it| it.note.run.as_deref() == Some(run))
+    }
+
+    /// The latest training, whatever has changed since.
+    fn latest_attempt(&self) -> Option<Attempt> {
         let folder = self.attempt_path();
         let note: Note = serde_json::from_slice(&fs::read(folder.join(NOTE)).ok()?).ok()?;
-        let is_current = note.version == env!("CARGO_PKG_VERSION")
-            && note.examples == Examples::of(self)
-            && note.model == model_hash(self);
-        is_current.then(|| Attempt { project: self.clone(), folder, note })
+        Some(Attempt { project: self.clone(), folder, note })
+    }
+
+    /// Drops the latest training, and begins an empty log.
+    pub(crate) fn restart_log(&self) -> Result<(), ProjectError> {
+        let folder = self.attempt_path();
+        self.forget_attempt()?;
+        // There may be none.
+        let _ = fs::remove_file(self.log_path());
+        create_private_folder(&folder).map_err(failed(&folder))?;
+        fs::write(folder.join(ID), now().to_string()).map_err(failed(&folder))
     }
 
     /// Tells the latest training, and so its log, from earlier ones.
@@ -79,24 +105,35 @@ impl Project {
     /// The training that was interrupted, or else a new one, whose log is empty.
     pub(crate) fn begin_attempt(&self, beginning: Beginning) -> Result<Attempt, ProjectError> {
         self.settings()?;
-        let (afresh, tunes) = (beginning != Beginning::Continue, beginning == Beginning::Tune);
-        let is_alike = |it: &Attempt| it.given().init.is_none() && it.note.tunes == tunes;
+        let afresh = beginning != Beginning::Continue;
+        let (tunes, federation) = match beginning {
+            Beginning::Tune(federation) => (true, federation),
+            Beginning::Continue | Beginning::Afresh => (false, None),
+        };
+        let is_alike = |it: &Attempt| {
+            it.given().init.is_none() && it.note.tunes == tunes && it.note.federation == federation
+        };
         let continues = |it: &Attempt| !it.is_finished() && (!afresh || is_alike(it));
         if let Some(attempt) = self.attempt().filter(continues) {
             return Ok(attempt);
         }
         let (folder, model) = (self.attempt_path(), model_hash(self));
-        self.forget_attempt()?;
-        // There may be none.
-        let _ = fs::remove_file(self.log_path());
-        create_private_folder(&folder).map_err(failed(&folder))?;
-        fs::write(folder.join(ID), now().to_string()).map_err(failed(&folder))?;
+        self.restart_log()?;
         if let Some(start) = self.given(afresh).init {
             fs::copy(&start, folder.join(START)).map_err(failed(&folder))?;
         }
         let (version, examples) = (env!("CARGO_PKG_VERSION").to_owned(), Examples::of(self));
         let quick = tunes.then(|| self.quick_accuracy()).flatten();
-        let note = Note { version, examples, model, is_finished: false, tunes, quick };
+        let note = Note {
+            version,
+            examples,
+            model,
+            is_finished: false,
+            tunes,
+            quick,
+            federation,
+            run: None,
+        };
         let attempt = Attempt { project: self.clone(), folder, note };
         attempt.save()?;
         Ok(attempt)
@@ -138,7 +175,12 @@ impl Attempt {
         let init = Some(self.folder.join(START)).filter(|it| it.exists());
         let mut given = Given { init, ..self.project.given(true) };
         given.settings.tune = self.note.tunes.then_some(true);
+        self.federation().into_iter().for_each(|it| it.apply(&mut given));
         given
+    }
+
+    pub(crate) fn federation(&self) -> Option<&Federation> {
+        self.note.federation.as_ref()
     }
 
     /// The accuracy of the quick model before, if this is a tuning.
@@ -167,6 +209,7 @@ impl Attempt {
         let model = Model::load(&self.out())?;
         self.project.adopt(&model, self.note.examples.clone())?;
         (self.note.model, self.note.is_finished) = (Some(model.hash().to_string()), true);
+        self.note.run = Some(model.spec.run_id().to_string());
         self.save()?;
         fs::remove_file(self.out()).map_err(failed(&self.folder))
     }

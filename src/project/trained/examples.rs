@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fs::File, path::Path};
 
 use serde::{Deserialize, Serialize};
 
-use crate::project::{classes::Mark, folder::Project};
+use crate::project::{classes::Mark, folder::Project, names::contributor_of};
 
 /// Two are equal if they give the same run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -39,6 +39,19 @@ impl Examples {
             )
         };
         Self { classes: project.marks().into_iter().map(class).collect(), table: None, label: None }
+    }
+
+    pub(super) fn photos(&self) -> impl Iterator<Item = &String> {
+        self.classes.iter().flat_map(|it| it.1.keys())
+    }
+
+    /// The number of photos of each contributor, by its id.
+    pub(crate) fn contributed(&self) -> BTreeMap<String, usize> {
+        let mut all = BTreeMap::new();
+        for id in self.photos().filter_map(|it| contributor_of(it)) {
+            *all.entry(id.to_owned()).or_default() += 1;
+        }
+        all
     }
 
     pub(super) fn marks(&self) -> Vec<Mark> {

@@ -4,10 +4,12 @@
 
 mod attempt;
 mod examples;
+mod federation;
 #[cfg(test)]
 mod tests;
 
 use std::{
+    collections::BTreeSet,
     fs,
     sync::{Mutex, PoisonError},
 };
@@ -150,6 +152,13 @@ impl Project {
             drop(model.save(&self.model_path()));
         }
         Ok(Trained { model, record, project: self.clone() })
+    }
+
+    /// The hash of its model, and the names of the photos that went into it. This does not read the model.
+    pub(crate) fn trained_photos(&self) -> Option<(String, BTreeSet<String>)> {
+        let record: Record =
+            serde_json::from_slice(&fs::read(self.path().join(FILE)).ok()?).ok()?;
+        Some((record.model, record.examples.photos().cloned().collect()))
     }
 
     /// For a model that another command wrote: the present examples, as far as the model does not rule them out.

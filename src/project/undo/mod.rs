@@ -18,6 +18,7 @@ use std::{
 use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::traces::forget_files;
 use super::{
     classes::{Mark, SPLITS},
     error::{ProjectError, failed},
@@ -41,11 +42,31 @@ pub(super) const CONTENT: &str = "content";
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Act {
-    RemovedPhoto { photo: String, class: Mark },
-    MovedPhoto { photo: String, from: Mark, to: Mark },
-    RemovedClass { class: Mark },
-    SetTable { replaced: bool, label: Option<String> },
-    RemovedProject { name: String },
+    RemovedPhoto {
+        photo: String,
+        class: Mark,
+    },
+    MovedPhoto {
+        photo: String,
+        from: Mark,
+        to: Mark,
+    },
+    RemovedClass {
+        class: Mark,
+    },
+    /// The step has its record, and a numbered folder for its photos in each of `classes`.
+    RemovedContributor {
+        id: String,
+        name: String,
+        classes: Vec<Mark>,
+    },
+    SetTable {
+        replaced: bool,
+        label: Option<String>,
+    },
+    RemovedProject {
+        name: String,
+    },
 }
 
 /// A deletion or a move that can be undone.
@@ -71,6 +92,7 @@ impl Step {
             Act::RemovedPhoto { photo, .. } => format!("deleted the photo {photo}"),
             Act::MovedPhoto { photo, to, .. } => format!("moved {photo} to {}", to.name),
             Act::RemovedClass { class } => format!("deleted the class {}", class.name),
+            Act::RemovedContributor { name, .. } => format!("took out the photos of {name}"),
             Act::SetTable { replaced: true, .. } => "replaced the table".to_owned(),
             Act::SetTable { replaced: false, .. } => "added the table".to_owned(),
             Act::RemovedProject { name } => format!("deleted the project {name}"),
@@ -107,6 +129,7 @@ impl Step {
                 SPLITS.iter().any(|it| has(&format!("{it}/{photo}")))
             }
             Act::RemovedClass { .. } => SPLITS.into_iter().any(has),
+            Act::RemovedContributor { id, .. } => has(&format!("{id}.json")),
             Act::SetTable { replaced: true, .. } | Act::RemovedProject { .. } => has(CONTENT),
             Act::SetTable { replaced: false, .. } | Act::MovedPhoto { .. } => true,
         }

@@ -10,6 +10,7 @@ use crate::{
         classes::{MARK, Mark, SPLITS},
         error::{ProjectError, failed, refused},
         folder::{Project, Projects},
+        names::listed,
     },
     text::folded,
 };
@@ -58,6 +59,9 @@ impl Project {
             Act::RemovedPhoto { class, .. } | Act::RemovedClass { class } => {
                 self.restore_photos(&step.folder, &self.revived(class)?)?;
             }
+            Act::RemovedContributor { id, classes, .. } => {
+                self.restore_contributor(&step.folder, id, classes)?;
+            }
             // A photo that was deleted by hand must not block the earlier steps.
             Act::MovedPhoto { photo, from, to } => {
                 let to = self.marks().into_iter().find(|it| it.id == to.id);
@@ -86,6 +90,24 @@ impl Project {
         let mark = numbered(&class.name, |name| class.renamed(name, &marks))?;
         self.write_mark(&mark.folder, &mark)?;
         Ok(mark)
+    }
+
+    /// The record goes last, because it marks the step as not yet undone.
+    fn restore_contributor(
+        &self,
+        step: &Path,
+        id: &str,
+        classes: &[Mark],
+    ) -> Result<(), ProjectError> {
+        let folders = classes.iter().enumerate().map(|(at, it)| (step.join(at.to_string()), it));
+        for (folder, class) in folders.filter(|it| it.0.exists()) {
+            self.restore_photos(&folder, &self.revived(class)?)?;
+        }
+        let (mut files, to) = (listed(step, false), self.contributors_path());
+        files.retain(|it| it.starts_with(id));
+        fs::create_dir_all(&to)
+            .and_then(|()| files.iter().try_for_each(|it| fs::rename(step.join(it), to.join(it))))
+            .map_err(failed(&to))
     }
 
     fn restore_photos(&self, step: &Path, class: &Mark) -> Result<(), ProjectError> {

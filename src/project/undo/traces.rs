@@ -42,10 +42,13 @@ fn hashes(folder: &Path) -> BTreeSet<FileHash> {
 
 /// Removes the features and the decoded copies of the photos below a folder from the caches.
 pub(super) fn forget_photos(folder: &Path) {
-    let photos = hashes(folder);
+    forget_files(&hashes(folder));
+}
+
+pub(in crate::project) fn forget_files(photos: &BTreeSet<FileHash>) {
     if !photos.is_empty() {
-        features::forget_photos(&photos);
-        sharing::forget_sets(&photos, &[]);
+        features::forget_photos(photos);
+        sharing::forget_sets(photos, &[]);
     }
 }
 

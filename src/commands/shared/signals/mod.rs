@@ -157,6 +157,24 @@ impl Signals {
         controls
     }
 
+    /// Whether the present listener was asked to stop.
+    pub(crate) fn was_stopped(&self) -> bool {
+        self.dispatcher.lock().unwrap_or_else(PoisonError::into_inner).stops > 0
+    }
+
+    /// Takes the end of standard input as a request to stop.
+    pub(crate) fn stop_on_eof(&self) {
+        let dispatcher = Arc::clone(&self.dispatcher);
+        std::thread::spawn(move || {
+            // An error also means that the other side has gone.
+            let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
+            let mut dispatcher = dispatcher.lock().unwrap_or_else(PoisonError::into_inner);
+            if !dispatcher.dispatch(Request::Hangup, Instant::now()) {
+                exit();
+            }
+        });
+    }
+
     /// From now on a request ends the process.
     pub(crate) fn unwatch(&self) {
         self.hand_to(Listener::Nobody);

@@ -1,0 +1,211 @@
+//! The process with which this machine joins the run or the invitation of another: an `ffp2p join`.
+//!
+//! Rule: it stops when its standard input closes, so it never outlives the page for long.
+
+use std::{
+    ffi::OsString,
+    io::{BufRead as _, BufReader},
+    process::{Child, ChildStdout, Stdio},
+    sync::{Arc, Mutex, mpsc},
+    thread,
+    time::{Duration, Instant},
+};
+
+use serde_json::{Value, json};
+
+use crate::{
+    dashboard::{
+        Logged,
+        home::{
+            Host, PageError,
+            error::failed,
+            training::{complaint, ffp2p, locked},
+        },
+    },
+    events::{Event, EventSink as _},
+    own_program::SECRET_VARIABLE,
+    project::Project,
+};
+
+/// The time to hand over its work.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The pause before it looks for the next run.
+const PAUSE: Duration = Duration::from_secs(3);
+
+/// What is joined.
+#[derive(Clone, Debug)]
+pub(super) enum Errand {
+    AnyRun,
+    Run {
+        id: String,
+    },
+    /// With a project, its photos are contributed and it gets the models.
+    Invitation {
+        id: String,
+        host: String,
+        project: Option<Project>,
+    },
+}
+
+#[derive(Debug, Default)]
+struct Status {
+    /// The latest sentence about it.
+    words: String,
+    ended: Option<Instant>,
+}
+
+#[derive(Debug)]
+pub(in crate::dashboard::home) struct Helper {
+    errand: Errand,
+    host: Host,
+    secret: Option<String>,
+    child: Child,
+    status: Arc<Mutex<Status>>,
+    /// Disconnected when the process has ended.
+    ended: mpsc::Receiver<()>,
+}
+
+impl Errand {
+    fn flags(&self) -> Vec<OsString> {
+        let mut flags: Vec<OsString> = match self {
+            Self::AnyRun => vec!["--wait".into(), "--exit-when-done".into()],
+            Self::Run { id } => vec![format!("--run={id}").into(), "--exit-when-done".into()],
+            Self::Invitation { id, .. } => vec![format!("--run={id}").into()],
+        };
+        if let Some(project) = self.project() {
+            flags.extend(["--data".into(), project.source().to_string().into()]);
+            flags.extend(["--out".into(), project.model_path().into()]);
+        }
+        flags
+    }
+
+    fn project(&self) -> Option<&Project> {
+        let Self::Invitation { project, .. } = self else { return None };
+        project.as_ref()
+    }
+}
+
+/// The sentence for an event, if it tells news. Notes during a run, and those with flags or ids, are for a terminal.
+#[expect(clippy::wildcard_enum_match_arm, reason = "other events tell no news")]
+fn in_words(event: &Event, steps: &mut Option<u64>) -> Option<String> {
+    match event {
+        Event::Ready { steps: all, .. } => *steps = Some(*all),
+        Event::Done { .. } | Event::Stopped(_) => *steps = None,
+        _ => {}
+    }
+    match event {
+        Event::Note { message } if steps.is_none() => {
+            let is_technical = ["--", "`", "joining run"].iter().any(|it| message.contains(it));
+            (!is_technical).then(|| message.clone())
+        }
+        Event::Fetching { .. } => Some("fetching the examples".to_owned()),
+        Event::Progress { shards, .. } => {
+            let percent = (100 * shards.iter().min()?).checked_div((*steps)?)?;
+            Some(format!("training together: {percent} % done"))
+        }
+        Event::Done { .. } => {
+            Some("the training is complete, and this machine has the model".to_owned())
+        }
+        _ => None,
+    }
+}
+
+fn follow(stdout: ChildStdout, project: Option<&Project>, status: &Mutex<Status>) {
+    let (mut log, mut steps) = (None::<Logged>, None);
+    for line in BufReader::new(stdout).lines().map_while(Result::ok) {
+        let Ok(event) = serde_json::from_str::<Event>(&line) else { continue };
+        if let Some(project) = project.filter(|_| matches!(event, Event::Ready { .. })) {
+            // Without a log, the page only shows less.
+            log = project
+                .restart_log()
+                .ok()
+                .and_then(|()| Logged::appending(&project.log_path()).ok());
+        }
+        log.iter_mut().for_each(|log| log.on_event(&event));
+        log.take_if(|_| matches!(event, Event::Done { .. } | Event::Stopped(_)));
+        if let Some(words) = in_words(&event, &mut steps) {
+            locked(status).words = words;
+        }
+    }
+}
+
+impl Helper {
+    pub(super) fn start(
+        errand: Errand,
+        secret: Option<String>,
+        host: &Host,
+    ) -> Result<Self, PageError> {
+        let mut command = ffp2p(&["join", "--json", "--stop-on-eof"]).map_err(failed)?;
+        command
+            .args(errand.flags())
+            .args(&host.flags)
+            .envs(secret.iter().map(|it| (SECRET_VARIABLE, it)));
+        let spawned =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+        let mut child = spawned.map_err(|error| failed(format!("cannot join: {error}")))?;
+        let (stdout, stderr) =
+            child.stdout.take().zip(child.stderr.take()).ok_or_else(|| failed("cannot join"))?;
+        let status =
+            Arc::new(Mutex::new(Status { words: "looking around".to_owned(), ended: None }));
+        let (shared, project, (end, ended)) =
+            (Arc::clone(&status), errand.project().cloned(), mpsc::sync_channel(0));
+        let complaints = thread::spawn(move || complaint(stderr));
+        thread::spawn(move || {
+            follow(stdout, project.as_ref(), &shared);
+            let (last, mut status) = (complaints.join().unwrap_or_default(), locked(&shared));
+            if let Some(failure) =
+                last.strip_prefix("ffp2p: ").filter(|it| !it.starts_with("note: "))
+            {
+                failure.clone_into(&mut status.words);
+            }
+            status.ended = Some(Instant::now());
+            drop(end);
+        });
+        Ok(Self { errand, host: host.clone(), secret, child, status, ended })
+    }
+
+    /// A machine that helps with any run goes on to the next.
+    pub(super) fn keep_going(&mut self) {
+        let is_due = locked(&self.status).ended.is_some_and(|at| at.elapsed() >= PAUSE);
+        if is_due && matches!(self.errand, Errand::AnyRun) {
+            match Self::start(Errand::AnyRun, self.secret.clone(), &self.host) {
+                Ok(next) => *self = next,
+                Err(error) => {
+                    *locked(&self.status) =
+                        Status { words: error.to_string(), ended: Some(Instant::now()) }
+                }
+            }
+        }
+    }
+
+    pub(in crate::dashboard::home) fn uses(&self, project: &Project) -> bool {
+        self.errand.project().is_some_and(|it| it.name() == project.name())
+    }
+
+    /// What the start page shows.
+    pub(in crate::dashboard::home) fn overview(&self) -> Value {
+        let (status, is_any) = (locked(&self.status), matches!(self.errand, Errand::AnyRun));
+        json!({
+            "any": is_any, "project": self.errand.project().map(Project::name), "words": status.words,
+            "ended": status.ended.is_some() && !is_any,
+        })
+    }
+
+    /// What a project shows while it is being contributed.
+    pub(in crate::dashboard::home) fn joined(&self, project: &Project) -> Option<Value> {
+        let Errand::Invitation { host, .. } = &self.errand else { return None };
+        let status = locked(&self.status);
+        (self.uses(project) && status.ended.is_none())
+            .then(|| json!({ "host": host, "words": status.words }))
+    }
+}
+
+impl Drop for Helper {
+    fn drop(&mut self) {
+        drop(self.child.stdin.take());
+        // Each step fails if the process has ended already.
+        let _ = self.ended.recv_timeout(LEAVE_TIMEOUT);
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

@@ -1,0 +1,13 @@
+//! Several people on one project: its invitation, the guests' server, and this machine as a helper of others.
+//!
+//! Rule: nothing listens for guests or announces a project until its owner presses Invite.
+
+pub(super) mod gathering;
+mod guest_limits;
+mod guests;
+pub(super) mod helper;
+pub(super) mod inviting;
+pub(super) mod joining;
+mod watching;
+
+pub(crate) use watching::watch;

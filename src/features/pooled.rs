@@ -1,0 +1,138 @@
+//! A project's folder in which some photos are only features, because they stayed on a contributor's machine.
+//!
+//! Such a photo is a file `NAME.features` in its class, and a hidden file beside `train/` names their backbone.
+//!
+//! Rule: the data set depends only on the files' contents and classes, not on who sent them or when.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use ffp2p_files::atomic_file;
+
+use super::{error::FeaturesError, extraction::of_image_files};
+use crate::{
+    data::{BackboneId, Data, FeatureRow, FileHash, MAX_FILE, Reading, Source, Watch, counted},
+    spec::feature_count,
+};
+
+pub(crate) const ENDING: &str = ".features";
+const BACKBONE: &str = ".backbone.json";
+const SPLITS: [&str; 2] = ["train", "test"];
+
+pub(crate) fn is_features(name: &str) -> bool {
+    name.ends_with(ENDING)
+}
+
+/// The backbone of the features in `folder`.
+pub(crate) fn pinned_backbone(folder: &Path) -> Option<BackboneId> {
+    let id: BackboneId = serde_json::from_slice(&read_bounded(&folder.join(BACKBONE))?).ok()?;
+    Some(id).filter(|it| it.is_sound() && it.side().is_some())
+}
+
+/// Fixes that backbone, or leaves it open again.
+pub(crate) fn pin_backbone(folder: &Path, id: Option<&BackboneId>) -> io::Result<()> {
+    let path = folder.join(BACKBONE);
+    match id {
+        Some(id) => atomic_file::replace(&path, serde_json::json!(id).to_string().as_bytes()),
+        None if path.exists() => fs::remove_file(path),
+        None => Ok(()),
+    }
+}
+
+fn read_bounded(path: &Path) -> Option<Vec<u8>> {
+    path.metadata().ok().filter(|it| it.is_file() && it.len() <= MAX_FILE)?;
+    fs::read(path).ok()
+}
+
+fn visible(folder: &Path) -> impl Iterator<Item = (String, PathBuf)> + use<> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let named = entries.filter_map(|it| Some((it.file_name().into_string().ok()?, it.path())));
+    named.filter(|(name, _)| !name.starts_with('.'))
+}
+
+#[derive(Debug)]
+struct Example {
+    path: PathBuf,
+    label: u8,
+    is_test: bool,
+    is_features: bool,
+}
+
+/// The listing of such a folder.
+#[derive(Debug)]
+pub(crate) struct Pooled {
+    folder: PathBuf,
+    backbone: BackboneId,
+    classes: Vec<String>,
+    examples: Vec<Example>,
+}
+
+impl Pooled {
+    /// `None` for an ordinary source.
+    pub(crate) fn find(source: &Source) -> Option<Self> {
+        let Source::Folder { path: folder } = source else { return None };
+        let backbone = pinned_backbone(folder)?;
+        let classes = visible(&folder.join(SPLITS[0])).filter(|it| it.1.is_dir());
+        let mut classes: Vec<_> = classes.map(|it| it.0).collect();
+        classes.sort();
+        classes.truncate(usize::from(u8::MAX) + 1);
+        let mut examples = Vec::new();
+        for (label, class) in (0..=u8::MAX).zip(&classes) {
+            for (split, is_test) in SPLITS.into_iter().zip([false, true]) {
+                let files = visible(&folder.join(split).join(class));
+                examples.extend(files.map(|(name, path)| Example {
+                    path,
+                    label,
+                    is_test,
+                    is_features: is_features(&name),
+                }));
+            }
+        }
+        let has_features = examples.iter().any(|it| it.is_features);
+        has_features.then(|| Self { folder: folder.clone(), backbone, classes, examples })
+    }
+
+    pub(crate) fn backbone(&self) -> &BackboneId {
+        &self.backbone
+    }
+
+    /// Computes the features of the photos that are here, and joins them with the others.
+    pub(crate) fn read(
+        &self,
+        reading: &Reading,
+        watch: &mut Watch<'_>,
+    ) -> Result<Data, FeaturesError> {
+        let row = |it: &Example, file: FileHash, features| FeatureRow {
+            file,
+            label: it.label,
+            is_test: it.is_test,
+            features,
+        };
+        let (mut rows, mut photos, mut files) = (Vec::new(), Vec::new(), Vec::new());
+        for example in &self.examples {
+            let Some(bytes) = read_bounded(&example.path) else { continue };
+            let file = *blake3::hash(&bytes).as_bytes();
+            if !example.is_features {
+                photos.push(example);
+                files.push(file);
+            } else if bytes.len() == feature_count(&self.backbone) {
+                rows.push(row(example, file, bytes));
+            }
+        }
+        let remote = rows.len();
+        let mut visit = |offer: &mut dyn FnMut(&[u8])| {
+            photos.iter().filter_map(|it| read_bounded(&it.path)).for_each(|it| offer(&it));
+        };
+        let computed = of_image_files(&files, &self.backbone, &mut visit, watch)?;
+        let own = photos.iter().zip(files).zip(computed);
+        rows.extend(own.filter_map(|((it, file), features)| Some(row(it, file, features?))));
+        let mut remarks = vec![format!("{} stayed on other machines", counted(remote, "photo"))];
+        let unusable = self.examples.len() - rows.len();
+        remarks.extend((unusable > 0).then(|| format!("{} left out", counted(unusable, "file"))));
+        let data = Data::from_features(&self.backbone, &self.classes, &rows, reading);
+        let data = data.filter(|_| self.classes.len() > 1);
+        Ok(data.ok_or_else(|| FeaturesError::TooFew(self.folder.clone()))?.with_remarks(remarks))
+    }
+}

@@ -1,0 +1,140 @@
+//! What the host of an invitation and its members post, as JSON.
+//!
+//! Rule: it is untrusted. Reading checks every bound, and texts are escaped where they are shown.
+
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
+
+use bytes::Bytes;
+use ffp2p_net::MachineId;
+use ffp2p_proto::BlobRef;
+use serde::{Deserialize, Serialize};
+
+use crate::{data::BackboneId, features::delivery::MAX_DELIVERY_BYTES};
+
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
+pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const MAX_ADDRESSES: usize = 4;
+const MAX_CLASSES: usize = 256;
+const MAX_TEXT: usize = 1024;
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Class {
+    pub(crate) id: String,
+    pub(crate) name: String,
+    pub(crate) folder: String,
+}
+
+/// What has become of a member's delivery.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Receipt {
+    /// The latest one that the host has looked at.
+    pub(crate) delivery: Option<BlobRef>,
+    /// Why it was not taken.
+    pub(crate) refusal: Option<String>,
+}
+
+/// The host's latest shared training.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Round {
+    /// Differs for each start, also of the same run.
+    pub(crate) key: String,
+    /// The run id.
+    pub(crate) run: String,
+    /// Where the host's node listens, for members without multicast.
+    pub(crate) at: Vec<SocketAddr>,
+    pub(crate) is_federated: bool,
+    /// The number of each contributor's photos in it.
+    pub(crate) photos: BTreeMap<String, usize>,
+    /// Nobody trains until every member has the data, so that the run survives the host from its first step.
+    pub(crate) has_begun: bool,
+}
+
+/// The host's bulletin.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Offer {
+    pub(crate) classes: Vec<Class>,
+    /// Without a side, the first member chooses it.
+    pub(crate) backbone: BackboneId,
+    /// By contributor.
+    pub(crate) receipts: BTreeMap<String, Receipt>,
+    pub(crate) round: Option<Round>,
+    pub(crate) has_ended: bool,
+}
+
+/// A member's bulletin.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub(super) struct Entry {
+    /// Shows which machine it runs on, so that nobody else can replace its photos.
+    pub(super) certificate: Vec<u8>,
+    /// Tells several members of one machine apart.
+    pub(super) tag: u64,
+    pub(super) has_photos: bool,
+    pub(super) delivery: Option<BlobRef>,
+    /// The key of the latest round that it is ready for, or takes no part in.
+    pub(super) answered: Option<String>,
+}
+
+pub(super) fn encoded(bulletin: &impl Serialize) -> Bytes {
+    serde_json::to_vec(bulletin).unwrap_or_default().into()
+}
+
+/// The id under which a project knows a member.
+pub(super) fn contributor_id(machine: MachineId, tag: u64) -> String {
+    blake3::hash(format!("{machine} {tag}").as_bytes()).to_hex()[..16].to_owned()
+}
+
+impl Offer {
+    pub(super) fn read(bytes: &[u8]) -> Option<Self> {
+        let offer: Self = serde_json::from_slice(bytes).ok()?;
+        let names = offer.classes.iter().flat_map(|it| [&it.id, &it.name, &it.folder]);
+        let mut texts = names.chain(offer.receipts.values().filter_map(|it| it.refusal.as_ref()));
+        let is_sound = offer.backbone.is_sound()
+            && offer.classes.len() <= MAX_CLASSES
+            && offer
+                .round
+                .as_ref()
+                .is_none_or(|it| it.at.len() <= MAX_ADDRESSES && it.key.len() <= MAX_TEXT)
+            && texts.all(|it| it.len() <= MAX_TEXT);
+        drop(texts);
+        is_sound.then_some(offer)
+    }
+}
+
+impl Entry {
+    pub(super) fn read(bytes: &[u8]) -> Option<Self> {
+        let entry: Self = serde_json::from_slice(bytes).ok()?;
+        Some(entry).filter(|it| it.delivery.is_none_or(|it| it.size <= MAX_DELIVERY_BYTES))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ffp2p_proto::Hash;
+
+    use super::*;
+
+    #[test]
+    fn bulletins_beyond_the_bounds_are_not_read() {
+        let class = |name: &str| Class { id: "/1".into(), name: name.into(), folder: "a".into() };
+        let offer = |classes| Offer {
+            classes,
+            backbone: BackboneId::torchvision(),
+            receipts: BTreeMap::new(),
+            round: None,
+            has_ended: false,
+        };
+        let is_read = |classes| Offer::read(&encoded(&offer(classes))).is_some();
+        assert!(is_read(vec![class("ants"); MAX_CLASSES]));
+        assert!(!is_read(vec![class("ants"); MAX_CLASSES + 1]));
+        assert!(!is_read(vec![class(&"x".repeat(MAX_TEXT + 1))]));
+        let path = String::from_utf8(encoded(&offer(Vec::new())).to_vec()).unwrap();
+        let path = path.replace(BackboneId::torchvision().hash(), "../../identity");
+        assert_eq!((Offer::read(path.as_bytes()), Offer::read(b"")), (None, None));
+        let entry = |size| Entry {
+            delivery: Some(BlobRef { hash: Hash([1; 32]), size }),
+            ..Entry::default()
+        };
+        assert!(Entry::read(&encoded(&entry(MAX_DELIVERY_BYTES))).is_some());
+        assert!(Entry::read(&encoded(&entry(MAX_DELIVERY_BYTES + 1))).is_none());
+    }
+}

@@ -1,0 +1,244 @@
+//! The node that announces an invitation, lists its members and fetches their deliveries.
+//!
+//! Rule: it decides nothing about the project. Its owner takes what has arrived, and says what to post.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    thread::{self, JoinHandle},
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use ffp2p_net::{BlobSource, Config, Event, Handle, MAX_BULLETIN, MachineId};
+use ffp2p_proto::{BlobRef, Hash, NodeId};
+use tokio::{
+    sync::{mpsc, oneshot},
+    task::JoinSet,
+    time::{interval, sleep, timeout},
+};
+
+use super::bulletins::{Entry, Offer, POLL_INTERVAL, POLL_TIMEOUT, contributor_id, encoded};
+use crate::{
+    data::BackboneId,
+    description::invitation::announcement,
+    features::{blob_of, cached_file},
+    node::{JoinError, NodeError, joining::network::runtime::runtime},
+};
+
+/// The least time between two fetches from one member.
+const FETCH_INTERVAL: Duration = Duration::from_secs(2);
+/// Lets every member read that the invitation has ended.
+const FAREWELL: Duration = Duration::from_millis(800);
+
+/// A member that is connected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Present {
+    /// Its id as a contributor.
+    pub(crate) id: String,
+    pub(crate) name: String,
+    pub(crate) has_photos: bool,
+    /// The key of the latest round that it has answered.
+    pub(crate) answered: Option<String>,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    name: String,
+    is_polled: bool,
+    member: Option<Present>,
+    /// The latest delivery that was asked for, and when.
+    asked: Option<(Option<BlobRef>, Instant)>,
+    is_fetching: bool,
+    arrived: Option<(BlobRef, Bytes)>,
+}
+
+/// The peers of this invitation, which the limit on connections bounds. Each holds one delivery at most.
+type Peers = BTreeMap<NodeId, Peer>;
+
+fn locked(peers: &Mutex<Peers>) -> MutexGuard<'_, Peers> {
+    peers.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Serves the pretrained network, so that members need no internet.
+struct Weights(BackboneId, OnceLock<Bytes>);
+
+impl BlobSource for Weights {
+    fn get(&self, hash: &Hash) -> Option<Bytes> {
+        Some(hash).filter(|it| **it == blob_of(&self.0).hash)?;
+        // The host itself may get the file only later.
+        self.1
+            .get()
+            .cloned()
+            .or_else(|| cached_file(&self.0).inspect(|it| drop(self.1.set(it.clone()))))
+    }
+}
+
+/// It ends the invitation when it is dropped.
+#[derive(Debug)]
+pub(crate) struct Inviter {
+    net: Handle,
+    peers: Arc<Mutex<Peers>>,
+    /// The latest one that was posted.
+    offer: Mutex<Offer>,
+    thread: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
+}
+
+impl Inviter {
+    /// Starts the node on a thread of its own.
+    pub(crate) fn start(network: Config, name: &str, offer: Offer) -> Result<Self, JoinError> {
+        if encoded(&offer).len() > MAX_BULLETIN / 2 {
+            let text = "the names of the classes are too long for an invitation; shorten them";
+            return Err(JoinError::Input(text.to_owned()));
+        }
+        let network = Config { run: Some(announcement(name)), visits: false, ..network };
+        let weights = Arc::new(Weights(offer.backbone.weights(), OnceLock::new()));
+        let (peers, (stop, stopped)) = (Arc::<Mutex<Peers>>::default(), oneshot::channel());
+        let (shared, (started, start)) = (Arc::clone(&peers), std::sync::mpsc::sync_channel(1));
+        let thread = thread::spawn(move || {
+            let spawned = runtime().and_then(|runtime| {
+                let node = runtime.block_on(ffp2p_net::spawn(network, weights));
+                Ok((node.map_err(NodeError::from)?, runtime))
+            });
+            // The receiver waits for either.
+            match spawned {
+                Err(error) => drop(started.send(Err(error))),
+                Ok(((net, events), runtime)) => {
+                    drop(started.send(Ok(net.clone())));
+                    runtime.block_on(serve(net, events, &shared, stopped));
+                }
+            }
+        });
+        let net = start.recv().unwrap_or_else(|_| Err(NodeError::Stopped("network").into()))?;
+        net.post(encoded(&offer));
+        Ok(Self { net, peers, offer: Mutex::new(offer), thread: Some((stop, thread)) })
+    }
+
+    pub(crate) fn post(&self, offer: Offer) {
+        let mut posted = self.offer.lock().unwrap_or_else(PoisonError::into_inner);
+        if *posted != offer {
+            self.net.post(encoded(&offer));
+            *posted = offer;
+        }
+    }
+
+    pub(crate) fn node(&self) -> NodeId {
+        self.net.id()
+    }
+
+    pub(crate) fn members(&self) -> Vec<Present> {
+        locked(&self.peers).values().filter_map(|it| it.member.clone()).collect()
+    }
+
+    /// The delivery that has arrived from this contributor since the last call, if any.
+    pub(crate) fn take_delivery(&self, id: &str) -> Option<(BlobRef, Bytes)> {
+        let mut peers = locked(&self.peers);
+        let mut own =
+            peers.values_mut().filter(|it| it.member.as_ref().is_some_and(|it| it.id == id));
+        own.find_map(|it| it.arrived.take())
+    }
+}
+
+impl Drop for Inviter {
+    fn drop(&mut self) {
+        let offer = self.offer.get_mut().unwrap_or_else(PoisonError::into_inner).clone();
+        self.post(Offer { has_ended: true, ..offer });
+        if let Some((stop, thread)) = self.thread.take() {
+            drop(stop);
+            if thread.join().is_err() {
+                tracing::error!("the node of an invitation has failed");
+            }
+        }
+    }
+}
+
+async fn serve(
+    net: Handle,
+    mut events: mpsc::Receiver<Event>,
+    peers: &Mutex<Peers>,
+    mut stopped: oneshot::Receiver<()>,
+) {
+    let (mut ticks, mut polls, mut greeted) = (interval(POLL_INTERVAL), JoinSet::new(), Vec::new());
+    loop {
+        tokio::select! {
+            _ = &mut stopped => break,
+            event = events.recv() => match event {
+                Some(event) => on_event(&mut locked(peers), &mut greeted, event),
+                None => break,
+            },
+            _ = ticks.tick() => {
+                for (&node, peer) in locked(peers).iter_mut().filter(|it| !it.1.is_polled) {
+                    peer.is_polled = true;
+                    let net = net.clone();
+                    polls.spawn(async move {
+                        (node, timeout(POLL_TIMEOUT, net.fetch_bulletin(node)).await.ok().flatten())
+                    });
+                }
+            }
+            Some(Ok((node, bulletin))) = polls.join_next() => {
+                let entry = bulletin.and_then(|it| Entry::read(&it));
+                let wanted = locked(peers).get_mut(&node).and_then(|it| it.on_entry(node, entry));
+                wanted.into_iter().for_each(|blob| net.fetch(blob, node));
+            }
+        }
+    }
+    if !locked(peers).is_empty() {
+        tokio::select! {
+            () = sleep(FAREWELL) => {}
+            () = async { while events.recv().await.is_some() {} } => {}
+        }
+    }
+    net.shutdown().await;
+}
+
+/// `greeted` has the names of the latest peers, which come before it is known whether they are members.
+#[expect(clippy::wildcard_enum_match_arm, reason = "other events do not concern an invitation")]
+fn on_event(peers: &mut Peers, greeted: &mut Vec<(NodeId, String)>, event: Event) {
+    const MAX_GREETED: usize = 256;
+    match event {
+        Event::Greeted { peer, name } => {
+            greeted.insert(0, (peer, name));
+            greeted.truncate(MAX_GREETED);
+        }
+        Event::Connected(node) => {
+            let name = greeted.iter().find(|it| it.0 == node).map(|it| it.1.clone());
+            peers.insert(
+                node,
+                Peer { name: name.unwrap_or_else(|| node.to_string()), ..Peer::default() },
+            );
+        }
+        Event::Disconnected(node) => drop(peers.remove(&node)),
+        Event::Fetched { blob, bytes } => {
+            for peer in peers.values_mut().filter(|it| it.awaits(blob.hash)) {
+                (peer.is_fetching, peer.arrived) = (false, Some((blob, bytes.clone())));
+            }
+        }
+        Event::FetchFailed { hash, .. } => {
+            for peer in peers.values_mut().filter(|it| it.awaits(hash)) {
+                (peer.is_fetching, peer.asked) = (false, Some((None, Instant::now())));
+            }
+        }
+        _ => {}
+    }
+}
+
+impl Peer {
+    fn awaits(&self, hash: Hash) -> bool {
+        self.is_fetching && self.asked.and_then(|it| it.0).is_some_and(|it| it.hash == hash)
+    }
+
+    /// Returns the delivery to fetch, if there is a new one and its turn has come.
+    fn on_entry(&mut self, node: NodeId, entry: Option<Entry>) -> Option<BlobRef> {
+        self.is_polled = false;
+        let Entry { certificate, tag, has_photos, delivery, answered } = entry?;
+        let id = contributor_id(MachineId::of_node(node, &certificate)?, tag);
+        // One connection is one contributor.
+        let id = self.member.take().map_or(id, |it| it.id);
+        self.member = Some(Present { id, name: self.name.clone(), has_photos, answered });
+        let is_due =
+            self.asked.is_none_or(|(it, at)| it != delivery && at.elapsed() >= FETCH_INTERVAL);
+        let wanted = delivery.filter(|_| is_due && !self.is_fetching)?;
+        (self.asked, self.is_fetching) = (Some((delivery, Instant::now())), true);
+        Some(wanted)
+    }
+}

@@ -1,0 +1,129 @@
+//! A member's own photos. Their features are computed again whenever the files or the host's classes change.
+
+use std::{
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use ffp2p_net::BlobSource;
+use ffp2p_proto::{BlobRef, Hash};
+
+use super::bulletins::{Class, Offer};
+use crate::{
+    config::Given,
+    data::{BackboneId, Hints, Reading, Source, counted, is_container, listed_names},
+    events::{EventSink, notes::progress_notes},
+    features::{FeaturesError, delivery::Delivery},
+    node::JoinError,
+    text::shown_path,
+};
+
+/// How often the files are checked for changes.
+pub(super) const RESCAN: Duration = Duration::from_secs(2);
+
+/// The photos that `--data` names, if any.
+pub(crate) fn folder_to_contribute(given: &Given) -> Result<Option<PathBuf>, JoinError> {
+    let refused = |text: &str| Err(JoinError::Input(text.to_owned()));
+    if given.init.is_some() || given.reading != Reading::default() {
+        return refused("the host of an invitation chooses the settings; give only --data");
+    }
+    match given.data.as_deref().map(str::parse).transpose()? {
+        None => Ok(None),
+        Some(Source::Folder { path }) if is_container(&path) => Ok(Some(path)),
+        Some(Source::Folder { path }) => refused(&format!(
+            "--data: there is no folder {}; name the one that has your photos, in a folder for each class",
+            shown_path(&path)
+        )),
+        Some(_) => refused(
+            "--data: an invitation takes photos; name their folder, as in --data folder:mine",
+        ),
+    }
+}
+
+/// The one blob that a member serves.
+#[derive(Debug, Default)]
+pub(super) struct Shelf(Mutex<Option<(Hash, Bytes)>>);
+
+impl BlobSource for Shelf {
+    fn get(&self, hash: &Hash) -> Option<Bytes> {
+        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        kept.as_ref().filter(|it| it.0 == *hash).map(|it| it.1.clone())
+    }
+}
+
+/// Two numbers side by side would be hard to read.
+fn of_class(count: usize, name: &str) -> String {
+    match name.starts_with(char::is_alphabetic) {
+        true => format!("{count} {name}"),
+        false => format!("{count} of \"{name}\""),
+    }
+}
+
+/// What a delivery depends on.
+type Inputs = (Option<String>, Vec<Class>, BackboneId);
+
+#[derive(Debug)]
+pub(super) struct Photos {
+    folder: PathBuf,
+    shelf: Arc<Shelf>,
+    read: Option<(Inputs, Instant)>,
+    /// The number of photos in the delivery, and that of each class in words.
+    count: usize,
+    by_class: String,
+}
+
+impl Photos {
+    pub(super) fn new(folder: PathBuf, shelf: Arc<Shelf>) -> Self {
+        Self { folder, shelf, read: None, count: 0, by_class: String::new() }
+    }
+
+    pub(super) fn source(&self) -> Source {
+        Source::Folder { path: self.folder.clone() }
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.count
+    }
+
+    /// As in "54 photos (34 ants, 20 bees)".
+    pub(super) fn in_words(&self) -> String {
+        format!("{} ({})", counted(self.count, "photo"), self.by_class)
+    }
+
+    /// Whether [`Photos::deliver`] is due. It then counts as done, so that a failure is not repeated.
+    pub(super) fn take_change(&mut self, offer: &Offer) -> bool {
+        if self.read.as_ref().is_some_and(|it| it.1.elapsed() < RESCAN) {
+            return false;
+        }
+        let stamp = self.source().stamp(&Reading::TO_TEST, &Hints::default());
+        let inputs = (stamp, offer.classes.clone(), offer.backbone.clone());
+        let before = self.read.replace((inputs.clone(), Instant::now()));
+        before.is_none_or(|it| it.0 != inputs)
+    }
+
+    /// Puts a new delivery on the shelf, and returns its name and remarks on the photos that it leaves out.
+    pub(super) fn deliver(
+        &mut self,
+        Offer { classes, backbone, .. }: &Offer,
+        sink: &mut dyn EventSink,
+    ) -> Result<(BlobRef, Vec<String>), FeaturesError> {
+        let ids: Vec<_> = classes.iter().map(|it| it.id.clone()).collect();
+        let names = classes.iter().map(|it| &it.name).chain(classes.iter().map(|it| &it.folder));
+        let names: Vec<_> = names.cloned().collect();
+        let mut watch = progress_notes(sink, "computing features");
+        let (delivery, remarks) =
+            Delivery::of_folder(&self.folder, (&ids, &names), backbone, &mut watch)?;
+        let photos: Vec<_> = delivery.photos().map(|it| it.class).collect();
+        let counts =
+            classes.iter().map(|it| (photos.iter().filter(|id| **id == it.id).count(), &it.name));
+        let counts: Vec<_> =
+            counts.filter(|it| it.0 > 0).map(|(count, name)| of_class(count, name)).collect();
+        (self.count, self.by_class) = (photos.len(), listed_names(&counts));
+        let bytes = Bytes::from(delivery.to_bytes());
+        let blob = BlobRef { hash: Hash::of(&bytes), size: bytes.len() as u64 };
+        *self.shelf.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((blob.hash, bytes));
+        Ok((blob, remarks))
+    }
+}

@@ -1,0 +1,326 @@
+//! What contributors send. It waits in a hidden folder until it is admitted to the classes, because the examples
+//! must not change while a training reads them.
+//!
+//! Rule: every contributor has a bound on the number and the size of its files.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, File},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+};
+
+use ffp2p_files::atomic_file;
+use serde::Serialize;
+
+use super::Contributor;
+use crate::{
+    data::BackboneId,
+    features::{
+        delivery::Delivery,
+        feature_side,
+        pooled::{ENDING, Pooled, pin_backbone, pinned_backbone},
+    },
+    project::{
+        adding::MAX_PHOTOS,
+        classes::{Mark, SPLITS},
+        error::{ProjectError, failed, refused},
+        folder::Project,
+        names::{contributed_name, contributor_of, listed},
+        photos::thumbnail_of,
+        undo::forget_files,
+    },
+    text::thousands,
+};
+
+const MAX_GUEST_PHOTOS: usize = 1_000;
+const MAX_GUEST_BYTES: u64 = 128 << 20;
+/// Digits of a hash that tell photos, or classes, apart.
+const DIGITS: usize = 12;
+const DELIVERY: &str = ".delivery";
+
+/// A photo that a guest has sent and that can be decoded.
+#[derive(Debug)]
+pub(crate) struct CheckedPhoto<'a> {
+    file: &'a [u8],
+    ending: &'static str,
+    thumbnail: Vec<u8>,
+}
+
+/// One of a guest's photos.
+#[derive(Debug, Serialize)]
+pub(crate) struct OwnPhoto {
+    pub(crate) name: String,
+    /// The id of its class.
+    class: String,
+    #[serde(skip)]
+    file: PathBuf,
+    #[serde(skip)]
+    is_waiting: bool,
+}
+
+impl<'a> CheckedPhoto<'a> {
+    /// Browsers convert other formats, so strangers' files reach only two decoders.
+    fn of(file: &'a [u8]) -> Result<Self, ProjectError> {
+        let ending = match file {
+            [0xff, 0xd8, 0xff, ..] => ".jpg",
+            [0x89, b'P', b'N', b'G', ..] => ".png",
+            _ => return refused("this file is neither a JPEG nor a PNG photo; choose another"),
+        };
+        let thumbnail = thumbnail_of(file)
+            .or_else(|_| refused("this photo is damaged or too large; choose another"))?;
+        Ok(Self { file, ending, thumbnail })
+    }
+}
+
+fn digits(bytes: &[u8]) -> String {
+    blake3::hash(bytes).to_hex()[..DIGITS].to_owned()
+}
+
+fn write_synced(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut file = File::create(path)?;
+    file.write_all(bytes).and_then(|()| ffp2p_files::sync::file(&file))
+}
+
+impl Project {
+    /// Decodes a guest's file, which takes a moment and changes nothing.
+    pub(crate) fn check_photo(file: &[u8]) -> Result<CheckedPhoto<'_>, ProjectError> {
+        CheckedPhoto::of(file)
+    }
+
+    pub(super) fn delivered_path(&self, id: &str) -> PathBuf {
+        self.contributors_path().join(format!("{id}.delivered"))
+    }
+
+    /// The ids of the photos in the latest delivery that was admitted, also those that the host has deleted since.
+    fn delivered(&self, id: &str) -> BTreeSet<String> {
+        let text = fs::read_to_string(self.delivered_path(id)).unwrap_or_default();
+        text.lines().map(str::to_owned).collect()
+    }
+
+    fn keep_waiting(&self, name: &str, bytes: &[u8]) -> Result<(), ProjectError> {
+        let folder = self.waiting_path();
+        // The project's own folder is not made again if it was deleted meanwhile.
+        let made = if folder.exists() { Ok(()) } else { fs::create_dir(&folder) };
+        made.and_then(|()| atomic_file::replace(&folder.join(name), bytes)).map_err(failed(&folder))
+    }
+
+    /// The waiting photos, each with its class unless that was deleted. A file's name is `CLASS~PHOTO`.
+    fn waiting_photos(&self) -> Vec<(String, Option<Mark>, PathBuf)> {
+        let (folder, marks) = (self.waiting_path(), self.marks());
+        let of = |file: String| {
+            let (class, photo) = file.split_once('~')?;
+            let class = marks.iter().find(|it| digits(it.id.as_bytes()) == class).cloned();
+            Some((photo.to_owned(), class, folder.join(&file)))
+        };
+        listed(&folder, false).into_iter().filter_map(of).collect()
+    }
+
+    fn waiting_delivery(&self, id: &str) -> Option<Delivery> {
+        Delivery::read(&fs::read(self.waiting_path().join(format!("{id}{DELIVERY}"))).ok()?)
+    }
+
+    pub(crate) fn has_arrivals(&self) -> bool {
+        !listed(&self.waiting_path(), false).is_empty()
+    }
+
+    /// The number of its photos that are not in the classes yet.
+    pub(crate) fn waiting(&self, Contributor { id, .. }: &Contributor) -> usize {
+        let files = listed(&self.waiting_path(), false);
+        let photos = files.iter().filter_map(|it| contributor_of(it.split_once('~')?.1));
+        let features = self.waiting_delivery(id).map_or(0, |delivery| {
+            let known = self.delivered(id);
+            delivery.photos().filter(|it| !known.contains(&it.id)).count()
+        });
+        photos.filter(|it| it == id).count() + features
+    }
+
+    /// Its photos, waiting or not, and the number of all photos in the project.
+    fn own_and_all(&self, id: &str) -> (Vec<OwnPhoto>, usize) {
+        let admitted = self.marks().into_iter().flat_map(|class| {
+            let files = self.files(&class.folder).into_iter();
+            files.map(move |(name, file)| (name, class.id.clone(), file, false))
+        });
+        let waiting = self.waiting_photos().into_iter();
+        let waiting = waiting.filter_map(|(name, class, file)| Some((name, class?.id, file, true)));
+        let all: Vec<_> = admitted.chain(waiting).collect();
+        let (count, own) =
+            (all.len(), all.into_iter().filter(|it| contributor_of(&it.0) == Some(id)));
+        let own =
+            own.map(|(name, class, file, is_waiting)| OwnPhoto { name, class, file, is_waiting });
+        (own.collect(), count)
+    }
+
+    pub(crate) fn photos_of(&self, guest: &Contributor) -> Vec<OwnPhoto> {
+        self.own_and_all(&guest.id).0
+    }
+
+    /// Keeps a guest's photo for the class with this id, and returns its name.
+    pub(crate) fn receive_photo(
+        &self,
+        guest: &Contributor,
+        class: &str,
+        photo: &CheckedPhoto<'_>,
+    ) -> Result<String, ProjectError> {
+        self.class_with_id(class)?;
+        let name = contributed_name(&guest.id, &digits(photo.file), photo.ending);
+        let (own, all) = self.own_and_all(&guest.id);
+        let bytes: u64 = own.iter().map(|it| it.file.metadata().map_or(0, |it| it.len())).sum();
+        match own.iter().find(|it| it.name == name) {
+            Some(same) if same.class == class => return Ok(name),
+            Some(_) => {
+                return refused(
+                    "you have added this photo to another class; remove it there first",
+                );
+            }
+            None if all >= MAX_PHOTOS => {
+                return refused("the project is full; ask the host to make room");
+            }
+            None if own.len() >= MAX_GUEST_PHOTOS
+                || bytes + photo.file.len() as u64 > MAX_GUEST_BYTES =>
+            {
+                let (most, size) = (thousands(MAX_GUEST_PHOTOS as u64), MAX_GUEST_BYTES >> 20);
+                return refused(format!(
+                    "a guest can add {most} photos and {size} MB; remove some first"
+                ));
+            }
+            None => {}
+        }
+        self.keep_waiting(&format!("{}~{name}", digits(class.as_bytes())), photo.file)?;
+        // It is only a cache.
+        let _ = self.keep_thumbnail(&name, &photo.thumbnail);
+        Ok(name)
+    }
+
+    /// The thumbnail of one of its own photos.
+    pub(crate) fn thumbnail_for(
+        &self,
+        guest: &Contributor,
+        photo: &str,
+    ) -> Result<Vec<u8>, ProjectError> {
+        let is_own = contributor_of(photo) == Some(&guest.id)
+            && photo.bytes().all(|it| it.is_ascii_alphanumeric() || b"-. ".contains(&it));
+        if !is_own {
+            return refused(NOT_YOURS);
+        }
+        fs::read(self.thumbnail_path(photo)).or_else(|_| self.thumbnail(photo))
+    }
+
+    /// Deletes one of its own photos for good. During a training, that works only for a waiting one.
+    pub(crate) fn withdraw_photo(
+        &self,
+        guest: &Contributor,
+        photo: &str,
+        is_training: bool,
+    ) -> Result<(), ProjectError> {
+        let Some(own) = self.photos_of(guest).into_iter().find(|it| it.name == photo) else {
+            return refused(NOT_YOURS);
+        };
+        if is_training && !own.is_waiting {
+            return refused(
+                "this photo is being trained on; remove it when the training has ended",
+            );
+        }
+        self.before_change();
+        let hash = fs::read(&own.file).map(|it| *blake3::hash(&it).as_bytes());
+        fs::remove_file(&own.file).map_err(failed(&own.file))?;
+        self.remove_thumbnail(photo);
+        forget_files(&hash.into_iter().collect());
+        Ok(())
+    }
+
+    /// The backbone with which machines compute features. Without a side, the first machine chooses it.
+    pub(crate) fn contributors_backbone(&self, weights: &BackboneId) -> BackboneId {
+        pinned_backbone(&self.photos_path()).unwrap_or_else(|| weights.weights())
+    }
+
+    /// Chooses that backbone to suit the photos that are here, unless there are features already.
+    pub(crate) fn choose_backbone(&self, weights: &BackboneId) -> Result<(), ProjectError> {
+        // Undo may bring features back.
+        let may_have_features = Pooled::find(&self.source()).is_some()
+            || self.has_arrivals()
+            || !self.steps().is_empty();
+        let folder = self.photos_path();
+        if may_have_features && pinned_backbone(&folder).is_some() || !folder.exists() {
+            return Ok(());
+        }
+        let side = self.side_of_photos()?.map(feature_side);
+        let id = side.map(|side| weights.weights().with_stages(side));
+        pin_backbone(&folder, id.as_ref()).map_err(failed(&folder))
+    }
+
+    /// Keeps a machine's delivery, which replaces its earlier ones.
+    pub(crate) fn receive_delivery(
+        &self,
+        machine: &Contributor,
+        bytes: &[u8],
+        weights: &BackboneId,
+    ) -> Result<(), ProjectError> {
+        let Some(delivery) = Delivery::read(bytes) else {
+            return refused("its features cannot be read; install the host's version of ffp2p");
+        };
+        let (wanted, given) = (self.contributors_backbone(weights), delivery.backbone());
+        let (count, (own, all)) = (delivery.photos().count(), self.own_and_all(&machine.id));
+        if count > 0 && *given != wanted {
+            if given.weights() != wanted {
+                return refused(
+                    "its features are of another size than the others'; they are computed again",
+                );
+            }
+            pin_backbone(&self.photos_path(), Some(given)).map_err(failed(self.path()))?;
+        }
+        if all - own.len() + count > MAX_PHOTOS {
+            return refused("the project is full; ask the host to make room");
+        }
+        self.keep_waiting(&format!("{}{DELIVERY}", machine.id), bytes)
+    }
+
+    /// Moves all that waits into the classes. After a crash on the way, the next call completes it.
+    pub(crate) fn admit_arrivals(&self) -> Result<(), ProjectError> {
+        if !self.has_arrivals() {
+            return Ok(());
+        }
+        self.before_change();
+        for (photo, class, file) in self.waiting_photos() {
+            if let Some(class) = class {
+                let to = self.class_path(SPLITS[0], &class.folder);
+                fs::create_dir_all(&to)
+                    .and_then(|()| fs::rename(&file, to.join(photo)))
+                    .map_err(failed(&to))?;
+            }
+        }
+        for name in listed(&self.waiting_path(), false) {
+            let id = name.strip_suffix(DELIVERY).filter(|id| self.contributor(id).is_some());
+            if let Some((id, delivery)) = id.and_then(|id| Some((id, self.waiting_delivery(id)?))) {
+                self.admit(id, &delivery).map_err(failed(&self.photos_path()))?;
+            }
+            let file = self.waiting_path().join(name);
+            fs::remove_file(&file).map_err(failed(&file))?;
+        }
+        Ok(())
+    }
+
+    /// Adds the new photos and removes those that the machine has no more. The host's changes to the others stay.
+    fn admit(&self, id: &str, delivery: &Delivery) -> io::Result<()> {
+        let (known, marks) = (self.delivered(id), self.marks());
+        let class = |class: &str| marks.iter().find(|it| it.id == class);
+        let photos =
+            delivery.photos().filter_map(|it| Some((it.id.clone(), (class(it.class)?, it))));
+        let photos: BTreeMap<_, _> = photos.collect();
+        let (own, all) = self.own_and_all(id);
+        let names: BTreeSet<_> = photos.keys().map(|it| contributed_name(id, it, ENDING)).collect();
+        own.iter()
+            .filter(|it| !names.contains(&it.name))
+            .try_for_each(|it| fs::remove_file(&it.file))?;
+        let new = photos.iter().filter(|it| !known.contains(it.0));
+        for (photo, (class, it)) in new.take(MAX_PHOTOS.saturating_sub(all - own.len())) {
+            let folder = self.class_path(SPLITS[usize::from(it.is_test)], &class.folder);
+            fs::create_dir_all(&folder)?;
+            write_synced(&folder.join(contributed_name(id, photo, ENDING)), it.features)?;
+        }
+        let list: Vec<_> = photos.into_keys().collect();
+        atomic_file::replace(&self.delivered_path(id), list.join("\n").as_bytes())
+    }
+}
+
+const NOT_YOURS: &str = "that is not one of your photos; choose one from your list";

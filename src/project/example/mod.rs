@@ -1,0 +1,67 @@
+//! A project to try at once: drawn shapes, so small that they train on pixels in seconds, without a download.
+
+use std::{f32::consts::TAU, fs};
+
+use super::{
+    error::{ProjectError, failed},
+    folder::{Project, Projects},
+};
+use crate::data::png_file;
+
+const NAME: &str = "Shapes";
+const SIDE: usize = 28;
+const PER_CLASS: u8 = 60;
+/// Points of a pixel that are tested each way, for smooth edges.
+const SUBPIXELS: usize = 3;
+
+/// Whether a point at this angle and distance from the centre lies in a shape of radius 1.
+type Outline = fn(f32, f32) -> bool;
+
+const CLASSES: [(&str, Outline); 3] = [
+    ("circle", |_, distance| distance < 0.85),
+    ("triangle", |angle, distance| {
+        distance * libm::cosf(angle.rem_euclid(TAU / 3.0) - TAU / 6.0) < 0.55
+    }),
+    ("cross", |angle, distance| {
+        let [x, y] = [libm::cosf(angle), libm::sinf(angle)].map(|it| (distance * it).abs());
+        x.min(y) < 0.25 && x.max(y) < 1.0
+    }),
+];
+
+/// A dark shape of any colour, size and place, slightly turned, on a light ground.
+fn picture(class: &str, outline: Outline, number: u8) -> Vec<u8> {
+    let random = blake3::hash(&[class.as_bytes(), &[number]].concat());
+    let draw = |at: usize| f32::from(random.as_bytes()[at]) / 255.0;
+    let (radius, turn) = (8.0 + 3.0 * draw(0), TAU / 4.0 + 0.6 * (draw(1) - 0.5));
+    let centre = [2, 3].map(|at| SIDE as f32 / 2.0 + 4.0 * (draw(at) - 0.5));
+    let coverage = |pixel: usize| {
+        let is_inside = |point: &usize| {
+            let at =
+                |whole: usize, part: usize| whole as f32 + (part as f32 + 0.5) / SUBPIXELS as f32;
+            let x = at(pixel % SIDE, point % SUBPIXELS) - centre[0];
+            let y = at(pixel / SIDE, point / SUBPIXELS) - centre[1];
+            outline(libm::atan2f(y, x) + turn, libm::hypotf(x, y) / radius)
+        };
+        (0..SUBPIXELS * SUBPIXELS).filter(is_inside).count() as f32 / (SUBPIXELS * SUBPIXELS) as f32
+    };
+    let covered: Vec<f32> = (0..SIDE * SIDE).map(coverage).collect();
+    let plane = |channel: usize| {
+        let (ink, ground) = (20.0 + 150.0 * draw(4 + channel), 225.0 + 30.0 * draw(7 + channel));
+        covered.iter().map(move |share| (ground + share * (ink - ground)) as u8)
+    };
+    png_file([3, SIDE, SIDE], &(0..3).flat_map(plane).collect::<Vec<_>>()).unwrap_or_default()
+}
+
+impl Projects {
+    pub(crate) fn create_example(&self) -> Result<Project, ProjectError> {
+        let project = self.create_numbered(NAME)?;
+        for (class, outline) in CLASSES {
+            let folder = project.class_path("train", &project.add_class(class)?);
+            for number in 1..=PER_CLASS {
+                let file = folder.join(format!("{class}-{number:02}.png"));
+                fs::write(&file, picture(class, outline, number)).map_err(failed(&file))?;
+            }
+        }
+        Ok(project)
+    }
+}

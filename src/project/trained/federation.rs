@@ -1,0 +1,73 @@
+//! The settings of a tuning in which some machines keep their photos, and so train on them themselves.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    config::Given,
+    features::pooled::is_features,
+    project::{
+        error::{ProjectError, refused},
+        folder::Project,
+    },
+    spec::{Placement, tuning_effort},
+};
+
+/// A machine with fewer photos could not fill a batch after its test photos are held out.
+const MIN_PHOTOS: usize = 24;
+const BATCHES: [usize; 2] = [16, 32];
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Federation {
+    /// The ids of the contributors that take part, besides the host.
+    machines: Vec<String>,
+    side: usize,
+    batch_size: usize,
+    epoch_steps: u64,
+}
+
+impl Project {
+    /// Whether any photo stayed on its machine.
+    pub(crate) fn has_remote_photos(&self) -> bool {
+        self.classes().iter().flat_map(|it| &it.photos).any(|it| is_features(it))
+    }
+
+    /// Plans a tuning with those of the contributors in `present` that have enough photos.
+    pub(crate) fn federation(&self, present: &[String]) -> Result<Federation, ProjectError> {
+        let classes = self.classes();
+        let here = classes.iter().flat_map(|it| &it.photos).filter(|it| !is_features(it)).count();
+        let counts = self.contributed().into_iter().map(|it| (it.0, it.1.values().sum::<usize>()));
+        let (machines, counts): (Vec<_>, Vec<_>) =
+            counts.filter(|(id, count)| present.contains(id) && *count >= MIN_PHOTOS).unzip();
+        if here < MIN_PHOTOS {
+            return refused(format!(
+                "to tune, this machine needs {MIN_PHOTOS} photos of its own; add some"
+            ));
+        }
+        if machines.is_empty() {
+            return refused(format!(
+                "tuning needs the machines that have the other photos, at least {MIN_PHOTOS} each; invite them, or take their photos out"
+            ));
+        }
+        let fewest = counts.iter().copied().fold(here, usize::min);
+        let batch_size = BATCHES[usize::from(fewest >= 2 * MIN_PHOTOS)];
+        let trained = (here + counts.iter().sum::<usize>()) * 9 / 10;
+        let side = tuning_effort(self.photo_side()?, trained as u32).0;
+        let epoch_steps = (trained / batch_size).next_multiple_of(machines.len() + 1) as u64;
+        Ok(Federation { machines, side, batch_size, epoch_steps })
+    }
+}
+
+impl Federation {
+    pub(crate) fn machines(&self) -> &[String] {
+        &self.machines
+    }
+
+    /// Each machine trains one branch of every chapter.
+    pub(super) fn apply(&self, given: &mut Given) {
+        given.reading.image_size = Some(self.side);
+        given.settings.placement = Some(Placement::Federated);
+        given.settings.branches = u16::try_from(self.machines.len() + 1).ok();
+        given.settings.batch_size = Some(self.batch_size);
+        given.settings.epoch_steps = Some(self.epoch_steps);
+    }
+}
