@@ -189,6 +189,16 @@ impl Model {
     }
 
     pub(crate) fn write(&self, path: &Path, format: FileKind) -> Result<(), ModelError> {
+        self.write_ordered(path, format, &[])
+    }
+
+    /// A web page lists and colours the classes in the order of these names.
+    pub(crate) fn write_ordered(
+        &self,
+        path: &Path,
+        format: FileKind,
+        order: &[String],
+    ) -> Result<(), ModelError> {
         let io = |source| ModelError::Io { path: path.display().to_string(), source };
         format.check(&self.spec).map_err(io)?;
         let (network, metadata) = (&self.network, self.metadata(&self.hash().to_string()));
@@ -200,7 +210,7 @@ impl Model {
             FileKind::Safetensors => write_safetensors(file, network.tensor_views(), &metadata),
             FileKind::Onnx => file.write_all(&onnx()?),
             FileKind::Npz => write_npz(file, &network.tensor_views(), &metadata),
-            FileKind::Html => write_web_page(file, &onnx()?),
+            FileKind::Html => write_web_page(file, &onnx()?, path, order),
             FileKind::Timm => write_timm(file, network, &metadata),
         };
         output_file::replace_with(path, fill).map_err(io)

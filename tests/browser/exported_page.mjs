@@ -216,6 +216,12 @@ async function table(browser) {
   const row = (at) => [(at * 37) % 11, 1000 + ((at * 211) % 1900), `"${cities[at % 5]}"`, 'abc'[(at + (at % 7) + (at % 5) * 2) % 3]].join(',');
   write('rows.csv', ['hidden,price,lastElementChild,label', ...range(200).map(row)].join('\n'));
   const model = train('table', 'csv:rows.csv', '--epochs=5');
+  for (const [stem, title] of [['<i>Städte &amp; co', '<i>Städte &amp; co'], ['model', 'a, b or c?']]) {
+    ffp2p('export', `${model}.safetensors`, `--out=${stem}.html`);
+    const named = await opened(browser, stem);
+    check(await named.title() === title && await named.locator('h1').textContent() === title, `${stem}.html is called ${title}`);
+    await named.close();
+  }
   const page = await opened(browser, model);
   for (const [small, price, city, expected = EXACT] of [
     ...cities.map((city) => ['3', '1500', city]),

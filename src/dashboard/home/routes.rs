@@ -36,7 +36,7 @@ use crate::{
     dashboard::{HOME, asset},
     data::{MAX_FILE, Questions},
     ff::Inline,
-    model::{Model, Prediction, UNLIKE},
+    model::{FileKind, Model, Prediction, UNLIKE},
     project::Project,
     store::kept::listing::{find_saved, saved_runs},
 };
@@ -204,7 +204,9 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
     } else if asked.format == "zip" {
         session.project(&asked.project, asked.id.as_deref())?.write_zip(&path)?;
     } else {
-        session.model(&session.project(&asked.project, asked.id.as_deref())?)?.save(&path)?;
+        let project = session.project(&asked.project, asked.id.as_deref())?;
+        let order: Vec<_> = project.classes().into_iter().map(|it| it.name).collect();
+        session.model(&project)?.write_ordered(&path, FileKind::of(&path), &order)?;
     }
     Ok((File::open(path).map_err(failed)?, folder))
 }

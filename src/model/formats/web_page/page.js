@@ -24,6 +24,7 @@ addEventListener('unhandledrejection', (event) => {
 const metadata = await call({ model: $('model').textContent });
 const classes = JSON.parse(metadata['ffp2p.classes']);
 const table = JSON.parse(metadata['ffp2p.table'] ?? 'null');
+drawHeading(classes);
 
 /** Counts the questions, so that a slow answer is never shown for a later question. */
 let asked = 0;
@@ -41,9 +42,9 @@ async function ask(name, input) {
   const ranked = (await call({ name, input })).map((share, label) => [classes[label], share]).sort((a, b) => b[1] - a[1]);
   if (own !== asked) return;
   const percent = (share) => `${(100 * share).toFixed(1)} %`;
-  $('status').textContent = `${ranked[0][0]}, ${percent(ranked[0][1])}`;
+  $('status').replaceChildren(inClassColour(make('span', { className: 'answer' }, ranked[0][0]), ranked[0][0]), `, ${percent(ranked[0][1])}`);
   $('bars').replaceChildren(...ranked.slice(0, 10).map(([label, value]) =>
-    make('li', {}, make('span', {}, label), make('meter', { value, ariaHidden: 'true' }), percent(value))));
+    inClassColour(make('li', {}, make('span', {}, label), make('progress', { value, ariaHidden: 'true' }), percent(value)), label)));
 }
 
 /** The longer side of the picture that is shown, at most. */
