@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 
@@ -68,6 +68,7 @@ async function exported(browser, file, ask) {
   const page = await browser.newPage({ offline: true });
   await page.goto(pathToFileURL(file).href);
   await shows(page, 'status', 'It knows', 'the exported page opens without a network');
+  check(await page.title() === basename(file, '.html') && await page.locator('#classes li').count() === 2, 'it has the name of its file, and lists its classes');
   await ask(page);
   const answer = await best(page);
   await accessible(page, 'light');

@@ -161,6 +161,7 @@ async function truth(page) {
 async function sharing(page) {
   const rows = Array.from({ length: 200 }, (_, at) => `${at % 50},${at % 7},${at % 50 < 25 ? 'pass' : 'fail'}`);
   await drop(page, '#title', [write('marks.csv', ['mark,age,label', ...rows].join('\n'))]);
+  await shows(page, 'title', 'marks', 'a dropped table names its project');
   await train(page, 'Train');
   check(!isFound(), 'Train is private');
   await shows(page, 'share-words', 'the rows of the table', 'the page says what sharing gives away');
@@ -187,39 +188,39 @@ async function sharing(page) {
   await shows(page, 'share-words', 'Sharing lets anybody on this network fetch', 'the lock is removed');
   check(!isFound(), 'sharing can be ended');
   await share();
-  ffp2p(['projects', 'label', 'My project', 'age']);
+  ffp2p(['projects', 'label', 'marks', 'age']);
   await shows(page, 'share-state', 'The sharing has ended: the project was changed', 'a change ends it');
-  ffp2p(['projects', 'label', 'My project', 'label']);
+  ffp2p(['projects', 'label', 'marks', 'label']);
   await click(page, 'Train and share');
   await shows(page, 'share-state', 'Shared on this network.', 'a training can be shared from its start');
   await click(page, 'End sharing');
   await shows(page, 'phase', 'Trained: ', 'and ends privately');
   await share();
   const secret = { FFP2P_SECRET: 'from the environment' };
-  await page.goto(`${await start(secret)}#My%20project`);
+  await page.goto(`${await start(secret)}#marks`);
   await shows(page, 'share-state', 'Private', 'it is private after a restart');
   await share();
   check(!isFound() && isFound(secret), 'the secret of the environment locks it');
   await click(page, 'Train again');
   await shows(page, 'share-state', 'another training began', 'sharing does not extend to the next training');
   await until(page, 'that ends', () => document.getElementById('stop').hidden);
-  writeFileSync(join(projects, 'My project/settings.json'), '{"secret":"cut');
+  writeFileSync(join(projects, 'marks/settings.json'), '{"secret":"cut');
   await shows(page, 'share-words', 'settings.json cannot be read', 'damaged settings are named');
   check(await page.locator('#share').isDisabled() && !isFound(secret), 'and nothing is shared');
 }
 
 async function deleting(page) {
-  const models = (wanted, sentence) => until(page, sentence, (wanted) => [...document.querySelectorAll('#models strong')].map((it) => it.textContent).join() === wanted, wanted);
+  const models = (wanted, sentence) => until(page, sentence, (wanted) => [...document.querySelectorAll('#projects li:has([download]) .name, #models strong')].map((it) => it.textContent).join() === wanted, wanted);
   ffp2p(['train', `--data=folder:${join(projects, 'Bugs/photos')}`, '--epochs=1']);
   check(ffp2p(['runs', '--json']).stdout.includes('"kept"'), 'a command has stored a run of the project');
   await page.reload();
-  await models('Bugs,My project', 'each project has one model');
+  await models('Bugs,marks', 'each project has one model');
   await click(page, 'Delete Bugs');
-  await models('My project', 'a deleted project has none');
+  await models('marks', 'a deleted project has none');
   check(!ffp2p(['runs', '--json']).stdout.includes('"kept"') && readdirSync(join(projects, '.runs')).length === 1, 'and no store');
   await picture(page, join(out, 'projects-deleted.png'), DESKTOP);
   await click(page, 'Undo the deletion of Bugs');
-  await models('Bugs,My project', 'Undo brings it back');
+  await models('Bugs,marks', 'Undo brings it back');
   for (const args of [['rm', 'Bugs'], ['undo']]) ffp2p(['projects', ...args]);
   check(existsSync(join(projects, 'Bugs/model.safetensors')), 'and so does projects undo');
   await page.reload();

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 
+import './home_logic.test.mjs';
 import { History, read } from '../../src/dashboard/page/history.js';
 import { fraction, link, tally, UNKNOWN } from '../../src/dashboard/page/run_state.js';
 

@@ -8,6 +8,8 @@ import { count, percent } from './format.js';
 
 const MAX_CLASSES = 20;
 const MAX_LISTED = 10;
+/** Letters that fit above the columns without being turned. */
+const HEADING_ROOM = 30;
 
 let drawn = {};
 
@@ -36,7 +38,7 @@ function content(text, label, choose) {
 function table(rows, name, choose) {
   const result = document.createElement('table');
   result.className = 'confusion';
-  result.classList.toggle('tall', rows.some((_, at) => name(at).length > 3));
+  result.classList.toggle('tall', rows.some((_, at) => name(at).length > Math.max(3, HEADING_ROOM / rows.length)));
   result.createCaption().textContent = 'Rows: true class. Columns: predicted class.';
   const head = result.createTHead().insertRow();
   head.append(document.createElement('td'), ...rows.map((_, at) => heading(name(at), 'col')));

@@ -72,12 +72,12 @@ function plot(id, { names, theme, data, x, log, show }) {
 
 let drawn = {};
 
-/** Draws both charts, if there is anything new in them. */
-export function curves(state, { theme }) {
+/** Draws both charts, if there is anything new in them. `isPlain` leaves out the terms of the trade. */
+export function curves(state, { theme, isPlain }) {
   const now = { state, theme, evals: state.evals.length, done: state.done };
   const other = drawn.state !== state || drawn.theme !== theme;
-  if (state.evals.length > 0 && (other || drawn.evals !== now.evals)) accuracy(state, theme);
-  if (state.done > 0 && (other || drawn.done !== now.done)) loss(state, theme);
+  if (state.evals.length > 0 && (other || drawn.evals !== now.evals)) accuracy(state, theme, isPlain);
+  if (state.done > 0 && (other || drawn.done !== now.done)) loss(state, theme, isPlain);
   if (state.evals.length === 0) clear('accuracy', state.run ? 'No test yet: one follows each epoch.' : '');
   if (state.done === 0) clear('loss', state.run ? 'No chapter is done yet.' : '');
   drawn = now;
@@ -89,9 +89,9 @@ function clear(id, text) {
   charts.delete(id);
 }
 
-function accuracy(state, theme) {
+function accuracy(state, theme, isPlain) {
   const { evals } = state;
-  const scores = SCORES.filter(([field]) => evals.some((one) => one[field] !== undefined));
+  const scores = isPlain ? [['softmax_accuracy', 'right']] : SCORES.filter(([field]) => evals.some((one) => one[field] !== undefined));
   const data = [evals.map((one) => one.epoch), ...scores.map(([field]) => evals.map((one) => one[field] ?? null))];
   const last = evals.at(-1);
   const best = evals.reduce((top, one) => (one.softmax_accuracy > top.softmax_accuracy ? one : top));
@@ -99,22 +99,22 @@ function accuracy(state, theme) {
     ? ', the best so far' : `; the best was ${percent(best.softmax_accuracy, 1)} after epoch ${best.epoch}`;
   setText(document.getElementById('accuracy-words'), `${percent(last.softmax_accuracy, 1)} after epoch ${last.epoch}${more}`);
   const digits = Math.min(...data.slice(1).flat().filter((one) => one !== null)) > 0.95 ? 1 : 0;
-  plot('accuracy', { names: scores.map(([, name]) => name), theme, data, x: 'epoch', show: (value) => percent(value, digits) });
+  plot('accuracy', { names: scores.map(([, name]) => name), theme, data, x: isPlain ? 'pass' : 'epoch', show: (value) => percent(value, digits) });
 }
 
-function loss(state, theme) {
+function loss(state, theme, isPlain) {
   const { chapters, losses, places } = state;
   const end = Math.min(chapters, Math.max(...state.front) + 1);
   // Zero cannot be drawn on a logarithmic axis.
   const lines = places.map((_, shard) =>
     Array.from(losses.subarray(shard * chapters, shard * chapters + end), (value) => (value > 0 ? value : null)));
   if (lines.every((line) => line.every((value) => value === null))) return clear('loss', 'The losses are not known.');
-  const names = places.map((_, shard) => `layer ${place(state, shard)}`);
+  const names = places.map((_, shard) => `layer ${isPlain ? shard + 1 : place(state, shard)}`);
   const latest = lines.map((line) => line.findLast((value) => value !== null) ?? null);
   const worst = latest.indexOf(Math.max(...latest));
   setText(document.getElementById('loss-words'), `Mean of each chapter; now ${latest[worst].toPrecision(2)} at most, in ${names[worst]}`);
   const data = [Array.from({ length: end }, (_, chapter) => chapter), ...lines];
-  plot('loss', { names, theme, data, x: 'chapter', log: true, show: (value) => String(Number(value.toPrecision(2))) });
+  plot('loss', { names, theme, data, x: isPlain ? 'round' : 'chapter', log: true, show: (value) => String(Number(value.toPrecision(2))) });
 }
 
 /** Keeps the charts as wide as their boxes. */

@@ -2,21 +2,33 @@
 
 import { address, naming } from './api.js';
 import { record } from './camera.js';
+import { classColour, coloured } from './class_colours.js';
+import { origin } from './contributors.js';
 import { $, button, freeName, hint, keyed, make, refill } from './dom.js';
+import { explained } from './explained.js';
 import { chosen } from './files.js';
+import { fill } from './parts.js';
+import { drawRows } from './table_rows.js';
 import { count } from '../format.js';
 
-const FIRST_SHOWN = 14;
-const MORE_SHOWN = 140;
+/** Tiles in a row. The last tile is the button that shows more. */
+const ROW = 8;
+const MORE_SHOWN = 18 * ROW;
+/** The rows of each class that fit on a screen, by the number of classes. More classes have one. */
+const ROWS = [3, 3, 3, 2];
+export const narrow = matchMedia('(max-width: 38rem)');
 
-export const thumbnail = (project, photo) =>
-  make('img', { src: address('thumbnail', { ...naming(project), photo }), alt: photo, title: photo, loading: 'lazy' });
+export function thumbnail(project, photo) {
+  const { isRemote, words } = origin(project.shown, photo);
+  return isRemote ? make('span', { className: 'remote icon laptop', role: 'img', ariaLabel: words, title: words })
+    : make('img', { src: address('thumbnail', { ...naming(project), photo }), alt: words, title: words, loading: 'lazy' });
+}
 
 // By project: the card of each class. A card is made once, so a redraw disturbs neither typing nor a click.
 const cards = new WeakMap();
 
 function card(project, id) {
-  let [name, photos, limit, renames] = ['', [], FIRST_SHOWN, 0];
+  let [name, photos, extra, renames] = ['', [], 0, 0];
   const own = () => ({ class: name, class_id: id });
   const rename = async () => {
     const typed = field.value;
@@ -39,19 +51,30 @@ function card(project, id) {
   const [number, empty, list] = [hint(''), make('p', { className: 'hint empty' }, 'Drop photos here'), make('ul', { className: 'photos' })];
   const [camera, deletion] = [button('Camera', '', () => record(name, save)), button('Delete', '', remove)];
   const more = button('Show more', '', () => {
-    limit += MORE_SHOWN;
+    extra += MORE_SHOWN;
     drawClasses(project);
   });
-  const item = keyed(`${project.id} ${id}`, make('li', { className: 'class' }, make('div', { className: 'row' }, field, number), empty, list,
-    make('div', { className: 'row' }, make('label', { className: 'open' }, 'Add photos', files), camera, more, deletion)));
+  [camera.className, deletion.className, more.className] = ['icon camera', 'icon bin bare quiet', 'more'];
+  deletion.title = 'Delete the class';
+  const tiles = make('div', { className: 'tiles' }, list, more);
+  const item = keyed(`${project.id} ${id}`, make('li', { className: 'class card' }, make('div', { className: 'naming' }, field, number),
+    make('div', { className: 'sources' }, make('label', { className: 'open icon photo' }, 'Add', files), camera, deletion), empty, tiles));
   item.dataset.class = id;
-  return (now) => {
+  return (now, position) => {
     if (renames === 0 && field.value === name && name !== now.name) field.value = now.name;
-    ({ name, photos } = now);
-    const labels = [[field, 'Name of the class'], [files, 'Add photos to'], [camera, 'Camera for'], [more, 'Show more of'], [deletion, 'Delete the class']];
+    // Photos that have just arrived come first, and those without a picture last.
+    const [known, present] = [new Set(photos), new Set(now.photos)];
+    const all = [...now.photos.filter((it) => !known.has(it)), ...photos.filter((it) => present.has(it))];
+    [name, photos] = [now.name, all.sort((a, b) => a.endsWith('.features') - b.endsWith('.features'))];
+    const room = extra + ROW * (narrow.matches ? 1 : ROWS[project.shown.classes.length] ?? 1);
+    const limit = photos.length > room ? room - 1 : room;
+    coloured(item, classColour(position));
+    field.readOnly = deletion.hidden = Boolean(project.shown.joined);
+    more.textContent = `+${photos.length - limit}`;
+    const labels = [[field, 'Name of the class'], [files, 'Add photos to'], [camera, 'Camera for'], [more, `${more.textContent}: show more of`], [deletion, 'Delete the class']];
     for (const [control, words] of labels) control.ariaLabel = `${words} ${name}`;
     number.textContent = count(photos.length, 'photo');
-    [empty.hidden, list.hidden] = [photos.length > 0, photos.length === 0];
+    [empty.hidden, tiles.hidden] = [photos.length > 0, photos.length === 0];
     if (photos.length <= limit && document.activeElement === more) item.focus({ preventScroll: true });
     more.hidden = photos.length <= limit;
     refill(list, photos.slice(0, limit).map(photo));
@@ -64,14 +87,18 @@ export function drawClasses(project) {
   if (!cards.has(project)) $('classes').replaceChildren();
   const updates = new Map((table ? [] : classes).map(({ id }) => [id, cards.get(project)?.get(id) ?? card(project, id)]));
   cards.set(project, updates);
-  refill($('classes'), [...updates].map(([id, update]) => update(project.classOf(id))));
-  for (const id of ['add-class', 'choose-folder', 'drop-hint']) $(id).hidden = Boolean(table);
-  $('add-class').onclick = () => project.change('add-class', () => ({ name: freeName('Class', project.shown.classes.map((it) => it.name)) }));
+  refill($('classes'), [...updates].map(([id, update], position) => update(project.classOf(id), position)));
+  $('classes').hidden = $('choose-folder').hidden = Boolean(table);
+  $('add-class').hidden = Boolean(table || project.shown.joined);
+  $('drop-hint').hidden = Boolean(table) || classes.some((it) => it.photos.length > 0);
+  $('add-class').onclick = () => project.change('add-class', () => ({ name: freeName('Class', project.shown.classes.map((it) => it.name)) }))
+    .then(() => $('classes').scrollTo({ top: $('classes').scrollHeight }));
   $('folders').onchange = $('archives').onchange = ({ target }) => project.add(null, chosen(target));
   $('table').hidden = !table;
   if (!table) return;
   refill($('label'), table.columns.map((name, at) => keyed(at, new Option(name, name))));
   $('label').value = table.label;
   $('label').onchange = () => project.change('set-label', { column: $('label').value });
-  $('found').textContent = table.found;
+  fill('found', explained(table.found));
+  drawRows(table, project.shown.model?.classes ?? []);
 }

@@ -2,6 +2,8 @@
 //
 // Rule: children are appended as nodes or as text, so a name can never become markup.
 
+import { explained } from './explained.js';
+
 export const $ = (id) => document.getElementById(id);
 
 /** An element with these properties. Children that are false or null are left out. */
@@ -18,7 +20,7 @@ export const button = (text, label, onclick) => make('button', { type: 'button',
 
 export function trouble(text) {
   $('trouble').hidden = !text;
-  $('trouble-words').textContent = text;
+  $('trouble-words').replaceChildren(...explained(text));
 }
 
 /** Names the thing that a list's item stands for. */

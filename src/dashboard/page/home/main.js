@@ -1,12 +1,19 @@
 // The entry point of the home page: shows the view that the address names, and routes dropped files.
 
 import { ask } from './api.js';
-import { drawClasses } from './classes.js';
+import { drawBench, startBench } from './bench.js';
+import { drawClasses, narrow } from './classes.js';
+import { drawContributors } from './contributors.js';
+import { startCopying } from './copying.js';
 import { $, trouble } from './dom.js';
 import { dropped, guarded, interrupted } from './files.js';
-import { create, drawOverview, drawRuns, link, overviewPulse } from './overview.js';
+import { drawInvitation, drawJoined } from './invitation.js';
+import { create, drawOverview, link, overviewPulse } from './overview.js';
 import { Project } from './project.js';
-import { drawReview } from './review.js';
+import { nameOf } from './project_name.js';
+import { drawReview, score } from './review.js';
+import { drawRuns, startRuns } from './runs.js';
+import { drawScores } from './scores.js';
 import { drawTraining } from './training.js';
 import { drawTrying, stopTrying, tryPhoto } from './trying.js';
 import { drawUndo } from './undo.js';
@@ -25,9 +32,14 @@ function draw(shown) {
     $('title').textContent = shown.name;
     document.title = `${shown.name} - ffp2p`;
   }
-  $('about').textContent = `Everything is saved as you go, in ${shown.shown.folder}`;
+  $('folder').textContent = shown.shown.folder;
   for (const part of [drawClasses, drawReview, drawTraining, drawTrying]) part(shown);
-  drawUndo(() => shown.shown.undo, (action, fields) => shown.change(action, fields));
+  const change = (action, fields) => shown.change(action, fields);
+  for (const part of [drawInvitation, drawContributors]) part(shown.shown, change);
+  drawJoined(shown.shown, () => ask('', 'leave').then(() => shown.refresh()));
+  drawScores(shown, score(shown) !== null);
+  drawUndo(() => shown.shown.undo, change);
+  drawBench();
 }
 
 async function show() {
@@ -37,15 +49,17 @@ async function show() {
   stopTrying();
   trouble('');
   $('recorder').close();
+  $('poster').close();
+  $('exposure').textContent = '';
   $('added').textContent = '';
   $('project').hidden = true;
-  $('overview').hidden = Boolean(name);
+  $('overview').hidden = $('start').hidden = Boolean(name);
   $('back').hidden = !name;
   $('title').textContent = name || TITLE;
   $('title').focus();
-  $('about').textContent = 'Give examples of each class, train, and try the model. Nothing is sent to the internet.';
   document.title = name ? `${name} - ffp2p` : 'ffp2p';
-  await (project ? project.refresh() : Promise.all([drawOverview(), drawRuns()]));
+  drawRuns();
+  await (project ? project.refresh() : drawOverview());
 }
 
 /** Shows what other tabs and the terminal have changed. */
@@ -65,10 +79,15 @@ async function follow() {
   trouble(`There is no project ${own.name} any more: it was ${own.id ? '' : 'renamed or '}deleted.`);
 }
 
-async function openNew() {
-  history.pushState(null, '', link(await create($('new-name').value)));
-  $('new-name').value = '';
+async function open(name) {
+  history.pushState(null, '', link(name));
   await show();
+}
+
+async function openNew(suggested) {
+  const name = await create($('new-name').value, suggested);
+  $('new-name').value = '';
+  await open(name);
 }
 
 const zoneOf = (target) => target.closest?.('.class, #try') ?? document.body;
@@ -84,13 +103,13 @@ addEventListener('drop', async (event) => {
   event.preventDefault();
   unmark();
   const zone = zoneOf(event.target);
-  if (zone.id === 'try') return tryPhoto(project, event.dataTransfer.files[0]);
+  if (zone.id === 'try' && project.shown.model) return tryPhoto(project, event.dataTransfer.files[0]);
   const [target, hadFiles] = [project, event.dataTransfer.files.length > 0];
   const files = await guarded({}, () => dropped(event.dataTransfer));
   if (files.length === 0) return hadFiles && trouble('Nothing was added: there are only hidden files, or none.');
   const isLoose = ({ path = '', file }) => !path.includes('/') && file.type?.startsWith('image/');
   const hasClass = zone.dataset.class !== undefined;
-  if (!target) await openNew();
+  if (!target) await openNew(files.every(isLoose) ? '' : nameOf(files));
   if (!hasClass && files.every(isLoose)) return trouble('Drop single photos on the class that they belong to.');
   await (target ?? project).add(zone.dataset.class ?? null, files);
 });
@@ -99,7 +118,11 @@ $('new').addEventListener('submit', (event) => {
   event.preventDefault();
   openNew();
 });
-$('look').addEventListener('click', drawRuns);
+$('example').addEventListener('click', async () => {
+  $('example').disabled = true;
+  await open(await ask('', 'example').finally(() => ($('example').disabled = false)));
+  if (project) project.isExample = true;
+});
 $('trouble-close').addEventListener('click', () => trouble(''));
 // Handlers do not catch refusals: they all end here.
 addEventListener('unhandledrejection', (event) => {
@@ -108,8 +131,11 @@ addEventListener('unhandledrejection', (event) => {
   trouble(event.reason.message);
 });
 addEventListener('hashchange', show);
-darkness.addEventListener('change', () => project?.refresh());
+for (const medium of [darkness, narrow]) medium.addEventListener('change', () => project?.refresh());
 startCurves();
+startBench();
+startCopying();
+startRuns((name) => (name ? open(name) : drawOverview()));
 show();
 interrupted().then((text) => text && trouble(text));
 for (;;) {

@@ -1,22 +1,32 @@
-// The first view: projects, the runs on this network, and the models kept here.
+// The first view: the projects, and the models of other runs.
 
 import { address, ask, change } from './api.js';
+import { classColour, stripes } from './class_colours.js';
 import { $, button, freeName, hint, keyed, make, refill, trouble } from './dom.js';
+import { UNNAMED } from './project_name.js';
+import { drawHelping } from './runs.js';
 import { count } from '../format.js';
 
 export const link = (name) => `#${encodeURIComponent(name)}`;
 
-const orElse = (items, text) => (items.length > 0 ? items : [make('li', {}, hint(text))]);
+const FORMATS = [['html', 'Web page'], ['onnx', 'ONNX'], ['safetensors', 'Safetensors']];
 
-/** Makes a project with two empty classes, and returns its name. */
-export async function create(typed) {
-  const taken = (await ask('', 'overview')).projects.map((it) => it.name);
-  const name = await ask('', 'create', { name: typed.trim() || freeName('My project', taken, 0) });
+export const freeProjectName = async (stem) => freeName(stem, (await ask('', 'overview')).projects.map((it) => it.name), 0);
+
+/** Makes a project with two empty classes, and returns its name. `suggested` counts if nothing was typed and the program accepts it. */
+export async function create(typed, suggested) {
+  const named = async (stem) => ask('', 'create', { name: await freeProjectName(stem) });
+  const name = await (typed.trim() ? ask('', 'create', { name: typed.trim() }) : named(suggested || UNNAMED).catch(() => named(UNNAMED)));
   for (const number of [1, 2]) await change(name, 'add-class', { name: `Class ${number}` });
   return name;
 }
 
-function item({ name, id, classes, photos, table, trained, process, shared }) {
+function downloads(source, name) {
+  const download = ([format, words]) => make('a', { href: address('download', { ...source, format }), download: `${name}.${format}`, ariaLabel: `${words} of ${name}` }, words);
+  return make('span', { className: 'formats' }, ...FORMATS.map(download));
+}
+
+function item({ name, id, classes, photos, table, trained, process, shared, invited }, model) {
   const act = async (action, fields) => {
     trouble('');
     await change({ name, id }, action, fields);
@@ -29,8 +39,12 @@ function item({ name, id, classes, photos, table, trained, process, shared }) {
   const data = table ? 'a table' : `${count(photos, 'photo')} in ${classes} ${classes === 1 ? 'class' : 'classes'}`;
   const state = process?.phase === 'training' ? 'training' : trained ? 'trained' : 'not trained';
   const question = `Delete ${name} with its examples and its model?`;
-  return keyed(id, make('li', {}, make('a', { href: link(name) }, name), hint(`${data}, ${state}${shared ? ', shared on this network' : ''}`),
-    button('Rename', `Rename ${name}`, rename), button('Delete', `Delete ${name}`, () => confirm(question) && act('remove'))));
+  const ring = make('span', { className: table ? 'badge icon grid-icon' : 'badge ring' });
+  if (!table) ring.style.setProperty('--ring', `conic-gradient(${stripes(Array.from({ length: classes }, (_, at) => ({ colour: classColour(at), size: 1 })), classes)})`);
+  const more = `${model?.about.endsWith('changed since training') ? ', changed since' : ''}${shared ? ', shared on this network' : ''}${invited ? ', open to contributors' : ''}`;
+  const actions = [button('Rename', `Rename ${name}`, rename), button('Delete', `Delete ${name}`, () => confirm(question) && act('remove'))];
+  return keyed(id, make('li', {}, ring, make('div', { className: 'what' }, make('a', { href: link(name), className: 'name' }, name), hint(`${data}, ${state}${more}`)),
+    make('div', { className: 'choices' }, Boolean(model) && downloads({ project: name, id }, name), ...actions.map((it) => Object.assign(it, { className: 'quiet' })))));
 }
 
 function deleted({ id, project, days }) {
@@ -43,10 +57,9 @@ function deleted({ id, project, days }) {
     button('Delete for good', `Delete for good: ${project}`, () => confirm(`Delete ${project} for good? This cannot be undone.`) && act('purge-project'))));
 }
 
-function model({ run, name, project, about }) {
-  const source = project ? { project: name, id: project } : { run };
-  const download = (format) => make('a', { href: address('download', { ...source, format }), download: `${name ?? run}.${format}` }, format);
-  return keyed(project ?? run, make('li', {}, make('strong', {}, name ?? run), hint(about), ...['html', 'onnx', 'safetensors'].map(download)));
+function model({ run, name, about }) {
+  const words = about.split('; ').filter((part) => !/^objective /.test(part)).join('; ');
+  return keyed(run, make('li', {}, make('div', { className: 'what', title: about }, make('strong', {}, name ?? run), hint(words)), downloads({ run }, name ?? run)));
 }
 
 let pulse = null;
@@ -56,13 +69,10 @@ export const overviewPulse = () => pulse;
 export async function drawOverview() {
   const answer = await ask('', 'overview');
   pulse = answer.pulse;
-  refill($('projects'), answer.projects.map(item));
+  refill($('projects'), answer.projects.map((it) => item(it, answer.models.find(({ project }) => project === it.id))));
+  $('no-projects').hidden = answer.projects.length + answer.deleted.length > 0;
   refill($('deleted'), answer.deleted.map(deleted));
-  refill($('models'), orElse(answer.models.map(model), 'No run has been completed on this machine.'));
-}
-
-export async function drawRuns() {
-  $('runs').replaceChildren(...orElse([], 'Listening'));
-  const runs = await ask('', 'runs');
-  $('runs').replaceChildren(...orElse(runs.map(({ about, join }) => make('li', {}, hint(about), make('code', {}, join))), 'Nobody is training here now.'));
+  refill($('models'), answer.models.filter((it) => !it.project).map(model));
+  $('other-models').hidden = $('models').children.length === 0;
+  drawHelping(answer.helping);
 }

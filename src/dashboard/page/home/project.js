@@ -2,7 +2,10 @@
 
 import { ask, change } from './api.js';
 import { $, trouble } from './dom.js';
+import { explained } from './explained.js';
 import { upload } from './files.js';
+import { freeProjectName } from './overview.js';
+import { isUnnamed, nameOf } from './project_name.js';
 import { count } from '../format.js';
 
 export class Project {
@@ -39,9 +42,14 @@ export class Project {
     if (files.length === 0) return;
     trouble('');
     const report = (text) => this.isOpen && ($('added').textContent = text);
+    const isNew = classId === null && isUnnamed(this.name) && !this.shown.table && !this.shown.invitation && !this.shown.joined
+      && this.shown.classes.every((it) => it.photos.length === 0);
     const { photos, remarks } = await upload(this, classId, files, report);
+    // The project keeps its name if the program refuses that of the files.
+    if (isNew && nameOf(files)) await change(this, 'rename', { name: await freeProjectName(nameOf(files)) }).catch(() => {});
     await this.refresh();
-    report([!this.shown.table && `${count(photos, 'photo')} added`, ...remarks].filter(Boolean).join('; '));
+    const words = [!this.shown.table && `${count(photos, 'photo')} added`, ...remarks].filter(Boolean).join('; ');
+    if (this.isOpen) $('added').replaceChildren(...explained(words));
   }
 
   get isTraining() {

@@ -1,8 +1,11 @@
 // The matrix of all photos. A click on a cell shows its photos, which can be moved or deleted.
 
 import { ask } from './api.js';
+import { labelColours, tagHeadings } from './class_colours.js';
 import { thumbnail } from './classes.js';
+import { origin } from './contributors.js';
 import { $, button, keyed, make, refill } from './dom.js';
+import { plain } from './wording.js';
 import { matrix } from '../confusion.js';
 import { count, percent } from '../format.js';
 
@@ -11,10 +14,13 @@ const MAX_SHOWN = 200;
 // The guesses of one model, and the chosen cell as [label, guessed label].
 let review = {};
 
-/** How many photos the model's review got right, and of how many; null until that is known. */
+/** How many photos the model's review got right, and of how many, with its matrix; null until that is known. */
 export function score(project) {
   const guesses = review.project === project && review.model === project.shown.model?.hash && review.guesses;
-  return guesses?.length > 0 ? { right: guesses.filter((it) => it.label === it.truth).length, all: guesses.length } : null;
+  if (!(guesses?.length > 0)) return null;
+  const counts = project.shown.model.classes.map((_, __, all) => all.map(() => 0));
+  for (const { truth, label } of guesses) counts[truth][label]++;
+  return { right: guesses.filter((it) => it.label === it.truth).length, all: guesses.length, counts };
 }
 
 function doubt(project, own, { photo, label, probability }) {
@@ -22,7 +28,7 @@ function doubt(project, own, { photo, label, probability }) {
   const seen = project.classOf(project.shown.model.ids[label]);
   const others = project.shown.classes.filter((it) => it !== own && it !== seen);
   const choice = make('select', { ariaLabel: `Another class for ${photo}` }, ...others.map(({ name, id }) => new Option(name, id)));
-  return keyed(`${own.id} ${label} ${photo}`, make('li', {}, thumbnail(project, photo), make('span', {}, photo), make('span', { className: 'hint' }, `${percent(probability)} sure`),
+  return keyed(`${own.id} ${label} ${photo}`, make('li', {}, thumbnail(project, photo), make('span', {}, origin(project.shown, photo).words), make('span', { className: 'hint' }, `${percent(probability)} sure`),
     seen !== undefined && seen !== own && button(`Move to ${seen.name}`, `Move to ${seen.name}: ${photo}`, () => move(seen.id)),
     others.length > 0 && choice,
     others.length > 0 && button('Move there', `Move there: ${photo}`, () => move(choice.value)),
@@ -43,7 +49,7 @@ function draw(project) {
     $('cell-title').focus();
   };
   const counts = cells.map((row) => row.map((cell) => cell.length));
-  refill($('review-table'), review.guesses.length === 0 ? [] : [keyed('matrix', matrix(counts, (at) => names[at], choose))]);
+  refill($('review-table'), review.guesses.length === 0 ? [] : [keyed('matrix', tagHeadings(matrix(counts, (at) => names[at], choose), labelColours(project.shown)))]);
   const [truth, seen] = review.cell ?? [];
   const [own, all] = [project.classOf(ids[truth]), cells[truth]?.[seen] ?? []];
   const here = new Set(own?.photos);
@@ -56,7 +62,7 @@ function draw(project) {
 
 export async function drawReview(project) {
   const { model, table } = project.shown;
-  $('review').hidden = !model || model.inputs.length > 0 || Boolean(table) || project.isTraining;
+  $('review').hidden = !model || model.inputs.length > 0 || Boolean(table) || project.isTraining || Boolean(project.shown.joined);
   if ($('review').hidden) return void (review = {});
   // An undo may have made a review possible.
   const isDue = review.wasChanged && !model.changed && !score(project);
@@ -69,6 +75,6 @@ export async function drawReview(project) {
     own.guesses = Object.entries(await ask(project, 'review')).map(([photo, guess]) => ({ photo, ...guess }));
     if (review === own && project.isOpen) project.draw(project);
   } catch (error) {
-    if (review === own) $('review-words').textContent = error.message;
+    if (review === own) $('review-words').textContent = plain(error.message).text;
   }
 }

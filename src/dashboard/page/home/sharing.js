@@ -1,5 +1,8 @@
 // Says who can get what of a project, and has the buttons that begin and end the sharing.
 
+import { element, say } from './parts.js';
+import { plain } from './wording.js';
+
 /**
  * @typedef {object} Shown The parts of the program's answer that concern sharing.
  * @property {{ shared: boolean, listening: boolean, ended: string | null }} sharing
@@ -12,21 +15,9 @@
  * @property {boolean} inherits_secret Whether FFP2P_SECRET locks it.
  * @property {string | null} problem Why its settings cannot be read.
  * @property {string} join
- * @property {string[]} qr
+ * @property {object | null} [invitation]
  * @property {{ by: string, what: string, at: number }[]} fetched
  */
-
-/** @param {string} id */
-const element = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
-
-/**
- * Leaves equal text alone, so that it stays selected and is not announced again.
- * @param {string} id
- * @param {string} text
- */
-function say(id, text) {
-  if (element(id).textContent !== text) element(id).textContent = text;
-}
 
 /** @param {Shown} shown */
 function dataInWords({ table, model, shareable, process, tunes }) {
@@ -38,23 +29,10 @@ function dataInWords({ table, model, shareable, process, tunes }) {
 }
 
 /** @param {Shown} shown */
-function stateInWords({ sharing: { shared, listening, ended } }) {
+function stateInWords({ sharing: { shared, listening, ended }, invitation }) {
   if (shared) return listening ? 'Shared on this network.' : 'Shared on this network, as soon as the examples are read.';
-  return `Private: no other machine can see this project.${ended ? ` The sharing has ended: ${ended}.` : ''}`;
-}
-
-/**
- * A QR code, with the light margin that readers need.
- * @param {string[]} rows
- */
-function drawCode(rows) {
-  const canvas = /** @type {HTMLCanvasElement} */ (element('qr'));
-  const context = Object.assign(canvas, { width: rows.length + 8, height: rows.length + 8 }).getContext('2d');
-  if (!context) return;
-  context.fillStyle = 'white';
-  context.fillRect(0, 0, rows.length + 8, rows.length + 8);
-  context.fillStyle = 'black';
-  rows.forEach((row, y) => [...row].forEach((module, x) => module === '#' && context.fillRect(x + 4, y + 4, 1, 1)));
+  const state = invitation ? 'Machines that follow the invitation take part in the next training.' : 'Private: no other machine can see this project.';
+  return `${state}${ended ? ` The sharing has ended: ${ended}.` : ''}`;
 }
 
 /** @param {Shown} shown */
@@ -74,7 +52,7 @@ export function drawSharing(shown, isReady, change) {
   const who = secret || inherits ? 'anybody on this network who has the secret' : 'anybody on this network';
   const what = `the model, the names of the project and its classes, and ${dataInWords(shown)}`;
   say('share-state', stateInWords(shown));
-  say('share-words', problem ?? (shared
+  say('share-words', problem !== null ? plain(problem).text : (shared
     ? `Now ${who} can fetch ${what}. This ends when you change the project or end ffp2p. Others keep what they have fetched, and can pass it on.`
     : `Sharing lets ${who} fetch ${what}.`));
   element('others').classList.toggle('shared', shared);
@@ -92,6 +70,5 @@ export function drawSharing(shown, isReady, change) {
   element('secret-line').hidden = secret === null;
   say('join', shown.join);
   say('secret', secret ?? '');
-  drawCode(shown.qr);
   drawFetches(shown);
 }

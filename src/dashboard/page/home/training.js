@@ -1,16 +1,21 @@
 // The Train button, and the progress and curves that the run's events give.
 
 import { ask } from './api.js';
-import { $ } from './dom.js';
+import { labelColours, tagHeadings } from './class_colours.js';
+import { $, make } from './dom.js';
+import { drawOutcome } from './outcome.js';
+import { fill, reveal } from './parts.js';
 import { score } from './review.js';
 import { drawSharing } from './sharing.js';
+import { drawTeam } from './team_picture.js';
+import { Teamwork } from './teamwork.js';
+import { plain } from './wording.js';
 import { confusion } from '../confusion.js';
 import { darkness } from '../colours.js';
 import { curves } from '../curves.js';
 import { count, duration, percent } from '../format.js';
 import { setText } from '../header.js';
-import { machines } from '../machines.js';
-import { apply, fraction, fresh, tally } from '../run_state.js';
+import { apply, fraction, fresh } from '../run_state.js';
 
 const POLL_INTERVAL = 400; // milliseconds
 /** Shorter runs are over before another machine has joined. */
@@ -29,16 +34,18 @@ async function follow(own) {
     for (;;) {
       const { process, lines, next, log: id } = await ask(project, 'events', { from: own.next });
       if (log !== own || !project.isOpen) return;
+      if (id !== own.id && project.shown.joined) return void (await project.refresh());
       if (id !== own.id) break;
       own.next = next;
       if (lines) own.isRead = false;
       for (const event of lines.split('\n').filter(Boolean).map((line) => JSON.parse(line))) {
         apply(own.state, event);
+        own.teamwork.apply(event);
         if (event.event === 'note') own.notes.push(event.message);
         if (event.event === 'done') own.model = event.model;
       }
       drawRun(project);
-      if (process?.phase === 'training') await new Promise((resume) => setTimeout(resume, POLL_INTERVAL));
+      if (process?.phase === 'training' || project.shown.joined) await new Promise((resume) => setTimeout(resume, POLL_INTERVAL));
       else if (!lines) break;
     }
     own.isRead = true;
@@ -48,11 +55,15 @@ async function follow(own) {
   if (project.isTraining) await project.refresh();
 }
 
+/** A project that is contributed to another machine has no process of its own. */
+const isRunning = (project) => project.isTraining || Boolean(project.shown.joined && log.state.run && ['waiting', 'training'].includes(log.state.phase));
+
 /** One figure: for photos that of the review, and otherwise that of the test rows. */
 function sentence(project, state) {
   const { process, model } = project.shown;
   const [last, photos] = [state.evals.at(-1), score(project)];
-  if (process?.phase === 'failed') return `The training has failed: ${process.reason}`;
+  if (process?.phase === 'failed') return 'The training has failed.';
+  if (project.shown.joined) return isRunning(project) ? 'Training' : model ? 'The model has arrived' : 'Waiting for the training';
   if (process?.phase === 'training') return state.phase === 'done' ? 'Checking the model' : state.run ? 'Training' : 'Preparing';
   if (log.next > 0 && state.phase !== 'done' && log.isRead) return 'The training was interrupted. Train continues it.';
   if (photos) {
@@ -63,31 +74,39 @@ function sentence(project, state) {
     return `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right (${photos.right} of ${of})${before}`;
   }
   if (model?.inputs.length > 0 && last && log.model === model.hash) {
-    return `Trained: ${percent(last.softmax_accuracy, 1)} right, of ${count(last.samples, 'test row')} that it was not trained on`;
+    return `Trained: ${percent(last.softmax_accuracy, 1)} right (of ${count(last.samples, 'test row')} that it was not trained on)`;
   }
   return model ? 'Trained' : '';
 }
 
 export function drawRun(project) {
-  const { model, table, sharing, classes } = project.shown;
-  setText($('phase'), sentence(project, log.state));
+  const { model, table, sharing, classes, joined, tunes } = project.shown;
+  const [, headline, rest] = sentence(project, log.state).match(/^(.*? % right|.*)(.*)$/s);
+  fill('phase', headline ? [make('strong', {}, headline), rest] : []);
+  const running = isRunning(project);
   // The log may be that of another model than the project has.
-  const state = project.isTraining || (model && log.model === model.hash) ? log.state : fresh();
-  const isCurrent = project.isTraining || (state.run && !model.changed && String(model.classes) === String(state.classes));
-  const found = log.notes.filter((note) => note.startsWith('found ') || /\bpixels\b/.test(note))
-    .map((note) => classes.reduce((text, { folder, name }) => text.replace(folder, () => name), note));
-  setText($('notes'), (project.isTraining && !state.run ? log.notes.at(-1) : !table && isCurrent && [...new Set(found)].join('\n')) || '');
-  $('progress').hidden = !project.isTraining;
+  const state = running || (model && (log.model === model.hash || joined)) ? log.state : fresh();
+  const notes = state.run || running ? log.notes.map((note) => classes.reduce((text, { folder, name }) => text.replace(folder, () => name), note)) : [];
+  const preparing = !state.run && /^(reading|download|fetch)/.test(notes.at(-1)) && plain(notes.at(-1)).text;
+  const left = state.speed > 0 && `About ${duration((state.steps * (1 - fraction(state))) / state.speed)} left.`;
+  setText($('activity'), (running && (preparing || left)) || '');
+  setText($('log-notes'), [...new Set(notes)].join('\n'));
+  $('log').hidden = notes.length === 0;
+  $('progress').hidden = !running;
   if (state.run) $('bar').value = fraction(state);
   else $('bar').removeAttribute('value');
+  const counts = table ? state.confusion?.epoch === state.evals.at(-1)?.epoch && state.confusion?.counts : score(project)?.counts;
+  drawOutcome(project.shown, { isRunning: running, done: state.run ? fraction(state) : null, counts: counts || null, notes });
   for (const section of document.querySelectorAll('.curve')) section.hidden = !state.run;
-  const options = { theme: darkness.matches, work: tally(state), chosen: 0, choose() {} };
+  const options = { theme: darkness.matches, isPlain: true };
   curves(state, options);
-  if (!table && state.evals.length > 0) setText($('accuracy-words'), `How the training went, on only ${count(state.evals.at(-1).samples, 'test photo')}`);
-  $('machines').hidden = !(project.isTraining && sharing.shared);
-  machines(state, options);
+  const tested = state.evals.length > 0 && count(state.evals.at(-1).samples, table ? 'test row' : 'test photo');
+  setText($('accuracy-words'), tested ? `After each pass over the examples, on ${table ? '' : 'only '}${tested}.` : 'The first test follows one pass over the examples.');
+  drawTeam(state, log.teamwork, { isRunning: running, isShared: sharing.shared || Boolean(joined) });
+  $('ask-help').hidden = !project.isTraining || !tunes || sharing.shared;
   // The review takes the place of this matrix for photos.
-  confusion(table ? state : fresh(), options);
+  confusion(table && !running ? state : fresh(), options);
+  if (table && model && !$('confusion-table').querySelector('.tag')) tagHeadings($('confusion-table'), labelColours(project.shown));
 }
 
 function drawButtons(project) {
@@ -102,38 +121,44 @@ async function drawEstimate(project) {
   const { classes, table, model, problem: unreadable } = project.shown;
   const state = JSON.stringify([classes.map((it) => [it.name, it.photos.length]), table, model?.hash, unreadable]);
   if (estimate.project === project && estimate.state === state) return;
-  const own = (estimate = { project, state, isReady: estimate.project === project && estimate.isReady });
+  if (estimate.problem && estimate.asked !== state) $('estimate').textContent = 'Looking at the examples…';
+  const own = (estimate = { project, state, asked: state, isReady: estimate.project === project && estimate.isReady });
   const answer = await ask(project, 'estimate').catch((error) => ({ problem: error.message }));
   if (estimate !== own || !project.isOpen) return;
   const { seconds, download, problem } = answer;
   own.isReady = !problem;
+  own.problem = problem;
   own.tuning = answer.tuning;
   // A failure may pass, so the next redraw asks again.
   if (problem) own.state = null;
   drawButtons(project);
   const first = download ? ` Photos need a pretrained network, which is downloaded once from huggingface.co: ${download}.` : '';
-  $('estimate').textContent = problem ? `Not ready yet: ${problem}.` : `Takes about ${duration(seconds)}.${first}`;
+  $('estimate').textContent = problem ? plain(problem).text : `Takes about ${duration(seconds)}.${first}`;
   $('others-words').textContent = seconds >= WORTH_SHARING
     ? 'Type this line on other machines of this network. While it trains, they can take over a part.'
     : 'Another machine of this network that types this line gets a copy of the model and the data.';
 }
 
 export function drawTraining(project) {
-  const { model, table, log: id } = project.shown;
+  const { model, table, log: id, process, tunes } = project.shown;
+  const hasFailed = process?.phase === 'failed' && !tunes;
   const train = (afresh) => () => project.change('train', () => (project.isTraining ? null : { afresh }));
   if (log.project !== project) $('estimate').textContent = '';
   const isNew = log.project !== project || log.id !== id;
   // Another tab may have begun and ended a training between two redraws.
-  if (isNew) log = { project, id, state: fresh(), next: 0, notes: [] };
+  if (isNew) log = { project, id, state: fresh(), teamwork: new Teamwork(), next: 0, notes: [] };
   const own = log;
   if (!own.isFollowed && (isNew || project.isTraining || own.pulse !== project.shown.pulse)) follow(own).then(() => log === own && project.isOpen && drawRun(project));
   own.pulse = project.shown.pulse;
-  Object.assign($('train'), { hidden: project.isTraining, textContent: model ? 'Train again' : 'Train', onclick: train(false) });
+  Object.assign($('train'), { hidden: project.isTraining, textContent: hasFailed ? 'Try again' : model ? 'Train again' : 'Train', onclick: train(false) });
   Object.assign($('afresh'), { hidden: project.isTraining || !model || Boolean(table), onclick: train(true) });
+  $('train').classList.toggle('primary', !model || model.changed || hasFailed);
+  $('estimate').hidden = project.isTraining;
+  $('ask-help').onclick = () => reveal('others', 'share');
   $('tune').onclick = () => project.change('tune', () => (project.isTraining ? null : {}));
   Object.assign($('stop'), { hidden: !project.isTraining, onclick: () => ask(project, 'stop').then(() => project.refresh()) });
-  for (const note of document.querySelectorAll('.changed')) note.hidden = !model?.changed || (project.isTraining && note.id === 'changed');
+  for (const note of document.querySelectorAll('.changed')) note.hidden = !model?.changed || Boolean(project.shown.joined) || (project.isTraining && note.id === 'changed');
   drawButtons(project);
   drawRun(project);
-  if (!project.isTraining) drawEstimate(project);
+  if (!project.isTraining && !project.shown.joined) drawEstimate(project);
 }

@@ -2,7 +2,10 @@
 
 import { address, naming, post } from './api.js';
 import { frame, startCamera, stopCamera } from './camera.js';
+import { classColour, coloured, labelPositions, tag } from './class_colours.js';
 import { $, hint, keyed, make, refill, trouble } from './dom.js';
+import { fill } from './parts.js';
+import { plain } from './wording.js';
 import { percent } from '../format.js';
 import { setText } from '../header.js';
 
@@ -17,25 +20,33 @@ const MODEL_FILES = [
 
 // Counts the questions, so that a late answer about the camera does not replace that about a photo.
 let asked = 0;
+let examples = 0;
 // The answer on the screen, and the hash of the model that the page shows.
 let [latest, shownModel] = [null, null];
 
 async function answer(project, body) {
   const number = ++asked;
   const { classes, probabilities, note } = await post('predict', naming(project), body);
-  if (!project.isOpen || number !== asked) return;
+  if (!project.isOpen || number !== asked || !project.shown.model) return;
   latest = { probabilities, note };
-  drawAnswer(classes);
+  drawAnswer(project, classes);
 }
 
-function drawAnswer(classes) {
+/** The model's classes with their colours, in the order of the cards. */
+function inOrder({ shown }, names) {
+  const positions = labelPositions(shown);
+  return names.map((name, label) => ({ name, label, colour: classColour(positions[label] ?? -1) })).sort((a, b) => positions[a.label] - positions[b.label]);
+}
+
+const bar = ({ name, colour, value }, figure) => coloured(make('li', {}, make('span', { title: name }, name), make('progress', { value, ariaHidden: 'true' }), figure), colour);
+
+function drawAnswer(project, classes) {
   const { probabilities, note } = latest;
-  const all = classes.map((name, label) => ({ name, value: probabilities[label] }));
+  const all = inOrder(project, classes).map((it) => ({ ...it, value: probabilities[it.label] }));
   const best = all.toSorted((a, b) => b.value - a.value).slice(0, MAX_BARS);
   // Only the class is announced, and the bars keep their order, so that a camera does not make them flicker.
-  setText($('answer'), note ? `${best[0].name} (${note})` : best[0].name);
-  $('bars').replaceChildren(...all.filter((it) => best.includes(it)).map(({ name, value }) =>
-    make('li', {}, make('span', {}, name), make('progress', { value, ariaHidden: 'true' }), percent(value, 1))));
+  fill('answer', [tag(best[0].name, best[0].colour), ...(note ? [' ', hint(plain(note).text)] : [])]);
+  $('bars').replaceChildren(...all.filter((it) => best.includes(it)).map((it) => bar(it, percent(it.value, 1))));
 }
 
 /** Switches the camera off, and forgets the last answer. */
@@ -55,6 +66,15 @@ export async function tryPhoto(project, file) {
   trouble('');
   await answer(project, file);
   Object.assign($('try-image'), { src: URL.createObjectURL(file), hidden: false });
+}
+
+/** Tries one of the project's photos, from each class in turn. */
+async function tryExample(project) {
+  const classes = project.shown.classes.map((it) => it.photos.filter((photo) => !photo.endsWith('.features'))).filter((it) => it.length > 0);
+  const photos = classes[examples++ % classes.length];
+  const response = await fetch(address('thumbnail', { ...naming(project), photo: photos[Math.floor(Math.random() * photos.length)], large: true }));
+  if (!response.ok) throw new Error(await response.text());
+  await tryPhoto(project, await response.blob());
 }
 
 async function toggleCamera(project) {
@@ -79,17 +99,23 @@ function drawFields(project) {
   $('try-row').dataset.model = hash;
   const fields = inputs.map(({ categories }) =>
     categories.length > 0 ? make('select', {}, ...categories.map((it) => new Option(it, it))) : make('input', { type: 'text' }));
-  $('try-row').replaceChildren(...fields.map((field, at) => make('label', {}, inputs[at].name, field)), make('button', {}, 'Ask'));
+  $('try-row').replaceChildren(...fields.map((field, at) => make('label', {}, inputs[at].name, field)), make('button', { className: 'primary' }, 'Ask'));
 }
 
 export function drawTrying(project) {
   const { model, table, classes } = project.shown;
   const isTable = model?.inputs.length > 0;
   if (shownModel !== model?.hash) stopTrying();
+  if (project.isExample && model && shownModel !== model.hash) tryExample(project);
   shownModel = model?.hash;
-  if (latest) drawAnswer(model.classes);
-  $('try').hidden = !model;
-  $('try-photo').hidden = isTable;
+  if (latest) drawAnswer(project, model.classes);
+  const known = model ? inOrder(project, model.classes) : (table ? [] : classes).map(({ name }, at) => ({ name, colour: classColour(at) }));
+  $('no-bars').replaceChildren(...known.slice(0, MAX_BARS).map((it) => bar({ ...it, value: 0 }, '')));
+  const waiting = project.shown.joined ? 'The model will arrive here after the next training.' : 'Train the model, and its answers appear here.';
+  setText($('try-hint'), model ? 'Drop a photo here, or show something to the camera.' : waiting);
+  $('viewer').hidden = isTable;
+  $('try-photo').hidden = !model || isTable;
+  Object.assign($('try-example'), { hidden: !classes.some((it) => it.photos.some((photo) => !photo.endsWith('.features'))), onclick: () => tryExample(project) });
   $('try-row').hidden = !isTable;
   if (isTable) drawFields(project);
   $('try-file').onchange = () => {
@@ -108,5 +134,5 @@ export function drawTrying(project) {
   const data = ['zip', 'Zip', table ? 'The table' : 'The photos, in a folder for each class'];
   $('take').hidden = !model && !table && classes.every((it) => it.photos.length === 0);
   refill($('downloads'), [...(model ? MODEL_FILES : []), data].map(([format, name, words]) =>
-    keyed(format, make('li', {}, make('a', { href: address('download', { ...naming(project), format }), download: `${project.name}.${format}` }, name), hint(words)))));
+    keyed(format, make('li', {}, make('a', { href: address('download', { ...naming(project), format }), download: `${project.name}.${format}`, title: words }, name)))));
 }

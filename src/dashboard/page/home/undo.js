@@ -1,5 +1,7 @@
 // The bar that takes back a project's latest deletion or move.
 
+import { element } from './parts.js';
+
 /**
  * @typedef {object} Steps
  * @property {{ id: number, words: string, days: number }} latest
@@ -9,9 +11,6 @@
 
 /** Holds the step for which the bar was put aside: it then stands below the examples. */
 const DOCKED = 'docked';
-
-/** @param {string} id */
-const element = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
 /**
  * @param {() => Steps | null} steps What can be undone, as the page shows it at that moment.

@@ -1,0 +1,16 @@
+// The ring above the Train button. It repeats a figure that the page also gives in words.
+
+import { stripes } from './class_colours.js';
+import { element, say } from './parts.js';
+
+/**
+ * @param {string} figure
+ * @param {string} words
+ * @param {{ colour: string, size: number }[]} parts
+ * @param {number} whole The size of the full ring.
+ */
+export function drawDial(figure, words, parts, whole) {
+  say('dial-figure', figure);
+  say('dial-words', words);
+  element('dial').style.setProperty('--ring', `conic-gradient(${stripes(parts, whole)})`);
+}

@@ -1,0 +1,104 @@
+// Turns the program's messages, which are written for a terminal, into sentences without flags, paths and system errors.
+//
+// Rule: no DOM, and nothing is lost, because the caller offers the original whenever `isShortened` is set.
+
+/**
+ * @typedef {object} Plain
+ * @property {string} text
+ * @property {boolean} isShortened
+ * @property {{ address: string, place: string }} [file] A file that the user can fetch by hand.
+ */
+
+const FLAG = /(?:^|[ (`])--[a-z]|\bcsv:FILE|`(?:ffp2p|git|magick|heif-convert) |\bpandas\./;
+const PATH = /(?<=^|\s)(?:~|[A-Z]:)?[\\/](?:[^\\/:;]+[\\/])+(?=[^\\/\s])/g;
+
+/**
+ * Clauses that have a wording of their own.
+ * @type {[RegExp, string][]}
+ */
+const CLAUSES = [
+  [/^export HEIC and AVIF photos as JPEG.*/, 'save HEIC and AVIF photos as JPEG first'],
+  [/^an iPhone takes JPEGs.*/, ''],
+  [/^the test (?:rows|images) are held out.*/, ''],
+  [/^too few (images|rows) to hold some out.*/, 'there are too few $1 to test the model; add some more'],
+  [/^(found .* to test on), .*?(?:each|RGB|grey), (\d+ classes).*/, '$1, in $2'],
+  [/^label: .*/, ''],
+  [/^(.* the label away) \(if new rows.*/, '$1, so the accuracy may be too high. If new rows will not have that, take it out of the table'],
+  [/^(about \d+ % of the test \w+) have near copies in the training split.*\(put photos.*/, '$1 are nearly the same as training images, so the accuracy may be too high. Add photos of other scenes'],
+  [/^(about \d+ % of the test rows) have near copies in the training split.*/, '$1 are nearly the same as training rows, so the accuracy may be too high. Name related rows in a column “group”'],
+];
+
+/** @param {string} clause */
+function reworded(clause) {
+  const known = CLAUSES.find(([pattern]) => pattern.test(clause));
+  if (known) return clause.replace(...known);
+  const bare = clause.replace(/ \((?:[^()]|\([^()]*\))*\)/g, (aside) => (FLAG.test(aside) || aside.includes('os error') ? '' : aside));
+  return FLAG.test(bare) ? '' : bare.replace(PATH, '');
+}
+
+/**
+ * A capital and a full stop. A file's name at the start stays as it is.
+ * @param {string} text
+ */
+function sentence(text) {
+  const begun = /^(?!ffp2p)[a-z]+[ ,]/.test(text) ? text[0].toUpperCase() + text.slice(1) : text;
+  return /[.?!]$/.test(begun) ? begun : `${begun}.`;
+}
+
+/** @param {string} clause */
+const finished = (clause) => sentence(clause.replace(/`([^`]*)`/g, '“$1”'));
+
+/**
+ * @param {string} message
+ * @returns {Plain}
+ */
+export function plain(message) {
+  if (message.includes('the pretrained network is not on this machine')) {
+    const [, address, place] = message.match(/copy (https:\/\/\S+) \([^)]*\) to (.*?)(?:, or train on pixels.*)?$/) ?? [];
+    const text = /cannot be downloaded/.test(message)
+      ? 'Photos need a pretrained network, and it could not be downloaded. Connect this machine to the internet, and try again.'
+      : 'Photos need a pretrained network, and this machine could not get it.';
+    return { text, isShortened: true, file: address ? { address, place } : undefined };
+  }
+  const [, column] = message.match(/column `(.*)`: .*a quantity cannot be learnt/) ?? [];
+  if (column) return { text: `“${column}” holds quantities, and only classes can be learnt. Choose another column.`, isShortened: true };
+  const clauses = message.replace(/^ffp2p: /, '').split('; ');
+  const kept = clauses.map(reworded);
+  const text = kept.filter(Boolean).map(finished).join(' ') || 'That did not work.';
+  return { text, isShortened: kept.some((it, at) => it !== clauses[at]) };
+}
+
+/**
+ * The warnings in the training's notes that test examples, or a column, give the answer away.
+ * @param {string[]} notes
+ */
+export function leaks(notes) {
+  const clauses = notes.filter((note) => note.startsWith('found ')).flatMap((note) => note.split('; '));
+  return [...new Set(clauses.filter((it) => /near copies in the training split| the label away/.test(it)))].map((it) => finished(reworded(it)));
+}
+
+/** Classes that one sentence names. */
+const MAX_NAMED = 3;
+/** As in src/model/report/classes.rs: an accuracy this near to that of the largest class alone is called that. */
+const NEAR = 0.1;
+
+/**
+ * What an accuracy hides. The program says the same of its test split, but the page's figure is that of this matrix.
+ * @param {number[][]} counts By true class and predicted class.
+ * @param {string[]} names
+ */
+export function weaknesses(counts, names) {
+  const classes = counts.map((row, label) => ({ name: names[label], right: row[label], all: row.reduce((sum, it) => sum + it, 0) }));
+  const [right, all] = classes.reduce((sums, it) => [sums[0] + it.right, sums[1] + it.all], [0, 0]);
+  if (all === 0) return [];
+  /** @param {string[]} items */
+  const some = (items) => items.slice(0, MAX_NAMED).join(', ') + (items.length > MAX_NAMED ? ` and ${items.length - MAX_NAMED} more` : '');
+  const missed = classes.filter((it) => 2 * it.right < it.all).sort((a, b) => a.right / a.all - b.right / b.all);
+  const untested = classes.filter((it) => it.all === 0);
+  const largest = classes.reduce((most, it) => (it.all > most.all ? it : most));
+  return [
+    missed.length > 0 ? `Mostly missed: ${some(missed.map((it) => `“${it.name}” (${it.right} of ${it.all} found)`))}. More examples may help.` : '',
+    right < all && right / all < largest.all / all + NEAR ? `Always answering “${largest.name}” would score ${((100 * largest.all) / all).toFixed(1)} %.` : '',
+    untested.length > 0 ? `Never tested: ${some(untested.map((it) => `“${it.name}”`))}. Add more examples.` : '',
+  ].filter(Boolean);
+}
