@@ -60,6 +60,12 @@ impl Project {
             + pool.inside(|| bench::whole_run(&run, threads, &pool)).map_err(TrainError::from)?)
     }
 
+    /// Whether training needs the pretrained network, as far as the size of the photos tells.
+    pub(crate) fn needs_backbone(&self) -> bool {
+        let is_large = || self.photo_side().is_ok_and(|side| side >= MIN_PHOTO_SIDE);
+        !self.has_table() && (is_large() || Pooled::find(&self.source()).is_some())
+    }
+
     /// About as many as it trains on.
     pub(crate) fn photo_count(&self) -> u32 {
         (self.classes().iter().map(|class| class.photos.len()).sum::<usize>() * 9 / 10) as u32

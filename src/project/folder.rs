@@ -16,7 +16,7 @@ use super::{
     error::{ProjectError, failed, refused},
     names::{known, listed, unused},
 };
-use crate::{config::Given, data::Source, text::shown_path};
+use crate::{config::Given, data::Source, features::pooled::Pooled, text::shown_path};
 
 const MAX_PROJECTS: usize = 1000;
 const SETTINGS: &str = "settings.json";
@@ -24,6 +24,13 @@ const CONTRIBUTORS: &str = "contributors";
 const WAITING: &str = ".waiting";
 /// Marks a project that was made for another machine's invitation.
 const JOINED: &str = ".joined";
+/// Marks the example project, and has its number of photos.
+const EXAMPLE: &str = ".example";
+/// The epochs and the batch size of the example, which a hundred steps teach.
+const EXAMPLE_RUN: (u64, usize) = (12, 16);
+/// The recipe gives fewer photos up to 100 epochs. Each ends a chapter, which sends every machine a megabyte.
+const FEW_PHOTOS: usize = 1000;
+const POOLED_EPOCHS: u64 = 20;
 const ID: &str = ".id";
 const ID_DIGITS: usize = 12;
 
@@ -286,7 +293,27 @@ impl Project {
         // A table trains in seconds, and its columns may have changed. A contributor who was taken out must leave no trace.
         let continues = !afresh && !self.has_table() && !self.contributors_path().exists();
         let init = Some(self.model_path()).filter(|model| continues && model.exists());
-        Given { data: Some(self.source().to_string()), init, ..Given::default() }
+        let mut given = Given { data: Some(self.source().to_string()), init, ..Given::default() };
+        let example = fs::read_to_string(self.folder.join(EXAMPLE));
+        if example.is_ok_and(|it| it == self.example_count().to_string()) {
+            (given.settings.epochs, given.settings.batch_size) =
+                (Some(EXAMPLE_RUN.0), Some(EXAMPLE_RUN.1));
+        } else if Pooled::find(&self.source()).is_some() && self.example_count() < FEW_PHOTOS {
+            given.settings.epochs = Some(POOLED_EPOCHS);
+        }
+        given
+    }
+
+    fn example_count(&self) -> usize {
+        let within =
+            |folder: PathBuf| listed(&folder, true).into_iter().map(move |it| folder.join(it));
+        within(self.photos_path()).flat_map(within).map(|class| listed(&class, false).len()).sum()
+    }
+
+    /// It trains briefly until photos are added or deleted.
+    pub(super) fn mark_as_example(&self) -> Result<(), ProjectError> {
+        let count = self.example_count().to_string();
+        replace_private(&self.folder.join(EXAMPLE), count.as_bytes()).map_err(failed(&self.folder))
     }
 
     /// The secret that locks its runs, if any. If the settings cannot be read, it is one that nobody else has;

@@ -134,7 +134,7 @@ fn qr_code(text: &str) -> Vec<String> {
 /// The seconds that training will take, and the download that it needs first.
 pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
     let (seconds, id) = (project.estimate()?, BackboneId::torchvision());
-    let is_missing = !project.has_table() && cached_file(&id).is_none();
+    let is_missing = project.needs_backbone() && cached_file(&id).is_none();
     let download = HubFile::of(&id).filter(|_| is_missing).map(
         |HubFile { title, repository, licence, .. }| {
             format!("{title} ({repository}, {}, {licence} licence)", megabytes(id.size()))

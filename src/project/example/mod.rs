@@ -10,7 +10,7 @@ use crate::data::png_file;
 
 const NAME: &str = "Shapes";
 const SIDE: usize = 28;
-const PER_CLASS: u8 = 60;
+const PER_CLASS: u8 = 50;
 /// Points of a pixel that are tested each way, for smooth edges.
 const SUBPIXELS: usize = 3;
 
@@ -28,28 +28,36 @@ const CLASSES: [(&str, Outline); 3] = [
     }),
 ];
 
-/// A dark shape of any colour, size and place, slightly turned, on a light ground.
+/// A dark shape of any colour, size and place, slightly turned and stretched, on a light ground that is shaded to one side.
 fn picture(class: &str, outline: Outline, number: u8) -> Vec<u8> {
     let random = blake3::hash(&[class.as_bytes(), &[number]].concat());
     let draw = |at: usize| f32::from(random.as_bytes()[at]) / 255.0;
-    let (radius, turn) = (8.0 + 3.0 * draw(0), TAU / 4.0 + 0.6 * (draw(1) - 0.5));
-    let centre = [2, 3].map(|at| SIDE as f32 / 2.0 + 4.0 * (draw(at) - 0.5));
+    let (half, radius) = (SIDE as f32 / 2.0, 8.0 + 4.0 * draw(0));
+    let centre = [2, 3].map(|at| half + 2.0 * (half - radius) * (draw(at) - 0.5));
+    let turn = TAU / 4.0 + draw(1) - 0.5;
     let coverage = |pixel: usize| {
         let is_inside = |point: &usize| {
             let at =
                 |whole: usize, part: usize| whole as f32 + (part as f32 + 0.5) / SUBPIXELS as f32;
-            let x = at(pixel % SIDE, point % SUBPIXELS) - centre[0];
-            let y = at(pixel / SIDE, point / SUBPIXELS) - centre[1];
+            let x = (at(pixel % SIDE, point % SUBPIXELS) - centre[0]) * (1.0 + 0.25 * draw(10));
+            let y = (at(pixel / SIDE, point / SUBPIXELS) - centre[1]) * (1.0 + 0.25 * draw(11));
             outline(libm::atan2f(y, x) + turn, libm::hypotf(x, y) / radius)
         };
         (0..SUBPIXELS * SUBPIXELS).filter(is_inside).count() as f32 / (SUBPIXELS * SUBPIXELS) as f32
     };
     let covered: Vec<f32> = (0..SIDE * SIDE).map(coverage).collect();
-    let plane = |channel: usize| {
-        let (ink, ground) = (20.0 + 150.0 * draw(4 + channel), 225.0 + 30.0 * draw(7 + channel));
-        covered.iter().map(move |share| (ground + share * (ink - ground)) as u8)
+    let shade = |pixel: usize| {
+        let along = |place: usize, at: usize| (place as f32 / SIDE as f32 - 0.5) * (draw(at) - 0.5);
+        70.0 * (along(pixel % SIDE, 12) + along(pixel / SIDE, 13))
     };
-    png_file([3, SIDE, SIDE], &(0..3).flat_map(plane).collect::<Vec<_>>()).unwrap_or_default()
+    let value = |at: usize| {
+        let (channel, pixel) = (at / covered.len(), at % covered.len());
+        let (ink, ground) =
+            (20.0 + 150.0 * draw(4 + channel), 205.0 + 20.0 * draw(7 + channel) + shade(pixel));
+        (ground + covered[pixel] * (ink - ground)) as u8
+    };
+    png_file([3, SIDE, SIDE], &(0..3 * covered.len()).map(value).collect::<Vec<_>>())
+        .unwrap_or_default()
 }
 
 impl Projects {
@@ -62,6 +70,7 @@ impl Projects {
                 fs::write(&file, picture(class, outline, number)).map_err(failed(&file))?;
             }
         }
+        project.mark_as_example()?;
         Ok(project)
     }
 }

@@ -17,6 +17,7 @@ use crate::{
         error::{ProjectError, failed},
         folder::{Project, now},
     },
+    spec::Spec,
 };
 
 const NOTE: &str = "attempt.json";
@@ -174,7 +175,9 @@ impl Attempt {
     pub(crate) fn given(&self) -> Given {
         let init = Some(self.folder.join(START)).filter(|it| it.exists());
         let mut given = Given { init, ..self.project.given(true) };
-        given.settings.tune = self.note.tunes.then_some(true);
+        if self.note.tunes {
+            given.settings = Spec::builder().tune(true);
+        }
         self.federation().into_iter().for_each(|it| it.apply(&mut given));
         given
     }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::examples::Examples;
 use crate::{
     config::Given,
     features::pooled::is_features,
@@ -15,6 +16,8 @@ use crate::{
 /// A machine with fewer photos could not fill a batch after its test photos are held out.
 const MIN_PHOTOS: usize = 24;
 const BATCHES: [usize; 2] = [16, 32];
+/// The steps that a machine trains between two averagings.
+const BRANCH_STEPS: u64 = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Federation {
@@ -23,6 +26,9 @@ pub(crate) struct Federation {
     side: usize,
     batch_size: usize,
     epoch_steps: u64,
+    /// A federated run's id does not depend on the photos. Without a seed that does, a machine would answer a
+    /// training on other photos with the model that it has.
+    seed: u64,
 }
 
 impl Project {
@@ -53,7 +59,10 @@ impl Project {
         let trained = (here + counts.iter().sum::<usize>()) * 9 / 10;
         let side = tuning_effort(self.photo_side()?, trained as u32).0;
         let epoch_steps = (trained / batch_size).next_multiple_of(machines.len() + 1) as u64;
-        Ok(Federation { machines, side, batch_size, epoch_steps })
+        let photos =
+            blake3::hash(serde_json::json!([Examples::of(self), machines]).to_string().as_bytes());
+        let seed = photos.as_bytes().first_chunk().copied().map_or(0, u32::from_le_bytes).into();
+        Ok(Federation { machines, side, batch_size, epoch_steps, seed })
     }
 }
 
@@ -69,5 +78,8 @@ impl Federation {
         given.settings.branches = u16::try_from(self.machines.len() + 1).ok();
         given.settings.batch_size = Some(self.batch_size);
         given.settings.epoch_steps = Some(self.epoch_steps);
+        let chapter_steps = BRANCH_STEPS * (self.machines.len() as u64 + 1);
+        given.settings.chapter_steps = Some(chapter_steps.min(self.epoch_steps));
+        given.settings.seed = Some(self.seed);
     }
 }
