@@ -4,9 +4,9 @@ use crate::ff::{Fault, NetworkSpec, Objective, Shard};
 
 /// A shard whose numbers went out of range. Every node would get the same result.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
-#[error("{place} diverged at step {step}: its {fault} {} not finite any more; {advice}", verb(*.fault))]
+#[error("{location} diverged at step {step}: its {fault} {} not finite any more; {advice}", verb(*.fault))]
 pub struct Diverged {
-    place: String,
+    location: String,
     /// Steps done when it was noticed.
     step: u64,
     fault: Fault,
@@ -24,11 +24,11 @@ fn verb(fault: Fault) -> &'static str {
 impl Diverged {
     /// `shard` has this fault after `step` steps.
     pub(crate) fn new(spec: &NetworkSpec, shard: Shard, step: u64, fault: Fault) -> Self {
-        let place = match spec.shards_per_layer {
+        let location = match spec.shards_per_layer {
             1 => format!("layer {}", shard.layer),
             _ => format!("layer {}, shard {}", shard.layer, shard.index),
         };
-        Self { place, step, fault, advice: advice(spec, fault) }
+        Self { location, step, fault, advice: advice(spec, fault) }
     }
 }
 

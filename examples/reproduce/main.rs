@@ -114,54 +114,63 @@ fn work(args: &Args) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn is_asked_for(args: &Args, run: &Experiment) -> bool {
-    args.only.as_ref().is_none_or(|text| run.name.contains(text.as_str()))
+fn is_asked_for(args: &Args, experiment: &Experiment) -> bool {
+    args.only.as_ref().is_none_or(|text| experiment.name.contains(text.as_str()))
 }
 
 /// Trains the seeds of a run that have no result.
-fn train_seeds(args: &Args, run: &Experiment, results: &mut Results) -> Result<(), Box<dyn Error>> {
-    let is_group = |pair: &&String| pair.split_once('=').is_some_and(|(it, _)| it == run.group);
+fn train_seeds(
+    args: &Args,
+    experiment: &Experiment,
+    results: &mut Results,
+) -> Result<(), Box<dyn Error>> {
+    let is_group =
+        |pair: &&String| pair.split_once('=').is_some_and(|(it, _)| it == experiment.group);
     let Some((_, set)) = args.data.iter().find(is_group).and_then(|pair| pair.split_once('='))
     else {
-        eprintln!("{}: skipped, because there is no --data {}=SET", run.name, run.group);
+        eprintln!(
+            "{}: skipped, because there is no --data {}=SET",
+            experiment.name, experiment.group
+        );
         return Ok(());
     };
-    for seed in 1..=run.seeds {
-        if results.find(&run.group, &run.name, seed, &run.flags()).is_some() {
+    for seed in 1..=experiment.seeds {
+        if results.find(&experiment.group, &experiment.name, seed, &experiment.flags()).is_some() {
             continue;
         }
-        let spec = SpecArgs { data: Some(set.to_owned()), seed: Some(seed), ..run.spec.clone() };
-        let checked = spec.check()?;
-        eprintln!("{}, seed {seed}: {} epochs", run.name, checked.spec.epochs);
-        let line = train(run, seed, &checked)?;
-        eprintln!("{}, seed {seed}: {:.2} % softmax", run.name, line.softmax);
+        let spec =
+            SpecArgs { data: Some(set.to_owned()), seed: Some(seed), ..experiment.spec.clone() };
+        let run = spec.check()?;
+        eprintln!("{}, seed {seed}: {} epochs", experiment.name, run.spec.epochs);
+        let line = train(experiment, seed, &run)?;
+        eprintln!("{}, seed {seed}: {:.2} % softmax", experiment.name, line.softmax);
         results.add(line)?;
     }
     Ok(())
 }
 
 /// Trains one run to its end.
-fn train(run: &Experiment, seed: u64, checked: &Run) -> Result<Line, Box<dyn Error>> {
+fn train(experiment: &Experiment, seed: u64, run: &Run) -> Result<Line, Box<dyn Error>> {
     let begun = Instant::now();
-    let mut training = Sequential::new(checked.spec.clone(), Schedule::new(checked, 1)?);
-    if let Some(federation) = run.federation {
-        training.take_turns(federation.schedules(checked)?);
+    let mut training = Sequential::new(run.spec.clone(), Schedule::new(run, 1)?);
+    if let Some(federation) = experiment.federation {
+        training.take_turns(federation.schedules(run)?);
     }
-    for chapter in 0..checked.spec.plan().chapters() {
+    for chapter in 0..run.spec.plan().chapters() {
         training.chapter(chapter, &Inline)?;
     }
     let seconds = begun.elapsed().as_secs_f64();
-    let (spec, network) = (checked.spec.clone(), training.into_network());
+    let (spec, network) = (run.spec.clone(), training.into_network());
     let step = spec.network.steps;
     let model = Model { spec, network, provenance: Vec::new(), step };
-    let found = model.evaluate(&checked.data, &Inline)?;
-    let other = other_correct(&checked.spec, &found);
+    let found = model.evaluate(&run.data, &Inline)?;
+    let other = other_correct(&run.spec, &found);
     let percent = |right: u32| 100.0 * f64::from(right) / f64::from(found.samples.max(1));
     Ok(Line {
-        group: run.group.clone(),
-        run: run.name.clone(),
+        group: experiment.group.clone(),
+        run: experiment.name.clone(),
         seed,
-        flags: run.flags(),
+        flags: experiment.flags(),
         softmax: percent(found.softmax_correct),
         other: percent(other),
         seconds,

@@ -62,11 +62,11 @@ impl Federation {
     }
 
     /// The schedule of each peer.
-    pub(crate) fn schedules(self, checked: &Run) -> Result<Vec<Schedule>, BatchSizeError> {
-        let data = &checked.data;
-        let parts = self.samples(data.train_labels(), checked.spec.network.seed);
+    pub(crate) fn schedules(self, run: &Run) -> Result<Vec<Schedule>, BatchSizeError> {
+        let data = &run.data;
+        let parts = self.samples(data.train_labels(), run.spec.network.seed);
         let part = |samples: &Vec<u32>| -> Data { data.part(samples, 1) };
-        let schedule = |data| Schedule::new(&Run { data, ..checked.clone() }, 1);
+        let schedule = |data| Schedule::new(&Run { data, ..run.clone() }, 1);
         parts.iter().map(part).map(schedule).collect()
     }
 }

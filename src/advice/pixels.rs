@@ -57,8 +57,8 @@ fn way(causes: &[PixelCause]) -> String {
         steps.push(format!("leave {} out of the command or spec file", flags.join(" ")));
     }
     if needs_asking {
-        let place = if causes.contains(&PixelCause::Federated) { " on every machine" } else { "" };
-        steps.push(format!("add --features resnet18{place}"));
+        let scope = if causes.contains(&PixelCause::Federated) { " on every machine" } else { "" };
+        steps.push(format!("add --features resnet18{scope}"));
     }
     steps.join(", and ")
 }

@@ -233,7 +233,7 @@ impl Status<'_> {
 fn storage(kept: &Kept) -> String {
     let megabytes = |bytes: u64| bytes as f64 / 1e6;
     let (batches, checkpoints) = (megabytes(kept.batches), megabytes(kept.checkpoints));
-    let place = if kept.on_disk { ", also in its store" } else { "" };
+    let on_disk = if kept.on_disk { ", also in its store" } else { "" };
     let full = if kept.full { ", no room for more" } else { "" };
-    format!("  keeps {batches:.1} MB of batches, {checkpoints:.1} MB of checkpoints{place}{full}")
+    format!("  keeps {batches:.1} MB of batches, {checkpoints:.1} MB of checkpoints{on_disk}{full}")
 }

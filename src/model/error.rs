@@ -16,7 +16,7 @@ pub enum ModelError {
         shard: u16,
         /// Its layer.
         layer: usize,
-        /// Its place in the layer.
+        /// Its index in the layer.
         index: usize,
     },
     /// A shard's checkpoint does not match the spec.

@@ -154,8 +154,8 @@ impl Shell {
                 };
                 Input::Merged { shard, step, outcome }
             }
-            Reply::Diverged { place, step, fault, refusal } => {
-                self.diverged = Some(Diverged::new(&self.spec.network, place, step, fault));
+            Reply::Diverged { shard, step, fault, refusal } => {
+                self.diverged = Some(Diverged::new(&self.spec.network, shard, step, fault));
                 return [vec![Input::Diverged { step }], self.on_trainer(*refusal)].concat();
             }
             Reply::Trained { shard, load, step, batch, checkpoint, took } => {

@@ -106,9 +106,9 @@ mod tests {
 
     fn run(settings: SpecBuilder) -> Sequential {
         let settings = settings.layers([784, 16, 16]).batch_size(20).epochs(3).chapter_steps(5);
-        let checked = settings.check(Data::open("digits:200+20").unwrap()).unwrap();
-        let schedule = Schedule::new(&checked, 1).unwrap();
-        Sequential::new(checked.spec, schedule)
+        let run = settings.check(Data::open("digits:200+20").unwrap()).unwrap();
+        let schedule = Schedule::new(&run, 1).unwrap();
+        Sequential::new(run.spec, schedule)
     }
 
     fn adaptive() -> SpecBuilder {

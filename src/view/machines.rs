@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use console::{Alignment, measure_text_width, pad_str, style, truncate_str};
 
 use super::{output::escaped, sentences::layers};
-use crate::{events::Event, text::place};
+use crate::{events::Event, text::shard_label};
 
 const MAX_MACHINES: usize = 256;
 const MAX_BRANCHES: usize = 1024;
@@ -75,7 +75,7 @@ impl Machines {
         match event {
             Event::Ready { peer, name, shards, chapter_steps, .. } => {
                 let is_sharded = shards.iter().any(|(_, index)| *index > 0);
-                let named = |&(layer, index): &_| place(layer, index, is_sharded);
+                let named = |&(layer, index): &_| shard_label(layer, index, is_sharded);
                 self.shard_names = shards.iter().map(named).collect();
                 self.chapter_steps = *chapter_steps;
                 if let Some(machine) = self.entry(peer, name) {

@@ -133,11 +133,11 @@ impl Secrets {
     }
 
     /// The private data of a machine.
-    fn add_machine(&mut self, checked: &Run, noted: &Noted) {
-        let mut schedule = Schedule::new(checked, 1).unwrap();
-        (0..checked.spec.network.steps).for_each(|step| self.add(&schedule.labels(step)));
-        self.add(checked.data.train_labels());
-        self.add_images(checked.data.train(1));
+    fn add_machine(&mut self, run: &Run, noted: &Noted) {
+        let mut schedule = Schedule::new(run, 1).unwrap();
+        (0..run.spec.network.steps).for_each(|step| self.add(&schedule.labels(step)));
+        self.add(run.data.train_labels());
+        self.add_images(run.data.train(1));
         noted.made.borrow().iter().for_each(|batch| self.add(batch));
     }
 
@@ -148,8 +148,8 @@ impl Secrets {
 }
 
 /// A run of machines that start together, one of which ends halfway; with everything they sent.
-fn run(seed: u64, checked: &[Run], noted: &[Rc<Noted>]) -> (Report, Vec<Sent>) {
-    let mut plan = checked[0].spec.plan();
+fn simulate(seed: u64, runs: &[Run], noted: &[Rc<Noted>]) -> (Report, Vec<Sent>) {
+    let mut plan = runs[0].spec.plan();
     plan.layers.iter_mut().for_each(|layer| layer.step_cost = 2_000);
     let tap = Rc::new(RefCell::new(Vec::new()));
     let mut scenario = Scenario::quiet(seed, plan, MACHINES);
@@ -175,16 +175,16 @@ fn owners(report: &Report) -> Option<Vec<usize>> {
 }
 
 /// The model that the record gives with all data at hand.
-fn replayed(checked: &[Run], owners: &[usize]) -> Hash {
-    let schedule = |machine: usize| Schedule::new(&checked[machine], 1).unwrap();
-    let mut run = Sequential::new(checked[0].spec.clone(), schedule(0));
-    let parts = checked[0].spec.plan().recorded_parts() as usize;
+fn replayed(runs: &[Run], owners: &[usize]) -> Hash {
+    let schedule = |machine: usize| Schedule::new(&runs[machine], 1).unwrap();
+    let mut training = Sequential::new(runs[0].spec.clone(), schedule(0));
+    let parts = runs[0].spec.plan().recorded_parts() as usize;
     for (chapter, machines) in owners.chunks(parts).enumerate() {
-        run.take_turns(machines.iter().map(|&machine| schedule(machine)));
-        run.chapter(chapter as u64, &Inline).unwrap();
+        training.take_turns(machines.iter().map(|&machine| schedule(machine)));
+        training.chapter(chapter as u64, &Inline).unwrap();
     }
-    let spec = &checked[0].spec.network;
-    let shards = spec.shards().into_iter().zip(run.network().shards());
+    let spec = &runs[0].spec.network;
+    let shards = spec.shards().into_iter().zip(training.network().shards());
     let shards = shards.map(|(shard, state)| Hash::of(&checkpoint::encode(state, spec, shard)));
     model_hash(&shards.collect::<Vec<_>>())
 }
@@ -217,17 +217,17 @@ fn the_same_holds_for_branches_that_all_train_at_once() {
 }
 
 fn check_secrets(objective: Objective) {
-    let checked: Vec<Run> = (0..MACHINES).map(|machine| own(machine, objective)).collect();
-    let note = |checked: &Run| {
-        let (real, made) = (Real::new(checked), RefCell::default());
+    let runs: Vec<Run> = (0..MACHINES).map(|machine| own(machine, objective)).collect();
+    let note = |run: &Run| {
+        let (real, made) = (Real::new(run), RefCell::default());
         Rc::new(Noted { real, made })
     };
-    let noted: Vec<Rc<Noted>> = checked.iter().map(note).collect();
+    let noted: Vec<Rc<Noted>> = runs.iter().map(note).collect();
     let (mut replays, mut blobs) = (0, Vec::new());
     for seed in 0..8 {
-        let (report, sent) = run(seed, &checked, &noted);
+        let (report, sent) = simulate(seed, &runs, &noted);
         if let Some(owners) = owners(&report) {
-            assert_eq!(report.model, replayed(&checked, &owners), "seed {seed}");
+            assert_eq!(report.model, replayed(&runs, &owners), "seed {seed}");
             replays += 1;
         }
         for it in sent {
@@ -239,7 +239,7 @@ fn check_secrets(objective: Objective) {
     }
     assert!(replays > 1 && blobs.len() > 100, "{replays} replays, {} blobs", blobs.len());
     let mut secrets = Secrets::default();
-    checked.iter().zip(&noted).for_each(|(checked, noted)| secrets.add_machine(checked, noted));
+    runs.iter().zip(&noted).for_each(|(run, noted)| secrets.add_machine(run, noted));
     let batch = noted[0].made.borrow()[0].clone();
     assert!(secrets.are_in(&[vec![0; 5], batch].concat()), "a leak would be found");
     for bytes in blobs {

@@ -34,22 +34,22 @@ fn tiny(negatives: Negatives, activations: ActivationKind) -> Run {
 }
 
 /// The shards' last checkpoints when the network is trained in one piece.
-fn alone(checked: &Run) -> Vec<Hash> {
-    let schedule = Schedule::new(checked, 1).unwrap();
-    let mut run = Sequential::new(checked.spec.clone(), schedule);
-    for chapter in 0..checked.spec.plan().chapters() {
-        run.chapter(chapter, &Inline).unwrap();
+fn alone(run: &Run) -> Vec<Hash> {
+    let schedule = Schedule::new(run, 1).unwrap();
+    let mut training = Sequential::new(run.spec.clone(), schedule);
+    for chapter in 0..run.spec.plan().chapters() {
+        training.chapter(chapter, &Inline).unwrap();
     }
-    let spec = &checked.spec.network;
-    let shards = spec.shards().into_iter().zip(run.network().shards());
+    let spec = &run.spec.network;
+    let shards = spec.shards().into_iter().zip(training.network().shards());
     shards.map(|(shard, state)| Hash::of(&checkpoint::encode(state, spec, shard))).collect()
 }
 
 /// A run with a late node, a liar, a cut, and crashes with and without a disk.
-fn scenario(seed: u64, checked: &Run, mathematics: &Rc<Real>) -> Scenario {
+fn scenario(seed: u64, run: &Run, mathematics: &Rc<Real>) -> Scenario {
     let chance = &mut Rng::new(seed, "rehearsal");
     let mut scenario = Scenario::drawn(seed, 4);
-    scenario.plan = checked.spec.plan();
+    scenario.plan = run.spec.plan();
     // A step of the plan takes microseconds; of a real one some milliseconds.
     scenario.plan.layers.iter_mut().for_each(|layer| layer.step_cost = chance.between(500, 3_000));
     // And its blobs are some hundred times as large as the stand-in's.
@@ -74,10 +74,10 @@ fn variants() -> Vec<(Run, Hash, Rc<Real>)> {
     use {ActivationKind::*, Negatives::*};
     let kinds = [(Random, Online), (Adaptive, Online), (Random, Refreshed), (Adaptive, Refreshed)];
     let variant = |(negatives, activations)| {
-        let checked = tiny(negatives, activations);
-        let model = ffp2p_proto::sim::model_hash(&alone(&checked));
-        let mathematics = Rc::new(Real::new(&checked));
-        (checked, model, mathematics)
+        let run = tiny(negatives, activations);
+        let model = ffp2p_proto::sim::model_hash(&alone(&run));
+        let mathematics = Rc::new(Real::new(&run));
+        (run, model, mathematics)
     };
     kinds.into_iter().map(variant).collect()
 }
@@ -89,8 +89,8 @@ fn real_training_survives_every_fault() {
     let only = std::env::var("SEED").ok().and_then(|text| text.parse::<u64>().ok());
     for seed in only.map_or(0..SEEDS, |seed| seed..seed + 1) {
         let lines = only.map(|_| LINES);
-        let (checked, model, mathematics) = &variants[(seed % 4) as usize];
-        let mut scenario = scenario(seed, checked, mathematics);
+        let (run, model, mathematics) = &variants[(seed % 4) as usize];
+        let mut scenario = scenario(seed, run, mathematics);
         scenario.plan.placement = placements[(seed / 4 % 3) as usize];
         let report = World::new(scenario, lines).run().unwrap_or_else(|failure| {
             let lines = failure.lines.join("\n");

@@ -27,7 +27,7 @@ use crate::{
 const IDENTITY_BYTES: u64 = 64;
 
 /// One of ffp2p's folders.
-struct Place {
+struct Location {
     folder: PathBuf,
     content: &'static str,
     traces: Traces,
@@ -75,7 +75,7 @@ fn addresses(name: &str, _: &Path) -> Option<Kind> {
     is_id.then_some(Kind::File)
 }
 
-fn places(with_projects: bool) -> Vec<Place> {
+fn locations(with_projects: bool) -> Vec<Location> {
     // Anybody can make these names, so another user's folder is left alone.
     let if_own = |folder: PathBuf| check_own_folder(&folder).is_ok().then_some(folder);
     let around_projects = Projects::usual_path().and_then(|it| Some(it.parent()?.to_owned()));
@@ -88,20 +88,20 @@ fn places(with_projects: bool) -> Vec<Place> {
     for folder in default_folders() {
         all.push((if_own(folder), addresses, "addresses of nodes"));
     }
-    let place = |(folder, layout, content): (Option<PathBuf>, Layout, _)| {
-        folder.map(|folder| Place { traces: Traces::find(&folder, layout), folder, content })
+    let location = |(folder, layout, content): (Option<PathBuf>, Layout, _)| {
+        folder.map(|folder| Location { traces: Traces::find(&folder, layout), folder, content })
     };
-    all.into_iter().filter_map(place).collect()
+    all.into_iter().filter_map(location).collect()
 }
 
-/// Two places may be one folder, as on Windows, and then each finds the other's files.
-fn foreign(places: &[Place], with_projects: bool) -> Vec<PathBuf> {
+/// Two locations may be one folder, as on Windows, and then each finds the other's files.
+fn foreign(locations: &[Location], with_projects: bool) -> Vec<PathBuf> {
     // They get a line of their own.
     let projects = Projects::usual_path().filter(|_| !with_projects);
     let is_ours = |path: &PathBuf| {
-        Some(path) == projects.as_ref() || places.iter().any(|it| it.traces.contains(path))
+        Some(path) == projects.as_ref() || locations.iter().any(|it| it.traces.contains(path))
     };
-    let all = places.iter().flat_map(|it| it.traces.foreign());
+    let all = locations.iter().flat_map(|it| it.traces.foreign());
     let mut foreign: Vec<_> = all.filter(|path| !is_ours(path)).cloned().collect();
     foreign.sort();
     foreign.dedup();
@@ -116,8 +116,8 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
             "run {id} is in use: stop the process that trains it first"
         )));
     }
-    let places = places(args.projects);
-    for Place { folder, content, traces } in &places {
+    let locations = locations(args.projects);
+    for Location { folder, content, traces } in &locations {
         let (folder, size) = (shown_path(folder), megabytes(traces.bytes()));
         if args.all {
             traces.delete().map_err(|error| {
@@ -131,7 +131,7 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
             ));
         }
     }
-    if places.iter().all(|it| it.traces.is_empty()) {
+    if locations.iter().all(|it| it.traces.is_empty()) {
         line("no runs and no data sets are kept on this machine");
     } else if !args.all {
         let flags = if args.projects { "--all --projects" } else { "--all" };
@@ -140,7 +140,9 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
         ));
     }
     let verb = if args.all { "kept" } else { "keeps" };
-    kept_files::in_words(verb, &foreign(&places, args.projects)).iter().for_each(|text| line(text));
+    kept_files::in_words(verb, &foreign(&locations, args.projects))
+        .iter()
+        .for_each(|text| line(text));
     warn_of_projects(args);
     Ok(())
 }

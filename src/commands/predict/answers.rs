@@ -52,8 +52,8 @@ impl Answers {
         let top = self.ranked(row).into_iter();
         if !self.json {
             if let Some(note) = note {
-                let place = number.map(|it| format!(" (line {it})")).unwrap_or_default();
-                complain(&format!("note: {sample}{place}: {note}"));
+                let in_line = number.map(|it| format!(" (line {it})")).unwrap_or_default();
+                complain(&format!("note: {sample}{in_line}: {note}"));
             }
             if !self.is_quiet {
                 let classes =

@@ -23,7 +23,7 @@ pub fn position(names: &[String], name: &str) -> Option<usize> {
 }
 
 /// A shard's label: its layer, and its index if layers are sharded.
-pub fn place(layer: usize, index: usize, is_sharded: bool) -> String {
+pub fn shard_label(layer: usize, index: usize, is_sharded: bool) -> String {
     if is_sharded { format!("{layer}.{index}") } else { layer.to_string() }
 }
 

@@ -39,7 +39,7 @@ pub enum SpecError {
     )]
     NoMap,
     /// Pooling of a map with a single row or column.
-    #[error("a map of {0} x {1} places is too small for p2; leave it out there")]
+    #[error("a map of {0} x {1} positions is too small for p2; leave it out there")]
     Pooled(usize, usize),
     /// A map that is too large.
     #[error(

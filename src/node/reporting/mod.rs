@@ -25,7 +25,7 @@ use crate::{
     events::{Event, EventSink, Former, StepRate, Stopped, ready::ready},
     sharing::Fetched,
     spec::Spec,
-    text::place,
+    text::shard_label,
 };
 use effort::Effort;
 pub(crate) use effort::time_shares;
@@ -173,14 +173,14 @@ impl Reporter {
         };
         let is_sharded = self.spec.network.shards_per_layer > 1;
         let all = self.spec.network.shards();
-        let place_of = |shard: ShardId| {
+        let label_of = |shard: ShardId| {
             let shard = all.get(usize::from(shard.0));
-            shard.map_or_else(String::new, |it| place(it.layer, it.index, is_sharded))
+            shard.map_or_else(String::new, |it| shard_label(it.layer, it.index, is_sharded))
         };
         for Takeover { shards, by, from } in self.takeovers.due(why) {
             self.sink.on_event(&Event::Takeover {
                 shards: shards.iter().map(|(shard, _)| shard.0).collect(),
-                places: shards.iter().map(|(shard, _)| place_of(*shard)).collect(),
+                places: shards.iter().map(|(shard, _)| label_of(*shard)).collect(),
                 terms: shards.iter().map(|(_, term)| term.0).collect(),
                 peer: by.to_string(),
                 name: self.names.of(by),

@@ -90,7 +90,7 @@ pub(crate) enum Reply {
     },
     /// The shard's numbers went out of range.
     Diverged {
-        place: Shard,
+        shard: Shard,
         /// Steps done.
         step: u64,
         fault: Fault,

@@ -60,7 +60,7 @@ impl Loaded {
     pub(super) fn finish(
         &mut self,
         spec: &NetworkSpec,
-        place: Shard,
+        shard: Shard,
         by_branch: bool,
         chapter: Range<u64>,
     ) -> (Blob, u64) {
@@ -72,16 +72,16 @@ impl Loaded {
                 // From here on the shard needs only its weights, so the change can have its moments.
                 let weights = ShardState { step, ..state.copy_weights() };
                 let end = std::mem::replace(&mut **state, weights);
-                let change = Change::between(spec, place, start, end);
+                let change = Change::between(spec, shard, start, end);
                 if by_branch {
-                    checkpoint::encode_change(&change, spec, place, step, chapter.end)
+                    checkpoint::encode_change(&change, spec, shard, step, chapter.end)
                 } else {
                     **state = change.applied(spec, start, chapter, 1);
                     **start = state.copy_weights();
-                    checkpoint::encode(state, spec, place)
+                    checkpoint::encode(state, spec, shard)
                 }
             }
-            (State::Shard(state), None) => checkpoint::encode(state, spec, place),
+            (State::Shard(state), None) => checkpoint::encode(state, spec, shard),
             (State::Feedback(table), _) => checkpoint::encode_table(table, spec),
         };
         (hashed(bytes), (mean.max(0.0) * 1e6) as u64)

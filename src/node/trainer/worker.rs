@@ -62,8 +62,8 @@ pub(super) struct Worker<'a> {
     schedule: Schedule,
     plan: Plan,
     gate: &'a ComputeGate,
-    /// Layer and index of each shard, by number.
-    places: Vec<Shard>,
+    /// Layer and index of each shard.
+    by_id: Vec<Shard>,
     shards: BTreeMap<ShardId, Loaded>,
     cache: InputCache,
     speed: Speed,
@@ -78,9 +78,9 @@ impl Drop for Worker<'_> {
 impl<'a> Worker<'a> {
     pub(super) fn new(schedule: Schedule, gate: &'a ComputeGate) -> Self {
         let (network, plan) = (schedule.network(), schedule.plan());
-        let places = network.shards().into_iter().chain(network.feedback_shard()).collect();
+        let by_id = network.shards().into_iter().chain(network.feedback_shard()).collect();
         let (shards, cache) = (BTreeMap::new(), InputCache::default());
-        Self { schedule, plan, gate, places, shards, cache, speed: Speed::default() }
+        Self { schedule, plan, gate, by_id, shards, cache, speed: Speed::default() }
     }
 
     /// Executes commands until either channel closes.
@@ -165,34 +165,34 @@ impl<'a> Worker<'a> {
     }
 
     fn load(&mut self, at: Step, begin: u64, bytes: Option<Bytes>) -> Reply {
-        let Step { shard, load, step } = at;
-        let place = self.places[usize::from(shard.0)];
+        let Step { shard: id, load, step } = at;
+        let shard = self.by_id[usize::from(id.0)];
         let spec = self.schedule.network();
-        if place.layer == 0 {
+        if shard.layer == 0 {
             self.schedule.draw(self.pool_threads());
         }
-        let state = match (bytes, spec.feedback_shard() == Some(place)) {
-            (None, false) => Ok(State::Shard(Box::new(self.schedule.first_state(place)))),
+        let state = match (bytes, spec.feedback_shard() == Some(shard)) {
+            (None, false) => Ok(State::Shard(Box::new(self.schedule.first_state(shard)))),
             (None, true) => Ok(State::Feedback(self.schedule.first_table())),
-            (Some(bytes), false) => checkpoint::decode(&bytes, spec, place, step)
+            (Some(bytes), false) => checkpoint::decode(&bytes, spec, shard, step)
                 .map(|state| State::Shard(Box::new(state))),
             (Some(bytes), true) => {
                 let samples = self.schedule.samples();
                 checkpoint::decode_table(&bytes, spec, samples, step).map(State::Feedback)
             }
         };
-        self.shards.remove(&shard);
+        self.shards.remove(&id);
         let ok = match state {
             Ok(state) => {
-                self.shards.insert(shard, Loaded::new(load, state, begin, spec.is_merged()));
+                self.shards.insert(id, Loaded::new(load, state, begin, spec.is_merged()));
                 true
             }
             Err(error) => {
-                tracing::warn!(%error, %shard, "a checkpoint was not usable");
+                tracing::warn!(%error, shard = %id, "a checkpoint was not usable");
                 false
             }
         };
-        Reply::Loaded { shard, load, ok }
+        Reply::Loaded { shard: id, load, ok }
     }
 
     fn pool_threads(&self) -> usize {
@@ -211,36 +211,36 @@ impl<'a> Worker<'a> {
     }
 
     fn train(&mut self, at: Step, reads: StepInputs<'_>, emit: bool, checkpoint: bool) -> Reply {
-        let Step { shard, load, step } = at;
-        let refused = |bad| Reply::Refused { shard, load, step, bad };
-        let can = |plan: &Plan, done| plan.can_train(shard, done, step);
+        let Step { shard: id, load, step } = at;
+        let refused = |bad| Reply::Refused { shard: id, load, step, bad };
+        let can = |plan: &Plan, done| plan.can_train(id, done, step);
         let Some(mut loaded) = self.take(at, can) else { return refused(None) };
-        let place = self.places[usize::from(shard.0)];
+        let shard = self.by_id[usize::from(id.0)];
         let begin = Instant::now();
-        let done = match self.step(place, &mut loaded, step, reads, checkpoint) {
+        let done = match self.step(shard, &mut loaded, step, reads, checkpoint) {
             Ok(StepResult { outputs, checkpoint }) => {
                 let spec = self.schedule.network();
                 self.gate.set_activity(Activity::Encoding);
                 let batch = outputs.and_then(|it| {
-                    let batch = emit.then(|| hashed(encode(&it, spec, place)));
+                    let batch = emit.then(|| hashed(encode(&it, spec, shard)));
                     self.gate.buffers().give(it.states);
                     batch
                 });
-                Reply::Trained { shard, load, step, batch, checkpoint, took: begin.elapsed() }
+                Reply::Trained { shard: id, load, step, batch, checkpoint, took: begin.elapsed() }
             }
-            Err(StepError::Unreadable(error)) => refused(self.bad(&error, place, reads)),
-            Err(StepError::Fault(fault)) => self.diverged(place, step, fault, refused(None)),
+            Err(StepError::Unreadable(error)) => refused(self.bad(&error, shard, reads)),
+            Err(StepError::Fault(fault)) => self.diverged(shard, step, fault, refused(None)),
         };
-        self.shards.insert(shard, loaded);
-        if self.schedule.network().feedback_shard() != Some(place) {
-            self.speed.trained(self.schedule.network().step_macs(place), begin);
+        self.shards.insert(id, loaded);
+        if self.schedule.network().feedback_shard() != Some(shard) {
+            self.speed.trained(self.schedule.network().step_macs(shard), begin);
         }
         done
     }
 
     fn step(
         &mut self,
-        place: Shard,
+        shard: Shard,
         loaded: &mut Loaded,
         step: u64,
         reads: StepInputs<'_>,
@@ -248,7 +248,7 @@ impl<'a> Worker<'a> {
     ) -> Result<StepResult, StepError> {
         let outputs = match &mut loaded.state {
             State::Shard(state) => {
-                let (outputs, report) = self.train_shard(place, state, step, reads)?;
+                let (outputs, report) = self.train_shard(shard, state, step, reads)?;
                 let fault = if checkpoint { state.fault() } else { None };
                 if let Some(fault) = report.fault.or(fault).or(self.schedule.fault()) {
                     return Err(StepError::Fault(fault));
@@ -257,7 +257,7 @@ impl<'a> Worker<'a> {
                 Some(outputs)
             }
             State::Feedback(table) => {
-                let read = self.cache.batches(self.schedule.network(), place, reads)?;
+                let read = self.cache.batches(self.schedule.network(), shard, reads)?;
                 self.schedule.draw_wrong_labels(table, &read.logits).map_err(StepError::Fault)?;
                 None
             }
@@ -268,51 +268,51 @@ impl<'a> Worker<'a> {
         let by_branch = self.plan.is_by_chapter();
         let checkpoint = checkpoint.then(|| {
             self.gate.set_activity(Activity::Merging);
-            loaded.finish(spec, place, by_branch, steps)
+            loaded.finish(spec, shard, by_branch, steps)
         });
         Ok(StepResult { outputs, checkpoint })
     }
 
     fn train_shard(
         &mut self,
-        place: Shard,
+        shard: Shard,
         state: &mut ShardState,
         step: u64,
         reads: StepInputs<'_>,
     ) -> Result<(Activations, StepReport), UnreadableError> {
         let buffers = &mut self.gate.buffers();
-        if place.layer == 0 {
+        if shard.layer == 0 {
             let input = self.cache.images(&mut self.schedule, step, reads)?;
             let spec = self.schedule.network();
-            return Ok(state.train_first(spec, place, input, buffers, self.gate.pool()));
+            return Ok(state.train_first(spec, shard, input, buffers, self.gate.pool()));
         }
         let labels = self.schedule.labels(step);
         let spec = self.schedule.network();
         self.gate.set_activity(Activity::Encoding);
-        let input = self.cache.batches(spec, place, reads)?;
+        let input = self.cache.batches(spec, shard, reads)?;
         self.gate.set_activity(Activity::Training);
-        Ok(state.train(spec, place, input, &labels, buffers, self.gate.pool()))
+        Ok(state.train(spec, shard, input, &labels, buffers, self.gate.pool()))
     }
 
     /// Makes the checkpoint of a chapter's end.
-    fn merge(&mut self, shard: ShardId, step: u64, parts: Parts<'_>) -> Reply {
-        let place = self.places[usize::from(shard.0)];
-        let outcome = match merging::merge(&self.schedule, &self.plan, place, step, parts) {
+    fn merge(&mut self, id: ShardId, step: u64, parts: Parts<'_>) -> Reply {
+        let shard = self.by_id[usize::from(id.0)];
+        let outcome = match merging::merge(&self.schedule, &self.plan, shard, step, parts) {
             Ok(made) => Ok(made),
             Err(MergeError::Bad(bad)) => Err(Some(Hash::of(bad))),
             Err(MergeError::Fault(fault)) => {
-                let refusal = Reply::Merged { shard, step, outcome: Err(None) };
-                return self.diverged(place, step - 1, fault, refusal);
+                let refusal = Reply::Merged { shard: id, step, outcome: Err(None) };
+                return self.diverged(shard, step - 1, fault, refusal);
             }
         };
-        Reply::Merged { shard, step, outcome }
+        Reply::Merged { shard: id, step, outcome }
     }
 
     /// The hash of the step's invalid input.
-    fn bad(&self, error: &UnreadableError, place: Shard, reads: StepInputs<'_>) -> Option<Hash> {
+    fn bad(&self, error: &UnreadableError, shard: Shard, reads: StepInputs<'_>) -> Option<Hash> {
         let bad = match reads.feedback {
             Some((table, _)) => Some(table),
-            None => reads.unreadable(self.schedule.network(), place),
+            None => reads.unreadable(self.schedule.network(), shard),
         };
         let bad = bad.map(|bytes| Hash::of(bytes));
         tracing::warn!(%error, ?bad, "a blob that a step reads was not usable");
@@ -320,53 +320,53 @@ impl<'a> Worker<'a> {
     }
 
     /// Reports a divergence in `step`. A fault of the feedback shard is attributed to the top shard.
-    fn diverged(&self, place: Shard, step: u64, fault: Fault, refusal: Reply) -> Reply {
+    fn diverged(&self, shard: Shard, step: u64, fault: Fault, refusal: Reply) -> Reply {
         let spec = self.schedule.network();
-        let place = if spec.feedback_shard() == Some(place) { spec.top_shard() } else { place };
-        Reply::Diverged { place, step: step + 1, fault, refusal: Box::new(refusal) }
+        let shard = if spec.feedback_shard() == Some(shard) { spec.top_shard() } else { shard };
+        Reply::Diverged { shard, step: step + 1, fault, refusal: Box::new(refusal) }
     }
 
     /// Recomputes a step's outputs with the weights at the end of its chapter.
     fn refresh(&mut self, at: Step, reads: StepInputs<'_>) -> Reply {
-        let Step { shard, load, step } = at;
-        let refused = |bad| Reply::Refused { shard, load, step, bad };
-        let can = |plan: &Plan, done| plan.can_refresh(shard, done, step);
+        let Step { shard: id, load, step } = at;
+        let refused = |bad| Reply::Refused { shard: id, load, step, bad };
+        let can = |plan: &Plan, done| plan.can_refresh(id, done, step);
         let Some(mut loaded) = self.take(at, can) else { return refused(None) };
-        let place = self.places[usize::from(shard.0)];
-        let done = match self.forward(place, &mut loaded.state, step, reads) {
+        let shard = self.by_id[usize::from(id.0)];
+        let done = match self.forward(shard, &mut loaded.state, step, reads) {
             Ok(Some(outputs)) => match outputs.fault().or(self.schedule.fault()) {
-                Some(fault) => self.diverged(place, step, fault, refused(None)),
+                Some(fault) => self.diverged(shard, step, fault, refused(None)),
                 None => {
-                    let batch = hashed(encode(&outputs, self.schedule.network(), place));
+                    let batch = hashed(encode(&outputs, self.schedule.network(), shard));
                     self.gate.buffers().give(outputs.states);
-                    Reply::Refreshed { shard, load, step, batch }
+                    Reply::Refreshed { shard: id, load, step, batch }
                 }
             },
             // Nothing reads the feedback shard's outputs.
             Ok(None) => refused(None),
-            Err(error) => refused(self.bad(&error, place, reads)),
+            Err(error) => refused(self.bad(&error, shard, reads)),
         };
-        self.shards.insert(shard, loaded);
+        self.shards.insert(id, loaded);
         done
     }
 
     fn forward(
         &mut self,
-        place: Shard,
+        shard: Shard,
         state: &mut State,
         step: u64,
         reads: StepInputs<'_>,
     ) -> Result<Option<Activations>, UnreadableError> {
         let State::Shard(state) = state else { return Ok(None) };
         let buffers = &mut self.gate.buffers();
-        let outputs = if place.layer == 0 {
+        let outputs = if shard.layer == 0 {
             let input = self.cache.images(&mut self.schedule, step, reads)?;
             let spec = self.schedule.network();
-            state.forward_first(spec, place, step, input, buffers, self.gate.pool())
+            state.forward_first(spec, shard, step, input, buffers, self.gate.pool())
         } else {
             let spec = self.schedule.network();
-            let input = self.cache.batches(spec, place, reads)?;
-            state.forward(spec, place, step, input, buffers, self.gate.pool())
+            let input = self.cache.batches(spec, shard, reads)?;
+            state.forward(spec, shard, step, input, buffers, self.gate.pool())
         };
         Ok(Some(outputs))
     }

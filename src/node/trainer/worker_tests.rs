@@ -192,12 +192,12 @@ fn first_fault(settings: &SpecBuilder) -> Reply {
 
 #[test]
 fn divergence_is_reported() {
-    let place = Shard { layer: 0, index: 0 };
+    let shard = Shard { layer: 0, index: 0 };
     let head = first_fault(&spec().head_weight_decay(f32::MAX));
-    let Reply::Diverged { place: at, fault: Fault::Head, step: 2..=4, .. } = head else {
+    let Reply::Diverged { shard: at, fault: Fault::Head, step: 2..=4, .. } = head else {
         panic!("{head:?}")
     };
-    assert_eq!(at, place);
+    assert_eq!(at, shard);
     let weights = first_fault(&spec().lr(f32::MAX));
     assert!(matches!(weights, Reply::Diverged { fault: Fault::Weights, .. }), "{weights:?}");
 }

@@ -124,20 +124,20 @@ impl AcSkipper {
 
     /// Skips the rest of a block.
     pub(super) fn skip(&self, bits: &mut Bits<'_>) -> Option<()> {
-        let (mut place, mut window, mut used) = (1, bits.window()?, 0);
+        let (mut coefficient, mut window, mut used) = (1, bits.window()?, 0);
         loop {
             let mut step = self.steps[(window >> (64 - LOOKAHEAD)) as usize];
             // A full block has no end-of-block code, so the run may reach into the next block.
             if step.bits == 0
-                || place + u32::from(step.coefficients) + u32::from(step.is_end) > BLOCK
+                || coefficient + u32::from(step.coefficients) + u32::from(step.is_end) > BLOCK
             {
                 step = one(&self.codes, window)?;
             }
             used += u32::from(step.bits);
-            place += u32::from(step.coefficients);
-            if step.is_end || place >= BLOCK {
+            coefficient += u32::from(step.coefficients);
+            if step.is_end || coefficient >= BLOCK {
                 bits.at += used as usize;
-                return (place <= BLOCK).then_some(());
+                return (coefficient <= BLOCK).then_some(());
             }
             window <<= step.bits;
             if used > WINDOW - LONGEST {
@@ -199,17 +199,17 @@ mod tests {
             let mut bytes = [0; 200];
             random.fill(&mut bytes);
             let mut slow = Bits::new(&bytes);
-            let mut place = 1;
+            let mut coefficient = 1;
             let expected = loop {
                 let Some(step) = slow.window().and_then(|window| one(&skips.codes, window)) else {
                     break None;
                 };
                 slow.at += usize::from(step.bits);
-                place += u32::from(step.coefficients);
-                if step.is_end || place >= BLOCK {
+                coefficient += u32::from(step.coefficients);
+                if step.is_end || coefficient >= BLOCK {
                     ends += u32::from(step.is_end);
-                    full += u32::from(place == BLOCK);
-                    break (place <= BLOCK).then_some(slow.at);
+                    full += u32::from(coefficient == BLOCK);
+                    break (coefficient <= BLOCK).then_some(slow.at);
                 }
             };
             let mut bits = Bits::new(&bytes);

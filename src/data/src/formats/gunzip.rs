@@ -41,7 +41,7 @@ impl<R: BufRead> MaybeGzip<R> {
         let mut padded = false;
         loop {
             let bytes = input.fill_buf()?;
-            let Some(place) = bytes.iter().position(|&byte| byte != 0) else {
+            let Some(index) = bytes.iter().position(|&byte| byte != 0) else {
                 let count = bytes.len();
                 if count == 0 {
                     return Ok(false);
@@ -51,9 +51,9 @@ impl<R: BufRead> MaybeGzip<R> {
                 continue;
             };
             // If only one byte is buffered, the decoder checks the second.
-            let rest = &bytes[place..];
+            let rest = &bytes[index..];
             let member = rest.starts_with(&MAGIC) || rest == &MAGIC[..1];
-            self.has_trailing_bytes = padded || place > 0 || !member;
+            self.has_trailing_bytes = padded || index > 0 || !member;
             return Ok(!self.has_trailing_bytes);
         }
     }
@@ -117,9 +117,9 @@ mod tests {
         for length in gzip(b"one").len() + 1..two.len() {
             gunzip(&two[..length], 8192).unwrap_err();
         }
-        for place in [2, two.len() - 8, two.len() - 1] {
+        for index in [2, two.len() - 8, two.len() - 1] {
             let mut damaged = two.clone();
-            damaged[place] ^= 1;
+            damaged[index] ^= 1;
             gunzip(&damaged, 8192).unwrap_err();
         }
     }

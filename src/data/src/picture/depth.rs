@@ -28,8 +28,8 @@ impl Depth {
         colours: usize,
         samples: usize,
     ) -> Vec<u8> {
-        let byte = |(value, place): (u16, usize)| {
-            if place >= colours {
+        let byte = |(value, channel): (u16, usize)| {
+            if channel >= colours {
                 return (value >> 8) as u8;
             }
             self.peak = self.peak.max(Some(value));

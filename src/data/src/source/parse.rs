@@ -52,10 +52,10 @@ impl FromStr for Source {
 /// colon, if no slash follows it.
 fn split_label(path: &Path) -> Option<(PathBuf, Option<String>)> {
     let text = path.to_str().filter(|_| !path.exists())?;
-    let mut places = text.rmatch_indices(':').map(|(at, _)| (&text[..at], &text[at + 1..]));
+    let mut cuts = text.rmatch_indices(':').map(|(at, _)| (&text[..at], &text[at + 1..]));
     let is_there = |(path, _): &(&str, &str)| Path::new(path).exists();
-    let last = places.clone().next().filter(|(_, label)| !label.contains(['/', '\\']));
-    let (path, label) = places.find(is_there).or(last)?;
+    let last = cuts.clone().next().filter(|(_, label)| !label.contains(['/', '\\']));
+    let (path, label) = cuts.find(is_there).or(last)?;
     Some((path.into(), Some(label.to_owned())))
 }
 

@@ -178,7 +178,7 @@ impl<const N: usize> From<[usize; N]> for Architecture {
 /// An invalid entry in an architecture.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is neither a width (500), nor filters (64c3, or 64c3p2 to pool 2x2 places), nor two sets of \
+    "{0:?} is neither a width (500), nor filters (64c3, or 64c3p2 to pool 2x2 positions), nor two sets of \
      filters with one head (64c3p2+64c3), nor a stage of a ResNet (64r, or 64r/4 to learn at a quarter of \
      the rate), nor, at the start, an image's planes x height x width (3x32x32)"
 )]

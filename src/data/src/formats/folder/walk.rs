@@ -181,10 +181,10 @@ fn label<T: FileTree>(
     (names, images): SplitFiles<T::Location>,
     test: &str,
 ) -> Result<Vec<Image<T::Location>>, DataError> {
-    let places: Vec<_> = names.iter().map(|name| position(classes, name)).collect();
+    let ranks: Vec<_> = names.iter().map(|name| position(classes, name)).collect();
     images
         .into_iter()
-        .map(|Image { class, name, location }| match places[class] {
+        .map(|Image { class, name, location }| match ranks[class] {
             Some(class) => Ok(Image { class, name, location }),
             None => {
                 let class = shown(&names[class]);

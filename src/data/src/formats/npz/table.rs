@@ -45,9 +45,10 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Arra
         true => fit_columns(&train, width),
         false => reading.table.clone(),
     };
-    let place = |column: &Column| column.name.parse().ok().filter(|&at| (1..=width).contains(&at));
-    let places: Option<Vec<usize>> = columns.iter().map(place).collect();
-    let places = places.filter(|places| !places.is_empty()).ok_or_else(|| {
+    let position =
+        |column: &Column| column.name.parse().ok().filter(|&at| (1..=width).contains(&at));
+    let positions: Option<Vec<usize>> = columns.iter().map(position).collect();
+    let positions = positions.filter(|positions| !positions.is_empty()).ok_or_else(|| {
         let expected = match reading.table.is_empty() {
             true => "a column whose numbers differ".to_owned(),
             false => format!("{}, as the model was trained on", counted(columns.len(), "column")),
@@ -55,13 +56,13 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Arra
         (x_train, Mismatch::new(expected, counted(width, "column")))
     })?;
     let split = |numbers: &[f64], labels: Vec<u8>| {
-        let mut pixels = memory::reserved(numbers.len() / width * places.len())
+        let mut pixels = memory::reserved(numbers.len() / width * positions.len())
             .map_err(|error| (x_train, Mismatch::beyond(error)))?;
         for row in numbers.chunks_exact(width) {
             let number = |at: usize| Some(row[at - 1]).filter(|number| !number.is_nan());
-            pixels.extend(places.iter().zip(&columns).map(|(&at, it)| it.byte(number(at))));
+            pixels.extend(positions.iter().zip(&columns).map(|(&at, it)| it.byte(number(at))));
         }
-        Ok::<_, ArrayMismatch>(Split::new(Images { width: places.len(), pixels }, labels))
+        Ok::<_, ArrayMismatch>(Split::new(Images { width: positions.len(), pixels }, labels))
     };
     let train_labels = labels_for(archive, [x_train, y_train], train.len() / width, "row")?;
     let first = split(&train, train_labels)?;

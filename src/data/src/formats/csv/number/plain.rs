@@ -22,18 +22,18 @@ impl Plain {
     #[inline]
     pub(super) fn of(cell: &str) -> Option<Self> {
         let digits = cell.strip_prefix('-').unwrap_or(cell).as_bytes();
-        let (mut whole, mut place) = (0_u64, None);
+        let (mut whole, mut mark_at) = (0_u64, None);
         for (at, byte) in digits.iter().enumerate() {
             match byte {
                 b'0'..=b'9' => whole = whole.wrapping_mul(10).wrapping_add(u64::from(byte - b'0')),
-                b'.' | b',' if place.is_none() && at > 0 && at + 1 < digits.len() => {
-                    place = Some(at)
+                b'.' | b',' if mark_at.is_none() && at > 0 && at + 1 < digits.len() => {
+                    mark_at = Some(at)
                 }
                 _ => return None,
             }
         }
-        let mark = place.map(|at| if digits[at] == b'.' { Mark::Point } else { Mark::Comma });
-        let places = place.map_or(0, |at| digits.len() - at - 1);
+        let mark = mark_at.map(|at| if digits[at] == b'.' { Mark::Point } else { Mark::Comma });
+        let places = mark_at.map_or(0, |at| digits.len() - at - 1);
         let whole = if digits.len() < cell.len() { -(whole as f64) } else { whole as f64 };
         let value = match digits.len() {
             1..=EXACT_DIGITS => whole / POWERS[places],

@@ -135,8 +135,8 @@ impl<'a> Objects<'a> {
         if new == MAX_PIXELS {
             return Err(too_many_columns(self.file));
         }
-        let place = self.order.iter().rposition(|it| Some(*it) == before);
-        self.order.insert(place.map_or(0, |it| it + 1), new);
+        let previous = self.order.iter().rposition(|it| Some(*it) == before);
+        self.order.insert(previous.map_or(0, |it| it + 1), new);
         self.keys.push(key.clone());
         self.numbers.insert(key, new);
         Ok(new)

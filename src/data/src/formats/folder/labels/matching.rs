@@ -64,9 +64,9 @@ impl<'a> Finder<'a> {
             return Match::Several(images[0], images[1]);
         }
         // The images of two splits often have the same numbers.
-        let place = named.role().or(list.role());
-        let may_be = |at: &&usize| match (self.paths[**at].role(), place) {
-            (Some(own), Some(place)) => own == place,
+        let split = named.role().or(list.role());
+        let may_be = |at: &&usize| match (self.paths[**at].role(), split) {
+            (Some(own), Some(split)) => own == split,
             (Some(Role::Test), None) => role != Some(Role::Train),
             _ => true,
         };
