@@ -270,7 +270,7 @@ impl Training<'_> {
         }
     }
 
-    /// Reports the step from which a stored run resumes.
+    /// Reports the step from which a kept run resumes.
     fn report_resumed(&mut self) {
         let Run { spec, .. } = self.run;
         let (step, steps) = (self.checkpointing.step, spec.network.steps);

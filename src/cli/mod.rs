@@ -46,7 +46,7 @@ pub enum Command {
         after_help = "Example:\n  ffp2p train --data csv:flowers.csv:species --out flowers.safetensors"
     )]
     Train(TrainArgs),
-    /// Write the trained model to a file, from a peer or from a stored run
+    /// Write the trained model to a file, from a peer or from a kept run
     #[command(
         after_help = "Examples:\n  ffp2p export --out model.onnx\n  ffp2p export model.safetensors --out model.npz"
     )]
@@ -76,10 +76,10 @@ pub enum Command {
         after_help = "Examples:\n  ffp2p replay\n  ffp2p replay run.jsonl\n  ffp2p replay 3f2a --curves"
     )]
     Replay(ReplayArgs),
-    /// List the runs on this LAN and on this disk, or remove stored runs
+    /// List the runs on this LAN and on this disk, or remove kept runs
     #[command(after_help = "Examples:\n  ffp2p runs --kept\n  ffp2p runs rm 3f2a")]
     Runs(RunsArgs),
-    /// List the data sets that were fetched from peers, or remove some
+    /// List the cached data sets and features, or remove some
     #[command(after_help = "Examples:\n  ffp2p data list\n  ffp2p data rm folder-9c1e")]
     Data(DataArgs),
     /// List or change the projects of that page
@@ -210,7 +210,7 @@ pub struct StatusArgs {
 /// `ffp2p replay`
 #[derive(Args, Clone, Debug)]
 pub struct ReplayArgs {
-    /// A file written by --log or --json, or the id prefix of a stored run [default: the latest run]
+    /// A file written by --log or --json, or the id prefix of a kept run [default: the latest run]
     #[arg(value_name = "LOG|ID")]
     pub(crate) log: Option<PathBuf>,
     /// Serve the page at this address [default: 127.0.0.1:4478]
@@ -237,7 +237,7 @@ pub struct RunsArgs {
     /// Without a subcommand, the runs are listed.
     #[command(subcommand)]
     pub(crate) command: Option<RunsCommand>,
-    /// List only the runs stored on this machine
+    /// List only the runs kept on this machine
     #[arg(long)]
     pub(crate) kept: bool,
     /// Print one JSON object per line
@@ -258,10 +258,10 @@ pub struct DataArgs {
     pub(crate) json: bool,
 }
 
-/// The commands for fetched data sets.
+/// The commands for cached data sets.
 #[derive(Clone, Debug, Subcommand)]
 pub enum DataCommand {
-    /// List the fetched data sets
+    /// List the cached data sets
     #[command(after_help = "Example:\n  ffp2p data list")]
     List,
     /// Remove these data sets
@@ -273,7 +273,7 @@ pub enum DataCommand {
     },
 }
 
-/// The commands for stored runs.
+/// The commands for kept runs.
 #[derive(Clone, Debug, Subcommand)]
 pub enum RunsCommand {
     /// Remove the checkpoints and logs of these runs

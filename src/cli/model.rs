@@ -59,7 +59,7 @@ pub struct ExportArgs {
     /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
-    /// Read only this store [default: ask the LAN, then look at this machine's stored runs]
+    /// Read only this store [default: ask the LAN, then look at this machine's kept runs]
     #[arg(long, value_name = "DIR")]
     pub(crate) store: Option<PathBuf>,
     /// Choose the run with this name or id prefix

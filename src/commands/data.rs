@@ -1,4 +1,4 @@
-//! `ffp2p data`: lists or removes the data sets fetched from peers.
+//! `ffp2p data`: lists or removes the cached data sets.
 
 use super::{
     machine::report_kept,

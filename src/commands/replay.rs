@@ -8,7 +8,7 @@ use crate::{
     dashboard::{Dashboard, curves_of},
     events::Event,
     node::joining::network::runtime::runtime,
-    store::{KeptRun, StateDir, kept::listing::find_saved},
+    store::{KeptRun, StateDir, kept::listing::find_kept},
     view::line,
 };
 
@@ -35,7 +35,7 @@ pub(super) fn run(args: ReplayArgs) -> Result<(), CommandError> {
         .map_err(|error| CommandError::Failed(format!("Ctrl-C cannot be waited for: {error}")))
 }
 
-/// `named` is a file or the id prefix of a saved run. The default is the latest run with a log.
+/// `named` is a file or the id prefix of a kept run. The default is the latest run with a log.
 fn find_log(named: Option<PathBuf>) -> Result<PathBuf, CommandError> {
     if let Some(file) = named.as_ref().filter(|named| named.exists()) {
         return Ok(file.clone());
@@ -50,6 +50,6 @@ fn find_log(named: Option<PathBuf>) -> Result<PathBuf, CommandError> {
     if id.chars().any(|c| !c.is_ascii_hexdigit()) {
         return Err(CommandError::Usage(format!("{id}: there is no such file")));
     }
-    let run = find_saved(&runs, &id)?;
+    let run = find_kept(&runs, &id)?;
     run.log().ok_or_else(|| CommandError::Usage(format!("run {id} has no log here")))
 }

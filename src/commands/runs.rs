@@ -19,7 +19,7 @@ use crate::{
     },
     store::{
         StateDir,
-        kept::listing::{find_saved, saved_as_json, saved_as_text, unreadable_as_text},
+        kept::listing::{find_kept, kept_as_json, kept_as_text, unreadable_as_text},
     },
     text::megabytes,
     traces::layouts,
@@ -41,7 +41,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
             line(&unreadable_as_text(folder));
         }
         runs.iter()
-            .for_each(|run| line(&if args.json { saved_as_json(run) } else { saved_as_text(run) }));
+            .for_each(|run| line(&if args.json { kept_as_json(run) } else { kept_as_text(run) }));
         if runs.len() > 1 && !args.json {
             let size = megabytes(runs.iter().map(|run| run.bytes).sum());
             line(&format!(
@@ -52,7 +52,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     };
     // All are checked before the first one is removed.
     let all = runs.iter().filter(|_| ids.iter().any(|id| id == ALL)).map(Ok);
-    let named = ids.iter().filter(|id| *id != ALL).map(|id| find_saved(&runs, id)).chain(all);
+    let named = ids.iter().filter(|id| *id != ALL).map(|id| find_kept(&runs, id)).chain(all);
     let named: BTreeMap<_, _> =
         named.collect::<Result<Vec<_>, _>>()?.into_iter().map(|run| (run.id(), run)).collect();
     if let Some(run) = named.values().find(|run| run.in_use) {

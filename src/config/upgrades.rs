@@ -18,7 +18,7 @@ use crate::{
     store::{Disk, Origin, StateDir, is_earlier_format, kept::opening::NONE},
 };
 
-/// The saved run that these flags started under other defaults, or else `fresh`.
+/// The kept run that these flags started under other defaults, or else `fresh`.
 pub(crate) fn resume_across_upgrade(
     fresh: Run,
     given: &Given,

@@ -1,4 +1,4 @@
-//! The command that exports a stored run, ready to paste into a shell.
+//! The command that exports a kept run, ready to paste into a shell.
 
 use crate::spec::Spec;
 

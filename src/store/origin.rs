@@ -1,4 +1,4 @@
-//! How a stored run was started: by which version, with which flags, and when.
+//! How a kept run was started: by which version, with which flags, and when.
 
 use std::{
     path::{Path, PathBuf},
@@ -60,7 +60,7 @@ impl Origin {
     /// Whether this store has the whole model. It is locked for a moment.
     pub(crate) fn is_complete(&self) -> bool {
         let _run_lock = self.store.parent().and_then(lock_run);
-        let mut runs = Disk::stored_runs(&self.store).into_iter().flatten();
+        let mut runs = Disk::runs_in_store(&self.store).into_iter().flatten();
         let kept = runs.find(|run| run.spec == self.spec).and_then(|run| run.checkpoints);
         let plan = self.spec.plan();
         plan.model_shards()
@@ -85,7 +85,7 @@ impl Untrained {
     /// directory (`is_default`), removing the last store also removes the run's folder.
     pub(crate) fn discard(self, is_default: bool) -> std::io::Result<()> {
         let Some(folder) = self.store.parent().filter(|_| is_default) else {
-            return Traces::find(&self.run, layouts::stored_run).delete();
+            return Traces::find(&self.run, layouts::run_in_store).delete();
         };
         let _run_lock = lock_run(folder);
         Traces::find(&self.store, layouts::store).delete()?;

@@ -164,7 +164,7 @@ impl StateDir {
         self.folder_of(run).join(LOG)
     }
 
-    /// Records the source of a stored run's data set, for resuming.
+    /// Records the source of a kept run's data set, for resuming.
     ///
     /// # Errors
     /// If that cannot be written.
@@ -218,7 +218,7 @@ impl StateDir {
         Err(StoreError::Full(MAX_STORES))
     }
 
-    /// All stored runs, most recently changed first. Unreadable stores are skipped with a warning.
+    /// All kept runs, most recently changed first. Unreadable stores are skipped with a warning.
     #[must_use]
     pub fn runs(&self) -> Vec<KeptRun> {
         let mut runs: Vec<KeptRun> =
@@ -257,7 +257,7 @@ impl StateDir {
 
 /// The steps that a free store has, summed over the shards.
 fn progress(store: &Path) -> u64 {
-    let runs = Disk::stored_runs(store).unwrap_or_default().into_iter();
+    let runs = Disk::runs_in_store(store).unwrap_or_default().into_iter();
     let checkpoints = runs.filter_map(|run| run.checkpoints).flatten();
     latest_steps(checkpoints).into_values().fold(0, u64::saturating_add)
 }
@@ -277,14 +277,14 @@ fn read(folder: &Path) -> Option<KeptRun> {
     let mut found: Option<(Spec, Vec<Checkpoint>)> = None;
     let mut in_use = false;
     for store in &stores {
-        let stored_runs = Disk::stored_runs(store).unwrap_or_else(|error| {
+        let runs = Disk::runs_in_store(store).unwrap_or_else(|error| {
             // Foreign folders are not our concern, and `ffp2p runs` reports other formats itself.
             if !matches!(error, StoreError::Missing(_) | StoreError::Format { .. }) {
                 tracing::warn!(%error, "a store is left out");
             }
             Vec::new()
         });
-        for run in stored_runs {
+        for run in runs {
             in_use |= run.checkpoints.is_none();
             let (_, all) = found.get_or_insert((run.spec, Vec::new()));
             all.extend(run.checkpoints.into_iter().flatten());

@@ -34,14 +34,14 @@ pub(crate) fn store(name: &str, _: &Path) -> Option<Kind> {
     match name {
         "format" | "lock" | "peers" => Some(Kind::File),
         "runs" => {
-            Some(Kind::Folder(|name, _| is_hex(name, HASH).then_some(Kind::Folder(stored_run))))
+            Some(Kind::Folder(|name, _| is_hex(name, HASH).then_some(Kind::Folder(run_in_store))))
         }
         _ => None,
     }
 }
 
 /// A run's folder in a store.
-pub(crate) fn stored_run(name: &str, _: &Path) -> Option<Kind> {
+pub(crate) fn run_in_store(name: &str, _: &Path) -> Option<Kind> {
     match name {
         "spec.json" | "version" | "flags.json" | "needs-secret" | "needs-allow-list"
         | "facts.redb" | "facts.damaged" => Some(Kind::File),

@@ -22,13 +22,13 @@ use crate::{
         joining::{
             discovery::{Discovery, FoundRun, add_details, discover_runs},
             search::{Joinable, await_joinable, await_preparations},
-            unfinished_runs::{as_found, resumable_runs, saved_by_id, several_unfinished},
+            unfinished_runs::{as_found, kept_by_id, resumable_runs, several_unfinished},
         },
     },
     spec::SpecBuilder,
     store::{
         KeptRun,
-        kept::{choice::check_run, listing::saved_as_text},
+        kept::{choice::check_run, listing::kept_as_text},
     },
     view::line,
 };
@@ -103,7 +103,7 @@ async fn find_named(
 ) -> Result<Target, CommandError> {
     match unlocking(network, async |network| await_joinable(network, Some(run), sink).await).await {
         Err(CommandError::NothingYet(nobody)) => {
-            let kept = saved_by_id(run).ok_or(CommandError::NothingYet(nobody))?;
+            let kept = kept_by_id(run).ok_or(CommandError::NothingYet(nobody))?;
             Ok((as_found(&kept), Some(kept)).into())
         }
         found => Ok(match found? {
@@ -146,7 +146,7 @@ fn resume_unfinished(
     if runs.len() > 1 && !is_interactive {
         return Err(several_unfinished(&runs).into());
     }
-    let run = if runs.len() > 1 { Some(prompt(runs, saved_as_text)?) } else { runs.pop() };
+    let run = if runs.len() > 1 { Some(prompt(runs, kept_as_text)?) } else { runs.pop() };
     let text = match run {
         Some(_) => {
             "no run was found here: resuming the unfinished one on this machine; `ffp2p join --new` starts \

@@ -12,7 +12,7 @@ use crate::{
     advice::{recipe::report_duration, tuning::exposure_note},
     cli::{JoinArgs, NodeArgs},
     commands::shared::{
-        access::enforce_saved_guards,
+        access::enforce_recorded_guards,
         backbone::{may_download, require_backbone},
         checks::{check_out, thread_count},
         error::CommandError,
@@ -231,7 +231,7 @@ impl Session {
         let OpenStore { disk, durability } =
             open_store(node.store.as_deref(), &run.spec, StoreUser::Node, &mut *sink)?;
         disk.iter().try_for_each(|disk| {
-            enforce_saved_guards(&mut self.network, disk, is_default_store || leave_on_eof)
+            enforce_recorded_guards(&mut self.network, disk, is_default_store || leave_on_eof)
         })?;
         record_flags(disk.as_ref().filter(|_| selected.is_new), &self.given);
         if is_default_store && disk.is_some() {

@@ -20,9 +20,9 @@ use crate::{
     store::{
         KeptRun,
         kept::{
-            assembly::{assemble, stored_run, unfinished_message},
+            assembly::{assemble, run_in_store, unfinished_message},
             choice::check_run,
-            listing::{latest_saved, saved_as_text, saved_runs},
+            listing::{kept_as_text, kept_runs, latest_kept},
         },
     },
     text::shown_path,
@@ -71,7 +71,7 @@ fn from_store(
     args: &ExportArgs,
     sink: &mut dyn EventSink,
 ) -> Result<Model, CommandError> {
-    let (spec, stores) = stored_run(dir, args.run.as_deref())?;
+    let (spec, stores) = run_in_store(dir, args.run.as_deref())?;
     check_out(Some(&args.out), &spec)?;
     let model = assemble(&spec, &stores, args.now)?;
     // Scripts read a single object here.
@@ -104,7 +104,7 @@ async fn from_network(
     }
 }
 
-/// Tries the network, then the saved runs.
+/// Tries the network, then the kept runs.
 fn from_anywhere(
     args: &ExportArgs,
     network: &mut ffp2p_net::Config,
@@ -115,10 +115,10 @@ fn from_anywhere(
         Ok(model) => return Ok(model),
         Err(reason) => reason,
     };
-    let kept = saved_runs();
+    let kept = kept_runs();
     let nothing =
         |why: String| CommandError::NothingYet(format!("{search_error}\n{why}; {ELSEWHERE}"));
-    let run = latest_saved(kept, args.run.as_deref())?.ok_or_else(|| {
+    let run = latest_kept(kept, args.run.as_deref())?.ok_or_else(|| {
         nothing(match args.run.as_deref() {
             Some(asked) => {
                 format!("no run that is kept here is called {asked}, or begins with that")
@@ -134,12 +134,12 @@ fn from_anywhere(
     } else {
         "the latest kept run (--run takes another)"
     };
-    note(sink, format!("exporting {which}: {}", saved_as_text(&run)));
+    note(sink, format!("exporting {which}: {}", kept_as_text(&run)));
     check_out(Some(&args.out), &run.spec)?;
     Ok(assemble(&run.spec, &run.stores, args.now)?)
 }
 
-/// The reason not to export this saved run, if any. `began` is the command's start time.
+/// The reason not to export this kept run, if any. `began` is the command's start time.
 fn objection(run: &KeptRun, args: &ExportArgs, began: SystemTime) -> Option<String> {
     let (id, network) = (run.id().short(), &args.network);
     let means_live = !network.peer.is_empty()

@@ -148,8 +148,8 @@ pub(crate) async fn unlocking<T>(
     }
 }
 
-/// Asks for the secret of a stored run that had one. `siblings` also checks the adjacent stores.
-pub(crate) fn enforce_saved_guards(
+/// Asks for the secret of a kept run that had one. `siblings` also checks the adjacent stores.
+pub(crate) fn enforce_recorded_guards(
     network: &mut Config,
     disk: &Disk,
     siblings: bool,

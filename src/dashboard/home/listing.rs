@@ -23,7 +23,7 @@ use crate::{
     project::{Attempt, MAX_UNDO_STEPS, Project, Step, Trained},
     store::{
         KeptRun,
-        kept::{listing::saved_runs, summary::Summary},
+        kept::{listing::kept_runs, summary::Summary},
     },
     text::megabytes,
 };
@@ -51,7 +51,7 @@ fn step(step: &Step) -> Value {
 
 /// The projects, their models, and the models in other stored runs.
 pub(super) fn overview(session: &Session) -> Value {
-    let (projects, runs) = (session.projects().list(), saved_runs());
+    let (projects, runs) = (session.projects().list(), kept_runs());
     let pulse = pulse(session, &projects);
     let project = |project: &Project| {
         let (classes, state) = (project.classes(), session.trainer().state(project));

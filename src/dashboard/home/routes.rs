@@ -38,7 +38,7 @@ use crate::{
     ff::Inline,
     model::{FileKind, Model, Prediction, UNLIKE},
     project::Project,
-    store::kept::listing::{find_saved, saved_runs},
+    store::kept::listing::{find_kept, kept_runs},
 };
 
 const MAX_ACTION_BYTES: usize = 64 << 10;
@@ -191,7 +191,7 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
     if let Some(project) = owner {
         session.model(&project)?.save(&path)?;
     } else if let Some(run) = &asked.run {
-        let store = find_saved(&saved_runs(), run)?.folder.clone();
+        let store = find_kept(&kept_runs(), run)?.folder.clone();
         let mut command = ffp2p(&["export", "--store"]).map_err(failed)?;
         let output = command
             .arg(store)

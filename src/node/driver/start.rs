@@ -41,7 +41,7 @@ impl Node {
     /// Starts the network and the trainer, and restores stored checkpoints. Needs a Tokio runtime.
     ///
     /// # Errors
-    /// If the network or the store cannot be used, no peer could fetch a checkpoint of the spec, or the stored run was
+    /// If the network or the store cannot be used, no peer could fetch a checkpoint of the spec, or the kept run was
     /// locked and `network` is not.
     pub async fn start(
         run: Run,

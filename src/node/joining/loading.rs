@@ -5,7 +5,7 @@ use std::path::Path;
 use super::{
     backbone::{Supply, with_backbone},
     discovery::FoundRun,
-    unfinished_runs::{saved_data, saved_test_shares},
+    unfinished_runs::{kept_data, kept_test_shares},
 };
 use crate::{
     cache::kept_model,
@@ -69,7 +69,7 @@ async fn load_data(
     sink: &mut dyn EventSink,
 ) -> Result<Data, JoinError> {
     let spec = found.spec()?;
-    let shares = kept.as_ref().map_or_else(|| found.test_shares(), saved_test_shares);
+    let shares = kept.as_ref().map_or_else(|| found.test_shares(), kept_test_shares);
     let mut read = |own: &str| {
         let source: Source = own.parse()?;
         let mut with = |test_share| {
@@ -93,7 +93,7 @@ async fn load_data(
         return read(own);
     }
     if let Some(kept) = kept {
-        return local_data(&spec.data)?.map_or_else(|| saved_data(&kept, read), Ok);
+        return local_data(&spec.data)?.map_or_else(|| kept_data(&kept, read), Ok);
     }
     if spec.data.starts_with(PRIVATE) {
         let text = "in this run each machine trains on data of its own, which stay there; name yours \

@@ -10,7 +10,7 @@ use crate::{
     store::{
         KeptRun, Origin,
         kept::{
-            listing::{find_saved, saved_as_text, saved_runs},
+            listing::{find_kept, kept_as_text, kept_runs},
             summary::Summary,
         },
     },
@@ -32,17 +32,17 @@ pub(crate) fn resumable_runs() -> Vec<KeptRun> {
         let is_open = !run.in_use && !run.is_complete() && run.spec.is_trainable_here();
         run.has_nodes() && is_open && !is_default(&run.spec) && !is_stale(run.last_used())
     };
-    saved_runs().into_iter().filter(is_resumable).collect()
+    kept_runs().into_iter().filter(is_resumable).collect()
 }
 
-pub(crate) fn saved_by_id(id: &str) -> Option<KeptRun> {
-    let runs = saved_runs();
-    let id = find_saved(&runs, id).ok()?.id();
+pub(crate) fn kept_by_id(id: &str) -> Option<KeptRun> {
+    let runs = kept_runs();
+    let id = find_kept(&runs, id).ok()?.id();
     runs.into_iter().find(|run| run.id() == id)
 }
 
 pub(crate) fn several_unfinished(runs: &[KeptRun]) -> JoinError {
-    let list: Vec<_> = runs.iter().map(saved_as_text).collect();
+    let list: Vec<_> = runs.iter().map(kept_as_text).collect();
     JoinError::Several(format!(
         "nobody trains here now, but several unfinished runs are kept; resume one with --run ID, or start \
          the default run with --new:\n{}",
@@ -61,7 +61,7 @@ pub(crate) fn as_found(run: &KeptRun) -> FoundRun {
 }
 
 /// The `--test-share` that was typed for a kept run, if any.
-pub(crate) fn saved_test_shares(run: &KeptRun) -> Vec<f64> {
+pub(crate) fn kept_test_shares(run: &KeptRun) -> Vec<f64> {
     let flags = run.stores.iter().flat_map(|store| Origin::all(store)).filter_map(|it| it.flags);
     let share = flags.flatten().skip_while(|flag| flag != "--test-share").nth(1);
     share.and_then(|share| share.parse().ok()).into_iter().collect()
@@ -71,7 +71,7 @@ pub(crate) fn saved_test_shares(run: &KeptRun) -> Vec<f64> {
 ///
 /// # Errors
 /// If it has moved or changed.
-pub(crate) fn saved_data(
+pub(crate) fn kept_data(
     run: &KeptRun,
     read: impl FnOnce(&str) -> Result<Data, JoinError>,
 ) -> Result<Data, JoinError> {

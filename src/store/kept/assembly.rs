@@ -17,7 +17,7 @@ use crate::{
 
 /// The requested run, or the only one, and its stores. `dir` is a store, or a folder of stores as written by
 /// `up --store`.
-pub(crate) fn stored_run(
+pub(crate) fn run_in_store(
     dir: &Path,
     asked: Option<&str>,
 ) -> Result<(Spec, Vec<PathBuf>), KeptError> {

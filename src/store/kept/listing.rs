@@ -14,12 +14,12 @@ use crate::{
 };
 
 /// Empty if the user has no home folder.
-pub(crate) fn saved_runs() -> Vec<KeptRun> {
+pub(crate) fn kept_runs() -> Vec<KeptRun> {
     StateDir::of_user().map(|state| state.runs()).unwrap_or_default()
 }
 
 /// The only run with this id prefix.
-pub(crate) fn find_saved<'a>(runs: &'a [KeptRun], id: &str) -> Result<&'a KeptRun, KeptError> {
+pub(crate) fn find_kept<'a>(runs: &'a [KeptRun], id: &str) -> Result<&'a KeptRun, KeptError> {
     check_id_prefix(id)?;
     let mut found = runs.iter().filter(|run| run.id().to_string().starts_with(id));
     match (found.next(), found.next()) {
@@ -44,7 +44,7 @@ fn age(run: &KeptRun) -> Option<u64> {
     (run.changed != SystemTime::UNIX_EPOCH).then_some(age)
 }
 
-pub(crate) fn saved_as_json(run: &KeptRun) -> String {
+pub(crate) fn kept_as_json(run: &KeptRun) -> String {
     let report = Report::Kept {
         run: run.id().to_string(),
         data: run.spec.data.clone(),
@@ -61,7 +61,7 @@ pub(crate) fn saved_as_json(run: &KeptRun) -> String {
     report.to_json()
 }
 
-pub(crate) fn saved_as_text(run: &KeptRun) -> String {
+pub(crate) fn kept_as_text(run: &KeptRun) -> String {
     let progress = match (run.in_use, run.is_complete()) {
         (true, _) => "in use".to_owned(),
         (false, true) => "complete".to_owned(),
@@ -81,7 +81,7 @@ pub(crate) fn saved_as_text(run: &KeptRun) -> String {
 
 /// The most recently used run that matches `asked`, even if unfinished: an older model could be mistaken for its
 /// result.
-pub(crate) fn latest_saved(
+pub(crate) fn latest_kept(
     runs: Vec<KeptRun>,
     asked: Option<&str>,
 ) -> Result<Option<KeptRun>, KeptError> {
