@@ -130,7 +130,7 @@ impl Given {
                 && pixel_causes(&self.settings, &self.reading, &data) == [PixelCause::DenseLayers]
                 && data.are_images()
             {
-                error.problem = Problem::PhotoInput { pixels: data.shape().width };
+                error.problem = Problem::PhotoInput { pixels: data.shape().values() };
             }
             SpecArgsError::Spec(error)
         })
@@ -153,7 +153,7 @@ impl Given {
                 || settings.objective == Some(Objective::Goodness);
             return Ok(read(!is_plain)?);
         };
-        let plain = read(false).ok().filter(|it| it.shape().width == layers.map(0).values());
+        let plain = read(false).ok().filter(|it| it.shape().values() == layers.map(0).values());
         Ok(plain.map_or_else(|| read(true), Ok)?)
     }
 

@@ -16,7 +16,7 @@ impl SpecBuilder {
     /// The checked spec of these settings and the plain defaults.
     pub(super) fn build_without_recipe(&self, data: &Data) -> Result<Spec, SpecError> {
         let shape = data.shape();
-        let mut spec = self.with_defaults(shape.width, shape.classes, shape.train);
+        let mut spec = self.with_defaults(shape.values(), shape.classes, shape.train);
         spec.data = data.id().to_owned();
         spec.form = SampleForm::of(data);
         spec.network.standardized |= !data.table().is_empty();

@@ -7,7 +7,8 @@ use crate::limits::MAX_PIXELS;
 /// The dimensions and sizes of a data set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {
-    /// Values per sample: channels x height x columns. The width of an image is [`Shape::columns`].
+    /// [`Shape::values`], which is not the width of an image.
+    #[deprecated(note = "use `values`, or `Shape::new`")]
     pub width: usize,
     /// Rows of an image.
     pub height: usize,
@@ -22,9 +23,22 @@ pub struct Shape {
 }
 
 impl Shape {
+    /// A set with these numbers of classes and of samples, each of `[channels, height, columns]`.
+    #[expect(deprecated, reason = "the field keeps its released name")]
+    pub fn new(sample: [usize; 3], classes: usize, train: u32, test: u32) -> Self {
+        let [channels, height, columns] = sample;
+        Self { width: channels * height * columns, height, channels, classes, train, test }
+    }
+
+    /// Values per sample: channels x height x columns.
+    #[expect(deprecated, reason = "the field keeps its released name")]
+    pub fn values(&self) -> usize {
+        self.width
+    }
+
     /// Pixels of a row of an image.
     pub fn columns(&self) -> usize {
-        self.width / (self.height * self.channels)
+        self.values() / (self.height * self.channels)
     }
 
     pub(crate) fn dims(&self) -> Dims {

@@ -16,7 +16,7 @@ pub(crate) fn describe(
     remarks: &[String],
 ) -> String {
     let (noun, form) = match table.len() {
-        0 if are_features => ("image", format!("{} each", counted(shape.width, "feature"))),
+        0 if are_features => ("image", format!("{} each", counted(shape.values(), "feature"))),
         0 => ("image", shape.dims().to_string()),
         inputs if Column::are_detailed(table) => {
             ("row", format!("{} each", counted(inputs, "input")))
@@ -73,8 +73,7 @@ mod tests {
 
     #[test]
     fn a_set_is_described_in_one_line() {
-        let shape =
-            |train, classes| Shape { width: 12, height: 2, channels: 3, classes, train, test: 1 };
+        let shape = |train, classes| Shape::new([3, 2, 2], classes, train, 1);
         let names = ["cat", "d\x1bog", "owl"].map(str::to_owned);
         assert_eq!(
             describe(

@@ -47,7 +47,7 @@ pub(super) fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
         let label_embedding = Some(LabelEmbedding::Append);
         return SpecBuilder { label_embedding, ..SpecBuilder::default() };
     }
-    let layers = [&[shape.width][..], &TABLE_LAYERS].concat().into();
+    let layers = [&[shape.values()][..], &TABLE_LAYERS].concat().into();
     let is_adam = given.optimizer.is_none_or(|optimizer| optimizer == Optimizer::Adam);
     let is_small = given.is_federated() || shape.train < MANY_ROWS;
     let usual = if is_small { 32 } else { 128 };
@@ -72,8 +72,10 @@ const PAPER_CHAPTERS: u64 = 100;
 
 /// The paper's experiment. A shard's chapters follow each other, so whole layers would limit four machines to 3.1 times.
 pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
-    let layers =
-        given.layers.clone().unwrap_or_else(|| [&[shape.width][..], &PAPER_LAYERS].concat().into());
+    let layers = given
+        .layers
+        .clone()
+        .unwrap_or_else(|| [&[shape.values()][..], &PAPER_LAYERS].concat().into());
     let halves = layers.channels().iter().all(|width| width.is_multiple_of(2));
     let batch_size = given.batch_size_or(DEFAULT.batch_size, shape.train).max(1);
     let epoch = u64::from(shape.train) / batch_size as u64;
@@ -99,7 +101,7 @@ pub(super) fn for_features(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
     let batch_size = given.batch_size_or(FEATURE_BATCH, shape.train);
     let units = given.shards.and_then(|shards| FEATURE_UNITS.checked_next_multiple_of(shards));
     let common = SpecBuilder {
-        layers: Some([shape.width, units.unwrap_or(FEATURE_UNITS)].into()),
+        layers: Some([shape.values(), units.unwrap_or(FEATURE_UNITS)].into()),
         epochs: Some(epochs(FEATURE_STEPS, given, shape.train, batch_size).clamp(10, 100)),
         batch_size: Some(batch_size),
         branches: (!given.is_federated()).then_some(1),
@@ -118,7 +120,7 @@ pub(super) fn for_features(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
         };
     }
     // The features of the lower stages vary little around their means, which batch normalisation removes.
-    let has_stages = shape.width == ResNet::STAGE_FEATURES && batch_size > 1;
+    let has_stages = shape.values() == ResNet::STAGE_FEATURES && batch_size > 1;
     let norm =
         (has_stages || given.head.is_some_and(|it| it != Head::Linear)).then_some(Norm::Batch);
     let usual = SpecBuilder { dropout: Some(0.5), label_smoothing: Some(0.1), norm, ..common };
@@ -131,7 +133,7 @@ fn for_many_photos(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
     let batch_size = given.batch_size_or(128, shape.train);
     let is_smaller = shape.classes <= MANY_CLASSES && given.shards.is_none();
     SpecBuilder {
-        layers: is_smaller.then(|| [shape.width, FEATURE_UNITS / 2].into()),
+        layers: is_smaller.then(|| [shape.values(), FEATURE_UNITS / 2].into()),
         epochs: Some(epochs(TABLE_STEPS, given, shape.train, batch_size).clamp(10, 30)),
         batch_size: Some(batch_size),
         dropout: Some(0.3),

@@ -84,7 +84,7 @@ fn convolutions(shape: &Shape, filters: usize, pairs: bool) -> Architecture {
         layer(channels, true);
         layer(channels, false);
     }
-    text.parse().unwrap_or_else(|_| [shape.width].into())
+    text.parse().unwrap_or_else(|_| [shape.values()].into())
 }
 
 impl Preset {
@@ -193,7 +193,7 @@ impl SpecBuilder {
             _ => self.chosen(data),
         };
         let (settings, shape) = (self.clone().or(chosen), data.shape());
-        let today = settings.with_defaults(shape.width, shape.classes, shape.train);
+        let today = settings.with_defaults(shape.values(), shape.classes, shape.train);
         let (branches, delta) = settings.sharing(today.network.objective, today.chapter_steps);
         let floats = today.network.layers.is_convolutional().then_some(Products::F32);
         let then = Self { products: floats, ..Self::default() }.branches(branches).delta(delta);
@@ -221,8 +221,7 @@ mod tests {
     use crate::spec::Placement;
 
     fn layers(channels: usize, side: usize, classes: usize) -> String {
-        let width = channels * side * side;
-        let shape = Shape { width, height: side, channels, classes, train: 100, test: 10 };
+        let shape = Shape::new([channels, side, side], classes, 100, 10);
         convolutions(&shape, FULL.filters, false).to_string()
     }
 
@@ -236,14 +235,7 @@ mod tests {
     #[test]
     fn many_colour_images_get_pairs_unless_layers_are_split() {
         let has_pairs = |channels, train, shards| {
-            let shape = Shape {
-                width: channels * 1024,
-                height: 32,
-                channels,
-                classes: 10,
-                train,
-                test: 10,
-            };
+            let shape = Shape::new([channels, 32, 32], 10, train, 10);
             let chosen =
                 images(&Spec::builder().shards(shards), &shape, Cues::default(), effort(train));
             chosen.layers.unwrap().to_string()

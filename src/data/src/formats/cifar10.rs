@@ -154,7 +154,10 @@ mod tests {
         fill(dir.path());
         let data = open(dir.path()).unwrap();
         let shape = data.shape();
-        assert_eq!((shape.width, shape.height, shape.columns(), shape.channels), (3072, 32, 32, 3));
+        assert_eq!(
+            (shape.values(), shape.height, shape.columns(), shape.channels),
+            (3072, 32, 32, 3)
+        );
         assert_eq!((shape.classes, shape.train, shape.test), (10, 10, 3));
         assert_eq!(data.train_labels(), [0, 1, 1, 2, 2, 3, 3, 4, 4, 5]);
         let row = data.train(1).row(3);

@@ -156,8 +156,8 @@ mod tests {
     fn a_folder_opens_as_a_data_set() {
         let dir = folder();
         let data = open(dir.path()).unwrap();
-        let Shape { width, classes, train, test, .. } = data.shape();
-        assert_eq!((width, classes, train, test), (784, 10, 5, 2));
+        let shape @ Shape { classes, train, test, .. } = data.shape();
+        assert_eq!((shape.values(), classes, train, test), (784, 10, 5, 2));
         assert_eq!(data.train_labels(), [0, 1, 2, 3, 4]);
         assert_eq!(data.train(1).row(3), [120; PIXELS]);
         let (images, labels) = data.test(1);
@@ -246,8 +246,8 @@ mod tests {
             return;
         };
         let data = open(Path::new(&dir)).unwrap();
-        let Shape { width, classes, train, test, .. } = data.shape();
-        assert_eq!((width, classes, train, test), (784, 10, 60_000, 10_000));
+        let shape @ Shape { classes, train, test, .. } = data.shape();
+        assert_eq!((shape.values(), classes, train, test), (784, 10, 60_000, 10_000));
         assert_eq!(data.train_labels()[..8], [5, 0, 4, 1, 9, 2, 1, 3]);
         assert_eq!(data.test(1).1[..8], [7, 2, 1, 0, 4, 1, 4, 9]);
     }

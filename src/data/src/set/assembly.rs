@@ -22,7 +22,8 @@ pub struct Assembly {
 impl Assembly {
     /// Starts with no pieces.
     pub fn new(manifest: &Manifest) -> Self {
-        let Shape { width, train, test, .. } = manifest.shape();
+        let Shape { train, test, .. } = manifest.shape();
+        let width = manifest.shape().values();
         let (train, test) = (train as usize, test as usize);
         Self {
             hashes: manifest.hashes().collect(),
@@ -64,7 +65,7 @@ impl Assembly {
     pub fn finish(self, kind: &str) -> Option<Data> {
         let Self { manifest, hashes, count, parts: [train, test, train_pixels, test_pixels] } =
             self;
-        let Shape { width, classes, .. } = manifest.shape();
+        let (width, classes) = (manifest.shape().values(), manifest.shape().classes);
         let is_label = |label: &u8| usize::from(*label) < classes;
         let is_sound = count == hashes.len() && train.0.iter().chain(&test.0).all(is_label);
         let split = |labels: Vec<u8>, pixels| Split::new(Images { width, pixels }, labels);

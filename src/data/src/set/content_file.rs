@@ -38,7 +38,7 @@ fn checksum(sample: &[u8]) -> Checksum {
 impl ContentFile {
     pub(super) fn scan(mut file: File, shape: Shape) -> io::Result<Scanned> {
         file.rewind()?;
-        let (width, count) = (shape.width, shape.train as usize + shape.test as usize);
+        let (width, count) = (shape.values(), shape.train as usize + shape.test as usize);
         let mut reader = BufReader::with_capacity(PIECE, &file);
         let (mut hashes, mut labels) = (PieceHashes::default(), vec![0; count]);
         reader.read_exact(&mut labels)?;

@@ -147,7 +147,7 @@ impl Manifest {
 
     pub(crate) fn shape(&self) -> Shape {
         let Self { channels, height, columns, classes, train, test, .. } = *self;
-        Shape { width: channels * height * columns, height, channels, classes, train, test }
+        Shape::new([channels, height, columns], classes, train, test)
     }
 
     pub(crate) fn names(&self) -> &[String] {

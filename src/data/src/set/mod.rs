@@ -20,10 +20,7 @@ use std::{
 use crate::{
     column::Column,
     conventions::{Background, Conventions},
-    digits::{
-        CLASSES, Digits, VERSION,
-        pen::{PIXELS, SIDE},
-    },
+    digits::{CLASSES, Digits, VERSION, pen::SIDE},
     images::Images,
     probes::{Cues, examples},
     shape::{Dims, Shape},
@@ -77,8 +74,7 @@ impl Data {
     }
 
     pub(crate) fn generated(train: u32, test: u32, seed: u64) -> Self {
-        let shape =
-            Shape { width: PIXELS, height: SIDE, channels: 1, classes: CLASSES, train, test };
+        let shape = Shape::new([1, SIDE, SIDE], CLASSES, train, test);
         let split = |is_test, count| Split::generated(Digits { seed, is_test }, count);
         let id = format!("digits:{VERSION}:{train}+{test}:{seed}");
         Self::new(id, shape, None, [split(false, train), split(true, test)])

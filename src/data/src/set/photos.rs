@@ -82,7 +82,7 @@ impl Data {
         }
         let (file, test) = (Arc::new(file), labels.split_off(shape.train as usize));
         let splits = [(0, labels), (shape.train as usize, test)].map(|(first, labels)| {
-            let (file, width) = (Arc::clone(&file), shape.width);
+            let (file, width) = (Arc::clone(&file), shape.values());
             let stored =
                 Stored { file, first, width, failure: OnceLock::new(), all: OnceLock::new() };
             Split { labels, pixels: Pixels::Stored(stored) }

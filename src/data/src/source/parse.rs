@@ -251,8 +251,7 @@ mod tests {
     fn the_id_tells_version_sizes_and_seed() {
         let data = Source::Digits { train: 12, test: 3, seed: 9 }.open().unwrap();
         assert_eq!(data.id(), "digits:v1:12+3:9");
-        let (width, height, channels) = (784, 28, 1);
-        let shape = Shape { width, height, channels, classes: 10, train: 12, test: 3 };
+        let shape = Shape::new([1, 28, 28], 10, 12, 3);
         assert_eq!((data.shape(), data.shape().columns()), (shape, 28));
     }
 }

@@ -73,7 +73,7 @@ fn colours_become_planes() {
     arrays[0].1 = array("|u1", "(3, 1, 2, 3)", &(0..18).collect::<Vec<_>>());
     arrays[2].1 = array("|u1", "(2, 1, 2, 3)", &(0..12).collect::<Vec<_>>());
     let data = open(save(&arrays).path(), &Reading::default()).unwrap();
-    assert_eq!((data.shape().width, data.shape().channels), (6, 3));
+    assert_eq!((data.shape().values(), data.shape().channels), (6, 3));
     assert_eq!(data.train(1).row(1), [6, 9, 7, 10, 8, 11]);
 }
 

@@ -82,7 +82,7 @@ fn samples_are_ordered_by_their_names() {
     let dir = small();
     let data = open(dir.path()).unwrap();
     let shape = data.shape();
-    assert_eq!((shape.width, shape.height, shape.columns(), shape.channels), (6, 2, 3, 1));
+    assert_eq!((shape.values(), shape.height, shape.columns(), shape.channels), (6, 2, 3, 1));
     assert_eq!((shape.classes, shape.train, shape.test), (2, 5, 2));
     let first = |i| data.train(1).row(i)[0];
     // The first of each class, the second of each, and so on.
@@ -141,7 +141,7 @@ fn colours_become_planes() {
         put(dir.path(), name, &png(2, 2, &[1, 2, 3]));
     }
     let data = open(dir.path()).unwrap();
-    assert_eq!((data.shape().channels, data.shape().width), (3, 12));
+    assert_eq!((data.shape().channels, data.shape().values()), (3, 12));
     assert_eq!(data.train(1).row(0), [1, 1, 1, 1, 2, 2, 2, 2, 3, 3, 3, 3]);
 }
 
@@ -186,7 +186,7 @@ fn images_of_several_sizes_become_squares_of_one() {
     let dir = small();
     put(dir.path(), "train/cat/4.png", &png(400, 300, &[7]));
     let plain = open(dir.path()).unwrap();
-    assert_eq!((plain.shape().height, plain.shape().width), (64, 64 * 64));
+    assert_eq!((plain.shape().height, plain.shape().values()), (64, 64 * 64));
     assert!(plain.found().unwrap().contains("--image-size N"), "{}", plain.found().unwrap());
     let sized = |side| {
         let reading = Reading { image_size: Some(side), ..Reading::default() };
@@ -194,7 +194,7 @@ fn images_of_several_sizes_become_squares_of_one() {
     };
     assert_eq!(sized(64).unwrap().id(), plain.id());
     let small = sized(5).unwrap();
-    assert_eq!((small.shape().height, small.shape().width), (5, 25));
+    assert_eq!((small.shape().height, small.shape().values()), (5, 25));
     // The fourth cat.
     assert_eq!(small.train(1).row(5), [7; 25]);
 }
@@ -205,7 +205,7 @@ fn grey_images_among_colour_ones_become_colour() {
     put(dir.path(), "train/dog/c.png", &png(3, 2, &[1, 2, 3]));
     put(dir.path(), "train/dog/d.png", &png(3, 2, &[1, 2, 3, 0]));
     let data = open(dir.path()).unwrap();
-    assert_eq!((data.shape().channels, data.shape().width), (3, 18));
+    assert_eq!((data.shape().channels, data.shape().values()), (3, 18));
     assert_eq!(data.train(1).row(0), [10; 18]);
     let colours = [[1; 6], [2; 6], [3; 6]].concat();
     assert_eq!(data.train(1).row(5), colours, "the third dog");
