@@ -21,7 +21,7 @@ pub(crate) use from_checkpoints::Stored;
 pub(crate) use initial_weights::begin_with;
 pub use judgement::{Judgement, Mistake};
 pub use labels::MismatchError;
-pub(crate) use prediction::{Familiar, ImageReader, UNLIKE};
+pub(crate) use prediction::{ImageReader, OodDetector, UNLIKE};
 pub use prediction::{PredictError, Prediction};
 pub(crate) use provenance::{Trainers, trainers};
 pub use scoring::other_correct;

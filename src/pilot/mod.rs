@@ -8,7 +8,7 @@ mod temperature;
 use crate::{
     data::{Column, Data, gather},
     ff::{Answers, Inline, Objective},
-    model::Familiar,
+    model::OodDetector,
     pool::Pool,
     schedule::Schedule,
     sequential::Sequential,
@@ -16,10 +16,10 @@ use crate::{
 };
 use temperature::{Fit, HeldOut};
 
-/// Each trial holds out one of this many parts.
-const PARTS: usize = 5;
+/// Each trial holds out one of this many folds.
+const FOLDS: usize = 5;
 
-/// Further parts are held out in turn until this many samples have been, or the longest trials together take this
+/// Further folds are held out in turn until this many samples have been, or the longest trials together take this
 /// many multiply-accumulates.
 const ENOUGH_SAMPLES: usize = 1500;
 const ENOUGH_MACS: u64 = 20_000_000_000;
@@ -62,12 +62,12 @@ pub(crate) fn refined(mut run: Run, settings: &SpecBuilder) -> Run {
         run.spec.form.conventions.edit(|it| it.temperature = Some(fit.hundredths));
     }
     if run.spec.form.backbone().is_some() {
-        let familiar = Familiar::of(run.data.train(1)).map(|it| it.to_text());
-        run.spec.form.conventions.edit(|it| it.familiar = familiar);
+        let ood_detector = OodDetector::of(run.data.train(1)).map(|it| it.to_text());
+        run.spec.form.conventions.edit(|it| it.ood_detector = ood_detector);
     }
     if run.spec.canonical().len() > MAX_SPEC_BYTES {
         // The names of the classes have taken the room.
-        run.spec.form.conventions.edit(|it| (it.familiar, it.temperature) = (None, None));
+        run.spec.form.conventions.edit(|it| (it.ood_detector, it.temperature) = (None, None));
     }
     run
 }
@@ -84,14 +84,14 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
     let lengths = std::iter::successors(Some(spec.epochs), shorter);
     let count = if may_shorten && chooses_epochs(spec) { usize::MAX } else { 1 };
     let lengths: Vec<u64> = lengths.take(count).collect();
-    let parts = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / PARTS);
-    let parts = parts.min(ENOUGH_MACS.div_ceil(macs.max(1)).min(PARTS as u64) as usize);
-    let splits: Vec<Split> = (0..parts).map(|part| Split::of(run, part)).collect();
-    let pool = Pool::new(Pool::default_threads(1).min(parts));
+    let used = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / FOLDS);
+    let used = used.min(ENOUGH_MACS.div_ceil(macs.max(1)).min(FOLDS as u64) as usize);
+    let folds: Vec<Fold> = (0..used).map(|number| Fold::of(run, number)).collect();
+    let pool = Pool::new(Pool::default_threads(1).min(used));
     let (mut best, mut worse) = (None::<(u64, Fit)>, 0);
     for epochs in lengths.into_iter().rev() {
         let held_out: Option<Vec<HeldOut>> =
-            pool.map(&splits, |split| split.trial(run, epochs)).into_iter().collect();
+            pool.map(&folds, |fold| fold.trial(run, epochs)).into_iter().collect();
         let fit = Fit::of(&held_out?, spec.form.conventions.details().balanced);
         let least = best.map_or(f64::INFINITY, |(_, best)| best.loss);
         worse = if fit.loss > WORSE * least { worse + 1 } else { 0 };
@@ -103,21 +103,21 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
     best
 }
 
-/// The training samples that a trial learns from, and those that it holds out.
-struct Split {
+/// One fold of a cross-validation: the samples that a trial learns from, and those that it holds out.
+struct Fold {
     learnt: Data,
     held_out: Vec<u32>,
 }
 
-impl Split {
-    /// Every class gives its share to each part.
-    fn of(Run { data, .. }: &Run, part: usize) -> Self {
+impl Fold {
+    /// Every class gives its share to each fold.
+    fn of(Run { data, .. }: &Run, number: usize) -> Self {
         let mut seen = vec![0; data.shape().classes];
         let (held_out, learnt): (Vec<u32>, Vec<u32>) = (0..data.shape().train).partition(|at| {
             let label = usize::from(data.train_labels()[*at as usize]);
             seen[label] += 1;
-            // Shifted by the label, so that small classes do not all miss the same parts.
-            (seen[label] + label) % PARTS == part
+            // Shifted by the label, so that small classes do not all miss the same folds.
+            (seen[label] + label) % FOLDS == number
         });
         Self { learnt: data.part(&learnt, 1), held_out }
     }

@@ -30,8 +30,8 @@ pub(super) struct Fit {
 
 impl Fit {
     /// With `is_balanced`, each class counts the same, however many samples it has.
-    pub(super) fn of(parts: &[HeldOut], is_balanced: bool) -> Self {
-        let samples = || parts.iter().flat_map(|it| it.logits.rows().into_iter().zip(&it.labels));
+    pub(super) fn of(folds: &[HeldOut], is_balanced: bool) -> Self {
+        let samples = || folds.iter().flat_map(|it| it.logits.rows().into_iter().zip(&it.labels));
         let mut counts = [0.0; 1 << u8::BITS];
         samples().for_each(|(_, label)| counts[usize::from(*label)] += 1.0);
         // As in Platt 1999: a few samples without a mistake do not justify certainty.

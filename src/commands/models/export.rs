@@ -13,7 +13,7 @@ use crate::{
     events::{Event, EventSink, notes::note},
     model::{FileKind, Model},
     node::joining::{
-        model_fetching::{Patience, from_lan},
+        model_fetching::{IfUnfinished, from_lan},
         network::runtime::runtime,
         search::until_real_run,
     },
@@ -88,6 +88,11 @@ async fn from_network(
     sink: &mut dyn EventSink,
 ) -> Result<Result<Model, String>, CommandError> {
     let asked = args.run.as_deref();
+    let if_unfinished = match (args.now, args.wait) {
+        (true, _) => IfUnfinished::TakeLatest,
+        (false, true) => IfUnfinished::Wait,
+        (false, false) => IfUnfinished::Fail,
+    };
     loop {
         let found = find_and_unlock(network, asked, args.wait.then_some(&mut *sink)).await;
         let run = match found {
@@ -95,10 +100,10 @@ async fn from_network(
             found => found?,
         };
         let may_give_way = args.wait && asked.is_none() && run.is_demonstration();
-        let (spec, patience) = (run.spec()?, Patience { now: args.now, wait: args.wait });
+        let spec = run.spec()?;
         check_out(Some(&args.out), spec)?;
         tokio::select! {
-            model = from_lan(spec, network.clone(), patience, sink) => return Ok(Ok(model?)),
+            model = from_lan(spec, network.clone(), if_unfinished, sink) => return Ok(Ok(model?)),
             () = until_real_run(network), if may_give_way => {}
         }
     }

@@ -10,7 +10,7 @@ use std::{
 use super::answers::Answers;
 use crate::{
     data::{self, ImageFlaw, Spreadsheet},
-    model::{Familiar, ImageReader, Model, UNLIKE},
+    model::{ImageReader, Model, UNLIKE},
     pool::Pool,
     text::shown_path,
     view::complain,
@@ -92,10 +92,9 @@ impl Queue<'_> {
     fn flush(&mut self) {
         let samples = self.reader.samples(&mem::take(&mut self.pixels), self.pool);
         let found = self.model.probabilities(&samples, self.pool);
-        let familiar = Familiar::in_spec(&self.model.spec);
         for (at, (name, row)) in self.names.drain(..).zip(found.rows()).enumerate() {
-            let is_unfamiliar = familiar.as_ref().is_some_and(|it| !it.contains(samples.row(at)));
-            self.answers.print(&name, row, None, is_unfamiliar.then_some(UNLIKE));
+            let note = self.reader.is_out_of_distribution(samples.row(at)).then_some(UNLIKE);
+            self.answers.print(&name, row, None, note);
             let table = self.table.get_or_insert_with(|| {
                 let mut table = Spreadsheet::new(b',');
                 table.row(["file"].into_iter().chain(Spreadsheet::ANSWER));

@@ -124,7 +124,7 @@ async fn predict(
                 let found = model
                     .predict_encoded("this file", &body)
                     .map_err(|it| PageError::Usage(it.to_string()))?;
-                let note = found.is_unfamiliar.then(|| UNLIKE.to_owned());
+                let note = found.is_out_of_distribution.then(|| UNLIKE.to_owned());
                 (found, note)
             }
             false => predict_row(&session, &model, &body)?,

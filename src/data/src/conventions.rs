@@ -68,8 +68,8 @@ pub struct Details {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub temperature: Option<u16>,
     /// A summary of the training photos' features, in Base64.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub familiar: Option<String>,
+    #[serde(rename = "familiar", skip_serializing_if = "Option::is_none")]
+    pub ood_detector: Option<String>,
 }
 
 static NO_DETAILS: Details = Details {
@@ -77,7 +77,7 @@ static NO_DETAILS: Details = Details {
     squeezed: false,
     balanced: false,
     temperature: None,
-    familiar: None,
+    ood_detector: None,
 };
 
 /// Conventions as one JSON object.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::ood_detector::OodDetector;
 use crate::{
     data::{BackboneId, Background, Frame, ImageFlaw, Images, photo, picture},
     features::{Backbone, FeaturesError},
@@ -18,6 +19,7 @@ pub(crate) struct ImageReader {
     /// For photos, with or without a backbone.
     frame: Option<Frame>,
     backbone: Option<(BackboneId, Arc<Backbone>)>,
+    detector: Option<OodDetector>,
 }
 
 impl ImageReader {
@@ -33,7 +35,13 @@ impl ImageReader {
             background: spec.background(),
             frame: spec.form.frame(),
             backbone,
+            detector: OodDetector::in_spec(spec),
         })
+    }
+
+    /// Whether a sample is unlike those of the training. Only models on features can tell.
+    pub(crate) fn is_out_of_distribution(&self, sample: &[u8]) -> bool {
+        self.detector.as_ref().is_some_and(|it| !it.accepts(sample))
     }
 
     /// The number of values in a decoded image.

@@ -2,8 +2,8 @@
 //!
 //! Rule: a file gets the same answer as from `ffp2p predict`.
 
-mod familiar;
 mod image_reader;
+mod ood_detector;
 
 use std::{
     fs::File,
@@ -11,7 +11,7 @@ use std::{
     path::Path,
 };
 
-pub(crate) use self::{familiar::Familiar, image_reader::ImageReader};
+pub(crate) use self::{image_reader::ImageReader, ood_detector::OodDetector};
 use super::trained_network::Model;
 use crate::{
     data::{Column, Frame, ImageFlaw, Images, MAX_FILE, reframed},
@@ -21,7 +21,7 @@ use crate::{
     text::shown_path,
 };
 
-/// The note on a photo for which [`Prediction::is_unfamiliar`].
+/// The note on a photo for which [`Prediction::is_out_of_distribution`].
 pub(crate) const UNLIKE: &str = "it is unlike the training photos, so the answer is a guess";
 
 /// The likeliest class of a sample.
@@ -35,7 +35,7 @@ pub struct Prediction {
     /// The probabilities of all classes, by label.
     pub probabilities: Vec<f32>,
     /// Whether it is a photo unlike all those of the training. Only models on features can tell.
-    pub is_unfamiliar: bool,
+    pub is_out_of_distribution: bool,
 }
 
 /// The reason why a model cannot answer.
@@ -74,7 +74,14 @@ impl Model {
     /// # Errors
     /// If it has another size, or the model was trained on a table.
     pub fn predict(&self, pixels: &[u8]) -> Result<Prediction, PredictError> {
-        let reader = self.image_reader()?;
+        self.predict_pixels(&self.image_reader()?, pixels)
+    }
+
+    fn predict_pixels(
+        &self,
+        reader: &ImageReader,
+        pixels: &[u8],
+    ) -> Result<Prediction, PredictError> {
         let pixels = match self.spec.form.frame().filter(|it| it.side() != Frame::TIMM.side()) {
             Some(frame) if pixels.len() == Frame::TIMM.values() => reframed(pixels, frame),
             _ => pixels.to_vec(),
@@ -82,7 +89,9 @@ impl Model {
         if pixels.len() != reader.image_len() {
             return Err(PredictError::Length { found: pixels.len(), wanted: reader.image_len() });
         }
-        self.classify(reader.samples(&[pixels], &Pool::new(1)).row(0).to_vec())
+        let sample = reader.samples(&[pixels], &Pool::new(1)).row(0).to_vec();
+        let is_out_of_distribution = reader.is_out_of_distribution(&sample);
+        Ok(Prediction { is_out_of_distribution, ..self.classify(sample)? })
     }
 
     /// Classifies an image file, which is cropped and resized as the training images were.
@@ -90,12 +99,12 @@ impl Model {
     /// # Errors
     /// If it is no readable image, or the model was trained on a table.
     pub fn predict_file(&self, path: impl AsRef<Path>) -> Result<Prediction, PredictError> {
-        self.image_reader()?;
+        let reader = self.image_reader()?;
         let (path, mut bytes) = (path.as_ref(), Vec::new());
         let read =
             File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes));
         read.map_err(|error| PredictError::Io(shown_path(path), error))?;
-        self.predict_encoded(&shown_path(path), &bytes)
+        self.decode_and_predict(&reader, &shown_path(path), &bytes)
     }
 
     /// As [`Model::predict_file`], for the bytes of a file that errors call `name`.
@@ -103,8 +112,18 @@ impl Model {
     /// # Errors
     /// If it is no usable image, or the model was trained on a table.
     pub fn predict_encoded(&self, name: &str, file: &[u8]) -> Result<Prediction, PredictError> {
-        let decoded = self.image_reader()?.decode(file);
-        self.predict(&decoded.map_err(|flaw| PredictError::Image(name.to_owned(), flaw))?.0)
+        self.decode_and_predict(&self.image_reader()?, name, file)
+    }
+
+    fn decode_and_predict(
+        &self,
+        reader: &ImageReader,
+        name: &str,
+        file: &[u8],
+    ) -> Result<Prediction, PredictError> {
+        let decoded =
+            reader.decode(file).map_err(|flaw| PredictError::Image(name.to_owned(), flaw));
+        self.predict_pixels(reader, &decoded?.0)
     }
 
     /// Classifies a row with one number for each numeric column and each category of `spec.form.table`: NaN for a
@@ -142,9 +161,8 @@ impl Model {
         if sample.len() != wanted {
             return Err(PredictError::Length { found: sample.len(), wanted });
         }
-        let is_unfamiliar = Familiar::in_spec(&self.spec).is_some_and(|it| !it.contains(&sample));
         let found = self.probabilities(&Images::new(wanted, sample), &Inline);
-        Ok(Prediction { is_unfamiliar, ..self.prediction(found.row(0).to_vec()) })
+        Ok(self.prediction(found.row(0).to_vec()))
     }
 
     /// The answer that one row of [`Model::probabilities`] gives.
@@ -152,6 +170,6 @@ impl Model {
         let best = probabilities.iter().enumerate().min_by(|a, b| b.1.total_cmp(a.1));
         let label = best.map_or(0, |(label, _)| label);
         let class = self.spec.form.names(label + 1).swap_remove(label);
-        Prediction { label, class, probabilities, is_unfamiliar: false }
+        Prediction { label, class, probabilities, is_out_of_distribution: false }
     }
 }

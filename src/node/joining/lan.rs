@@ -13,7 +13,7 @@ use super::{
     error::JoinError,
     federated_tables::find_federated_run,
     loading::load_run,
-    model_fetching::{Patience, from_lan},
+    model_fetching::{IfUnfinished, from_lan},
     network::{
         defaults::{as_visitor, machine_identity, on_any_port},
         rendezvous::usual_folder,
@@ -201,7 +201,7 @@ impl Lan {
     /// # Errors
     /// If there is no run or more than one, or it is locked.
     pub async fn export(&self, sink: impl EventSink) -> Result<Model, JoinError> {
-        self.fetch(Patience { now: false, wait: true }, sink).await
+        self.fetch(IfUnfinished::Wait, sink).await
     }
 
     /// As [`Lan::export`], but takes the model of an unfinished run as it is.
@@ -209,17 +209,17 @@ impl Lan {
     /// # Errors
     /// As [`Lan::export`], and if the run has no checkpoints yet.
     pub async fn export_now(&self, sink: impl EventSink) -> Result<Model, JoinError> {
-        self.fetch(Patience { now: true, wait: false }, sink).await
+        self.fetch(IfUnfinished::TakeLatest, sink).await
     }
 
     async fn fetch(
         &self,
-        patience: Patience,
+        if_unfinished: IfUnfinished,
         mut sink: impl EventSink,
     ) -> Result<Model, JoinError> {
         let mut visitor = as_visitor(self.network.clone());
         let found = await_run(&mut visitor, self.run.as_deref(), &mut sink).await?;
-        from_lan(found.spec()?, visitor, patience, &mut sink).await
+        from_lan(found.spec()?, visitor, if_unfinished, &mut sink).await
     }
 
     async fn node(

@@ -30,31 +30,34 @@ const NEXT_STEP_TIMEOUT: Duration = Duration::from_secs(2);
 const GONE: &str = "no node delivered its checkpoints before discarding them. Export on a machine that \
     trains, or run `ffp2p pause` on those machines first; --wait waits for the end";
 
-/// What to do about a run that is not complete. With neither, that is an error.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Patience {
+/// What to do about a run that is not complete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IfUnfinished {
+    Fail,
+    Wait,
     /// Take its model as it is.
-    pub(crate) now: bool,
-    pub(crate) wait: bool,
+    TakeLatest,
 }
 
 /// Joins as an observer until every shard's last checkpoint is here.
 pub(crate) async fn from_lan(
     spec: &Spec,
     network: ffp2p_net::Config,
-    patience: Patience,
+    if_unfinished: IfUnfinished,
     sink: &mut dyn EventSink,
 ) -> Result<Model, JoinError> {
     note(sink, format!("found run {}", spec.run_id().short()));
     let mut observer = Observer::join(spec, Role::Observer, network).await?;
+    let (now, wait) =
+        (if_unfinished == IfUnfinished::TakeLatest, if_unfinished == IfUnfinished::Wait);
     let model = loop {
         if let Some(complete) = observer.step().await? {
             break final_model(&observer, spec, &complete);
         }
-        if patience.now && latest_step(&observer).is_some() && observer.elapsed() > LISTEN_TIME {
+        if now && latest_step(&observer).is_some() && observer.elapsed() > LISTEN_TIME {
             break partial_model(&mut observer, spec, sink).await;
         }
-        let missing = missing(spec, &observer.snapshot()).filter(|_| !patience.wait);
+        let missing = missing(spec, &observer.snapshot()).filter(|_| !wait);
         if let Some(missing) = missing.filter(|_| observer.elapsed() > ANNOUNCE_TIMEOUT) {
             break Err(JoinError::Unfinished(missing));
         }

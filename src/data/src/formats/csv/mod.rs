@@ -82,7 +82,8 @@ pub(crate) fn open(
             watch(NUMBERS_READ + (FITTED - NUMBERS_READ) * done / sheet.names().len(), WHOLE)
         };
         (inputs, left) = inputs::fit(sheet, *column, group, &rows, hints, &mut report)?;
-        remarks.extend(left.into_iter().chain(inputs::giveaway::remark(sheet, &inputs, &train)));
+        remarks
+            .extend(left.into_iter().chain(inputs::target_leakage::remark(sheet, &inputs, &train)));
     }
     inputs::check_size(sheet, inputs.len(), train.len().max(tested.len()))?;
     let parts = [(sheet, &train[..]), (&test.as_ref().unwrap_or(&first).sheet, &tested[..])];

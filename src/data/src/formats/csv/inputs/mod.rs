@@ -1,7 +1,7 @@
 //! Classifies columns as numbers, dates, categories or unusable, and fits their inputs.
 
-pub(super) mod giveaway;
 mod profile;
+pub(super) mod target_leakage;
 
 use std::collections::{BTreeMap, BTreeSet};
 

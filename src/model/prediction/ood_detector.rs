@@ -1,4 +1,4 @@
-//! Tells photos that are unlike all training photos, by the distance of their features.
+//! Out-of-distribution (OOD) detection: photos whose features are far from those of all training photos.
 //!
 //! A few centres stand for the training photos, so that the summary fits into a spec.
 
@@ -34,14 +34,14 @@ const LIMIT_STEPS: f32 = 170.0;
 
 /// What the training photos were like.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Familiar {
+pub(crate) struct OodDetector {
     /// For each level, the distance from the nearest centre that is still usual.
     limits: [u8; LEVELS.len()],
     /// Rows of features. The levels of a row are unrelated.
     centres: Vec<u8>,
 }
 
-impl Familiar {
+impl OodDetector {
     /// `None` if there are too few photos, or these are other features.
     pub(crate) fn of(features: &Images) -> Option<Self> {
         if features.count() < MIN_PHOTOS || features.width() != ResNet::STAGE_FEATURES {
@@ -70,7 +70,7 @@ impl Familiar {
 
     /// The summary that a spec records, if it is well formed.
     pub(crate) fn in_spec(spec: &Spec) -> Option<Self> {
-        let bytes = STANDARD.decode(spec.form.conventions.details().familiar.as_ref()?).ok()?;
+        let bytes = STANDARD.decode(spec.form.conventions.details().ood_detector.as_ref()?).ok()?;
         let (limits, centres) = bytes.split_first_chunk()?;
         let is_sound = centres.len() == CENTRES * ResNet::STAGE_FEATURES
             && spec.form.width == ResNet::STAGE_FEATURES;
@@ -81,7 +81,7 @@ impl Familiar {
         STANDARD.encode([&self.limits[..], &self.centres].concat())
     }
 
-    pub(crate) fn contains(&self, features: &[u8]) -> bool {
+    pub(crate) fn accepts(&self, features: &[u8]) -> bool {
         LEVELS.iter().zip(self.limits).all(|(level, limit)| {
             let rows = self.centres.chunks_exact(ResNet::STAGE_FEATURES);
             let centres: Vec<&[u8]> = rows.map(|row| &row[level.clone()]).collect();
@@ -135,16 +135,14 @@ mod tests {
     }
 
     #[test]
-    fn new_photos_of_each_kind_are_familiar_and_others_are_not() {
+    fn new_photos_of_each_kind_are_in_distribution_and_others_are_not() {
         let photos = (0..60).flat_map(|seed| photo(2 + seed as usize % 2, seed));
-        let familiar =
-            Familiar::of(&Images::new(ResNet::STAGE_FEATURES, photos.collect())).unwrap();
-        assert!((100..120).all(|seed| familiar.contains(&photo(2 + seed as usize % 2, seed))));
-        assert!(
-            !familiar.contains(&photo(7, 1)) && !familiar.contains(&[0; ResNet::STAGE_FEATURES])
-        );
+        let detector =
+            OodDetector::of(&Images::new(ResNet::STAGE_FEATURES, photos.collect())).unwrap();
+        assert!((100..120).all(|seed| detector.accepts(&photo(2 + seed as usize % 2, seed))));
+        assert!(!detector.accepts(&photo(7, 1)) && !detector.accepts(&[0; ResNet::STAGE_FEATURES]));
         let mut other_texture = photo(2, 200);
         other_texture[LEVELS[0].clone()].reverse();
-        assert!(!familiar.contains(&other_texture));
+        assert!(!detector.accepts(&other_texture));
     }
 }

@@ -1,4 +1,4 @@
-//! Finds columns that repeat the label. New rows usually lack them, so the accuracy would mislead.
+//! Target leakage: finds columns that repeat the label. New rows usually lack them, so the accuracy would mislead.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ pub(in crate::formats::csv) fn remark(
     train: &[Sample<'_>],
 ) -> Option<String> {
     let rows = &train[..train.len().min(MAX_ROWS)];
-    let is_giveaway = |column: &&[Column]| {
+    let leaks = |column: &&[Column]| {
         let Some(at) = sheet.find(Column::source(column)).filter(|_| rows.len() >= MIN_ROWS) else {
             return false;
         };
@@ -33,7 +33,7 @@ pub(in crate::formats::csv) fn remark(
         };
         gives_label(rows.iter().map(|it| (cell(it.row), it.label)).collect())
     };
-    let found = Column::by_source(inputs).filter(is_giveaway).take(MAX_NAMED);
+    let found = Column::by_source(inputs).filter(leaks).take(MAX_NAMED);
     let names: Vec<_> = found.map(|it| shown(Column::source(it))).collect();
     let (listed, flags) = (names.join("` and `"), names.join(","));
     let flags = if flags.contains(' ') { format!("\"{flags}\"") } else { flags };
