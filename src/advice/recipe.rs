@@ -9,8 +9,8 @@ use crate::{
     ff::Objective,
     pilot,
     pool::Pool,
-    sim::useful_machines,
-    spec::{ActivationKind, BRANCHES, Placement, Run, Spec, SpecBuilder},
+    sim::{Change, helpful_changes, useful_machines},
+    spec::{ActivationKind, Placement, Run, Spec, SpecBuilder},
     text::duration,
 };
 
@@ -113,18 +113,19 @@ pub(crate) fn machine_limit(given: &Given, run: &Run) -> Option<String> {
         return None;
     }
     let (network, most) = (&run.spec.network, useful_machines(&run.spec.plan()));
-    let raises = |change: SpecBuilder| {
-        let flag = change.to_flags().join(" ");
-        let more = useful_machines(&run.with(change)?.spec.plan());
-        (more > most).then(|| format!("{flag} raises that to {more}"))
-    };
     // Goodness loses too much accuracy with branches.
-    let branches = (network.objective == Objective::Softmax)
-        .then(|| Spec::builder().branches(network.branches.saturating_mul(2).max(BRANCHES)))
-        .filter(|_| run.spec.activations == ActivationKind::Online)
-        .and_then(raises);
+    let may_branch =
+        network.objective == Objective::Softmax && run.spec.activations == ActivationKind::Online;
+    let changes: &[Change] = if may_branch {
+        &[Change::MoreBranches, Change::MoreShards]
+    } else {
+        &[Change::MoreShards]
+    };
+    let gain = |changed: &Run| Some(useful_machines(&changed.spec.plan())).filter(|it| *it > most);
+    let remedy = helpful_changes(run, changes, gain).next();
+    let branches = matches!(remedy, Some((Change::MoreBranches, ..)));
     let is_short = given.settings.branches.is_none() && network.branches == 1;
-    let cost = match (is_short && branches.is_some(), network.layers.is_convolutional()) {
+    let cost = match (is_short && branches, network.layers.is_convolutional()) {
         (true, false) => {
             "; on MNIST that costs 1.3 points of accuracy in 1,200 steps, and 0.4 in 4,800"
         }
@@ -132,8 +133,9 @@ pub(crate) fn machine_limit(given: &Given, run: &Run) -> Option<String> {
         (true, true) => "; on 2,000 photos that costs 4 points of accuracy in 5 epochs",
         (false, _) => ", at some cost in accuracy",
     };
-    let remedy = branches.or_else(|| raises(Spec::builder().shards(2 * network.shards_per_layer)));
-    let remedy = remedy.map_or_else(String::new, |remedy| format!(". {remedy}{cost}"));
+    let remedy = remedy.map_or_else(String::new, |(_, flag, more)| {
+        format!(". {flag} raises that to {more}{cost}")
+    });
     let machines = if most == 1 { "machine" } else { "machines" };
     Some(format!("this run gains no speed beyond {most} {machines}{remedy}"))
 }

@@ -13,10 +13,12 @@ use crate::{
         report_parts::{NewcomerSpeed, Remedy, Stall},
         reports::Report,
     },
-    ff::Delta,
     pool::Pool,
-    sim::{Churn, CostModel, Link, MAX_NODES, MAX_PER_HOUR, Newcomer, Prediction, Simulation},
-    spec::{Run, Spec},
+    sim::{
+        Change, Churn, CostModel, Link, MAX_NODES, MAX_PER_HOUR, Newcomer, Prediction, Simulation,
+        helpful_changes,
+    },
+    spec::Run,
     train::TrainError,
     view::line,
 };
@@ -72,23 +74,16 @@ fn simulation(args: &SimArgs, run: &Run) -> Result<Simulation, CommandError> {
 
 /// Simulates each setting that adds parallel work or saves traffic, with the first number of nodes above the limit.
 fn remedy(args: &SimArgs, run: &Run, found: &[Prediction], limit: usize) -> Option<Remedy> {
-    let (spec, plain) = (&run.spec, Spec::builder);
     let nodes = found.iter().map(|it| it.nodes).find(|it| *it > limit)?;
     let best =
         found.iter().filter(|it| it.nodes <= nodes).map(Prediction::speed_up).fold(0.0, f64::max);
-    let changes = [
-        plain().chapter_steps(spec.network.steps_per_epoch),
-        plain().branches(spec.network.branches.saturating_mul(2).max(4)),
-        plain().shards(2 * spec.network.shards_per_layer),
-        plain().delta(Delta::U4),
-    ];
-    let tried = changes.into_iter().filter_map(|change| {
-        let (flag, changed) = (change.to_flags().join(" "), run.with(change)?);
-        let simulation = simulation(args, Some(&changed).filter(|it| it.spec != *spec)?).ok()?;
-        Some(Remedy { flag, nodes, speed_up: simulation.predict(nodes).ok()?.speed_up() })
-    });
-    let worthwhile = tried.filter(|it| it.speed_up >= best * (1.0 + MIN_GAIN_PERCENT / 100.0));
-    worthwhile.max_by(|a, b| a.speed_up.total_cmp(&b.speed_up))
+    let gain = |changed: &Run| {
+        let speed_up = simulation(args, changed).ok()?.predict(nodes).ok()?.speed_up();
+        (speed_up >= best * (1.0 + MIN_GAIN_PERCENT / 100.0)).then_some(speed_up)
+    };
+    let (_, flag, speed_up) =
+        helpful_changes(run, &Change::ALL, gain).max_by(|a, b| a.2.total_cmp(&b.2))?;
+    Some(Remedy { flag, nodes, speed_up })
 }
 
 /// One line for each number of nodes, up to the first with which the run stalls.

@@ -8,6 +8,7 @@ mod churn;
 mod cost_model;
 mod link;
 mod newcomer;
+mod remedy;
 
 use std::rc::Rc;
 
@@ -33,6 +34,7 @@ pub use churn::{Churn, MAX_PER_HOUR};
 pub use cost_model::CostModel;
 pub use link::{Link, LinkError};
 pub use newcomer::Newcomer;
+pub(crate) use remedy::{Change, helpful_changes};
 
 /// The largest number of nodes in a prediction: the size of a node's member table.
 pub const MAX_NODES: usize = ffp2p_proto::MAX_MEMBERS;
