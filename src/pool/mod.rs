@@ -4,12 +4,15 @@
 
 mod priority;
 
-use std::num::NonZeroUsize;
+use std::{num::NonZeroUsize, sync::OnceLock};
 
 use rayon::iter::{IntoParallelRefIterator as _, ParallelIterator as _};
 
 use self::priority::{give_way, lower_priority};
 use crate::ff::{Mark, Task, Workers};
+
+/// The threads that the user allows this process.
+static LIMIT: OnceLock<usize> = OnceLock::new();
 
 /// A pool of training threads.
 #[derive(Debug)]
@@ -85,7 +88,12 @@ impl Pool {
     #[must_use]
     pub fn default_threads(nodes: usize) -> usize {
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        (cores / nodes.max(1)).max(1)
+        (cores.min(LIMIT.get().copied().unwrap_or(cores)) / nodes.max(1)).max(1)
+    }
+
+    /// Caps [`Pool::default_threads`], and so the work before a run: features, reduced photos and trials.
+    pub(crate) fn limit_default_threads(threads: usize) {
+        LIMIT.get_or_init(|| threads);
     }
 }
 

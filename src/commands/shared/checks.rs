@@ -17,11 +17,14 @@ pub(crate) const ALL: &str = "all";
 
 const MAX_THREADS: usize = 1024;
 
-/// The threads of each of this host's `nodes`.
+/// The threads of each of this host's `nodes`. A number that is asked for also limits the work before a run.
 pub(crate) fn thread_count(asked: Option<usize>, nodes: usize) -> Result<usize, CommandError> {
     match asked {
         None => Ok(Pool::default_threads(nodes)),
-        Some(threads) if (1..=MAX_THREADS).contains(&threads) => Ok(threads),
+        Some(threads) if (1..=MAX_THREADS).contains(&threads) => {
+            Pool::limit_default_threads(threads * nodes);
+            Ok(threads)
+        }
         Some(threads) => {
             Err(CommandError::Usage(format!("--threads {threads}: choose 1 to {MAX_THREADS}")))
         }
