@@ -87,6 +87,8 @@ fn a_model_is_asked_judged_and_given_away() {
     let copy = format!("--out={}", file("copy"));
     assert_eq!(run(&["export", &model, &copy, "--format=safetensors"]).0, 0);
     assert_eq!(fs::read(file("copy")).unwrap(), fs::read(&model).unwrap());
+    let (code, _, err) = run(&["export", &model, &copy, "--format=timm"]);
+    assert!(code == 2 && err.contains("--tune"), "{err}");
 }
 
 /// The upright stroke of a one, in this ink on this paper.

@@ -43,6 +43,8 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
         (None, None) => from_anywhere(&args, network.insert(args.network.visitor()?), &mut *sink)?,
     };
     let format = args.format.unwrap_or_else(|| FileKind::of(&args.out));
+    let unfit = |error| CommandError::Usage(format!("--out {}: {error}", shown_path(&args.out)));
+    format.check(&model.spec).map_err(unfit)?;
     if format.is_complete() {
         require_backbone(&model.spec, network.as_ref())?;
     }
