@@ -29,7 +29,7 @@ fn number(name: &str) -> Option<u64> {
 /// Fails with the seeds for which a test does not hold, the first one's reason, and how to replay it.
 fn fail(name: &str, first: &str, seeds: &[u64]) -> ! {
     panic!(
-        "{first}\n{} failed: {seeds:?}\nreplay: SEED={} cargo test -p ffp2p-proto --test churn {name} -- --include-ignored -- --include-ignored",
+        "{first}\n{} failed: {seeds:?}\nreplay: SEED={} cargo test -p ffp2p-proto --test churn {name} -- --include-ignored",
         seeds.len(),
         seeds[0],
     )
