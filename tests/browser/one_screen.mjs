@@ -171,7 +171,7 @@ async function helping(browser, host) {
   await shows(host, 'share-state', 'Shared on this network.', 'a locked run is shared');
   const page = await machine(browser, 'helper');
   for (const [secret, id, text] of [['a wrong guess', 'unlock-words', 'No run has this secret'], [await host.locator('#secret').textContent(), 'runs', 'patients']]) {
-    await page.getByLabel('Secret').fill(secret);
+    await page.getByLabel('Secret', { exact: true }).fill(secret);
     await click(page, 'Unlock');
     await shows(page, id, text, `another machine’s page says "${text}"`);
   }

@@ -66,7 +66,9 @@ function card(project, id) {
     const [known, present] = [new Set(photos), new Set(now.photos)];
     const all = [...now.photos.filter((it) => !known.has(it)), ...photos.filter((it) => present.has(it))];
     [name, photos] = [now.name, all.sort((a, b) => a.endsWith('.features') - b.endsWith('.features'))];
-    const room = extra + ROW * (narrow.matches ? 1 : ROWS[project.shown.classes.length] ?? 1);
+    const rows = ROWS[project.shown.classes.length] ?? 1;
+    // A phone's rows are half as long.
+    const room = extra + (narrow.matches ? (ROW / 2) * Math.min(rows, 2) : ROW * rows);
     const limit = photos.length > room ? room - 1 : room;
     coloured(item, classColour(position));
     field.readOnly = deletion.hidden = Boolean(project.shown.joined);

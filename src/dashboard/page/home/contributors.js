@@ -15,8 +15,8 @@ import { count } from '../format.js';
  * @property {boolean} present
  */
 
-/** With more classes, a row gives only the sum. */
-const MAX_NAMED = 4;
+/** With more classes or more letters, a row gives only the sum. */
+const [MAX_NAMED, MAX_LETTERS] = [4, 64];
 
 /**
  * @param {Contributor} contributor
@@ -29,9 +29,10 @@ function row(contributor, classes, remove) {
   const all = parts.reduce((sum, it) => sum + it.size, 0);
   const words = parts.map((it) => `${it.size} ${/^\d/.test(it.name) ? '× ' : ''}${it.name}`);
   const named = parts.flatMap((it, at) => [at > 0 && ' ', tag(`${words[at]}${at < parts.length - 1 ? ',' : ''}`, it.colour)]);
-  const amounts = parts.length > MAX_NAMED ? [`${count(all, 'photo')} in ${parts.length} classes`] : all > 0 ? named : ['no photos yet'];
+  const isSummed = parts.length > MAX_NAMED || (parts.length > 1 && words.join('').length > MAX_LETTERS);
+  const amounts = isSummed ? [`${count(all, 'photo')} in ${parts.length} classes`] : all > 0 ? named : ['no photos yet'];
   const remarks = [waiting > 0 && `${waiting} more after this training`, kind === 'machine' && !present && 'not connected'].filter(Boolean);
-  const mix = make('span', { className: 'mix', hidden: parts.length <= MAX_NAMED });
+  const mix = make('span', { className: 'mix', hidden: !isSummed });
   mix.style.background = `linear-gradient(to right, ${stripes(parts, all)})`;
   const text = make('p', { title: words.join(', ') }, make('strong', {}, make('bdi', {}, name)), ': ', ...amounts,
     remarks.length > 0 && make('span', { className: 'hint' }, ` (${remarks.join('; ')})`), mix);

@@ -128,6 +128,7 @@ export function drawTeam(state, teamwork, { isRunning, isShared }) {
   drawStages(state, members, noun);
   drawMachines(members, noun, isRunning);
   say('team-time', isRunning ? (gain?.saved ? `Roughly ${gainInWords(gain)} so far.` : '') : result);
+  element('machines-title').hidden = !isTeam;
   say('team-news', isRunning ? teamwork.news : 'Each stripe is a piece of the work, in the colour of the machine that did it.');
   connect(members);
 }

@@ -40,6 +40,8 @@ async function follow(own) {
       if (lines) own.isRead = false;
       for (const event of lines.split('\n').filter(Boolean).map((line) => JSON.parse(line))) {
         apply(own.state, event);
+        // No event says that this machine has joined, and it belongs in the picture before it has work.
+        if (event.event === 'ready' && event.peer) apply(own.state, { ...event, event: 'peer', state: 'joined' });
         own.teamwork.apply(event);
         if (event.event === 'note') own.notes.push(event.message);
         if (event.event === 'done') own.model = event.model;
