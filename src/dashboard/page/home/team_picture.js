@@ -78,7 +78,7 @@ function drawMachines(members, noun, isRunning) {
   items('machines', members.length, ['screen', 'name', 'task']).forEach((item, at) => {
     const member = members[at];
     const [screen, name, doing] = item.children;
-    const isGone = member.presence !== 'here' && (isRunning || Boolean(member.heir));
+    const isGone = !['here', 'paused'].includes(member.presence) && (isRunning || Boolean(member.heir));
     setText(screen, percent(member.share));
     setText(name, member.name);
     setText(doing, isRunning || isGone ? task(member, noun) : member.isOwn ? 'this machine' : '');

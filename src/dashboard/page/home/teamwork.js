@@ -47,6 +47,7 @@ export class Teamwork {
   /** @type {Map<string, string>} By the key of a machine that has gone: the name of the one that took its work. */
   #heirs = new Map();
   #news = '';
+  #own = '';
 
   /** The latest arrival, departure or replacement, as a sentence. */
   get news() {
@@ -58,12 +59,12 @@ export class Teamwork {
     const name = event.name || event.peer;
     if (event.event === 'ready') {
       [this.#first, this.#samples, this.#speedup, this.#news] = [null, [], null, ''];
-      this.#busy = { steps: 0, seconds: 0 };
+      [this.#own, this.#busy] = [event.peer, { steps: 0, seconds: 0 }];
     } else if (event.event === 'progress' && event.own_steps) {
       this.#sample({ at: event.at / 1000, own: sum(event.own_steps), all: sum(event.shards) });
     } else if (event.event === 'contribution' && event.own) {
       this.#speedup = event.speedup ?? null;
-    } else if (event.event === 'peer') {
+    } else if (event.event === 'peer' && event.peer !== this.#own) {
       if (event.state === 'joined' || event.state === 'resumed') this.#heirs.delete(event.peer);
       if (!this.#heirs.has(event.peer)) this.#news = event.state === 'silent' ? `${name} no longer answers.` : `${name} has ${event.state}.`;
     } else if (['chapter-owner', 'takeover'].includes(event.event) && event.from?.reason) {

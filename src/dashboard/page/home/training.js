@@ -90,8 +90,10 @@ export function drawRun(project) {
   const state = running || (model && (log.model === model.hash || joined)) ? log.state : fresh();
   const notes = state.run || running ? log.notes.map((note) => classes.reduce((text, { folder, name }) => text.replace(folder, () => name), note)) : [];
   const preparing = !state.run && /^(reading|download|fetch)/.test(notes.at(-1)) && plain(notes.at(-1)).text;
-  const left = state.speed > 0 && `About ${duration((state.steps * (1 - fraction(state))) / state.speed)} left.`;
-  setText($('activity'), (running && (preparing || left)) || '');
+  const left = state.speed > 0 && fraction(state) < 1 && `About ${duration((state.steps * (1 - fraction(state))) / state.speed)} left.`;
+  // The host holds the start until the invitation's machines have the data.
+  const held = state.done === 0 && state.machines.some((it) => it.state === 'paused' && state.names.has(it.peer)) && 'Waiting for the other machines.';
+  setText($('activity'), (running && (preparing || held || left)) || '');
   setText($('log-notes'), [...new Set(notes)].join('\n'));
   $('log').hidden = notes.length === 0;
   $('progress').hidden = !running;
@@ -104,7 +106,7 @@ export function drawRun(project) {
   curves(state, options);
   const tested = state.evals.length > 0 && count(state.evals.at(-1).samples, table ? 'test row' : 'test photo');
   setText($('accuracy-words'), tested ? `After each pass over the examples, on ${table ? '' : 'only '}${tested}.` : 'The first test follows one pass over the examples.');
-  drawTeam(state, log.teamwork, { isRunning: running, isShared: sharing.shared || Boolean(joined) });
+  drawTeam(state, log.teamwork, { isRunning: running && state.phase !== 'done', isShared: sharing.shared || Boolean(joined) });
   $('ask-help').hidden = !project.isTraining || !tunes || sharing.shared;
   // The review takes the place of this matrix for photos.
   confusion(table && !running ? state : fresh(), options);
