@@ -7,13 +7,17 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use ffp2p_net::{Config, DEFAULT_PORT, lan_address};
 
-use super::shared::{access::find_and_unlock, error::CommandError, signals::Signals};
+use super::shared::{access::unlocking, error::CommandError, signals::Signals};
 use crate::{
     cli::InviteArgs,
     dashboard::http::serve,
+    description::invitation::contributing_line,
     invite::{programs, server},
     naming::random_text,
-    node::joining::{discovery::FoundRun, network::runtime::runtime},
+    node::joining::{
+        network::runtime::runtime,
+        search::{Joinable, await_joinable},
+    },
     view::line,
 };
 
@@ -37,11 +41,10 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     }
     let (runtime, mut network) = (runtime()?, args.network.visitor()?);
     let mut notes = crate::view::for_stdout(false);
-    let run = match runtime.block_on(find_and_unlock(
-        &mut network,
-        args.run.as_deref(),
-        Some(&mut *notes),
-    )) {
+    let find = async |network: &mut Config| {
+        await_joinable(network, args.run.as_deref(), &mut *notes).await
+    };
+    let run = match runtime.block_on(unlocking(&mut network, find)) {
         Err(CommandError::NothingYet(_)) if args.run.is_none() => None,
         found => Some(found?),
     };
@@ -52,9 +55,14 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let port = port.unwrap_or(DEFAULT_PORT);
     let join = join_arguments(run.as_ref(), SocketAddr::new(at.ip(), port), &network);
     line(&match run {
-        Some(run) => {
+        Some(Joinable::Run(run)) => {
             format!("to join run {}, paste the line for each machine's system", run.label())
         }
+        Some(Joinable::Invitation(it)) => format!(
+            "to help with {}, paste the line for each machine's system; to give photos too, end it with Ctrl-C and type ./{}",
+            it.name,
+            contributing_line(&it.name)
+        ),
         None => "no run was found; machines that paste their line wait for the next one".to_owned(),
     });
     let routes = server::routes(programs, at, &token, &join);
@@ -68,9 +76,12 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
 }
 
 /// `peer` is for networks that block multicast.
-fn join_arguments(run: Option<&FoundRun>, peer: SocketAddr, network: &Config) -> String {
-    let which =
-        run.map_or_else(|| "--wait".to_owned(), |run| format!("--run {}", run.run_id().short()));
+fn join_arguments(run: Option<&Joinable>, peer: SocketAddr, network: &Config) -> String {
+    let which = match run {
+        Some(Joinable::Run(run)) => format!("--run {}", run.run_id().short()),
+        Some(Joinable::Invitation(it)) => format!("--run {}", it.id.short()),
+        None => "--wait".to_owned(),
+    };
     let mut text = format!("join {which} --peer {peer}");
     if network.swarm != Config::default().swarm {
         text += &format!(" --swarm={}", network.swarm);

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{data::BackboneId, features::delivery::MAX_DELIVERY_BYTES};
 
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(600);
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const MAX_ADDRESSES: usize = 4;
 const MAX_CLASSES: usize = 256;

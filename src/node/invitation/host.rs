@@ -29,7 +29,7 @@ use crate::{
 /// The least time between two fetches from one member.
 const FETCH_INTERVAL: Duration = Duration::from_secs(2);
 /// Lets every member read that the invitation has ended.
-const FAREWELL: Duration = Duration::from_millis(800);
+const FAREWELL: Duration = Duration::from_millis(1_200);
 
 /// A member that is connected.
 #[derive(Clone, Debug, PartialEq, Eq)]

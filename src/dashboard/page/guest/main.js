@@ -56,6 +56,7 @@ let sending = Promise.resolve();
  * @param {File[]} files
  */
 async function send(id, files) {
+  /** @type {string[]} */
   const flaws = [];
   for (const [at, file] of files.entries()) {
     tell(`Sending ${at + 1} of ${files.length}`);

@@ -4,6 +4,14 @@
 const SIDE = 448;
 const MAX_LONGER_SIDE = 2048;
 const QUALITY = 0.92;
+/** A smaller JPEG file may be sent as it is. */
+const SMALL_BYTES = 100_000;
+
+/**
+ * Whether this is a JPEG file without a segment for Exif or XMP data. Its marker cannot occur among the pixels.
+ * @param {Uint8Array} bytes
+ */
+const isBareJpeg = (bytes) => bytes[0] === 0xff && bytes[1] === 0xd8 && !bytes.some((byte, at) => byte === 0xff && bytes[at + 1] === 0xe1);
 
 /**
  * An upright JPEG of the photo.
@@ -11,6 +19,7 @@ const QUALITY = 0.92;
  * @returns {Promise<Blob>}
  */
 export async function reduced(file) {
+  if (file.size <= SMALL_BYTES && isBareJpeg(new Uint8Array(await file.arrayBuffer()))) return file;
   const [image, canvas] = [new Image(), document.createElement('canvas')];
   image.src = URL.createObjectURL(file);
   try {
