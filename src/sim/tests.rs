@@ -26,6 +26,7 @@ fn four_equal_machines_on_a_lan_are_nearly_four_times_as_fast() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_narrow_link_and_crashes_cost_speed() {
     for placement in [Placement::AllLayers, Placement::SingleLayer] {
         let speed_up = |link| simulation(placement, link).predict(4).unwrap().speed_up();
@@ -41,6 +42,7 @@ fn a_narrow_link_and_crashes_cost_speed() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn one_more_machine_speeds_a_run_up_and_hardly_stops_it() {
     let mut simulation = simulation(Placement::SingleLayer, "lan");
     let network = &mut simulation.spec.network;
@@ -62,6 +64,7 @@ fn one_more_machine_speeds_a_run_up_and_hardly_stops_it() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn scoring_hardly_slows_a_run_down() {
     let speed_up = |scored: u32| {
         let mut simulation = simulation(Placement::SingleLayer, "lan");

@@ -212,6 +212,7 @@ fn nothing_of_a_sample_leaves_its_machine_and_the_record_replays() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn the_same_holds_for_branches_that_all_train_at_once() {
     check_secrets(Objective::Softmax);
 }

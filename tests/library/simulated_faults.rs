@@ -22,6 +22,9 @@ use crate::support::mathematics::Real;
 /// Seeds without one in the environment.
 const SEEDS: u64 = 60;
 
+/// Without `FFP2P_LONG_TESTS=1`: each kind of run in each placement, once.
+const FEW_SEEDS: u64 = 12;
+
 /// Lines of the trace of a failed run to show.
 const LINES: usize = 400;
 
@@ -87,7 +90,8 @@ fn real_training_survives_every_fault() {
     let variants = variants();
     let placements = [Placement::SingleLayer, Placement::AllLayers, Placement::Sequential];
     let only = std::env::var("SEED").ok().and_then(|text| text.parse::<u64>().ok());
-    for seed in only.map_or(0..SEEDS, |seed| seed..seed + 1) {
+    let seeds = if std::env::var_os("FFP2P_LONG_TESTS").is_some() { SEEDS } else { FEW_SEEDS };
+    for seed in only.map_or(0..seeds, |seed| seed..seed + 1) {
         let lines = only.map(|_| LINES);
         let (run, model, mathematics) = &variants[(seed % 4) as usize];
         let mut scenario = scenario(seed, run, mathematics);

@@ -32,6 +32,7 @@ fn check(flags: &[&str]) {
 /// The model of the default run's first epoch, with changes as they are and rounded. If this changes, so does
 /// every model that anybody has trained.
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn the_default_run_makes_the_model_that_it_always_made() {
     let model = "5a387d45215ed3f82ac434cef36bb03935fc5a1a64d592a0f033254a5fd1f8bc";
     assert_eq!(model_of(&["train", "--json", "--epochs=1", "--delta=f32"]), model);
@@ -45,6 +46,7 @@ fn f32_one_shard() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn f32_two_shards_with_dropout() {
     check(&["--wire=f32", "--shards=2", "--dropout=0.1"]);
 }
@@ -164,11 +166,13 @@ fn branches_of_chapters() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn branches_whose_changes_go_as_they_are() {
     check_branches(&["--delta=f32", "--negatives=fixed", "--dropout=0.1"]);
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn branches_of_refreshed_shards_with_second_moments() {
     let softmax = ["--objective=softmax", "--optimizer=adam"];
     let more = ["--delta=u4", "--shards=2", "--activations=refreshed"];
@@ -202,6 +206,7 @@ fn federated_nodes_with_the_same_data() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn federated_nodes_with_data_of_their_own_end_with_one_model() {
     let folder = tempfile::tempdir().unwrap();
     let meet = format!("--rendezvous={}", folder.path().display());
@@ -232,6 +237,7 @@ fn placements_with_the_goodness_objective() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn placements_with_the_softmax_objective() {
     for activations in ["--activations=online", "--activations=refreshed"] {
         check_placements(&["--objective=softmax", activations]);
@@ -239,6 +245,7 @@ fn placements_with_the_softmax_objective() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn placements_with_shards_and_dropout() {
     let flags = ["--negatives=adaptive", "--activations=refreshed", "--shards=2"];
     check_placements(&[&flags[..], &["--dropout=0.1"]].concat());

@@ -254,6 +254,7 @@ fn climbs(step: &Step, tensor: fn(&mut ShardState) -> &mut Array2<f32>, first: &
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn every_tensor_climbs_the_local_likelihood() {
     for step in CASES.into_iter().flat_map(steps) {
         climbs(&step, |state| &mut state.weights.value, &step.after.weights.first);
