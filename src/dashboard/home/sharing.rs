@@ -85,12 +85,10 @@ impl Trainer {
         self.make_way(project, "another training began")?;
         let is_federated = |it: Attempt| !it.is_finished() && it.federation().is_some();
         // An interrupted federated run cannot go on without its machines.
-        let beginning = match beginning {
-            Beginning::Continue if !has_company && project.attempt().is_some_and(is_federated) => {
-                Beginning::Afresh
-            }
-            beginning => beginning,
-        };
+        let is_stranded = beginning == Beginning::Continue
+            && !has_company
+            && project.attempt().is_some_and(is_federated);
+        let beginning = if is_stranded { Beginning::Afresh } else { beginning };
         let attempt = project.begin_attempt(beginning)?;
         let audience = if has_company { network } else { Audience::Nobody };
         self.training = Some(Training::start(attempt, audience, has_company, &self.host)?);
