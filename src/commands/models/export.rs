@@ -44,7 +44,10 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     };
     let format = args.format.unwrap_or_else(|| FileKind::of(&args.out));
     let unfit = |error| CommandError::Usage(format!("--out {}: {error}", shown_path(&args.out)));
-    format.check(&model.spec).map_err(unfit)?;
+    // A model that is too large for another format ends with code 1 when it is written, as in version 0.2.0.
+    if format == FileKind::Timm {
+        format.check(&model.spec).map_err(unfit)?;
+    }
     if format.is_complete() {
         require_backbone(&model.spec, network.as_ref())?;
     }
