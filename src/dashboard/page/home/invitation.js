@@ -66,7 +66,7 @@ export function drawInvitation(shown, change) {
   Object.assign(element('uninvite'), { hidden: !invitation, onclick: press('uninvite') });
   element('invitation').hidden = !invitation;
   say('invite-words', invitation
-    ? 'Photos from phones come to this machine, and are not encrypted on the way. Machines keep theirs, train along, and get the model and its data.'
+    ? 'Photos from phones come to this machine, and are not encrypted on the way. Machines keep theirs, train along, and get the model and its data. Without a secret, any machine on this network can join.'
     : 'Let others on this network add photos, from a phone or their own machine.');
   drawPoster(shown);
   if (!invitation) return;
