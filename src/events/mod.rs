@@ -217,7 +217,7 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         links: Vec<LinkTraffic>,
     },
-    /// A node's audit counts; sent when they change.
+    /// A node's audit counts; sent when they change, and at the end if all are zero.
     Audits {
         /// First digits of the node's key.
         peer: String,

@@ -1,6 +1,6 @@
 //! Reports audit coverage. A node vouches only for its own audits; peers' counts are unverified.
 
-use ffp2p_proto::Snapshot;
+use ffp2p_proto::{Audits, Snapshot};
 
 use super::Reporter;
 use crate::events::Event;
@@ -28,6 +28,11 @@ impl Reporter {
         self.audits(snapshot);
         if !std::mem::take(&mut self.had_peers) {
             return;
+        }
+        // Scripts for 0.2.0 expect this event, and the nodes of one `up` may have checked nothing.
+        if let Some(own) = snapshot.peers.first().filter(|it| it.audits == Audits::default()) {
+            let peer = own.id.to_string();
+            self.sink.on_event(&Event::Audits { peer, checked: 0, unchecked: 0, probed: 0 });
         }
         self.note(if snapshot.peers.first().is_some_and(|own| own.audits.last) {
             "the last chapter was checked here by training it again"
