@@ -118,13 +118,11 @@ impl Project {
     /// Its classes, in the order in which they were made.
     #[must_use]
     pub fn classes(&self) -> Vec<Class> {
-        let class = |Mark { id, name, folder, .. }| Class {
-            photos: self.files(&folder).into_iter().map(|it| it.0).collect(),
-            name,
-            id,
-            folder,
-        };
-        self.marks().into_iter().map(class).collect()
+        let mut classes = self.classes_without_photos();
+        for class in &mut classes {
+            class.photos = self.files(&class.folder).into_iter().map(|it| it.0).collect();
+        }
+        classes
     }
 
     /// The same without listing their photos, which is quick.

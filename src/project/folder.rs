@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     error::{ProjectError, failed, refused},
-    names::{known, listed, unused},
+    names::{known, listed, numbered, unused},
 };
 use crate::{config::Given, data::Source, features::pooled::Pooled, text::shown_path};
 
@@ -26,9 +26,9 @@ const WAITING: &str = ".waiting";
 const JOINED: &str = ".joined";
 /// Marks the example project, and has its number of photos.
 const EXAMPLE: &str = ".example";
-/// The epochs and the batch size of the example, which a hundred steps teach.
+/// The epochs and the batch size of the example. It needs only about a hundred steps.
 const EXAMPLE_RUN: (u64, usize) = (12, 16);
-/// The recipe gives fewer photos up to 100 epochs. Each ends a chapter, which sends every machine a megabyte.
+/// On smaller sets the recipe trains for up to 100 epochs, and each epoch sends every machine a megabyte.
 const FEW_PHOTOS: usize = 1000;
 const POOLED_EPOCHS: u64 = 20;
 const ID: &str = ".id";
@@ -150,14 +150,6 @@ impl Projects {
         Ok(project)
     }
 
-    /// A new project, with a number after its name if that is taken.
-    pub(super) fn create_numbered(&self, name: &str) -> Result<Project, ProjectError> {
-        let numbered = (2..=MAX_PROJECTS).map(|it| format!("{name} {it}"));
-        let mut made = [name.to_owned()].into_iter().chain(numbered).map(|it| self.create(&it));
-        let free = made.find(|it| !matches!(it, Err(ProjectError::Taken(_))));
-        free.unwrap_or_else(|| Err(ProjectError::Taken(name.to_owned())))
-    }
-
     /// The project for this machine's photos in another machine's invitation. `key` finds it again.
     pub(crate) fn for_invitation(&self, name: &str, key: &str) -> Result<Project, ProjectError> {
         let is_it =
@@ -165,7 +157,7 @@ impl Projects {
         if let Some(known) = self.list().into_iter().find(is_it) {
             return Ok(known);
         }
-        let project = self.create_numbered(name)?;
+        let project = numbered(name, |name| self.create(name))?;
         replace_private(&project.folder.join(JOINED), key.as_bytes())
             .map_err(failed(&project.folder))?;
         Ok(project)

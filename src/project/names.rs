@@ -135,6 +135,20 @@ pub(super) fn unused<'a>(
     }
 }
 
+/// More than there can be names in use.
+const MAX_NUMBER: usize = 100_000;
+
+/// The first of "name", "name 2", "name 3" that `attempt` does not find taken.
+pub(super) fn numbered<T>(
+    name: &str,
+    attempt: impl Fn(&str) -> Result<T, ProjectError>,
+) -> Result<T, ProjectError> {
+    let names =
+        (1..MAX_NUMBER).map(|it| if it == 1 { name.to_owned() } else { format!("{name} {it}") });
+    let found = names.map(|it| attempt(&it)).find(|it| !matches!(it, Err(ProjectError::Taken(_))));
+    found.unwrap_or_else(|| Err(ProjectError::Taken(name.to_owned())))
+}
+
 /// The visible folders, or files, in a folder, sorted; empty if it cannot be read.
 pub(super) fn listed(folder: &Path, folders: bool) -> Vec<String> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();

@@ -5,6 +5,7 @@ use std::{f32::consts::TAU, fs};
 use super::{
     error::{ProjectError, failed},
     folder::{Project, Projects},
+    names::numbered,
 };
 use crate::data::png_file;
 
@@ -62,7 +63,7 @@ fn picture(class: &str, outline: Outline, number: u8) -> Vec<u8> {
 
 impl Projects {
     pub(crate) fn create_example(&self) -> Result<Project, ProjectError> {
-        let project = self.create_numbered(NAME)?;
+        let project = numbered(NAME, |name| self.create(name))?;
         for (class, outline) in CLASSES {
             let folder = project.class_path("train", &project.add_class(class)?);
             for number in 1..=PER_CLASS {

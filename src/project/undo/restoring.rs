@@ -10,24 +10,10 @@ use crate::{
         classes::{MARK, Mark, SPLITS},
         error::{ProjectError, failed, refused},
         folder::{Project, Projects},
-        names::listed,
+        names::{listed, numbered},
     },
     text::folded,
 };
-
-/// More than there can be names in use.
-const MAX_NUMBER: usize = 100_000;
-
-/// The first of "name", "name 2", "name 3" that `attempt` does not find taken.
-fn numbered<T>(
-    name: &str,
-    attempt: impl Fn(&str) -> Result<T, ProjectError>,
-) -> Result<T, ProjectError> {
-    let names =
-        (1..MAX_NUMBER).map(|it| if it == 1 { name.to_owned() } else { format!("{name} {it}") });
-    let found = names.map(|it| attempt(&it)).find(|it| !matches!(it, Err(ProjectError::Taken(_))));
-    found.unwrap_or_else(|| Err(ProjectError::Taken(name.to_owned())))
-}
 
 impl Projects {
     /// Brings back the project that one of [`Projects::steps`] deleted.
