@@ -48,8 +48,8 @@ pub struct Added {
     pub remarks: Vec<String>,
 }
 
-/// The place of a photo in the project.
-struct Place {
+/// Where a new photo goes in the project.
+struct Destination {
     split: &'static str,
     class: String,
     name: String,
@@ -62,8 +62,8 @@ struct Incoming<'a> {
     pool: Pool,
     /// The file of each photo, old or new, by its folded name.
     names: BTreeMap<String, PathBuf>,
-    batch: Vec<(Place, Vec<u8>)>,
-    accepted: Vec<Place>,
+    batch: Vec<(Destination, Vec<u8>)>,
+    accepted: Vec<Destination>,
     duplicates: usize,
     /// The first class of each new file, by its hash.
     classes: BTreeMap<FileHash, String>,
@@ -202,7 +202,7 @@ impl<'a> Incoming<'a> {
         match (class_name(class), visible(name), file) {
             (Ok(class), Ok(name), Ok(file)) => {
                 self.batch.push((
-                    Place { split: SPLITS[usize::from(is_test)], class, name },
+                    Destination { split: SPLITS[usize::from(is_test)], class, name },
                     file.to_vec(),
                 ));
             }
@@ -227,22 +227,21 @@ impl<'a> Incoming<'a> {
             return;
         }
         let thumbnails = self.pool.map(&batch, |(_, file)| thumbnail_of(file));
-        for ((place, file), thumbnail) in batch.into_iter().zip(thumbnails) {
+        for ((to, file), thumbnail) in batch.into_iter().zip(thumbnails) {
             match thumbnail {
                 Ok(thumbnail) => {
-                    self.failure =
-                        self.failure.take().or(self.stage(place, &file, &thumbnail).err())
+                    self.failure = self.failure.take().or(self.stage(to, &file, &thumbnail).err())
                 }
-                Err(flaw) => self.leave_out(&place.name, &flaw),
+                Err(flaw) => self.leave_out(&to.name, &flaw),
             }
         }
     }
 
-    fn note_class(&mut self, file: FileHash, place: &Place) {
-        let first = self.classes.entry(file).or_insert_with(|| place.class.clone());
+    fn note_class(&mut self, file: FileHash, to: &Destination) {
+        let first = self.classes.entry(file).or_insert_with(|| to.class.clone());
         let (files, example) = &mut self.in_two_classes;
-        if *first != place.class && files.insert(file) && files.len() == 1 {
-            let [name, one, other] = [&place.name, first, &place.class].map(|it| shown(it));
+        if *first != to.class && files.insert(file) && files.len() == 1 {
+            let [name, one, other] = [&to.name, first, &to.class].map(|it| shown(it));
             *example = format!("{name} came for {one} and for {other}; check where it belongs");
         }
     }
@@ -250,13 +249,13 @@ impl<'a> Incoming<'a> {
     /// Writes a photo under a free name, unless the project has it under this one.
     fn stage(
         &mut self,
-        mut place: Place,
+        mut to: Destination,
         file: &[u8],
         thumbnail: &[u8],
     ) -> Result<(), ProjectError> {
         let hash = blake3::hash(file);
-        self.note_class(*hash.as_bytes(), &place);
-        let (stem, ending) = place.name.rsplit_once('.').unwrap_or((&place.name, "jpg"));
+        self.note_class(*hash.as_bytes(), &to);
+        let (stem, ending) = to.name.rsplit_once('.').unwrap_or((&to.name, "jpg"));
         // Cameras reuse names, so a second candidate comes from the content.
         let candidates =
             [format!("{stem}.{ending}"), format!("{stem}-{}.{ending}", &hash.to_hex()[..12])];
@@ -268,7 +267,7 @@ impl<'a> Incoming<'a> {
             self.duplicates += 1;
             return Ok(());
         };
-        place.name = name.clone();
+        to.name = name.clone();
         // A number keeps the path short, however long the names are.
         let number = self.accepted.len().to_string();
         let path = self.folder.path().join(&number);
@@ -277,7 +276,7 @@ impl<'a> Incoming<'a> {
             .and_then(|()| fs::write(self.folder.path().join(".small").join(number), thumbnail))
             .map_err(failed(&path))?;
         self.names.insert(folded(name), path);
-        self.accepted.push(place);
+        self.accepted.push(to);
         Ok(())
     }
 
@@ -307,7 +306,7 @@ impl<'a> Incoming<'a> {
         }
         let project = self.project;
         let classes = project.make_classes(self.accepted.iter().map(|it| &it.class), by_folders)?;
-        for (number, Place { split, class, name }) in self.accepted.iter().enumerate() {
+        for (number, Destination { split, class, name }) in self.accepted.iter().enumerate() {
             let (folder, thumbnail) =
                 (project.class_path(split, &classes[class]), project.thumbnail_path(name));
             let [photo, small] =

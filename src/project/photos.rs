@@ -18,7 +18,7 @@ const THUMBNAIL: [usize; 3] = [3, 112, 112];
 const LARGE: [usize; 3] = [3, 448, 448];
 
 /// Where a photo is.
-pub(super) struct Place {
+pub(super) struct Location {
     class: Mark,
     split: &'static str,
     name: String,
@@ -65,23 +65,27 @@ impl Project {
         })
     }
 
-    pub(super) fn place_in(&self, class: Mark, photo: &str) -> Option<Place> {
+    pub(super) fn locate_in(&self, class: Mark, photo: &str) -> Option<Location> {
         let is_name = std::path::Path::new(photo).file_name().is_some_and(|it| it == photo);
         let files = SPLITS.map(|it| (it, self.class_path(it, &class.folder).join(photo)));
         let is_photo = |file: &PathBuf| is_name && !photo.starts_with('.') && file.is_file();
         let (split, file) = files.into_iter().find(|it| is_photo(&it.1))?;
-        Some(Place { class, split, name: photo.to_owned(), file })
+        Some(Location { class, split, name: photo.to_owned(), file })
     }
 
     /// Photos that were copied in by hand may share a name; `within` chooses the class then.
-    fn locate(&self, photo: &str, within: Option<&str>) -> Result<Place, ProjectError> {
+    fn locate(&self, photo: &str, within: Option<&str>) -> Result<Location, ProjectError> {
         let mut classes = self.marks().into_iter().filter(|it| within.is_none_or(|id| it.id == id));
-        let found = classes.find_map(|class| self.place_in(class, photo));
+        let found = classes.find_map(|class| self.locate_in(class, photo));
         found.ok_or_else(|| ProjectError::Unknown { kind: "photo", name: photo.to_owned() })
     }
 
     /// The path that a photo would have in another class.
-    pub(super) fn free_path(&self, photo: &Place, class: &Mark) -> Result<PathBuf, ProjectError> {
+    pub(super) fn free_path(
+        &self,
+        photo: &Location,
+        class: &Mark,
+    ) -> Result<PathBuf, ProjectError> {
         let folder = self.class_path(photo.split, &class.folder);
         if folder.join(&photo.name).exists() {
             return Err(ProjectError::Taken(format!("{}/{}", class.name, photo.name)));
@@ -105,14 +109,14 @@ impl Project {
         photo: &str,
         class: &str,
     ) -> Result<(), ProjectError> {
-        let (to, place) = (self.mark(class)?, self.locate(photo, within)?);
-        if to == place.class {
+        let (to, found) = (self.mark(class)?, self.locate(photo, within)?);
+        if to == found.class {
             return Ok(());
         }
         self.before_change();
-        let target = self.free_path(&place, &to)?;
-        let act = Act::MovedPhoto { photo: place.name, from: place.class, to };
-        record(self.path(), &act, |_| fs::rename(place.file, target))
+        let target = self.free_path(&found, &to)?;
+        let act = Act::MovedPhoto { photo: found.name, from: found.class, to };
+        record(self.path(), &act, |_| fs::rename(found.file, target))
     }
 
     /// Deletes a photo. [`Project::undo`] brings it back.
@@ -129,7 +133,7 @@ impl Project {
         within: Option<&str>,
         photo: &str,
     ) -> Result<(), ProjectError> {
-        let Place { class, split, name, file } = self.locate(photo, within)?;
+        let Location { class, split, name, file } = self.locate(photo, within)?;
         self.before_change();
         self.remove_thumbnail(photo);
         record(self.path(), &Act::RemovedPhoto { photo: name, class }, |step| {

@@ -300,8 +300,8 @@ mod tests {
 
     #[test]
     fn a_set_opens_only_when_complete() {
-        let place = tempfile::tempdir().unwrap();
-        let (data, cache) = set(place.path());
+        let temp = tempfile::tempdir().unwrap();
+        let (data, cache) = set(temp.path());
         assert!(cache.open(data.id()).is_none() && cache.list().is_empty());
         let mut partial = begin(&cache, &data);
         let missing: Vec<usize> = partial.missing().into_iter().map(|(_, number)| number).collect();
@@ -324,8 +324,8 @@ mod tests {
 
     #[test]
     fn a_damaged_set_is_a_cache_miss() {
-        let place = tempfile::tempdir().unwrap();
-        let (data, cache) = set(place.path());
+        let temp = tempfile::tempdir().unwrap();
+        let (data, cache) = set(temp.path());
         let mut partial = begin(&cache, &data);
         (0..3).for_each(|number| put(&mut partial, &data, number));
         partial.finish().unwrap();

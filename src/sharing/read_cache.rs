@@ -333,9 +333,9 @@ mod tests {
 
     #[test]
     fn files_are_read_once_as_long_as_they_are_the_same() {
-        let place = tempfile::tempdir().unwrap();
+        let temp = tempfile::tempdir().unwrap();
         let image = |name: &str, grey: u8| {
-            let path = place.path().join("set").join(name);
+            let path = temp.path().join("set").join(name);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             let mut encoder = png::Encoder::new(File::create(path).unwrap(), 2, 1);
             encoder.set_color(png::ColorType::Grayscale);
@@ -344,8 +344,8 @@ mod tests {
         for i in 0..20 {
             image(&format!("{}/{i}.png", ["cat", "dog"][i % 2]), i as u8);
         }
-        let source = Source::Folder { path: place.path().join("set") };
-        let cache = Cache::at(place.path().join("cache"));
+        let source = Source::Folder { path: temp.path().join("set") };
+        let cache = Cache::at(temp.path().join("cache"));
         let read = |threshold, reading: &Reading| {
             let mut files = 0;
             let data =
@@ -378,22 +378,22 @@ mod tests {
 
     #[test]
     fn a_run_of_an_earlier_version_finds_its_set() {
-        let (place, mut list) = (tempfile::tempdir().unwrap(), "id,label\n".to_owned());
+        let (temp, mut list) = (tempfile::tempdir().unwrap(), "id,label\n".to_owned());
         for at in 0..40 {
-            let folder = place.path().join(["train", "test"][usize::from(at) / 20]);
+            let folder = temp.path().join(["train", "test"][usize::from(at) / 20]);
             let image = crate::data::png_file([1, 8, 8], &[at; 64]).unwrap();
             fs::create_dir_all(&folder).unwrap();
             fs::write(folder.join(format!("{at}.png")), image).unwrap();
             list.push_str(&format!("{at},{}\n", at % 2));
         }
-        let (source, plain) = (Source::Folder { path: place.path().into() }, Reading::default());
+        let (source, plain) = (Source::Folder { path: temp.path().into() }, Reading::default());
         let hints = Hints { rules: Rules::V02, ..Hints::default() };
         let old = source.read_with(&plain, &hints, &mut |_, _| {}).unwrap();
         let spec = Spec::builder().batch_size(4).build(&old).unwrap();
         let id =
             || read_for(&spec, &source, plain.clone(), &mut |_, _| {}).unwrap().id().to_owned();
         assert_eq!(id(), old.id(), "where the files are refused today");
-        fs::write(place.path().join("labels.csv"), list).unwrap();
+        fs::write(temp.path().join("labels.csv"), list).unwrap();
         assert_eq!(id(), old.id(), "where they are another set");
     }
 }

@@ -28,11 +28,11 @@ fn with(secret: &str, folder: &Path, words: &[&str]) -> Command {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_locked_run_is_there_for_those_who_have_its_secret() {
-    let place = tempfile::tempdir().unwrap();
-    let file = place.path().join("secret");
+    let temp = tempfile::tempdir().unwrap();
+    let file = temp.path().join("secret");
     std::fs::write(&file, format!("{SECRET}\n")).unwrap();
     let key = format!("--secret={}", file.display());
-    let meet = place.path().join("meet");
+    let meet = temp.path().join("meet");
     let mut first = Node::start(with("", &meet, &[&["join", "--json", &key], LONG].concat()));
     first.wait("training");
     for (secret, words, says) in [
@@ -103,11 +103,11 @@ fn a_secret_is_asked_for_at_a_terminal() {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn nodes_of_one_host_share_a_secret() {
-    let place = tempfile::tempdir().unwrap();
-    let out = format!("--out={}", place.path().join("m").display());
+    let temp = tempfile::tempdir().unwrap();
+    let out = format!("--out={}", temp.path().join("m").display());
     let tiny =
         ["up", "-n2", "--json", &out, "--data=digits:200+50", "--layers=784,16", "--epochs=1000"];
-    let (code, events, err) = said(with(SECRET, &place.path().join("meet"), &tiny));
+    let (code, events, err) = said(with(SECRET, &temp.path().join("meet"), &tiny));
     assert!(code == 0 && events.contains("\"joined\""), "{events}\n{err}");
     assert!(!events.contains("this run is open"), "{events}");
 }

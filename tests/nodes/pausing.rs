@@ -29,8 +29,8 @@ fn own_steps(event: &Value) -> Option<u64> {
 
 #[test]
 fn all_pause_and_go_on_and_the_model_is_the_same() {
-    let place = tempfile::tempdir().unwrap();
-    let meet = format!("--rendezvous={}", place.path().join("meet").display());
+    let temp = tempfile::tempdir().unwrap();
+    let meet = format!("--rendezvous={}", temp.path().join("meet").display());
     // Each has chapters of the other to check when it is told to pause, and must not wait for itself.
     let network = ["--no-mdns", "--listen=127.0.0.1:0", &meet, "--audit=100"];
     let mut nodes = [0, 1].map(|_| Node::join(&[&RUN[..], &network].concat()));
@@ -75,8 +75,8 @@ fn priorities(process: u32) -> Vec<(String, i32)> {
 
 #[test]
 fn only_what_trains_is_nice_and_a_limit_is_kept_to() {
-    let place = tempfile::tempdir().unwrap();
-    let meet = format!("--rendezvous={}", place.path().join("meet").display());
+    let temp = tempfile::tempdir().unwrap();
+    let meet = format!("--rendezvous={}", temp.path().join("meet").display());
     let polite = ["--no-mdns", "--listen=127.0.0.1:0", &meet, "--nice", "--limit-mbit=50"];
     let mut node = Node::join(&[&RUN[..], &polite, &["--threads=2"]].concat()[1..]);
     node.wait("training");

@@ -184,8 +184,8 @@ mod tests {
 
     #[test]
     fn a_path_may_be_longer_than_260_characters() {
-        let place = tempfile::tempdir().unwrap();
-        let folder = place.path().join("x".repeat(200)).join("y".repeat(200));
+        let temp = tempfile::tempdir().unwrap();
+        let folder = temp.path().join("x".repeat(200)).join("y".repeat(200));
         fs::create_dir_all(&folder).unwrap();
         replace(&folder.join("file"), b"bytes").unwrap();
         assert_eq!(fs::read(folder.join("file")).unwrap(), b"bytes");

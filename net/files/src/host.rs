@@ -182,14 +182,14 @@ mod tests {
 
     #[test]
     fn hosts_that_share_a_home_keep_their_files_under_any_name() {
-        let place = tempfile::tempdir().unwrap();
-        let [home, one, two] = ["home", "one", "two"].map(|it| place.path().join(it));
+        let temp = tempfile::tempdir().unwrap();
+        let [home, one, two] = ["home", "one", "two"].map(|it| temp.path().join(it));
         for (first, second) in [("anna", "ben"), ("dhcp-4", "dhcp-5"), ("dhcp-5", "anna")] {
             assert_eq!(start(&home, &one, first), "identity");
             assert_eq!(start(&home, &two, second), "identity-ben");
         }
         // A container has the same name at every start, and no records.
-        assert_eq!(start(&home, &place.path().join("three"), "ben"), "identity-ben");
+        assert_eq!(start(&home, &temp.path().join("three"), "ben"), "identity-ben");
     }
 
     #[test]
@@ -197,8 +197,8 @@ mod tests {
         for (current, expected) in
             [("home", "identity"), ("work", "identity-work"), ("cafe", "identity")]
         {
-            let place = tempfile::tempdir().unwrap();
-            let home = place.path();
+            let temp = tempfile::tempdir().unwrap();
+            let home = temp.path();
             assert!(claim(home, "home"));
             fs::write(home.join("identity-work"), "key").unwrap();
             for name in [current, "home", "work", "train"] {
@@ -209,8 +209,8 @@ mod tests {
 
     #[test]
     fn the_first_host_keeps_its_files_and_later_ones_get_their_own() {
-        let place = tempfile::tempdir().unwrap();
-        let (ours, theirs) = (place.path().join("ours"), place.path().join("theirs"));
+        let temp = tempfile::tempdir().unwrap();
+        let (ours, theirs) = (temp.path().join("ours"), temp.path().join("theirs"));
         assert_eq!(own_file(&ours, "identity"), ours.join("identity"));
         assert!(!claim(&ours, "other") && claim(&theirs, "other"));
         assert_eq!(

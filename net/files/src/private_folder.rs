@@ -85,26 +85,26 @@ mod tests {
 
     #[test]
     fn new_folders_are_for_their_user_alone() {
-        let place = tempfile::tempdir().unwrap();
-        let deep = place.path().join("one/two");
+        let temp = tempfile::tempdir().unwrap();
+        let deep = temp.path().join("one/two");
         create_private_folder(&deep).unwrap();
         create_private_folder(&deep).unwrap();
-        for folder in [place.path().join("one"), deep] {
+        for folder in [temp.path().join("one"), deep] {
             assert_eq!(mode(&folder), Some(0o700));
         }
     }
 
     #[test]
     fn a_folder_that_is_there_is_closed_where_the_program_chose_it() {
-        let place = tempfile::tempdir().unwrap();
-        let open = place.path().join("open");
+        let temp = tempfile::tempdir().unwrap();
+        let open = temp.path().join("open");
         std::fs::create_dir(&open).unwrap();
         std::fs::set_permissions(&open, std::fs::Permissions::from_mode(0o755)).unwrap();
         create_private_folder(&open).unwrap();
         assert_eq!(mode(&open), Some(0o755));
         claim_private_folder(&open).unwrap();
         assert_eq!(mode(&open), Some(0o700));
-        let link = place.path().join("link");
+        let link = temp.path().join("link");
         symlink(&open, &link).unwrap();
         assert_eq!(claim_private_folder(&link).unwrap_err().kind(), ErrorKind::NotADirectory);
     }
@@ -112,10 +112,10 @@ mod tests {
     /// Only root can make a folder somebody else's.
     #[test]
     fn a_folder_of_another_user_is_refused() {
-        let place = tempfile::tempdir().unwrap();
+        let temp = tempfile::tempdir().unwrap();
         let stranger = rustix::process::geteuid().as_raw() + 1;
-        if chown(place.path(), Some(stranger), None).is_ok() {
-            let refused = claim_private_folder(place.path()).unwrap_err();
+        if chown(temp.path(), Some(stranger), None).is_ok() {
+            let refused = claim_private_folder(temp.path()).unwrap_err();
             assert_eq!(refused.kind(), ErrorKind::PermissionDenied);
             assert!(refused.to_string().contains("another user"), "{refused}");
         }
@@ -123,8 +123,8 @@ mod tests {
 
     #[test]
     fn files_are_for_their_user_alone_and_links_are_not_followed() {
-        let place = tempfile::tempdir().unwrap();
-        let (file, link) = (place.path().join("file"), place.path().join("link"));
+        let temp = tempfile::tempdir().unwrap();
+        let (file, link) = (temp.path().join("file"), temp.path().join("link"));
         open_private_file(&file).unwrap();
         assert_eq!(mode(&file), Some(0o600));
         std::fs::write(&file, b"content").unwrap();

@@ -186,8 +186,8 @@ mod tests {
 
     #[test]
     fn an_identity_persists() {
-        let place = tempfile::tempdir().unwrap();
-        let path = place.path().join("ffp2p/identity");
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("ffp2p/identity");
         let first = Machine::open(&path).unwrap();
         assert_eq!(Machine::open(&path).unwrap().id(), first.id());
         assert_eq!(first.id().to_string().parse(), Ok(first.id()));
@@ -200,13 +200,13 @@ mod tests {
     #[test]
     fn an_identity_that_others_can_read_is_refused() {
         use std::os::unix::fs::PermissionsExt as _;
-        let place = tempfile::tempdir().unwrap();
-        let path = place.path().join("identity");
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("identity");
         Machine::open(&path).unwrap();
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
         assert!(Machine::open(&path).unwrap_err().to_string().contains("chmod 600"));
-        let link = place.path().join("link");
+        let link = temp.path().join("link");
         std::os::unix::fs::symlink(&path, &link).unwrap();
         assert!(Machine::open(&link).is_err());
     }

@@ -96,8 +96,8 @@ mod tests {
 
     #[test]
     fn addresses_round_trip_and_are_saved_on_change() {
-        let place = tempfile::tempdir().unwrap();
-        let path = place.path().join("deep/peers");
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("deep/peers");
         let mut remembered = AddressBook::load(path.clone()).unwrap();
         assert!(remembered.addresses().is_empty());
         remembered.update(vec![address(1), address(2)]).unwrap()().unwrap();
@@ -114,8 +114,8 @@ mod tests {
 
     #[test]
     fn garbage_in_the_file_is_ignored() {
-        let place = tempfile::tempdir().unwrap();
-        let path = place.path().join("peers");
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("peers");
         std::fs::write(&path, b"\xff\xfe\nnonsense\n/ip4/10.0.0.1/tcp/5\n/unix/x\n").unwrap();
         assert_eq!(AddressBook::load(path).unwrap().addresses(), [address(5)]);
     }

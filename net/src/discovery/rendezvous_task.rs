@@ -160,10 +160,10 @@ mod tests {
 
     #[tokio::test]
     async fn our_file_exists_until_the_task_stops() {
-        let place = tempfile::tempdir().unwrap();
+        let temp = tempfile::tempdir().unwrap();
         let (one, other) = (PeerId::random(), PeerId::random());
         let greeting = Greeting::new("node", "lab", None);
-        let start = |peer| RendezvousTask::start(place.path(), peer, greeting.clone());
+        let start = |peer| RendezvousTask::start(temp.path(), peer, greeting.clone());
         let (ours, mut theirs) = (start(one).await.unwrap(), start(other).await.unwrap());
         ours.listening(vec!["/ip4/127.0.0.1/tcp/7".parse().unwrap()]);
         let until = Instant::now() + Duration::from_secs(60);
@@ -175,7 +175,7 @@ mod tests {
             assert!(Instant::now() < until, "the file was not removed");
         }
         theirs.stop().await;
-        assert_eq!(std::fs::read_dir(place.path()).unwrap().count(), 0);
+        assert_eq!(std::fs::read_dir(temp.path()).unwrap().count(), 0);
     }
 
     #[tokio::test]

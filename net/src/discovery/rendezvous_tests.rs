@@ -16,15 +16,15 @@ fn entry(peer: PeerId) -> Entry {
 }
 
 fn two_nodes() -> (tempfile::TempDir, Folder, Folder) {
-    let place = tempfile::tempdir().unwrap();
-    let path = place.path().join("nodes");
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path().join("nodes");
     let (a, b) = (Folder::open(&path, id()).unwrap(), Folder::open(&path, id()).unwrap());
-    (place, a, b)
+    (temp, a, b)
 }
 
 #[test]
 fn two_nodes_see_each_other_until_one_goes() {
-    let (_place, a, b) = two_nodes();
+    let (_temp, a, b) = two_nodes();
     a.write(&entry(a.peer)).unwrap();
     b.write(&entry(b.peer)).unwrap();
     assert_eq!(a.scan(&BTreeSet::new()).unwrap(), [entry(b.peer)]);
@@ -55,13 +55,13 @@ fn a_node_of_the_same_host_is_dialed_by_loopback() {
 #[test]
 fn the_folder_is_private() {
     use std::os::unix::fs::PermissionsExt as _;
-    let (_place, a, _b) = two_nodes();
+    let (_temp, a, _b) = two_nodes();
     assert_eq!(fs::metadata(&a.folder).unwrap().permissions().mode() & 0o777, 0o700);
 }
 
 #[test]
 fn garbage_is_ignored_and_left_alone() {
-    let (_place, a, b) = two_nodes();
+    let (_temp, a, b) = two_nodes();
     let good = entry(b.peer).to_text();
     let garbage: Vec<(String, Vec<u8>)> = vec![
         ("notes.txt".to_owned(), good.clone().into_bytes()),
@@ -90,7 +90,7 @@ fn unreadable_addresses_are_left_out() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_dead_node_that_does_not_answer_is_removed() {
-    let (_place, a, b) = two_nodes();
+    let (_temp, a, b) = two_nodes();
     let pid = u32::MAX;
     b.write(&Entry { pid, ..entry(b.peer) }).unwrap();
     assert_eq!(a.scan(&BTreeSet::new()).unwrap().len(), 1);
@@ -100,14 +100,14 @@ fn a_dead_node_that_does_not_answer_is_removed() {
 
 #[test]
 fn a_living_node_that_does_not_answer_is_kept() {
-    let (_place, a, b) = two_nodes();
+    let (_temp, a, b) = two_nodes();
     b.write(&entry(b.peer)).unwrap();
     assert_eq!(a.scan(&BTreeSet::from([b.peer])).unwrap().len(), 1);
 }
 
 #[test]
 fn a_stale_file_is_removed() {
-    let (_place, a, b) = two_nodes();
+    let (_temp, a, b) = two_nodes();
     b.write(&entry(b.peer)).unwrap();
     let file = fs::File::options().write(true).open(&b.own).unwrap();
     file.set_modified(SystemTime::now() - STALE - Duration::from_secs(60)).unwrap();

@@ -17,8 +17,8 @@ const FURTHER: Duration = Duration::from_millis(300);
 
 #[tokio::test]
 async fn two_nodes_of_one_host_talk_both_ways() {
-    let place = tempdir().unwrap();
-    let (mut a, mut b) = pair(place.path(), Blobs::default()).await;
+    let temp = tempdir().unwrap();
+    let (mut a, mut b) = pair(temp.path(), Blobs::default()).await;
     a.handle.broadcast(score(1));
     b.wait_for(Event::Received { from: a.id(), message: score(1) }).await;
     b.handle.broadcast(score(2));
@@ -32,21 +32,21 @@ async fn two_nodes_of_one_host_talk_both_ways() {
 
 #[tokio::test]
 async fn a_goodbye_arrives_before_the_node_goes() {
-    let place = tempdir().unwrap();
-    let (mut a, b) = pair(place.path(), Blobs::default()).await;
+    let temp = tempdir().unwrap();
+    let (mut a, b) = pair(temp.path(), Blobs::default()).await;
     let gone = b.id();
     b.handle.broadcast(Message::Goodbye);
     b.handle.shutdown().await;
     a.wait_for(Event::Received { from: gone, message: Message::Goodbye }).await;
     a.wait_for(Event::Disconnected(gone)).await;
     a.handle.shutdown().await;
-    assert_eq!(fs::read_dir(place.path()).unwrap().count(), 0);
+    assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 0);
 }
 
 #[tokio::test]
 async fn a_disconnected_peer_comes_back() {
-    let place = tempdir().unwrap();
-    let (mut a, mut b) = pair(place.path(), Blobs::default()).await;
+    let temp = tempdir().unwrap();
+    let (mut a, mut b) = pair(temp.path(), Blobs::default()).await;
     a.handle.disconnect(b.id());
     a.wait_for(Event::Disconnected(b.id())).await;
     b.wait_for(Event::Disconnected(a.id())).await;
@@ -58,10 +58,10 @@ async fn a_disconnected_peer_comes_back() {
 
 #[tokio::test]
 async fn another_run_is_reported_and_isolated() {
-    let place = tempdir().unwrap();
+    let temp = tempdir().unwrap();
     let (ours, theirs) = (run(b"ours"), run(b"theirs"));
-    let mut a = Node::start(config(place.path(), Some(ours.clone()))).await;
-    let mut b = Node::start(config(place.path(), Some(theirs.clone()))).await;
+    let mut a = Node::start(config(temp.path(), Some(ours.clone()))).await;
+    let mut b = Node::start(config(temp.path(), Some(theirs.clone()))).await;
     let version = || env!("CARGO_PKG_VERSION").to_owned();
     a.wait_for(Event::OtherRun { peer: b.id(), run: theirs.id, version: version() }).await;
     b.wait_for(Event::OtherRun { peer: a.id(), run: ours.id, version: version() }).await;
@@ -112,9 +112,9 @@ async fn peers_of_a_peer_are_found_through_it() {
 
 #[tokio::test]
 async fn remembered_addresses_are_dialed_at_the_next_start() {
-    let place = tempdir().unwrap();
+    let temp = tempdir().unwrap();
     let mut a = Node::start(unlisted()).await;
-    let remembered = Some(place.path().join("peers"));
+    let remembered = Some(temp.path().join("peers"));
     let first = Config { peers: vec![a.address().await], ..unlisted() };
     let mut b = Node::start(Config { remembered: remembered.clone(), ..first }).await;
     b.connected(a.id()).await;
@@ -125,11 +125,10 @@ async fn remembered_addresses_are_dialed_at_the_next_start() {
 
 #[tokio::test]
 async fn a_port_in_use_is_reported_with_its_address() {
-    let place = tempdir().unwrap();
+    let temp = tempdir().unwrap();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap();
-    let busy =
-        Config { listen: Listen::At(vec![address]), ..config(place.path(), Some(run(b"r"))) };
+    let busy = Config { listen: Listen::At(vec![address]), ..config(temp.path(), Some(run(b"r"))) };
     let error = spawn(busy, std::sync::Arc::new(Blobs::default())).await.unwrap_err();
     assert!(matches!(error, StartError::Listen { .. }));
     let text = error.to_string();
@@ -163,12 +162,12 @@ async fn invalid_settings_are_rejected_at_startup() {
 
 #[tokio::test]
 async fn garbage_in_the_folder_does_not_keep_nodes_apart() {
-    let place = tempdir().unwrap();
-    fs::write(place.path().join("notes"), "hello").unwrap();
+    let temp = tempdir().unwrap();
+    fs::write(temp.path().join("notes"), "hello").unwrap();
     let stranger = "12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5";
-    fs::write(place.path().join(stranger), [0xff; 50_000]).unwrap();
-    fs::create_dir(place.path().join("folder")).unwrap();
-    let (a, b) = pair(place.path(), Blobs::default()).await;
+    fs::write(temp.path().join(stranger), [0xff; 50_000]).unwrap();
+    fs::create_dir(temp.path().join("folder")).unwrap();
+    let (a, b) = pair(temp.path(), Blobs::default()).await;
     let mut counted = Vec::new();
     for node in [a, b] {
         counted.extend(node.handle.report().await.unwrap().rendezvous.map(|(_, files)| files));
@@ -179,10 +178,10 @@ async fn garbage_in_the_folder_does_not_keep_nodes_apart() {
 
 #[tokio::test]
 async fn a_survey_finds_the_run_and_its_spec() {
-    let place = tempdir().unwrap();
-    let mut a = Node::start(config(place.path(), Some(run(b"the spec")))).await;
+    let temp = tempdir().unwrap();
+    let mut a = Node::start(config(temp.path(), Some(run(b"the spec")))).await;
     a.address().await;
-    let found = survey(config(place.path(), None), TIMEOUT, FURTHER).await.unwrap().runs;
+    let found = survey(config(temp.path(), None), TIMEOUT, FURTHER).await.unwrap().runs;
     assert_eq!(found.len(), 1);
     assert_eq!((found[0].run, &found[0].spec[..]), (run(b"the spec").id, &b"the spec"[..]));
     assert_eq!(found[0].peer, a.id());
@@ -191,7 +190,7 @@ async fn a_survey_finds_the_run_and_its_spec() {
 
 #[tokio::test]
 async fn a_peer_introduces_itself_and_describes_its_run() {
-    let place = tempdir().unwrap();
+    let temp = tempdir().unwrap();
     let data = AboutData {
         kind: "mnist".to_owned(),
         form: "28 x 28 grey".to_owned(),
@@ -202,7 +201,7 @@ async fn a_peer_introduces_itself_and_describes_its_run() {
     let name = Some("cats".to_owned());
     let theirs = RunInfo { name: name.clone(), data: Some(data.clone()), ..run(b"theirs") };
     let progress = Progress { permille: 250, workers: 3, millisteps: 1_500 };
-    let called = |name: &str, run| Config { name: name.to_owned(), ..config(place.path(), run) };
+    let called = |name: &str, run| Config { name: name.to_owned(), ..config(temp.path(), run) };
     let b = Node::start(called("attic", Some(theirs.clone()))).await;
     b.handle.describe(progress);
     for run in [Some(run(b"ours")), Some(theirs.clone())] {
@@ -220,10 +219,10 @@ async fn a_peer_introduces_itself_and_describes_its_run() {
 
 #[tokio::test]
 async fn an_empty_survey_reports_its_search() {
-    let place = tempdir().unwrap();
-    let result = survey(config(place.path(), None), Duration::from_millis(50), FURTHER).await;
+    let temp = tempdir().unwrap();
+    let result = survey(config(temp.path(), None), Duration::from_millis(50), FURTHER).await;
     let Err(SurveyError::Nobody(report)) = result else { panic!("{result:?}") };
-    assert!(report.to_string().contains(place.path().to_str().unwrap()));
+    assert!(report.to_string().contains(temp.path().to_str().unwrap()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -241,8 +240,8 @@ async fn a_node_without_peers_reports_it() {
 
 #[tokio::test]
 async fn a_node_whose_events_nobody_reads_still_ends() {
-    let place = tempdir().unwrap();
-    let (a, b) = pair(place.path(), Blobs::default()).await;
+    let temp = tempdir().unwrap();
+    let (a, b) = pair(temp.path(), Blobs::default()).await;
     let nobody = ffp2p_proto::NodeId([0; 32]);
     let blob = crate::support::name(&crate::support::content(1));
     for _ in 0..20_000 {

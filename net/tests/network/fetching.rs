@@ -16,10 +16,10 @@ fn holding(blobs: &[(Hash, Bytes)]) -> Blobs {
 
 #[tokio::test]
 async fn blobs_of_every_size_arrive() {
-    let place = tempdir().unwrap();
+    let temp = tempdir().unwrap();
     let sizes = [0, 1, 1 << 20, (1 << 20) + 1, 5_000_000];
     let all: Vec<_> = sizes.map(content).into_iter().map(|b| (Hash::of(&b), b)).collect();
-    let (mut a, b) = pair(place.path(), holding(&all)).await;
+    let (mut a, b) = pair(temp.path(), holding(&all)).await;
     for (_, bytes) in &all {
         a.handle.fetch(name(bytes), b.id());
     }
@@ -32,13 +32,13 @@ async fn blobs_of_every_size_arrive() {
 
 #[tokio::test]
 async fn wrong_bytes_are_rejected() {
-    let place = tempdir().unwrap();
+    let temp = tempdir().unwrap();
     let (small, large) = (content(1000), content(3_000_000));
     let lies = [
         (Hash::of(&small), Bytes::from(vec![0; small.len()])),
         (Hash::of(&large), Bytes::from(vec![0; large.len()])),
     ];
-    let (mut a, b) = pair(place.path(), holding(&lies)).await;
+    let (mut a, b) = pair(temp.path(), holding(&lies)).await;
     for bytes in [small, large] {
         a.handle.fetch(name(&bytes), b.id());
         let (hash, reason) = (Hash::of(&bytes), FetchError::WrongBytes);
@@ -48,9 +48,9 @@ async fn wrong_bytes_are_rejected() {
 
 #[tokio::test]
 async fn a_blob_that_a_peer_does_not_have_fails() {
-    let place = tempdir().unwrap();
+    let temp = tempdir().unwrap();
     let short = content(100);
-    let (mut a, b) = pair(place.path(), holding(&[(Hash::of(&short), short.clone())])).await;
+    let (mut a, b) = pair(temp.path(), holding(&[(Hash::of(&short), short.clone())])).await;
     let missing = name(&content(99));
     let longer = BlobRef { size: 101, ..name(&short) };
     let huge = BlobRef { size: MAX_BLOB + 1, ..name(&short) };
@@ -99,9 +99,9 @@ impl Slow {
 
 #[tokio::test]
 async fn a_peer_that_leaves_during_a_fetch_fails_it_at_once() {
-    let place = tempdir().unwrap();
+    let temp = tempdir().unwrap();
     let slow = Slow::default();
-    let (mut a, b) = pair(place.path(), slow.clone()).await;
+    let (mut a, b) = pair(temp.path(), slow.clone()).await;
     let from = b.id();
     let blobs = [name(&content(10)), name(&content(20))];
     for blob in blobs {

@@ -29,10 +29,10 @@ async fn a_peer_that_is_not_connected_is_heard_through_others() {
 
 #[tokio::test]
 async fn nothing_is_relayed_in_a_full_mesh() {
-    let place = tempdir().unwrap();
+    let temp = tempdir().unwrap();
     let mut nodes = Vec::new();
     for _ in 0..3 {
-        nodes.push(Node::start(config(place.path(), Some(run(b"r")))).await);
+        nodes.push(Node::start(config(temp.path(), Some(run(b"r")))).await);
     }
     let ids: Vec<_> = nodes.iter().map(Node::id).collect();
     for node in &mut nodes {
@@ -62,8 +62,8 @@ async fn nothing_is_relayed_in_a_full_mesh() {
 /// A machine that reads slowly finds several frames in its buffer at once.
 #[tokio::test]
 async fn a_burst_of_large_broadcasts_arrives_whole() {
-    let place = tempdir().unwrap();
-    let (a, mut b) = pair(place.path(), Blobs::default()).await;
+    let temp = tempdir().unwrap();
+    let (a, mut b) = pair(temp.path(), Blobs::default()).await;
     let (shard, blob, by) = (ShardId(0), name(&content(1)), a.id());
     let large = |step| {
         Message::Checkpoints(vec![

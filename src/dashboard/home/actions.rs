@@ -158,7 +158,7 @@ fn lock(session: &Arc<Session>, project: &Project, is_locked: bool) -> Result<()
         trainer.share(project, false)?;
     }
     drop(trainer);
-    session.gathering_of(project).map_or(Ok(()), |_| inviting::invite(session, project))
+    session.invitation_of(project).map_or(Ok(()), |_| inviting::invite(session, project))
 }
 
 /// Refuses a change that the project's processes rule out, and ends those that it would break.
@@ -212,10 +212,10 @@ fn apply(
         Change::Tune {} => {
             json!(inviting::train(session, project, |it| inviting::tuning(project, it))?)
         }
-        Change::Invite {} if session.gathering_of(project).is_some() => Value::Null,
+        Change::Invite {} if session.invitation_of(project).is_some() => Value::Null,
         Change::Invite {} => json!(inviting::invite(session, project)?),
         Change::Uninvite {} => {
-            json!(session.gathering_of(project).map(|_| session.replace_gathering(None)))
+            json!(session.invitation_of(project).map(|_| session.replace_invitation(None)))
         }
         Change::RemoveContributor { contributor } => {
             json!(project.remove_contributor(&contributor)?)

@@ -59,7 +59,7 @@ pub(super) fn overview(session: &Session) -> Value {
         json!({
             "name": project.name(), "id": project.id(), "classes": classes.len(), "photos": photos, "table": project.has_table(),
             "trained": project.model_path().exists(), "process": state.process, "shared": state.shared,
-            "invited": session.gathering_of(project).is_some(),
+            "invited": session.invitation_of(project).is_some(),
         })
     };
     let of_project = |project: &Project| {

@@ -18,7 +18,7 @@ use super::{
     Host, PageError,
     access::PASSWORD_LENGTH,
     sharing::Trainer,
-    together::{gathering::Gathering, helper::Helper},
+    together::{helper::Helper, open_invitation::OpenInvitation},
     training::{Phase, locked},
     uploads::Upload,
 };
@@ -45,7 +45,7 @@ pub(crate) struct Session {
     trainer: Mutex<Trainer>,
     uploads: Mutex<VecDeque<(String, Arc<Upload>)>>,
     model: Mutex<Option<LoadedModel>>,
-    gathering: Mutex<Option<Arc<Gathering>>>,
+    invitation: Mutex<Option<Arc<OpenInvitation>>>,
     /// The port for guests, from the first invitation on.
     guest_port: Mutex<Option<u16>>,
     helper: Mutex<Option<Helper>>,
@@ -71,7 +71,7 @@ impl Session {
             .map_err(|error| PageError::Failed(format!("{}: {error}", shown_path(&scratch))))?;
         let (changing, changes, uploads, model) = Default::default();
         let trainer = Mutex::new(Trainer::new(host.clone()));
-        let (gathering, guest_port, helper) = Default::default();
+        let (invitation, guest_port, helper) = Default::default();
         Ok(Self {
             projects,
             host,
@@ -81,7 +81,7 @@ impl Session {
             trainer,
             uploads,
             model,
-            gathering,
+            invitation,
             guest_port,
             helper,
         })
@@ -89,22 +89,22 @@ impl Session {
 
     /// Ends all that other machines see. The invitation goes first, so that its machines finish a training by themselves.
     pub(crate) fn close(&self) {
-        self.replace_gathering(None);
+        self.replace_invitation(None);
         self.trainer().end("the page was closed");
         *self.helper() = None;
     }
 
     /// The invitation that is open.
-    pub(super) fn gathering(&self) -> Option<Arc<Gathering>> {
-        locked(&self.gathering).clone()
+    pub(super) fn invitation(&self) -> Option<Arc<OpenInvitation>> {
+        locked(&self.invitation).clone()
     }
 
-    pub(super) fn gathering_of(&self, project: &Project) -> Option<Arc<Gathering>> {
-        self.gathering().filter(|it| it.is_of(project))
+    pub(super) fn invitation_of(&self, project: &Project) -> Option<Arc<OpenInvitation>> {
+        self.invitation().filter(|it| it.is_of(project))
     }
 
-    pub(super) fn replace_gathering(&self, new: Option<Gathering>) {
-        let old = std::mem::replace(&mut *locked(&self.gathering), new.map(Arc::new));
+    pub(super) fn replace_invitation(&self, new: Option<OpenInvitation>) {
+        let old = std::mem::replace(&mut *locked(&self.invitation), new.map(Arc::new));
         old.iter().for_each(|it| it.end());
     }
 

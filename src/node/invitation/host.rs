@@ -33,7 +33,7 @@ const FAREWELL: Duration = Duration::from_millis(1_200);
 
 /// A member that is connected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Present {
+pub(crate) struct ConnectedMember {
     /// Its id as a contributor.
     pub(crate) id: String,
     pub(crate) name: String,
@@ -46,7 +46,7 @@ pub(crate) struct Present {
 struct Peer {
     name: String,
     is_polled: bool,
-    member: Option<Present>,
+    member: Option<ConnectedMember>,
     /// The latest delivery that was asked for, and when.
     asked: Option<(Option<BlobRef>, Instant)>,
     is_fetching: bool,
@@ -126,7 +126,7 @@ impl Inviter {
         self.net.id()
     }
 
-    pub(crate) fn members(&self) -> Vec<Present> {
+    pub(crate) fn members(&self) -> Vec<ConnectedMember> {
         locked(&self.peers).values().filter_map(|it| it.member.clone()).collect()
     }
 
@@ -234,7 +234,7 @@ impl Peer {
         let id = contributor_id(MachineId::of_node(node, &certificate)?, tag);
         // One connection is one contributor.
         let id = self.member.take().map_or(id, |it| it.id);
-        self.member = Some(Present { id, name: self.name.clone(), has_photos, answered });
+        self.member = Some(ConnectedMember { id, name: self.name.clone(), has_photos, answered });
         let is_due =
             self.asked.is_none_or(|(it, at)| it != delivery && at.elapsed() >= FETCH_INTERVAL);
         let wanted = delivery.filter(|_| is_due && !self.is_fetching)?;

@@ -19,7 +19,7 @@ use tokio::{
 
 use super::{
     bulletins::{Entry, Offer, POLL_INTERVAL, POLL_TIMEOUT, Round, contributor_id, encoded},
-    photos::{Photos, RESCAN, Shelf},
+    photos::{DeliverySource, Photos, RESCAN},
 };
 use crate::{
     cache::keep_model,
@@ -119,8 +119,8 @@ impl Member {
             run: Some(invitation.as_member()),
             ..on_any_port(&as_visitor(network.clone()))
         };
-        let shelf = Arc::new(Shelf::default());
-        let spawned = ffp2p_net::spawn(config, Arc::<Shelf>::clone(&shelf)).await;
+        let source = Arc::new(DeliverySource::default());
+        let spawned = ffp2p_net::spawn(config, Arc::<DeliverySource>::clone(&source)).await;
         let (net, mut events) = spawned.map_err(NodeError::from)?;
         let ((news, heard), mut tasks) = (watch::channel(Heard::default()), JoinSet::new());
         tasks.spawn(async move { while events.recv().await.is_some() {} });
@@ -134,7 +134,7 @@ impl Member {
         let certificate = network.machine.certificate(net.id());
         let entry = Entry { certificate, tag, has_photos: folder.is_some(), ..Entry::default() };
         let (id, photos) =
-            (contributor_id(network.machine.id(), tag), folder.map(|it| Photos::new(it, shelf)));
+            (contributor_id(network.machine.id(), tag), folder.map(|it| Photos::new(it, source)));
         let said = Default::default();
         Ok(Self {
             invitation,

@@ -44,9 +44,9 @@ pub(crate) fn folder_to_contribute(given: &Given) -> Result<Option<PathBuf>, Joi
 
 /// The one blob that a member serves.
 #[derive(Debug, Default)]
-pub(super) struct Shelf(Mutex<Option<(Hash, Bytes)>>);
+pub(super) struct DeliverySource(Mutex<Option<(Hash, Bytes)>>);
 
-impl BlobSource for Shelf {
+impl BlobSource for DeliverySource {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
         let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         kept.as_ref().filter(|it| it.0 == *hash).map(|it| it.1.clone())
@@ -67,7 +67,7 @@ type Inputs = (Option<String>, Vec<Class>, BackboneId);
 #[derive(Debug)]
 pub(super) struct Photos {
     folder: PathBuf,
-    shelf: Arc<Shelf>,
+    source: Arc<DeliverySource>,
     read: Option<(Inputs, Instant)>,
     /// The number of photos in the delivery, and that of each class in words.
     count: usize,
@@ -75,8 +75,8 @@ pub(super) struct Photos {
 }
 
 impl Photos {
-    pub(super) fn new(folder: PathBuf, shelf: Arc<Shelf>) -> Self {
-        Self { folder, shelf, read: None, count: 0, by_class: String::new() }
+    pub(super) fn new(folder: PathBuf, source: Arc<DeliverySource>) -> Self {
+        Self { folder, source, read: None, count: 0, by_class: String::new() }
     }
 
     pub(super) fn source(&self) -> Source {
@@ -103,7 +103,7 @@ impl Photos {
         before.is_none_or(|it| it.0 != inputs)
     }
 
-    /// Puts a new delivery on the shelf, and returns its name and remarks on the photos that it leaves out.
+    /// Serves a new delivery, and returns its name and remarks on the photos that it leaves out.
     pub(super) fn deliver(
         &mut self,
         Offer { classes, backbone, .. }: &Offer,
@@ -123,7 +123,7 @@ impl Photos {
         (self.count, self.by_class) = (photos.len(), listed_names(&counts));
         let bytes = Bytes::from(delivery.to_bytes());
         let blob = BlobRef { hash: Hash::of(&bytes), size: bytes.len() as u64 };
-        *self.shelf.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((blob.hash, bytes));
+        *self.source.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((blob.hash, bytes));
         Ok((blob, remarks))
     }
 }

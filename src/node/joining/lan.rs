@@ -113,7 +113,7 @@ impl Lan {
         Self { run: Some(name.to_owned()), ..self }
     }
 
-    /// Trains with this many threads, instead of all cores.
+    /// Trains with this many threads, instead of all cores. Reading photos uses all cores anyway.
     #[must_use]
     pub fn threads(self, threads: usize) -> Self {
         Self { threads: Some(threads.max(1)), ..self }

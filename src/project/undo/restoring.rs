@@ -51,9 +51,9 @@ impl Project {
             // A photo that was deleted by hand must not block the earlier steps.
             Act::MovedPhoto { photo, from, to } => {
                 let to = self.marks().into_iter().find(|it| it.id == to.id);
-                if let Some(place) = to.and_then(|to| self.place_in(to, photo)) {
-                    let target = self.free_path(&place, &self.revived(from)?)?;
-                    fs::rename(&place.file, &target).map_err(failed(&target))?;
+                if let Some(found) = to.and_then(|to| self.locate_in(to, photo)) {
+                    let target = self.free_path(&found, &self.revived(from)?)?;
+                    fs::rename(&found.file, &target).map_err(failed(&target))?;
                 }
             }
             Act::SetTable { replaced, label } => {

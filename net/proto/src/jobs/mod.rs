@@ -59,7 +59,7 @@ impl Jobs {
         for task in tasks {
             let Some(job) = self.jobs.get_mut(&task) else { continue };
             let before = job.status;
-            let ends = shard::place(job, known, &mut self.trainer, out);
+            let ends = shard::settle(job, known, &mut self.trainer, out);
             self.changed |= job.status != before;
             if ends {
                 self.end(task, out);

@@ -28,7 +28,7 @@ pub(super) fn must_reopen(shard: ShardId, known: &Known) -> bool {
 }
 
 /// Loads the shard, or reloads it if it must skip ahead or roll back. Returns whether it is finished.
-pub(super) fn place(
+pub(super) fn settle(
     job: &mut Job,
     known: &Known,
     trainer: &mut InTrainer,

@@ -24,8 +24,8 @@ use serde_json::{Value, json};
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{
-    gathering::{Gathering, TAKEN_OUT, in_words},
     guest_limits::{BoundedListener, Devices},
+    open_invitation::{OpenInvitation, TAKEN_OUT, in_words},
 };
 use crate::{
     dashboard::{
@@ -153,13 +153,13 @@ fn id_of(key: &str) -> String {
 }
 
 impl Guests {
-    fn gathering(&self, token: &str) -> Result<Arc<Gathering>, PageError> {
-        let open = self.session.gathering().filter(|it| is_same(token.as_bytes(), it.token()));
+    fn invitation(&self, token: &str) -> Result<Arc<OpenInvitation>, PageError> {
+        let open = self.session.invitation().filter(|it| is_same(token.as_bytes(), it.token()));
         open.ok_or_else(|| PageError::Gone(ENDED.to_owned()))
     }
 
     fn project(&self, token: &str) -> Result<Project, PageError> {
-        self.gathering(token)?
+        self.invitation(token)?
             .project(self.session.projects())
             .map_err(|_| PageError::Gone(ENDED.to_owned()))
     }
@@ -192,7 +192,7 @@ impl Guests {
 }
 
 async fn page(State(guests): Shared, Path(token): Path<String>) -> Result<Response, Refusal> {
-    guests.gathering(&token)?;
+    guests.invitation(&token)?;
     Ok(GUEST.into_response())
 }
 
@@ -202,14 +202,14 @@ async fn name(
     Path(token): Path<String>,
     body: Body,
 ) -> Result<Response, Refusal> {
-    let gathering = guests.gathering(&token)?;
+    let invitation = guests.invitation(&token)?;
     let name =
         guests.body(body, MAX_NAME_BYTES, "that name is too long; give a shorter one").await?.1;
     let answer = blocking(move || {
         let (name, key) =
             (String::from_utf8_lossy(&name), random_text(KEY_LENGTH).map_err(failed)?);
         plainly(Project::check_name(&name))?;
-        if !gathering.allows_name(peer.ip()) {
+        if !invitation.allows_name(peer.ip()) {
             return refused(
                 "this device has given enough names; go on under one of them, or ask for a new link",
             );
@@ -254,7 +254,7 @@ async fn add(
     Query(asked): Query<Parameters>,
     body: Body,
 ) -> Result<Response, Refusal> {
-    guests.gathering(&token)?;
+    guests.invitation(&token)?;
     let too_large =
         format!("this photo has more than {} MB; send a smaller one", MAX_PHOTO_BYTES >> 20);
     let (shared, (_permit, file)) =

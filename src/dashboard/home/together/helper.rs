@@ -34,7 +34,7 @@ const PAUSE: Duration = Duration::from_secs(3);
 
 /// What is joined.
 #[derive(Clone, Debug)]
-pub(super) enum Errand {
+pub(super) enum JoinTarget {
     AnyRun,
     Run {
         id: String,
@@ -56,7 +56,7 @@ struct Status {
 
 #[derive(Debug)]
 pub(in crate::dashboard::home) struct Helper {
-    errand: Errand,
+    target: JoinTarget,
     host: Host,
     secret: Option<String>,
     child: Child,
@@ -65,7 +65,7 @@ pub(in crate::dashboard::home) struct Helper {
     ended: mpsc::Receiver<()>,
 }
 
-impl Errand {
+impl JoinTarget {
     fn flags(&self) -> Vec<OsString> {
         let mut flags: Vec<OsString> = match self {
             Self::AnyRun => vec!["--wait".into(), "--exit-when-done".into()],
@@ -131,13 +131,13 @@ fn follow(stdout: ChildStdout, project: Option<&Project>, status: &Mutex<Status>
 
 impl Helper {
     pub(super) fn start(
-        errand: Errand,
+        target: JoinTarget,
         secret: Option<String>,
         host: &Host,
     ) -> Result<Self, PageError> {
         let mut command = ffp2p(&["join", "--json", "--stop-on-eof"]).map_err(failed)?;
         command
-            .args(errand.flags())
+            .args(target.flags())
             .args(&host.flags)
             .envs(secret.iter().map(|it| (SECRET_VARIABLE, it)));
         let spawned =
@@ -148,7 +148,7 @@ impl Helper {
         let status =
             Arc::new(Mutex::new(Status { words: "looking around".to_owned(), ended: None }));
         let (shared, project, (end, ended)) =
-            (Arc::clone(&status), errand.project().cloned(), mpsc::sync_channel(0));
+            (Arc::clone(&status), target.project().cloned(), mpsc::sync_channel(0));
         let complaints = thread::spawn(move || complaint(stderr));
         thread::spawn(move || {
             follow(stdout, project.as_ref(), &shared);
@@ -161,14 +161,14 @@ impl Helper {
             status.ended = Some(Instant::now());
             drop(end);
         });
-        Ok(Self { errand, host: host.clone(), secret, child, status, ended })
+        Ok(Self { target, host: host.clone(), secret, child, status, ended })
     }
 
     /// A machine that helps with any run goes on to the next.
     pub(super) fn keep_going(&mut self) {
         let is_due = locked(&self.status).ended.is_some_and(|at| at.elapsed() >= PAUSE);
-        if is_due && matches!(self.errand, Errand::AnyRun) {
-            match Self::start(Errand::AnyRun, self.secret.clone(), &self.host) {
+        if is_due && matches!(self.target, JoinTarget::AnyRun) {
+            match Self::start(JoinTarget::AnyRun, self.secret.clone(), &self.host) {
                 Ok(next) => *self = next,
                 Err(error) => {
                     *locked(&self.status) =
@@ -179,21 +179,21 @@ impl Helper {
     }
 
     pub(in crate::dashboard::home) fn uses(&self, project: &Project) -> bool {
-        self.errand.project().is_some_and(|it| it.name() == project.name())
+        self.target.project().is_some_and(|it| it.name() == project.name())
     }
 
     /// What the start page shows.
     pub(in crate::dashboard::home) fn overview(&self) -> Value {
-        let (status, is_any) = (locked(&self.status), matches!(self.errand, Errand::AnyRun));
+        let (status, is_any) = (locked(&self.status), matches!(self.target, JoinTarget::AnyRun));
         json!({
-            "any": is_any, "project": self.errand.project().map(Project::name), "words": status.words,
+            "any": is_any, "project": self.target.project().map(Project::name), "words": status.words,
             "ended": status.ended.is_some() && !is_any,
         })
     }
 
     /// What a project shows while it is being contributed.
     pub(in crate::dashboard::home) fn joined(&self, project: &Project) -> Option<Value> {
-        let Errand::Invitation { host, .. } = &self.errand else { return None };
+        let JoinTarget::Invitation { host, .. } = &self.target else { return None };
         let status = locked(&self.status);
         (self.uses(project) && status.ended.is_none())
             .then(|| json!({ "host": host, "words": status.words }))

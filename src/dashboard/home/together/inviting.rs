@@ -8,7 +8,7 @@ use std::{
 use ffp2p_net::{Config, DEFAULT_PORT, Listen, lan_address};
 use serde_json::{Value, json};
 
-use super::{gathering::Gathering, guests};
+use super::{guests, open_invitation::OpenInvitation};
 use crate::{
     dashboard::home::{PageError, access::PASSWORD_LENGTH, error::failed, session::Session},
     description::invitation::contributing_line,
@@ -33,7 +33,7 @@ pub(in crate::dashboard::home) fn invite(
         Listen::Everywhere(_) => Config { listen: Listen::Everywhere(DEFAULT_PORT), ..network },
         Listen::At(_) => on_any_port(&network),
     };
-    let token = session.gathering_of(project).map(|it| it.token().to_owned());
+    let token = session.invitation_of(project).map(|it| it.token().to_owned());
     let token = token.map_or_else(|| random_text(PASSWORD_LENGTH), Ok).map_err(failed)?;
     let at = lan_address(SocketAddr::from((Ipv4Addr::UNSPECIFIED, guests::serve(session)?)));
     let at = if at.ip().is_unspecified() {
@@ -41,15 +41,15 @@ pub(in crate::dashboard::home) fn invite(
     } else {
         at
     };
-    session.replace_gathering(None);
-    let gathering = Gathering::open(project, network, format!("http://{at}/{token}"), token)?;
-    session.replace_gathering(Some(gathering));
+    session.replace_invitation(None);
+    let invitation = OpenInvitation::open(project, network, format!("http://{at}/{token}"), token)?;
+    session.replace_invitation(Some(invitation));
     Ok(())
 }
 
 /// The ids of the machines that are connected to the project's invitation, and were not taken out.
 pub(in crate::dashboard::home) fn company(session: &Session, project: &Project) -> Vec<String> {
-    let members = session.gathering_of(project).map(|it| it.members()).unwrap_or_default();
+    let members = session.invitation_of(project).map(|it| it.members()).unwrap_or_default();
     members.into_iter().map(|it| it.id).filter(|id| project.contributor(id).is_some()).collect()
 }
 
@@ -79,7 +79,7 @@ pub(in crate::dashboard::home) fn ways_in(
     session: &Session,
     project: &Project,
 ) -> Option<(String, String)> {
-    session.gathering_of(project).map(|it| (it.link().to_owned(), contributing_line(it.name())))
+    session.invitation_of(project).map(|it| (it.link().to_owned(), contributing_line(it.name())))
 }
 
 pub(in crate::dashboard::home) fn contributors(session: &Session, project: &Project) -> Vec<Value> {

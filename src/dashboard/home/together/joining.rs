@@ -3,7 +3,7 @@
 use ffp2p_proto::Hash;
 use serde_json::{Value, json};
 
-use super::helper::{Errand, Helper};
+use super::helper::{Helper, JoinTarget};
 use crate::{
     dashboard::home::{PageError, session::Session},
     data::counted,
@@ -51,7 +51,7 @@ pub(in crate::dashboard::home) fn runs(
     let network = on_any_port(&session.host().with_secret(secret)?);
     let Discovery { runs, locked, invitations, .. } =
         on_network(async || discover_runs(&network).await)?;
-    let own = session.gathering().and_then(|it| it.node());
+    let own = session.invitation().and_then(|it| it.node());
     let invited = invitations.iter().filter(|it| Some(it.host) != own).map(|it| {
         json!({
             "about": it.to_string(), "join": contributing_line(&it.name), "kind": "invitation", "name": it.name,
@@ -109,32 +109,32 @@ pub(in crate::dashboard::home) fn join(
 ) -> Result<Option<String>, PageError> {
     check_id_prefix(&id)?;
     let network = on_any_port(&session.host().with_secret(secret.as_deref())?);
-    let (mut errand, mut name) = (Errand::Run { id: id.clone() }, None);
+    let (mut target, mut name) = (JoinTarget::Run { id: id.clone() }, None);
     if Hash::from_hex(&id).is_some_and(is_invitation) {
         let around = on_network(async || discover_runs(&network).await)?;
         let invitation = around.invitation(Some(&id))?.ok_or_else(gone)?;
         let project =
             with_photos.then(|| project_for(session, &invitation, &network)).transpose()?;
         name = project.as_ref().map(|it| it.name().to_owned());
-        errand = Errand::Invitation { id, host: invitation.host_name, project };
+        target = JoinTarget::Invitation { id, host: invitation.host_name, project };
     }
-    replace(session, Some(errand), secret).map(|()| name)
+    replace(session, Some(target), secret).map(|()| name)
 }
 
 pub(in crate::dashboard::home) fn help_with_any(
     session: &Session,
     is_on: bool,
 ) -> Result<(), PageError> {
-    replace(session, is_on.then_some(Errand::AnyRun), None)
+    replace(session, is_on.then_some(JoinTarget::AnyRun), None)
 }
 
 fn replace(
     session: &Session,
-    errand: Option<Errand>,
+    target: Option<JoinTarget>,
     secret: Option<String>,
 ) -> Result<(), PageError> {
     let mut helper = session.helper();
     *helper = None;
-    *helper = errand.map(|it| Helper::start(it, secret, session.host())).transpose()?;
+    *helper = target.map(|it| Helper::start(it, secret, session.host())).transpose()?;
     Ok(())
 }

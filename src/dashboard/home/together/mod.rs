@@ -2,12 +2,12 @@
 //!
 //! Rule: nothing listens for guests or announces a project until its owner presses Invite.
 
-pub(super) mod gathering;
 mod guest_limits;
 mod guests;
 pub(super) mod helper;
 pub(super) mod inviting;
 pub(super) mod joining;
+pub(super) mod open_invitation;
 mod watching;
 
 pub(crate) use watching::watch;

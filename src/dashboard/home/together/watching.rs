@@ -22,19 +22,19 @@ pub(crate) fn watch(session: &Arc<Session>) {
 }
 
 fn follow_invitation(session: &Session) -> Option<Project> {
-    let Some(gathering) = session.gathering() else {
+    let Some(invitation) = session.invitation() else {
         session.trainer().release_hold();
         return None;
     };
-    let Some(project) = gathering.project(session.projects()).ok().filter(|it| !it.has_table())
+    let Some(project) = invitation.project(session.projects()).ok().filter(|it| !it.has_table())
     else {
-        session.change(|| session.replace_gathering(None));
+        session.change(|| session.replace_invitation(None));
         return None;
     };
-    gathering.collect(&project, &|change| session.change(change));
+    invitation.collect(&project, &|change| session.change(change));
     // The machines learn that their photos have arrived only when a training would have them.
     admit(session, &project);
-    gathering.announce(&project, session.trainer().training(&project));
+    invitation.announce(&project, session.trainer().training(&project));
     Some(project)
 }
 

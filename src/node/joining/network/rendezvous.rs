@@ -96,12 +96,12 @@ mod tests {
 
     #[test]
     fn the_first_usable_folder_is_made_private() {
-        let place = tempfile::tempdir().unwrap();
-        let at = |name: &str| place.path().join(name);
+        let temp = tempfile::tempdir().unwrap();
+        let at = |name: &str| temp.path().join(name);
         std::fs::create_dir(at("open")).unwrap();
         std::fs::set_permissions(at("open"), std::fs::Permissions::from_mode(0o777)).unwrap();
         assert_eq!(chosen(&[(&at("open"), None), (&at("new"), None)]), Some(at("open")));
-        for (folder, parent) in [(at("open"), None), (at("new"), Some(place.path()))] {
+        for (folder, parent) in [(at("open"), None), (at("new"), Some(temp.path()))] {
             assert_eq!(chosen(&[(&folder, parent)]), Some(folder.clone()));
             assert_eq!(folder.metadata().unwrap().permissions().mode() & 0o777, 0o700);
         }
@@ -109,8 +109,8 @@ mod tests {
 
     #[test]
     fn files_links_and_missing_parents_are_skipped() {
-        let place = tempfile::tempdir().unwrap();
-        let at = |name: &str| place.path().join(name);
+        let temp = tempfile::tempdir().unwrap();
+        let at = |name: &str| temp.path().join(name);
         std::fs::write(at("file"), []).unwrap();
         std::fs::create_dir(at("real")).unwrap();
         symlink(at("real"), at("link")).unwrap();
@@ -126,8 +126,8 @@ mod tests {
     /// Only root can make a folder somebody else's.
     #[test]
     fn a_folder_of_another_user_is_skipped() {
-        let place = tempfile::tempdir().unwrap();
-        let (other, next) = (place.path().join("other"), place.path().join("next"));
+        let temp = tempfile::tempdir().unwrap();
+        let (other, next) = (temp.path().join("other"), temp.path().join("next"));
         std::fs::create_dir(&other).unwrap();
         let stranger = rustix::process::geteuid().as_raw() + 1;
         if chown(&other, Some(stranger), None).is_ok() {

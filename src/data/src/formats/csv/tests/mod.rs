@@ -15,8 +15,8 @@ pub(super) fn open(text: &str, label: Option<&str>) -> Result<Data, DataError> {
 }
 
 pub(super) fn open_bytes(bytes: &[u8], label: Option<&str>) -> Result<Data, DataError> {
-    let place = tempfile::tempdir().unwrap();
-    let path = place.path().join("a.csv");
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path().join("a.csv");
     fs::write(&path, bytes).unwrap();
     super::open(
         &path,
@@ -99,12 +99,12 @@ fn errors_name_the_line_and_the_column() {
 
 #[test]
 fn test_csv_is_scaled_like_train_csv() {
-    let place = tempfile::tempdir().unwrap();
-    let write = |name: &str, text: &str| fs::write(place.path().join(name), text).unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| fs::write(temp.path().join(name), text).unwrap();
     write("train.csv", "x,kind\n1,a\n3,b\n1,a\n3,b\n");
     write("test.csv", "kind,x\nb,2\n");
     let open =
-        || super::open(place.path(), None, &Reading::default(), &Hints::default(), &mut |_, _| {});
+        || super::open(temp.path(), None, &Reading::default(), &Hints::default(), &mut |_, _| {});
     let data = open().unwrap();
     assert_eq!((data.shape().train, data.test(1).0.row(0)), (4, &[128][..]));
     write("test.csv", "kind,x\nc,2\n");

@@ -19,7 +19,7 @@ use crate::{
     features::{Fallback, default_weights},
     node::invitation::{
         bulletins::{Class, MAX_ADDRESSES, Offer, Receipt, Round},
-        host::{Inviter, Present},
+        host::{ConnectedMember, Inviter},
     },
     project::{Kind, Project, ProjectError, Projects},
 };
@@ -42,7 +42,7 @@ struct State {
 }
 
 #[derive(Debug)]
-pub(in crate::dashboard::home) struct Gathering {
+pub(in crate::dashboard::home) struct OpenInvitation {
     project_id: String,
     /// The project's name when it began, which the announced one is made from.
     project_name: String,
@@ -67,7 +67,7 @@ fn offer(project: &Project, weights: &BackboneId, state: &State) -> Offer {
     }
 }
 
-impl Gathering {
+impl OpenInvitation {
     /// `link` ends in `token`.
     pub(super) fn open(
         project: &Project,
@@ -118,7 +118,7 @@ impl Gathering {
         self.with_inviter(|it| Some(it.node()))
     }
 
-    pub(super) fn members(&self) -> Vec<Present> {
+    pub(super) fn members(&self) -> Vec<ConnectedMember> {
         self.with_inviter(Inviter::members)
     }
 
@@ -137,7 +137,7 @@ impl Gathering {
     pub(super) fn collect(&self, project: &Project, change: &dyn Fn(&mut dyn FnMut())) {
         let (mut state, members) = (locked(&self.state), self.members());
         state.receipts.retain(|id, _| members.iter().any(|it| it.id == *id));
-        for Present { id, name, .. } in members {
+        for ConnectedMember { id, name, .. } in members {
             let mut receipt = state.receipts.get(&id).cloned().unwrap_or_default();
             if !state.receipts.contains_key(&id)
                 && !state.enrolled.contains(&id)
@@ -198,7 +198,7 @@ impl Gathering {
                 Round { key: node.peer, run: node.run, at, is_federated, photos, has_begun: false };
             (round, Instant::now() + HOLDS[usize::from(attempt.given().settings.tune.is_some())])
         });
-        let is_awaited = |it: &Present| {
+        let is_awaited = |it: &ConnectedMember| {
             it.answered.as_ref() != Some(&round.key)
                 && (round.photos.contains_key(&it.id) || !it.has_photos)
         };
