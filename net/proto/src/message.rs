@@ -1,8 +1,8 @@
 //! The messages that peers send each other.
 //!
-//! Rule: every message is small (a few KB), may be lost, repeated or overtaken, and only ever
-//! adds knowledge: leases merge by term, checkpoints and scores are facts. Payloads never travel
-//! in a message; they are fetched by hash.
+//! Rule: every message is small (a few KB), may be lost, repeated or overtaken, and only
+//! adds knowledge: leases merge by term, checkpoints and scores are facts. Only a verified correction
+//! discards any. Payloads never travel in a message; they are fetched by hash.
 
 use serde::{Deserialize, Serialize};
 

@@ -45,7 +45,7 @@ use crate::{
     },
 };
 
-/// The percentage of other peers' chapters that a node trains again, unless it is told otherwise.
+/// A node's audits, in percent of its own work, unless it is told otherwise.
 pub(crate) const AUDIT_PERCENT: u64 = 5;
 
 /// Decides which chapters are audited. `RandomState` has random keys, which peers cannot learn.
