@@ -43,7 +43,16 @@ struct Turns {
     idle: Option<Instant>,
     /// Scoring's time budget in seconds; negative when overdrawn.
     credit: f64,
+    /// The scorers that have asked for a turn and are not finished: for scores, and for audits.
+    active: [u32; 2],
+    /// Seconds by which scores have had more time than audits, while both were active.
+    lead: f64,
     account: Account,
+}
+
+/// The index of a scorer's activity in [`Turns::active`].
+fn kind(activity: Activity) -> usize {
+    usize::from(activity == Activity::Checking)
 }
 
 impl Turns {
@@ -56,8 +65,15 @@ impl Turns {
         self.credit = (self.credit + seconds).min(MAX_CREDIT);
     }
 
-    fn scored(&mut self, seconds: f64) {
+    fn scored(&mut self, activity: Activity, seconds: f64) {
         self.credit -= seconds;
+        let own = [seconds, -seconds][kind(activity)];
+        self.lead = if self.active.contains(&0) { 0.0 } else { self.lead + own };
+    }
+
+    /// Scores and audits get equal time, not equal turns: an audit's turns are far longer.
+    fn is_next(&self, activity: Activity) -> bool {
+        self.active.contains(&0) || kind(activity) == usize::from(self.lead > 0.0)
     }
 
     /// Seconds until scoring may run, after `idled` seconds of idleness. It may run at zero or below.
@@ -130,8 +146,12 @@ impl ComputeGate {
         turns.is_training = false;
         turns.account.switch(Activity::Waiting, Instant::now());
         turns.trained(begin.elapsed().as_secs_f64());
+        // Waking a scorer that has no credit would cost two context switches a step.
+        let is_due = turns.is_waiting && turns.wait_now() <= 0.0;
         drop(turns);
-        self.changed.notify_all();
+        if is_due {
+            self.changed.notify_all();
+        }
         made
     }
 
@@ -181,16 +201,19 @@ impl ComputeGate {
     }
 
     /// Waits for a turn of scoring.
-    fn begin_turn(&self, activity: Activity) {
+    fn begin_turn(&self, activity: Activity, is_first: bool) {
         let mut turns = self.turns();
+        turns.active[kind(activity)] += u32::from(is_first);
         loop {
             turns.is_waiting = true;
             let wait = turns.wait_now();
-            if wait <= 0.0 && !turns.is_training && turns.scoring_since.is_none() {
+            let is_free = !turns.is_training && turns.scoring_since.is_none();
+            if wait <= 0.0 && is_free && turns.is_next(activity) {
                 break;
             }
             // Idle training sends no notifications, so wait for the credit to accrue.
-            let wait = if turns.idle.is_some() { wait.max(MIN_WAIT) } else { NOTIFIED_WAIT };
+            let accrues = turns.idle.is_some() && turns.is_next(activity);
+            let wait = if accrues { wait.max(MIN_WAIT) } else { NOTIFIED_WAIT };
             let wait = Duration::from_secs_f64(wait);
             let waited = self.changed.wait_timeout(turns, wait);
             turns = waited.unwrap_or_else(PoisonError::into_inner).0;
@@ -199,10 +222,11 @@ impl ComputeGate {
         turns.account.switch(activity, Instant::now());
     }
 
-    fn end_turn(&self) {
+    fn end_turn(&self, activity: Activity, is_last: bool) {
         let mut turns = self.turns();
+        turns.active[kind(activity)] -= u32::from(is_last);
         if let Some(begun) = turns.scoring_since.take() {
-            turns.scored(begun.elapsed().as_secs_f64());
+            turns.scored(activity, begun.elapsed().as_secs_f64());
             turns.account.switch(Activity::Waiting, Instant::now());
         }
         drop(turns);
@@ -223,12 +247,6 @@ impl Scorer<'_> {
     pub(crate) fn buffers(&self) -> MutexGuard<'_, Buffers> {
         self.gate.buffers()
     }
-
-    fn end_turn(&self) {
-        if self.has_turn.swap(false, Ordering::Relaxed) {
-            self.gate.end_turn();
-        }
-    }
 }
 
 impl Workers for Scorer<'_> {
@@ -237,9 +255,11 @@ impl Workers for Scorer<'_> {
     }
 
     fn turn(&self) {
-        self.end_turn();
-        self.gate.begin_turn(self.activity);
-        self.has_turn.store(true, Ordering::Relaxed);
+        let has_turn = self.has_turn.swap(true, Ordering::Relaxed);
+        if has_turn {
+            self.gate.end_turn(self.activity, false);
+        }
+        self.gate.begin_turn(self.activity, !has_turn);
     }
 
     fn count(&self) -> usize {
@@ -253,82 +273,12 @@ impl Workers for Scorer<'_> {
 
 impl Drop for Scorer<'_> {
     fn drop(&mut self) {
-        self.end_turn();
+        if *self.has_turn.get_mut() {
+            self.gate.end_turn(self.activity, true);
+        }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::{
-        sync::{
-            atomic::{AtomicBool, Ordering::SeqCst},
-            mpsc,
-        },
-        thread,
-    };
-
-    use super::*;
-
-    /// Takes `turns` scoring turns back to back.
-    fn score(gate: &ComputeGate, turns: u32, each: impl Fn()) {
-        let scorer = gate.scorer(Activity::Scoring);
-        for _ in 0..turns {
-            scorer.turn();
-            each();
-        }
-    }
-
-    #[test]
-    fn only_one_computes_at_a_time() {
-        let (gate, busy) = (ComputeGate::new(Pool::new(1)), AtomicBool::new(false));
-        let alone = || {
-            assert!(!busy.swap(true, SeqCst));
-            thread::yield_now();
-            busy.store(false, SeqCst);
-        };
-        thread::scope(|scope| {
-            (0..2).for_each(|_| drop(scope.spawn(|| score(&gate, 200, alone))));
-            (0..2_000).for_each(|_| gate.train(alone));
-            gate.leave();
-        });
-    }
-
-    #[test]
-    fn scoring_proceeds_while_training_is_idle() {
-        let gate = ComputeGate::new(Pool::new(1));
-        let (sender, receiver) = mpsc::sync_channel(1);
-        thread::scope(|scope| {
-            scope.spawn(|| {
-                score(&gate, 50, || ());
-                sender.send(()).unwrap();
-            });
-            gate.idle(|| receiver.recv()).unwrap();
-        });
-    }
-
-    /// One-second scoring turns granted during `training` seconds of training.
-    fn turns_next_to(training: u32, is_urgent: bool) -> u32 {
-        let mut turns = Turns { is_urgent, ..Turns::default() };
-        let mut count = 0;
-        for _ in 0..training {
-            if turns.wait(0.0) <= 0.0 {
-                turns.scored(1.0);
-                count += 1;
-            }
-            turns.trained(1.0);
-        }
-        count
-    }
-
-    #[test]
-    fn scoring_gets_a_small_part_unless_others_wait_for_it() {
-        assert_eq!((turns_next_to(800, false), turns_next_to(800, true)), (100, 800));
-        let mut turns = Turns::default();
-        turns.scored(0.5);
-        turns.idled(0.2);
-        assert!(turns.wait(0.2) > 0.0 && turns.wait(0.3) <= 1e-9);
-        turns.idled(1_000.0);
-        turns.scored(MAX_CREDIT + 0.01);
-        assert!(turns.wait(0.0) > 0.0, "time that was not taken long ago is lost");
-    }
-}
+#[path = "compute_gate_tests.rs"]
+mod tests;

@@ -1,0 +1,88 @@
+//! Tests of the turns of training, scores and audits.
+
+use std::{
+    sync::{
+        atomic::{AtomicBool, Ordering::SeqCst},
+        mpsc,
+    },
+    thread,
+};
+
+use super::*;
+
+/// Takes `turns` scoring turns back to back.
+fn score(gate: &ComputeGate, turns: u32, each: impl Fn()) {
+    let scorer = gate.scorer(Activity::Scoring);
+    for _ in 0..turns {
+        scorer.turn();
+        each();
+    }
+}
+
+#[test]
+fn only_one_computes_at_a_time() {
+    let (gate, busy) = (ComputeGate::new(Pool::new(1)), AtomicBool::new(false));
+    let alone = || {
+        assert!(!busy.swap(true, SeqCst));
+        thread::yield_now();
+        busy.store(false, SeqCst);
+    };
+    thread::scope(|scope| {
+        (0..2).for_each(|_| drop(scope.spawn(|| score(&gate, 200, alone))));
+        (0..2_000).for_each(|_| gate.train(alone));
+        gate.leave();
+    });
+}
+
+#[test]
+fn scoring_proceeds_while_training_is_idle() {
+    let gate = ComputeGate::new(Pool::new(1));
+    let (sender, receiver) = mpsc::sync_channel(1);
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            score(&gate, 50, || ());
+            sender.send(()).unwrap();
+        });
+        gate.idle(|| receiver.recv()).unwrap();
+    });
+}
+
+/// One-second scoring turns granted during `training` seconds of training.
+fn turns_next_to(training: u32, is_urgent: bool) -> u32 {
+    let mut turns = Turns { is_urgent, ..Turns::default() };
+    let mut count = 0;
+    for _ in 0..training {
+        if turns.wait(0.0) <= 0.0 {
+            turns.scored(Activity::Scoring, 1.0);
+            count += 1;
+        }
+        turns.trained(1.0);
+    }
+    count
+}
+
+#[test]
+fn scoring_gets_a_small_part_unless_others_wait_for_it() {
+    assert_eq!((turns_next_to(800, false), turns_next_to(800, true)), (100, 800));
+    let mut turns = Turns::default();
+    turns.scored(Activity::Scoring, 0.5);
+    turns.idled(0.2);
+    assert!(turns.wait(0.2) > 0.0 && turns.wait(0.3) <= 1e-9);
+    turns.idled(1_000.0);
+    turns.scored(Activity::Scoring, MAX_CREDIT + 0.01);
+    assert!(turns.wait(0.0) > 0.0, "time that was not taken long ago is lost");
+}
+
+#[test]
+fn long_turns_of_an_audit_do_not_starve_a_score() {
+    let (mut turns, mut spent) = (Turns { active: [1, 1], ..Turns::default() }, [0.0; 2]);
+    let both = [(Activity::Checking, 0.25), (Activity::Scoring, 0.001)];
+    while spent[1] < 10.0 {
+        let (activity, seconds) = both.into_iter().find(|it| turns.is_next(it.0)).unwrap();
+        turns.scored(activity, seconds);
+        spent[kind(activity)] += seconds;
+    }
+    assert!(spent[0] > 9.7 && spent[0] < 10.3, "{spent:?}");
+    turns.active[0] = 0;
+    assert!(turns.is_next(Activity::Checking), "alone, it has every turn");
+}
