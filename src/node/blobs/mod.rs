@@ -117,8 +117,13 @@ impl BlobStore {
 
     fn put(&self, hash: Hash, bytes: Bytes, is_public: bool) {
         self.retention().needed(hash, None);
-        self.shared.blobs().insert(hash, bytes, is_public);
-        self.shared.wakeup.notify_one();
+        let mut blobs = self.shared.blobs();
+        blobs.insert(hash, bytes, is_public);
+        let fits = blobs.fits();
+        drop(blobs);
+        if !fits {
+            self.shared.wakeup.notify_one();
+        }
     }
 
     /// Reads a blob for local use, even a private one.

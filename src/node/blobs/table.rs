@@ -60,7 +60,7 @@ impl Blobs {
         self.budget = checkpoints.saturating_mul(HELD_STEPS).min(MAX_BUDGET);
     }
 
-    fn fits(&self) -> bool {
+    pub(super) fn fits(&self) -> bool {
         self.bytes <= self.budget.max(MEMORY_BUDGET)
     }
 
@@ -129,7 +129,7 @@ impl Blobs {
 #[derive(Debug, Default)]
 pub(super) struct Shared {
     pub(super) blobs: Mutex<Blobs>,
-    /// Signalled on insert and on close.
+    /// Signalled by an insert beyond the budget, and on close.
     pub(super) wakeup: Condvar,
 }
 

@@ -66,7 +66,7 @@ pub struct Node {
     capacity: Capacity,
     joiners: Joiners,
     events: mpsc::Receiver<ffp2p_net::Event>,
-    answers: mpsc::Receiver<Reply>,
+    answers: mpsc::Receiver<Vec<Reply>>,
     store_events: mpsc::Receiver<StoreEvent>,
     /// Peers that the same command started; closed unless [`Node::siblings`] was called.
     siblings: mpsc::Receiver<ffp2p_proto::NodeId>,
@@ -172,10 +172,11 @@ impl Node {
                     self.on_control(control)?;
                 }
                 Some(peer) = self.siblings.recv() => self.state.vouch_for(peer),
-                answer = self.answers.recv() => {
-                    let answer = answer.ok_or(NodeError::Stopped("trainer"))?;
-                    let inputs = self.shell.on_trainer(answer);
-                    self.handle(inputs)?;
+                answers = self.answers.recv() => {
+                    for answer in answers.ok_or(NodeError::Stopped("trainer"))? {
+                        let inputs = self.shell.on_trainer(answer);
+                        self.handle(inputs)?;
+                    }
                 }
                 event = self.events.recv() => {
                     let event = event.ok_or(NodeError::Stopped("network"))?;

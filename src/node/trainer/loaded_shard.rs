@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use ffp2p_proto::{BlobRef, Hash};
+use ffp2p_proto::{BlobRef, Hash, Plan};
 
 use super::commands::Blob;
 use crate::{
@@ -55,13 +55,14 @@ impl Loaded {
         self.steps += 1;
     }
 
-    /// Ends a branch of `chapter`. Returns the encoded change if `by_branch`, otherwise the
+    /// Ends a branch of `chapter`. Returns the encoded change if tasks are branches, otherwise the
     /// checkpoint from which the shard continues; and the mean loss in millionths.
+    /// After [`is_last_use`], the shard must be dropped.
     pub(super) fn finish(
         &mut self,
         spec: &NetworkSpec,
         shard: Shard,
-        by_branch: bool,
+        plan: &Plan,
         chapter: Range<u64>,
     ) -> (Blob, u64) {
         let mean = self.loss / f64::from(self.steps.max(1));
@@ -70,10 +71,13 @@ impl Loaded {
             (State::Shard(state), Some(start)) => {
                 let step = state.step;
                 // From here on the shard needs only its weights, so the change can have its moments.
-                let weights = ShardState { step, ..state.copy_weights() };
+                let weights = match is_last_use(plan) {
+                    true => ShardState::from_parts([], Vec::new(), step),
+                    false => ShardState { step, ..state.copy_weights() },
+                };
                 let end = std::mem::replace(&mut **state, weights);
                 let change = Change::between(spec, shard, start, end);
-                if by_branch {
+                if plan.is_by_chapter() {
                     checkpoint::encode_change(&change, spec, shard, step, chapter.end)
                 } else {
                     **state = change.applied(spec, start, chapter, 1);
@@ -86,6 +90,11 @@ impl Loaded {
         };
         (hashed(bytes), (mean.max(0.0) * 1e6) as u64)
     }
+}
+
+/// Whether a shard is not needed after the step that ends its branch.
+pub(super) fn is_last_use(plan: &Plan) -> bool {
+    plan.is_by_chapter() && plan.merged && !plan.refreshed
 }
 
 pub(crate) fn hashed(bytes: impl Into<Bytes>) -> Blob {

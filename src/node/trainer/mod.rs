@@ -47,7 +47,7 @@ impl Trainer {
     pub(super) fn start(
         schedule: Schedule,
         gate: Arc<ComputeGate>,
-        answers: mpsc::Sender<Reply>,
+        answers: mpsc::Sender<Vec<Reply>>,
         by_chapter: bool,
     ) -> io::Result<Self> {
         let (commands, queue) = sync_channel(QUEUE);

@@ -18,7 +18,7 @@ use super::{
     commands::{Blob, Command, Reply},
     compute_gate::ComputeGate,
     input_cache::{InputCache, StepInputs, UnreadableError},
-    loaded_shard::{Loaded, State, hashed},
+    loaded_shard::{Loaded, State, hashed, is_last_use},
     merging::{self, MergeError, Parts},
     speed::Speed,
 };
@@ -84,7 +84,7 @@ impl<'a> Worker<'a> {
     }
 
     /// Executes commands until either channel closes.
-    pub(super) fn run(mut self, queue: Receiver<Command>, answers: &mpsc::Sender<Reply>) {
+    pub(super) fn run(mut self, queue: Receiver<Command>, answers: &mpsc::Sender<Vec<Reply>>) {
         let (mut waiting, mut replies) = (VecDeque::new(), Vec::new());
         loop {
             let idle_timeout = self.speed.idle_timeout();
@@ -105,18 +105,16 @@ impl<'a> Worker<'a> {
             if can_wait && steps == LOOKAHEAD && replies.len() < MAX_HELD_REPLIES {
                 continue;
             }
-            for answer in replies.drain(..) {
-                if answers.blocking_send(answer).is_err() {
-                    return;
-                }
+            if !replies.is_empty() && answers.blocking_send(std::mem::take(&mut replies)).is_err() {
+                return;
             }
         }
     }
 
     /// Runs the benchmark and, with `by_chapter`, prepares the images. Returns false if the node
     /// has stopped.
-    pub(super) fn prepare(&mut self, answers: &mpsc::Sender<Reply>, by_chapter: bool) -> bool {
-        let is_there = answers.blocking_send(Reply::Speed(self.benchmark())).is_ok();
+    pub(super) fn prepare(&mut self, answers: &mpsc::Sender<Vec<Reply>>, by_chapter: bool) -> bool {
+        let is_there = answers.blocking_send(vec![Reply::Speed(self.benchmark())]).is_ok();
         if by_chapter {
             self.schedule.draw(self.pool_threads());
         }
@@ -231,7 +229,9 @@ impl<'a> Worker<'a> {
             Err(StepError::Unreadable(error)) => refused(self.bad(&error, shard, reads)),
             Err(StepError::Fault(fault)) => self.diverged(shard, step, fault, refused(None)),
         };
-        self.shards.insert(id, loaded);
+        if !(checkpoint && is_last_use(&self.plan)) {
+            self.shards.insert(id, loaded);
+        }
         if self.schedule.network().feedback_shard() != Some(shard) {
             self.speed.trained(self.schedule.network().step_macs(shard), begin);
         }
@@ -265,10 +265,9 @@ impl<'a> Worker<'a> {
         let spec = self.schedule.network();
         let chapter = self.plan.chapter_of(step);
         let steps = self.plan.chapter_start(chapter)..self.plan.chapter_start(chapter + 1);
-        let by_branch = self.plan.is_by_chapter();
         let checkpoint = checkpoint.then(|| {
             self.gate.set_activity(Activity::Merging);
-            loaded.finish(spec, shard, by_branch, steps)
+            loaded.finish(spec, shard, &self.plan, steps)
         });
         Ok(StepResult { outputs, checkpoint })
     }
