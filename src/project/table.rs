@@ -16,7 +16,7 @@ use super::{
     undo::{Act, CONTENT, record},
 };
 use crate::{
-    data::{column_names, first_rows},
+    data::{Hints, Reading, column_names, first_rows},
     text::shown_path,
 };
 
@@ -85,7 +85,9 @@ impl Project {
         let path = Some(self.table_path()).filter(|path| path.exists())?;
         let columns = column_names(&path).unwrap_or_default();
         let rows = first_rows(&path, SHOWN_ROWS).unwrap_or_default();
-        Some(match self.source().open() {
+        // As training reads it: with dates and ramps.
+        let hints = Hints { is_detailed: true, ..Hints::default() };
+        Some(match self.source().read_with(&Reading::default(), &hints, &mut |_, _| {}) {
             Ok(data) => {
                 let label = data.conventions().label().map(str::to_owned);
                 Table { columns, label, found: data.found().unwrap_or_default(), rows }

@@ -139,6 +139,18 @@ fn a_table_has_columns_and_a_label_to_choose() {
 }
 
 #[test]
+fn a_table_is_described_as_training_reads_it() {
+    let (folder, _, project) = empty();
+    let row =
+        |it: usize| format!("2024-{:02}-{:02},{},{}\n", it % 12 + 1, it % 28 + 1, it % 7, it % 2);
+    let file = folder.path().join("rows.csv");
+    fs::write(&file, format!("day,size,kind\n{}", (0..400).map(row).collect::<String>())).unwrap();
+    project.add(&[file], None).unwrap();
+    let found = project.table().unwrap().found;
+    assert!(found.contains("14 inputs") && !found.contains("`day`"), "{found}");
+}
+
+#[test]
 fn classes_keep_their_order_and_any_name_also_through_a_zip() {
     let (folder, projects, project) = empty();
     let mut names = [
