@@ -156,6 +156,7 @@ fn folders(owner: &Path) -> Vec<(u64, PathBuf)> {
     all.sort();
     let expired = all.iter().take_while(|it| age(it.0) > KEPT).count();
     for (_, step) in all.drain(..expired.max(all.len().saturating_sub(MAX_UNDO_STEPS))) {
+        traces::forget_photos(&step);
         // The next listing tries again.
         let _ = discard(&step);
     }
