@@ -56,7 +56,7 @@ const MEASURED: CostModel = CostModel {
     encoding: 0.05,
     decoding: 0.035,
     handling: 0.0065,
-    megabyte: 0.26,
+    megabyte: 0.42,
     message: 0.034,
     copy: 0.007,
 };

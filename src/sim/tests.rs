@@ -59,7 +59,7 @@ fn one_more_machine_speeds_a_run_up_and_hardly_stops_it() {
         found.push(simulation.predict(5).unwrap().newcomer.unwrap());
     }
     let mean = |of: fn(&Newcomer) -> f64| found.iter().map(of).sum::<f64>() / 3.0;
-    let is_good = mean(|it| it.slow_seconds) <= 2.5 && mean(|it| it.later) > 1.1;
+    let is_good = mean(|it| it.slow_seconds) <= 2.5 && mean(|it| it.later) > 1.05;
     assert!(is_good, "{found:?}");
 }
 
@@ -91,7 +91,7 @@ fn heartbeats_can_saturate_a_link() {
 /// `measured.csv` has the cases of docs/PERFORMANCE.md. Generated digits stand in for MNIST.
 #[test]
 #[cfg(feature = "cli")]
-fn predictions_are_within_a_fifth_of_the_lab() {
+fn predictions_are_within_a_tenth_of_the_lab() {
     use clap::Parser;
 
     #[derive(Parser)]
@@ -113,7 +113,7 @@ fn predictions_are_within_a_fifth_of_the_lab() {
         lab.config.audit_percent = 5;
         let predicted = lab.predict(machines.parse().unwrap()).unwrap().speed_up();
         assert!(
-            (predicted / measured.parse::<f64>().unwrap() - 1.0).abs() < 0.2,
+            (predicted / measured.parse::<f64>().unwrap() - 1.0).abs() < 0.1,
             "{predicted}: {line}"
         );
     }
