@@ -10,6 +10,8 @@ it as CSV and SVG. The variables MNIST and PHOTOS name the folders of those case
     sudo python3 tests/lab/lab.py target/release/ffp2p --only all-layers
     sudo python3 tests/lab/lab.py target/release/ffp2p --only negatives --once   # a third of the time, no hash compared
 
+`--once` leaves out the last score of the machine alone, and so understates short runs with the goodness objective.
+
 The rule: a figure is a ratio of two times under the same quota, and the models of both have the same hash.
 """
 
@@ -135,6 +137,7 @@ CASES = [
     Case("speeds 1, 1, 0.5, 0.25, 4 branches, LAN", UNEQUAL, "all-layers", LONG, 1, more=BRANCHES),
     Case("4 machines, MNIST, LAN", EQUAL, "all-layers", MNIST, 1, more=BRANCHES),
     Case("4 machines, the paper", EQUAL, "all-layers", PAPER, 2, more=("--recipe=paper",)),
+    Case("4 machines, 100 epochs", EQUAL, "all-layers", replace(PAPER, steps=600, epochs=100), 2, more=("--recipe=paper",)),
     Case("4 machines, tuning", EQUAL, "all-layers", PHOTOS, 1, more=("--tune",)),
     *(Case(f"4 machines, {kind} negatives", EQUAL, "all-layers", BRIEF, 1, more=(f"--negatives={kind}",))
       for kind in ("random", "fixed", "adaptive")),
@@ -157,7 +160,7 @@ class Alone:
         self.run = Process(machines, number, [program, "train", "--json", "--threads=1", "--store=none", *spec])
 
     def pace(self):
-        """Stops it. Returns the seconds that the whole run would take, if it went on as it has."""
+        """Stops it. Returns the seconds that the whole run would take, if it went on as it has, less the last score."""
         began, ready = self.run.first("ready")
         ended, last = [(at, it) for at, it in self.run.events if it["event"] == "chapter"][-1]
         self.run.process.kill()

@@ -11,7 +11,7 @@ import threading
 import time
 from pathlib import Path
 
-GIVE_UP_S = 1_800
+GIVE_UP_S = 3_600
 
 
 class Process:
