@@ -117,8 +117,7 @@ impl Step {
     /// # Errors
     /// If the disk refuses.
     pub fn purge(&self) -> Result<(), ProjectError> {
-        traces::forget_photos(&self.folder);
-        discard(&self.folder)
+        purge(&self.folder)
     }
 
     /// False if a crash came between the note and the deletion.
@@ -140,6 +139,12 @@ fn age(id: u64) -> Duration {
     Duration::from_micros(now().saturating_sub(id))
 }
 
+/// Deletes a step, and the cached features and copies of its photos.
+fn purge(step: &Path) -> Result<(), ProjectError> {
+    traces::forget_photos(step);
+    discard(step)
+}
+
 /// The note goes first, so that half a step is never restored.
 fn discard(step: &Path) -> Result<(), ProjectError> {
     // It is missing if an earlier attempt was cut short.
@@ -156,9 +161,8 @@ fn folders(owner: &Path) -> Vec<(u64, PathBuf)> {
     all.sort();
     let expired = all.iter().take_while(|it| age(it.0) > KEPT).count();
     for (_, step) in all.drain(..expired.max(all.len().saturating_sub(MAX_UNDO_STEPS))) {
-        traces::forget_photos(&step);
         // The next listing tries again.
-        let _ = discard(&step);
+        let _ = purge(&step);
     }
     all
 }
