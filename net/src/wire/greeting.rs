@@ -6,7 +6,7 @@ use std::fmt;
 
 use ffp2p_proto::Hash;
 
-/// Must be incremented whenever a change of the wire format would be misread. A new kind of request is not.
+/// Must be incremented whenever older peers would misread the wire format. They ignore new kinds of request.
 pub(crate) const PROTOCOL_VERSION: &str = "/ffp2p/8";
 
 pub(crate) const MAX_SWARM_NAME: usize = 64;

@@ -57,7 +57,7 @@ impl Loaded {
 
     /// Ends a branch of `chapter`. Returns the encoded change if tasks are branches, otherwise the
     /// checkpoint from which the shard continues; and the mean loss in millionths.
-    /// After [`is_last_use`], the shard must be dropped.
+    /// If [`is_last_use`] holds, the shard is left empty and must be dropped.
     pub(super) fn finish(
         &mut self,
         spec: &NetworkSpec,
@@ -92,7 +92,7 @@ impl Loaded {
     }
 }
 
-/// Whether a shard is not needed after the step that ends its branch.
+/// Whether the step that ends a branch is the last use of its loaded shard.
 pub(super) fn is_last_use(plan: &Plan) -> bool {
     plan.is_by_chapter() && plan.merged && !plan.refreshed
 }
