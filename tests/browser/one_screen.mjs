@@ -177,13 +177,18 @@ async function helping(browser, host) {
   }
   await page.getByRole('button', { name: /^(Join|Get the model): patients/ }).click();
   await shows(host, 'fetched', 'fetched the', 'a click joins the run');
+  // The run is short. Once it has ended, the button no longer changes from Leave to Close.
+  await shows(page, 'leave', 'Close', 'the run ends');
+  await shows(page, 'helping-words', 'this machine has the model', 'and the helper has its model');
   await suitsEverybody(page, 'start');
-  await click(page, 'Leave');
+  await click(page, 'Close');
   await page.locator('#helping').waitFor({ state: 'hidden' });
   await page.getByLabel('Help with any run').click();
   await page.locator('#helping').waitFor();
   await page.reload();
   await until(page, 'Help with any run stays on', () => document.getElementById('help-any').checked);
+  await click(page, 'Leave');
+  await until(page, 'until the machine leaves', () => document.getElementById('helping').hidden && !document.getElementById('help-any').checked);
 }
 
 await main(async () => {
