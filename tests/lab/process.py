@@ -5,7 +5,6 @@ The rule: an event has the time at which it was told, by one clock for all machi
 
 import json
 import os
-import signal
 import sys
 import threading
 import time
@@ -52,6 +51,7 @@ class Process:
 
     def stop(self):
         if self.process.poll() is None:
-            self.process.send_signal(signal.SIGINT)
+            # Not SIGINT, which a lab in the background ignores, and its nodes with it.
+            self.process.terminate()
             self.process.wait()
         self.reader.join()
