@@ -3,7 +3,7 @@
 Each case trains one spec twice: alone, by `ffp2p train` on a machine of its own under the first machine's quota,
 and together, by `ffp2p join` on every machine. Both run at the same time, because a shared host is not as fast in
 one minute as in the next: while one trains alone, the others train together, three times; the middle of those
-runs counts. Audits are on. Times run from the first step to the first `done`. Prints a table and writes
+runs counts. Audits are on, unless the case says otherwise. Times run from the first step to the first `done`. Prints a table and writes
 it as CSV and SVG. The variables MNIST and PHOTOS name the folders of those cases.
 
     sudo python3 tests/lab/lab.py target/release/ffp2p --out target/lab          # all cases
@@ -56,6 +56,7 @@ class Case:
     quota: float = 0.3
     wire: str = "u8"
     more: tuple = ("--delta=f32",)
+    audit: int = 5
 
     def spec(self):
         """The flags; the model does not depend on the placement."""
@@ -76,7 +77,7 @@ class Case:
             speeds = ",".join(f"{gflops * speed:.4f}" for speed in self.speeds)
             link = f"{self.link.mbit}/{self.link.delay_ms}/{self.link.loss_per_mille / 10}"
             flags = [f"--nodes={len(self.speeds)}", f"--gflops={speeds}", f"--link={link}", f"--placement={self.placement}"]
-            words = [program, "sim", "--json", *flags, *more, *self.spec()]
+            words = [program, "sim", "--json", *flags, f"--audit={self.audit}", *more, *self.spec()]
             told = subprocess.run(words, capture_output=True, text=True, check=True)
             return json.loads(told.stdout.splitlines()[-1])
 
@@ -139,6 +140,7 @@ CASES = [
     Case("4 machines, the paper", EQUAL, "all-layers", PAPER, 2, more=("--recipe=paper",)),
     Case("4 machines, 100 epochs", EQUAL, "all-layers", replace(PAPER, steps=600, epochs=100), 2, more=("--recipe=paper",)),
     Case("4 machines, tuning", EQUAL, "all-layers", PHOTOS, 1, more=("--tune",)),
+    Case("4 machines, --tune without audits", EQUAL, "all-layers", PHOTOS, 1, more=("--tune",), audit=0),
     *(Case(f"4 machines, {kind} negatives", EQUAL, "all-layers", BRIEF, 1, more=(f"--negatives={kind}",))
       for kind in ("random", "fixed", "adaptive")),
     Case("8 machines, 4 branches, LAN", (1,) * 8, "all-layers", MANY, 1, quota=0.18, more=BRANCHES),
@@ -178,7 +180,7 @@ class Alone:
 def join(case, program, folder):
     """The command of a node, which finds others by multicast only."""
     flags = ["--json", "--threads=1", "--store=none", f"--placement={case.placement}", f"--rendezvous={folder}"]
-    return [program, "join", *flags, *case.spec()]
+    return [program, "join", *flags, f"--audit={case.audit}", *case.spec()]
 
 
 def took(nodes):
