@@ -19,7 +19,7 @@ pub(crate) enum Background {
 /// The work beside training.
 #[derive(Debug, Default)]
 pub(crate) struct Scorer {
-    /// Each job, and the time that it still takes alone, microseconds. The last one is done first.
+    /// Each job, and the time that it still takes alone, microseconds. The last one had the latest slice.
     jobs: Vec<(Background, u64)>,
     /// Whether other epochs wait for it.
     hurries: bool,
@@ -39,9 +39,12 @@ impl Scorer {
         self.hurries = true;
     }
 
-    /// Scores for a slice; returns the time until the next one, microseconds, and `None` once all
-    /// is scored.
+    /// Gives the next job a slice; returns the time until the next one, microseconds, or `None` if a job
+    /// is done.
     pub(crate) fn slice(&mut self, trains: bool) -> Option<u64> {
+        if self.jobs.last()?.1 > 0 {
+            self.jobs.rotate_left(1);
+        }
         let (_, left) = self.jobs.last_mut()?;
         let slice = (*left).min(SLICE_US);
         *left -= slice;
@@ -75,5 +78,22 @@ mod tests {
         assert_eq!((scoring.slice(false), scoring.take_delay()), (Some(SLICE_US), 0));
         assert_eq!(scoring.slice(false), None);
         assert!(scoring.take().0.is_some() && scoring.take().0.is_none());
+    }
+
+    #[test]
+    fn jobs_share_the_time_equally() {
+        for order in [[2, 50], [50, 2]] {
+            let mut scoring = Scorer::default();
+            for slices in order {
+                scoring.begin(Background::Score(Box::new(Output::HurryScore)), slices * SLICE_US);
+            }
+            let mut until_done = || {
+                let slices = std::iter::from_fn(|| scoring.slice(false)).count();
+                (slices, scoring.take().1)
+            };
+            let (first, second) = (until_done(), until_done());
+            assert!(matches!(first, (3 | 4, true)), "{first:?}");
+            assert_eq!(second, (52 - first.0, false));
+        }
     }
 }

@@ -172,8 +172,8 @@ impl Trainer {
         self.scoring.hurry();
     }
 
-    /// Continues scoring for a slice of time; returns the time until the next one, microseconds, and `None`
-    /// once all is scored.
+    /// Continues scoring for a slice of time; returns the time until the next one, microseconds, or `None`
+    /// if a job is done.
     pub(crate) fn score_on(&mut self) -> Option<u64> {
         self.scoring.slice(!self.jobs.is_empty())
     }
