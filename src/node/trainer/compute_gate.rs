@@ -43,19 +43,24 @@ struct Turns {
     idle: Option<Instant>,
     /// Scoring's time budget in seconds; negative when overdrawn.
     credit: f64,
-    /// The scorers that have asked for a turn and are not finished: for scores, and for audits.
-    active: [u32; 2],
+    /// The scores that have asked for a turn and are not finished.
+    scores: u32,
+    /// The same for audits.
+    audits: u32,
     /// Seconds by which scores have had more time than audits, while both were active.
     lead: f64,
     account: Account,
 }
 
-/// The index of a scorer's activity in [`Turns::active`].
-fn kind(activity: Activity) -> usize {
-    usize::from(activity == Activity::Checking)
-}
-
 impl Turns {
+    fn active(&mut self, activity: Activity) -> &mut u32 {
+        if activity == Activity::Checking { &mut self.audits } else { &mut self.scores }
+    }
+
+    fn are_both_active(&self) -> bool {
+        self.scores > 0 && self.audits > 0
+    }
+
     fn trained(&mut self, seconds: f64) {
         let parts = if self.is_urgent { 1.0 } else { TRAINING_PARTS };
         self.idled(seconds / parts);
@@ -67,13 +72,13 @@ impl Turns {
 
     fn scored(&mut self, activity: Activity, seconds: f64) {
         self.credit -= seconds;
-        let own = [seconds, -seconds][kind(activity)];
-        self.lead = if self.active.contains(&0) { 0.0 } else { self.lead + own };
+        let own = if activity == Activity::Checking { -seconds } else { seconds };
+        self.lead = if self.are_both_active() { self.lead + own } else { 0.0 };
     }
 
     /// Scores and audits get equal time, not equal turns: an audit's turns are far longer.
     fn is_next(&self, activity: Activity) -> bool {
-        self.active.contains(&0) || kind(activity) == usize::from(self.lead > 0.0)
+        !self.are_both_active() || (activity == Activity::Checking) == (self.lead > 0.0)
     }
 
     /// Seconds until scoring may run, after `idled` seconds of idleness. It may run at zero or below.
@@ -203,7 +208,7 @@ impl ComputeGate {
     /// Waits for a turn of scoring.
     fn begin_turn(&self, activity: Activity, is_first: bool) {
         let mut turns = self.turns();
-        turns.active[kind(activity)] += u32::from(is_first);
+        *turns.active(activity) += u32::from(is_first);
         loop {
             turns.is_waiting = true;
             let wait = turns.wait_now();
@@ -224,7 +229,7 @@ impl ComputeGate {
 
     fn end_turn(&self, activity: Activity, is_last: bool) {
         let mut turns = self.turns();
-        turns.active[kind(activity)] -= u32::from(is_last);
+        *turns.active(activity) -= u32::from(is_last);
         if let Some(begun) = turns.scoring_since.take() {
             turns.scored(activity, begun.elapsed().as_secs_f64());
             turns.account.switch(Activity::Waiting, Instant::now());

@@ -75,14 +75,14 @@ fn scoring_gets_a_small_part_unless_others_wait_for_it() {
 
 #[test]
 fn long_turns_of_an_audit_do_not_starve_a_score() {
-    let (mut turns, mut spent) = (Turns { active: [1, 1], ..Turns::default() }, [0.0; 2]);
+    let (mut turns, mut spent) = (Turns { scores: 1, audits: 1, ..Turns::default() }, [0.0; 2]);
     let both = [(Activity::Checking, 0.25), (Activity::Scoring, 0.001)];
     while spent[1] < 10.0 {
         let (activity, seconds) = both.into_iter().find(|it| turns.is_next(it.0)).unwrap();
         turns.scored(activity, seconds);
-        spent[kind(activity)] += seconds;
+        spent[usize::from(activity == Activity::Checking)] += seconds;
     }
     assert!(spent[0] > 9.7 && spent[0] < 10.3, "{spent:?}");
-    turns.active[0] = 0;
+    turns.scores = 0;
     assert!(turns.is_next(Activity::Checking), "alone, it has every turn");
 }
