@@ -275,3 +275,34 @@ fn nodes_refuse_a_checkpoint_that_no_peer_can_fetch() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     assert!(runtime.block_on(start).unwrap_err().to_string().contains("--shards"));
 }
+
+#[test]
+fn a_deleted_photo_leaves_the_cache_when_its_undo_expires() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_backbone(&folder.join("net.safetensors"));
+    write_photos(folder);
+    let ask = |args: &[&str]| {
+        let mut command = on(folder, "first", args);
+        command.env("XDG_DATA_HOME", folder);
+        let (code, _, err) = said(command);
+        assert_eq!(code, 0, "{args:?}: {err}");
+    };
+    // The cache overwrites a photo's record with zeros.
+    let erased = || {
+        let sets = fs::read_dir(folder.join("first/ffp2p/data")).unwrap();
+        let files = sets.filter_map(|set| fs::read(set.unwrap().path().join("content")).ok());
+        files.map(|it| it.split(|byte| *byte != 0).filter(|run| run.len() >= 960).count()).sum()
+    };
+    ask(&["projects", "add", "pets", "pets"]);
+    ask(&["train", "--data=folder:pets", "--features=net.safetensors", "--epochs=1"]);
+    ask(&["projects", "rm", "pets", "--photo=0.png"]);
+    let before: usize = erased();
+
+    // A step is named by its time, so this one is from 1970.
+    let steps = folder.join("ffp2p/projects/pets/.undo");
+    let step = fs::read_dir(&steps).unwrap().next().unwrap().unwrap().path();
+    fs::rename(step, steps.join("1")).unwrap();
+    ask(&["projects", "rm", "pets", "--photo=1.png"]);
+    assert_eq!((before, erased(), steps.join("1").exists()), (0, 1, false));
+}
