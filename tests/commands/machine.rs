@@ -164,6 +164,7 @@ fn the_program_and_its_nodes_start_through_the_loader() {
     let mut loader = Command::new("/lib64/ld-linux-x86-64.so.2");
     loader.arg("--inhibit-cache").arg(plain.get_program()).args(plain.get_args());
     loader.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    loader.current_dir(home.path());
     let (code, out, complaint) = said(loader);
     assert!(code == 0 && out.contains("done in"), "{out}{complaint}");
 }
