@@ -66,7 +66,7 @@ fn write_backbone_with(path: &Path, others: &[&str]) {
 }
 
 /// Twelve noisy photos of 100 x 80 pixels in `pets/`: dark cats and light dogs.
-pub(crate) fn write_photos(folder: &Path) {
+fn write_photos(folder: &Path) {
     let mut stream = Key::new(2, Purpose::Data).stream();
     for number in 0..12 {
         let class = folder.join("pets").join(["cat", "dog"][number % 2]);
@@ -75,6 +75,14 @@ pub(crate) fn write_photos(folder: &Path) {
         fs::create_dir_all(&class).unwrap();
         fs::write(class.join(format!("{number}.png")), grey_png(100, &pixels)).unwrap();
     }
+}
+
+/// A new folder with `net.safetensors` and `pets/`.
+pub(crate) fn backbone_and_photos() -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    write_backbone(&folder.path().join("net.safetensors"));
+    write_photos(folder.path());
+    folder
 }
 
 /// A command on a machine with a cache of its own. All machines of one folder find each other.
@@ -103,10 +111,8 @@ fn size_of(path: &Path) -> u64 {
 
 #[test]
 fn peers_get_features_to_train_and_the_backbone_only_to_predict() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = backbone_and_photos();
     let folder = folder.path();
-    write_backbone(&folder.join("net.safetensors"));
-    write_photos(folder);
     let spec = [
         "--json",
         "--data=folder:pets",
@@ -278,10 +284,8 @@ fn nodes_refuse_a_checkpoint_that_no_peer_can_fetch() {
 
 #[test]
 fn a_deleted_photo_leaves_the_cache_when_its_undo_expires() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = backbone_and_photos();
     let folder = folder.path();
-    write_backbone(&folder.join("net.safetensors"));
-    write_photos(folder);
     let ask = |args: &[&str]| {
         let mut command = on(folder, "first", args);
         command.env("XDG_DATA_HOME", folder);

@@ -2,9 +2,7 @@
 
 use std::path::Path;
 
-use tempfile::TempDir;
-
-use super::features::{on, write_backbone, write_photos};
+use super::features::{backbone_and_photos, on};
 use crate::support::{Node, events, said};
 
 const SMALL: [&str; 7] = [
@@ -17,13 +15,6 @@ const SMALL: [&str; 7] = [
     "--epochs=1",
 ];
 
-fn prepared() -> TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    write_backbone(&folder.path().join("net.safetensors"));
-    write_photos(folder.path());
-    folder
-}
-
 fn trained(folder: &Path, flags: &[&str]) -> (Vec<serde_json::Value>, String) {
     let (code, out, err) = said(on(folder, "first", &[&["train", "--store=none"], flags].concat()));
     assert_eq!(code, 0, "{err}");
@@ -32,7 +23,7 @@ fn trained(folder: &Path, flags: &[&str]) -> (Vec<serde_json::Value>, String) {
 
 #[test]
 fn machines_that_own_stages_give_the_model_of_one_and_it_can_be_tuned_further() {
-    let folder = prepared();
+    let folder = backbone_and_photos();
     let folder = folder.path();
     let spec = [&SMALL[..], &["--placement=single-layer"]].concat();
     let (alone, err) = trained(folder, &[&spec[..], &["--out=alone.safetensors"]].concat());
@@ -64,7 +55,7 @@ fn machines_that_own_stages_give_the_model_of_one_and_it_can_be_tuned_further() 
 
 #[test]
 fn a_federated_machine_tunes_on_photos_that_it_does_not_serve() {
-    let folder = prepared();
+    let folder = backbone_and_photos();
     let own = ["join", "--no-mdns", "--placement=federated", "--epoch-steps=2", "--exit-when-done"];
     let (code, out, err) = said(on(folder.path(), "first", &[&own[..], &SMALL].concat()));
     assert!(code == 0 && out.contains(r#""done""#) && !out.contains("leave this"), "{out}{err}");
@@ -72,7 +63,7 @@ fn a_federated_machine_tunes_on_photos_that_it_does_not_serve() {
 
 #[test]
 fn what_cannot_be_tuned_is_refused_with_the_way_out() {
-    let folder = prepared();
+    let folder = backbone_and_photos();
     let rows: String =
         (0..40).map(|at| format!("{}.5,{}\n", at * 17 % 41, ["a", "b"][at % 2])).collect();
     std::fs::write(folder.path().join("rows.csv"), format!("x,kind\n{rows}")).unwrap();

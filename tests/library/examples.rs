@@ -5,7 +5,7 @@ use std::{fs, path::Path, process::Command};
 use ffp2p::model::Model;
 
 use crate::{
-    commands::features::{on, write_backbone, write_photos},
+    commands::features::{backbone_and_photos, on},
     support::{Node, events, grey_png, said},
 };
 
@@ -111,10 +111,8 @@ fn a_program_joins_a_run_and_another_exports_it() {
 
 #[test]
 fn a_program_tunes_with_another_machine() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = backbone_and_photos();
     let folder = folder.path();
-    write_backbone(&folder.join("net.safetensors"));
-    write_photos(folder);
     let mut tune = joining("tune", folder, "first");
     tune.args(["pets", "net.safetensors"]);
     // This node stays, so the two meet however soon either is done.
