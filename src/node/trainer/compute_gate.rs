@@ -119,8 +119,10 @@ impl ComputeGate {
         self.paused.store(paused, Ordering::Relaxed);
     }
 
-    pub(crate) fn is_paused(&self) -> bool {
-        self.paused.load(Ordering::Relaxed)
+    /// Whether the time is spare: the user does not need the machine, and no score or audit is under way.
+    pub(crate) fn may_benchmark(&self) -> bool {
+        let turns = self.turns();
+        !self.paused.load(Ordering::Relaxed) && turns.scores + turns.audits == 0
     }
 
     /// Must not be held while waiting for a turn.

@@ -47,6 +47,16 @@ fn scoring_proceeds_while_training_is_idle() {
     });
 }
 
+#[test]
+fn benchmarks_take_no_time_from_a_score_or_from_the_user() {
+    let gate = ComputeGate::new(Pool::new(1));
+    gate.leave();
+    score(&gate, 2, || assert!(!gate.may_benchmark()));
+    assert!(gate.may_benchmark());
+    gate.pause(true);
+    assert!(!gate.may_benchmark());
+}
+
 /// One-second scoring turns granted during `training` seconds of training.
 fn turns_next_to(training: u32, is_urgent: bool) -> u32 {
     let mut turns = Turns { is_urgent, ..Turns::default() };

@@ -93,7 +93,7 @@ impl<'a> Worker<'a> {
             let gate = self.gate;
             let (answer, speed) = match next {
                 Ok(command) => (gate.train(|| self.answer(command)), self.speed.report()),
-                Err(RecvTimeoutError::Timeout) if gate.is_paused() => (None, None),
+                Err(RecvTimeoutError::Timeout) if !gate.may_benchmark() => (None, None),
                 Err(RecvTimeoutError::Timeout) => (None, Some(gate.train(|| self.benchmark()))),
                 Err(RecvTimeoutError::Disconnected) => return,
             };
