@@ -200,7 +200,9 @@ def together(case, program, machines, folder, *flags):
     spent = {name: statistics.mean(it[name] for it in accounts) for name in accounts[0]}
     last = max(node.first("done")[0] for node in nodes) - min(node.first("done")[0] for node in nodes)
     score = [event for _, event in nodes[0].events if event["event"] == "eval"][-1]
-    print(f"{seconds:.1f} s, last node {last:.1f} s later, MiB", *(round(peak) for _, peak in used), spent, score, flush=True)
+    print(f"{seconds:.1f} s, last node {last:.1f} s later,", score, flush=True)
+    for account, (_, peak) in zip(accounts, used):
+        print(f"    {peak:.0f} MiB", account, flush=True)
     for node in nodes:
         node.stop()
     return {
@@ -245,6 +247,7 @@ def measure(case, program, once):
     speed_up = statistics.median(speed_ups)
     return {
         "case": case.name, "machines": len(case.speeds), "placement": case.placement, "link": case.link.name, "wire": case.wire,
+        "quota": case.quota,
         "alone_s": round(alone_s, 1), "together_s": round(found.pop("seconds"), 1), "runs": len(runs),
         "speed_up": round(speed_up, 2), "lowest": round(min(speed_ups), 2), "highest": round(max(speed_ups), 2),
         "gflops": round(told["gflops"], 1),
@@ -258,6 +261,7 @@ def main():
     parser.add_argument("program", type=Path)
     parser.add_argument("--only", default="", help="cases whose name contains this")
     parser.add_argument("--once", action="store_true", help="one run, against the pace of the machine alone meanwhile")
+    parser.add_argument("--quota", type=float, help="share of a core for each machine; 1 needs more cores than machines")
     parser.add_argument("--out", type=Path, help="folder for lab.csv and lab.svg")
     args = parser.parse_args()
     if os.geteuid() != 0:
@@ -267,7 +271,7 @@ def main():
         if args.only not in case.name:
             continue
         try:
-            line = measure(case, str(args.program.resolve()), args.once)
+            line = measure(replace(case, quota=args.quota or case.quota), str(args.program.resolve()), args.once)
         except RuntimeError as error:
             print(f"{case.name}: not measured: {error}", file=sys.stderr)
             continue
