@@ -10,7 +10,7 @@ use std::{
     time::Instant,
 };
 
-use ffp2p_files::{check_own_folder, open_private_file, output_file};
+use ffp2p_files::{LockedFile, check_own_folder, open_private_file, output_file};
 use serde_json::json;
 
 use super::DashboardError;
@@ -35,7 +35,7 @@ pub struct Logged {
     runs: Option<StateDir>,
     file: Option<File>,
     /// Keeps other processes from appending to a run's log.
-    _lock: Option<File>,
+    _lock: Option<LockedFile>,
     bytes_left: u64,
     /// The name of the run.
     name: Option<String>,
@@ -158,7 +158,7 @@ pub(super) fn is_transient(event: &Event) -> bool {
 
 struct OpenLog {
     file: File,
-    lock: File,
+    lock: LockedFile,
     len: u64,
     /// The time of its last event, in milliseconds.
     end: u64,
@@ -175,7 +175,7 @@ fn open_for_append(path: &Path) -> io::Result<OpenLog> {
     } else {
         file.try_clone()?
     };
-    lock.try_lock()?;
+    let lock = LockedFile::try_lock(lock)?;
     let len = file.metadata()?.len();
     let mut end = 0;
     file.seek(SeekFrom::Start(len.saturating_sub(TAIL_BYTES)))?;

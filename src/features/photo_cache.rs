@@ -5,12 +5,11 @@
 //! Rule: each record has a checksum. A damaged record, like any other cache error, only costs time.
 
 use std::{
-    fs::File,
     io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _},
     path::Path,
 };
 
-use ffp2p_files::{claim_private_folder, open_private_file};
+use ffp2p_files::{LockedFile, claim_private_folder, open_private_file};
 
 use crate::{
     data::{BackboneId, FileHash},
@@ -34,7 +33,7 @@ fn record_len(features: usize) -> usize {
 
 /// The open cache of one backbone. Other processes wait for it, and then find the features there.
 pub(super) struct PhotoCache {
-    file: File,
+    file: LockedFile,
     record_len: usize,
 }
 
@@ -52,8 +51,8 @@ impl PhotoCache {
     }
 
     fn open(path: &Path, features: usize) -> io::Result<Self> {
-        let (file, record_len) = (open_private_file(path)?, record_len(features));
-        file.lock()?;
+        let (file, record_len) =
+            (LockedFile::lock(open_private_file(path)?)?, record_len(features));
         let records = file.metadata()?.len() / record_len as u64;
         file.set_len(if records > MAX_RECORDS { 0 } else { records * record_len as u64 })?;
         Ok(Self { file, record_len })
@@ -61,7 +60,7 @@ impl PhotoCache {
 
     /// Visits the intact records.
     pub(super) fn read(&self, mut each: impl FnMut(&FileHash, &[u8])) {
-        let (mut file, mut record) = (BufReader::new(&self.file), vec![0; self.record_len]);
+        let (mut file, mut record) = (BufReader::new(&*self.file), vec![0; self.record_len]);
         if file.rewind().is_err() {
             return;
         }
@@ -87,8 +86,8 @@ impl PhotoCache {
 #[cfg(feature = "net")]
 pub(super) fn erase(keys: &std::collections::BTreeSet<FileHash>) {
     let erase = |path: &Path, len: usize| -> io::Result<()> {
-        let mut file = File::options().write(true).open(path)?;
-        let (mut records, mut record) = (BufReader::new(File::open(path)?), vec![0; len]);
+        let mut file = std::fs::File::options().write(true).open(path)?;
+        let (mut records, mut record) = (BufReader::new(std::fs::File::open(path)?), vec![0; len]);
         for at in (0..MAX_RECORDS).map(|record| record * len as u64) {
             records.read_exact(&mut record)?;
             if record.first_chunk().is_some_and(|key: &FileHash| keys.contains(key)) {

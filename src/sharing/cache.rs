@@ -9,7 +9,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ffp2p_files::{atomic_file::replace_private, claim_private_folder, open_private_file};
+use ffp2p_files::{
+    LockedFile, atomic_file::replace_private, claim_private_folder, open_private_file,
+};
 use ffp2p_proto::Hash;
 
 use super::error::SharingError;
@@ -108,8 +110,7 @@ impl Cache {
             claim_private_folder(folder).map_err(failed(folder))?;
         }
         let path = folder.join(PARTIAL);
-        let file = open_private_file(&path).map_err(failed(&path))?;
-        file.lock().map_err(failed(&path))?;
+        let file = open_private_file(&path).and_then(LockedFile::lock).map_err(failed(&path))?;
         if let Some(data) = self.open(id) {
             return Ok(Opened::Complete(data));
         }
@@ -196,8 +197,7 @@ pub(super) enum Opened {
 pub(super) struct Partial {
     id: String,
     folder: PathBuf,
-    /// Locked.
-    file: File,
+    file: LockedFile,
     manifest: Manifest,
     missing: Vec<(Hash, usize)>,
 }
@@ -207,7 +207,7 @@ impl Partial {
     fn of(
         id: &str,
         folder: PathBuf,
-        mut file: File,
+        mut file: LockedFile,
         manifest: Manifest,
     ) -> Result<Self, SharingError> {
         let path = folder.join(PARTIAL);
@@ -263,8 +263,6 @@ impl Partial {
             fs::remove_file(&from).map_err(failed(&from))?;
         } else {
             fs::rename(&from, &to).map_err(failed(&to))?;
-            // A set of photos keeps the file open.
-            self.file.unlock().map_err(failed(&to))?;
         }
         data.ok_or(SharingError::Malformed(self.id))
     }

@@ -130,7 +130,8 @@ fn existing(folder: &Path) -> &Path {
 }
 
 fn lacks_locks(folder: &Path) -> bool {
-    tempfile::tempfile_in(existing(folder)).is_ok_and(|file| file.try_lock().is_err())
+    tempfile::tempfile_in(existing(folder))
+        .is_ok_and(|file| crate::LockedFile::try_lock(file).is_err())
 }
 
 #[cfg(target_os = "linux")]

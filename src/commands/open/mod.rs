@@ -12,7 +12,7 @@ use std::{
     sync::Arc,
 };
 
-use ffp2p_files::{atomic_file::replace_private, open_private_file};
+use ffp2p_files::{LockedFile, atomic_file::replace_private, open_private_file};
 
 use super::shared::{backbone::may_download, error::CommandError, signals::Signals};
 use crate::{
@@ -43,7 +43,7 @@ pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
     let path = projects.path().join(ADDRESS);
     let failed = |error| CommandError::Failed(format!("{}: {error}", shown_path(&path)));
     let lock = open_private_file(&projects.path().join(LOCK)).map_err(failed)?;
-    match lock.try_lock() {
+    let _lock = match LockedFile::try_lock(lock) {
         Err(TryLockError::WouldBlock) => {
             let address = fs::read_to_string(&path).map_err(failed)?;
             line(&format!("the page is open already, at {address}"));
@@ -51,8 +51,8 @@ pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
             return Ok(());
         }
         // Some network file systems have no locks.
-        Ok(()) | Err(TryLockError::Error(_)) => {}
-    }
+        locked => locked.ok(),
+    };
     let listener = dashboard::listen(args.dashboard.as_deref())?;
     let at = listener.local_addr().map_err(failed)?;
     let access = Access::new(at, projects.path())?;

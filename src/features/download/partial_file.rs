@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use ffp2p_files::{atomic_file::folder_of, create_private_folder, open_private_file};
+use ffp2p_files::{LockedFile, atomic_file::folder_of, create_private_folder, open_private_file};
 
 const POLL: Duration = Duration::from_millis(200);
 
@@ -21,6 +21,7 @@ pub(super) struct PartialFile {
     /// `None` for a temporary file.
     path: Option<PathBuf>,
     len: u64,
+    _lock: Option<LockedFile>,
 }
 
 /// The place of the bytes that will become `target`.
@@ -42,10 +43,10 @@ impl PartialFile {
         while idle < MAX_IDLE_POLLS {
             // Opened anew each time, because the other process removes the file at its end.
             let Ok(file) = open_private_file(&path) else { break };
-            let locked = file.try_lock();
+            let locked = LockedFile::try_lock(file.try_clone()?);
             let len = file.metadata()?.len();
             match locked {
-                Ok(()) => return Ok(Self { file, path: Some(path), len }),
+                Ok(lock) => return Ok(Self { file, path: Some(path), len, _lock: Some(lock) }),
                 Err(TryLockError::WouldBlock) => waiting.take().into_iter().for_each(|it| it()),
                 // Some network file systems have no locks.
                 Err(TryLockError::Error(_)) => break,
@@ -53,7 +54,7 @@ impl PartialFile {
             (longest, idle) = if len > longest { (len, 0) } else { (longest, idle + 1) };
             sleep(POLL);
         }
-        Ok(Self { file: tempfile::tempfile_in(folder)?, path: None, len: 0 })
+        Ok(Self { file: tempfile::tempfile_in(folder)?, path: None, len: 0, _lock: None })
     }
 
     pub(super) fn len(&self) -> u64 {
