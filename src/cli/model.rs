@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::NetworkArgs;
-use crate::model::FileKind;
+use crate::{config::choice, data::DateOrder, model::FileKind};
 
 /// `ffp2p predict`
 #[derive(Args, Clone, Debug)]
@@ -22,6 +22,9 @@ pub struct PredictArgs {
     /// Show the K likeliest classes
     #[arg(long, value_name = "K", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) top: u16,
+    /// How to read dates such as 03/04/2024, where neither their column nor the training decides
+    #[arg(long, value_name = "NAME", value_parser = choice::<DateOrder>())]
+    pub(crate) date_order: Option<DateOrder>,
     /// Print one JSON object per image or row
     #[arg(long)]
     pub(crate) json: bool,
@@ -91,6 +94,9 @@ pub struct EvalArgs {
     /// [default: 0.1]
     #[arg(long, value_name = "P", allow_negative_numbers = true)]
     pub(crate) test_share: Option<f64>,
+    /// How to read dates such as 03/04/2024, where neither their column nor the training decides
+    #[arg(long, value_name = "NAME", value_parser = choice::<DateOrder>())]
+    pub(crate) date_order: Option<DateOrder>,
     /// Write the confusion matrix to this file, as a table (.csv) or a picture (.svg)
     #[arg(long, value_name = "FILE")]
     pub(crate) confusion: Option<PathBuf>,

@@ -181,8 +181,8 @@ impl SettingArg for Arg {
 }
 
 /// Parses an enum by its serde names, and lists them in help, errors and completions.
-fn choice<T: DeserializeOwned + Clone + Send + Sync + 'static>() -> impl TypedValueParser<Value = T>
-{
+pub(crate) fn choice<T: DeserializeOwned + Clone + Send + Sync + 'static>()
+-> impl TypedValueParser<Value = T> {
     let parse = |name: String| T::deserialize(StrDeserializer::<UnknownName>::new(&name));
     // Serde reveals the names only in the error for an unknown one.
     let names = parse(String::new()).err().unwrap_or_default().expected;

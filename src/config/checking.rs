@@ -21,6 +21,11 @@ impl Given {
         Ok(self.data.as_deref().unwrap_or(DEFAULT_DATA).parse()?)
     }
 
+    /// The hints of a run without an initial model.
+    pub(super) fn hints(&self) -> Hints {
+        self.settings.over_hints(Hints::default())
+    }
+
     pub(crate) fn check_with(
         &self,
         fallback: Fallback,
@@ -48,7 +53,9 @@ impl Given {
         let file = std::fs::read(path).map_err(unreadable)?;
         let model = Model::read(path, &file)?;
         self.check_inherited(&model.spec)?;
-        let data = sharing::read_for(&model.spec, source, self.reading.clone(), watch)?;
+        let hints = self.settings.over_hints(model.spec.hints());
+        let data =
+            sharing::read_with_hints(&model.spec, source, self.reading.clone(), &hints, watch)?;
         let mut inherited = shape_of(&model.spec);
         let layers = &model.spec.network.layers;
         if layers.is_convolutional()
@@ -93,7 +100,7 @@ impl Given {
         if let Some(side) = self.reading.image_size.filter(|it| !sides.contains(it)) {
             return Err(FeaturesError::TuningSide { side }.into());
         }
-        let images = sharing::read_previews(source, &self.reading, &Hints::default(), watch)?;
+        let images = sharing::read_previews(source, &self.reading, &self.hints(), watch)?;
         let file = features::weights_file(&weights)?;
         let side = self.reading.image_size.unwrap_or_else(|| tuning_side(&self.settings, &images));
         let is_squeezed = features::squeezes(&self.settings, &images);
@@ -115,7 +122,11 @@ impl Given {
         (plain.balance, plain.crop) = (self.settings.balance, self.settings.crop);
         let reading = Reading { test_share: self.reading.test_share, ..Reading::default() };
         // The same hints as before find the same entry in the cache.
-        let hints = if self.init.is_some() { tuned.hints() } else { Hints::default() };
+        let hints = if self.init.is_some() {
+            self.settings.over_hints(tuned.hints())
+        } else {
+            self.hints()
+        };
         let images = sharing::read_previews(&source, &reading, &hints, watch)?;
         let asked = self.settings.features.as_ref().unwrap_or(&Features::Resnet18);
         let backbone = features::backbone_for(asked, &plain, &images, Fallback::Allowed)?;
@@ -141,7 +152,7 @@ impl Given {
         let settings = &self.settings;
         let mut read = |is_detailed| {
             let ignored = settings.ignore.clone().unwrap_or_default();
-            let hints = Hints { ignored, is_detailed, ..Hints::default() };
+            let hints = Hints { ignored, is_detailed, ..self.hints() };
             sharing::read(source, &self.reading, &hints, watch)
         };
         // Federated machines publish the scales of their inputs, and quantiles are the cells of single rows.

@@ -28,6 +28,8 @@ use crate::{
     text::shown_path,
 };
 #[cfg(feature = "cli")]
+pub(crate) use args::choice;
+#[cfg(feature = "cli")]
 pub use args::{SpecArgs, SpecFlags};
 
 /// Why the flags and the spec file give no spec.

@@ -45,7 +45,7 @@ impl Table {
     fn ask(&self, model: &Model, rows: &str) -> Questions {
         let file = self.0.path().join("new.csv");
         fs::write(&file, rows).unwrap();
-        Questions::read(&file, &model.spec.form.table).unwrap()
+        Questions::read(&file, &model.spec.form.table, &model.spec.hints()).unwrap()
     }
 }
 

@@ -6,7 +6,7 @@ use std::{cmp::Reverse, fs, path::Path};
 
 use super::{Given, run_inputs::with_local_start_model};
 use crate::{
-    data::{Hints, PRIVATE, Source, kind_of},
+    data::{PRIVATE, Source, kind_of},
     events::{
         EventSink,
         notes::{file_progress, note},
@@ -49,7 +49,6 @@ pub(crate) fn begun_under_other_rules(
     store: Option<&Path>,
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
-    let (typed, mut kept) = (flags(given), origins(store));
     let may_get_features = given.init.is_none()
         && given.settings.features.is_none()
         && causes_in_settings(&given.settings, &given.reading).is_empty();
@@ -59,20 +58,40 @@ pub(crate) fn begun_under_other_rules(
         spec.check_learns().is_err()
             || spec.form.backbone().is_some() && given.settings.check_for_features().is_err()
     };
-    kept.sort_by_key(|run| Reverse(run.opened));
-    let is_complete = |spec: &Spec| kept.iter().any(|it| it.spec == *spec && it.is_complete());
-    let specs = kept.iter().filter(|run| run.flags.as_ref() == Some(&typed)).map(|run| &run.spec);
-    let spec = specs
-        .filter(|spec| may_get_features && has_pixels(spec) || is_refused(spec))
-        .find(|spec| !is_complete(spec))?;
+    let mut specs = unfinished_with_flags(given, store).into_iter();
+    let spec = &specs.find(|spec| may_get_features && has_pixels(spec) || is_refused(spec))?;
     let source = given.data.as_ref().map_or(Some(Source::DIGITS), |data| data.parse().ok())?;
     let watch = &mut file_progress(sink);
-    // Small pictures take this path at every resume, so they are read as a fresh run reads them, from the same cache.
-    let data = match is_refused(spec) {
-        true => sharing::read_for(spec, &source, given.reading.clone(), watch).ok()?,
-        false => sharing::read(&source, &given.reading, &Hints::default(), watch).ok()?,
+    // Small pictures take this path at every resume, so they are first read as a fresh run reads them, from the same cache.
+    let as_fresh =
+        (!is_refused(spec)).then(|| sharing::read(&source, &given.reading, &given.hints(), watch));
+    let data = match as_fresh {
+        Some(Ok(data)) if data.has_id(&spec.data) => data,
+        _ => sharing::read_for(spec, &source, given.reading.clone(), watch).ok()?,
     };
     with_local_start_model(Run::of(spec.clone(), data).ok()?, given.init.as_deref()).ok()
+}
+
+/// The unfinished run that these very flags began, on files that are refused today.
+pub(crate) fn begun_on_refused_files(
+    given: &Given,
+    store: Option<&Path>,
+    sink: &mut dyn EventSink,
+) -> Option<Run> {
+    let source = given.source().ok()?;
+    let spec = unfinished_with_flags(given, store).into_iter().next()?;
+    let data = sharing::read_for(&spec, &source, given.reading.clone(), &mut file_progress(sink));
+    with_local_start_model(Run::of(spec, data.ok()?).ok()?, given.init.as_deref()).ok()
+}
+
+/// The unfinished runs that these very flags began, the latest first.
+fn unfinished_with_flags(given: &Given, store: Option<&Path>) -> Vec<Spec> {
+    let typed = flags(given);
+    let mut kept = origins(store);
+    kept.sort_by_key(|run| Reverse(run.opened));
+    let is_complete = |spec: &Spec| kept.iter().any(|run| run.spec == *spec && run.is_complete());
+    let runs = kept.iter().filter(|run| run.flags.as_ref() == Some(&typed));
+    runs.map(|run| &run.spec).filter(|spec| !is_complete(spec)).cloned().collect()
 }
 
 /// For a node of `up`: the run that `up` chose. The node's store may be new, so the adjacent stores are searched.

@@ -242,8 +242,9 @@ impl Model {
         ];
         let is_partial = self.step < self.spec.network.steps;
         let step = is_partial.then(|| ("ffp2p.step", self.step.to_string()));
-        let table =
-            json!(Column::fields(&form.table).map(|(it, _)| it).collect::<Vec<_>>()).to_string();
+        let fields = Column::fields(&form.table)
+            .map(|(input, _)| Column { name: input.name.trim_end().to_owned(), ..input.clone() });
+        let table = json!(fields.collect::<Vec<_>>()).to_string();
         let table = (!form.table.is_empty()).then_some(("ffp2p.table", table));
         let label = form.conventions.label().map(|name| ("ffp2p.label", name.to_owned()));
         let background = Some(self.spec.background()).filter(|it| *it != Background::Varied);

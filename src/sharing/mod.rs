@@ -21,5 +21,5 @@ pub(crate) use fetching::{Wanted, fetch};
 pub(crate) use model_file::fetch_model;
 #[cfg(feature = "net")]
 pub(crate) use read_cache::forget_sets;
-pub(crate) use read_cache::{read, read_for, read_photos, read_previews};
+pub(crate) use read_cache::{read, read_for, read_photos, read_previews, read_with_hints};
 pub(crate) use serving::{Demand, Serving, manifest};

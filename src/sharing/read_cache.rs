@@ -71,12 +71,23 @@ pub(crate) fn read_for(
     reading: Reading,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
+    read_with_hints(spec, source, reading, &spec.hints(), watch)
+}
+
+/// As [`read_for`], where flags have changed the run's own hints.
+pub(crate) fn read_with_hints(
+    spec: &Spec,
+    source: &Source,
+    reading: Reading,
+    hints: &Hints,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
     if let Some(pooled) =
         Pooled::find(source).filter(|it| spec.form.backbone() == Some(it.backbone()))
     {
         return pooled.read(&reading, watch);
     }
-    let (reading, hints) = (reading.or(spec.form.reading(source)), spec.hints());
+    let reading = reading.or(spec.form.reading(source));
     let by = |rules, watch: &mut Watch<'_>| {
         let hints = Hints { rules, ..hints.clone() };
         match spec.form.conventions.has_photos() {
@@ -128,11 +139,8 @@ fn earlier_rules(spec: &Spec, source: &Source, found: Option<&Data>) -> Vec<Rule
     let has_changed =
         if is_table { may_be_split } else { found.is_none_or(Data::has_newer_layout) };
     let may_be_legacy = may_be_split && spec.form.conventions.may_be_legacy();
-    has_changed
-        .then_some(Rules::V02)
-        .into_iter()
-        .chain(may_be_legacy.then_some(Rules::V01))
-        .collect()
+    let rules = [(Rules::V03, has_changed), (Rules::V02, has_changed), (Rules::V01, may_be_legacy)];
+    rules.into_iter().filter_map(|(rules, may_differ)| may_differ.then_some(rules)).collect()
 }
 
 /// What the run takes as samples: the set as it was read, its features, or its photos.

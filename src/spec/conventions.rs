@@ -2,7 +2,7 @@
 //!
 //! Rule: a spec without such records keeps its bytes and its meaning.
 
-use super::{canonical::Spec, choices::Placement};
+use super::{canonical::Spec, choices::Placement, settings::builder::SpecBuilder};
 use crate::data::{Background, Conventions, Data, Hints, kind_of};
 
 /// Training images of MNIST and of its replacements, which are all on black.
@@ -47,5 +47,13 @@ impl Spec {
             bits: Some(self.form.conventions.bits.unwrap_or(16)),
             ..Hints::default()
         }
+        .with_details(self.form.conventions.details())
+    }
+}
+
+impl SpecBuilder {
+    /// `hints`, with what these settings say about reading files.
+    pub(crate) fn over_hints(&self, hints: Hints) -> Hints {
+        Hints { are_classes: self.classes.is_some(), date_order: self.date_order, ..hints }
     }
 }

@@ -11,7 +11,7 @@ use crate::{
         checks::{check_writable, load_model, thread_count},
         error::CommandError,
     },
-    data::{Data, Reading, Source},
+    data::{Data, Hints, Reading, Source},
     events::{
         notes::{file_progress, progress_notes},
         reports::Report,
@@ -39,7 +39,14 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let network = &model.spec.network;
     let own = Reading { test_share: args.test_share, ..Reading::TO_TEST };
     let mut sink = view::for_stdout(args.json);
-    let data = sharing::read_for(&model.spec, &source, own, &mut file_progress(&mut *sink))?;
+    let hints = Hints { date_order: args.date_order, ..model.spec.hints() };
+    let data = sharing::read_with_hints(
+        &model.spec,
+        &source,
+        own,
+        &hints,
+        &mut file_progress(&mut *sink),
+    )?;
     if let Some(found) =
         data.found().filter(|_| data.id() != model.spec.data && !data.remarks().is_empty())
     {

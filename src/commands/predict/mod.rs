@@ -12,7 +12,7 @@ use super::shared::{
 };
 use crate::{
     cli::PredictArgs,
-    data::Questions,
+    data::{Hints, Questions},
     model::{ImageReader, Model},
     pool::Pool,
     text::{shown_path, thousands},
@@ -66,10 +66,11 @@ fn check_out(out: &Path, files: &[PathBuf], is_table: bool) -> Result<(), String
 
 /// Classifies the rows of each table, and returns the CSV for `--out`.
 fn rows(model: &Model, args: &PredictArgs, pool: &Pool, answers: &mut Answers) -> Option<Vec<u8>> {
+    let hints = Hints { date_order: args.date_order, ..model.spec.hints() };
     let mut table = None;
     for file in &args.files {
         let name = shown_path(file);
-        let read = Questions::read(file, &model.spec.form.table);
+        let read = Questions::read(file, &model.spec.form.table, &hints);
         let Ok(questions) = read.inspect_err(|error| answers.fail(&name, &error.to_string()))
         else {
             continue;

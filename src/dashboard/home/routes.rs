@@ -143,7 +143,7 @@ fn predict_row(
     let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
     let file = folder.path().join("row.csv");
     fs::write(&file, table).map_err(failed)?;
-    let questions = Questions::read(&file, &model.spec.form.table)?;
+    let questions = Questions::read(&file, &model.spec.form.table, &model.spec.hints())?;
     let answers = model.probabilities(questions.samples(), &Inline);
     let first = answers
         .rows()

@@ -70,6 +70,12 @@ pub struct Details {
     /// A summary of the training photos' features, in Base64.
     #[serde(rename = "familiar", skip_serializing_if = "Option::is_none")]
     pub ood_detector: Option<String>,
+    /// The columns of dates whose training cells did not show whether the day comes first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unordered_dates: Vec<String>,
+    /// The columns whose training cells had a percent sign.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub percentages: Vec<String>,
 }
 
 static NO_DETAILS: Details = Details {
@@ -78,6 +84,8 @@ static NO_DETAILS: Details = Details {
     balanced: false,
     temperature: None,
     ood_detector: None,
+    unordered_dates: Vec::new(),
+    percentages: Vec::new(),
 };
 
 /// Conventions as one JSON object.

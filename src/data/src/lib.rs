@@ -5,6 +5,7 @@
 //! Rule: every length or count from a file or a peer is checked against a limit before memory is allocated.
 
 mod backbone_id;
+mod class_names;
 mod column;
 mod contents;
 mod conventions;
@@ -43,6 +44,7 @@ pub use set::{
 pub use shape::Shape;
 pub use source::{
     MOST_DIGITS, Source,
+    choices::DateOrder,
     reading::{Reading, Watch},
 };
 

@@ -16,6 +16,24 @@ pub fn folded(name: &str) -> String {
     name.nfkc().flat_map(char::to_lowercase).collect()
 }
 
+/// The words of a name, in lower case: `train` and `labels` of `trainLabels_2`.
+pub(crate) fn words(name: &str) -> Vec<String> {
+    let (mut spaced, mut is_after_small) = (String::new(), false);
+    for letter in name.chars() {
+        if is_after_small && letter.is_uppercase() {
+            spaced.push(' ');
+        }
+        spaced.push(if letter.is_alphabetic() { letter } else { ' ' });
+        is_after_small = letter.is_lowercase();
+    }
+    spaced.split_whitespace().map(folded).collect()
+}
+
+/// Whether a list of words, separated by spaces, has this one.
+pub(crate) fn has_word(list: &str, word: &str) -> bool {
+    list.split(' ').any(|it| it == word)
+}
+
 /// The index of a name. Without an exact match, case and Unicode form are ignored.
 pub fn position(names: &[String], name: &str) -> Option<usize> {
     let exact = names.iter().position(|it| it == name);

@@ -10,7 +10,10 @@ use ffp2p_net::Config;
 use super::{discovery::discover_runs, network::runtime::runtime};
 use crate::{
     cache::keep_model,
-    config::{Given, SpecArgsError, upgrades::begun_under_other_rules},
+    config::{
+        Given, SpecArgsError,
+        upgrades::{begun_on_refused_files, begun_under_other_rules},
+    },
     data::BackboneId,
     description::{aim, run_info},
     events::{
@@ -68,7 +71,12 @@ pub(crate) fn check_or_resume(
     if let Some(run) = begun_under_other_rules(given, store, sink) {
         return Ok(run);
     }
-    check_with_best_weights(given, supply, sink)
+    match check_with_best_weights(given, supply, sink) {
+        Err(error @ JoinError::Spec(SpecArgsError::Data(_))) => {
+            begun_on_refused_files(given, store, sink).ok_or(error)
+        }
+        checked => checked,
+    }
 }
 
 /// Falls back to the weights of version 0.2.0 only after the default ones could not be had.

@@ -29,6 +29,9 @@ macro_rules! settings_table {
                 /// Separate their names with commas, or repeat the flag.
                 ignore(COLUMNS): Vec<String>, rule: "none";
 
+                /// How to read dates such as `03/04/2024`, where no cell of their column decides.
+                date_order(NAME): spec::DateOrder, rule: "the month first with slashes, else the day";
+
                 /// Use the central square of each photo; `false` squeezes the whole photo into the square.
                 /// `false` needs features or `--tune`.
                 crop(BOOL): bool, rule: "true, unless most photos are twice as long as wide", inherited: true;

@@ -3,6 +3,10 @@
 //! Rule: the name of such a column says how to read it, as in `sold (month, day first)`, because a single row
 //! cannot show whether 03/04 is in March.
 
+use std::cmp::Ordering;
+
+use crate::source::choices::DateOrder;
+
 const MONTHS: &str =
     "january february march april may june july august september october november december";
 
@@ -23,19 +27,60 @@ pub(crate) struct DatePart {
     is_day_first: bool,
 }
 
+/// What the cells of a column say about the order of day and month.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OrderEvidence<'a> {
+    /// More cells are dates in this order than in the other.
+    Proven(DateOrder),
+    /// This cell is another date in each order, and no cell decides.
+    Ambiguous(&'a str),
+    /// The order makes no difference, as in `2024-05-17`.
+    Irrelevant,
+}
+
+impl<'a> OrderEvidence<'a> {
+    pub(crate) fn of(cells: impl Iterator<Item = &'a str>) -> Self {
+        let mut only_day_first = 0_usize;
+        let mut only_month_first = 0_usize;
+        let mut ambiguous = None;
+        for cell in cells {
+            match (parse(cell, true), parse(cell, false)) {
+                (Some(_), None) => only_day_first += 1,
+                (None, Some(_)) => only_month_first += 1,
+                (one, other) if one != other => ambiguous = ambiguous.or(Some(cell)),
+                _ => {}
+            }
+        }
+        match only_day_first.cmp(&only_month_first) {
+            Ordering::Greater => Self::Proven(DateOrder::DayFirst),
+            Ordering::Less => Self::Proven(DateOrder::MonthFirst),
+            Ordering::Equal => ambiguous.map_or(Self::Irrelevant, Self::Ambiguous),
+        }
+    }
+}
+
 impl DatePart {
-    /// The parts of a column, if nearly all of its cells are dates or times.
-    pub(crate) fn all_of<'a>(cells: impl Iterator<Item = &'a str> + Clone) -> Option<Vec<Self>> {
-        let read = |order| cells.clone().filter(|it| parse(it, order).is_some()).count();
-        let (all, day_first, month_first) = (cells.clone().count(), read(true), read(false));
-        let is_ambiguous = || cells.clone().any(|it| parse(it, true) != parse(it, false));
-        // Only the United States put the month first, and they write slashes.
-        let is_day_first = day_first > month_first
-            || day_first == month_first
-                && is_ambiguous()
-                && !cells.clone().any(|it| it.contains('/'));
-        (all > 0 && day_first.max(month_first) * 10 >= all * 9)
+    /// The parts of a column, if nearly all of its cells are dates or times. `named` is the user's order.
+    pub(crate) fn all_of(cells: &[&str], named: Option<DateOrder>) -> Option<Vec<Self>> {
+        let is_day_first = match (OrderEvidence::of(cells.iter().copied()), named) {
+            (OrderEvidence::Proven(order), _) | (OrderEvidence::Ambiguous(_), Some(order)) => {
+                order == DateOrder::DayFirst
+            }
+            // Only the United States put the month first, and they write slashes.
+            (OrderEvidence::Ambiguous(_), None) => !cells.iter().any(|cell| cell.contains('/')),
+            (OrderEvidence::Irrelevant, _) => false,
+        };
+        let dates = cells.iter().filter(|cell| parse(cell, is_day_first).is_some()).count();
+        (!cells.is_empty() && dates * 10 >= cells.len() * 9)
             .then(|| (0..PARTS.len()).map(|part| Self { part, is_day_first }).collect())
+    }
+
+    pub(crate) fn order(self) -> DateOrder {
+        if self.is_day_first { DateOrder::DayFirst } else { DateOrder::MonthFirst }
+    }
+
+    pub(crate) fn in_order(self, order: DateOrder) -> Self {
+        Self { is_day_first: order == DateOrder::DayFirst, ..self }
     }
 
     /// The name of this part of a column.
@@ -168,8 +213,7 @@ mod tests {
 
     #[test]
     fn the_column_decides_whether_the_day_comes_first_and_its_name_remembers() {
-        let month =
-            |cells: &[&str]| DatePart::all_of(cells.iter().copied()).map(|it| it[1].name("a (b)"));
+        let month = |cells: &[&str]| DatePart::all_of(cells, None).map(|it| it[1].name("a (b)"));
         assert_eq!(month(&["03/04/2024", "25/04/2024"]).unwrap(), "a (b) (month, day first)");
         assert_eq!(month(&["03/04/2024", "04/25/2024"]).unwrap(), "a (b) (month)");
         assert_eq!(month(&["03.04.2024"]).unwrap(), "a (b) (month, day first)");

@@ -132,12 +132,19 @@ impl Column {
         Self::are_ramps(column).then(|| DatePart::named(&column[0].name))?
     }
 
+    /// The name for the inputs of a column of numbers. One such as `Age (year)` gets a final space, which no header
+    /// has, so that it is not taken for a part of a date.
+    pub(crate) fn name_for_numbers(column: &str) -> String {
+        let suffix = if DatePart::named(column).is_some() { " " } else { "" };
+        format!("{column}{suffix}")
+    }
+
     /// The name of the table's column that the first of these inputs comes from.
     #[doc(hidden)]
     pub fn source(inputs: &[Self]) -> &str {
         let first = Self::grouped(inputs).next().unwrap_or_default();
         let name = first.first().map_or("", |it| &it.name);
-        Self::date_part(first).map_or(name, |(column, _)| column)
+        Self::date_part(first).map_or(name.trim_end(), |(column, _)| column)
     }
 
     /// As [`Column::grouped`], with the parts of a date together.

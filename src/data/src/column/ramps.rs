@@ -2,6 +2,8 @@
 //!
 //! A ramp is an ordinary input whose bytes go from 0 to 255 between two neighbouring quantiles.
 
+use std::ops::RangeInclusive;
+
 use super::{CLIP, Column, MAX_MAGNITUDE, short};
 
 /// Rounds of limiting the weight of frequent values.
@@ -79,11 +81,18 @@ impl Column {
         bytes.resize(start + column.len(), 0);
     }
 
+    /// The numbers that the inputs of a numeric column tell apart.
+    pub(crate) fn training_range(column: &[Self]) -> RangeInclusive<f64> {
+        let low = column.first().map_or(0.0, |first| first.mean - CLIP * first.deviation);
+        let high = column.last().map_or(0.0, |last| last.mean + CLIP * last.deviation);
+        low..=high
+    }
+
     /// The range of a column's training values, in words, if `number` is far outside it.
     pub(crate) fn exceeded_range(column: &[Self], number: f64) -> Option<String> {
         let (first, last) =
             column.first().zip(column.last()).filter(|_| Self::are_ramps(column))?;
-        let (low, high) = (first.mean - CLIP * first.deviation, last.mean + CLIP * last.deviation);
+        let (low, high) = Self::training_range(column).into_inner();
         let margin = MARGIN * (high - low);
         let is_outside = number < low - margin || number > high + margin;
         is_outside

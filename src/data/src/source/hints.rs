@@ -1,5 +1,8 @@
 //! Facts from an existing model or run that guide the reading of files.
 
+use super::choices::DateOrder;
+use crate::conventions::Details;
+
 /// Resolves ambiguities in files as an earlier training did. Empty for a new run.
 #[derive(Clone, Debug, Default)]
 pub struct Hints {
@@ -16,6 +19,14 @@ pub struct Hints {
     /// Whether a table gets ramps, dates and its most frequent categories. Programs that name the width of their
     /// first layer rely on one input for each number.
     pub is_detailed: bool,
+    /// Whether the user has said that the labels are classes, however much they look like a quantity.
+    pub are_classes: bool,
+    /// The order of day and month that the user has named.
+    pub date_order: Option<DateOrder>,
+    /// The columns whose training cells did not show that order.
+    pub unordered_dates: Vec<String>,
+    /// The columns whose training cells had a percent sign.
+    pub percentages: Vec<String>,
 }
 
 /// How files become samples. Runs of earlier versions need their own rules to find their sets again.
@@ -25,13 +36,34 @@ pub enum Rules {
     V01,
     /// Those of version 0.2.0.
     V02,
+    /// Those of version 0.3.0.
+    V03,
     /// Those of this version.
     #[default]
     Current,
 }
 
 impl Hints {
+    /// These hints, with what a training has recorded of its files.
+    #[must_use]
+    pub fn with_details(self, details: &Details) -> Self {
+        Self {
+            unordered_dates: details.unordered_dates.clone(),
+            percentages: details.percentages.clone(),
+            ..self
+        }
+    }
+
     pub(crate) fn is_legacy(&self) -> bool {
         self.rules == Rules::V01
+    }
+
+    pub(crate) fn is_current(&self) -> bool {
+        self.rules == Rules::Current
+    }
+
+    /// Whether labels that look like a quantity are refused. A model's classes settle the question.
+    pub(crate) fn refuses_quantities(&self) -> bool {
+        self.is_current() && !self.are_classes && self.classes.is_empty()
     }
 }

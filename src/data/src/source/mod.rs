@@ -1,5 +1,6 @@
 //! Where a data set comes from, and the table of file formats.
 
+pub(crate) mod choices;
 pub(crate) mod hints;
 mod parse;
 pub(crate) mod reading;

@@ -7,14 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{number::Numeral, sheet::Sheet, vocabulary::is_missing};
 use crate::{
+    class_names::{MANY_LABELS, quantity_refusal},
     error::DataError,
     limits::MAX_CLASSES,
     source::hints::{Hints, Rules},
-    text::{composed, folded, shown, thousands},
+    split::order::Sample,
+    text::{composed, shown, thousands},
 };
-
-/// A column with more distinct labels may be a regression target.
-const MANY_LABELS: usize = 20;
 
 #[derive(Debug)]
 pub(super) struct Classes {
@@ -60,7 +59,7 @@ impl Classes {
             let text = shown(sheet.cell(row, column));
             return error_at(Some(row), format!("{text} is a fraction; {quantity}"));
         }
-        let keeps_zeros = hints.rules == Rules::Current;
+        let keeps_zeros = hints.rules >= Rules::V03;
         let naming = Naming { are_numbers, keeps_zeros, known: hints.classes.clone() };
         let names = naming.sorted(&texts);
         let count = names.len();
@@ -88,16 +87,21 @@ impl Classes {
         Ok(Self { names, naming, labels, of_texts })
     }
 
-    /// Names two classes that are probably one.
-    pub(super) fn remark(&self) -> Option<String> {
-        let mut seen = BTreeMap::new();
-        self.names.iter().find_map(|name| {
-            let other = seen.insert(folded(name.trim_end_matches('.')), name)?;
-            let (one, other) = (shown(other), shown(name));
-            Some(format!(
-                "`{one}` and `{other}` are two classes (spell them alike if they are one)"
-            ))
-        })
+    /// Fails if the labels of these samples look like a quantity.
+    pub(super) fn check_not_quantity(
+        &self,
+        sheet: &Sheet,
+        column: usize,
+        samples: &[Sample<'_>],
+    ) -> Result<(), DataError> {
+        let mut counts = vec![0; self.names.len()];
+        samples.iter().for_each(|sample| counts[usize::from(sample.label)] += 1);
+        let labels = self.names.iter().cloned().zip(counts);
+        let labels = labels.filter(|(name, _)| !is_missing(name)).collect();
+        match quantity_refusal(&sheet.names()[column], &labels) {
+            Some(reason) => Err(sheet.error_at(None, Some(column), reason)),
+            None => Ok(()),
+        }
     }
 
     /// The names, or none if the classes are just numbered from 0.

@@ -2,10 +2,14 @@
 
 use std::collections::HashMap;
 
-use super::sheet::Sheet;
+use super::{
+    inputs::spelling::{Scale, date_order},
+    sheet::Sheet,
+};
 use crate::{
     column::{Column, dates::DatePart},
     error::DataError,
+    source::hints::Hints,
     text::{folded, shown},
 };
 
@@ -19,7 +23,7 @@ pub(super) struct Encoder<'a> {
 }
 
 enum Kind {
-    Numbers,
+    Numbers(Scale),
     Date(DatePart),
     Categories(Categories),
 }
@@ -55,26 +59,46 @@ fn quoted(sheet: &Sheet, row: usize, column: usize) -> String {
 
 impl<'a> Encoder<'a> {
     /// Finds the columns by name, or by position if the table has exactly the inputs and no header.
-    pub(super) fn new(sheet: &'a Sheet, inputs: &'a [Column]) -> Result<Self, DataError> {
+    pub(super) fn new(
+        sheet: &'a Sheet,
+        inputs: &'a [Column],
+        hints: &Hints,
+    ) -> Result<Self, DataError> {
         let sources = Column::by_source(inputs);
         let is_in_order =
             sheet.header().is_none() && sources.clone().count() == sheet.names().len();
         let mut columns = Vec::new();
         for (at, source) in sources.enumerate() {
+            // All parts of a date have one order, and finding it takes a pass over the column.
+            let mut known_order = None;
             for inputs in Column::grouped(source) {
-                let name = &inputs[0].name;
+                let name = inputs[0].name.trim_end();
                 // A table may also give the parts of a date themselves.
                 let date = Column::date_part(inputs).filter(|_| sheet.find(name).is_none());
-                let name = date.map_or(name.as_str(), |(column, _)| column);
+                let name = date.map_or(name, |(column, _)| column);
+                let column = if is_in_order { at } else { sheet.column(name)? };
                 let kind = match (date, &inputs[0].text) {
-                    (Some((_, part)), _) => Kind::Date(part),
+                    (Some(date @ (_, part)), _) => {
+                        let find_order = || date_order(sheet, column, date, hints);
+                        let order = known_order.map_or_else(find_order, Ok)?;
+                        known_order = Some(order);
+                        Kind::Date(part.in_order(order))
+                    }
                     (None, Some(_)) => Kind::Categories(Categories::of(inputs)),
-                    (None, None) => Kind::Numbers,
+                    (None, None) => Kind::Numbers(Scale::of(sheet, column, inputs, hints)),
                 };
-                columns.push((if is_in_order { at } else { sheet.column(name)? }, inputs, kind));
+                columns.push((column, inputs, kind));
             }
         }
         Ok(Self { sheet, columns })
+    }
+
+    /// Remarks on columns that are spelt in another way than in training.
+    pub(super) fn remarks(&self) -> impl Iterator<Item = String> {
+        self.columns.iter().filter_map(|(column, _, kind)| {
+            let Kind::Numbers(scale) = kind else { return None };
+            scale.remark(&self.sheet.names()[*column])
+        })
     }
 
     /// Whether a row ends before the last input.
@@ -88,8 +112,8 @@ impl<'a> Encoder<'a> {
         let mut reported = None;
         for &(column, inputs, ref kind) in &self.columns {
             let (is_read, flaw) = match kind {
-                Kind::Numbers => {
-                    let number = self.sheet.number(row, column);
+                Kind::Numbers(scale) => {
+                    let number = self.sheet.number(row, column).map(|number| scale.apply(number));
                     Column::push_number(inputs, number, bytes);
                     (number.is_some(), "is not a number")
                 }
@@ -119,8 +143,8 @@ impl<'a> Encoder<'a> {
     /// Describes the numbers of a row that are far from those of the training.
     pub(super) fn outliers(&self, row: usize) -> impl Iterator<Item = String> {
         self.columns.iter().filter_map(move |&(column, inputs, ref kind)| {
-            let number =
-                matches!(kind, Kind::Numbers).then(|| self.sheet.number(row, column))??;
+            let Kind::Numbers(scale) = kind else { return None };
+            let number = scale.apply(self.sheet.number(row, column)?);
             let range = Column::exceeded_range(inputs, number)?;
             let cell = quoted(self.sheet, row, column);
             Some(format!("{cell} is unlike the training rows ({range}), so the answer is a guess"))

@@ -21,8 +21,9 @@ mod vocabulary;
 use std::path::Path;
 
 use crate::{
+    class_names::twin_remark,
     column::Column,
-    conventions::Conventions,
+    conventions::{Conventions, Details},
     error::DataError,
     images::Images,
     set::{Data, Split},
@@ -35,7 +36,7 @@ use crate::{
         order::{Sample, hold_out, interleave},
     },
     summary::counted,
-    text::shown,
+    text::{shown, thousands},
 };
 use classes::Classes;
 use dialect::parsed::{FITTED, NUMBERS_READ, REPORTED_ROWS, WHOLE};
@@ -57,10 +58,13 @@ pub(crate) fn open(
     let Tables { first, test, is_test, mut remarks } = tables(path, label, reading, hints, watch)?;
     let LabelledRows { sheet, column, rows, .. } = &first;
     let classes = Classes::of(sheet, *column, rows, if reading.test_only { 1 } else { 2 }, hints)?;
-    remarks.extend(classes.remark());
+    remarks.extend(twin_remark(&classes.names));
     remarks.extend([&first].into_iter().chain(&test).flat_map(|it| it.remarks.clone()));
     let group = identifiers::group_column(sheet, *column).filter(|_| !hints.is_legacy());
     let samples = first.samples(&classes)?;
+    if hints.refuses_quantities() {
+        classes.check_not_quantity(sheet, *column, &samples)?;
+    }
     let splits = match (&test, group) {
         (Some(test), _) => [samples, test.samples(&classes)?],
         (None, _) if is_test => [Vec::new(), samples],
@@ -69,14 +73,18 @@ pub(crate) fn open(
     };
     let [train, tested] = splits.map(interleave);
     if tested.is_empty() {
-        let few = "too few rows to hold some out: give --test-share 0.5, or a folder with train.csv and test.csv";
-        return Err(sheet.error_at(None, None, few.to_owned()));
+        return Err(too_few_rows(&first, &classes));
     }
+    // Without training rows, the test rows give the scale.
+    let fitted_on = if train.is_empty() { &tested } else { &train };
+    let mut details = Details {
+        percentages: hints.percentages.clone(),
+        unordered_dates: hints.unordered_dates.clone(),
+        ..Details::default()
+    };
     let mut inputs = reading.table.clone();
     if inputs.is_empty() {
-        // Without training rows, the test rows give the scale.
-        let split = if train.is_empty() { &tested } else { &train };
-        let rows: Vec<usize> = split.iter().map(|row| row.row).collect();
+        let rows: Vec<usize> = fitted_on.iter().map(|row| row.row).collect();
         let left;
         let mut report = |done| {
             watch(NUMBERS_READ + (FITTED - NUMBERS_READ) * done / sheet.names().len(), WHOLE)
@@ -84,10 +92,12 @@ pub(crate) fn open(
         (inputs, left) = inputs::fit(sheet, *column, group, &rows, hints, &mut report)?;
         remarks
             .extend(left.into_iter().chain(inputs::target_leakage::remark(sheet, &inputs, &train)));
+        remarks.extend(inputs::spelling::record(sheet, &inputs, hints, &mut details));
     }
+    let hints = &hints.clone().with_details(&details);
     inputs::check_size(sheet, inputs.len(), train.len().max(tested.len()))?;
     let parts = [(sheet, &train[..]), (&test.as_ref().unwrap_or(&first).sheet, &tested[..])];
-    let splits = encode(parts, &inputs, &mut remarks, watch)?;
+    let splits = encode(parts, &inputs, hints, &mut remarks, watch)?;
     if test.is_none() && !train.is_empty() {
         remarks.extend(group.map(|group| {
             format!("rows with the same `{}` are held out as a group", shown(&sheet.names()[group]))
@@ -98,7 +108,22 @@ pub(crate) fn open(
     let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), splits)
         .with_remarks(remarks);
     let label = Some(sheet.names()[*column].clone());
-    Ok(data.with_conventions(Conventions { label, ..Conventions::default() }))
+    let mut conventions = Conventions { label, ..Conventions::default() };
+    conventions.edit(|own| *own = details);
+    Ok(data.with_conventions(conventions))
+}
+
+/// The error for a table of which no row is held out. Most often another column is the label.
+fn too_few_rows(table: &LabelledRows, classes: &Classes) -> DataError {
+    let LabelledRows { sheet, column, rows, .. } = table;
+    let labels = counted(classes.names.len(), "different label");
+    let reason = format!(
+        "too few rows to hold some out: {} of {} have a label here, with {labels}; choose another \
+         label column with csv:FILE:COLUMN, or give --test-share 0.5, or a folder with train.csv and test.csv",
+        thousands(rows.len() as u64),
+        counted(sheet.rows(), "row"),
+    );
+    sheet.error_at(None, Some(*column), reason)
 }
 
 /// The names of a table's columns.
@@ -123,13 +148,16 @@ pub fn first_rows(file: &Path, count: usize) -> Result<Vec<Vec<String>>, DataErr
 fn encode(
     splits: [(&Sheet, &[Sample<'_>]); 2],
     inputs: &[Column],
+    hints: &Hints,
     remarks: &mut Vec<String>,
     watch: &mut Watch<'_>,
 ) -> Result<[Split; 2], DataError> {
     let (mut count, mut first, mut short) = (0, None::<(BadCell, &Sheet)>, Vec::new());
     let (mut done, all) = (0, splits[0].1.len() + splits[1].1.len());
     let [train, test] = splits.map(|(sheet, rows)| {
-        let encoder = Encoder::new(sheet, inputs)?;
+        let encoder = Encoder::new(sheet, inputs, hints)?;
+        let new: Vec<_> = encoder.remarks().filter(|remark| !remarks.contains(remark)).collect();
+        remarks.extend(new);
         let mut pixels = sheet.reserved(rows.len() * inputs.len())?;
         pixels.resize(rows.len() * inputs.len(), 0);
         // Reading the rows in the order of the file is many times faster.

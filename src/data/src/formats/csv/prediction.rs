@@ -1,6 +1,6 @@
 //! Reads a table for prediction, and writes it back with the answers.
 
-use std::path::Path;
+use std::{borrow::Cow, path::Path};
 
 use super::{
     encoder::Encoder,
@@ -8,7 +8,7 @@ use super::{
     sheet::Sheet,
     spreadsheet::Spreadsheet,
 };
-use crate::{column::Column, error::DataError, images::Images};
+use crate::{column::Column, error::DataError, images::Images, source::hints::Hints};
 
 /// Cells of a row that its note names.
 const MAX_NOTED: usize = 3;
@@ -19,6 +19,7 @@ pub struct Questions {
     sheet: Sheet,
     samples: Images,
     notes: Vec<Option<String>>,
+    remarks: Vec<String>,
 }
 
 impl Questions {
@@ -26,10 +27,10 @@ impl Questions {
     ///
     /// # Errors
     /// If it is not a table, or lacks a column.
-    pub fn read(file: &Path, inputs: &[Column]) -> Result<Self, DataError> {
+    pub fn read(file: &Path, inputs: &[Column], hints: &Hints) -> Result<Self, DataError> {
         let sheet = Sheet::open(file, None, inputs, &[])?;
         super::inputs::check_size(&sheet, inputs.len(), sheet.rows().div_ceil(2))?;
-        let encoder = Encoder::new(&sheet, inputs)?;
+        let encoder = Encoder::new(&sheet, inputs, hints)?;
         let (mut bytes, mut notes) = (sheet.reserved(sheet.rows() * inputs.len())?, Vec::new());
         for row in 0..sheet.rows() {
             let mut flaws = Vec::new();
@@ -48,7 +49,8 @@ impl Questions {
             flaws.extend(encoder.outliers(row).take(MAX_NOTED.saturating_sub(flaws.len()).max(1)));
             notes.push((!flaws.is_empty()).then(|| flaws.join("; ")));
         }
-        Ok(Self { sheet, samples: Images::new(inputs.len(), bytes), notes })
+        let remarks = sheet.remarks().into_iter().chain(encoder.remarks()).collect();
+        Ok(Self { sheet, samples: Images::new(inputs.len(), bytes), notes, remarks })
     }
 
     /// One sample for each row.
@@ -58,7 +60,7 @@ impl Questions {
 
     /// Remarks on guesses and skipped rows.
     pub fn remarks(&self) -> Vec<String> {
-        self.sheet.remarks()
+        self.remarks.clone()
     }
 
     /// The line of a row in the file.
@@ -80,15 +82,21 @@ impl Questions {
             numbers.any(|it| it.value(Mark::Point).is_none() && it.value(Mark::Comma).is_some());
         let mut table = Spreadsheet::new(sheet.separator().unwrap_or(b','));
         if let Some(header) = sheet.header() {
-            table.row(header.iter().map(String::as_str).chain(Spreadsheet::ANSWER));
+            table.row(
+                header
+                    .iter()
+                    .map(|name| Spreadsheet::cell(name))
+                    .chain(Spreadsheet::ANSWER.map(Cow::from)),
+            );
         }
         for (row, (class, probability)) in answers.enumerate() {
             let [class, mut probability] = Spreadsheet::answer(class, probability);
             if has_commas {
                 probability = probability.replace('.', ",");
             }
-            let cells = columns.clone().map(|column| sheet.cell(row, column));
-            table.row(cells.chain([&*class, &*probability]).chain(sheet.surplus(row)));
+            let cells = columns.clone().map(|column| Spreadsheet::cell(sheet.cell(row, column)));
+            let surplus = sheet.surplus(row).map(Spreadsheet::cell);
+            table.row(cells.chain([class.into(), probability.into()]).chain(surplus));
         }
         table.finish()
     }

@@ -1,10 +1,10 @@
 //! The rows of a table that have a label.
 //!
-//! Rule: in the label column only an empty cell is missing: `None` and `NA` are classes.
+//! Rule: in the label column only an empty cell or an error such as `#N/A` is missing: `None` and `NA` are classes.
 
 use std::collections::BTreeMap;
 
-use super::{classes::Classes, sheet::Sheet};
+use super::{classes::Classes, sheet::Sheet, vocabulary::is_spreadsheet_error};
 use crate::{
     error::DataError, limits::threads, source::hints::Hints, split::order::Sample, summary::counted,
 };
@@ -42,8 +42,10 @@ impl LabelledRows {
             );
             return Err(sheet.error_at(Some(long[0]), None, reason));
         }
+        let is_missing =
+            |label: &str| label.is_empty() || hints.is_current() && is_spreadsheet_error(label);
         let (bare, rows): (Vec<_>, Vec<_>) =
-            rows.into_iter().partition(|row| label(*row).is_empty());
+            rows.into_iter().partition(|row| is_missing(label(*row)));
         let mut remarks = sheet.remarks();
         for (rows, reason) in [(long, "with too many cells"), (bare, "without a label")] {
             remarks.extend(rows.first().map(|first| {

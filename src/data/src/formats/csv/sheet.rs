@@ -17,10 +17,7 @@ use crate::{
     column::Column,
     error::{DataError, unreadable},
     limits::memory,
-    source::{
-        hints::{Hints, Rules},
-        reading::Watch,
-    },
+    source::{hints::Hints, reading::Watch},
     summary::listed_names,
     text::{shown, shown_path},
 };
@@ -67,7 +64,8 @@ impl Sheet {
     ) -> Result<Self, DataError> {
         let expected = Expected {
             label: hints.label.as_deref(),
-            is_only_csv: hints.rules < Rules::Current,
+            rules: hints.rules,
+            ignored: &hints.ignored,
             ..expected(label, inputs, &hints.classes)
         };
         Self::of(table, &expected, inputs, watch)
@@ -105,7 +103,8 @@ impl Sheet {
             sizes: Vec::new(),
             numbers: OnceLock::new(),
         };
-        let size = |it: &Column| Some((sheet.find(&it.name)?, it.mean.abs().max(it.deviation)));
+        let size =
+            |it: &Column| Some((sheet.find(it.name.trim_end())?, it.mean.abs().max(it.deviation)));
         let fields = Column::fields(inputs).map(|(it, _)| it);
         let sizes = fields.filter(|input| input.text.is_none()).filter_map(size).collect();
         Ok(Self { sizes, ..sheet })
@@ -115,6 +114,10 @@ impl Sheet {
     #[inline]
     pub(super) fn read_numbers(&self, watch: &mut Watch<'_>) -> &[Numbers] {
         self.numbers.get_or_init(|| Numbers::of(&self.parsed, &self.sizes, watch))
+    }
+
+    pub(super) fn has_percent_signs(&self, column: usize) -> bool {
+        self.read_numbers(&mut |_, _| {})[column].notation.is_percent()
     }
 
     /// The column that the file itself names as the label.

@@ -29,6 +29,14 @@ impl Spreadsheet {
         }
     }
 
+    /// As [`Spreadsheet::text`], for a cell that is copied from a table. A number such as `-1,5` stays one.
+    pub(super) fn cell(cell: &str) -> Cow<'_, str> {
+        let digits = cell.strip_prefix(['-', '+']).unwrap_or(cell);
+        let is_digit = |sign: char| sign.is_ascii_digit() || ".,% ".contains(sign);
+        let is_number = digits.chars().all(is_digit) || cell.parse().is_ok_and(f64::is_finite);
+        if is_number { cell.into() } else { Self::text(cell) }
+    }
+
     /// The cells of a model's answer. A class such as -1 stays a number, as in the label column.
     pub fn answer(class: &str, probability: f32) -> [String; 2] {
         let is_number = class.parse::<i64>().is_ok_and(|number| number.to_string() == class);

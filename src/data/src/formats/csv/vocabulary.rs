@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::text::folded;
+use crate::text::{folded, has_word};
 
 const MISSING: [&str; 8] = ["", "na", "n/a", "nan", "null", "none", "?", "#n/a"];
+
+/// What spreadsheets show in place of a value that they cannot compute.
+const ERRORS: &str = "#N/A #DIV/0! #VALUE! #REF! #NAME? #NUM! #NULL! #SPILL! #CALC!";
 
 /// Names of label columns, the most reliable first: `class` may be a ticket's, and `y` a coordinate.
 const LABELS: [&str; 4] = [
@@ -33,16 +36,16 @@ const UNITS: &str = "- % mm cm m km nm in ft mg g kg lb ml l s ms min h years °
                      m² m2 m/s km/h mg/l mmhg hz int integer float double number numeric string text \
                      continuous discrete";
 
-fn has(list: &str, word: &str) -> bool {
-    list.split(' ').any(|known| known == word)
-}
-
 pub(super) fn is_missing(cell: &str) -> bool {
     // Most cells are numbers, which one byte rules out.
     let is_number = cell.as_bytes().last().is_some_and(u8::is_ascii_digit);
     cell.len() <= 4
         && !is_number
         && MISSING.iter().any(|missing| cell.eq_ignore_ascii_case(missing))
+}
+
+pub(crate) fn is_spreadsheet_error(cell: &str) -> bool {
+    cell.starts_with('#') && has_word(ERRORS, cell)
 }
 
 /// A name without case, spaces and punctuation; unchanged if it has nothing else.
@@ -54,7 +57,7 @@ pub(super) fn loose_name(name: &str) -> String {
 /// Ranks a name as that of a label column; 0 is the most likely.
 pub(super) fn label_rank(name: &str) -> Option<usize> {
     let name = loose_name(name);
-    LABELS.iter().position(|list| has(list, &name))
+    LABELS.iter().position(|list| has_word(list, &name))
 }
 
 /// Whether this is a name such as `id`, `Order No.`, `PassengerId` or `Unnamed: 0`.
@@ -63,26 +66,26 @@ pub(super) fn is_id(name: &str) -> bool {
     let mut words = lower.split(|it: char| !it.is_alphanumeric()).filter(|it| !it.is_empty());
     let stem = name.strip_suffix("Id").or_else(|| name.strip_suffix("ID"));
     words.clone().next().is_none_or(|first| first == "id")
-        || words.next_back().is_some_and(|last| has(IDS, last))
+        || words.next_back().is_some_and(|last| has_word(IDS, last))
         || stem.is_some_and(|stem| stem.ends_with(char::is_lowercase))
-        || has(ROW_NUMBERS, &loose_name(name))
+        || has_word(ROW_NUMBERS, &loose_name(name))
 }
 
 /// Whether this is a name such as `patient`, `subject_id` or `Speaker name`.
 pub(super) fn is_subject(name: &str) -> bool {
     let name = loose_name(name);
     let endings = IDS.split(' ').chain(["", "name", "code", "number"]);
-    endings.filter_map(|ending| name.strip_suffix(ending)).any(|stem| has(SUBJECTS, stem))
+    endings.filter_map(|ending| name.strip_suffix(ending)).any(|stem| has_word(SUBJECTS, stem))
 }
 
 pub(super) fn is_total(cell: &str) -> bool {
-    has(TOTALS, &loose_name(cell))
+    has_word(TOTALS, &loose_name(cell))
 }
 
 /// Whether a cell is a unit, a type or a horizontal rule.
 pub(super) fn is_unit(cell: &str) -> bool {
     ["(", "[", "--", ":-", "=="].iter().any(|start| cell.starts_with(start))
-        || has(UNITS, &cell.to_lowercase())
+        || has_word(UNITS, &cell.to_lowercase())
 }
 
 /// The most frequent item and its count; the greatest of equally frequent ones.

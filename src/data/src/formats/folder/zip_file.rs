@@ -56,7 +56,7 @@ impl<'a> ZipFile<'a> {
         let file = File::open(path).map_err(unreadable(path))?;
         let length = file.metadata().map_err(unreadable(path))?.len();
         let mut archive = zip_archive::open(file).map_err(|it| damaged(path, it))?;
-        let is_current = hints.rules == Rules::Current;
+        let is_current = hints.rules >= Rules::V03;
         let names = is_current.then(|| Names::guess(&archive, &hints.classes)).flatten();
         let (index, links) = index(&mut archive, length, names.as_ref(), is_current)
             .map_err(|it| damaged(path, it))?;

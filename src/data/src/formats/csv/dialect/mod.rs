@@ -18,8 +18,9 @@ use header::Layout;
 use parsed::{
     Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, check_counts, too_many_columns,
 };
+pub(super) use records::Records;
+use records::Syntax;
 use records::{MAX_CELLS, NO_SEPARATOR, least_rows};
-pub(super) use records::{Records, Syntax};
 
 const SAVE_AS_CSV: &str = "save the table as CSV (UTF-8) and write csv:FILE";
 

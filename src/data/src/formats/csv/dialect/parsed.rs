@@ -7,6 +7,7 @@ use crate::{
     error::DataError,
     formats::csv::vocabulary::loose_name,
     limits::{MAX_PIXELS, MAX_SAMPLES},
+    source::hints::Rules,
     text::thousands,
 };
 
@@ -37,8 +38,9 @@ pub(crate) struct Expected<'a> {
     pub(crate) are_numbered: bool,
     /// Whether its rows are to be answered.
     pub(crate) is_question: bool,
-    /// Whether every text is CSV, as it was up to version 0.2.0.
-    pub(crate) is_only_csv: bool,
+    /// The columns that are no inputs.
+    pub(crate) ignored: &'a [String],
+    pub(crate) rules: Rules,
 }
 
 impl Expected<'_> {

@@ -151,7 +151,7 @@ impl Records {
     }
 
     /// The number of cells of a row that are not empty.
-    pub(super) fn filled(&self, row: usize) -> usize {
+    pub(crate) fn filled(&self, row: usize) -> usize {
         self.cells(row).filter(|cell| !cell.is_empty()).count()
     }
 }

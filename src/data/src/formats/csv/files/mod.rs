@@ -45,9 +45,7 @@ pub(super) fn tables(
     }
     let (mut others, mut remarks) = (Vec::new(), Vec::from_iter(choice.remark));
     // Earlier versions did not look at other formats.
-    for file in
-        choice.tests.iter().filter(|_| hints.rules == Rules::Current || !choice.are_doubtful)
-    {
+    for file in choice.tests.iter().filter(|_| hints.rules >= Rules::V03 || !choice.are_doubtful) {
         match open(file, &mut |_, _| {}) {
             Err(error) if choice.are_doubtful => remarks.push(format!("not tested on {error}")),
             other => others.push((file.path(), other?)),

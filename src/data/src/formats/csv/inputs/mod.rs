@@ -1,6 +1,7 @@
 //! Classifies columns as numbers, dates, categories or unusable, and fits their inputs.
 
 mod profile;
+pub(super) mod spelling;
 pub(super) mod target_leakage;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,8 +69,13 @@ pub(super) fn fit(
         );
     }
     let sample = Sample::of(rows);
-    let (profiles, remark) =
-        each_column(sheet, label, &unused, |it| profiles(sheet, it, &sample), watch)?;
+    let (profiles, remark) = each_column(
+        sheet,
+        label,
+        &unused,
+        |column| profiles(sheet, column, &sample, hints),
+        watch,
+    )?;
     let ramps = (rows.len().isqrt() / 4).clamp(2, MAX_RAMPS);
     let mut detail = Detail { ramps, categories: MAX_CATEGORIES };
     loop {
@@ -157,18 +163,19 @@ impl<'a> Sample<'a> {
 }
 
 /// One profile for numbers or categories, and one for each part of a date that varies.
-fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>) -> Fitted<Profile> {
+fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> Fitted<Profile> {
     let name = &sheet.names()[column];
     if let Some(found) = numbers(sheet, column, &rows.some) {
         let mut found = found?;
         let all = rows.all.iter().filter_map(|&row| sheet.number(row, column).map(|it| [it; 2]));
         found.extend(all.reduce(|a, b| [a[0].min(b[0]), a[1].max(b[1])]).into_iter().flatten());
-        return Profile::of_numbers(name, found).map(|it| vec![it]).ok_or(CONSTANT);
+        let profile = Profile::of_numbers(&Column::name_for_numbers(name), found);
+        return profile.map(|profile| vec![profile]).ok_or(CONSTANT);
     }
     let texts = rows.some.iter().map(|&row| sheet.text(row, column));
     let first = rows.by_hash.iter().map(|&row| sheet.text(row, column)).filter(|it| !it.is_empty());
-    let Some(parts) = DatePart::all_of(first.take(MAX_DATES).collect::<Vec<_>>().into_iter())
-    else {
+    let first: Vec<&str> = first.take(MAX_DATES).collect();
+    let Some(parts) = DatePart::all_of(&first, hints.date_order) else {
         return Profile::of_texts(name, texts).map(|it| vec![it]);
     };
     let profile = |part: DatePart| {

@@ -99,6 +99,10 @@ impl Notation {
         Self { mark: mark.unwrap_or(Mark::Point), unit, is_proven, ambiguous, doubtful, has_others }
     }
 
+    pub(crate) fn is_percent(&self) -> bool {
+        matches!(self.unit.as_str(), "%" | "％")
+    }
+
     /// For a column whose format leaves no doubt.
     pub(crate) fn use_point(&mut self) {
         (self.mark, self.ambiguous) = (Mark::Point, None);

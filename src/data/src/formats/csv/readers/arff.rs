@@ -150,7 +150,12 @@ fn value<'a>(rest: &mut &'a str, is_end: impl Fn(char) -> bool) -> Cow<'a, str> 
     }
     let bare = &text[..text.find(is_end).unwrap_or(text.len())];
     let mut signs = bare.match_indices('%').map(|(at, _)| at);
-    let comment = signs.find(|at| bare[..*at].ends_with(char::is_whitespace));
+    // In Weka every such sign begins a comment, but people also write `50%` and `10%-20%`.
+    let is_percent = |at: usize| {
+        bare[..at].ends_with(|it: char| it.is_ascii_digit())
+            && !bare[at + 1..].trim_start().starts_with(char::is_alphabetic)
+    };
+    let comment = signs.find(|at| *at > 0 && !is_percent(*at));
     let bare = &bare[..comment.unwrap_or(bare.len())];
     *rest = &text[bare.len()..];
     Cow::Borrowed(Some(bare.trim_end()).filter(|it| *it != "?").unwrap_or_default())

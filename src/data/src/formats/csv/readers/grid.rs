@@ -1,6 +1,11 @@
 //! The cells of a table whose columns are known only at its end. Empty cells take no memory.
 
-use std::{collections::BTreeSet, path::Path};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    ops::{Range, RangeInclusive},
+    path::Path,
+};
 
 use crate::{
     error::DataError,
@@ -32,6 +37,13 @@ pub(super) fn check_size(
         return Err(refused(file, reason));
     }
     Ok(())
+}
+
+/// Cells that a spreadsheet shows as one. Only the first has the value.
+#[derive(Debug)]
+pub(super) struct Merge {
+    pub(super) lines: RangeInclusive<usize>,
+    pub(super) columns: RangeInclusive<usize>,
 }
 
 pub(super) struct Grid<'a> {
@@ -109,14 +121,53 @@ impl<'a> Grid<'a> {
         (0..columns.len()).filter(is_numeric).collect()
     }
 
+    /// The cells of each row, with its line.
+    fn lines(&self) -> impl Iterator<Item = (usize, Range<usize>)> {
+        let ends = self.rows.iter().skip(1).map(|(_, first)| *first).chain([self.cells.len()]);
+        self.rows.iter().zip(ends).map(|(&(line, first), end)| (line, first..end))
+    }
+
+    /// The same table with the value of each merge in all of its cells. A title that is alone in its row stays one cell.
+    pub(super) fn unmerged(&self, mut merges: Vec<Merge>) -> Result<Self, DataError> {
+        check_size(self.file, self.length, [0, self.rows.len() * self.columns.len(), 0])?;
+        merges.sort_by_key(|merge| Reverse(*merge.lines.start()));
+        let mut filled = Self::new(self.file, self.length);
+        // The merges that reach this line, each with its value.
+        let mut open: Vec<(Merge, &str)> = Vec::new();
+        for (line, cells) in self.lines() {
+            let own = cells.map(|cell| (self.cells[cell].0 as usize, self.text(cell)));
+            let mut row: BTreeMap<usize, &str> = own.collect();
+            let is_title = row.len() == 1;
+            while let Some(merge) = merges.pop_if(|merge| *merge.lines.start() <= line) {
+                let value = row.get(merge.columns.start()).filter(|_| *merge.lines.start() == line);
+                open.extend(value.map(|value| (merge, *value)));
+            }
+            open.retain(|(merge, _)| merge.lines.contains(&line));
+            // Merges do not overlap, so a row has no more merged cells than columns.
+            let spans = open.iter().filter(|(merge, _)| !is_title || *merge.lines.start() < line);
+            let merged =
+                spans.flat_map(|(merge, value)| merge.columns.clone().map(|at| (at, *value)));
+            for (column, value) in merged.take(self.columns.len()) {
+                if self.columns.get(column).is_some_and(|(has_cell, _)| *has_cell) {
+                    row.entry(column).or_insert(value);
+                }
+            }
+            open.truncate(self.columns.len());
+            filled.begin_row(line)?;
+            for (column, text) in row {
+                filled.push(column, text, self.columns[column].1)?;
+            }
+        }
+        Ok(filled)
+    }
+
     /// The rows, with these columns in this order.
     pub(super) fn records(&self, columns: &[usize]) -> Result<Records, DataError> {
         let cells = self.rows.len().saturating_mul(columns.len());
         check_size(self.file, self.length, [self.rows.len(), cells, self.text.len()])?;
         let (mut records, mut row) = (Records::default(), vec![""; MAX_PIXELS]);
-        let ends = self.rows.iter().skip(1).map(|(_, first)| *first).chain([self.cells.len()]);
-        for (&(line, first), end) in self.rows.iter().zip(ends) {
-            (first..end).for_each(|cell| row[self.cells[cell].0 as usize] = self.text(cell));
+        for (line, cells) in self.lines() {
+            cells.for_each(|cell| row[self.cells[cell].0 as usize] = self.text(cell));
             records.push_row(line, columns.iter().map(|column| std::mem::take(&mut row[*column])));
         }
         Ok(records)

@@ -9,11 +9,17 @@ mod orange;
 pub(super) mod table_file;
 mod workbook;
 
+use std::collections::BTreeSet;
+
 use super::dialect::{
     self,
     parsed::{Expected, Parsed},
 };
-use crate::{contents::names::is_arff, error::DataError, source::reading::Watch};
+use crate::{
+    contents::names::is_arff,
+    error::DataError,
+    source::{hints::Rules, reading::Watch},
+};
 use table_file::{Content, TableFile};
 
 pub(super) fn parse(
@@ -27,14 +33,16 @@ pub(super) fn parse(
         Content::Other(bytes) => bytes,
     };
     let (text, remark) = dialect::decode(file, &bytes, expected)?;
-    let mut parsed = if !expected.is_only_csv && json::is_json(&text) {
+    // Up to version 0.2.0, every text was CSV.
+    let is_only_csv = expected.rules < Rules::V03;
+    let mut parsed = if !is_only_csv && json::is_json(&text) {
         json::parse(file, &text, expected, watch)?
-    } else if !expected.is_only_csv && is_arff(&text) {
+    } else if !is_only_csv && is_arff(&text) {
         arff::parse(file, &text, expected, watch)?
     } else {
         let (records, syntax) = dialect::split(file, &text, expected, watch)?;
-        match orange::Header::of(&records, syntax).filter(|_| !expected.is_only_csv) {
-            Some(header) => header.parse(&records, syntax, expected),
+        match orange::Header::of(&records, syntax.separator).filter(|_| !is_only_csv) {
+            Some(header) => header.parse(&records, &BTreeSet::new(), expected),
             None => dialect::arrange(records, syntax.width, syntax.separator, expected),
         }
     };

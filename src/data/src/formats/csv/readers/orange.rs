@@ -1,9 +1,11 @@
 //! The headers of Orange: rows of names, types and flags, or one row of names such as `cD#species`.
 
+use std::collections::BTreeSet;
+
 use crate::{
     formats::csv::{
         dialect::{
-            Records, Syntax,
+            Records,
             parsed::{Expected, Parsed},
         },
         number::Numeral,
@@ -40,15 +42,18 @@ pub(super) struct Header {
     columns: Vec<(String, Role)>,
     /// The records that it takes.
     rows: usize,
+    separator: u8,
 }
 
 impl Header {
-    pub(super) fn of(records: &Records, syntax: Syntax) -> Option<Self> {
+    pub(super) fn of(records: &Records, separator: u8) -> Option<Self> {
         let has_rows = records.count() > 1;
-        has_rows.then(|| Self::in_rows(records, syntax).or_else(|| Self::in_names(records)))?
+        has_rows.then(|| {
+            Self::in_rows(records, separator).or_else(|| Self::in_names(records, separator))
+        })?
     }
 
-    fn in_rows(records: &Records, syntax: Syntax) -> Option<Self> {
+    fn in_rows(records: &Records, separator: u8) -> Option<Self> {
         // Blank rows are no records, and either of the two may be blank.
         let in_line = |offset: usize| {
             (1..records.count().min(3)).find(|row| records.line(*row) == records.line(0) + offset)
@@ -60,13 +65,14 @@ impl Header {
         let rows = 1 + types.iter().chain(&flags).count();
         let (types, flags) = (cells(types), cells(flags));
         let roles: Vec<Role> = flags.iter().map(|it| role(it)).collect::<Option<_>>()?;
-        // A list of values stands for `discrete`.
-        let is_list = |cell: &str| cell.contains(' ') && !cell.contains(['(', '[']);
-        let is_type = |cell: &&str| TYPES.contains(cell) || is_list(cell);
         let is_spelt = |cell: &&str| ["continuous", "discrete"].contains(cell);
-        let has_letters = syntax.separator == b'\t' && types.iter().any(|it| it.len() == 1);
+        let has_words = flags.contains(&"class") || types.iter().any(is_spelt);
+        // A list of values stands for `discrete`. Without those words, one with brackets is more likely a unit.
+        let is_list = |cell: &str| cell.contains(' ') && (has_words || !cell.contains(['(', '[']));
+        let is_type = |cell: &&str| TYPES.contains(cell) || is_list(cell);
         // Single letters may also be the values of an ordinary table.
-        let is_certain = flags.contains(&"class") || types.iter().any(is_spelt) || has_letters;
+        let has_letters = separator == b'\t' && types.iter().any(|it| it.len() == 1);
+        let is_certain = has_words || has_letters;
         let is_header = is_certain
             && types.iter().all(is_type)
             && flags.iter().any(|flag| flag.is_empty() || flag.contains('='))
@@ -76,10 +82,10 @@ impl Header {
             (name.to_owned(), if is_text { Role::Unused } else { role })
         };
         let columns = records.cells(0).zip(roles).zip(&types).map(column).collect();
-        is_header.then_some(Self { columns, rows })
+        is_header.then_some(Self { columns, rows, separator })
     }
 
-    fn in_names(records: &Records) -> Option<Self> {
+    fn in_names(records: &Records, separator: u8) -> Option<Self> {
         let column = |cell: &str| {
             let is_marks = |marks: &str| {
                 (1..=2).contains(&marks.len()) && marks.chars().all(|it| "cmiwCDST".contains(it))
@@ -93,17 +99,17 @@ impl Header {
                 None => (cell.to_owned(), Role::Input),
             }
         };
-        let has_class =
-            records.cells(0).any(|cell| cell.starts_with("cD#") || cell.starts_with("cC#"));
-        has_class.then(|| Self { columns: records.cells(0).map(column).collect(), rows: 1 })
+        let columns: Vec<_> = records.cells(0).map(column).collect();
+        let has_class = columns.iter().any(|(_, role)| *role == Role::Class);
+        has_class.then_some(Self { columns, rows: 1, separator })
     }
 
     /// The table without its unused columns. Those that a model or the user names stay, and so do all in a
-    /// table that is written back.
+    /// table that is written back. `numeric` is [`Parsed::numeric`] for all columns.
     pub(super) fn parse(
         self,
         records: &Records,
-        syntax: Syntax,
+        numeric: &BTreeSet<usize>,
         expected: &Expected<'_>,
     ) -> Parsed {
         let is_kept: Vec<bool> = (self.columns.iter())
@@ -120,12 +126,15 @@ impl Header {
                 kept.map(|(_, it)| if MISSING.contains(&it) { "" } else { it }),
             );
         }
+        let kept_columns = (0..is_kept.len()).filter(|column| is_kept[*column]);
+        let numeric = kept_columns.enumerate().filter(|(_, column)| numeric.contains(column));
+        let numeric = numeric.map(|(position, _)| position).collect();
         let (kept, left): (Vec<_>, Vec<_>) =
             self.columns.into_iter().zip(is_kept).partition(|it| it.1);
         let label = kept.iter().position(|((_, role), _)| *role == Role::Class);
         let [kept, left] =
             [kept, left].map(|it| it.into_iter().map(|((name, _), _)| name).collect::<Vec<_>>());
-        let mut parsed = Parsed { label, ..Parsed::of_rows(kept, rows, syntax.separator) };
+        let mut parsed = Parsed { label, numeric, ..Parsed::of_rows(kept, rows, self.separator) };
         parsed.remarks.extend((!left.is_empty()).then(|| {
             let (columns, names) = (counted(left.len(), "column"), listed_names(&left));
             format!("{columns} left out as the header says: {names}")

@@ -4,8 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use csv::StringRecord;
 
-use super::words::{Role, has, words};
-use crate::{limits::MAX_CLASSES, summary::listed, text::shown};
+use super::words::Role;
+use crate::{
+    limits::MAX_CLASSES,
+    summary::listed,
+    text::{has_word, shown, words},
+};
 
 /// The names of a label column, in order of preference. Words such as `id` and `name` may follow.
 const LABELS: [&str; 3] = [
@@ -58,7 +62,7 @@ pub(super) fn role_in(header: &str, cell: &str) -> Option<Role> {
             (Role::Train, false) => Some(Role::Test),
             (Role::Validation | Role::Test, false) => Some(Role::Train),
         },
-        (words, _) if words.iter().any(|it| has(SPLITS, it)) => Role::of(cell),
+        (words, _) if words.iter().any(|it| has_word(SPLITS, it)) => Role::of(cell),
         _ => None,
     }
 }
@@ -76,11 +80,11 @@ fn rank(header: &str) -> Option<usize> {
     // `class_0` and `class_1` are columns of single classes.
     let (first, rest) = words.split_first().filter(|_| !header.contains(char::is_numeric))?;
     match rest {
-        [] => LABELS.iter().position(|names| has(names, first)),
-        [last] if has("id name idx index", last) => {
-            LABELS.iter().position(|names| has(names, first)).map(|rank| rank.max(1))
+        [] => LABELS.iter().position(|names| has_word(names, first)),
+        [last] if has_word("id name idx index", last) => {
+            LABELS.iter().position(|names| has_word(names, first)).map(|rank| rank.max(1))
         }
-        [last] => has("label labels class", last).then_some(2),
+        [last] => has_word("label labels class", last).then_some(2),
         _ => None,
     }
 }
@@ -152,7 +156,7 @@ impl Rows<'_> {
         let fits =
             (2..=MAX_CLASSES).contains(&values.len()) && !values.iter().any(|it| is_quantity(it));
         (repeats && (fits || is_alone) || is_alone && self.rows.len() < FEW_ROWS)
-            && !words(&self.header[column]).iter().any(|it| has(OTHERS, it))
+            && !words(&self.header[column]).iter().any(|it| has_word(OTHERS, it))
     }
 
     /// Whether two columns sort the rows in the same way.

@@ -9,14 +9,14 @@ use super::{
     column::{Column, Lack, MAX_LABEL, Rows, role_in},
     matching::{Finder, Match},
     table::Table,
-    words::{Path, Role, has, words},
+    words::{Path, Role},
 };
 use crate::{
     error::DataError,
     formats::folder::{file_names::is_image, file_tree::FileTree, walk::Image},
     limits::MAX_SAMPLES,
     summary::{counted, listed},
-    text::shown,
+    text::{has_word, shown, words},
 };
 
 /// Cells of a list that are looked up to find its column of names.
@@ -239,7 +239,7 @@ fn names_column(
         let title = words(table.rows[0].get(column).unwrap_or_default());
         let signs = (
             found.iter().any(|it| is_image(it.as_bytes())),
-            title.iter().any(|it| has(FILES, it)),
+            title.iter().any(|it| has_word(FILES, it)),
             title.iter().any(|it| it == "id"),
         );
         (signs, found.len(), std::cmp::Reverse(column))

@@ -53,7 +53,7 @@ pub(super) fn inventory<T: FileTree>(
     let (by_folders, seen) = walk::by_folders(tree, test_only, hints);
     let folders = judge(&seen, hints);
     let may_be_classes = matches!(folders, Folders::Numbered | Folders::Classes);
-    if hints.rules < Rules::Current || may_be_classes && !seen.has_list {
+    if hints.rules < Rules::V03 || may_be_classes && !seen.has_list {
         return by_folders;
     }
     let are_usable = may_be_classes || folders == Folders::Containers;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     assembly::Labels,
-    words::{Path, Role, has, words},
+    words::{Path, Role},
 };
 use crate::{
     formats::folder::file_names::without_ending,
-    text::{composed, folded, position, shown},
+    text::{composed, folded, has_word, position, shown, words},
 };
 
 /// Words that cameras and programs put into names.
@@ -78,7 +78,7 @@ fn label(file: &str) -> Option<String> {
     let (before, rest) = stem.split_at(stem.find(is_digit).unwrap_or(stem.len()));
     let after = rest.trim_start_matches(is_digit);
     let name = folded(before.trim_matches(SEPARATORS));
-    if has(NUMBERED, &name) && after.contains(is_digit) {
+    if has_word(NUMBERED, &name) && after.contains(is_digit) {
         return Some(stem[..stem.len() - after.len()].to_owned());
     }
     let is_camera = CAMERAS.contains(&name.as_str()) && rest.len() - after.len() >= 4;
@@ -94,7 +94,7 @@ fn hash_at(stem: &str) -> Option<usize> {
             && word.bytes().all(|it| it.is_ascii_hexdigit())
             && word.contains(char::is_alphabetic)
             && (word.len() >= 8 || after_letters.contains(char::is_alphabetic))
-            && !has("bad face bee", &folded(&word[..word.len() - after_letters.len()]))
+            && !has_word("bad face bee", &folded(&word[..word.len() - after_letters.len()]))
     };
     let mut at = 0;
     stem.split(SEPARATORS).find_map(|word| {
@@ -106,7 +106,8 @@ fn hash_at(stem: &str) -> Option<usize> {
 /// The text without meaningless words at its ends; `None` if nothing is left.
 fn meaningful(text: &str) -> Option<String> {
     let is_empty = |word: &str| {
-        has(MEANINGLESS, &folded(word)) || words(word).iter().all(|it| has(MEANINGLESS, it))
+        has_word(MEANINGLESS, &folded(word))
+            || words(word).iter().all(|it| has_word(MEANINGLESS, it))
     };
     let mut text = text.trim_matches(SEPARATORS);
     while let Some((_, rest)) = text.split_once(SEPARATORS).filter(|it| is_empty(it.0)) {

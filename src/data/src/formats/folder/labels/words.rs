@@ -3,7 +3,7 @@
 use crate::{
     formats::folder::walk::Image,
     split::{TEST_NAMES, TRAIN_NAMES},
-    text::folded,
+    text::{folded, has_word, words},
 };
 
 /// The words of folders that hold images of any class.
@@ -34,32 +34,15 @@ impl Role {
 
 /// `train` of `traindata` or `testimages`.
 fn without_container(word: &str) -> &str {
-    let is_followed = |start: &&str| word.strip_prefix(start).is_some_and(|it| has(CONTAINERS, it));
+    let is_followed =
+        |start: &&str| word.strip_prefix(start).is_some_and(|it| has_word(CONTAINERS, it));
     TRAIN_NAMES.into_iter().chain(TEST_NAMES).find(is_followed).unwrap_or(word)
-}
-
-/// The words of a name, in lower case: `train` and `labels` of `trainLabels_2`.
-pub(super) fn words(name: &str) -> Vec<String> {
-    let (mut spaced, mut is_after_small) = (String::new(), false);
-    for letter in name.chars() {
-        if is_after_small && letter.is_uppercase() {
-            spaced.push(' ');
-        }
-        spaced.push(if letter.is_alphabetic() { letter } else { ' ' });
-        is_after_small = letter.is_lowercase();
-    }
-    spaced.split_whitespace().map(folded).collect()
-}
-
-/// Whether a list of words, separated by spaces, has this one.
-pub(super) fn has(list: &str, word: &str) -> bool {
-    list.split(' ').any(|it| it == word)
 }
 
 /// Whether a folder's name says nothing about the class of its images.
 pub(super) fn is_container(name: &str) -> bool {
     let words = words(name);
-    Role::of(name).is_some() || !words.is_empty() && words.iter().all(|it| has(CONTAINERS, it))
+    Role::of(name).is_some() || !words.is_empty() && words.iter().all(|it| has_word(CONTAINERS, it))
 }
 
 /// The path of a file, without the folders around the whole set.

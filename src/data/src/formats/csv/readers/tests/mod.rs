@@ -1,5 +1,7 @@
 //! One table in every format, and files that are refused.
 
+mod spellings;
+
 use std::fs;
 
 use crate::{
@@ -59,7 +61,7 @@ fn sheet(csv: &str) -> String {
         .collect()
 }
 
-/// The parts of a workbook. Style 1 is a date, and style 2 a date with a time.
+/// The parts of a workbook. Style 1 is a date, style 2 a date with a time, and style 3 a percentage.
 fn parts(sheets: &[(&str, &str)]) -> Vec<(String, String)> {
     let link = |id: &str, kind: &str, target: &str| {
         let kinds = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
@@ -75,7 +77,7 @@ fn parts(sheets: &[(&str, &str)]) -> Vec<(String, String)> {
         links += &link(name, "worksheet", &target);
         names += &format!(r#"<sheet name="{name}" r:id="{name}"/>"#);
     }
-    let styles = r#"<xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="22"/>"#;
+    let styles = r#"<xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="22"/><xf numFmtId="9"/>"#;
     let main = link("main", "officeDocument", "xl/workbook.xml");
     let others = [
         ("_rels/.rels", format!("<Relationships>{main}</Relationships>")),
@@ -128,7 +130,7 @@ fn written_back(bytes: impl AsRef<[u8]>) -> String {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), bytes).unwrap();
     let inputs = open(csv()).unwrap().table().to_vec();
-    let asked = Questions::read(file.path(), &inputs).unwrap();
+    let asked = Questions::read(file.path(), &inputs, &Hints::default()).unwrap();
     let answers = (0..asked.samples().count()).map(|_| ("a", 1.0));
     String::from_utf8(asked.answered(answers)).unwrap().replace(",a,1.0000", "")
 }

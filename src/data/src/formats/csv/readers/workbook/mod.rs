@@ -1,0 +1,208 @@
+//! Excel's .xlsx files. The cells of one sheet are streamed, so that the empty ones between them cost nothing.
+
+mod parts;
+mod values;
+
+use std::{collections::BTreeMap, fmt::Display, io::Cursor, path::Path};
+
+use calamine::{DataRef, Reader as _, SheetType, SheetVisible, Xlsx};
+
+use super::{
+    grid::{Grid, Merge},
+    orange,
+};
+use crate::{
+    error::{DataError, start_of},
+    formats::csv::dialect::{
+        self,
+        parsed::{Expected, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at},
+    },
+    source::{hints::Rules, reading::Watch},
+    split::{TEST_NAMES, TRAIN_NAMES},
+    summary::listed_names,
+    text::{position, shown},
+};
+
+/// Sheets among which the table is looked for.
+const MAX_SHEETS: usize = 32;
+
+/// A later sheet is the table if it has this many times the cells: the first may be a cover or a legend.
+const LARGER: usize = 4;
+
+type Workbook<'a> = Xlsx<Cursor<&'a [u8]>>;
+
+pub(super) fn parse(
+    file: &Path,
+    bytes: &[u8],
+    expected: &Expected<'_>,
+    watch: &mut Watch<'_>,
+) -> Result<Parsed, DataError> {
+    let extras = parts::check(file, bytes)?;
+    let is_current = expected.rules == Rules::Current;
+    let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(|error| invalid(file, &error))?;
+    let sheets = workbook.sheets_metadata().iter();
+    let sheets =
+        sheets.filter(|it| it.typ == SheetType::WorkSheet && it.visible == SheetVisible::Visible);
+    let names: Vec<String> = sheets.take(MAX_SHEETS).map(|it| it.name.clone()).collect();
+    let wanted = if expected.is_question { &TEST_NAMES[..] } else { &TRAIN_NAMES };
+    let (mut best, mut filled) = (None::<((bool, bool), String, Grid<'_>)>, Vec::new());
+    for name in names {
+        let grid = Grid::new(file, bytes.len());
+        let grid = cells(grid, file, &mut workbook, &name, is_current, watch)?;
+        if grid.cell_count() == 0 {
+            continue;
+        }
+        filled.push(name.clone());
+        let has_column = expected.names.first().is_some_and(|it| grid.begins_with(it));
+        let rank = (has_column, wanted.contains(&name.to_lowercase().as_str()));
+        if best.as_ref().is_none_or(|(old, _, other)| {
+            (rank, grid.cell_count()) > (*old, LARGER * other.cell_count())
+        }) {
+            best = Some((rank, name, grid));
+        }
+    }
+    let empty = "the workbook has no visible sheet with values; open it in Excel and save it again";
+    let (_, name, mut grid) = best.ok_or_else(|| refused(file, empty))?;
+    if is_current && extras.has_merges {
+        grid = grid.unmerged(merges(file, &mut workbook, &name)?)?;
+    }
+    let mut parsed = arranged(&grid, expected)?;
+    if is_current && extras.has_formulas {
+        let uncomputed = uncomputed_formulas(file, &mut workbook, &name, &parsed)?;
+        check_formulas(file, &grid, &uncomputed, &parsed, expected)?;
+    }
+    filled.retain(|other| *other != name);
+    let others = match filled.is_empty() {
+        true => String::new(),
+        false => format!(", not {} (save a sheet on its own to read it)", listed_names(&filled)),
+    };
+    parsed.remarks.insert(0, format!("read the workbook's sheet `{}`{others}", shown(&name)));
+    Ok(parsed)
+}
+
+fn arranged(grid: &Grid<'_>, expected: &Expected<'_>) -> Result<Parsed, DataError> {
+    let columns = grid.filled_columns();
+    let records = grid.records(&columns)?;
+    let numeric = grid.numeric(&columns);
+    Ok(match orange::Header::of(&records, b',').filter(|_| expected.rules == Rules::Current) {
+        Some(header) => header.parse(&records, &numeric, expected),
+        None => Parsed { numeric, ..dialect::arrange(records, columns.len(), b',', expected) },
+    })
+}
+
+fn merges(file: &Path, workbook: &mut Workbook<'_>, sheet: &str) -> Result<Vec<Merge>, DataError> {
+    let ranges =
+        workbook.merge_cells_by_sheet_name(sheet).map_err(|error| invalid(file, &error))?;
+    let merges = ranges.into_iter().map(|range| {
+        let (top, left) = range.start;
+        let (bottom, right) = range.end;
+        Merge {
+            lines: top as usize + 1..=bottom as usize + 1,
+            columns: left as usize..=right as usize,
+        }
+    });
+    Ok(merges.collect())
+}
+
+/// For each column, the first line among the samples with a formula whose result was not stored.
+fn uncomputed_formulas(
+    file: &Path,
+    workbook: &mut Workbook<'_>,
+    sheet: &str,
+    parsed: &Parsed,
+) -> Result<BTreeMap<usize, usize>, DataError> {
+    let failed = |error| invalid(file, &error);
+    let line_of = |row: &usize| parsed.records.line(*row);
+    let mut reader = workbook.worksheet_cells_reader(sheet).map_err(failed)?;
+    let mut first_lines = BTreeMap::new();
+    while let Some(cell) = reader.next_cell_with_formula_metadata().map_err(failed)? {
+        let (row, column) = cell.pos;
+        let line = row as usize + 1;
+        // A row that has only its name beside such formulas holds totals.
+        let is_sample = || {
+            let at = parsed.samples.binary_search_by_key(&line, line_of);
+            at.is_ok_and(|at| {
+                parsed.header.len() <= 2 || parsed.records.filled(parsed.samples[at]) > 1
+            })
+        };
+        if cell.formula.is_some() && cell.value == DataRef::Empty && is_sample() {
+            first_lines.entry(column as usize).or_insert(line);
+        }
+    }
+    Ok(first_lines)
+}
+
+/// Libraries such as openpyxl write formulas without results. Such a column would pass for an empty one.
+fn check_formulas(
+    file: &Path,
+    grid: &Grid<'_>,
+    uncomputed: &BTreeMap<usize, usize>,
+    parsed: &Parsed,
+    expected: &Expected<'_>,
+) -> Result<(), DataError> {
+    let columns = grid.filled_columns();
+    for (column, line) in uncomputed {
+        let name = columns.binary_search(column).ok().and_then(|at| parsed.header.get(at));
+        let name = name.filter(|_| parsed.header.len() == columns.len());
+        let is_unused = name.is_some_and(|name| {
+            position(expected.ignored, name).is_some()
+                || expected.is_question && !expected.needs(name)
+        });
+        if !is_unused {
+            let place = name.map_or(String::new(), |name| format!(" in `{}`", shown(name)));
+            let reason = format!(
+                "the formula{place} has no stored result; open the workbook in Excel or LibreOffice and save it"
+            );
+            return Err(refused_at(file, *line, reason));
+        }
+    }
+    Ok(())
+}
+
+fn invalid(file: &Path, error: &dyn Display) -> DataError {
+    let error = start_of(&error.to_string());
+    refused(
+        file,
+        format!(
+            "the workbook cannot be read ({error}); open it in Excel and save it again, or as CSV"
+        ),
+    )
+}
+
+/// Fills `grid` with the sheet of this name.
+fn cells<'a>(
+    mut grid: Grid<'a>,
+    file: &Path,
+    workbook: &mut Workbook<'_>,
+    name: &str,
+    reads_percentages: bool,
+    watch: &mut Watch<'_>,
+) -> Result<Grid<'a>, DataError> {
+    let mut reader = workbook.worksheet_cells_reader(name).map_err(|it| invalid(file, &it))?;
+    let rows = reader.dimensions().end.0 as usize + 1;
+    let are_percentages: Vec<bool> = reader.styles().iter().map(values::is_percent).collect();
+    while let Some((cell, style)) =
+        reader.next_cell_with_style_id().map_err(|error| invalid(file, &error))?
+    {
+        let (row, column) = cell.get_position();
+        let value = cell.get_value();
+        let line = row as usize + 1;
+        let is_percentage = reads_percentages && are_percentages.get(style) == Some(&true);
+        let text = if is_percentage && let DataRef::Float(fraction) = value {
+            values::percentage(*fraction)
+        } else {
+            values::text(value)
+        };
+        if text.trim().is_empty() {
+            continue;
+        }
+        if grid.line() != Some(line) {
+            grid.begin_row(line)?;
+            if line.is_multiple_of(REPORTED_ROWS) {
+                watch(SPLIT * line / rows.max(line), WHOLE);
+            }
+        }
+        grid.push(column as usize, &text, matches!(value, DataRef::Float(_)))?;
+    }
+    Ok(grid)
+}
