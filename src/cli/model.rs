@@ -5,7 +5,11 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::NetworkArgs;
-use crate::{config::choice, data::DateOrder, model::FileKind};
+use crate::{
+    config::choice,
+    data::{DateOrder, LabelSource},
+    model::FileKind,
+};
 
 /// `ffp2p predict`
 #[derive(Args, Clone, Debug)]
@@ -97,6 +101,9 @@ pub struct EvalArgs {
     /// How to read dates such as 03/04/2024, where neither their column nor the training decides
     #[arg(long, value_name = "NAME", value_parser = choice::<DateOrder>())]
     pub(crate) date_order: Option<DateOrder>,
+    /// What gives the photos their labels, where that is ambiguous
+    #[arg(long, value_name = "NAME", value_parser = choice::<LabelSource>())]
+    pub(crate) labels: Option<LabelSource>,
     /// Write the confusion matrix to this file, as a table (.csv) or a picture (.svg)
     #[arg(long, value_name = "FILE")]
     pub(crate) confusion: Option<PathBuf>,

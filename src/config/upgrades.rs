@@ -193,6 +193,7 @@ fn by_typed_settings(
 fn is_related(old: &Spec, new: &Spec) -> bool {
     kind_of(&old.data) == kind_of(&new.data)
         && old.start == new.start
+        && old.form.conventions.details().labels == new.form.conventions.details().labels
         && (old.form.classes.is_empty() || old.form.classes == new.form.classes)
 }
 

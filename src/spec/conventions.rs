@@ -54,6 +54,11 @@ impl Spec {
 impl SpecBuilder {
     /// `hints`, with what these settings say about reading files.
     pub(crate) fn over_hints(&self, hints: Hints) -> Hints {
-        Hints { are_classes: self.classes.is_some(), date_order: self.date_order, ..hints }
+        Hints {
+            are_classes: self.classes.is_some(),
+            labels: self.labels.or(hints.labels),
+            date_order: self.date_order,
+            ..hints
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::backbone_id::BackboneId;
+use crate::{backbone_id::BackboneId, source::choices::LabelSource};
 
 /// The background of a set's images.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +70,9 @@ pub struct Details {
     /// A summary of the training photos' features, in Base64.
     #[serde(rename = "familiar", skip_serializing_if = "Option::is_none")]
     pub ood_detector: Option<String>,
+    /// What gave the images their labels, if the user named it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub labels: Option<LabelSource>,
     /// The columns of dates whose training cells did not show whether the day comes first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unordered_dates: Vec<String>,
@@ -84,6 +87,7 @@ static NO_DETAILS: Details = Details {
     balanced: false,
     temperature: None,
     ood_detector: None,
+    labels: None,
     unordered_dates: Vec::new(),
     percentages: Vec::new(),
 };

@@ -44,7 +44,7 @@ pub use set::{
 pub use shape::Shape;
 pub use source::{
     MOST_DIGITS, Source,
-    choices::DateOrder,
+    choices::{DateOrder, LabelSource},
     reading::{Reading, Watch},
 };
 

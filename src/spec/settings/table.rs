@@ -29,6 +29,10 @@ macro_rules! settings_table {
                 /// Separate their names with commas, or repeat the flag.
                 ignore(COLUMNS): Vec<String>, rule: "none";
 
+                /// What gives photos their labels, where that is ambiguous.
+                /// `inner-folders` are those within folds or patients, as in `patient_7/benign/`.
+                labels(NAME): spec::LabelSource, rule: "the folders, else a list, else the names";
+
                 /// How to read dates such as `03/04/2024`, where no cell of their column decides.
                 date_order(NAME): spec::DateOrder, rule: "the month first with slashes, else the day";
 

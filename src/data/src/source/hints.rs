@@ -1,6 +1,6 @@
 //! Facts from an existing model or run that guide the reading of files.
 
-use super::choices::DateOrder;
+use super::choices::{DateOrder, LabelSource};
 use crate::conventions::Details;
 
 /// Resolves ambiguities in files as an earlier training did. Empty for a new run.
@@ -21,6 +21,8 @@ pub struct Hints {
     pub is_detailed: bool,
     /// Whether the user has said that the labels are classes, however much they look like a quantity.
     pub are_classes: bool,
+    /// What gives images their labels, if the user has named it.
+    pub labels: Option<LabelSource>,
     /// The order of day and month that the user has named.
     pub date_order: Option<DateOrder>,
     /// The columns whose training cells did not show that order.
@@ -48,6 +50,7 @@ impl Hints {
     #[must_use]
     pub fn with_details(self, details: &Details) -> Self {
         Self {
+            labels: self.labels.or(details.labels),
             unordered_dates: details.unordered_dates.clone(),
             percentages: details.percentages.clone(),
             ..self

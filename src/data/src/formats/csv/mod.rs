@@ -44,8 +44,9 @@ use encoder::{BadCell, Encoder};
 use files::{Tables, tables};
 pub use prediction::Questions;
 use rows::LabelledRows;
-use sheet::Sheet;
+pub(crate) use sheet::Sheet;
 pub use spreadsheet::Spreadsheet;
+pub(crate) use vocabulary::is_spreadsheet_error;
 
 /// Opens a file, or a folder or an archive with `train.csv` and optionally `test.csv`.
 pub(crate) fn open(

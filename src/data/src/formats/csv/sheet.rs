@@ -10,7 +10,10 @@ use super::{
     dialect::parsed::{Expected, Parsed},
     files::choice::choose,
     number::columns::Numbers,
-    readers::{self, table_file::TableFile},
+    readers::{
+        self,
+        table_file::{Content, TableFile},
+    },
     vocabulary::{is_missing, loose_name},
 };
 use crate::{
@@ -23,7 +26,7 @@ use crate::{
 };
 
 #[derive(Debug)]
-pub(super) struct Sheet {
+pub(crate) struct Sheet {
     file: PathBuf,
     parsed: Parsed,
     /// Column names. An empty or duplicate name is replaced by the column's number.
@@ -71,13 +74,30 @@ impl Sheet {
         Self::of(table, &expected, inputs, watch)
     }
 
+    /// Reads a list of labels.
+    pub(crate) fn of_list(file: &Path, bytes: &[u8]) -> Result<Self, DataError> {
+        let content = Content::unpacked(file, bytes.to_vec(), bytes.len() as u64)?;
+        let expected = Expected { is_list: true, ..Expected::default() };
+        Ok(Self::named(file, readers::parse(file, content, &expected, &mut |_, _| {})?))
+    }
+
     fn of(
         table: &TableFile,
         expected: &Expected<'_>,
         inputs: &[Column],
         watch: &mut Watch<'_>,
     ) -> Result<Self, DataError> {
-        let parsed = readers::parse(table, expected, watch)?;
+        let parsed = readers::parse(table.path(), table.content()?, expected, watch)?;
+        let sheet = Self::named(table.path(), parsed);
+        let size =
+            |it: &Column| Some((sheet.find(it.name.trim_end())?, it.mean.abs().max(it.deviation)));
+        let fields = Column::fields(inputs).map(|(it, _)| it);
+        let sizes = fields.filter(|input| input.text.is_none()).filter_map(size).collect();
+        Ok(Self { sizes, ..sheet })
+    }
+
+    /// Gives each column a name of its own.
+    fn named(file: &Path, parsed: Parsed) -> Self {
         let (mut names, mut by_name, mut by_loose_name) =
             (Vec::new(), BTreeMap::new(), BTreeMap::new());
         let written: BTreeSet<&String> = parsed.header.iter().collect();
@@ -94,20 +114,15 @@ impl Sheet {
                 .or_insert(Some(column));
             names.push(name);
         }
-        let sheet = Self {
-            file: table.path().to_owned(),
+        Self {
+            file: file.to_owned(),
             parsed,
             names,
             by_name,
             by_loose_name,
             sizes: Vec::new(),
             numbers: OnceLock::new(),
-        };
-        let size =
-            |it: &Column| Some((sheet.find(it.name.trim_end())?, it.mean.abs().max(it.deviation)));
-        let fields = Column::fields(inputs).map(|(it, _)| it);
-        let sizes = fields.filter(|input| input.text.is_none()).filter_map(size).collect();
-        Ok(Self { sizes, ..sheet })
+        }
     }
 
     /// Parses the numbers of all columns, unless that has been done.
@@ -130,17 +145,22 @@ impl Sheet {
         memory::reserved(bytes).map_err(unreadable(&self.file))
     }
 
-    pub(super) fn names(&self) -> &[String] {
+    pub(crate) fn names(&self) -> &[String] {
         &self.names
     }
 
     /// The header as it is written, if there is one.
-    pub(super) fn header(&self) -> Option<&[String]> {
+    pub(crate) fn header(&self) -> Option<&[String]> {
         Some(&self.parsed.header[..]).filter(|cells| cells.iter().any(|it| !it.is_empty()))
     }
 
     pub(super) fn separator(&self) -> Option<u8> {
         self.parsed.separator
+    }
+
+    /// Remarks on its encoding and on skipped rows.
+    pub(crate) fn layout_remarks(&self) -> &[String] {
+        &self.parsed.remarks
     }
 
     /// Remarks on guesses and skipped rows.
@@ -153,13 +173,13 @@ impl Sheet {
         self.parsed.remarks.iter().cloned().chain(guess).collect()
     }
 
-    pub(super) fn rows(&self) -> usize {
+    pub(crate) fn rows(&self) -> usize {
         self.parsed.samples.len()
     }
 
     /// The text of a cell, without the spaces around it.
     #[inline]
-    pub(super) fn cell(&self, row: usize, column: usize) -> &str {
+    pub(crate) fn cell(&self, row: usize, column: usize) -> &str {
         self.parsed.records.cell(self.parsed.samples[row], column)
     }
 

@@ -60,7 +60,7 @@ pub(super) fn unsupported_image(name: &[u8]) -> Option<&'static str> {
     ending(name, &UNSUPPORTED_IMAGES)
 }
 
-pub(super) fn is_image(name: &[u8]) -> bool {
+pub(crate) fn is_image(name: &[u8]) -> bool {
     ending(name, &IMAGES).is_some()
 }
 
@@ -75,9 +75,11 @@ pub(super) fn is_list(name: &[u8]) -> bool {
     let lower = String::from_utf8_lossy(name).to_lowercase();
     // Sets for detection have a text for each image, so only some names count.
     let is_named = LIST_WORDS.split(' ').any(|word| lower.contains(word))
-        && lower.bytes().filter(u8::is_ascii_digit).count() < 2;
+        && lower.bytes().filter(u8::is_ascii_digit).count() < 2
+        // Label Studio's exports.
+        || lower.starts_with("project-");
     !["submi", "predict"].iter().any(|word| lower.contains(word))
-        && (ending(name, &["csv", "tsv", "jsonl", "ndjson"]).is_some()
+        && (ending(name, &["csv", "tsv", "tab", "jsonl", "ndjson", "xlsx"]).is_some()
             || is_named && ending(name, &["txt", "json"]).is_some())
 }
 

@@ -49,6 +49,11 @@ pub(super) trait FileTree {
 
     fn remark(&self) -> Option<String>;
 
+    /// An error whose `reason` also says what to do.
+    fn choice_error(&self, reason: String) -> DataError {
+        DataError::Table { file: self.path().to_owned(), place: String::new(), reason }
+    }
+
     fn layout_error(&self, reason: String) -> DataError {
         DataError::Layout { set: self.path().to_owned(), reason }
     }

@@ -22,15 +22,17 @@ use crate::{
     picture::ImageFlaw,
     set::Data,
     source::{
-        hints::Hints,
+        hints::{Hints, Rules},
         reading::{Reading, Watch},
     },
     text::{shown_bytes, shown_path},
 };
 use archive::Archive;
 use directory::Directory;
+pub(crate) use file_names::is_image;
 use file_tree::FileTree;
 use labels::{LABELS_REMARK, inventory};
+use layout::{INNER_REMARK, VARIANTS_REMARK};
 use zip_file::{ZIP_REMARK, ZipFile};
 
 /// Evaluates `$body` with `$tree` bound to the folder or archive at `$path`.
@@ -58,10 +60,11 @@ pub(super) fn open(
 }
 
 impl Data {
-    /// Whether version 0.2.0 may have made another set of the same image files.
+    /// Whether an earlier version may have made another set of the same image files.
     #[doc(hidden)]
     pub fn has_newer_layout(&self) -> bool {
-        let is_newer = |it: &String| it.starts_with(LABELS_REMARK) || it.starts_with(ZIP_REMARK);
+        let signs = [LABELS_REMARK, ZIP_REMARK, INNER_REMARK, VARIANTS_REMARK];
+        let is_newer = |remark: &String| signs.iter().any(|sign| remark.contains(sign));
         self.remarks().iter().any(is_newer)
     }
 }
@@ -110,7 +113,7 @@ fn visit<T: FileTree>(
         let found = inventory(tree, true, &Hints::default())?;
         (found.classes, found.splits, found.remarks)
     } else {
-        let (images, remark) = walk::all_images(tree)?;
+        let (images, remark) = walk::all_images(tree, Rules::Current)?;
         (Vec::new(), [images, Vec::new()], remark.into_iter().collect())
     };
     let images: Vec<_> = train.iter().chain(&test).collect();
@@ -151,7 +154,8 @@ fn read_all<T: FileTree>(
     batch_size: usize,
     each: &mut OnImage<'_>,
 ) -> Result<Option<String>, DataError> {
-    let (images, remark) = walk::all_images(tree)?;
+    // With the masks, which some runs have among their samples.
+    let (images, remark) = walk::all_images(tree, Rules::V03)?;
     let prefix = shown_path(&tree.path().join(""));
     let read = |images: &[walk::Image<T::Location>]| {
         let locations: Vec<_> = images.iter().map(|image| &image.location).collect();

@@ -13,6 +13,7 @@ use super::{
     walk::{Image, Inventory},
 };
 use crate::{
+    class_names::twin_remark,
     conventions::Conventions,
     error::{DataError, also_unusable, unreadable},
     images::Images,
@@ -83,6 +84,7 @@ pub(super) fn load<T: FileTree>(
         let count = counted(buffer.unusable, "image");
         remarks.push(format!("{count} left out: {name} {flaw}{}", also_unusable(more)));
     }
+    remarks.extend(twin_remark(classes));
     remarks.extend(buffer.shape_remark());
     let rotated = Some(buffer.rotated).filter(|count| *count > 0);
     remarks.extend(rotated.map(|count| format!("{} {TURNED_REMARK}", counted(count, "image"))));
@@ -93,7 +95,8 @@ pub(super) fn load<T: FileTree>(
     let files = splits.iter().flatten().filter_map(|sample| hashes[sample.row]).collect();
     let (dims, splits) = into_splits(tree, buffer, splits)?;
     remarks.extend(split::image_leak_warning(&splits, dims));
-    let conventions = Conventions { bits, ..Conventions::default() };
+    let mut conventions = Conventions { bits, ..Conventions::default() };
+    conventions.edit(|details| details.labels = hints.labels);
     let data = Data::of_images("folder", dims, classes, classes.len(), splits);
     Ok(data.with_remarks(remarks).with_files(files, side).with_conventions(conventions))
 }

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use super::{
     file_names::{LeftOut, is_ignored, is_image, is_legacy_image, is_list},
     file_tree::{Entry, FileTree, Kind},
-    layout::{self, Layout},
+    layout::{self, Layout, Member, VARIANTS_REMARK, variants},
 };
 use crate::{
     error::DataError,
     limits::{MAX_CLASSES, MAX_FOLDERS, MAX_SAMPLES},
-    source::hints::Hints,
+    source::hints::{Hints, Rules},
     summary::{counted, listed},
     text::{position, shown, shown_bytes},
 };
@@ -51,6 +51,8 @@ pub(super) struct Seen {
     pub(super) is_in_split: bool,
     /// Whether the search ended at a fault that other labels would only hide.
     pub(super) has_fault: bool,
+    /// Whether two levels of folders may be the classes.
+    pub(super) is_unclear: bool,
     /// Whether there may be a list of labels.
     pub(super) has_list: bool,
 }
@@ -65,10 +67,13 @@ pub(super) struct Survey<S> {
 
 struct Walk<'a, T: FileTree> {
     tree: &'a T,
-    is_legacy: bool,
+    rules: Rules,
+    /// Whether the name of an image begins with the folders around its class.
+    is_nested: bool,
     left: LeftOut,
     /// Names of the folders that are not looked into.
     others: BTreeSet<Vec<u8>>,
+    variant_folders: BTreeSet<Vec<u8>>,
     folders: usize,
     seen: Seen,
     /// Collects the lists of labels, if they are wanted.
@@ -88,16 +93,20 @@ pub(super) fn by_folders<T: FileTree>(
     test_only: bool,
     hints: &Hints,
 ) -> (Result<Inventory<T::Location>, DataError>, Seen) {
-    let mut walk = Walk::new(tree, hints.is_legacy());
+    let mut walk = Walk::new(tree, hints.rules);
     let found = inventory(&mut walk, test_only, hints);
     let has_several_sets =
         matches!(&found, Err(DataError::Layout { reason, .. }) if reason == layout::SEVERAL_SETS);
+    walk.seen.is_unclear = matches!(&found, Err(DataError::Table { .. }));
     (found, Seen { has_fault: has_several_sets || walk.seen.has_fault, ..walk.seen })
 }
 
-pub(super) fn survey<T: FileTree>(tree: &T) -> Result<Survey<T::Location>, DataError> {
+pub(super) fn survey<T: FileTree>(
+    tree: &T,
+    hints: &Hints,
+) -> Result<Survey<T::Location>, DataError> {
     let (mut walk, mut images) =
-        (Walk { lists: Some(Vec::new()), ..Walk::new(tree, false) }, Vec::new());
+        (Walk { lists: Some(Vec::new()), ..Walk::new(tree, hints.rules) }, Vec::new());
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
     Ok(Survey { images, lists: walk.lists.unwrap_or_default(), left: walk.left })
 }
@@ -108,8 +117,9 @@ fn inventory<T: FileTree>(
     hints: &Hints,
 ) -> Result<Inventory<T::Location>, DataError> {
     let tree = walk.tree;
-    let Layout { splits: [train, test], prefixes, others, remark } =
-        layout::find(tree, test_only, hints)?;
+    let layout = layout::find(tree, test_only, hints)?;
+    walk.is_nested = layout.is_nested();
+    let Layout { splits: [train, test], prefixes, others, mut remarks } = layout;
     others.iter().for_each(|entry| walk.leave_out(&entry.name, entry.kind));
     let (first, has_test) = (usize::from(train.is_none()), test.is_some());
     walk.seen.is_in_split = matches!(prefixes[first].as_str(), "train/" | "test/");
@@ -144,23 +154,25 @@ fn inventory<T: FileTree>(
     }
     let tested = (has_test && prefixes[1] != "test/")
         .then(|| format!("the test images are those in {}", prefixes[1]));
-    let remarks =
-        [remark, tested, empty_classes(&classes, &splits[first].1), walk.unused(), tree.remark()];
-    let remarks = remarks.into_iter().flatten().collect();
+    let empty = empty_classes(&classes, &splits[first].1);
+    remarks.extend([tested, empty, walk.unused(), tree.remark()].into_iter().flatten());
     let [train, test] = splits.map(|split| label(tree, &classes, split, &prefixes[1]));
     Ok(Inventory {
         classes,
         splits: [train?, test?],
         prefixes,
-        has_class_folders: true,
+        has_class_folders: !walk.is_nested,
         has_test_split: has_test,
         remarks,
     })
 }
 
 /// All images, regardless of the layout.
-pub(super) fn all_images<T: FileTree>(tree: &T) -> Result<Listing<T::Location>, DataError> {
-    let (mut walk, mut images) = (Walk::new(tree, false), Vec::new());
+pub(super) fn all_images<T: FileTree>(
+    tree: &T,
+    rules: Rules,
+) -> Result<Listing<T::Location>, DataError> {
+    let (mut walk, mut images) = (Walk::new(tree, rules), Vec::new());
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
     Ok((images, walk.unused()))
 }
@@ -195,9 +207,19 @@ fn label<T: FileTree>(
 }
 
 impl<'a, T: FileTree> Walk<'a, T> {
-    fn new(tree: &'a T, is_legacy: bool) -> Self {
-        let (left, others, seen) = Default::default();
-        Self { tree, is_legacy, left, others, folders: 0, seen, lists: None }
+    fn new(tree: &'a T, rules: Rules) -> Self {
+        let (left, others, variant_folders, seen) = Default::default();
+        Self {
+            tree,
+            rules,
+            is_nested: false,
+            left,
+            others,
+            variant_folders,
+            folders: 0,
+            seen,
+            lists: None,
+        }
     }
 
     /// A remark on the files and folders that are left out.
@@ -205,7 +227,11 @@ impl<'a, T: FileTree> Walk<'a, T> {
         let names = self.others.iter().map(|name| format!("{}/", shown_bytes(name)));
         let folders = format!("not looked into: {}", listed(names));
         let folders = (!self.others.is_empty()).then_some(folders);
-        let parts = [self.left.in_words(), self.left.advice().map(str::to_owned), folders];
+        let names = self.variant_folders.iter().map(|name| format!("{}/", shown_bytes(name)));
+        let variants = format!("{VARIANTS_REMARK} are left out: {}", listed(names));
+        let variants = (!self.variant_folders.is_empty()).then_some(variants);
+        let parts =
+            [self.left.in_words(), self.left.advice().map(str::to_owned), folders, variants];
         let parts: Vec<_> = parts.into_iter().flatten().collect();
         (!parts.is_empty()).then(|| parts.join("; "))
     }
@@ -234,34 +260,37 @@ impl<'a, T: FileTree> Walk<'a, T> {
         &mut self,
         prefix: &str,
         is_train: bool,
-        entries: Vec<Entry<T::Location>>,
+        members: Vec<Member<T::Location>>,
     ) -> Result<SplitFiles<T::Location>, DataError> {
         let (mut classes, mut images) = (Vec::new(), Vec::new());
-        let is_class = |it: &Entry<_>| it.kind == Kind::Folder && !is_ignored(&it.name);
-        let (folders, strays): (Vec<_>, Vec<_>) = entries.into_iter().partition(is_class);
-        strays.iter().for_each(|entry| self.leave_out(&entry.name, entry.kind));
-        for parts in folders.chunk_by(|a, b| a.name == b.name) {
-            let path = format!("{prefix}{}", shown_bytes(&parts[0].name));
+        let is_class = |Member { entry, .. }: &Member<_>| {
+            entry.kind == Kind::Folder && !is_ignored(&entry.name)
+        };
+        let (folders, strays): (Vec<_>, Vec<_>) = members.into_iter().partition(is_class);
+        strays.iter().for_each(|Member { entry, .. }| self.leave_out(&entry.name, entry.kind));
+        for parts in folders.chunk_by(|a, b| a.entry.name == b.entry.name) {
+            let name = &parts[0].entry.name;
+            let path = format!("{prefix}{}", shown_bytes(name));
             let (before, left, unread) = (images.len(), self.left.total(), self.left.images());
             for (at, part) in parts.iter().enumerate() {
-                // Cameras use the same names again, month after month.
-                let prefix = if at == 0 { String::new() } else { format!("({})/", at + 1) };
-                self.folder(
-                    &mut vec![part.location.clone()],
-                    prefix.as_bytes(),
-                    classes.len(),
-                    &mut images,
-                )?;
+                let prefix = match at {
+                    _ if self.is_nested => [&part.outer, name, &b"/"[..]].concat(),
+                    0 => Vec::new(),
+                    // Cameras use the same names again, month after month.
+                    _ => format!("({})/", at + 1).into_bytes(),
+                };
+                let mut ancestors = vec![part.entry.location.clone()];
+                self.folder(&mut ancestors, &prefix, classes.len(), &mut images)?;
             }
             if is_train
                 && (images.len() > before
                     || self.left.total() == left
                     || self.left.images() > unread)
             {
-                self.seen.classes.push(String::from_utf8_lossy(&parts[0].name).into_owned());
+                self.seen.classes.push(String::from_utf8_lossy(name).into_owned());
             }
             if images.len() > before || is_train && self.left.total() == left {
-                let text = String::from_utf8(parts[0].name.clone());
+                let text = String::from_utf8(name.clone());
                 let advice = "the name of the class is not UTF-8: rename it";
                 classes
                     .push(text.map_err(|_| self.tree.layout_error(format!("{path}: {advice}")))?);
@@ -295,16 +324,20 @@ impl<'a, T: FileTree> Walk<'a, T> {
         }
         let Some(folder) = ancestors.last() else { return Ok(()) };
         let entries = self.tree.list(folder)?;
-        let is_read = if self.is_legacy { is_legacy_image } else { is_image };
+        let is_read = if self.rules == Rules::V01 { is_legacy_image } else { is_image };
         // Sets for segmentation have masks/ beside images/.
-        let has_masks =
-            !self.is_legacy && entries.iter().any(|it| it.name.eq_ignore_ascii_case(b"images"));
+        let has_masks = self.rules > Rules::V01
+            && entries.iter().any(|it| it.name.eq_ignore_ascii_case(b"images"));
+        let variants = (self.rules == Rules::Current).then(|| variants::among(&entries));
         for Entry { name, location, kind } in entries {
+            let is_variant = variants.as_ref().is_some_and(|names| names.contains(&name));
             match kind {
                 _ if is_ignored(&name) => {}
                 Kind::Folder if has_masks && name.eq_ignore_ascii_case(b"masks") => {
                     self.leave_out(&name, kind)
                 }
+                Kind::Folder if is_variant => drop(self.variant_folders.insert(name)),
+                Kind::File if is_variant => self.left.count(VARIANTS_REMARK),
                 Kind::File if is_read(&name) => {
                     if images.len() == MAX_SAMPLES {
                         let reason = format!("more than {MAX_SAMPLES} images in a split");

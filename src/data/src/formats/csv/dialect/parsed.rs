@@ -40,6 +40,8 @@ pub(crate) struct Expected<'a> {
     pub(crate) is_question: bool,
     /// The columns that are no inputs.
     pub(crate) ignored: &'a [String],
+    /// Whether it lists files and their labels.
+    pub(crate) is_list: bool,
     pub(crate) rules: Rules,
 }
 

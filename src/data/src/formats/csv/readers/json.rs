@@ -59,7 +59,14 @@ pub(super) fn parse(
         let error = start_of(&error.to_string());
         refused(file, format!("it is not valid JSON ({error}); mend it there, or fetch it again"))
     };
-    let mut table = Objects::new(file, text.len());
+    let mut table = Objects::new(file, text.len(), expected.is_list);
+    if expected.is_list
+        && text.trim_start().starts_with('{')
+        && let Ok(Parts(pairs)) = serde_json::from_str(text)
+        && pairs.iter().step_by(2).all(|key| key.get() != "\"file_name\"")
+    {
+        return table.of_pairs(&pairs, expected);
+    }
     let (mut line, mut counted_to) = (1, 0);
     for value in serde_json::Deserializer::from_str(text).into_iter::<&RawValue>() {
         let value = value.map_err(invalid)?;
@@ -97,12 +104,23 @@ struct Objects<'a> {
     order: Vec<usize>,
     /// The keys that have a list or an object somewhere.
     nested: BTreeSet<usize>,
+    /// Whether a flat list stays a cell, as in `"labels": ["cat"]`.
+    keeps_lists: bool,
 }
 
 impl<'a> Objects<'a> {
-    fn new(file: &'a Path, length: usize) -> Self {
+    fn new(file: &'a Path, length: usize, keeps_lists: bool) -> Self {
         let (keys, numbers, order, nested) = Default::default();
-        Self { file, grid: Grid::new(file, length), rows: 0, keys, numbers, order, nested }
+        Self {
+            file,
+            grid: Grid::new(file, length),
+            rows: 0,
+            keys,
+            numbers,
+            order,
+            nested,
+            keeps_lists,
+        }
     }
 
     fn add(&mut self, line: usize, parts: &[&'a RawValue]) -> Result<(), DataError> {
@@ -112,14 +130,46 @@ impl<'a> Objects<'a> {
         for [key, value] in parts.as_chunks().0 {
             let column = self.column(unquoted(key.get()), before)?;
             before = Some(column);
-            match value.get().as_bytes() {
-                [b'{' | b'[', ..] => drop(self.nested.insert(column)),
-                b"null" => {}
-                [b'"', ..] => self.grid.push(column, &unquoted(value.get()), false)?,
-                bare => self.grid.push(column, value.get(), !bare.ends_with(b"e"))?,
-            }
+            self.push(column, value)?;
         }
         Ok(())
+    }
+
+    fn push(&mut self, column: usize, value: &RawValue) -> Result<(), DataError> {
+        match value.get().as_bytes() {
+            [b'[', items @ ..]
+                if self.keeps_lists && !items.contains(&b'{') && !items.contains(&b'[') =>
+            {
+                let Parts(items) = serde_json::from_str(value.get()).unwrap_or(Parts(Vec::new()));
+                let items = items.iter().map(|item| match item.get() {
+                    quoted if quoted.starts_with('"') => unquoted(quoted),
+                    bare => bare.into(),
+                });
+                self.grid.push(column, &items.collect::<Vec<_>>().join("|"), false)?;
+            }
+            [b'{' | b'[', ..] => drop(self.nested.insert(column)),
+            b"null" => {}
+            [b'"', ..] => self.grid.push(column, &unquoted(value.get()), false)?,
+            bare => self.grid.push(column, value.get(), !bare.ends_with(b"e"))?,
+        }
+        Ok(())
+    }
+
+    /// The table of one object that maps the names of files to their labels.
+    fn of_pairs(
+        mut self,
+        pairs: &[&'a RawValue],
+        expected: &Expected<'_>,
+    ) -> Result<Parsed, DataError> {
+        let name_column = self.column("file".into(), None)?;
+        let label_column = self.column("label".into(), Some(name_column))?;
+        for [name, label] in pairs.as_chunks().0 {
+            self.rows += 1;
+            self.grid.begin_row(self.rows)?;
+            self.push(name_column, name)?;
+            self.push(label_column, label)?;
+        }
+        self.finish(expected)
     }
 
     /// The number of a key. A new one goes behind the key `before` it, so that the last column stays the last
@@ -152,7 +202,8 @@ impl<'a> Objects<'a> {
         let needed = nested.iter().find(|name| {
             expected.names.contains(&name.as_str()) || is_guessed && label_rank(name) == Some(0)
         });
-        let is_wrapped = self.order.is_empty() || self.rows == 1 && !expected.is_question;
+        let is_wrapped =
+            self.order.is_empty() || self.rows == 1 && !expected.is_question && !expected.is_list;
         if let Some(name) = needed.or(nested.first().filter(|_| is_wrapped)) {
             let reason = format!("`{}` holds JSON lists or objects; {FLAT_ROWS}", shown(name));
             return Err(refused(self.file, reason));
@@ -226,7 +277,7 @@ impl<'a> Visitor<'a> for Parts<'a> {
 
     fn visit_map<A: MapAccess<'a>>(mut self, mut entries: A) -> Result<Self, A::Error> {
         while let Some((key, value)) = entries.next_entry::<&RawValue, &RawValue>()? {
-            if self.0.len() <= 2 * MAX_PIXELS {
+            if self.0.len() <= 2 * MAX_ROWS {
                 self.0.extend([key, value]);
             }
         }

@@ -5,11 +5,12 @@
 mod arff;
 mod grid;
 mod json;
+mod named_lines;
 mod orange;
 pub(super) mod table_file;
 mod workbook;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
 use super::dialect::{
     self,
@@ -20,15 +21,15 @@ use crate::{
     error::DataError,
     source::{hints::Rules, reading::Watch},
 };
-use table_file::{Content, TableFile};
+use table_file::Content;
 
 pub(super) fn parse(
-    table: &TableFile,
+    file: &Path,
+    content: Content,
     expected: &Expected<'_>,
     watch: &mut Watch<'_>,
 ) -> Result<Parsed, DataError> {
-    let file = table.path();
-    let bytes = match table.content()? {
+    let bytes = match content {
         Content::Workbook(bytes) => return workbook::parse(file, &bytes, expected, watch),
         Content::Other(bytes) => bytes,
     };
@@ -43,6 +44,9 @@ pub(super) fn parse(
         let (records, syntax) = dialect::split(file, &text, expected, watch)?;
         match orange::Header::of(&records, syntax.separator).filter(|_| !is_only_csv) {
             Some(header) => header.parse(&records, &BTreeSet::new(), expected),
+            None if expected.is_list && !b",;|\t".contains(&syntax.separator) => {
+                named_lines::parse(&text)
+            }
             None => dialect::arrange(records, syntax.width, syntax.separator, expected),
         }
     };

@@ -36,10 +36,35 @@ pub(crate) struct TableFile {
     member: Option<(PathBuf, Member)>,
 }
 
-pub(super) enum Content {
+pub(in crate::formats::csv) enum Content {
     /// A whole .xlsx file.
     Workbook(Vec<u8>),
     Other(Vec<u8>),
+}
+
+impl Content {
+    /// `length` is that of the outermost file.
+    pub(in crate::formats::csv) fn unpacked(
+        file: &Path,
+        mut bytes: Vec<u8>,
+        length: u64,
+    ) -> Result<Self, DataError> {
+        for _ in 0..MAX_PACKINGS {
+            bytes = match file_type::of(&bytes).map(|form| form.is) {
+                Some(GZIP) => unpack(file, MaybeGzip::new(&bytes[..]), length)?,
+                Some(ZIP) => {
+                    let mut zip = ZipArchive::new(Cursor::new(&bytes[..]))
+                        .map_err(|error| damaged(file, &error.into()))?;
+                    let Some(index) = only_table(file, &zip)? else {
+                        return Ok(Self::Workbook(bytes));
+                    };
+                    unpack(file, zip.by_index(index).map_err(io::Error::from), length)?
+                }
+                _ => break,
+            };
+        }
+        Ok(Self::Other(bytes))
+    }
 }
 
 impl TableFile {
@@ -59,24 +84,9 @@ impl TableFile {
         &self.path
     }
 
-    pub(super) fn content(&self) -> Result<Content, DataError> {
-        let file = &self.path;
-        let (mut bytes, length) = self.stored()?;
-        for _ in 0..MAX_PACKINGS {
-            bytes = match file_type::of(&bytes).map(|form| form.is) {
-                Some(GZIP) => unpack(file, MaybeGzip::new(&bytes[..]), length)?,
-                Some(ZIP) => {
-                    let mut zip = ZipArchive::new(Cursor::new(&bytes[..]))
-                        .map_err(|error| damaged(file, &error.into()))?;
-                    let Some(index) = only_table(file, &zip)? else {
-                        return Ok(Content::Workbook(bytes));
-                    };
-                    unpack(file, zip.by_index(index).map_err(io::Error::from), length)?
-                }
-                _ => break,
-            };
-        }
-        Ok(Content::Other(bytes))
+    pub(in crate::formats::csv) fn content(&self) -> Result<Content, DataError> {
+        let (bytes, length) = self.stored()?;
+        Content::unpacked(&self.path, bytes, length)
     }
 
     /// Its bytes, and the length of the file on the disk.

@@ -11,23 +11,29 @@ use crate::{
     },
     limits::MAX_CLASSES,
     summary::{counted, listed},
-    text::{position, shown, shown_bytes},
+    text::{composed, position, shown, shown_bytes},
 };
 
 /// The start of the remark on labels that are not folders.
 pub(in crate::formats::folder) const LABELS_REMARK: &str = "the labels are taken from";
 
+/// The label of an image.
+pub(super) struct Label {
+    pub(super) class: String,
+    /// `None` if a list gives the splits, but not this image's.
+    pub(super) role: Option<Role>,
+}
+
 /// What a reader of labels has found.
 pub(super) struct Labels {
-    /// The label and the split of each image, if it has a label.
-    pub(super) of_images: Vec<Option<(String, Role)>>,
+    pub(super) of_images: Vec<Option<Label>>,
     /// Completes "the labels are taken from".
     pub(super) origin: String,
     /// Whether the files themselves call them labels.
     pub(super) are_certain: bool,
     /// The number of lists that were used.
     pub(super) lists: usize,
-    pub(super) remark: Option<String>,
+    pub(super) remarks: Vec<String>,
 }
 
 pub(super) fn assemble<T: FileTree>(
@@ -37,7 +43,8 @@ pub(super) fn assemble<T: FileTree>(
     labels: Labels,
     test_only: bool,
 ) -> Result<Inventory<T::Location>, DataError> {
-    let roles: BTreeSet<Role> = labels.of_images.iter().flatten().map(|it| it.1).collect();
+    let roles: BTreeSet<Role> =
+        labels.of_images.iter().flatten().filter_map(|label| label.role).collect();
     let (train, test) = (roles.first().copied(), roles.last().copied());
     // A test split alone is all there is to train on, but for an evaluation it stays what it is.
     let is_tested_only = test_only && train != Some(Role::Train);
@@ -51,17 +58,21 @@ pub(super) fn assemble<T: FileTree>(
                 left.count("without a label");
                 unlabelled.insert(path.text.split_once('/').map(|it| it.0));
             }
-            Some((_, role)) if ![train, test].contains(&Some(*role)) => {
+            Some(Label { role: None, .. }) => left.count("without a split"),
+            Some(Label { role, .. }) if ![train, test].contains(role) => {
                 left.count("for validation");
             }
-            Some((label, role)) => {
-                let class = classes.binary_search(label).ok().or_else(|| position(&classes, label));
+            Some(Label { class: label, role }) => {
+                let class = classes.binary_search(label).ok();
+                let class = class
+                    .or_else(|| classes.iter().position(|name| composed(name) == composed(label)));
+                let class = class.or_else(|| position(&classes, label));
                 let class = class.ok_or_else(|| {
                     let reason =
                         format!("the class {} is only among the test images", shown(label));
-                    refusal(tree, format!("{reason}; add some to train on, or remove it"))
+                    tree.choice_error(format!("{reason}; add some to train on, or remove it"))
                 })?;
-                splits[usize::from(Some(*role) == test)].push(Image { class, ..image });
+                splits[usize::from(*role == test)].push(Image { class, ..image });
             }
         }
     }
@@ -74,7 +85,7 @@ pub(super) fn assemble<T: FileTree>(
     });
     let remarks = [
         Some(format!("{LABELS_REMARK} {}", labels.origin)),
-        labels.remark,
+        Some(labels.remarks.join("; ")).filter(|remarks| !remarks.is_empty()),
         tested.map(|those| format!("the test images are {those}")),
         left.in_words(),
         (!folders.is_empty())
@@ -94,13 +105,20 @@ fn classes(
     split: Option<Role>,
     test_only: bool,
 ) -> Result<Vec<String>, DataError> {
-    let own = labels.of_images.iter().flatten().filter(|it| Some(it.1) == split);
-    let names: BTreeSet<&String> = own.map(|it| &it.0).collect();
+    let own = labels
+        .of_images
+        .iter()
+        .flatten()
+        .filter(|label| label.role.is_some() && label.role == split);
+    let mut names: BTreeSet<&String> = own.map(|label| &label.class).collect();
+    // Two spellings that look the same are one class.
+    let mut seen = BTreeSet::new();
+    names.retain(|name| seen.insert(composed(name)));
     let least = if test_only { 1 } else { 2 };
     if !(least..=MAX_CLASSES).contains(&names.len()) {
         let (found, origin) = (counted(names.len(), "class"), &labels.origin);
         let reason = format!("{found} in {origin}, where {least} to {MAX_CLASSES} are needed");
-        return Err(refusal(tree, format!("{reason}; change the labels, or use other images")));
+        return Err(tree.choice_error(format!("{reason}; change the labels, or use other images")));
     }
     Ok(names.into_iter().cloned().collect())
 }
@@ -110,9 +128,4 @@ fn take_folder<S>(images: &mut [Image<S>]) -> String {
     let folder = common_folder(images.iter().map(|it| &it.name[..])).to_vec();
     images.iter_mut().for_each(|image| drop(image.name.drain(..folder.len())));
     shown_bytes(&folder)
-}
-
-/// An error about the labels. `reason` also says what to do.
-pub(super) fn refusal(tree: &impl FileTree, reason: String) -> DataError {
-    DataError::Table { file: tree.path().to_owned(), place: String::new(), reason }
 }

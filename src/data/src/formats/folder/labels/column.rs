@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use csv::StringRecord;
-
-use super::words::Role;
+use super::{split_column::bit, table::Table};
 use crate::{
+    class_names::quantity_refusal,
+    formats::csv::is_spreadsheet_error,
     limits::MAX_CLASSES,
     summary::listed,
     text::{has_word, shown, words},
@@ -15,13 +15,12 @@ use crate::{
 const LABELS: [&str; 3] = [
     "label",
     "label labels class classes classname target",
-    "category categories species breed diagnosis dx level grade tag tags emotion disease defect",
+    "category categories species breed diagnosis dx level grade tag tags emotion disease defect \
+     choice choices",
 ];
-/// The names of a column that gives the split.
-const SPLITS: &str = "split set subset usage partition dataset data phase";
 /// Words in the names of columns that describe the file or its origin.
 const OTHERS: &str = "width height size xmin xmax ymin ymax fold kfold index unnamed url license licence \
-                      author source date time age price score caption prompt description patient";
+                      author source date time age price score caption prompt description patient annotator";
 /// With fewer rows, labels need not repeat.
 const FEW_ROWS: usize = 12;
 /// The length of a label, and of a header, which may be one.
@@ -29,10 +28,16 @@ pub(super) const MAX_LABEL: usize = 255;
 
 /// The rows of a list that name an image.
 pub(super) struct Rows<'a> {
+    pub(super) table: &'a Table,
     pub(super) header: Vec<String>,
     /// The column with the names of the images.
     pub(super) names: usize,
-    pub(super) rows: Vec<&'a StringRecord>,
+    /// The column that names the split.
+    pub(super) split: Option<usize>,
+    pub(super) rows: Vec<usize>,
+    /// Whether the file's name says that it has a column for each class.
+    pub(super) is_one_hot: bool,
+    pub(super) refuses_quantities: bool,
 }
 
 pub(super) struct Column {
@@ -54,27 +59,6 @@ pub(super) enum Lack {
     Unusable(String),
 }
 
-/// The split that a cell in a column of this name stands for.
-pub(super) fn role_in(header: &str, cell: &str) -> Option<Role> {
-    match (&words(header)[..], bit(cell)) {
-        ([is, split], Some(bit)) if is == "is" => match (Role::of(split)?, bit) {
-            (role, true) => Some(role),
-            (Role::Train, false) => Some(Role::Test),
-            (Role::Validation | Role::Test, false) => Some(Role::Train),
-        },
-        (words, _) if words.iter().any(|it| has_word(SPLITS, it)) => Role::of(cell),
-        _ => None,
-    }
-}
-
-fn bit(cell: &str) -> Option<bool> {
-    match cell {
-        "1" | "1.0" | "true" | "True" | "TRUE" => Some(true),
-        "0" | "0.0" | "false" | "False" | "FALSE" => Some(false),
-        _ => None,
-    }
-}
-
 fn rank(header: &str) -> Option<usize> {
     let words = words(header);
     // `class_0` and `class_1` are columns of single classes.
@@ -91,7 +75,7 @@ fn rank(header: &str) -> Option<usize> {
 
 impl Rows<'_> {
     fn cells(&self, column: usize) -> impl Iterator<Item = &str> {
-        self.rows.iter().map(move |row| row.get(column).unwrap_or_default())
+        self.rows.iter().map(move |row| self.table.cell(*row, column))
     }
 
     fn values(&self, column: usize) -> BTreeSet<&str> {
@@ -99,7 +83,7 @@ impl Rows<'_> {
     }
 
     fn name_of(&self, row: usize) -> String {
-        format!("{:.100}", shown(self.rows[row].get(self.names).unwrap_or_default()))
+        format!("{:.100}", shown(self.table.cell(self.rows[row], self.names)))
     }
 
     fn title(&self, column: usize) -> String {
@@ -110,9 +94,8 @@ impl Rows<'_> {
     }
 
     pub(super) fn labels(&self) -> Result<Column, Lack> {
-        let is_split = |at: usize| self.cells(at).all(|it| role_in(&self.header[at], it).is_some());
         let is_used = |at: &usize| {
-            *at != self.names && self.cells(*at).any(|it| !it.is_empty()) && !is_split(*at)
+            *at != self.names && Some(*at) != self.split && self.cells(*at).any(|it| !it.is_empty())
         };
         let others: Vec<usize> = (0..self.header.len()).filter(is_used).collect();
         let is_flag = |at: &usize| {
@@ -121,12 +104,13 @@ impl Rows<'_> {
         };
         let flags: Vec<usize> = others.iter().copied().filter(is_flag).collect();
         let best = others.iter().filter_map(|at| rank(&self.header[*at])).min();
-        let has_one = |row: &&&StringRecord| {
-            flags.iter().filter(|at| row.get(**at).and_then(bit) == Some(true)).count() == 1
-        };
-        // Among other columns, flags may as well describe the image.
-        let are_classes = flags.len() == others.len() && best.is_none_or(|best| best > 1)
-            || best.is_none() && self.rows.iter().filter(has_one).count() * 2 > self.rows.len();
+        let has_one = |row: &&usize| self.set_flags(**row, &flags).count() == 1;
+        let with_one = self.rows.iter().filter(has_one).count();
+        // A class may be called `label`. Among other columns, flags may as well describe the image.
+        let are_classes = self.is_one_hot
+            || flags.len() > 2 && with_one == self.rows.len()
+            || flags.len() == others.len() && best.is_none_or(|best| best > 1)
+            || best.is_none() && with_one * 2 > self.rows.len();
         if flags.len() > 1 && are_classes {
             return self.one_hot(&flags);
         }
@@ -148,6 +132,14 @@ impl Rows<'_> {
         let is_text = |at: &usize| self.cells(*at).any(|it| it.contains(char::is_alphabetic));
         let mut twins = candidates.iter().copied().chain(named).filter(is_text);
         self.single(twins.find(|at| self.are_alike(first, *at)).unwrap_or(first), best.is_some())
+    }
+
+    /// Those of the `columns` that have a 1 in this row of the table.
+    fn set_flags(&self, row: usize, columns: &[usize]) -> impl Iterator<Item = usize> {
+        columns
+            .iter()
+            .copied()
+            .filter(move |column| bit(self.table.cell(row, *column)) == Some(true))
     }
 
     fn could_be_classes(&self, column: usize, is_alone: bool) -> bool {
@@ -176,6 +168,15 @@ impl Rows<'_> {
                 "has values such as `{odd:.40}` in {name}; give classes there"
             )));
         }
+        let mut counts = BTreeMap::new();
+        for label in labels.iter().filter(|label| self.refuses_quantities && !label.is_empty()) {
+            *counts.entry(label.clone()).or_default() += 1;
+        }
+        // Numbers without a header are the classes of a research set.
+        let header = Some(&self.header[column]).filter(|header| !header.is_empty());
+        if let Some(reason) = header.and_then(|header| quantity_refusal(header, &counts)) {
+            return Err(lack(format!("has no classes in {name}: {reason}")));
+        }
         let are_tags = words(&self.header[column]) == ["tags"];
         if let Some(row) = labels.iter().position(|it| is_several(it, &values, are_tags)) {
             return Err(lack(self.several(row, &labels[row])));
@@ -185,12 +186,11 @@ impl Rows<'_> {
 
     fn one_hot(&self, flags: &[usize]) -> Result<Column, Lack> {
         // Roboflow has this column for images without a class.
-        let is_class = |at: &&usize| self.header[**at] != "Unlabeled";
-        let names: BTreeMap<usize, String> =
-            flags.iter().filter(is_class).map(|at| (*at, self.header[*at].clone())).collect();
-        let label = |(row, cells): (usize, &&StringRecord)| {
-            let set = names.iter().filter(|(at, _)| cells.get(**at).and_then(bit) == Some(true));
-            match &set.map(|it| it.1.as_str()).collect::<Vec<_>>()[..] {
+        let classes: Vec<usize> =
+            flags.iter().copied().filter(|at| self.header[*at] != "Unlabeled").collect();
+        let label = |(row, in_table): (usize, &usize)| {
+            let set = self.set_flags(*in_table, &classes).map(|at| self.header[at].as_str());
+            match &set.collect::<Vec<_>>()[..] {
                 [] => Ok(String::new()),
                 [one] => Ok((*one).to_owned()),
                 several => Err(Lack::Unusable(self.several(row, &several.join(", ")))),
@@ -211,6 +211,9 @@ impl Rows<'_> {
 
 /// A label without what pandas adds: the brackets of a list, and `.0` in a column with gaps.
 fn plain(cell: &str) -> String {
+    if is_spreadsheet_error(cell) {
+        return String::new();
+    }
     if let Some(items) = cell.strip_prefix('[').and_then(|it| it.strip_suffix(']')) {
         let items = items.split(',').map(|it| it.trim().trim_matches(['\'', '"']));
         return items.collect::<Vec<_>>().join("|");

@@ -2,82 +2,94 @@
 
 use std::collections::BTreeSet;
 
-use csv::StringRecord;
-
 use super::{
-    assembly::{Labels, refusal},
-    column::{Column, Lack, MAX_LABEL, Rows, role_in},
-    matching::{Finder, Match},
+    assembly::{Label, Labels},
+    column::{Column, Lack},
+    list::{List, is_certain},
+    matching::Finder,
     table::Table,
     words::{Path, Role},
 };
 use crate::{
     error::DataError,
-    formats::folder::{file_names::is_image, file_tree::FileTree, walk::Image},
+    formats::folder::{file_tree::FileTree, walk::Image},
     limits::MAX_SAMPLES,
+    source::hints::Hints,
     summary::{counted, listed},
-    text::{has_word, shown, words},
+    text::{composed, shown},
 };
 
-/// Cells of a list that are looked up to find its column of names.
-const MAX_PROBED: usize = 200_000;
-/// Labels in all lists together.
-const MAX_CLAIMS: usize = 4 * MAX_SAMPLES;
-/// A list without clear signs of being one names at least one in this many images.
-const ONE_IN: usize = 20;
-/// Words in the name of a column of files.
-const FILES: &str = "file filename filepath path image img imageid photo picture name";
+/// Rows in all lists together.
+const MAX_ENTRIES: usize = 4 * MAX_SAMPLES;
 
-/// What one list says.
-struct List<'a> {
-    path: &'a Path,
-    /// An image, and the split that the list gives it.
-    images: Vec<(usize, Option<Role>)>,
-    column: Result<Column, Lack>,
-    /// Rows whose image is not there.
-    missing: usize,
+/// The lists that name images.
+pub(super) struct Lists<'a> {
+    lists: Vec<List<'a>>,
+    images: &'a [Path],
+    /// Why the other files are none.
+    reasons: BTreeSet<String>,
 }
 
-/// The labels, or else why there are none.
-///
-/// # Errors
-/// If the lists are ambiguous.
-pub(super) fn read<T: FileTree>(
-    tree: &T,
-    files: &[Image<T::Location>],
-    paths: &[Path],
-    images: &[Path],
-) -> Result<Result<Labels, String>, DataError> {
-    if files.is_empty() || images.is_empty() {
-        return Ok(Err("there is no list of labels".to_owned()));
-    }
-    let (finder, mut lists, mut reasons) = (Finder::new(images), Vec::new(), BTreeSet::new());
-    let (locations, mut claims) = (files.iter().map(|it| &it.location).collect::<Vec<_>>(), 0);
-    tree.read(&locations, &mut |at, bytes| {
-        let table = bytes.map_err(|_| "is damaged or too large").and_then(Table::parse);
-        match table.and_then(|table| List::of(&table, &paths[at], &finder)) {
-            Ok(list) => {
-                claims += list.images.len();
-                lists.push(list);
-            }
-            Err(why) => drop(reasons.insert(format!("{} {why}", shown(&paths[at].text)))),
+/// Why lists give no labels.
+pub(super) enum NoLabels {
+    /// None of them has any.
+    Absent(String),
+    /// They have some, but ambiguous ones. The text also says what to do.
+    Refused(String),
+}
+
+impl<'a> Lists<'a> {
+    pub(super) fn read<T: FileTree>(
+        tree: &T,
+        files: &[Image<T::Location>],
+        paths: &'a [Path],
+        images: &'a [Path],
+        hints: &Hints,
+    ) -> Result<Self, DataError> {
+        let mut all = Self { lists: Vec::new(), images, reasons: BTreeSet::new() };
+        if files.is_empty() || images.is_empty() {
+            all.reasons.insert("there is no list of labels".to_owned());
+            return Ok(all);
         }
-        claims <= MAX_CLAIMS
-    })?;
-    if claims > MAX_CLAIMS {
-        return Err(refusal(
-            tree,
-            "its lists have too many rows; keep only one of them".to_owned(),
-        ));
+        let finder = Finder::new(images);
+        let locations: Vec<_> = files.iter().map(|file| &file.location).collect();
+        let mut entries = 0;
+        tree.read(&locations, &mut |at, bytes| {
+            let table =
+                bytes.map_err(|_| "is damaged or too large".to_owned()).and_then(Table::read);
+            match table.and_then(|table| List::of(&table, &paths[at], &finder, hints)) {
+                Ok(list) => {
+                    entries += list.entries.len();
+                    all.lists.push(list);
+                }
+                Err(why) => drop(all.reasons.insert(format!("{} {why}", shown(&paths[at].text)))),
+            }
+            entries <= MAX_ENTRIES
+        })?;
+        if entries > MAX_ENTRIES {
+            let reason = "its lists have too many rows; keep only one of them";
+            return Err(tree.choice_error(reason.to_owned()));
+        }
+        // An archive gives its files in any order.
+        all.lists.sort_by_key(|list| &list.path.text);
+        Ok(all)
     }
-    // An archive gives its files in any order.
-    lists.sort_by_key(|list| &list.path.text);
-    let chosen = choose(&lists).map_err(|why| refusal(tree, why))?;
-    if chosen.is_empty() {
-        reasons.extend(lists.iter().map(|it| format!("{} has no column of classes", it.name())));
-        return Ok(Err(listed(reasons.into_iter())));
+
+    pub(super) fn labels(&self) -> Result<Labels, NoLabels> {
+        let chosen = choose(&self.lists).map_err(NoLabels::Refused)?;
+        if chosen.is_empty() {
+            let mut reasons = self.reasons.clone();
+            let names = self.lists.iter().map(List::name);
+            reasons.extend(names.map(|name| format!("{name} has no column of classes")));
+            return Err(NoLabels::Absent(listed(reasons.into_iter())));
+        }
+        join(&chosen, self.images).map_err(NoLabels::Refused)
     }
-    join(&chosen, images).map(Ok).map_err(|why| refusal(tree, why))
+
+    /// Whether one says that it has labels, and these are not the names of the folders.
+    pub(super) fn rival_the_folders(&self) -> bool {
+        self.lists.iter().any(|list| is_certain(&list.column) && !list.names_folders)
+    }
 }
 
 /// The lists that have labels. Others describe the images, name the classes, or wait for answers.
@@ -111,25 +123,30 @@ fn choose<'a>(lists: &'a [List<'a>]) -> Result<Vec<(&'a List<'a>, &'a Column)>, 
     Ok(chosen)
 }
 
-fn is_certain(column: &Result<Column, Lack>) -> bool {
-    match column {
-        Ok(column) => column.is_certain,
-        Err(lack) => matches!(lack, Lack::Unusable(_)),
-    }
+/// What the lists say of one image.
+#[derive(Clone)]
+struct Claim {
+    label: String,
+    role: Option<Role>,
+    lacks_split: bool,
+    /// The first list that has it.
+    list: usize,
 }
 
 fn join(lists: &[(&List<'_>, &Column)], images: &[Path]) -> Result<Labels, String> {
-    let mut all: Vec<Option<(&String, Option<Role>, usize)>> = vec![None; images.len()];
+    let mut claims: Vec<Option<Claim>> = vec![None; images.len()];
     for (at, (list, column)) in lists.iter().enumerate() {
-        let rows = list.images.iter().zip(&column.labels).filter(|it| !it.1.is_empty());
-        for ((image, role), label) in rows {
-            let (first, split, source) = all[*image].get_or_insert((label, *role, at));
-            *split = (*split).max(*role);
-            if *first != label {
+        let rows = list.entries.iter().zip(&column.labels);
+        for (entry, label) in rows.filter(|(_, label)| !label.is_empty()) {
+            let first = || Claim { label: label.clone(), role: None, lacks_split: false, list: at };
+            let claim = claims[entry.image].get_or_insert_with(first);
+            claim.role = claim.role.max(entry.role);
+            claim.lacks_split |= entry.lacks_split;
+            if composed(&claim.label) != composed(label) {
                 let [image, first, label] =
-                    [&images[*image].text, first, label].map(|it| shown(it));
-                let (one, other) = (lists[*source].0.name(), list.name());
-                return Err(match *source == at {
+                    [&images[entry.image].text, &claim.label, label].map(|text| shown(text));
+                let (one, other) = (lists[claim.list].0.name(), list.name());
+                return Err(match claim.list == at {
                     true => format!(
                         "{one} gives {image} several labels ({first}, {label}), where an image \
                          has one class; keep one label for each"
@@ -142,109 +159,24 @@ fn join(lists: &[(&List<'_>, &Column)], images: &[Path]) -> Result<Labels, Strin
             }
         }
     }
-    let of_images = all.into_iter().zip(images).map(|(found, path)| {
-        found.map(|(label, role, _)| (label.clone(), role.or(path.role()).unwrap_or(Role::Train)))
+    let of_images = claims.into_iter().zip(images).map(|(claim, path)| {
+        let Claim { label, role, lacks_split, .. } = claim?;
+        let role = role.or(path.role()).or((!lacks_split).then_some(Role::Train));
+        Some(Label { class: label, role })
     });
-    let columns: BTreeSet<&str> = lists.iter().map(|it| it.1.name.as_str()).collect();
-    let missing: usize = lists.iter().map(|it| it.0.missing).sum();
+    let columns: BTreeSet<String> = lists.iter().map(|(_, column)| column.name.clone()).collect();
+    let names = lists.iter().map(|(list, _)| list.name());
+    let missing: usize = lists.iter().map(|(list, _)| list.missing).sum();
+    let missing =
+        (missing > 0).then(|| format!("no image is here for {}", counted(missing, "row")));
+    let remarks = lists.iter().flat_map(|(list, _)| {
+        list.remarks.iter().map(|remark| format!("{}: {remark}", list.name()))
+    });
     Ok(Labels {
         of_images: of_images.collect(),
-        origin: format!(
-            "{} of {}",
-            listed(columns.into_iter().map(str::to_owned)),
-            listed(lists.iter().map(|it| it.0.name()))
-        ),
-        are_certain: lists.iter().all(|it| it.1.is_certain),
+        origin: format!("{} of {}", listed(columns.into_iter()), listed(names)),
+        are_certain: lists.iter().all(|(_, column)| column.is_certain),
         lists: lists.len(),
-        remark: (missing > 0).then(|| format!("no image is here for {}", counted(missing, "row"))),
+        remarks: remarks.chain(missing).collect(),
     })
-}
-
-impl<'a> List<'a> {
-    /// An error completes the sentence "FILE ...".
-    fn of(table: &Table, path: &'a Path, finder: &Finder<'_>) -> Result<Self, &'static str> {
-        const UNRELATED: &str = "names none of these images";
-        let role = Role::of(path.file()).or(path.role());
-        let names = names_column(table, path, role, finder).ok_or(UNRELATED)?;
-        let name = |row: &'_ StringRecord| row.get(names).unwrap_or_default().to_owned();
-        let first = name(&table.rows[0]);
-        let has_header =
-            !is_image(first.as_bytes()) && matches!(finder.find(&first, path, role), Match::None);
-        let title = |at| table.rows[0].get(at).filter(|_| has_header).unwrap_or_default();
-        let header: Vec<_> =
-            (0..table.columns).map(|at| format!("{:.MAX_LABEL$}", title(at))).collect();
-        let body = &table.rows[usize::from(has_header)..];
-        let role_at = |row: &StringRecord, at: usize| role_in(&header[at], row.get(at)?);
-        let split = (0..header.len()).find(|at| body.iter().all(|row| role_at(row, *at).is_some()));
-        let (mut rows, mut images, mut twins) = (Vec::new(), Vec::new(), None);
-        for row in body {
-            let role = split.and_then(|at| role_at(row, at)).or(role);
-            match finder.find(&name(row), path, role) {
-                Match::None => continue,
-                Match::One(image) => images.push((image, role)),
-                Match::Several(one, other) => {
-                    images.push((one, role));
-                    twins.get_or_insert([one, other].map(|it| shown(&finder.paths[it].text)));
-                }
-            }
-            rows.push(row);
-        }
-        let (missing, has_endings) =
-            (body.len() - rows.len(), rows.iter().any(|row| is_image(name(row).as_bytes())));
-        let column = Rows { header, names, rows }.labels();
-        // Any table of numbers names a few images by chance.
-        if !has_endings && !is_certain(&column) && images.len() * ONE_IN < finder.paths.len() {
-            return Err(UNRELATED);
-        }
-        let column = column.and_then(|column| {
-            // Captions, or a list of the classes whose numbers happen to be names of images.
-            let count = column.labels.iter().collect::<BTreeSet<_>>().len();
-            let is_tested = role.is_some_and(|it| it != Role::Train);
-            match twins {
-                _ if count == images.len() && !is_tested && !(column.is_certain && has_endings) => {
-                    Err(Lack::NoLabels)
-                }
-                Some([one, other]) => Err(Lack::Unusable(format!(
-                    "has a name that fits both {one} and {other}; write the whole paths in it"
-                ))),
-                None => Ok(column),
-            }
-        });
-        Ok(Self { path, images, column, missing })
-    }
-
-    fn name(&self) -> String {
-        shown(&self.path.text).into_owned()
-    }
-
-    fn is_test(&self) -> bool {
-        self.images.first().is_some_and(|it| it.1 > Some(Role::Train))
-            && self.images.iter().all(|it| it.1 > Some(Role::Train))
-    }
-}
-
-/// The column that names the images. Row numbers and labels can also be such names, so endings and headers count.
-fn names_column(
-    table: &Table,
-    list: &Path,
-    role: Option<Role>,
-    finder: &Finder<'_>,
-) -> Option<usize> {
-    let step = (table.rows.len() * table.columns).div_ceil(MAX_PROBED).max(1);
-    let probe = |column: usize| {
-        let cells: BTreeSet<_> =
-            table.rows.iter().step_by(step).filter_map(|it| it.get(column)).collect();
-        let is_found = |cell: &&str| !matches!(finder.find(cell, list, role), Match::None);
-        let found: Vec<&str> = cells.into_iter().filter(is_found).collect();
-        let title = words(table.rows[0].get(column).unwrap_or_default());
-        let signs = (
-            found.iter().any(|it| is_image(it.as_bytes())),
-            title.iter().any(|it| has_word(FILES, it)),
-            title.iter().any(|it| it == "id"),
-        );
-        (signs, found.len(), std::cmp::Reverse(column))
-    };
-    let columns: Vec<_> = (0..table.columns).map(probe).collect();
-    let most = columns.iter().map(|it| it.1).max().filter(|most| *most > 0)?;
-    columns.into_iter().filter(|it| it.0.0 || it.1 * 2 > most).max().map(|it| it.2.0)
 }

@@ -1,6 +1,10 @@
 //! Finds the image that a cell of a list names: with or without its ending, and with any part of its folders.
+//!
+//! Rule: a cell whose folder exists names an image only there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use percent_encoding::percent_decode_str;
 
 use super::words::{Path, Role};
 use crate::formats::folder::file_names::without_ending;
@@ -21,6 +25,35 @@ pub(super) struct Finder<'a> {
     pub(super) paths: &'a [Path],
     /// The images by each of their [`keys`].
     images: BTreeMap<String, Vec<usize>>,
+    /// The ends of the paths of their folders.
+    folders: BTreeSet<String>,
+    /// The images by their [`uploaded_name`].
+    uploads: BTreeMap<String, Vec<usize>>,
+}
+
+/// What remains of a name after Label Studio has replaced or dropped its spaces and signs.
+fn uploaded_name(file: &str) -> String {
+    without_ending(file).replace(|sign: char| !sign.is_alphanumeric() && sign != '-', "")
+}
+
+/// The name after the eight hexadecimal digits that Label Studio puts before an upload.
+fn without_upload_prefix(file: &str) -> Option<&str> {
+    let (prefix, name) = file.split_once('-')?;
+    (prefix.len() == 8 && prefix.bytes().all(|digit| digit.is_ascii_hexdigit())).then_some(name)
+}
+
+/// The path in a cell. Label Studio writes local files as `/data/local-files/?d=my%20photos/1.jpg`.
+fn path_in(cell: &str) -> String {
+    let path = match cell.split_once("/local-files/?d=") {
+        Some((_, escaped)) => percent_decode_str(escaped).decode_utf8_lossy(),
+        None => cell.into(),
+    };
+    path.replace('\\', "/")
+}
+
+/// The folders of a key; `None` if it is only a name.
+fn folders_of(key: &str) -> Option<&str> {
+    key.rsplit_once('/').map(|(folders, _)| folders)
 }
 
 /// The ends of a path without its ending, from the shortest. Spreadsheets drop the zeros before a number.
@@ -42,24 +75,37 @@ fn keys(path: &Path) -> Vec<String> {
 impl<'a> Finder<'a> {
     pub(super) fn new(paths: &'a [Path]) -> Self {
         let mut images = BTreeMap::<String, Vec<usize>>::new();
+        let mut uploads = BTreeMap::<String, Vec<usize>>::new();
         for (at, path) in paths.iter().enumerate() {
             keys(path).into_iter().for_each(|key| images.entry(key).or_default().push(at));
+            uploads.entry(uploaded_name(path.file())).or_default().push(at);
         }
-        Self { paths, images }
+        let folders = images.keys().filter_map(|key| folders_of(key)).map(str::to_owned).collect();
+        Self { paths, images, folders, uploads }
+    }
+
+    /// The images that share the longest end with `path`, and the number of folders in that end.
+    fn longest_end(&self, path: &Path) -> Option<(usize, &Vec<usize>)> {
+        let keys = keys(path);
+        keys.iter().enumerate().rev().find_map(|(depth, key)| Some((depth, self.images.get(key)?)))
+    }
+
+    /// The images that `named` may be. `beside` is its path from the folder of the list.
+    fn candidates(&self, named: &Path, beside: &Path) -> Option<&Vec<usize>> {
+        let exists = |key: &String| folders_of(key).is_some_and(|it| self.folders.contains(it));
+        let least = keys(named).iter().rposition(exists).unwrap_or(0);
+        let ends = [beside, named].into_iter().filter_map(|path| self.longest_end(path));
+        match ends.max_by_key(|(depth, _)| *depth) {
+            Some((depth, images)) => (depth >= least).then_some(images),
+            None => self.uploads.get(&uploaded_name(without_upload_prefix(named.file())?)),
+        }
     }
 
     /// `role` is the split that the list, or the cell's row, is about.
     pub(super) fn find(&self, cell: &str, list: &Path, role: Option<Role>) -> Match {
-        let named = Path::new(cell.replace('\\', "/"));
+        let named = Path::new(path_in(cell));
         let beside = Path::new(format!("{}{}", list.parent(), named.text));
-        let candidates = |path: &Path| {
-            keys(path)
-                .iter()
-                .rev()
-                .find_map(|key| Some((key.matches('/').count(), self.images.get(key)?)))
-        };
-        let found = [candidates(&beside), candidates(&named)].into_iter().flatten();
-        let Some((_, images)) = found.max_by_key(|it| it.0) else { return Match::None };
+        let Some(images) = self.candidates(&named, &beside) else { return Match::None };
         if images.len() > MAX_ALIKE {
             return Match::Several(images[0], images[1]);
         }

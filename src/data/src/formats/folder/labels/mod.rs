@@ -4,9 +4,11 @@
 
 mod assembly;
 mod column;
+mod list;
 mod lists;
 mod matching;
 mod names;
+mod split_column;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -20,12 +22,16 @@ use super::{
 };
 use crate::{
     error::DataError,
-    source::hints::{Hints, Rules},
+    source::{
+        choices::LabelSource,
+        hints::{Hints, Rules},
+    },
     summary::listed,
     text::{folded, position, shown},
 };
 pub(super) use assembly::LABELS_REMARK;
 use assembly::{Labels, assemble};
+use lists::{Lists, NoLabels};
 use words::{Path, Role, is_container};
 
 const ADVICE: &str = "add a labels.csv with the columns file and label, or sort the images";
@@ -44,6 +50,21 @@ enum Folders {
     Classes,
 }
 
+impl Folders {
+    fn may_be_classes(self) -> bool {
+        matches!(self, Self::Numbered | Self::Classes)
+    }
+}
+
+/// What gives the labels.
+enum Choice {
+    /// With a remark on what does not.
+    Folders(Option<String>),
+    Other(Labels),
+    /// Why nothing does, unless the folders can.
+    Nothing(String),
+}
+
 /// Lists a set. With `test_only` it may lack a training split.
 pub(super) fn inventory<T: FileTree>(
     tree: &T,
@@ -52,53 +73,125 @@ pub(super) fn inventory<T: FileTree>(
 ) -> Result<Inventory<T::Location>, DataError> {
     let (by_folders, seen) = walk::by_folders(tree, test_only, hints);
     let folders = judge(&seen, hints);
-    let may_be_classes = matches!(folders, Folders::Numbered | Folders::Classes);
-    if hints.rules < Rules::V03 || may_be_classes && !seen.has_list {
+    let are_classes = hints.labels.map_or(folders.may_be_classes(), LabelSource::are_folders);
+    if hints.rules < Rules::V03 || are_classes && !seen.has_list {
         return by_folders;
     }
-    let are_usable = may_be_classes || folders == Folders::Containers;
-    let survey = match walk::survey(tree) {
+    let survey = match walk::survey(tree, hints) {
         Ok(survey) => survey,
         Err(error) if folders == Folders::Splits => return Err(error),
         Err(_) => return by_folders,
     };
     let (paths, list_paths) = Path::below_common(&survey.images, &survey.lists);
-    let is_better = |labels: &Labels| {
-        !are_usable || tells_more(labels, &paths, &seen, by_folders.is_err(), folders)
+    let lists = match Lists::read(tree, &survey.lists, &list_paths, &paths, hints) {
+        Err(_) if are_classes && by_folders.is_ok() => return by_folders,
+        lists => lists?,
     };
-    let why_no_list = match lists::read(tree, &survey.lists, &list_paths, &paths) {
-        Ok(Ok(labels)) if is_better(&labels) => {
-            return assemble(tree, survey, &paths, labels, test_only);
-        }
-        Ok(Ok(labels)) => {
-            let remark = format!("the folders are the classes, not {}", labels.origin);
-            return by_folders.map(|mut set| {
-                set.remarks.push(remark);
-                set
-            });
-        }
-        Ok(Err(why)) => why,
-        Err(_) if may_be_classes && by_folders.is_ok() => return by_folders,
-        Err(error) => return Err(error),
-    };
-    if may_be_classes || folders == Folders::Containers && seen.is_in_split {
-        return by_folders;
-    }
     let known = if test_only { &hints.classes[..] } else { &[] };
-    let why_no_names = match names::read(&paths, known) {
-        Ok(labels) if is_better(&labels) => {
-            return assemble(tree, survey, &paths, labels, test_only);
-        }
-        Ok(_) => return by_folders,
-        Err(why) => why,
+    let sources = Sources {
+        folders,
+        seen: &seen,
+        folders_fail: by_folders.is_err(),
+        lists: &lists,
+        paths: &paths,
+        known,
     };
-    let why = format!("{why_no_list}, and {why_no_names}");
-    match by_folders {
-        _ if folders == Folders::Splits => Err(splits_without_labels(tree, &seen, &why)),
-        Err(DataError::Layout { reason, .. }) if !are_usable && !paths.is_empty() => {
+    let choice = match hints.labels {
+        Some(named) => sources.named(named),
+        None => sources.best(hints),
+    };
+    match (choice.map_err(|reason| tree.choice_error(reason))?, by_folders) {
+        (Choice::Other(labels), _) => assemble(tree, survey, &paths, labels, test_only),
+        (Choice::Folders(remark), set) => set.map(|mut set| {
+            set.remarks.extend(remark);
+            set
+        }),
+        (Choice::Nothing(why), _) if folders == Folders::Splits => {
+            Err(splits_without_labels(tree, &seen, &why))
+        }
+        (Choice::Nothing(why), Err(DataError::Layout { reason, .. }))
+            if folders == Folders::Missing && !paths.is_empty() =>
+        {
             Err(tree.layout_error(format!("{reason}; {why}; {ADVICE}")))
         }
-        other => other,
+        (Choice::Nothing(_), set) => set,
+    }
+}
+
+/// All that could give the labels. An error is the reason for refusing the set.
+struct Sources<'a> {
+    folders: Folders,
+    seen: &'a Seen,
+    /// Whether the folders make no set.
+    folders_fail: bool,
+    lists: &'a Lists<'a>,
+    paths: &'a [Path],
+    /// The classes of a model that is tested.
+    known: &'a [String],
+}
+
+impl Sources<'_> {
+    fn named(&self, source: LabelSource) -> Result<Choice, String> {
+        let labels = match source {
+            LabelSource::Folders | LabelSource::InnerFolders => return Ok(Choice::Folders(None)),
+            LabelSource::Names => names::read(self.paths, self.known),
+            LabelSource::List => {
+                self.lists.labels().map_err(|(NoLabels::Absent(why) | NoLabels::Refused(why))| why)
+            }
+        };
+        labels.map(Choice::Other).map_err(|why| format!("{why}; choose other --labels"))
+    }
+
+    fn best(&self, hints: &Hints) -> Result<Choice, String> {
+        let Self { folders, seen, .. } = *self;
+        let are_known =
+            |names: &[String]| names.iter().all(|it| position(&hints.classes, it).is_some());
+        let is_settled = !hints.is_current() || are_known(&seen.classes);
+        let not =
+            |what: &str| Choice::Folders(Some(format!("the folders are the classes, not {what}")));
+        let why_no_list = match self.lists.labels() {
+            Ok(labels) if self.beat_the_folders(&labels) => return Ok(Choice::Other(labels)),
+            Ok(labels) => return Ok(not(&labels.origin)),
+            Err(NoLabels::Absent(why)) => why,
+            Err(NoLabels::Refused(why)) if !folders.may_be_classes() || self.folders_fail => {
+                return Err(why);
+            }
+            Err(NoLabels::Refused(why)) if !is_settled && self.lists.rival_the_folders() => {
+                return Err(format!(
+                    "{why}, or give --labels folders if the folders are the classes"
+                ));
+            }
+            Err(NoLabels::Refused(why)) => return Ok(not(&format!("a list ({why})"))),
+        };
+        if folders.may_be_classes()
+            || seen.is_unclear
+            || folders == Folders::Containers && seen.is_in_split
+        {
+            return Ok(Choice::Folders(None));
+        }
+        let labels = match names::read(self.paths, self.known) {
+            Ok(labels) if self.beat_the_folders(&labels) => labels,
+            Ok(_) => return Ok(Choice::Folders(None)),
+            Err(why) => return Ok(Choice::Nothing(format!("{why_no_list}, and {why}"))),
+        };
+        let are_rivals = folders == Folders::Containers && !self.folders_fail && hints.is_current();
+        let first = labels.of_images.iter().flatten().next();
+        if !are_rivals || first.is_some_and(|label| are_known(std::slice::from_ref(&label.class))) {
+            return Ok(Choice::Other(labels));
+        }
+        if is_settled {
+            return Ok(Choice::Folders(None));
+        }
+        let names = listed(seen.classes.iter().map(|name| format!("{}/", shown(name))));
+        Err(format!(
+            "the classes may be the folders ({names}) or {}; give --labels folders or --labels names",
+            labels.origin
+        ))
+    }
+
+    fn beat_the_folders(&self, labels: &Labels) -> bool {
+        matches!(self.folders, Folders::Missing | Folders::Splits)
+            || tells_more(labels, self.paths, self.seen, self.folders_fail, self.folders)
     }
 }
 
@@ -136,8 +229,8 @@ fn tells_more(labels: &Labels, paths: &[Path], seen: &Seen, failed: bool, kind: 
     for (path, label) in paths.iter().zip(&labels.of_images) {
         let Some(folder) = path.folders().find(|it| folders.contains(*it)) else { continue };
         sorted += usize::from(label.is_some() || path.role().is_none_or(|it| it == Role::Train));
-        if let Some((label, _)) = label {
-            *counts.entry((folder, label)).or_default() += 1;
+        if let Some(label) = label {
+            *counts.entry((folder, &label.class)).or_default() += 1;
         }
     }
     let total: usize = counts.values().sum();

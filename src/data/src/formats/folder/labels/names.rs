@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    assembly::Labels,
+    assembly::{Label, Labels},
     words::{Path, Role},
 };
 use crate::{
@@ -55,7 +55,9 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
         let name = odd.or(example).map(|it| it.0.file()).unwrap_or_default();
         return Err(format!("file names such as {} do not tell classes apart", shown(name)));
     };
-    let of_image = |(path, label): (&Path, _)| Some((class(label)?.clone(), role(path)));
+    let of_image = |(path, label): (&Path, _)| {
+        Some(Label { class: class(label)?.clone(), role: Some(role(path)) })
+    };
     Ok(Labels {
         of_images: paths.iter().zip(&found).map(of_image).collect(),
         origin: format!(
@@ -65,7 +67,7 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
         ),
         are_certain: false,
         lists: 0,
-        remark: None,
+        remarks: Vec::new(),
     })
 }
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fs, io::Write as _, path::Path};
 
 use crate::{
-    Data, Hints, Reading, Rules, Source,
+    Data, Hints, LabelSource, Reading, Rules, Source,
     fixtures::png,
     formats::folder::tests::{put, tar},
 };
@@ -44,9 +44,9 @@ fn folder(files: &Files) -> tempfile::TempDir {
 }
 
 /// The `found` line or the error. The folder, its zip, its tar and an evaluation have to agree.
-fn answer(images: &str, lists: &[&str]) -> String {
-    let (files, packed) = (files(images, lists), tempfile::tempdir().unwrap());
-    let dir = folder(&files);
+fn answer(files: &Files) -> String {
+    let packed = tempfile::tempdir().unwrap();
+    let dir = folder(files);
     let [zipped, tarred] = ["set.zip", "set.tar"].map(|it| packed.path().join(it));
     fs::write(&tarred, tar(dir.path(), "around")).unwrap();
     let mut zip = zip::ZipWriter::new(fs::File::create(&zipped).unwrap());
@@ -63,7 +63,7 @@ fn answer(images: &str, lists: &[&str]) -> String {
     for (path, test_only, hints) in
         [(&*zipped, false, &Hints::default()), (&tarred, false, &known), (dir.path(), true, &known)]
     {
-        assert_eq!(read(path, test_only, hints).unwrap().id(), data.id(), "{images} {lists:?}");
+        assert_eq!(read(path, test_only, hints).unwrap().id(), data.id(), "{:?}", files.keys());
     }
     data.found().unwrap()
 }
@@ -71,7 +71,7 @@ fn answer(images: &str, lists: &[&str]) -> String {
 #[track_caller]
 fn check(cases: &[(&str, &[&str], &str)]) {
     let wrong = cases.iter().filter_map(|(images, lists, says)| {
-        let answer = answer(images, lists);
+        let answer = answer(&files(images, lists));
         let is_right = says.split(" .. ").all(|part| answer.contains(part));
         (!is_right).then(|| format!("{images} {lists:?}: {answer}\n"))
     });
@@ -141,6 +141,146 @@ fn lists_give_the_labels() {
             "20 images to train on and 20 .. cat, dog; .. those in test/; 20 files left out: 20 for validation",
         ),
     ]);
+}
+
+#[test]
+fn lists_are_read_as_tables_are() {
+    check(&[
+        (
+            "#.png",
+            &["labels.csv:My photos\n\nfile,label:#.png,@"],
+            "18 images .. labels.csv: skipped 1 row",
+        ),
+        (
+            "#.png",
+            &["labels.csv:file,label,note\n0.png,cat,\"big:#.png,@,"],
+            "18 images .. unclosed quote",
+        ),
+        ("#.png", &["a.jsonl::{\"file\":\"#.png\",\"labels\":[\"@\"]}"], HELD_OUT),
+        (
+            "a_#.png",
+            &[
+                "project-1.csv:annotation_id,annotator,choice,image:#,~,@,/data/upload/1/0a1b2c3d-a_#.png",
+            ],
+            HELD_OUT,
+        ),
+        (
+            "train/#.png",
+            &["train/_classes.csv:filename,label,box:#.png,%,&"],
+            "2 classes: box, label",
+        ),
+    ]);
+    let spaced = files("my_#.png", &["train.txt::my #.png @"]);
+    let spaced: Files =
+        spaced.into_iter().map(|(name, bytes)| (name.replace('_', " "), bytes)).collect();
+    assert!(answer(&spaced).contains("18 images to train on"));
+    let local = files("é#.png", &["labels.csv:image,choice:/data/local-files/?d=é#.png,@"]);
+    assert!(
+        answer(&with_edited_list(local, |list| list.replace('é', "%C3%A9"))).contains("18 images")
+    );
+    let mut mapped = files("#.png", &[]);
+    let pairs: Vec<_> = each("\"#.png\": \"@\"").collect();
+    mapped.insert("labels.json".into(), format!("{{{}}}", pairs.join(",\n")).into_bytes());
+    assert!(answer(&mapped).contains("18 images to train on"));
+}
+
+fn with_edited_list(mut files: Files, edit: impl Fn(&str) -> String) -> Files {
+    let list = files.get_mut("labels.csv").unwrap();
+    *list = edit(std::str::from_utf8(list).unwrap()).into_bytes();
+    files
+}
+
+#[test]
+fn spellings_of_one_class_are_joined_or_named() {
+    let spelt = |one: &'static str, other: &'static str| {
+        let files = files("#.png", &["labels.csv:id,label:#,@"]);
+        answer(&with_edited_list(files, |list| list.replacen("cat", one, 3).replace("cat", other)))
+    };
+    assert!(spelt("\u{e9}", "e\u{301}").contains("2 classes"));
+    assert!(spelt("Red", "red").contains("`Red` and `red` are two classes"));
+}
+
+#[test]
+fn an_odd_cell_never_makes_a_test_photo_a_training_photo() {
+    let with = |old: &'static str, new: &'static str, count: usize| {
+        let files = files("#.png", &["labels.csv:id,label,split:#,@,~"]);
+        let named = |list: &str| {
+            list.replacen(old, new, count).replace(",x", ",train").replace(",y", ",test")
+        };
+        answer(&with_edited_list(files, named))
+    };
+    assert!(with(",y", ",holdout", 10).contains("10 images to train on and 10 to"));
+    let one_empty = with(",y", ",", 1);
+    assert!(
+        one_empty.contains("10 images to train on and 9 to")
+            && one_empty.contains("1 without a split")
+    );
+    assert!(with(",y", ",later", 10).contains("`later` in `split`, which name no split"));
+}
+
+#[test]
+fn a_deleted_photo_changes_no_label() {
+    let rows = "labels.csv:path,label:card1/#.png,@\ncard2/#.png,@";
+    let own = ["card1/labels.csv:file,label:#.png,@", "card2/labels.csv:file,label:#.png,@"];
+    for lists in [&[rows][..], &own] {
+        let mut files = files("card1/#.png card2/#.png", lists);
+        files.remove("card1/3.png");
+        let said = answer(&files);
+        assert!(said.contains("cat, dog") && said.contains("no image is here for 1 row"), "{said}");
+    }
+    check(&[
+        (
+            "card1/#.png card2/#.png",
+            &["labels.csv:id,label:#,@"],
+            "refused .. fits both .. --labels folders",
+        ),
+        (
+            "cat/#.png dog/#.png",
+            &["labels.csv:id,label:#,@"],
+            "the folders are the classes, not a list",
+        ),
+    ]);
+}
+
+#[test]
+fn a_flag_decides_between_folders_and_names() {
+    for (images, folders) in
+        [("test_@/~_#.png", ["test_cat", "test_dog"]), ("sample%/~_#.png", ["sample0", "sample1"])]
+    {
+        let images = &images.replace('~', "~~");
+        let dir = folder(&files(images, &[]));
+        let classes =
+            |hints: Hints| read(dir.path(), false, &hints).map(|data| data.names().to_vec());
+        let named = |labels| classes(Hints { labels: Some(labels), ..Hints::default() }).unwrap();
+        assert!(
+            classes(Hints::default()).unwrap_err().contains("--labels folders or --labels names")
+        );
+        assert_eq!(named(LabelSource::Folders), folders);
+        assert_eq!(named(LabelSource::Names), ["xx", "yy"]);
+        assert_eq!(classes(Hints { rules: Rules::V03, ..Hints::default() }).unwrap(), ["xx", "yy"]);
+    }
+}
+
+#[test]
+fn folds_masks_and_variants_are_neither_classes_nor_examples() {
+    let twenty = "18 images to train on and 2 to .. 2 classes: cat, dog";
+    check(&[
+        ("fold_~/@/#.png", &[], twenty),
+        ("train/fold_~/@/#.png test/@/#.png", &[], "20 images to train on and 20 .. cat, dog"),
+        ("color/@/#.png grayscale/@/#.png segmented/@/#_final_masked.png", &[], twenty),
+        ("train/color/@/#.png train/grayscale/@/#.png", &[], twenty),
+        ("@/color/#.png @/grayscale/#.png", &[], twenty),
+        ("@/#.png @/#_mask.png @/#_mask_1.png", &[], "18 images .. 40 masks or variants"),
+        ("@/#_image.png @/mask_#.png", &[], twenty),
+        ("images/#.png masks/#.png", &["labels.csv:id,label:#,@"], twenty),
+        ("images/#.png masks/#_mask.png", &[], "refused .. masks or variants"),
+        ("mask/#_mask.png no_mask/#.png", &[], "2 classes: mask, no_mask"),
+        ("site_~/@/#.png", &[], "refused .. --labels inner-folders"),
+        ("@/~/#.png", &[], "18 images .. cat, dog; the outer folders are the classes"),
+    ]);
+    let dir = folder(&files("site_~/@/#.png", &[]));
+    let hints = Hints { labels: Some(LabelSource::InnerFolders), ..Hints::default() };
+    assert_eq!(read(dir.path(), false, &hints).unwrap().names(), ["cat", "dog"]);
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn the_frames_of_a_burst_stay_on_one_side() {
             );
         }
     }
-    for (rules, is_legacy) in [(crate::Rules::Current, false), (crate::Rules::V01, true)] {
+    for (rules, is_legacy) in [(Rules::Current, false), (Rules::V01, true)] {
         let data = read(dir.path(), false, &Hints { rules, ..Hints::default() });
         let (train, (test, _)) = (data.train(1), data.test(1));
         let is_shared = |at| (0..train.count()).any(|it| train.row(it)[0] == test.row(at)[0]);

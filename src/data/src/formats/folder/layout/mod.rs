@@ -4,7 +4,11 @@
 //!
 //! Rule: training and evaluation detect the same layout.
 
-use std::cell::Cell;
+mod members;
+mod nesting;
+pub(super) mod variants;
+
+use std::{cell::Cell, collections::BTreeSet};
 
 use super::{
     file_names::{contents, is_ignored, is_image, unsupported_image},
@@ -16,6 +20,7 @@ use crate::{
     limits::MAX_FOLDERS,
     source::hints::Hints,
     split::{TEST_NAMES, TRAIN_NAMES},
+    summary::listed,
     text::{folded, shown_bytes},
 };
 
@@ -31,14 +36,32 @@ const MONTHS: &str =
 
 pub(super) const SEVERAL_SETS: &str = "more than one folder with a train/";
 
+/// The starts of the remarks on folders that version 0.3.0 took for classes.
+pub(super) const INNER_REMARK: &str = "the classes are the folders within the outer ones";
+pub(super) const VARIANTS_REMARK: &str = "masks or variants of the photos";
+
+/// A class's folder, or a stray file.
+pub(super) struct Member<S> {
+    pub(super) entry: Entry<S>,
+    /// The path prefix of the fold or the subject that it lies in, if any.
+    pub(super) outer: Vec<u8>,
+}
+
 pub(super) struct Layout<S> {
     /// The entries of each split: its classes, and stray files. A class may have several folders.
-    pub(super) splits: [Option<Vec<Entry<S>>>; 2],
+    pub(super) splits: [Option<Vec<Member<S>>>; 2],
     /// The path prefix of each split.
     pub(super) prefixes: [String; 2],
     /// Entries that belong to neither split.
     pub(super) others: Vec<Entry<S>>,
-    pub(super) remark: Option<String>,
+    pub(super) remarks: Vec<String>,
+}
+
+/// The entries of a split, once variants and outer folders are seen through.
+struct Members<S> {
+    members: Vec<Member<S>>,
+    variants: Vec<Entry<S>>,
+    remarks: Vec<String>,
 }
 
 struct Finder<'a, T> {
@@ -77,8 +100,27 @@ impl<T: FileTree> Finder<'_, T> {
         entries: &[Entry<T::Location>],
         depth: usize,
     ) -> Result<Option<Layout<T::Location>>, DataError> {
+        let variants = self.variant_folders(entries);
+        if variants.is_empty() {
+            return self.without_variants(entries, depth);
+        }
+        let kept = without(entries, &variants.iter().map(Some).collect::<Vec<_>>());
+        let remark = variants_remark(&variants);
+        let Some(mut set) = self.without_variants(&kept, depth)? else {
+            return Err(self.tree.layout_error(format!("{remark}, and no classes remain")));
+        };
+        set.others.extend(variants);
+        set.remarks.push(remark);
+        Ok(Some(set))
+    }
+
+    fn without_variants(
+        &self,
+        entries: &[Entry<T::Location>],
+        depth: usize,
+    ) -> Result<Option<Layout<T::Location>>, DataError> {
         if let Some(found) = self.splits(entries) {
-            return Ok(Some(found));
+            return found.map(Some);
         }
         let with_images: Vec<_> =
             folders(entries).filter(|it| self.has_images(it, MAX_NESTED)).collect();
@@ -88,17 +130,20 @@ impl<T: FileTree> Finder<'_, T> {
             (Some(_), _) if sets.next().is_some() => {
                 return Err(self.tree.layout_error(SEVERAL_SETS.to_owned()));
             }
-            (Some(set), _) => Some(set),
+            (Some((wrapper, set)), _) => Some((wrapper, set?)),
             (None, []) => None,
             (None, [only]) if self.test_only && self.is_class(only) => {
-                return Ok(Some(self.flat(entries)));
+                return self.flat(entries).map(Some);
             }
             (None, [only]) if rank(only, &TEST_NAMES).is_some() => {
-                return Ok(self.test_only.then(|| self.of_splits(entries, [None, Some(only)])));
+                return self
+                    .test_only
+                    .then(|| self.of_splits(entries, [None, Some(only)]))
+                    .transpose();
             }
             (None, [_]) if depth == 0 => None,
             (None, [only]) => self.within(&self.list(only), depth - 1)?.map(|set| (*only, set)),
-            (None, _) => return Ok(Some(self.flat(entries))),
+            (None, _) => return self.flat(entries).map(Some),
         };
         Ok(inner.map(|(wrapper, mut set)| {
             set.others.extend(without(entries, &[Some(wrapper)]));
@@ -107,11 +152,18 @@ impl<T: FileTree> Finder<'_, T> {
     }
 
     /// The layout, if one of the entries is a training split.
-    fn splits(&self, entries: &[Entry<T::Location>]) -> Option<Layout<T::Location>> {
+    fn splits(
+        &self,
+        entries: &[Entry<T::Location>],
+    ) -> Option<Result<Layout<T::Location>, DataError>> {
         let train = *named(entries, &TRAIN_NAMES).first()?;
         let inner = self.list(train);
         let classes = folders(&inner).count();
-        let test = self.test_split(entries, &inner);
+        let test = self.test_split(entries, &inner).or_else(|| {
+            let members = self.members(inner.clone()).ok()?.members;
+            let classes: Vec<_> = members.into_iter().map(|member| member.entry).collect();
+            self.test_split(entries, &classes)
+        });
         let is_extra = |it: &Entry<_>| {
             rank(it, &TEST_NAMES).is_some()
                 || EXTRAS.split(' ').any(|start| name(it).starts_with(start))
@@ -131,20 +183,29 @@ impl<T: FileTree> Finder<'_, T> {
         let remark = (rivals == 1).then(|| {
             format!("{} is taken as the training split (rename it if it is a class)", prefix(train))
         });
-        Some(Layout { remark, ..self.of_splits(entries, [Some(train), test]) })
+        Some(self.of_splits(entries, [Some(train), test]).map(|mut set| {
+            set.remarks.extend(remark);
+            set
+        }))
     }
 
     fn of_splits(
         &self,
         entries: &[Entry<T::Location>],
         splits: [Option<&Entry<T::Location>>; 2],
-    ) -> Layout<T::Location> {
-        Layout {
-            splits: splits.map(|split| split.map(|it| self.list(it))),
+    ) -> Result<Layout<T::Location>, DataError> {
+        let mut set = Layout {
+            splits: [None, None],
             prefixes: splits.map(|split| split.map(prefix).unwrap_or_default()),
             others: without(entries, &splits),
-            remark: None,
+            remarks: Vec::new(),
+        };
+        for (at, split) in splits.into_iter().enumerate() {
+            if let Some(split) = split {
+                set.fill(at, self.members(self.list(split))?);
+            }
         }
+        Ok(set)
     }
 
     /// The entry that is named like a test split and has images of these classes.
@@ -160,30 +221,35 @@ impl<T: FileTree> Finder<'_, T> {
         named(entries, names).into_iter().find(has_classes)
     }
 
-    /// The layout in which the entries are the classes, or dated folders that contain them.
-    fn flat(&self, entries: &[Entry<T::Location>]) -> Layout<T::Location> {
+    /// The layout in which the entries are the classes, or folders that contain them.
+    fn flat(&self, entries: &[Entry<T::Location>]) -> Result<Layout<T::Location>, DataError> {
         let test = self.test_split(entries, entries).filter(|_| !self.hints.is_legacy());
-        let mut set = self.of_splits(entries, [None, test]);
-        let mut classes = std::mem::take(&mut set.others);
+        let mut set = self.of_splits(entries, [None, test])?;
+        let classes = std::mem::take(&mut set.others);
         let with_images: Vec<_> =
             folders(&classes).filter(|it| self.has_images(it, MAX_NESTED)).cloned().collect();
         let inner: Vec<_> = with_images.iter().take(2).map(|it| self.list(it)).collect();
         let repeat = matches!(&inner[..], [one, two] if share_folders(one, two) && !folders(one).all(is_date));
-        if repeat && with_images.iter().all(is_date) {
+        if repeat && with_images.iter().all(is_date) && self.hints.labels.is_none() {
             set.others = without(&classes, &with_images.iter().map(Some).collect::<Vec<_>>());
-            classes = with_images.iter().flat_map(|it| self.list(it)).collect();
+            let mut classes: Vec<_> = with_images.iter().flat_map(|it| self.list(it)).collect();
             classes.sort_by(|a, b| a.name.cmp(&b.name));
-            set.remark = Some("the classes are the folders within those named by date".to_owned());
-        } else if let Some(class) =
-            named(&classes, &[&TRAIN_NAMES[..], &TEST_NAMES].concat()).first()
-        {
-            set.remark = Some(format!("{} is taken as a class", prefix(class)));
-        } else if repeat {
-            set.remark =
-                Some("the outer folders are the classes, not those within them".to_owned());
+            set.splits[0] = Some(plain(classes).collect());
+            set.remarks.push("the classes are the folders within those named by date".to_owned());
+            return Ok(set);
         }
-        set.splits[0] = Some(classes);
-        set
+        let split_names = [&TRAIN_NAMES[..], &TEST_NAMES].concat();
+        let remark = match named(&classes, &split_names).first() {
+            Some(class) => Some(format!("{} is taken as a class", prefix(class))),
+            None => repeat.then(|| {
+                "the outer folders are the classes, not those within them (--labels inner-folders chooses those)".to_owned()
+            }),
+        };
+        set.fill(0, self.members(classes)?);
+        if !set.is_nested() {
+            set.remarks.extend(remark);
+        }
+        Ok(set)
     }
 
     /// Whether a folder that stands alone is a class, rather than a wrapper of classes.
@@ -208,6 +274,30 @@ impl<T: FileTree> Finder<'_, T> {
         self.budget.set(left);
         self.tree.list(&folder.location).unwrap_or_default()
     }
+}
+
+impl<S> Layout<S> {
+    fn fill(&mut self, split: usize, Members { members, variants, remarks }: Members<S>) {
+        self.splits[split] = Some(members);
+        self.others.extend(variants);
+        let new: Vec<_> =
+            remarks.into_iter().filter(|remark| !self.remarks.contains(remark)).collect();
+        self.remarks.extend(new);
+    }
+
+    /// Whether any class lies in a fold or a subject.
+    pub(super) fn is_nested(&self) -> bool {
+        self.splits.iter().flatten().flatten().any(|member| !member.outer.is_empty())
+    }
+}
+
+fn plain<S>(entries: Vec<Entry<S>>) -> impl Iterator<Item = Member<S>> {
+    entries.into_iter().map(|entry| Member { entry, outer: Vec::new() })
+}
+
+fn variants_remark<S>(variants: &[Entry<S>]) -> String {
+    let names = listed(variants.iter().map(prefix));
+    format!("{VARIANTS_REMARK} are left out: {names} (--labels folders makes them classes)")
 }
 
 fn folders<S>(entries: &[Entry<S>]) -> impl Iterator<Item = &Entry<S>> {
@@ -246,7 +336,7 @@ fn named<'e, S>(entries: &'e [Entry<S>], names: &[&str]) -> Vec<&'e Entry<S>> {
 }
 
 fn share_folders<S>(one: &[Entry<S>], other: &[Entry<S>]) -> bool {
-    let names: std::collections::BTreeSet<String> = folders(one).map(name).collect();
+    let names: BTreeSet<String> = folders(one).map(name).collect();
     folders(other).any(|it| names.contains(&name(it)))
 }
 

@@ -1,0 +1,224 @@
+//! What one list says about the images.
+
+use std::{cmp::Reverse, collections::BTreeSet};
+
+use super::{
+    column::{Column, Lack, MAX_LABEL, Rows},
+    matching::{Finder, Match},
+    split_column::SplitColumn,
+    table::Table,
+    words::{Path, Role},
+};
+use crate::{
+    formats::folder::file_names::is_image,
+    source::hints::Hints,
+    text::{folded, has_word, shown, words},
+};
+
+/// Cells of a list that are looked up to find its column of names.
+const MAX_PROBED: usize = 200_000;
+/// A list without clear signs of being one names at least one in this many images.
+const ONE_IN: usize = 20;
+/// Words in the name of a column of files.
+const FILES: &str = "file filename filepath path image img imageid photo picture name";
+
+const UNRELATED: &str = "names none of these images";
+
+/// A row that names an image.
+pub(super) struct Entry {
+    row: usize,
+    pub(super) image: usize,
+    /// The split that the row or the list gives it.
+    pub(super) role: Option<Role>,
+    /// Whether its cell in the column of splits names none.
+    pub(super) lacks_split: bool,
+    /// Another image that fits equally well.
+    twin: Option<usize>,
+}
+
+pub(super) struct List<'a> {
+    pub(super) path: &'a Path,
+    pub(super) entries: Vec<Entry>,
+    /// The label of each entry.
+    pub(super) column: Result<Column, Lack>,
+    /// Rows whose image is not there.
+    pub(super) missing: usize,
+    /// Whether its cells have the names of the folders that their images are in.
+    pub(super) names_folders: bool,
+    pub(super) remarks: Vec<String>,
+}
+
+impl<'a> List<'a> {
+    /// An error completes the sentence "FILE ...".
+    pub(super) fn of(
+        table: &Table,
+        path: &'a Path,
+        finder: &Finder<'_>,
+        hints: &Hints,
+    ) -> Result<Self, String> {
+        let role = Role::of(path.file()).or(path.role());
+        let names = names_column(table, path, role, finder).ok_or(UNRELATED)?;
+        let first = table.cell(0, names);
+        let has_header =
+            !is_image(first.as_bytes()) && matches!(finder.find(first, path, role), Match::None);
+        let title = |column| if has_header { table.cell(0, column) } else { "" };
+        let header: Vec<_> =
+            (0..table.columns()).map(|column| format!("{:.MAX_LABEL$}", title(column))).collect();
+        let body = usize::from(has_header)..table.rows();
+        let split = SplitColumn::find(table, &header, body.clone());
+        let entry = |row: usize| {
+            let in_cell = split.as_ref().map(|split| split.role(row));
+            let role = in_cell.flatten().or(role);
+            let (image, twin) = match finder.find(table.cell(row, names), path, role) {
+                Match::None => return None,
+                Match::One(image) => (image, None),
+                Match::Several(one, other) => (one, Some(other)),
+            };
+            Some(Entry { row, image, role, lacks_split: in_cell == Some(None), twin })
+        };
+        let mut entries: Vec<Entry> = body.clone().filter_map(entry).collect();
+        keep_own_folder(&mut entries, path, finder, |row| table.cell(row, names));
+        let rows = Rows {
+            table,
+            header,
+            names,
+            split: split.as_ref().map(|split| split.index),
+            rows: entries.iter().map(|entry| entry.row).collect(),
+            is_one_hot: path.file() == "_classes.csv",
+            refuses_quantities: hints.refuses_quantities(),
+        };
+        let has_endings = rows.rows.iter().any(|row| is_image(table.cell(*row, names).as_bytes()));
+        let column = rows.labels();
+        // Any table of numbers names a few images by chance.
+        if !has_endings && !is_certain(&column) && entries.len() * ONE_IN < finder.paths.len() {
+            return Err(UNRELATED.to_owned());
+        }
+        let may_be_unique =
+            role.is_some_and(|role| role != Role::Train) || has_endings && is_certain(&column);
+        let column = column.and_then(|column| {
+            check_entries(&entries, &column, may_be_unique, finder)?;
+            check_split(split.as_ref(), &rows, &column).map(|()| column)
+        });
+        let names_folders = names_folders(&rows, &entries, finder);
+        let missing = body.len() - entries.len();
+        Ok(Self {
+            path,
+            entries,
+            column,
+            missing,
+            names_folders,
+            remarks: table.remarks().to_vec(),
+        })
+    }
+
+    pub(super) fn name(&self) -> String {
+        shown(&self.path.text).into_owned()
+    }
+
+    pub(super) fn is_test(&self) -> bool {
+        !self.entries.is_empty() && self.entries.iter().all(|entry| entry.role > Some(Role::Train))
+    }
+}
+
+/// Whether the list itself says that it has labels, usable or not.
+pub(super) fn is_certain(column: &Result<Column, Lack>) -> bool {
+    match column {
+        Ok(column) => column.is_certain,
+        Err(lack) => matches!(lack, Lack::Unusable(_)),
+    }
+}
+
+/// A list that is mostly about its own folder does not mean a namesake elsewhere when one of its images is gone.
+fn keep_own_folder<'t>(
+    entries: &mut Vec<Entry>,
+    list: &Path,
+    finder: &Finder<'_>,
+    name_in: impl Fn(usize) -> &'t str,
+) {
+    let is_inside = |entry: &Entry| finder.paths[entry.image].folded.starts_with(list.parent());
+    if entries.iter().filter(|entry| is_inside(entry)).count() * 4 > entries.len() * 3 {
+        entries.retain(|entry| is_inside(entry) || name_in(entry.row).contains(['/', '\\']));
+    }
+}
+
+fn check_entries(
+    entries: &[Entry],
+    column: &Column,
+    may_be_unique: bool,
+    finder: &Finder<'_>,
+) -> Result<(), Lack> {
+    // Captions, or a list of the classes whose numbers happen to be names of images.
+    if column.labels.iter().collect::<BTreeSet<_>>().len() == entries.len() && !may_be_unique {
+        return Err(Lack::NoLabels);
+    }
+    let Some(twins) = entries.iter().find_map(|entry| Some([entry.image, entry.twin?])) else {
+        return Ok(());
+    };
+    let [one, other] = twins.map(|image| shown(&finder.paths[image].text));
+    Err(Lack::Unusable(format!(
+        "has a name that fits both {one} and {other}; write the whole paths in it"
+    )))
+}
+
+fn check_split(
+    split: Option<&SplitColumn<'_>>,
+    rows: &Rows<'_>,
+    column: &Column,
+) -> Result<(), Lack> {
+    let Some(split) = split else { return Ok(()) };
+    let labelled = rows.rows.iter().zip(&column.labels).filter(|(_, label)| !label.is_empty());
+    let labelled: Vec<usize> = labelled.map(|(row, _)| *row).collect();
+    split.check(&rows.header[split.index], &labelled).map_err(Lack::Unusable)
+}
+
+fn names_folders(rows: &Rows<'_>, entries: &[Entry], finder: &Finder<'_>) -> bool {
+    let names_folder = |entry: &&Entry| {
+        let images = [entry.image].into_iter().chain(entry.twin);
+        let folders: Vec<&str> = images.flat_map(|image| finder.paths[image].folders()).collect();
+        let others =
+            (0..rows.header.len()).filter(|at| *at != rows.names && Some(*at) != rows.split);
+        let mut labels =
+            others.flat_map(|at| rows.table.cell(entry.row, at).split(['|', ';', ',']));
+        labels.any(|label| folders.contains(&folded(label.trim()).as_str()))
+    };
+    entries.iter().filter(names_folder).count() * 4 > entries.len()
+}
+
+/// What speaks for a column as that of the images' names, the strongest first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Evidence {
+    has_endings: bool,
+    is_named_as_files: bool,
+    is_named_as_id: bool,
+    matches: usize,
+    leftmost: Reverse<usize>,
+}
+
+/// The column that names the images. Row numbers and labels can also be such names, so endings and headers count.
+fn names_column(
+    table: &Table,
+    list: &Path,
+    role: Option<Role>,
+    finder: &Finder<'_>,
+) -> Option<usize> {
+    let step = (table.rows() * table.columns()).div_ceil(MAX_PROBED).max(1);
+    let probe = |column: usize| {
+        let cells: BTreeSet<_> =
+            (0..table.rows()).step_by(step).map(|row| table.cell(row, column)).collect();
+        let is_found = |cell: &&str| !matches!(finder.find(cell, list, role), Match::None);
+        let found: Vec<&str> = cells.into_iter().filter(is_found).collect();
+        let title = words(table.cell(0, column));
+        Evidence {
+            has_endings: found.iter().any(|name| is_image(name.as_bytes())),
+            is_named_as_files: title.iter().any(|word| has_word(FILES, word)),
+            is_named_as_id: title.iter().any(|word| word == "id"),
+            matches: found.len(),
+            leftmost: Reverse(column),
+        }
+    };
+    let columns: Vec<Evidence> = (0..table.columns()).map(probe).collect();
+    let most = columns.iter().map(|column| column.matches).max().filter(|most| *most > 0)?;
+    let is_plausible = |column: &Evidence| column.has_endings || column.matches * 2 > most;
+    let Reverse(best) = columns.into_iter().filter(is_plausible).max()?.leftmost;
+    Some(best)
+}

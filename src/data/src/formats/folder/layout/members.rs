@@ -1,0 +1,112 @@
+//! Finds the classes of one split, behind variants of the photos and outer folders.
+
+use std::collections::BTreeSet;
+
+use super::{
+    Finder, INNER_REMARK, MAX_NESTED, Member, Members, folders, is_date, name,
+    nesting::{self, Outer},
+    plain, prefix, share_folders, variants, variants_remark, without,
+};
+use crate::{
+    error::DataError,
+    formats::folder::{
+        file_names::is_ignored,
+        file_tree::{Entry, FileTree, Kind},
+    },
+    source::choices::LabelSource,
+    summary::listed,
+    text::folded,
+};
+
+impl<T: FileTree> Finder<'_, T> {
+    /// The folders that hold the photos of another one again, under the same names.
+    pub(super) fn variant_folders(
+        &self,
+        entries: &[Entry<T::Location>],
+    ) -> Vec<Entry<T::Location>> {
+        let is_asked = self.hints.is_current() && self.hints.labels != Some(LabelSource::Folders);
+        let Some((original, variants)) = variants::folders(entries).filter(|_| is_asked) else {
+            return Vec::new();
+        };
+        let own = self.list(original);
+        let photos: BTreeSet<_> =
+            variants::images(&own).map(|file| variants::photo_of(file).0).collect();
+        let repeats = |folder: &&Entry<_>| {
+            let inner = self.list(folder);
+            let known = variants::images(&inner)
+                .filter(|file| photos.contains(&variants::photo_of(file).0));
+            share_folders(&inner, &own) || known.count() * 2 > inner.len()
+        };
+        variants.into_iter().filter(repeats).cloned().collect()
+    }
+
+    /// The classes among the entries of a split, or within them.
+    pub(super) fn members(
+        &self,
+        entries: Vec<Entry<T::Location>>,
+    ) -> Result<Members<T::Location>, DataError> {
+        let variants = self.variant_folders(&entries);
+        let entries = without(&entries, &variants.iter().map(Some).collect::<Vec<_>>());
+        let mut remarks =
+            Vec::from_iter((!variants.is_empty()).then(|| variants_remark(&variants)));
+        let (outer, strays): (Vec<_>, Vec<_>) = entries.iter().cloned().partition(|entry| {
+            entry.kind == Kind::Folder
+                && !is_ignored(&entry.name)
+                && self.has_images(entry, MAX_NESTED)
+        });
+        let within = |folder: &Entry<_>| {
+            let outer = [&folder.name[..], b"/"].concat();
+            self.list(folder).into_iter().map(move |entry| Member { entry, outer: outer.clone() })
+        };
+        let is_alone = outer.len() == 1 && !variants.is_empty();
+        let members = if is_alone || self.hold_the_classes(&outer)? {
+            remarks.push(INNER_REMARK.to_owned());
+            let mut members: Vec<_> = outer
+                .iter()
+                .flat_map(within)
+                .chain(plain(strays).filter(|it| it.entry.kind != Kind::Folder))
+                .collect();
+            members.sort_by(|a, b| a.entry.name.cmp(&b.entry.name));
+            members
+        } else {
+            plain(entries).collect()
+        };
+        Ok(Members { members, variants, remarks })
+    }
+
+    /// Whether the classes are the folders within these.
+    fn hold_the_classes(&self, outer: &[Entry<T::Location>]) -> Result<bool, DataError> {
+        let is_known =
+            |folder: &Entry<_>| self.hints.classes.iter().any(|it| folded(it) == name(folder));
+        if !self.hints.is_current()
+            || outer.iter().all(is_known)
+            || outer.iter().all(is_date) && self.hints.labels.is_none()
+        {
+            return Ok(false);
+        }
+        if let Some(named) = self.hints.labels {
+            return Ok(named == LabelSource::InnerFolders);
+        }
+        let mut inner = Vec::new();
+        for folder in outer {
+            let entries = self.list(folder);
+            if variants::images(&entries).count() > folders(&entries).count() {
+                return Ok(false);
+            }
+            inner.extend(folders(&entries).cloned());
+        }
+        match nesting::judge(outer, &inner) {
+            Outer::Classes => Ok(false),
+            Outer::Parts => Ok(true),
+            Outer::Unclear if inner.iter().all(is_known) => Ok(true),
+            Outer::Unclear => {
+                let inner: BTreeSet<_> = inner.iter().map(prefix).collect();
+                Err(self.tree.choice_error(format!(
+                    "the classes may be the outer folders ({}) or the inner ones ({}); give --labels folders or --labels inner-folders",
+                    listed(outer.iter().map(prefix)),
+                    listed(inner.into_iter())
+                )))
+            }
+        }
+    }
+}
