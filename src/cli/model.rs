@@ -94,8 +94,7 @@ pub struct EvalArgs {
     /// Data set whose test split is used, as in `train --data`; images are resized to fit the model
     #[arg(long, value_name = "SET")]
     pub(crate) data: String,
-    /// Share of each class to test on, if a folder has no test/; use the training's value, or 1 for all
-    /// [default: 0.1]
+    /// Share of each class to test on, if a folder has no test/ [default: all that the model has not seen]
     #[arg(long, value_name = "P", allow_negative_numbers = true)]
     pub(crate) test_share: Option<f64>,
     /// How to read dates such as 03/04/2024, where neither their column nor the training decides

@@ -11,7 +11,7 @@ use super::shared::{
 use crate::{
     advice::recipe::{report_duration, report_recipe},
     cli::TrainArgs,
-    config::upgrades::{record_flags, resume_across_upgrade},
+    config::upgrades::{record_start, resume_across_upgrade},
     events::notes::report_data,
     store::{
         StoreUser,
@@ -34,7 +34,7 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let store = args.store.as_deref();
     let OpenStore { disk, durability } =
         open_store(store, &run.spec, StoreUser::Train, &mut *sink)?;
-    record_flags(disk.as_ref(), &given);
+    record_start(disk.as_ref(), &given, &run);
     let mut sink = RunNotes::new(sink, &args.output);
     sink.explain_score(&run);
     sink.judge_photos(&given, &run, threads);

@@ -4,7 +4,9 @@ use std::path::Path;
 
 use super::{Given, SpecArgsError};
 use crate::{
-    data::{BackboneId, Data, Frame, Hints, PHOTO_SIDE, Reading, Source, Watch},
+    data::{
+        BackboneId, Data, Frame, Hints, PHOTO_SIDE, Reading, Source, Watch, counted, listed_names,
+    },
     features::{
         self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
     },
@@ -12,6 +14,7 @@ use crate::{
     model::{Model, ModelError, begin_with},
     pilot, sharing,
     spec::{Features, Preset, Problem, Run, Spec, shape_of, tuning_side},
+    text::position,
 };
 
 const DEFAULT_DATA: &str = "digits";
@@ -56,6 +59,7 @@ impl Given {
         let hints = self.settings.over_hints(model.spec.hints());
         let data =
             sharing::read_with_hints(&model.spec, source, self.reading.clone(), &hints, watch)?;
+        let data = with_remarks_on_start(data, &model.spec);
         let mut inherited = shape_of(&model.spec);
         let layers = &model.spec.network.layers;
         if layers.is_convolutional()
@@ -179,7 +183,7 @@ impl Given {
         let is_plain =
             asked.is_none() && causes_in_settings(&self.settings, &self.reading).is_empty();
         if let Some(pooled) = Pooled::find(source).filter(|_| is_plain) {
-            return Ok(pooled.read(&self.reading, watch)?);
+            return Ok(pooled.read(&self.reading, &self.hints(), watch)?);
         }
         if let Some(asked) = asked.filter(|it| **it != Features::None) {
             // Before the reading, the download and the features, which take long.
@@ -200,4 +204,20 @@ impl Given {
             None => Ok(data),
         }
     }
+}
+
+/// Says which classes of the initial model are lost, and how many test photos it has seen.
+fn with_remarks_on_start(data: Data, start: &Spec) -> Data {
+    let mut lost = start.form.names(start.network.classes);
+    lost.retain(|name| position(data.names(), name).is_none());
+    let lost = (!lost.is_empty()).then(|| {
+        let names = listed_names(&lost);
+        format!("the new model no longer knows {names} (to keep the classes of --init, give their samples too)")
+    });
+    let seen = data.test_photos_among(&sharing::seen::recorded(&start.data));
+    let seen = (seen > 0).then(|| {
+        let images = counted(seen, "test image");
+        format!("the initial model was trained on {images}, so the accuracy may be too high")
+    });
+    data.with_remark(lost).with_remark(seen)
 }

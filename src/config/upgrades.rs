@@ -110,8 +110,9 @@ pub(crate) fn resume_chosen_run(
     chosen.and_then(|run| on_given_data(&run.spec, &fresh, given, sink)).unwrap_or(fresh)
 }
 
-/// Records the flags with the run, so that they find it again under other defaults.
-pub(crate) fn record_flags(disk: Option<&Disk>, given: &Given) {
+/// Records the flags with the run, so that they find it again under other defaults, and its training samples.
+pub(crate) fn record_start(disk: Option<&Disk>, given: &Given, run: &Run) {
+    sharing::seen::record(run);
     if let Some(Err(error)) = disk.map(|disk| Origin::record(disk, &flags(given))) {
         tracing::debug!(%error, "the flags of the run are not recorded");
     }
@@ -193,6 +194,7 @@ fn by_typed_settings(
 fn is_related(old: &Spec, new: &Spec) -> bool {
     kind_of(&old.data) == kind_of(&new.data)
         && old.start == new.start
+        && old.form.conventions.details().group_by == new.form.conventions.details().group_by
         && old.form.conventions.details().labels == new.form.conventions.details().labels
         && (old.form.classes.is_empty() || old.form.classes == new.form.classes)
 }

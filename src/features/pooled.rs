@@ -13,7 +13,9 @@ use ffp2p_files::atomic_file;
 
 use super::{error::FeaturesError, extraction::of_image_files};
 use crate::{
-    data::{BackboneId, Data, FeatureRow, FileHash, MAX_FILE, Reading, Source, Watch, counted},
+    data::{
+        BackboneId, Data, FeatureRow, FileHash, Hints, MAX_FILE, Reading, Source, Watch, counted,
+    },
     spec::feature_count,
 };
 
@@ -102,10 +104,12 @@ impl Pooled {
     pub(crate) fn read(
         &self,
         reading: &Reading,
+        hints: &Hints,
         watch: &mut Watch<'_>,
     ) -> Result<Data, FeaturesError> {
         let row = |it: &Example, file: FileHash, features| FeatureRow {
             file,
+            name: it.path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             label: it.label,
             is_test: it.is_test,
             features,
@@ -131,8 +135,10 @@ impl Pooled {
         let mut remarks = vec![format!("{} stayed on other machines", counted(remote, "photo"))];
         let unusable = self.examples.len() - rows.len();
         remarks.extend((unusable > 0).then(|| format!("{} left out", counted(unusable, "file"))));
-        let data = Data::from_features(&self.backbone, &self.classes, &rows, reading);
+        let data = Data::from_features(&self.backbone, &self.classes, &rows, reading, hints);
         let data = data.filter(|_| self.classes.len() > 1);
-        Ok(data.ok_or_else(|| FeaturesError::TooFew(self.folder.clone()))?.with_remarks(remarks))
+        let data = data.ok_or_else(|| FeaturesError::TooFew(self.folder.clone()))?;
+        remarks.extend_from_slice(data.remarks());
+        Ok(data.with_remarks(remarks))
     }
 }

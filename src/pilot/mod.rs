@@ -86,12 +86,15 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
     let lengths: Vec<u64> = lengths.take(count).collect();
     let used = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / FOLDS);
     let used = used.min(ENOUGH_MACS.div_ceil(macs.max(1)).min(FOLDS as u64) as usize);
-    let folds: Vec<Fold> = (0..used).map(|number| Fold::of(run, number)).collect();
+    let folds = data.folds(FOLDS).into_iter().take(used);
+    let folds: Vec<Trial> = folds
+        .map(|fold| Trial { learnt: data.part(&fold.learnt, 1), held_out: fold.held_out })
+        .collect();
     let pool = Pool::new(Pool::default_threads(1).min(used));
     let (mut best, mut worse) = (None::<(u64, Fit)>, 0);
     for epochs in lengths.into_iter().rev() {
         let held_out: Option<Vec<HeldOut>> =
-            pool.map(&folds, |fold| fold.trial(run, epochs)).into_iter().collect();
+            pool.map(&folds, |fold| fold.run(run, epochs)).into_iter().collect();
         let fit = Fit::of(&held_out?, spec.form.conventions.details().balanced);
         let least = best.map_or(f64::INFINITY, |(_, best)| best.loss);
         worse = if fit.loss > WORSE * least { worse + 1 } else { 0 };
@@ -103,27 +106,15 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
     best
 }
 
-/// One fold of a cross-validation: the samples that a trial learns from, and those that it holds out.
-struct Fold {
+/// The samples that a trial learns from, and those that it holds out.
+struct Trial {
     learnt: Data,
     held_out: Vec<u32>,
 }
 
-impl Fold {
-    /// Every class gives its share to each fold.
-    fn of(Run { data, .. }: &Run, number: usize) -> Self {
-        let mut seen = vec![0; data.shape().classes];
-        let (held_out, learnt): (Vec<u32>, Vec<u32>) = (0..data.shape().train).partition(|at| {
-            let label = usize::from(data.train_labels()[*at as usize]);
-            seen[label] += 1;
-            // Shifted by the label, so that small classes do not all miss the same folds.
-            (seen[label] + label) % FOLDS == number
-        });
-        Self { learnt: data.part(&learnt, 1), held_out }
-    }
-
+impl Trial {
     /// `None` if the settings do not fit the smaller set, or the training diverges.
-    fn trial(&self, whole: &Run, epochs: u64) -> Option<HeldOut> {
+    fn run(&self, whole: &Run, epochs: u64) -> Option<HeldOut> {
         let mut settings = SpecBuilder::of(&whole.spec).epochs(epochs);
         settings.batch_size = settings.batch_size.min(Some(self.learnt.shape().train as usize));
         settings.chapter_steps = None;

@@ -12,6 +12,8 @@ mod fetching;
 mod model_file;
 mod pieces;
 mod read_cache;
+mod run_files;
+pub(crate) mod seen;
 mod serving;
 
 pub use cache::{Cache, CachedSet};
@@ -21,5 +23,6 @@ pub(crate) use fetching::{Wanted, fetch};
 pub(crate) use model_file::fetch_model;
 #[cfg(feature = "net")]
 pub(crate) use read_cache::forget_sets;
-pub(crate) use read_cache::{read, read_for, read_photos, read_previews, read_with_hints};
+pub(crate) use read_cache::{read, read_photos, read_previews};
+pub(crate) use run_files::{read_for, read_unseen, read_with_hints};
 pub(crate) use serving::{Demand, Serving, manifest};

@@ -15,12 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use super::cache::{Cache, Opened};
 use crate::{
-    data::{
-        BackboneId, Conventions, Data, DataError, FileHash, Frame, Hints, PRIVATE, Reading, Rules,
-        Source, Turn, Watch, kind_of,
-    },
-    features::{self, FeaturesError, pooled::Pooled},
-    spec::Spec,
+    data::{Conventions, Data, DataError, FileHash, Frame, Hints, Reading, Source, Watch},
+    features::{self, FeaturesError},
     store::StateDir,
     traces::{Traces, layouts},
 };
@@ -61,124 +57,6 @@ pub(crate) fn read(
         Ok(cache) => read_with(&cache, SLOW_READ, source, reading, hints, watch),
         Err(_) => source.read_with(reading, hints, watch),
     }
-}
-
-/// Reads files with the options of the run `spec`. The run's own files get their original split, so
-/// that no model is tested on its training samples, also if an earlier version read them in another way.
-pub(crate) fn read_for(
-    spec: &Spec,
-    source: &Source,
-    reading: Reading,
-    watch: &mut Watch<'_>,
-) -> Result<Data, FeaturesError> {
-    read_with_hints(spec, source, reading, &spec.hints(), watch)
-}
-
-/// As [`read_for`], where flags have changed the run's own hints.
-pub(crate) fn read_with_hints(
-    spec: &Spec,
-    source: &Source,
-    reading: Reading,
-    hints: &Hints,
-    watch: &mut Watch<'_>,
-) -> Result<Data, FeaturesError> {
-    if let Some(pooled) =
-        Pooled::find(source).filter(|it| spec.form.backbone() == Some(it.backbone()))
-    {
-        return pooled.read(&reading, watch);
-    }
-    let reading = reading.or(spec.form.reading(source));
-    let by = |rules, watch: &mut Watch<'_>| {
-        let hints = Hints { rules, ..hints.clone() };
-        match spec.form.conventions.has_photos() {
-            true => Ok(in_classes_of(spec, read_previews(source, &reading, &hints, watch)?)),
-            false => Ok(read(source, &reading, &hints, watch)?),
-        }
-    };
-    let found = by(Rules::Current, watch);
-    let earlier = earlier_rules(spec, source, found.as_ref().ok());
-    // Features and photos take long, so they are first made only of sets that have the run's classes.
-    let is_plain = !spec.form.conventions.has_photos() && spec.form.backbone().is_none();
-    let may_be_own =
-        |data: &Data| is_plain || data.names() == spec.form.names(spec.network.classes);
-    let (found, waiting) = match found {
-        Ok(data) if !may_be_own(&data) => (Ok(data), true),
-        found => (found.and_then(|data| as_samples(spec, data, source, watch)), false),
-    };
-    if !waiting && found.as_ref().is_ok_and(|data| earlier.is_empty() || data.has_id(&spec.data)) {
-        return found;
-    }
-    for rules in earlier {
-        let data = by(rules, watch).ok().filter(may_be_own);
-        let data = data.and_then(|data| as_samples(spec, data, source, watch).ok());
-        if let Some(own) = data.filter(|data| data.has_id(&spec.data)) {
-            return Ok(own);
-        }
-    }
-    if waiting { as_samples(spec, found?, source, watch) } else { found }
-}
-
-/// A machine of a federated run need not have photos of every class.
-fn in_classes_of(spec: &Spec, images: Data) -> Data {
-    let names = spec.form.names(spec.network.classes);
-    let differs =
-        spec.data.starts_with(PRIVATE) && images.shape().train > 0 && images.names() != names;
-    differs.then(|| images.with_classes(&names)).flatten().unwrap_or(images)
-}
-
-/// The rules of earlier versions under which the files may be the run's set, and another than `found`.
-fn earlier_rules(spec: &Spec, source: &Source, found: Option<&Data>) -> Vec<Rules> {
-    let is_table = matches!(source, Source::Csv { .. });
-    if !is_table && !matches!(source, Source::Folder { .. })
-        || found.is_some_and(|data| kind_of(data.id()) != kind_of(&spec.data))
-    {
-        return Vec::new();
-    }
-    // Only a second read can tell an earlier split from other files of the same kind.
-    let may_be_split = found.is_none_or(|data| data.shape().train > 0);
-    let has_changed =
-        if is_table { may_be_split } else { found.is_none_or(Data::has_newer_layout) };
-    let may_be_legacy = may_be_split && spec.form.conventions.may_be_legacy();
-    let rules = [(Rules::V03, has_changed), (Rules::V02, has_changed), (Rules::V01, may_be_legacy)];
-    rules.into_iter().filter_map(|(rules, may_differ)| may_differ.then_some(rules)).collect()
-}
-
-/// What the run takes as samples: the set as it was read, its features, or its photos.
-fn as_samples(
-    spec: &Spec,
-    data: Data,
-    source: &Source,
-    watch: &mut Watch<'_>,
-) -> Result<Data, FeaturesError> {
-    match (spec.form.backbone(), spec.form.frame()) {
-        (Some(backbone), _) => features_for(spec, data, source, backbone, watch),
-        (None, Some(frame)) => read_photos(source, &data, frame, watch),
-        (None, None) => Ok(data),
-    }
-}
-
-/// The features of photos. A run of version 0.2.0 gets those that its data id names, so that it can go on.
-fn features_for(
-    spec: &Spec,
-    photos: Data,
-    source: &Source,
-    backbone: &BackboneId,
-    watch: &mut Watch<'_>,
-) -> Result<Data, FeaturesError> {
-    let data = features::extract(photos.clone(), Some(source), backbone, watch)?;
-    let steps = u64::from(data.shape().train).checked_div(spec.network.batch_size as u64);
-    let may_be_own = kind_of(data.id()) == kind_of(&spec.data)
-        && steps == Some(spec.network.steps_per_epoch)
-        && data.names() == spec.form.names(spec.network.classes);
-    if data.has_id(&spec.data)
-        || !may_be_own
-        || backbone.side().is_some()
-        || !photos.has_turned_files()
-    {
-        return Ok(data);
-    }
-    let earlier = features::extract_turned(photos, Some(source), backbone, Turn::Last, watch)?;
-    Ok(if earlier.has_id(&spec.data) { earlier } else { data })
 }
 
 /// Reads images at a small size, which gives labels and splits for photos of any size.
@@ -231,7 +109,8 @@ fn read_with(
     hints: &Hints,
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
-    let Some(stamp) = source.stamp(reading, hints) else {
+    // What is left after a model's own samples serves only once.
+    let Some(stamp) = hints.seen.is_empty().then(|| source.stamp(reading, hints)).flatten() else {
         return source.read_with(reading, hints, watch);
     };
     let path = cache.path().join(FOLDER).join(name(source, reading, hints));
@@ -275,15 +154,16 @@ fn load(cache: &Cache, path: &Path, now: &str) -> Option<Data> {
     let data = (stamp == now).then(|| cache.open(&id))??;
     let count = data.train_labels().len() + data.test_labels().len();
     let mut files = vec![FileHash::default(); count];
-    File::open(cache.folder(&id)?.join(files_name(now)))
-        .ok()?
-        .read_exact(files.as_flattened_mut())
-        .ok()?;
+    let mut groups = vec![[0; 4]; count];
+    let mut list = File::open(cache.folder(&id)?.join(files_name(now))).ok()?;
+    list.read_exact(files.as_flattened_mut()).ok()?;
+    list.read_exact(groups.as_flattened_mut()).ok()?;
     let data = data.with_remarks(remarks).with_conventions(conventions).with_files(files, side);
+    let data = data.with_groups(groups.into_iter().map(u32::from_le_bytes).collect());
     Some(data).filter(|data| side.is_some() || !data.was_resized())
 }
 
-/// The file that lists the hashes of a set's image files. Other files may decode to the same small images.
+/// The file that lists the hashes of a set's image files, and then their groups. Other files may decode to the same small images.
 fn files_name(stamp: &str) -> String {
     format!("files-{stamp}")
 }
@@ -298,7 +178,9 @@ fn save(cache: &Cache, path: &Path, stamp: String, data: &Data) -> Option<()> {
         partial.finish().ok()?;
     }
     let files = cache.folder(data.id())?.join(files_name(&stamp));
-    output_file::replace(&files, data.files().as_flattened()).ok()?;
+    let groups = data.groups().iter().flat_map(|group| group.to_le_bytes());
+    let list: Vec<u8> = data.files().as_flattened().iter().copied().chain(groups).collect();
+    output_file::replace(&files, &list).ok()?;
     let entry = Entry {
         stamp,
         id: data.id().to_owned(),
@@ -318,6 +200,7 @@ fn save(cache: &Cache, path: &Path, stamp: String, data: &Data) -> Option<()> {
 /// Removes the cached sets that have one of these image files, or one of these ids.
 #[cfg(feature = "net")]
 pub(crate) fn forget_sets(images: &std::collections::BTreeSet<FileHash>, ids: &[String]) {
+    ids.iter().for_each(|id| super::seen::forget(id));
     let Ok(cache) = Cache::of_user() else { return };
     for path in
         cache.path().join(FOLDER).read_dir().into_iter().flatten().flatten().map(|it| it.path())
@@ -338,6 +221,7 @@ mod tests {
     use std::fs;
 
     use super::*;
+    use crate::{data::Rules, sharing::read_for, spec::Spec};
 
     #[test]
     fn files_are_read_once_as_long_as_they_are_the_same() {

@@ -57,6 +57,7 @@ impl SpecBuilder {
         Hints {
             are_classes: self.classes.is_some(),
             labels: self.labels.or(hints.labels),
+            group_by: self.group_by.clone().or(hints.group_by),
             date_order: self.date_order,
             ..hints
         }

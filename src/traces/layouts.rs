@@ -52,10 +52,18 @@ pub(crate) fn run_in_store(name: &str, _: &Path) -> Option<Kind> {
     }
 }
 
+/// The folder of the records of training samples.
+pub(crate) const SEEN: &str = "seen";
+
+/// Whether a file is named like such a record, or like an entry of the index of sets that were read.
+pub(crate) fn is_record(name: &str) -> bool {
+    is_hex(name, HASH)
+}
+
 /// The folder of all data sets.
 pub(crate) fn data_sets(name: &str, _: &Path) -> Option<Kind> {
     match name {
-        "read" => Some(Kind::Folder(|name, _| is_hex(name, HASH).then_some(Kind::File))),
+        "read" | SEEN => Some(Kind::Folder(|name, _| is_record(name).then_some(Kind::File))),
         _ => is_data_set(name).then_some(Kind::Folder(data_set)),
     }
 }

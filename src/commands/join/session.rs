@@ -24,7 +24,7 @@ use crate::{
     config::{
         Given, SpecArgsError,
         run_inputs::{cache_start_model, record_data_path, recorded_data_path},
-        upgrades::record_flags,
+        upgrades::record_start,
     },
     description::{aim, group_id, invitation::Invitation},
     events::{
@@ -233,7 +233,7 @@ impl Session {
         disk.iter().try_for_each(|disk| {
             enforce_recorded_guards(&mut self.network, disk, is_default_store || leave_on_eof)
         })?;
-        record_flags(disk.as_ref().filter(|_| selected.is_new), &self.given);
+        record_start(disk.as_ref().filter(|_| selected.is_new), &self.given, run);
         if is_default_store && disk.is_some() {
             record_data_path(&run.spec, self.given.data.as_deref());
             cache_start_model(run);

@@ -11,11 +11,12 @@ use crate::{
         checks::{check_writable, load_model, thread_count},
         error::CommandError,
     },
-    data::{Data, Hints, Reading, Source},
+    data::{Data, Hints, Reading, Source, Watch},
     events::{
         notes::{file_progress, progress_notes},
         reports::Report,
     },
+    features::FeaturesError,
     ff::Objective,
     model::{
         Judgement, other_correct,
@@ -23,7 +24,7 @@ use crate::{
     },
     pool::Pool,
     sharing,
-    spec::Classifier,
+    spec::{Classifier, Spec},
     text::shown_path,
     view::{self, line},
 };
@@ -37,16 +38,8 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let model = load_model(&args.model)?;
     require_backbone(&model.spec, None)?;
     let network = &model.spec.network;
-    let own = Reading { test_share: args.test_share, ..Reading::TO_TEST };
     let mut sink = view::for_stdout(args.json);
-    let hints = Hints { date_order: args.date_order, ..model.spec.hints() };
-    let data = sharing::read_with_hints(
-        &model.spec,
-        &source,
-        own,
-        &hints,
-        &mut file_progress(&mut *sink),
-    )?;
+    let data = read(&args, &model.spec, &source, &mut file_progress(&mut *sink))?;
     if let Some(found) =
         data.found().filter(|_| data.id() != model.spec.data && !data.remarks().is_empty())
     {
@@ -88,6 +81,27 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
         columns::importance(&model, &data, &pool).iter().for_each(|text| line(text));
     }
     write_outputs(&args, &data, &judged, &names)
+}
+
+fn read(
+    args: &EvalArgs,
+    spec: &Spec,
+    source: &Source,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    let recorded = spec.hints();
+    let hints =
+        Hints { date_order: args.date_order, labels: args.labels.or(recorded.labels), ..recorded };
+    match args.test_share {
+        None => sharing::read_unseen(spec, source, &hints, watch),
+        test_share => sharing::read_with_hints(
+            spec,
+            source,
+            Reading { test_share, ..Reading::TO_TEST },
+            &hints,
+            watch,
+        ),
+    }
 }
 
 /// `kinds` describes the extensions to the user.

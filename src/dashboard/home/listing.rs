@@ -84,13 +84,14 @@ pub(super) fn overview(session: &Session) -> Value {
     })
 }
 
-fn model(trained: &Trained) -> Value {
+fn model(project: &Project, trained: &Trained) -> Value {
     let column = |inputs: &[Column]| json!({ "name": Column::source(inputs), "categories": inputs.iter().filter_map(|it| it.text.as_ref()).collect::<Vec<_>>() });
     let form = &trained.model().spec.form;
     json!({
         "hash": trained.model().hash().to_string(), "inputs": Column::by_source(&form.table).map(column).collect::<Vec<_>>(),
         "classes": trained.names(), "ids": trained.class_ids(), "changed": trained.is_changed(),
         "features": form.backbone().is_some(), "tuned": form.conventions.has_photos(),
+        "warning": project.review_warning(trained.model()),
     })
 }
 
@@ -116,7 +117,7 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     json!({
         "invitation": invitation, "contributors": inviting::contributors(session, project), "joined": joined,
         "name": project.name(), "id": project.id(), "pulse": pulse, "folder": project.path().display().to_string(),
-        "classes": project.classes(), "table": project.table(), "model": project.trained().ok().as_ref().map(model),
+        "classes": project.classes(), "table": project.table(), "model": project.trained().ok().map(|trained| model(project, &trained)),
         "process": state.process, "sharing": state, "shareable": is_shareable, "fetched": fetches(project),
         "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
         "quick": attempt.as_ref().and_then(Attempt::quick_accuracy), "tunes": attempt.is_some_and(|it| it.given().settings.tune.is_some()),

@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{backbone_id::BackboneId, source::choices::LabelSource};
+use crate::{
+    backbone_id::BackboneId,
+    source::choices::{GroupBy, LabelSource},
+};
 
 /// The background of a set's images.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,6 +76,9 @@ pub struct Details {
     /// What gave the images their labels, if the user named it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub labels: Option<LabelSource>,
+    /// What named the groups of samples, if the user named it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group_by: Option<GroupBy>,
     /// The columns of dates whose training cells did not show whether the day comes first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unordered_dates: Vec<String>,
@@ -88,6 +94,7 @@ static NO_DETAILS: Details = Details {
     temperature: None,
     ood_detector: None,
     labels: None,
+    group_by: None,
     unordered_dates: Vec::new(),
     percentages: Vec::new(),
 };

@@ -44,7 +44,7 @@ pub use set::{
 pub use shape::Shape;
 pub use source::{
     MOST_DIGITS, Source,
-    choices::{DateOrder, LabelSource},
+    choices::{DateOrder, GroupBy, LabelSource},
     reading::{Reading, Watch},
 };
 
@@ -65,8 +65,9 @@ pub use crate::{
     set::{assembly, features::FileHash, manifest, photos::PhotoWriter, pooled::FeatureRow},
     source::{
         PRIVATE, UNKNOWN,
-        hints::{Hints, Rules},
+        hints::{Fingerprint, Hints, Rules},
         kind_of,
     },
+    split::folds::{Fold, folds},
     summary::{counted, listed_names},
 };

@@ -25,7 +25,7 @@ use crate::{
     config::{
         Given,
         run_inputs::{cache_start_model, record_data_path},
-        upgrades::{record_flags, resume_across_upgrade},
+        upgrades::{record_start, resume_across_upgrade},
     },
     events::{
         EventSink,
@@ -233,7 +233,7 @@ impl Lan {
         let OpenStore { disk, durability } =
             open_store(None, &run.spec, StoreUser::Node, &mut sink)?;
         if let Some(given) = given.filter(|_| disk.is_some()) {
-            record_flags(disk.as_ref(), given);
+            record_start(disk.as_ref(), given, &run);
             record_data_path(&run.spec, given.data.as_deref());
         }
         cache_start_model(&run);

@@ -6,7 +6,7 @@ use ndarray::ArrayView1;
 
 use crate::{
     config::SpecArgsError,
-    data::{Data, FileHash},
+    data::{Data, FileHash, Fold, folds},
     model::Model,
     pool::Pool,
     project::{
@@ -17,7 +17,7 @@ use crate::{
     train::{TrainOptions, train},
 };
 
-const FOLDS: u32 = 4;
+const FOLDS: usize = 4;
 /// With fewer contributors, leaving one out leaves too little to learn from.
 const MIN_FOR_UNSEEN: usize = 3;
 /// Models that are trained for it, at most. With more contributors, each leaves several out.
@@ -54,68 +54,46 @@ pub(super) fn cross_validate(
         .zip(answers.rows())
         .map(|(file, row)| (*file, best(model, model_ids, row)))
         .collect();
-    if data.backbone().is_none() || train_files.len() < 2 * FOLDS as usize {
+    if data.backbone().is_none() || train_files.len() < 2 * FOLDS {
         return Ok(all);
     }
-    // Each class is dealt out evenly.
-    let (labels, mut order) = (data.train_labels(), (0..data.shape().train).collect::<Vec<_>>());
-    order.sort_by_key(|sample| labels[*sample as usize]);
-    for fold in 0..FOLDS {
-        let of = |is_held_out: bool| -> Vec<u32> {
-            (0..)
-                .zip(&order)
-                .filter(|(at, _)| (at % FOLDS == fold) == is_held_out)
-                .map(|(_, it)| *it)
-                .collect()
-        };
-        let judge = trained_on(data, &of(false))?;
-        let answers = judge.probabilities(data.part(&of(true), 1).train(1), &pool);
-        all.extend(
-            of(true)
-                .into_iter()
-                .zip(answers.rows())
-                .map(|(it, row)| (train_files[it as usize], best(&judge, data_ids, row))),
-        );
+    // The model may have met a held-out photo's series, or the photo itself in an earlier training.
+    let data = if data.is_held_out() { data.with_all_for_training() } else { data.clone() };
+    let folds = data.folds(FOLDS);
+    for Fold { learnt, held_out } in folds.iter().filter(|fold| !fold.learnt.is_empty()) {
+        let judge = trained_on(&data, learnt)?;
+        let answers = judge.probabilities(data.part(held_out, 1).train(1), &pool);
+        for (sample, row) in held_out.iter().zip(answers.rows()) {
+            all.insert(data.files()[*sample as usize], best(&judge, data_ids, row));
+        }
     }
     Ok(all)
 }
 
-/// For each of these photos, the fold that holds all of its contributor's; `None` with too few contributors.
-fn unseen_folds(photos: &[&str]) -> Option<Vec<usize>> {
-    let owners: Vec<_> = photos.iter().map(|it| contributor_of(it)).collect();
-    let mut all = owners.clone();
-    all.sort_unstable();
-    all.dedup();
-    let fold = |owner| all.binary_search(owner).unwrap_or(0) % MAX_FOLDS;
-    (all.len() >= MIN_FOR_UNSEEN).then(|| owners.iter().map(fold).collect())
-}
-
 /// Whether each photo is recognised by a model that saw none of its contributor's. `photos` has their names and hashes.
 pub(super) fn judge_unseen(data: &Data, photos: &[(String, FileHash)]) -> BTreeMap<String, bool> {
-    let names: Vec<_> = photos.iter().map(|it| it.0.as_str()).collect();
-    let (mut all, pool) = (BTreeMap::new(), Pool::new(Pool::default_threads(1)));
-    let Some(folds) = unseen_folds(&names).filter(|_| data.backbone().is_some()) else {
-        return all;
-    };
-    for fold in 0..MAX_FOLDS {
-        let held_out = || photos.iter().zip(&folds).filter(|it| *it.1 == fold).map(|it| it.0);
-        let hidden: BTreeSet<_> = held_out().map(|it| it.1).collect();
-        let is_seen = |sample: &u32| !hidden.contains(&data.files()[*sample as usize]);
-        let seen: Vec<_> = (0..data.shape().train).filter(is_seen).collect();
-        if hidden.is_empty() || seen.is_empty() {
-            continue;
-        }
-        // The others may have too few photos to learn from; this contributor then gets no figure.
-        let Ok(judge) = trained_on(data, &seen) else { continue };
-        let answers = [data.train(1), data.test(1).0].map(|it| judge.probabilities(it, &pool));
-        let labels = data.train_labels().iter().chain(data.test_labels());
-        let is_right = answers
-            .iter()
-            .flat_map(|it| it.rows())
-            .zip(labels)
-            .map(|(row, label)| judge.prediction(row.to_vec()).label == usize::from(*label));
-        let by_file: BTreeMap<_, _> = data.files().iter().zip(is_right).collect();
-        all.extend(held_out().filter_map(|(name, file)| Some((name.clone(), *by_file.get(file)?))));
+    let owners: BTreeSet<_> = photos.iter().map(|(name, _)| contributor_of(name)).collect();
+    if owners.len() < MIN_FOR_UNSEEN || data.backbone().is_none() {
+        return BTreeMap::new();
     }
-    all
+    let numbers: BTreeMap<_, u32> = owners.into_iter().zip(0..).collect();
+    let owner_of: BTreeMap<_, _> =
+        photos.iter().map(|(name, file)| (file, numbers[&contributor_of(name)])).collect();
+    let data = data.with_all_for_training();
+    let groups: Vec<u32> =
+        data.files().iter().map(|file| owner_of.get(file).copied().unwrap_or(0)).collect();
+    let pool = Pool::new(Pool::default_threads(1));
+    let mut is_right = BTreeMap::new();
+    for Fold { learnt, held_out } in folds(data.train_labels(), &groups, MAX_FOLDS) {
+        // The others may have too few photos to learn from; this contributor then gets no figure.
+        let Some(Ok(judge)) = (!learnt.is_empty()).then(|| trained_on(&data, &learnt)) else {
+            continue;
+        };
+        let answers = judge.probabilities(data.part(&held_out, 1).train(1), &pool);
+        for (sample, row) in held_out.iter().map(|sample| *sample as usize).zip(answers.rows()) {
+            let label = usize::from(data.train_labels()[sample]);
+            is_right.insert(data.files()[sample], judge.prediction(row.to_vec()).label == label);
+        }
+    }
+    photos.iter().filter_map(|(name, file)| Some((name.clone(), *is_right.get(file)?))).collect()
 }

@@ -46,6 +46,12 @@ struct Review {
     /// Whether a photo is recognised by a model that saw none of its contributor's.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     unseen: BTreeMap<String, bool>,
+    /// False up to version 0.3.0, whose folds divided series.
+    #[serde(default)]
+    keeps_groups: bool,
+    /// Why its accuracy may still be too high.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
 }
 
 impl Project {
@@ -62,7 +68,9 @@ impl Project {
             );
         }
         let review = match self.kept_review(trained.model()) {
-            Some(kept) => kept,
+            Some(kept) if kept.keeps_groups || trained.is_changed() => kept,
+            // It needs the pretrained network, which may have gone.
+            Some(kept) => self.compute_review(&trained).unwrap_or(kept),
             None if trained.is_changed() => Review::default(),
             None => self.compute_review(&trained)?,
         };
@@ -83,14 +91,29 @@ impl Project {
         Ok(self.kept_review(&self.model()?).unwrap_or_default().unseen)
     }
 
-    /// The share of the review's photos that a model on features gets right.
-    pub(crate) fn quick_accuracy(&self) -> Option<f64> {
+    /// After [`Project::review`]: why its accuracy may be too high.
+    pub(crate) fn review_warning(&self, model: &Model) -> Option<String> {
+        self.kept_review(model)?.warning
+    }
+
+    /// After [`Project::review`]: the photos that it has judged.
+    pub(super) fn reviewed_photos(&self) -> Option<Vec<String>> {
+        Some(self.kept_review(&self.model().ok()?)?.guesses.into_keys().collect())
+    }
+
+    /// For each photo of the review, whether a model on features gets it right.
+    pub(super) fn quick_results(&self) -> Option<BTreeMap<String, bool>> {
         self.model().ok()?.spec.form.backbone()?;
-        let guesses = self.review().ok().filter(|it| !it.is_empty())?;
+        let guesses = self.review().ok().filter(|guesses| !guesses.is_empty())?;
         Some(
-            guesses.values().filter(|it| it.label == it.truth).count() as f64
-                / guesses.len() as f64,
+            guesses.into_iter().map(|(photo, guess)| (photo, guess.label == guess.truth)).collect(),
         )
+    }
+
+    /// The share of those that it gets right.
+    pub(crate) fn quick_accuracy(&self) -> Option<f64> {
+        let results = self.quick_results()?;
+        Some(results.values().filter(|is_right| **is_right).count() as f64 / results.len() as f64)
     }
 
     fn kept_review(&self, model: &Model) -> Option<Review> {
@@ -121,7 +144,9 @@ impl Project {
             Some((name.clone(), Guess { class, probability, label: 0, truth: 0 }))
         });
         let (guesses, unseen) = (guesses.collect(), judges::judge_unseen(&data, &photos));
-        let review = Review { model: model.hash().to_string(), guesses, unseen };
+        let warning = data.fold_warning().map(str::to_owned);
+        let model = model.hash().to_string();
+        let review = Review { model, guesses, unseen, keeps_groups: true, warning };
         if trained.is_changed() || marks != self.marks() {
             return refused("the project changed while its photos were checked; try again");
         }

@@ -4,7 +4,7 @@
 //!
 //! Rule: they are kept apart from the user's other runs, so no other command lists, resumes or serves them.
 
-use std::{fs, io, path::PathBuf};
+use std::{collections::BTreeMap, fs, io, path::PathBuf};
 
 use ffp2p_files::{atomic_file, create_private_folder};
 use serde::{Deserialize, Serialize};
@@ -34,9 +34,9 @@ struct Note {
     is_finished: bool,
     #[serde(default)]
     tunes: bool,
-    /// The accuracy of the quick model that the tuning replaces.
-    #[serde(default)]
-    quick: Option<f64>,
+    /// For each photo, whether the quick model that the tuning replaces got it right.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    quick_results: BTreeMap<String, bool>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     federation: Option<Federation>,
     /// The id of its run, once it is finished.
@@ -124,14 +124,14 @@ impl Project {
             fs::copy(&start, folder.join(START)).map_err(failed(&folder))?;
         }
         let (version, examples) = (env!("CARGO_PKG_VERSION").to_owned(), Examples::of(self));
-        let quick = tunes.then(|| self.quick_accuracy()).flatten();
+        let quick_results = tunes.then(|| self.quick_results()).flatten().unwrap_or_default();
         let note = Note {
             version,
             examples,
             model,
             is_finished: false,
             tunes,
-            quick,
+            quick_results,
             federation,
             run: None,
         };
@@ -186,9 +186,13 @@ impl Attempt {
         self.note.federation.as_ref()
     }
 
-    /// The accuracy of the quick model before, if this is a tuning.
+    /// If this is a tuning, the accuracy of the quick model before it, on the photos that the tuned one is judged on.
     pub(crate) fn quick_accuracy(&self) -> Option<f64> {
-        self.note.quick
+        let quick = Some(&self.note.quick_results).filter(|results| !results.is_empty())?;
+        let photos = self.project.reviewed_photos().filter(|photos| !photos.is_empty())?;
+        let results: Vec<bool> =
+            photos.iter().map(|photo| quick.get(photo).copied()).collect::<Option<_>>()?;
+        Some(results.iter().filter(|is_right| **is_right).count() as f64 / results.len() as f64)
     }
 
     pub(crate) fn store(&self) -> PathBuf {

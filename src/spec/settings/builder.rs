@@ -132,6 +132,7 @@ macro_rules! builder {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
                     ignore: None,
+                    group_by: None,
                     labels: None,
                     date_order: None,
                     balance: spec.form.conventions.details().balanced.then_some(true),

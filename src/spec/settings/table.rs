@@ -33,6 +33,11 @@ macro_rules! settings_table {
                 /// `inner-folders` are those within folds or patients, as in `patient_7/benign/`.
                 labels(NAME): spec::LabelSource, rule: "the folders, else a list, else the names";
 
+                /// Keep the samples of one patient or subject on one side of every split.
+                /// A column of the table or of the list of labels; `folder` for the folders within a class; `name` for the start
+                /// of the file names; or `none`.
+                group_by(SOURCE): spec::GroupBy, rule: "what is named like `patient_7`";
+
                 /// How to read dates such as `03/04/2024`, where no cell of their column decides.
                 date_order(NAME): spec::DateOrder, rule: "the month first with slashes, else the day";
 

@@ -11,7 +11,7 @@ import { percent } from '../format.js';
 /**
  * @typedef {object} Shown The parts of the program's answer that concern the outcome.
  * @property {{ id: string, name: string, photos: string[] }[]} classes
- * @property {{ classes: string[], ids: string[] } | null} model
+ * @property {{ classes: string[], ids: string[], features: boolean, warning: string | null } | null} model
  * @property {{ columns: string[] } | null} table
  * @property {{ phase: string, reason?: string } | null} process
  */
@@ -60,6 +60,6 @@ export function drawOutcome(shown, run) {
   const reason = process?.phase === 'failed' ? process.reason ?? '' : '';
   element('failure').hidden = !reason;
   fill('failure', reason ? [make('div', {}, ...explained(reason))] : []);
-  const warnings = run.isRunning || !model ? [] : [...leaks(run.notes), ...(run.counts ? weaknesses(run.counts, model.classes) : [])];
+  const warnings = run.isRunning || !model ? [] : [...leaks(run.notes, model), ...(run.counts ? weaknesses(run.counts, model.classes) : [])];
   refill(element('notes'), warnings.map((text) => keyed(text, make('li', {}, text))));
 }

@@ -72,7 +72,7 @@ function sentence(project, state) {
     const of = model.features ? `${count(photos.all, 'photo')}, each judged by a model that had not seen it` : `${count(photos.all, 'test picture')} that it was not trained on`;
     const { quick } = project.shown;
     const advice = quick > photos.right / photos.all ? ', which is better; Train from the start brings it back' : '';
-    const before = model.tuned && quick ? `. The quick model had ${percent(quick, 1)}${advice}.` : '';
+    const before = model.tuned && quick ? `. On the same pictures the quick model had ${percent(quick, 1)}${advice}.` : '';
     return `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right (${photos.right} of ${of})${before}`;
   }
   if (model?.inputs.length > 0 && last && log.model === model.hash) {

@@ -23,6 +23,8 @@ const CLAUSES = [
   [/^too few (images|rows) to hold some out.*/, 'there are too few $1 to test the model; add some more'],
   [/^(found .* to test on), .*?(?:each|RGB|grey), (\d+ classes).*/, '$1, in $2'],
   [/^label: .*/, ''],
+  [/^give --labels .*/, 'add the photos of each class to that class instead'],
+  [/^(.*), or give --(?:labels|date-order) .*/, '$1'],
   [/^(.* the label away) \(if new rows.*/, '$1, so the accuracy may be too high. If new rows will not have that, take it out of the table'],
   [/^(about \d+ % of the test \w+) have near copies in the training split.*\(put photos.*/, '$1 are nearly the same as training images, so the accuracy may be too high. Add photos of other scenes'],
   [/^(about \d+ % of the test rows) have near copies in the training split.*/, '$1 are nearly the same as training rows, so the accuracy may be too high. Name related rows in a column “group”'],
@@ -60,7 +62,7 @@ export function plain(message) {
       : 'Photos need a pretrained network, and this machine could not get it.';
     return { text, isShortened: true, file: address ? { address, place } : undefined };
   }
-  const [, column] = message.match(/column `(.*)`: .*a quantity cannot be learnt/) ?? [];
+  const [, column] = message.match(/column `(.*)`: .*a quantity(?:, which)? cannot be learnt/) ?? [];
   if (column) return { text: `“${column}” holds quantities, and only classes can be learnt. Choose another column.`, isShortened: true };
   const clauses = message.replace(/^ffp2p: /, '').split('; ');
   const kept = clauses.map(reworded);
@@ -68,13 +70,19 @@ export function plain(message) {
   return { text, isShortened: kept.some((it, at) => it !== clauses[at]) };
 }
 
+/** Warnings about the test split that the cross-validation of a model on features does not share. */
+const ONLY_OF_THE_SPLIT = /^there are too few series|^the initial model was trained on/;
+
 /**
  * The warnings in the training's notes that test examples, or a column, give the answer away.
  * @param {string[]} notes
+ * @param {{ features?: boolean, warning?: string | null }} [model] Its warning outlasts the notes.
  */
-export function leaks(notes) {
+export function leaks(notes, { features = false, warning = null } = {}) {
   const clauses = notes.filter((note) => note.startsWith('found ')).flatMap((note) => note.split('; '));
-  return [...new Set(clauses.filter((it) => /near copies in the training split| the label away/.test(it)))].map((it) => finished(reworded(it)));
+  const warnings = clauses.filter((clause) => /accuracy (?:may be|is) too high| the label away/.test(clause));
+  const shown = warnings.filter((clause) => !(features && ONLY_OF_THE_SPLIT.test(clause))).concat(warning ?? []);
+  return [...new Set(shown)].map((clause) => finished(reworded(clause)));
 }
 
 /** Classes that one sentence names. */

@@ -112,6 +112,7 @@ impl Data {
             conventions: images.conventions.clone(),
             remarks: remarks.cloned().collect(),
             files: Arc::clone(&images.files),
+            groups: Arc::clone(&images.groups),
             file_side: Some(images.usual_side()),
             ..self
         }

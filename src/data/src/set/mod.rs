@@ -7,6 +7,7 @@ pub mod assembly;
 pub(crate) mod batches;
 mod content_file;
 pub(crate) mod features;
+pub(crate) mod groups;
 mod legacy_id;
 pub mod manifest;
 pub(crate) mod photos;
@@ -24,7 +25,7 @@ use crate::{
     images::Images,
     probes::{Cues, examples},
     shape::{Dims, Shape},
-    source::PRIVATE,
+    source::{PRIVATE, hints::Fingerprint},
     summary,
 };
 use features::FileHash;
@@ -38,6 +39,9 @@ pub struct Data {
     remarks: Arc<[String]>,
     /// The file of each sample, if they were read from image files here.
     files: Arc<[FileHash]>,
+    groups: Arc<[u32]>,
+    /// Those of the training rows of a table that was read here.
+    row_fingerprints: Arc<[Fingerprint]>,
     /// The median of their shorter sides.
     file_side: Option<usize>,
     /// The small images behind a set of features, if those were computed here.
@@ -68,6 +72,8 @@ impl Data {
             conventions: Conventions::default(),
             remarks: Arc::default(),
             files: Arc::default(),
+            groups: Arc::default(),
+            row_fingerprints: Arc::default(),
             file_side: None,
             previews: None,
         }
@@ -181,6 +187,13 @@ impl Data {
         Self { remarks: remarks.into(), ..self }
     }
 
+    /// Adds a remark, if there is one.
+    #[doc(hidden)]
+    pub fn with_remark(self, remark: Option<impl Into<String>>) -> Self {
+        let remarks = self.remarks.iter().cloned().chain(remark.map(Into::into)).collect();
+        Self { remarks, ..self }
+    }
+
     /// How its files were understood; unknown for a set that was fetched.
     #[doc(hidden)]
     pub fn conventions(&self) -> &Conventions {
@@ -233,7 +246,7 @@ impl Data {
     /// # Panics
     /// If there is no such sample.
     pub fn part(&self, samples: &[u32], threads: usize) -> Self {
-        let Content { names, splits: [_, test], .. } = &*self.content;
+        let Content { splits: [_, test], .. } = &*self.content;
         let images = self.train(threads);
         let of = |images: &Images, samples: &[u32]| {
             let rows = samples.iter().flat_map(|&sample| images.row(sample as usize));
@@ -244,13 +257,7 @@ impl Data {
         let train = Split::new(of(images, samples), labels);
         let all: Vec<u32> = (0..self.shape().test).collect();
         let test = Split::new(of(test.images(threads), &all), test.labels().to_vec());
-        let (dims, classes) = (self.shape().dims(), self.shape().classes);
-        let splits = [train, test];
-        let manifest = Manifest::of(dims, names, classes, &pieces(&splits))
-            .with_table(self.table().to_vec())
-            .with_backbone(self.backbone().cloned())
-            .with_photos(self.are_photos());
-        Self::of_manifest("part", manifest, splits).with_conventions(self.conventions.clone())
+        self.with_splits([train, test])
     }
 
     /// The labels to learn from, one for each sample.

@@ -1,13 +1,18 @@
 //! Sets that are put together from several sources: features of photos that were computed elsewhere, and a machine's
 //! own images under the classes of a federated run.
 
-use super::{Data, Split, features::FileHash, manifest::Manifest, pieces};
+use super::{Data, Split, features::FileHash, groups, manifest::Manifest, pieces};
 use crate::{
     backbone_id::BackboneId,
     images::Images,
     shape::Dims,
-    source::{kind_of, reading::Reading},
-    split::order::{Sample, hold_out, interleave},
+    source::{hints::Hints, kind_of, reading::Reading},
+    split::{
+        self, HELD_OUT_REMARK,
+        order::{Sample, interleave},
+        photos::{MAX_PAIRS, Photos},
+        thumbnail::Thumbnail,
+    },
     text::position,
 };
 
@@ -16,6 +21,8 @@ use crate::{
 pub struct FeatureRow {
     /// The hash of the file that they come from. It decides their place in the set.
     pub file: FileHash,
+    /// The name of that file.
+    pub name: String,
     /// The index of its class.
     pub label: u8,
     /// Whether it lay in a test split.
@@ -33,16 +40,50 @@ impl Data {
         names: &[String],
         rows: &[FeatureRow],
         reading: &Reading,
+        hints: &Hints,
     ) -> Option<Self> {
         let width = rows.first()?.features.len();
         let samples = rows.iter().enumerate();
         let samples = samples.map(|(row, it)| Sample { label: it.label, key: &it.file, row });
-        let (test, train): (Vec<_>, Vec<_>) = samples.partition(|it| rows[it.row].is_test);
-        let splits = if test.is_empty() { hold_out(train, reading.share()) } else { [train, test] };
-        if splits.iter().any(Vec::is_empty) {
+        let mut samples: Vec<_> = samples.collect();
+        let means: Vec<i64> = (0..width)
+            .map(|at| {
+                rows.iter().map(|row| i64::from(row.features[at])).sum::<i64>() / rows.len() as i64
+            })
+            .collect();
+        let photos = Photos {
+            samples: &samples,
+            names: &rows.iter().map(|row| row.name.as_bytes()).collect::<Vec<_>>(),
+            columns: &[],
+            thumbnail: &|row| Thumbnail::of_features(&rows[row].features, &means),
+            classes: names,
+            // Features are longer than thumbnails.
+            max_pairs: MAX_PAIRS / 10,
+        };
+        let found = photos.groups(hints).ok()?;
+        let mut remarks = found.remarks;
+        let splits = if rows.iter().any(|row| row.is_test) {
+            remarks.clear();
+            samples.into_iter().partition(|sample| !rows[sample.row].is_test).into()
+        } else {
+            remarks.extend(split::leave_out_seen(
+                &mut samples,
+                &found.for_folds,
+                &hints.seen,
+                "image",
+            ));
+            remarks.push(format!("the test images {HELD_OUT_REMARK}"));
+            split::hold_out(
+                samples,
+                hints.is_current().then_some(&found.for_split[..]),
+                reading.share(),
+            )
+        };
+        if splits[1].is_empty() || splits[0].is_empty() && !reading.test_only {
             return None;
         }
         let splits = splits.map(interleave);
+        let groups = groups::of_samples(&splits, &found.for_folds);
         let files = splits.iter().flatten().map(|it| rows[it.row].file).collect();
         let splits = splits.map(|samples| {
             let pixels = samples.iter().flat_map(|it| &rows[it.row].features).copied().collect();
@@ -51,7 +92,8 @@ impl Data {
         let dims = Dims { height: 1, columns: width, channels: 1 };
         let manifest = Manifest::of(dims, names, names.len(), &pieces(&splits));
         let manifest = manifest.with_backbone(Some(backbone.clone()));
-        Some(Self::of_manifest("folder", manifest, splits).with_files(files, backbone.side()))
+        let data = Self::of_manifest("folder", manifest, splits).with_files(files, backbone.side());
+        Some(data.with_groups(groups).with_remarks(remarks))
     }
 
     /// The same images with their labels in the order of `names`, which may have further classes. `None` if one of
@@ -85,13 +127,20 @@ mod tests {
     fn the_order_of_arrival_has_no_effect() {
         let row = |at: u8| FeatureRow {
             file: [at; 32],
+            name: format!("{at}.features"),
             label: at % 2,
             is_test: false,
             features: vec![at; 3],
         };
         let backbone = BackboneId::torchvision().with_stages(96);
         let set = |rows: Vec<FeatureRow>| {
-            Data::from_features(&backbone, &names(&["a", "b"]), &rows, &Reading::default())
+            Data::from_features(
+                &backbone,
+                &names(&["a", "b"]),
+                &rows,
+                &Reading::default(),
+                &Hints::default(),
+            )
         };
         let data = set((0..40).map(row).collect()).unwrap();
         assert_eq!(data.id(), set((0..40).rev().map(row).collect()).unwrap().id());

@@ -1,5 +1,7 @@
 //! What a user decides where the files are ambiguous.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 /// Whether `03/04/2024` is in April or in March.
@@ -31,5 +33,48 @@ pub enum LabelSource {
 impl LabelSource {
     pub(crate) fn are_folders(self) -> bool {
         matches!(self, Self::Folders | Self::InnerFolders)
+    }
+}
+
+/// What names the patient or subject whose samples stay on one side of every split.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+#[non_exhaustive]
+pub enum GroupBy {
+    /// Nothing: only identical samples stay together.
+    None,
+    /// The folders within a class. In a table, the column `folder`.
+    Folder,
+    /// The start of a file's name, as `anna` of `anna_3.jpg`. In a table, the column `name`.
+    Name,
+    /// A column of the table, or of the list of labels.
+    Column(String),
+}
+
+impl From<String> for GroupBy {
+    fn from(text: String) -> Self {
+        match text.as_str() {
+            "none" => Self::None,
+            "folder" => Self::Folder,
+            "name" => Self::Name,
+            _ => Self::Column(text),
+        }
+    }
+}
+
+impl From<GroupBy> for String {
+    fn from(group_by: GroupBy) -> Self {
+        group_by.to_string()
+    }
+}
+
+impl fmt::Display for GroupBy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::None => "none",
+            Self::Folder => "folder",
+            Self::Name => "name",
+            Self::Column(name) => name,
+        })
     }
 }

@@ -1,7 +1,12 @@
 //! Facts from an existing model or run that guide the reading of files.
 
-use super::choices::{DateOrder, LabelSource};
+use std::{collections::BTreeSet, sync::Arc};
+
+use super::choices::{DateOrder, GroupBy, LabelSource};
 use crate::conventions::Details;
+
+/// The start of the hash of a sample's file, or of its row's cells.
+pub type Fingerprint = [u8; 8];
 
 /// Resolves ambiguities in files as an earlier training did. Empty for a new run.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +28,10 @@ pub struct Hints {
     pub are_classes: bool,
     /// What gives images their labels, if the user has named it.
     pub labels: Option<LabelSource>,
+    /// What names the groups of samples, if the user has named it.
+    pub group_by: Option<GroupBy>,
+    /// The samples that a model was trained on. They and their groups are left out.
+    pub seen: Arc<BTreeSet<Fingerprint>>,
     /// The order of day and month that the user has named.
     pub date_order: Option<DateOrder>,
     /// The columns whose training cells did not show that order.
@@ -45,12 +54,21 @@ pub enum Rules {
     Current,
 }
 
+impl Details {
+    /// Records what the user has chosen, so that the same files give the same set again.
+    pub(crate) fn record_choices(&mut self, hints: &Hints) {
+        self.labels = hints.labels;
+        self.group_by.clone_from(&hints.group_by);
+    }
+}
+
 impl Hints {
     /// These hints, with what a training has recorded of its files.
     #[must_use]
     pub fn with_details(self, details: &Details) -> Self {
         Self {
             labels: self.labels.or(details.labels),
+            group_by: self.group_by.or_else(|| details.group_by.clone()),
             unordered_dates: details.unordered_dates.clone(),
             percentages: details.percentages.clone(),
             ..self

@@ -1,30 +1,55 @@
-//! Keeping related samples on one side of the split, and noticing where they are on both.
+//! Every split and every fold. Related samples form a group, and a group stays on one side.
 //!
 //! A model that has seen one frame of a burst recognises the next, and its score then says nothing about new ones.
 
+mod copies;
+pub(crate) mod folds;
 mod leaks;
 pub(crate) mod order;
-mod photos;
-mod thumbnail;
+pub(crate) mod photos;
+pub(crate) mod subjects;
+pub(crate) mod thumbnail;
+mod union_find;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use leaks::{image_leak_warning, row_leak_warning};
-use order::{Sample, hold_out};
-pub(crate) use photos::{in_two_classes, photo_groups};
+use order::{Sample, fingerprint, hold_out_evenly};
+
+use crate::{source::hints::Fingerprint, summary::counted};
+
+/// The end of the remark on a set without a test split of its own.
+pub(crate) const HELD_OUT_REMARK: &str = "are held out of each class (--test-share)";
 
 /// Names of the splits, in order of preference.
 pub(crate) const TRAIN_NAMES: [&str; 3] = ["train", "training", "trainset"];
 pub(crate) const TEST_NAMES: [&str; 8] =
     ["test", "testing", "testset", "val", "valid", "validation", "eval", "dev"];
 
-/// As [`hold_out`], with whole groups: `groups` has an id for each row. A class that is a single group stays
-/// in the training split.
-pub(crate) fn by_group<'a>(
-    mut samples: Vec<Sample<'a>>,
+/// Leaves out the groups of the samples that a model has `seen`, and says so. Keys are hashes.
+pub(crate) fn leave_out_seen(
+    samples: &mut Vec<Sample<'_>>,
     groups: &[usize],
+    seen: &BTreeSet<Fingerprint>,
+    noun: &str,
+) -> Option<String> {
+    let known = samples.iter().filter(|sample| seen.contains(&fingerprint(sample.key)));
+    let known: BTreeSet<usize> = known.map(|sample| groups[sample.row]).collect();
+    let before = samples.len();
+    samples.retain(|sample| !known.contains(&groups[sample.row]));
+    let left_out = counted(before - samples.len(), noun);
+    (!known.is_empty())
+        .then(|| format!("{left_out} left out: the model has seen them, or related ones"))
+}
+
+/// Splits into training and test samples: a `share` of each class, in whole groups. `groups` has an id for each row;
+/// without it, only equal keys are related. A class that is a single group stays in the training split.
+pub(crate) fn hold_out<'a>(
+    mut samples: Vec<Sample<'a>>,
+    groups: Option<&[usize]>,
     share: f64,
 ) -> [Vec<Sample<'a>>; 2] {
+    let Some(groups) = groups else { return hold_out_evenly(samples, share) };
     samples.sort_unstable_by_key(|it| (it.key, it.label));
     let (mut members, mut sizes) = (BTreeMap::<usize, Vec<Sample<'_>>>::new(), [0_usize; 256]);
     for sample in samples {
@@ -42,7 +67,7 @@ pub(crate) fn by_group<'a>(
     for groups in classes.into_values() {
         let are_single = groups.iter().all(|group| group.iter().all(|it| it.key == group[0].key));
         let parts = if are_single || share >= 1.0 {
-            hold_out(groups.concat(), share)
+            hold_out_evenly(groups.concat(), share)
         } else {
             hold_out_groups(groups, share)
         };

@@ -2,6 +2,8 @@
 //!
 //! Rule: classes alternate, so that every prefix of a split is balanced. The order of files has no effect.
 
+use crate::source::hints::Fingerprint;
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sample<'a> {
     pub(crate) label: u8,
@@ -9,6 +11,11 @@ pub(crate) struct Sample<'a> {
     pub(crate) key: &'a [u8],
     /// Its row in the pixel buffer or the table.
     pub(crate) row: usize,
+}
+
+/// The start of a hash.
+pub(crate) fn fingerprint(hash: &[u8]) -> Fingerprint {
+    hash.first_chunk().copied().unwrap_or_default()
 }
 
 /// The first sample of each class, then the second of each, and so on.
@@ -23,7 +30,7 @@ pub(crate) fn interleave(mut images: Vec<Sample<'_>>) -> Vec<Sample<'_>> {
 
 /// Splits into training and test samples: a `share` of each class, evenly spaced by key. Duplicates stay
 /// together.
-pub(crate) fn hold_out(mut images: Vec<Sample<'_>>, share: f64) -> [Vec<Sample<'_>>; 2] {
+pub(super) fn hold_out_evenly(mut images: Vec<Sample<'_>>, share: f64) -> [Vec<Sample<'_>>; 2] {
     images.sort_unstable_by(|a, b| (a.label, a.key).cmp(&(b.label, b.key)));
     let mut splits = [Vec::new(), Vec::new()];
     let count = |images: usize| (images as f64 * share + 0.5).floor();
@@ -91,13 +98,13 @@ mod tests {
             keys[..count].iter().map(move |key| Sample { label, key, row: 0 })
         };
         for (share, counts) in [(0.1, [6, 1]), (0.25, [15, 2]), (0.5, [30, 4]), (1.0, [60, 7])] {
-            let [train, test] = hold_out(images(60, 0).chain(images(7, 1)).collect(), share);
+            let [train, test] = hold_out_evenly(images(60, 0).chain(images(7, 1)).collect(), share);
             let count = |label| test.iter().filter(|image| image.label == label).count();
             assert_eq!([count(0), count(1)], counts, "{share}");
             assert_eq!(train.len() + test.len(), 67);
         }
         let twice = images(60, 0).chain(images(60, 0)).collect();
-        let [_, test] = hold_out(twice, 0.1);
+        let [_, test] = hold_out_evenly(twice, 0.1);
         assert_eq!(test.len(), 12, "equal images stay together");
     }
 }

@@ -11,21 +11,28 @@ const LENGTH: i32 = 4096;
 pub(super) const UNRELATED: u64 = (LENGTH * LENGTH) as u64;
 
 /// An image normalised in brightness and contrast. Integers, so that all machines find the same groups.
-pub(super) struct Thumbnail {
+pub(crate) struct Thumbnail {
     upright: Vec<i16>,
     mirrored: Vec<i16>,
 }
 
 impl Thumbnail {
-    pub(super) fn of(dims: Dims, pixels: &[u8]) -> Self {
+    pub(crate) fn of(dims: Dims, pixels: &[u8]) -> Self {
         let grey = dims.grey(pixels, SIDE, SIDE);
         let sum: i32 = grey.iter().sum();
-        let centred = grey.iter().map(|it| i64::from(it * grey.len() as i32 - sum));
-        let length = centred.clone().map(|it| it * it).sum::<i64>().isqrt().max(1);
-        let upright: Vec<i16> =
-            centred.map(|it| (it * i64::from(LENGTH) / length) as i16).collect();
+        let upright = normalised(grey.iter().map(|it| i64::from(it * grey.len() as i32 - sum)));
         let mirrored = upright.chunks(SIDE).flat_map(|row| row.iter().rev()).copied().collect();
         Self { upright, mirrored }
+    }
+
+    /// Stands in for a photo of which only the features are here. `means` are those of the set.
+    pub(crate) fn of_features(features: &[u8], means: &[i64]) -> Self {
+        let centred = features.iter().zip(means).map(|(feature, mean)| i64::from(*feature) - mean);
+        Self { upright: normalised(centred), mirrored: Vec::new() }
+    }
+
+    pub(super) fn is_of_features(&self) -> bool {
+        self.mirrored.is_empty()
     }
 
     /// The distance to another image or to its mirror image.
@@ -37,4 +44,9 @@ impl Thumbnail {
         };
         (LENGTH * LENGTH - product(&other.upright).max(product(&other.mirrored))).max(0) as u64
     }
+}
+
+fn normalised(centred: impl Iterator<Item = i64> + Clone) -> Vec<i16> {
+    let length = centred.clone().map(|value| value * value).sum::<i64>().isqrt().max(1);
+    centred.map(|value| (value * i64::from(LENGTH) / length) as i16).collect()
 }

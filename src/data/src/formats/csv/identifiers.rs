@@ -8,12 +8,20 @@ use super::{
     sheet::Sheet,
     vocabulary::{is_id, is_subject},
 };
+use crate::{
+    error::DataError,
+    source::{choices::GroupBy, hints::Hints},
+    text::shown,
+};
 
 /// Rows needed to recognise a column of row numbers.
 const MIN_NUMBERED: usize = 20;
 
 /// A column with fewer distinct values holds categories, not groups.
 const MIN_GROUPS: usize = 8;
+
+/// From this many on, they may still be groups.
+const FEW_GROUPS: usize = 4;
 
 /// Distinct integers are ids if random measurements would collide this often.
 const EXPECTED_PAIRS: f64 = 7.0;
@@ -50,13 +58,43 @@ pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
     is_time && distinct >= 0.9 || distinct == 1.0 && (most - least < 2.0 * count || is_index)
 }
 
-/// The column that names the group of each row: of several, the one with the largest groups.
-pub(super) fn group_column(sheet: &Sheet, label: usize) -> Option<usize> {
-    let columns = (0..sheet.names().len()).filter(|column| *column != label);
-    columns
-        .filter_map(|column| Some((groups(sheet, column, label)?, column)))
-        .min()
-        .map(|(_, it)| it)
+/// What keeps rows together.
+pub(super) struct Grouping {
+    /// The column that names the group of each row. It is no input.
+    pub(super) column: Option<usize>,
+    /// Whether the groups are held out whole.
+    pub(super) is_used: bool,
+    /// What is kept together, or what perhaps should be.
+    pub(super) remark: Option<String>,
+}
+
+impl Grouping {
+    /// The column of `--group-by`, or else of those that name groups, the one with the largest.
+    pub(super) fn of(sheet: &Sheet, label: usize, hints: &Hints) -> Result<Self, DataError> {
+        let others = (0..sheet.names().len()).filter(|at| *at != label && !hints.is_legacy());
+        let candidates: Vec<_> =
+            others.filter_map(|column| Some((groups(sheet, column, label)?, column))).collect();
+        let found = candidates.iter().filter(|(count, _)| *count >= MIN_GROUPS).min();
+        let column = match &hints.group_by {
+            None | Some(GroupBy::None) => found.map(|(_, column)| *column),
+            Some(named) => Some(sheet.column(&named.to_string())?),
+        };
+        let is_used = column.is_some() && hints.group_by != Some(GroupBy::None);
+        let name = |column: usize| shown(&sheet.names()[column]);
+        let is_likely = |(_, column): &&(usize, usize)| is_subject(&sheet.names()[*column]);
+        let remark = match (column, candidates.iter().find(is_likely)) {
+            (Some(column), _) if is_used => {
+                Some(format!("rows with the same `{}` are held out as a group", name(column)))
+            }
+            (None, Some((_, column))) if hints.group_by.is_none() => Some(format!(
+                "if rows with the same `{0}` are of one patient or subject, the accuracy is too high \
+                 (--group-by {0} keeps them together)",
+                name(*column)
+            )),
+            _ => None,
+        };
+        Ok(Self { column, is_used, remark })
+    }
 }
 
 /// The number of groups that a column names, if it does.
@@ -73,7 +111,7 @@ fn groups(sheet: &Sheet, column: usize, label: usize) -> Option<usize> {
     for (group, label) in sheet.cells(column).zip(sheet.cells(label)) {
         labels.entry(group).or_insert(Some(label)).take_if(|it| *it != label);
     }
-    if !(MIN_GROUPS..sheet.rows()).contains(&labels.len()) {
+    if !(FEW_GROUPS..sheet.rows()).contains(&labels.len()) {
         return None;
     }
     // `store_id` is an ordinary category unless it determines the label, and `subject` may be a school

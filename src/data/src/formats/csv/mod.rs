@@ -32,21 +32,22 @@ use crate::{
         reading::{Reading, Watch},
     },
     split::{
-        self,
-        order::{Sample, hold_out, interleave},
+        self, HELD_OUT_REMARK,
+        order::{Sample, interleave},
     },
     summary::counted,
-    text::{shown, thousands},
+    text::thousands,
 };
 use classes::Classes;
 use dialect::parsed::{FITTED, NUMBERS_READ, REPORTED_ROWS, WHOLE};
 use encoder::{BadCell, Encoder};
 use files::{Tables, tables};
+use identifiers::Grouping;
 pub use prediction::Questions;
 use rows::LabelledRows;
 pub(crate) use sheet::Sheet;
 pub use spreadsheet::Spreadsheet;
-pub(crate) use vocabulary::is_spreadsheet_error;
+pub(crate) use vocabulary::{is_id, is_missing, is_spreadsheet_error, is_subject};
 
 /// Opens a file, or a folder or an archive with `train.csv` and optionally `test.csv`.
 pub(crate) fn open(
@@ -61,38 +62,36 @@ pub(crate) fn open(
     let classes = Classes::of(sheet, *column, rows, if reading.test_only { 1 } else { 2 }, hints)?;
     remarks.extend(twin_remark(&classes.names));
     remarks.extend([&first].into_iter().chain(&test).flat_map(|it| it.remarks.clone()));
-    let group = identifiers::group_column(sheet, *column).filter(|_| !hints.is_legacy());
-    let samples = first.samples(&classes)?;
+    let grouping = Grouping::of(sheet, *column, hints)?;
+    let groups = first.groups(grouping.column.filter(|_| grouping.is_used));
+    let mut samples = first.samples(&classes)?;
     if hints.refuses_quantities() {
         classes.check_not_quantity(sheet, *column, &samples)?;
     }
-    let splits = match (&test, group) {
-        (Some(test), _) => [samples, test.samples(&classes)?],
-        (None, _) if is_test => [Vec::new(), samples],
-        (None, Some(group)) => split::by_group(samples, &first.groups(group), reading.share()),
-        (None, None) => hold_out(samples, reading.share()),
+    let splits = match &test {
+        Some(test) => [samples, test.samples(&classes)?],
+        None if is_test => [Vec::new(), samples],
+        None => {
+            remarks.extend(split::leave_out_seen(&mut samples, &groups, &hints.seen, "row"));
+            split::hold_out(samples, grouping.is_used.then_some(&groups[..]), reading.share())
+        }
     };
     let [train, tested] = splits.map(interleave);
     if tested.is_empty() {
         return Err(too_few_rows(&first, &classes));
     }
-    // Without training rows, the test rows give the scale.
-    let fitted_on = if train.is_empty() { &tested } else { &train };
     let mut details = Details {
         percentages: hints.percentages.clone(),
         unordered_dates: hints.unordered_dates.clone(),
         ..Details::default()
     };
+    details.record_choices(hints);
     let mut inputs = reading.table.clone();
     if inputs.is_empty() {
-        let rows: Vec<usize> = fitted_on.iter().map(|row| row.row).collect();
-        let left;
-        let mut report = |done| {
-            watch(NUMBERS_READ + (FITTED - NUMBERS_READ) * done / sheet.names().len(), WHOLE)
-        };
-        (inputs, left) = inputs::fit(sheet, *column, group, &rows, hints, &mut report)?;
-        remarks
-            .extend(left.into_iter().chain(inputs::target_leakage::remark(sheet, &inputs, &train)));
+        // Without training rows, the test rows give the scale.
+        let fitted_on = if train.is_empty() { &tested } else { &train };
+        inputs = fit_inputs(&first, grouping.column, fitted_on, hints, &mut remarks, watch)?;
+        remarks.extend(inputs::target_leakage::remark(sheet, &inputs, &train));
         remarks.extend(inputs::spelling::record(sheet, &inputs, hints, &mut details));
     }
     let hints = &hints.clone().with_details(&details);
@@ -100,18 +99,35 @@ pub(crate) fn open(
     let parts = [(sheet, &train[..]), (&test.as_ref().unwrap_or(&first).sheet, &tested[..])];
     let splits = encode(parts, &inputs, hints, &mut remarks, watch)?;
     if test.is_none() && !train.is_empty() {
-        remarks.extend(group.map(|group| {
-            format!("rows with the same `{}` are held out as a group", shown(&sheet.names()[group]))
-        }));
-        remarks.push("the test rows are held out of each class (--test-share)".to_owned());
+        remarks.extend(grouping.remark);
+        remarks.push(format!("the test rows {HELD_OUT_REMARK}"));
     }
     remarks.extend(split::row_leak_warning(&splits, &inputs));
     let data = Data::of_table("csv", inputs, classes.manifest_names(), classes.names.len(), splits)
-        .with_remarks(remarks);
+        .with_remarks(remarks)
+        .with_groups(train.iter().map(|sample| groups[sample.row] as u32).collect())
+        .with_row_fingerprints(&train);
     let label = Some(sheet.names()[*column].clone());
     let mut conventions = Conventions { label, ..Conventions::default() };
     conventions.edit(|own| *own = details);
     Ok(data.with_conventions(conventions))
+}
+
+fn fit_inputs(
+    table: &LabelledRows,
+    group: Option<usize>,
+    samples: &[Sample<'_>],
+    hints: &Hints,
+    remarks: &mut Vec<String>,
+    watch: &mut Watch<'_>,
+) -> Result<Vec<Column>, DataError> {
+    let LabelledRows { sheet, column, .. } = table;
+    let rows: Vec<usize> = samples.iter().map(|sample| sample.row).collect();
+    let mut report =
+        |done| watch(NUMBERS_READ + (FITTED - NUMBERS_READ) * done / sheet.names().len(), WHOLE);
+    let (inputs, left_out) = inputs::fit(sheet, *column, group, &rows, hints, &mut report)?;
+    remarks.extend(left_out);
+    Ok(inputs)
 }
 
 /// The error for a table of which no row is held out. Most often another column is the label.

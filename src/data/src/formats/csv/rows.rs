@@ -70,14 +70,22 @@ impl LabelledRows {
         Ok(samples)
     }
 
-    /// For each row of the sheet, the first one with the same text in `column`.
-    pub(super) fn groups(&self, column: usize) -> Vec<usize> {
-        let mut first = BTreeMap::new();
-        let group = |row| match self.sheet.text(row, column) {
-            "" => row,
-            text => *first.entry(text).or_insert(row),
-        };
-        (0..self.sheet.rows()).map(group).collect()
+    /// For each row of the sheet, one that stands for all with the same text in `column`; without one, for its copies.
+    pub(super) fn groups(&self, column: Option<usize>) -> Vec<usize> {
+        let mut groups: Vec<usize> = (0..self.sheet.rows()).collect();
+        if let Some(column) = column {
+            let mut first = BTreeMap::new();
+            for (row, group) in groups.iter_mut().enumerate() {
+                let text = Some(self.sheet.text(row, column)).filter(|text| !text.is_empty());
+                *group = text.map_or(row, |text| *first.entry(text).or_insert(row));
+            }
+        } else {
+            for copies in self.hashes.chunk_by(|(one, _), (other, _)| one == other) {
+                let (_, first) = copies[0];
+                copies.iter().for_each(|(_, row)| groups[*row] = first);
+            }
+        }
+        groups
     }
 }
 

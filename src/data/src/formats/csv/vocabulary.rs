@@ -36,7 +36,7 @@ const UNITS: &str = "- % mm cm m km nm in ft mg g kg lb ml l s ms min h years °
                      m² m2 m/s km/h mg/l mmhg hz int integer float double number numeric string text \
                      continuous discrete";
 
-pub(super) fn is_missing(cell: &str) -> bool {
+pub(crate) fn is_missing(cell: &str) -> bool {
     // Most cells are numbers, which one byte rules out.
     let is_number = cell.as_bytes().last().is_some_and(u8::is_ascii_digit);
     cell.len() <= 4
@@ -61,7 +61,7 @@ pub(super) fn label_rank(name: &str) -> Option<usize> {
 }
 
 /// Whether this is a name such as `id`, `Order No.`, `PassengerId` or `Unnamed: 0`.
-pub(super) fn is_id(name: &str) -> bool {
+pub(crate) fn is_id(name: &str) -> bool {
     let lower = name.to_lowercase();
     let mut words = lower.split(|it: char| !it.is_alphanumeric()).filter(|it| !it.is_empty());
     let stem = name.strip_suffix("Id").or_else(|| name.strip_suffix("ID"));
@@ -72,7 +72,7 @@ pub(super) fn is_id(name: &str) -> bool {
 }
 
 /// Whether this is a name such as `patient`, `subject_id` or `Speaker name`.
-pub(super) fn is_subject(name: &str) -> bool {
+pub(crate) fn is_subject(name: &str) -> bool {
     let name = loose_name(name);
     let endings = IDS.split(' ').chain(["", "name", "code", "number"]);
     endings.filter_map(|ending| name.strip_suffix(ending)).any(|stem| has_word(SUBJECTS, stem))

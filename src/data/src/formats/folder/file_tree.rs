@@ -28,7 +28,7 @@ pub(super) type OnFile<'a> = dyn FnMut(usize, Result<&[u8], ImageFlaw>) -> bool 
 
 pub(super) trait FileTree {
     /// Identifies a file or a folder, after following links.
-    type Location: Clone;
+    type Location: Clone + Ord;
 
     /// The folder or the archive, as it was named.
     fn path(&self) -> &Path;

@@ -25,6 +25,7 @@ use crate::{
         hints::{Hints, Rules},
         reading::{Reading, Watch},
     },
+    split::subjects::SUBJECTS_REMARK,
     text::{shown_bytes, shown_path},
 };
 use archive::Archive;
@@ -63,7 +64,7 @@ impl Data {
     /// Whether an earlier version may have made another set of the same image files.
     #[doc(hidden)]
     pub fn has_newer_layout(&self) -> bool {
-        let signs = [LABELS_REMARK, ZIP_REMARK, INNER_REMARK, VARIANTS_REMARK];
+        let signs = [LABELS_REMARK, ZIP_REMARK, INNER_REMARK, VARIANTS_REMARK, SUBJECTS_REMARK];
         let is_newer = |remark: &String| signs.iter().any(|sign| remark.contains(sign));
         self.remarks().iter().any(is_newer)
     }
@@ -185,7 +186,14 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
         found.splits.iter().flatten().try_for_each(|image| add(&image.location))?;
         // A list can change the labels and the split of the same files.
         let labels = found.splits.map(|it| it.iter().map(|image| image.class).collect::<Vec<_>>());
-        let rest = (labels, found.classes, found.prefixes, found.has_test_split, found.remarks);
+        let rest = (
+            labels,
+            found.classes,
+            found.prefixes,
+            found.has_test_split,
+            found.columns,
+            found.remarks,
+        );
         all.update(format!("{rest:?}").as_bytes());
     } else {
         add(&path.canonicalize().ok()?)?;

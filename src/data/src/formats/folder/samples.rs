@@ -1,7 +1,7 @@
 //! Turns the image files of a set into ordered training and test samples.
 //!
 //! Rule: with a test split, images are ordered by name. Otherwise file hashes decide the order and the split,
-//! and names matter only if they mark copies or frames.
+//! and names matter only if they mark copies, frames or subjects.
 
 use std::{collections::BTreeSet, mem::take};
 
@@ -18,21 +18,22 @@ use crate::{
     error::{DataError, also_unusable, unreadable},
     images::Images,
     limits::{larger_split, memory},
-    set::{Data, Split},
+    set::{Data, Split, groups},
     shape::Dims,
     source::{
         hints::Hints,
         reading::{RESIZED_REMARK, Reading, SIDE, TURNED_REMARK, Watch},
     },
     split::{
-        self,
-        order::{Sample, hold_out, interleave, permute_rows},
+        self, HELD_OUT_REMARK,
+        order::{Sample, interleave, permute_rows},
+        photos::{MAX_PAIRS, Photos, in_two_classes},
+        thumbnail::Thumbnail,
     },
     summary::counted,
     text::{shown, shown_bytes},
 };
 
-const RELATED: &str = "are near copies or frames of a series, and are held out only as groups";
 const TOO_FEW: &str = "too few images to hold some out: give --test-share 0.5, or a folder test/";
 
 /// Images that are looked at, to tell a set that is too large from one of mixed sizes, which will be resized.
@@ -60,21 +61,25 @@ pub(super) fn load<T: FileTree>(
     };
     let samples: Vec<_> = (0..images.len()).filter_map(place).collect();
     let labels: BTreeSet<usize> = samples.iter().map(|image| image.label.into()).collect();
-    let splits = match buffer.dims {
-        _ if has_test_split => {
-            samples.into_iter().partition(|image| image.row < train_count).into()
+    let (splits, groups) = match buffer.dims {
+        Some(dims) => {
+            let photos = Photos {
+                samples: &samples,
+                names: &images.iter().map(|image| &image.name[..]).collect::<Vec<_>>(),
+                columns: &set.columns,
+                thumbnail: &|row| Thumbnail::of(dims, &buffer.pixels[row * dims.values()..]),
+                classes,
+                // With a test split, groups only serve the folds of small runs.
+                max_pairs: if has_test_split { MAX_PAIRS / 30 } else { MAX_PAIRS },
+            };
+            let own_split = has_test_split.then_some(train_count);
+            divide(samples.clone(), &photos, own_split, reading, hints, &mut remarks)
+                .map_err(|reason| tree.choice_error(reason))?
         }
-        Some(dims) if !hints.is_legacy() && reading.share() < 1.0 => {
-            let names: Vec<&[u8]> = images.iter().map(|image| &image.name[..]).collect();
-            let (groups, related) = split::photo_groups(&samples, &names, dims, &buffer.pixels);
-            remarks
-                .extend((related > 0).then(|| format!("{} {RELATED}", counted(related, "image"))));
-            split::by_group(samples, &groups, reading.share())
-        }
-        _ => hold_out(samples, reading.share()),
+        None => Default::default(),
     };
     let path = |row: usize| path_of(&set, usize::from(row >= train_count), &images[row]);
-    remarks.extend(split::in_two_classes(&hashes, |row| images[row].class, path));
+    remarks.extend(in_two_classes(&hashes, |row| images[row].class, path));
     if let Some((row, flaw)) = buffer.first.take() {
         let (name, more) = (path(row), buffer.unusable - 1);
         // Unusable images are an error only if they empty a class or the test split.
@@ -89,16 +94,43 @@ pub(super) fn load<T: FileTree>(
     let rotated = Some(buffer.rotated).filter(|count| *count > 0);
     remarks.extend(rotated.map(|count| format!("{} {TURNED_REMARK}", counted(count, "image"))));
     if !has_test_split && !splits[0].is_empty() {
-        remarks.push("the test images are held out of each class (--test-share)".to_owned());
+        remarks.push(format!("the test images {HELD_OUT_REMARK}"));
     }
     let splits = splits.map(interleave);
     let files = splits.iter().flatten().filter_map(|sample| hashes[sample.row]).collect();
+    let groups = groups::of_samples(&splits, &groups);
     let (dims, splits) = into_splits(tree, buffer, splits)?;
     remarks.extend(split::image_leak_warning(&splits, dims));
     let mut conventions = Conventions { bits, ..Conventions::default() };
-    conventions.edit(|details| details.labels = hints.labels);
+    conventions.edit(|details| details.record_choices(hints));
     let data = Data::of_images("folder", dims, classes, classes.len(), splits);
-    Ok(data.with_remarks(remarks).with_files(files, side).with_conventions(conventions))
+    let data = data.with_remarks(remarks).with_files(files, side).with_groups(groups);
+    Ok(data.with_conventions(conventions))
+}
+
+/// Both splits, and a group for each row. With a split of the set's own, the test rows begin at `first_test`.
+fn divide<'a>(
+    mut samples: Vec<Sample<'a>>,
+    photos: &Photos<'_>,
+    first_test: Option<usize>,
+    reading: &Reading,
+    hints: &Hints,
+    remarks: &mut Vec<String>,
+) -> Result<([Vec<Sample<'a>>; 2], Vec<usize>), String> {
+    let groups = photos.groups(hints)?;
+    if let Some(first_test) = first_test {
+        let splits = samples.into_iter().partition(|image| image.row < first_test).into();
+        remarks.extend(groups.subjects.and_then(|subjects| subjects.overlap_warning(&splits)));
+        return Ok((splits, groups.for_folds));
+    }
+    let are_used = !hints.is_legacy() && reading.share() < 1.0;
+    if are_used {
+        remarks.extend(groups.remarks);
+    }
+    remarks.extend(split::leave_out_seen(&mut samples, &groups.for_folds, &hints.seen, "image"));
+    let splits =
+        split::hold_out(samples, are_used.then_some(&groups.for_split[..]), reading.share());
+    Ok((splits, groups.for_folds))
 }
 
 /// An image's path in the set, for a message.

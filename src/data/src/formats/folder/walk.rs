@@ -11,6 +11,7 @@ use crate::{
     error::DataError,
     limits::{MAX_CLASSES, MAX_FOLDERS, MAX_SAMPLES},
     source::hints::{Hints, Rules},
+    split::subjects::ListColumn,
     summary::{counted, listed},
     text::{position, shown, shown_bytes},
 };
@@ -39,6 +40,8 @@ pub(super) struct Inventory<S> {
     pub(super) has_class_folders: bool,
     /// If not, all images are in the first split.
     pub(super) has_test_split: bool,
+    /// The columns of lists that may name subjects, with a cell for each image of both splits.
+    pub(super) columns: Vec<ListColumn>,
     pub(super) remarks: Vec<String>,
 }
 
@@ -163,6 +166,7 @@ fn inventory<T: FileTree>(
         prefixes,
         has_class_folders: !walk.is_nested,
         has_test_split: has_test,
+        columns: Vec::new(),
         remarks,
     })
 }

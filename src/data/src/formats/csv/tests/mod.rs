@@ -125,3 +125,19 @@ fn no_damage_makes_the_reader_panic() {
         let _: Result<Data, DataError> = open_bytes(&PLANTS.as_bytes()[..place], None);
     }
 }
+
+#[test]
+fn the_flag_names_the_groups_of_rows() {
+    let rows = (0..60).map(|at| format!("{},p{},{}\n", at * 7 % 23, at % 6, ["a", "b"][at % 2]));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(file.path(), format!("x,patient,kind\n{}", rows.collect::<String>())).unwrap();
+    let read = |group_by: Option<&str>| {
+        let hints = Hints { group_by: group_by.map(|it| it.to_owned().into()), ..Hints::default() };
+        super::open(file.path(), None, &Reading::default(), &hints, &mut |_, _| {})
+    };
+    assert!(read(None).unwrap().found().unwrap().contains("(--group-by patient keeps"));
+    let grouped = read(Some("patient")).unwrap();
+    assert_eq!((inputs(&grouped), grouped.shape().test), (vec![("x", None)], 20));
+    assert!(grouped.folds(4).iter().all(|fold| fold.held_out.len() == 10));
+    assert!(read(Some("ward")).unwrap_err().to_string().contains("there is no column `ward`"));
+}

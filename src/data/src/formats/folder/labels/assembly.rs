@@ -95,7 +95,15 @@ pub(super) fn assemble<T: FileTree>(
     ];
     let remarks = remarks.into_iter().flatten().collect();
     let has_test_split = test.is_some();
-    Ok(Inventory { classes, splits, prefixes, has_class_folders: false, has_test_split, remarks })
+    Ok(Inventory {
+        classes,
+        splits,
+        prefixes,
+        has_class_folders: false,
+        has_test_split,
+        columns: Vec::new(),
+        remarks,
+    })
 }
 
 /// The sorted labels of one split.

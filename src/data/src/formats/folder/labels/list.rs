@@ -10,8 +10,12 @@ use super::{
     words::{Path, Role},
 };
 use crate::{
-    formats::folder::file_names::is_image,
+    formats::{
+        csv::{is_id, is_missing, is_subject},
+        folder::file_names::is_image,
+    },
     source::hints::Hints,
+    split::subjects::{ListColumn, is_subject_word},
     text::{folded, has_word, shown, words},
 };
 
@@ -21,6 +25,9 @@ const MAX_PROBED: usize = 200_000;
 const ONE_IN: usize = 20;
 /// Words in the name of a column of files.
 const FILES: &str = "file filename filepath path image img imageid photo picture name";
+
+/// Columns that are kept because they may name subjects.
+pub(super) const MAX_SUBJECT_COLUMNS: usize = 6;
 
 const UNRELATED: &str = "names none of these images";
 
@@ -45,6 +52,8 @@ pub(super) struct List<'a> {
     pub(super) missing: usize,
     /// Whether its cells have the names of the folders that their images are in.
     pub(super) names_folders: bool,
+    /// With a cell for each entry.
+    pub(super) subjects: Vec<ListColumn>,
     pub(super) remarks: Vec<String>,
 }
 
@@ -100,6 +109,7 @@ impl<'a> List<'a> {
             check_split(split.as_ref(), &rows, &column).map(|()| column)
         });
         let names_folders = names_folders(&rows, &entries, finder);
+        let subjects = subject_columns(&rows, hints);
         let missing = body.len() - entries.len();
         Ok(Self {
             path,
@@ -107,6 +117,7 @@ impl<'a> List<'a> {
             column,
             missing,
             names_folders,
+            subjects,
             remarks: table.remarks().to_vec(),
         })
     }
@@ -169,6 +180,22 @@ fn check_split(
     let labelled = rows.rows.iter().zip(&column.labels).filter(|(_, label)| !label.is_empty());
     let labelled: Vec<usize> = labelled.map(|(row, _)| *row).collect();
     split.check(&rows.header[split.index], &labelled).map_err(Lack::Unusable)
+}
+
+/// The column that `--group-by` names, or else those that are named like a subject or an id.
+fn subject_columns(rows: &Rows<'_>, hints: &Hints) -> Vec<ListColumn> {
+    let column = |(at, name): (usize, &String)| {
+        let is_subject = is_subject(name)
+            || words(name).first().is_some_and(|word| is_subject_word(word) && is_id(name));
+        let is_wanted = match &hints.group_by {
+            Some(asked) => folded(&asked.to_string()) == folded(name),
+            None => at != rows.names && !name.is_empty() && (is_subject || is_id(name)),
+        };
+        let cell = |row: &usize| Some(rows.table.cell(*row, at)).filter(|cell| !is_missing(cell));
+        let cells = rows.rows.iter().map(|row| cell(row).map(str::to_owned));
+        is_wanted.then(|| ListColumn { name: name.clone(), is_subject, cells: cells.collect() })
+    };
+    rows.header.iter().enumerate().filter_map(column).take(MAX_SUBJECT_COLUMNS).collect()
 }
 
 fn names_folders(rows: &Rows<'_>, entries: &[Entry], finder: &Finder<'_>) -> bool {

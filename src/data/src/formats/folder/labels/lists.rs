@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{
     assembly::{Label, Labels},
     column::{Column, Lack},
-    list::{List, is_certain},
+    list::{List, MAX_SUBJECT_COLUMNS, is_certain},
     matching::Finder,
     table::Table,
     words::{Path, Role},
@@ -15,6 +15,7 @@ use crate::{
     formats::folder::{file_tree::FileTree, walk::Image},
     limits::MAX_SAMPLES,
     source::hints::Hints,
+    split::subjects::ListColumn,
     summary::{counted, listed},
     text::{composed, shown},
 };
@@ -84,6 +85,31 @@ impl<'a> Lists<'a> {
             return Err(NoLabels::Absent(listed(reasons.into_iter())));
         }
         join(&chosen, self.images).map_err(NoLabels::Refused)
+    }
+
+    /// The columns that may name subjects, with a cell for each of these images.
+    pub(super) fn subject_columns(&self, images: &[Option<usize>]) -> Vec<ListColumn> {
+        let mut joined: Vec<ListColumn> = Vec::new();
+        for list in &self.lists {
+            for ListColumn { name, is_subject, cells } in &list.subjects {
+                if joined.len() < MAX_SUBJECT_COLUMNS
+                    && joined.iter().all(|column| column.name != *name)
+                {
+                    let cells = vec![None; self.images.len()];
+                    joined.push(ListColumn { name: name.clone(), is_subject: *is_subject, cells });
+                }
+                let Some(column) = joined.iter_mut().find(|column| column.name == *name) else {
+                    continue;
+                };
+                for (entry, cell) in list.entries.iter().zip(cells) {
+                    column.cells[entry.image].clone_from(cell);
+                }
+            }
+        }
+        for column in &mut joined {
+            column.cells = images.iter().map(|image| column.cells[(*image)?].clone()).collect();
+        }
+        joined
     }
 
     /// Whether one says that it has labels, and these are not the names of the folders.

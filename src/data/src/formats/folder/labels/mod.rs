@@ -100,7 +100,9 @@ pub(super) fn inventory<T: FileTree>(
         Some(named) => sources.named(named),
         None => sources.best(hints),
     };
-    match (choice.map_err(|reason| tree.choice_error(reason))?, by_folders) {
+    let index_of: BTreeMap<_, _> =
+        survey.images.iter().map(|image| image.location.clone()).zip(0..).collect();
+    let mut set = match (choice.map_err(|reason| tree.choice_error(reason))?, by_folders) {
         (Choice::Other(labels), _) => assemble(tree, survey, &paths, labels, test_only),
         (Choice::Folders(remark), set) => set.map(|mut set| {
             set.remarks.extend(remark);
@@ -115,7 +117,10 @@ pub(super) fn inventory<T: FileTree>(
             Err(tree.layout_error(format!("{reason}; {why}; {ADVICE}")))
         }
         (Choice::Nothing(_), set) => set,
-    }
+    }?;
+    let images = set.splits.iter().flatten().map(|image| index_of.get(&image.location).copied());
+    set.columns = lists.subject_columns(&images.collect::<Vec<_>>());
+    Ok(set)
 }
 
 /// All that could give the labels. An error is the reason for refusing the set.

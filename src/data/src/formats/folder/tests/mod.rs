@@ -1,5 +1,6 @@
 //! Sets of tiny images, in a folder and packed, whole and broken.
 
+mod groups;
 mod layouts;
 mod limits;
 mod oddities;

@@ -1,0 +1,96 @@
+//! The groups of a set's samples, and its folds.
+
+use std::collections::BTreeSet;
+
+use super::{Data, Split, manifest::Manifest, pieces};
+use crate::{
+    images::Images,
+    source::hints::Fingerprint,
+    split::{
+        HELD_OUT_REMARK,
+        folds::{Fold, folds},
+        order::{Sample, fingerprint},
+        photos::ONE_SERIES_REMARK,
+    },
+};
+
+impl Data {
+    /// The group of each training sample, then of each test photo. Empty unless the files were read here.
+    #[doc(hidden)]
+    pub fn groups(&self) -> &[u32] {
+        &self.groups
+    }
+
+    #[doc(hidden)]
+    pub fn with_groups(self, groups: Vec<u32>) -> Self {
+        Self { groups: groups.into(), ..self }
+    }
+
+    /// The folds of a cross-validation on the training split.
+    #[doc(hidden)]
+    pub fn folds(&self, count: usize) -> Vec<Fold> {
+        let labels = self.train_labels();
+        match self.groups.get(..labels.len()) {
+            Some(groups) => folds(labels, groups, count),
+            None => folds(labels, &Vec::from_iter(0..labels.len() as u32), count),
+        }
+    }
+
+    /// Why such a cross-validation may score too high.
+    #[doc(hidden)]
+    pub fn fold_warning(&self) -> Option<&str> {
+        self.remarks.iter().map(String::as_str).find(|remark| remark.starts_with(ONE_SERIES_REMARK))
+    }
+
+    /// Whether its test split was taken from its files by chance.
+    #[doc(hidden)]
+    pub fn is_held_out(&self) -> bool {
+        self.remarks.iter().any(|remark| remark.ends_with(HELD_OUT_REMARK))
+    }
+
+    /// Those of the training samples. Empty unless image files or a table were read here.
+    #[doc(hidden)]
+    pub fn fingerprints(&self) -> Vec<Fingerprint> {
+        let files = self.files.iter().take(self.train_labels().len()).map(|file| fingerprint(file));
+        files.chain(self.row_fingerprints.iter().copied()).collect()
+    }
+
+    /// The number of test photos that are among these.
+    #[doc(hidden)]
+    pub fn test_photos_among(&self, seen: &BTreeSet<Fingerprint>) -> usize {
+        let tested = self.files.iter().skip(self.train_labels().len());
+        tested.filter(|file| seen.contains(&fingerprint(*file))).count()
+    }
+
+    pub(crate) fn with_row_fingerprints(self, train: &[Sample<'_>]) -> Self {
+        Self { row_fingerprints: train.iter().map(|row| fingerprint(row.key)).collect(), ..self }
+    }
+
+    /// The same set with its test samples among the training samples too, after them.
+    #[doc(hidden)]
+    pub fn with_all_for_training(&self) -> Self {
+        let (test, test_labels) = self.test(1);
+        let split = |pixels, labels| Split::new(Images { width: test.width, pixels }, labels);
+        let all = split(
+            [&self.train(1).pixels[..], &test.pixels].concat(),
+            [self.train_labels(), test_labels].concat(),
+        );
+        let splits = [all, split(test.pixels.clone(), test_labels.to_vec())];
+        Self { content: self.with_splits(splits).content, ..self.clone() }
+    }
+
+    /// A set of the same form with other samples.
+    pub(super) fn with_splits(&self, splits: [Split; 2]) -> Self {
+        let shape = self.shape();
+        let manifest = Manifest::of(shape.dims(), self.names(), shape.classes, &pieces(&splits))
+            .with_table(self.table().to_vec())
+            .with_backbone(self.backbone().cloned())
+            .with_photos(self.are_photos());
+        Self::of_manifest("part", manifest, splits).with_conventions(self.conventions.clone())
+    }
+}
+
+/// The groups of the samples of both splits. `groups` has an id for each row.
+pub(crate) fn of_samples(splits: &[Vec<Sample<'_>>; 2], groups: &[usize]) -> Vec<u32> {
+    splits.iter().flatten().map(|sample| groups[sample.row] as u32).collect()
+}
