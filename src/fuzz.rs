@@ -73,7 +73,7 @@ pub fn model(bytes: &[u8]) {
 /// An image in any format.
 pub fn image(bytes: &[u8]) {
     for shape in [[1, 8, 8], [3, 5, 5]] {
-        if let Ok(pixels) = data::picture(bytes, shape, None) {
+        if let Ok(pixels) = data::picture(bytes, shape, data::Tones::default()) {
             assert_eq!(pixels.len(), shape.iter().product::<usize>());
         }
     }

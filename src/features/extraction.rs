@@ -4,9 +4,15 @@
 
 use std::{collections::BTreeMap, mem, path::Path};
 
-use super::{backbone::Backbone, error::FeaturesError, photo_cache::PhotoCache};
+use super::{
+    backbone::Backbone,
+    error::FeaturesError,
+    photo_cache::{KEY_START, PhotoCache},
+};
 use crate::{
-    data::{BackboneId, Data, FileHash, Source, Turn, Watch, images_below, is_turned, photo},
+    data::{
+        BackboneId, Data, FileHash, Source, Tones, Turn, Watch, images_below, is_turned, photo,
+    },
     ff::Workers as _,
     pool::Pool,
     spec::feature_count,
@@ -66,8 +72,8 @@ pub(super) fn of_image_files(
         return Ok(Vec::new());
     }
     let backbone = Backbone::cached(id)?;
-    let key = |file: &FileHash| file_key(file, None, Turn::First);
-    let prepare = |file: &[u8]| photo(file, None, id.frame()).ok();
+    let key = |file: &FileHash| file_key(file, Tones::default(), Turn::First);
+    let prepare = |file: &[u8]| photo(file, Tones::default(), id.frame()).ok();
     let mut work = Extraction::new(files.iter().map(key), (id, &backbone), &prepare, watch);
     if !work.missing.is_empty() {
         visit(&mut |file| work.offer(key(blake3::hash(file).as_bytes()), file));
@@ -78,17 +84,25 @@ pub(super) fn of_image_files(
 }
 
 /// The cache key of a file's features. Those of [`Turn::Last`] are the keys of version 0.2.0.
-fn file_key(file: &FileHash, bits: Option<u8>, turn: Turn) -> FileHash {
+/// Unusual tones change only its second half, so that the first finds all keys of a file.
+fn file_key(file: &FileHash, tones: Tones, turn: Turn) -> FileHash {
     let suffix: &[u8] = if turn == Turn::Last { b"" } else { b"upright" };
-    *blake3::keyed_hash(file, &[&[bits.unwrap_or(16)], suffix].concat()).as_bytes()
+    let mut key = *blake3::keyed_hash(file, &[&[tones.bits()], suffix].concat()).as_bytes();
+    if let Some(unusual) = tones.unusual() {
+        let mixed = blake3::keyed_hash(&key, unusual.as_bytes());
+        key[KEY_START..].copy_from_slice(&mixed.as_bytes()[KEY_START..]);
+    }
+    key
 }
 
 /// Removes the features of these image files from the cache, however they were read.
 #[cfg(feature = "net")]
 pub(crate) fn forget_photos(files: &std::collections::BTreeSet<FileHash>) {
-    let ways = (1..=16).flat_map(|bits| [Turn::First, Turn::Last].map(|turn| (Some(bits), turn)));
-    let keys = ways.flat_map(|(bits, turn)| files.iter().map(move |it| file_key(it, bits, turn)));
-    super::photo_cache::erase(&keys.collect());
+    let ways = (1..=16)
+        .flat_map(|bits| [Turn::First, Turn::Last].map(|turn| (Tones::of_bits(bits), turn)));
+    let keys =
+        ways.flat_map(|(tones, turn)| files.iter().map(move |file| file_key(file, tones, turn)));
+    super::photo_cache::erase(&keys.filter_map(|key| key.first_chunk().copied()).collect());
 }
 
 fn of_files(
@@ -98,18 +112,20 @@ fn of_files(
     turn: Turn,
     watch: &mut Watch<'_>,
 ) -> Result<Vec<u8>, FeaturesError> {
-    let bits = images.conventions().bits;
+    let tones = images.conventions().tones();
     // Without turned files both orders give the same features, and older caches serve as they are.
     let [own, other] =
         match backbone.0.side().is_some() || turn == Turn::First && images.has_turned_files() {
             true => [Turn::First, Turn::Last],
             false => [Turn::Last, Turn::First],
         };
-    let key = |file: &FileHash| file_key(file, bits, own);
-    let prepare = |file: &[u8]| photo(file, bits, backbone.0.frame().turned(own)).ok();
+    let key = |file: &FileHash| file_key(file, tones, own);
+    let prepare = |file: &[u8]| photo(file, tones, backbone.0.frame().turned(own)).ok();
     let mut work = Extraction::new(images.files().iter().map(key), backbone, &prepare, watch);
     if !work.missing.is_empty() {
-        work.find_twins(images.files().iter().map(|file| [key(file), file_key(file, bits, other)]));
+        work.find_twins(
+            images.files().iter().map(|file| [key(file), file_key(file, tones, other)]),
+        );
         // An unreadable file matters only if it is a sample, which the count below reveals.
         let _ = images_below(path, &mut |_, file| {
             file.into_iter().for_each(|file| work.offer(key(blake3::hash(file).as_bytes()), file));

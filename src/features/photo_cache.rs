@@ -82,15 +82,18 @@ impl PhotoCache {
     }
 }
 
-/// Overwrites the records with these keys, for every backbone. Records never move, so this needs no lock.
+/// The bytes of a key that do not depend on unusual tones.
+pub(super) const KEY_START: usize = 16;
+
+/// Overwrites the records whose keys start with these, for every backbone. Records never move, so this needs no lock.
 #[cfg(feature = "net")]
-pub(super) fn erase(keys: &std::collections::BTreeSet<FileHash>) {
+pub(super) fn erase(keys: &std::collections::BTreeSet<[u8; KEY_START]>) {
     let erase = |path: &Path, len: usize| -> io::Result<()> {
         let mut file = std::fs::File::options().write(true).open(path)?;
         let (mut records, mut record) = (BufReader::new(std::fs::File::open(path)?), vec![0; len]);
         for at in (0..MAX_RECORDS).map(|record| record * len as u64) {
             records.read_exact(&mut record)?;
-            if record.first_chunk().is_some_and(|key: &FileHash| keys.contains(key)) {
+            if record.first_chunk().is_some_and(|start| keys.contains(start)) {
                 file.seek(SeekFrom::Start(at))?;
                 file.write_all(&vec![0; len])?;
             }

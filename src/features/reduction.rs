@@ -47,11 +47,11 @@ fn of_files(
     // Duplicates have several samples.
     let mut missing = BTreeMap::<FileHash, Vec<usize>>::new();
     images.files().iter().zip(0..).for_each(|(it, at)| missing.entry(*it).or_default().push(at));
-    let (pool, bits) =
-        (Pool::new(Pool::default_threads(1).min(MAX_THREADS)), images.conventions().bits);
+    let pool = Pool::new(Pool::default_threads(1).min(MAX_THREADS));
+    let tones = images.conventions().tones();
     let (mut done, mut written) = (0, Ok(()));
     let mut flush = |batch: Vec<(Vec<usize>, Vec<u8>)>| {
-        let photos = pool.map(&batch, |(_, file)| photo(file, bits, frame).ok());
+        let photos = pool.map(&batch, |(_, file)| photo(file, tones, frame).ok());
         for ((samples, _), photo) in batch.iter().zip(photos) {
             let Some(photo) = photo.filter(|_| written.is_ok()) else { continue };
             written = samples.iter().try_for_each(|sample| writer.put(*sample, &photo));

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     bench,
     config::{Given, SpecArgsError},
-    data::{PHOTO_SIDE, photo, shorter_side},
+    data::{PHOTO_SIDE, Tones, photo, shorter_side},
     features::{
         Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_weights, feature_side,
         pooled::{Pooled, is_features},
@@ -112,8 +112,10 @@ impl Project {
             None => default_weights(Fallback::Allowed).with_stages(feature_side(side)),
         };
         let began = Instant::now();
-        let pixels: Vec<_> =
-            timed.iter().filter_map(|file| photo(file, None, id.frame()).ok()).collect();
+        let pixels: Vec<_> = timed
+            .iter()
+            .filter_map(|file| photo(file, Tones::default(), id.frame()).ok())
+            .collect();
         let reading = began.elapsed().as_secs_f64() / timed.len().max(1) as f64;
         let backbone = Backbone::cached(&id).ok();
         let features = backbone.zip(pixels.first()).map_or(USUAL_FEATURES, |(backbone, pixels)| {

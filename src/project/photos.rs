@@ -10,12 +10,13 @@ use super::{
     undo::{Act, record},
 };
 use crate::{
-    data::{ImageFlaw, picture, png_file},
+    data::{ImageFlaw, png_file, preview},
     features::pooled::is_features,
 };
 
-const THUMBNAIL: [usize; 3] = [3, 112, 112];
-const LARGE: [usize; 3] = [3, 448, 448];
+/// The sides of thumbnails.
+const THUMBNAIL: usize = 112;
+const LARGE: usize = 448;
 
 /// Where a photo is.
 pub(super) struct Location {
@@ -30,8 +31,8 @@ pub(super) fn thumbnail_of(file: &[u8]) -> Result<Vec<u8>, ImageFlaw> {
     square_of(file, THUMBNAIL)
 }
 
-fn square_of(file: &[u8], shape: [usize; 3]) -> Result<Vec<u8>, ImageFlaw> {
-    png_file(shape, &picture(file, shape, None)?)
+fn square_of(file: &[u8], side: usize) -> Result<Vec<u8>, ImageFlaw> {
+    png_file([3, side, side], &preview(file, side)?)
         .map_err(|error| ImageFlaw::Damaged(error.to_string()))
 }
 

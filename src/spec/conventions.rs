@@ -41,13 +41,8 @@ impl Spec {
     pub(crate) fn hints(&self) -> Hints {
         let (label, classes) =
             (self.form.conventions.label.clone(), self.form.names(self.network.classes));
-        Hints {
-            label,
-            classes,
-            bits: Some(self.form.conventions.bits.unwrap_or(16)),
-            ..Hints::default()
-        }
-        .with_details(self.form.conventions.details())
+        Hints { label, classes, tones: Some(self.form.conventions.tones()), ..Hints::default() }
+            .with_details(self.form.conventions.details())
     }
 }
 

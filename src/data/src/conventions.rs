@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     backbone_id::BackboneId,
+    picture::tones::{Tones, Window},
     source::choices::{GroupBy, LabelSource},
 };
 
@@ -73,6 +74,12 @@ pub struct Details {
     /// A summary of the training photos' features, in Base64.
     #[serde(rename = "familiar", skip_serializing_if = "Option::is_none")]
     pub ood_detector: Option<String>,
+    /// The values of deep images that become black and white.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub window: Option<Window>,
+    /// The grey behind transparent pixels, if it is not white.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ground: Option<u8>,
     /// What gave the images their labels, if the user named it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub labels: Option<LabelSource>,
@@ -93,6 +100,8 @@ static NO_DETAILS: Details = Details {
     balanced: false,
     temperature: None,
     ood_detector: None,
+    window: None,
+    ground: None,
     labels: None,
     group_by: None,
     unordered_dates: Vec::new(),
@@ -144,6 +153,21 @@ impl Conventions {
     pub fn edit(&mut self, change: impl FnOnce(&mut Details)) {
         change(self.background.get_or_insert_default());
         self.background.take_if(|it| *it == NO_DETAILS);
+    }
+
+    /// How image files become bytes.
+    #[doc(hidden)]
+    pub fn tones(&self) -> Tones {
+        Tones { bits: self.bits, window: self.details().window, ground: self.details().ground }
+    }
+
+    pub(crate) fn of_tones(Tones { bits, window, ground }: Tones) -> Self {
+        let mut conventions = Self { bits, ..Self::default() };
+        conventions.edit(|details| {
+            details.window = window;
+            details.ground = ground;
+        });
+        conventions
     }
 
     /// Whether the samples are photos for tuning.

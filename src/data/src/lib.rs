@@ -60,7 +60,10 @@ pub use crate::{
     },
     frame::{Frame, PHOTO_SIDE, Turn},
     limits::MAX_FILE,
-    picture::{is_turned, photo, picture, png_file, reframed, shorter_side},
+    picture::{
+        is_turned, photo, picture, png_file, preview, reframed, shorter_side,
+        tones::{Tones, Window},
+    },
     probes::Cues,
     set::{assembly, features::FileHash, manifest, photos::PhotoWriter, pooled::FeatureRow},
     source::{

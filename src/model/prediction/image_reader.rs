@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::ood_detector::OodDetector;
 use crate::{
-    data::{BackboneId, Background, Frame, ImageFlaw, Images, photo, picture},
+    data::{BackboneId, Background, Frame, ImageFlaw, Images, Tones, photo, picture},
     features::{Backbone, FeaturesError},
     pool::Pool,
     spec::Spec,
@@ -14,7 +14,7 @@ use crate::{
 pub(crate) struct ImageReader {
     /// Channels, height and width of a sample.
     measures: [usize; 3],
-    bits: Option<u8>,
+    tones: Tones,
     background: Background,
     /// For photos, with or without a backbone.
     frame: Option<Frame>,
@@ -28,10 +28,9 @@ impl ImageReader {
     pub(crate) fn new(spec: &Spec) -> Result<Self, FeaturesError> {
         let backbone = spec.form.backbone().map(Backbone::cached).transpose()?;
         let backbone = spec.form.backbone().cloned().zip(backbone);
-        let (measures, bits) = (spec.form.measures(), spec.form.conventions.bits);
         Ok(Self {
-            measures,
-            bits,
+            measures: spec.form.measures(),
+            tones: spec.form.conventions.tones(),
             background: spec.background(),
             frame: spec.form.frame(),
             backbone,
@@ -52,9 +51,9 @@ impl ImageReader {
     /// The cropped and resized pixels, and whether they were inverted to match the training images.
     pub(crate) fn decode(&self, file: &[u8]) -> Result<(Vec<u8>, bool), ImageFlaw> {
         if let Some(frame) = self.frame {
-            return Ok((photo(file, self.bits, frame)?, false));
+            return Ok((photo(file, self.tones, frame)?, false));
         }
-        let mut pixels = picture(file, self.measures, self.bits)?;
+        let mut pixels = picture(file, self.measures, self.tones)?;
         let is_inverted = self.background.adapt(&mut pixels, self.measures);
         Ok((pixels, is_inverted))
     }

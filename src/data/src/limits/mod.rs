@@ -19,6 +19,9 @@ pub(crate) const MAX_BYTES: usize = 6 << 30;
 /// Pixels of an image before resizing: enough for 64 megapixels.
 pub(crate) const MAX_AREA: usize = 1 << 26;
 
+/// Pixels of a JPEG that is decoded at an eighth of its size: enough for the 200 megapixels of phones.
+pub(crate) const MAX_JPEG_AREA: usize = 1 << 28;
+
 /// Bytes of an image file.
 pub const MAX_FILE: u64 = 64 << 20;
 

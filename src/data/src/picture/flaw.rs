@@ -2,7 +2,7 @@
 
 use crate::{
     file_type::{HEIC, LFS},
-    limits::{MAX_AREA, MAX_FILE},
+    limits::{MAX_AREA, MAX_FILE, MAX_JPEG_AREA},
 };
 
 /// The reason why an image cannot be used.
@@ -16,7 +16,7 @@ pub enum ImageFlaw {
     Colours(&'static str),
     /// It is empty or too large.
     #[error(
-        "is {columns} x {height} pixels, where width x height may be 1 to {MAX_AREA}; scale it down"
+        "is {columns} x {height} pixels, where width x height may be 1 to {MAX_AREA}, or in an ordinary JPEG {MAX_JPEG_AREA}; scale it down"
     )]
     Large {
         /// Its width.

@@ -1,11 +1,10 @@
-//! Decodes image files into planes of bytes, upright and on a white background.
+//! Decodes image files into planes of bytes, upright and opaque.
 //!
 //! Rule: pixels determine a set's id, so decoders use integers and no processor-specific instructions. A
 //! damaged image is refused, never filled in.
 
 mod bicubic;
 mod container;
-mod depth;
 mod encode;
 mod exif;
 mod flaw;
@@ -14,6 +13,7 @@ mod other_formats;
 mod raster;
 mod resize;
 mod tiff_page;
+pub(crate) mod tones;
 
 use std::io::Cursor;
 
@@ -21,15 +21,19 @@ use ffp2p_jpeg_dc::{BLOCK_SIDE, BlockMeans};
 use zune_core::{colorspace::ColorSpace, options::DecoderOptions};
 use zune_jpeg::JpegDecoder;
 
-use crate::{file_type, limits::MAX_PIXELS, shape::Dims};
+use crate::{
+    file_type,
+    limits::{MAX_JPEG_AREA, MAX_PIXELS},
+    shape::Dims,
+};
 use container::{JPEG, MAX_SCANS, PNG, Stripped};
-use depth::Depth;
+use tones::{Converter, Seen, Tones};
 
 pub use encode::png_file;
 pub use flaw::ImageFlaw;
 pub(crate) use model_input::enlarged;
-pub use model_input::{photo, picture, reframed, shorter_side};
-use raster::{Raster, Target, damaged, on_white};
+pub use model_input::{photo, picture, preview, reframed, shorter_side};
+use raster::{Raster, Target, damaged};
 
 /// Memory that the PNG decoder may allocate besides the pixels, bytes.
 const PNG_MEMORY: usize = 4 << 20;
@@ -49,32 +53,31 @@ pub(crate) struct Picture {
     pub(crate) longer_side: usize,
     /// Whether an Exif orientation was applied.
     pub(crate) rotated: bool,
-    /// The bits that its samples need, if they are stored in 16.
-    pub(crate) bits: Option<u8>,
+    pub(crate) seen: Seen,
 }
 
-/// Decodes an image, as a square of `side` pixels if given. `bits` is the depth in use in 16-bit images.
+/// Decodes an image, as a square of `side` pixels if given.
 pub(crate) fn decode(
     bytes: &[u8],
     side: Option<usize>,
-    bits: Option<u8>,
+    tones: Tones,
 ) -> Result<Picture, ImageFlaw> {
-    decode_for(bytes, side.map_or(Target::AsIs, Target::Resized), bits)
+    decode_for(bytes, side.map_or(Target::AsIs, Target::Resized), tones)
 }
 
-fn decode_for(bytes: &[u8], target: Target, bits: Option<u8>) -> Result<Picture, ImageFlaw> {
-    let mut depth = Depth::new(bits);
+fn decode_for(bytes: &[u8], target: Target, tones: Tones) -> Result<Picture, ImageFlaw> {
+    let mut converter = Converter::new(tones);
     let (image, exif) = if bytes.starts_with(PNG) {
         let Stripped { image, exif } = container::png(bytes)?;
-        (decode_png(&image, target, &mut depth)?, exif)
+        (decode_png(&image, target, &mut converter)?, exif)
     } else if bytes.starts_with(JPEG) {
         let Stripped { image, exif } = container::jpeg(bytes)?;
         (decode_jpeg(&image, target)?, exif)
     } else if tiff_page::is_tiff(bytes) {
         // An Exif block has the form of a TIFF file.
-        (tiff_page::decode(bytes, target, &mut depth)?, bytes.to_vec())
+        (tiff_page::decode(bytes, target, &mut converter)?, bytes.to_vec())
     } else if let Some(format) = other_formats::format(bytes) {
-        other_formats::decode(bytes, format, target)?
+        other_formats::decode(bytes, format, target, &mut converter)?
     } else {
         return Err(ImageFlaw::Format(
             file_type::of(bytes).map_or("of another kind", |form| form.is),
@@ -97,7 +100,7 @@ fn decode_for(bytes: &[u8], target: Target, bits: Option<u8>) -> Result<Picture,
     let mut pixels = Vec::with_capacity(dims.values());
     dims.planes(&interleaved, &mut pixels);
     let dims = orientation.map_or(dims, |it| exif::apply(it, dims, &mut pixels));
-    Ok(Picture { dims, pixels, shorter_side, longer_side, rotated, bits: depth.needed() })
+    Ok(Picture { dims, pixels, shorter_side, longer_side, rotated, seen: converter.seen })
 }
 
 /// Whether a file asks to be rotated or mirrored. No pixel is decoded.
@@ -113,7 +116,11 @@ pub fn is_turned(bytes: &[u8]) -> bool {
     exif::orientation(container::exif(exif.as_deref().unwrap_or(bytes))).is_some()
 }
 
-fn decode_png(bytes: &[u8], target: Target, depth: &mut Depth) -> Result<Raster, ImageFlaw> {
+fn decode_png(
+    bytes: &[u8],
+    target: Target,
+    converter: &mut Converter,
+) -> Result<Raster, ImageFlaw> {
     let limits = png::Limits { bytes: PNG_MEMORY };
     let mut decoder = png::Decoder::new_with_limits(Cursor::new(bytes), limits);
     // By default the decoder skips the Adler-32 checksum.
@@ -138,10 +145,10 @@ fn decode_png(bytes: &[u8], target: Target, depth: &mut Depth) -> Result<Raster,
     reader.next_frame(&mut pixels).map_err(damaged)?;
     reader.finish().map_err(damaged)?;
     if is_wide {
-        let values = pixels.as_chunks().0.iter().copied().map(u16::from_be_bytes);
-        pixels = depth.narrow(values, channels, channels + alpha);
+        let values = pixels.as_chunks().0.iter().map(|bytes| f64::from(u16::from_be_bytes(*bytes)));
+        pixels = converter.narrow(values, 1.0, channels, channels + alpha);
     }
-    let pixels = if alpha == 0 { pixels } else { on_white(&pixels, channels) };
+    let pixels = if alpha == 0 { pixels } else { converter.on_ground(&pixels, channels) };
     Ok(Raster { dims, scale: 1, pixels })
 }
 
@@ -162,19 +169,22 @@ fn decode_jpeg(bytes: &[u8], target: Target) -> Result<Raster, ImageFlaw> {
         }
         _ => return Err(ImageFlaw::Colours("in an unknown colour space")),
     };
-    let dims = target.check(height, columns, channels)?;
+    let dims = target.check(height, columns, channels);
     let enough = match target {
         Target::AsIs => usize::MAX,
         Target::Resized(side) => side * MIN_REDUCTION,
         Target::Photo(frame) => frame.resized() * MIN_PHOTO_REDUCTION,
     };
-    if height.min(columns) >= enough
+    // Only its block means keep a larger photo within the bound on memory.
+    let is_too_large = dims.is_err() && target != Target::AsIs && height * columns > 0;
+    if (height.min(columns) >= enough || is_too_large)
         && matches!(stored, Some(ColorSpace::Luma | ColorSpace::YCbCr))
-        && let Some(BlockMeans { shape, pixels }) = ffp2p_jpeg_dc::decode(bytes, target.most())
+        && let Some(BlockMeans { shape, pixels }) = ffp2p_jpeg_dc::decode(bytes, MAX_JPEG_AREA)
     {
         let [channels, height, columns] = shape;
         return Ok(Raster { dims: Dims { height, columns, channels }, scale: BLOCK_SIDE, pixels });
     }
+    let dims = dims?;
     decoder.set_options(options.jpeg_set_out_colorspace(space));
     let mut pixels = vec![0; dims.values()];
     decoder.decode_into(&mut pixels).map_err(damaged)?;

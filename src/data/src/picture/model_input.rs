@@ -3,6 +3,7 @@
 use super::{
     ImageFlaw, bicubic, decode, decode_for,
     raster::{Raster, Target},
+    tones::Tones,
 };
 use crate::{frame::Frame, limits::MAX_FILE, shape::Dims};
 
@@ -16,12 +17,12 @@ const BRIGHTNESS: [u32; 3] = [299, 587, 114];
 pub fn picture(
     bytes: &[u8],
     [channels, height, columns]: [usize; 3],
-    bits: Option<u8>,
+    tones: Tones,
 ) -> Result<Vec<u8>, ImageFlaw> {
     if bytes.len() as u64 > MAX_FILE {
         return Err(ImageFlaw::Heavy);
     }
-    let found = decode(bytes, (height == columns).then_some(height), bits)?;
+    let found = decode(bytes, (height == columns).then_some(height), tones)?;
     let Dims { height: rows, columns: width, channels: planes } = found.dims;
     if (rows, width) != (height, columns) {
         return Err(ImageFlaw::Size { found: found.dims.to_string(), wanted: (columns, height) });
@@ -32,21 +33,37 @@ pub fn picture(
     })
 }
 
+/// Three square planes, in the tones that show this one image.
+///
+/// # Errors
+/// If it is not an image.
+pub fn preview(bytes: &[u8], side: usize) -> Result<Vec<u8>, ImageFlaw> {
+    if bytes.len() as u64 > MAX_FILE {
+        return Err(ImageFlaw::Heavy);
+    }
+    let mut found = decode(bytes, Some(side), Tones::default())?;
+    let tones = found.seen.tones();
+    if tones != Tones::default() {
+        found = decode(bytes, Some(side), tones)?;
+    }
+    Ok(found.pixels.repeat(3 / found.dims.channels))
+}
+
 /// Decodes a file to the input of a pretrained network: three square planes.
 ///
 /// # Errors
 /// If it is not an image.
-pub fn photo(bytes: &[u8], bits: Option<u8>, frame: Frame) -> Result<Vec<u8>, ImageFlaw> {
+pub fn photo(bytes: &[u8], tones: Tones, frame: Frame) -> Result<Vec<u8>, ImageFlaw> {
     if bytes.len() as u64 > MAX_FILE {
         return Err(ImageFlaw::Heavy);
     }
-    let found = decode_for(bytes, Target::Photo(frame), bits)?;
+    let found = decode_for(bytes, Target::Photo(frame), tones)?;
     Ok(found.pixels.repeat(3 / found.dims.channels))
 }
 
 /// The shorter side of an image file, in pixels.
 pub fn shorter_side(bytes: &[u8]) -> Option<usize> {
-    decode(bytes, Some(1), None).ok().map(|found| found.shorter_side)
+    decode(bytes, Some(1), Tones::default()).ok().map(|found| found.shorter_side)
 }
 
 /// Three planes of [`Frame::TIMM`] in another frame.
@@ -85,12 +102,12 @@ mod tests {
     #[test]
     fn images_of_any_size_are_fitted_to_the_model() {
         let red = png(30, 20, &[255, 0, 0]);
-        assert_eq!(picture(&red, [1, 4, 4], None).unwrap(), [76; 16]);
-        let planes = picture(&red, [3, 4, 4], None).unwrap();
+        assert_eq!(picture(&red, [1, 4, 4], Tones::default()).unwrap(), [76; 16]);
+        let planes = picture(&red, [3, 4, 4], Tones::default()).unwrap();
         assert_eq!(planes, [[255; 16], [0; 16], [0; 16]].concat());
-        assert_eq!(picture(&red, [3, 20, 30], None).unwrap().len(), 3 * 600);
-        let said = picture(&red, [3, 30, 20], None).unwrap_err().to_string();
+        assert_eq!(picture(&red, [3, 20, 30], Tones::default()).unwrap().len(), 3 * 600);
+        let said = picture(&red, [3, 30, 20], Tones::default()).unwrap_err().to_string();
         assert!(said.contains("30 x 20") && said.contains("20 x 30"), "{said}");
-        assert!(picture(b"text", [3, 4, 4], None).is_err());
+        assert!(picture(b"text", [3, 4, 4], Tones::default()).is_err());
     }
 }

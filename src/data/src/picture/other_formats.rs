@@ -6,7 +6,8 @@ use image::{DynamicImage, ImageDecoder, ImageFormat, ImageReader, Limits};
 
 use super::{
     flaw::ImageFlaw,
-    raster::{Raster, Target, damaged, on_white},
+    raster::{Raster, Target, damaged},
+    tones::Converter,
 };
 use crate::frame::Frame;
 
@@ -39,11 +40,12 @@ pub(super) fn exif(bytes: &[u8], format: ImageFormat) -> Option<Vec<u8>> {
     decoder(bytes, format, Target::Photo(Frame::TIMM)).ok()?.exif_metadata().ok()?
 }
 
-/// The image on a white background, and its Exif block.
+/// The opaque image, and its Exif block.
 pub(super) fn decode(
     bytes: &[u8],
     format: ImageFormat,
     target: Target,
+    converter: &mut Converter,
 ) -> Result<(Raster, Vec<u8>), ImageFlaw> {
     let mut decoder = decoder(bytes, format, target)?;
     let (columns, height) = decoder.dimensions();
@@ -54,7 +56,7 @@ pub(super) fn decode(
     let (channels, pixels) = match (image.color().has_color(), image.color().has_alpha()) {
         (false, false) => (1, image.into_luma8().into_raw()),
         (true, false) => (3, image.into_rgb8().into_raw()),
-        (_, true) => (3, on_white(&image.into_rgba8().into_raw(), 3)),
+        (_, true) => (3, converter.on_ground(&image.into_rgba8().into_raw(), 3)),
     };
     let dims = target.check(height, columns, channels)?;
     Ok((Raster { dims, scale: 1, pixels }, exif))

@@ -56,15 +56,3 @@ impl Target {
 pub(super) fn damaged(error: impl std::fmt::Display) -> ImageFlaw {
     ImageFlaw::Damaged(error.to_string())
 }
-
-/// The pixels as they look on white paper, without their alpha channel.
-pub(super) fn on_white(pixels: &[u8], channels: usize) -> Vec<u8> {
-    let white = u16::from(u8::MAX);
-    let mut all = Vec::with_capacity(pixels.len() / (channels + 1) * channels);
-    for pixel in pixels.chunks_exact(channels + 1) {
-        let alpha = u16::from(pixel[channels]);
-        let mixed = |&ink: &u8| (u16::from(ink) * alpha + white * (white - alpha) + 127) / white;
-        all.extend(pixel[..channels].iter().map(|ink| mixed(ink) as u8));
-    }
-    all
-}

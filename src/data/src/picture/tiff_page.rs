@@ -9,9 +9,9 @@ use tiff::{
 };
 
 use super::{
-    depth::Depth,
     flaw::ImageFlaw,
-    raster::{Raster, Target, damaged, on_white},
+    raster::{Raster, Target, damaged},
+    tones::Converter,
 };
 
 const UNSUPPORTED: ImageFlaw =
@@ -22,13 +22,17 @@ pub(super) fn is_tiff(bytes: &[u8]) -> bool {
 }
 
 /// The decoder's default limits bound its memory.
-pub(super) fn decode(bytes: &[u8], target: Target, depth: &mut Depth) -> Result<Raster, ImageFlaw> {
+pub(super) fn decode(
+    bytes: &[u8],
+    target: Target,
+    converter: &mut Converter,
+) -> Result<Raster, ImageFlaw> {
     // A panic of the library on one damaged file must not end the reading of a set.
-    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| page(bytes, target, depth)))
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| page(bytes, target, converter)))
         .unwrap_or_else(|_| Err(damaged("the decoder failed")))
 }
 
-fn page(bytes: &[u8], target: Target, depth: &mut Depth) -> Result<Raster, ImageFlaw> {
+fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raster, ImageFlaw> {
     let flaw = |error| {
         if matches!(error, TiffError::UnsupportedError(_)) { UNSUPPORTED } else { damaged(error) }
     };
@@ -54,7 +58,7 @@ fn page(bytes: &[u8], target: Target, depth: &mut Depth) -> Result<Raster, Image
         (DecodingResult::U8(bytes), bits @ (1 | 2 | 4)) => {
             unpacked(&bytes, bits, dims.columns * samples)
         }
-        (values, 16 | 32 | 64) => depth.narrow(wide(values)?.into_iter(), dims.channels, samples),
+        (values, 16 | 32 | 64) => narrow(values, converter, dims.channels, samples)?,
         _ => return Err(UNSUPPORTED),
     };
     let area = dims.height * dims.columns;
@@ -83,7 +87,7 @@ fn page(bytes: &[u8], target: Target, depth: &mut Depth) -> Result<Raster, Image
             .flat_map(|it| [0, 1, 2].map(|at| light(it[at], it[3])))
             .collect();
     } else if samples > dims.channels {
-        pixels = on_white(&pixels, dims.channels);
+        pixels = converter.on_ground(&pixels, dims.channels);
     }
     Ok(Raster { dims, scale: 1, pixels })
 }
@@ -108,29 +112,30 @@ fn unpacked(bytes: &[u8], bits: u8, count: usize) -> Vec<u8> {
     rows.flat_map(|row| (0..count).map(move |at| sample(row, at * bits))).collect()
 }
 
-/// Samples as 16 bits. Fractions run from 0 to 1, unless the image has clearly larger ones.
-fn wide(values: DecodingResult) -> Result<Vec<u16>, ImageFlaw> {
-    fn whole<T: Into<i64>>(values: Vec<T>) -> Result<Vec<u16>, ImageFlaw> {
-        values
-            .into_iter()
-            .map(|it| u16::try_from(it.into().max(0)).map_err(|_| UNSUPPORTED))
-            .collect()
+/// Deep samples as bytes. Fractions run from 0 to 1, unless the image has clearly larger ones.
+fn narrow(
+    values: DecodingResult,
+    converter: &mut Converter,
+    colours: usize,
+    samples: usize,
+) -> Result<Vec<u8>, ImageFlaw> {
+    fn floats<T: Into<f64> + Copy>(values: &[T]) -> impl ExactSizeIterator<Item = f64> + Clone {
+        values.iter().map(|value| (*value).into())
     }
-    fn fractions<T: Into<f64> + Copy>(values: &[T]) -> Vec<u16> {
-        let scale = if values.iter().any(|it| (*it).into() > 2.0) { 1.0 } else { 65_535.0 };
-        values.iter().map(|it| ((*it).into() * scale) as u16).collect()
+    fn to_wide<T: Into<f64> + Copy>(fractions: &[T]) -> f64 {
+        if floats(fractions).any(|value| value > 2.0) { 1.0 } else { 65_535.0 }
     }
-    match values {
-        DecodingResult::U16(values) => Ok(values),
-        DecodingResult::I16(values) => whole(values),
-        DecodingResult::U32(values) => whole(values),
-        DecodingResult::I32(values) => whole(values),
-        DecodingResult::F16(values) => Ok(fractions(&values)),
-        DecodingResult::F32(values) => Ok(fractions(&values)),
-        DecodingResult::F64(values) => Ok(fractions(&values)),
+    Ok(match &values {
+        DecodingResult::U16(all) => converter.narrow(floats(all), 1.0, colours, samples),
+        DecodingResult::I16(all) => converter.narrow(floats(all), 1.0, colours, samples),
+        DecodingResult::U32(all) => converter.narrow(floats(all), 1.0, colours, samples),
+        DecodingResult::I32(all) => converter.narrow(floats(all), 1.0, colours, samples),
+        DecodingResult::F16(all) => converter.narrow(floats(all), to_wide(all), colours, samples),
+        DecodingResult::F32(all) => converter.narrow(floats(all), to_wide(all), colours, samples),
+        DecodingResult::F64(all) => converter.narrow(floats(all), to_wide(all), colours, samples),
         DecodingResult::U8(_)
         | DecodingResult::I8(_)
         | DecodingResult::U64(_)
-        | DecodingResult::I64(_) => Err(UNSUPPORTED),
-    }
+        | DecodingResult::I64(_) => return Err(UNSUPPORTED),
+    })
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use super::choices::{DateOrder, GroupBy, LabelSource};
-use crate::conventions::Details;
+use crate::{conventions::Details, picture::tones::Tones};
 
 /// The start of the hash of a sample's file, or of its row's cells.
 pub type Fingerprint = [u8; 8];
@@ -15,8 +15,8 @@ pub struct Hints {
     pub label: Option<String>,
     /// The names of the classes.
     pub classes: Vec<String>,
-    /// The bits that 16-bit images use.
-    pub bits: Option<u8>,
+    /// How image files become bytes.
+    pub tones: Option<Tones>,
     /// The version whose choice of samples to follow.
     pub rules: Rules,
     /// The columns of a table that are no inputs.

@@ -14,17 +14,17 @@ const TILE = 2048;
 const BLOCK = 8;
 
 /**
- * The pixels of an image or of a camera's frame, on white.
+ * The pixels of an image or of a camera's frame, on a grey ground.
  * @param {CanvasImageSource} picture
  * @param {number} width
  * @param {number} height
  */
-export function rasterOf(picture, width, height) {
+export function rasterOf(picture, width, height, ground = 255) {
   const raster = newRaster(width, height);
   const canvas = Object.assign(document.createElement('canvas'), { width: Math.min(width, TILE), height: Math.min(height, TILE) });
   const context = canvas.getContext('2d', { willReadFrequently: true });
   if (!context) throw new Refusal('This browser has no memory left for the picture. Reload the page.');
-  context.fillStyle = 'white';
+  context.fillStyle = `rgb(${ground} ${ground} ${ground})`;
   for (let top = 0; top < height; top += TILE) {
     for (let left = 0; left < width; left += TILE) {
       const [columns, rows] = [Math.min(TILE, width - left), Math.min(TILE, height - top)];
@@ -44,12 +44,12 @@ export function rasterOf(picture, width, height) {
 }
 
 /** @param {Uint8Array<ArrayBuffer>[]} parts A file without an orientation. */
-async function decodedByBrowser(parts) {
+async function decodedByBrowser(parts, ground = 255) {
   const picture = await createImageBitmap(new Blob(parts), { colorSpaceConversion: 'none' }).catch(() => {
     throw new Refusal('This browser cannot read this file, which may be damaged. Save it as PNG, or ask ffp2p predict.');
   });
   try {
-    return rasterOf(picture, picture.width, picture.height);
+    return rasterOf(picture, picture.width, picture.height, ground);
   } finally {
     picture.close();
   }
@@ -139,8 +139,9 @@ async function decodeJpeg(file, largeSide) {
 /**
  * Hides the Exif chunk, which only some browsers obey.
  * @param {Uint8Array<ArrayBuffer>} file
+ * @param {number} ground
  */
-async function decodeWebp(file) {
+async function decodeWebp(file, ground) {
   const HAS_EXIF = 8;
   let exif = null;
   for (let at = 12; spells(file, 'VP8X', 12) && at + 8 <= file.length; ) {
@@ -152,22 +153,22 @@ async function decodeWebp(file) {
     }
     at += 8 + length + (length % 2);
   }
-  return upright(await decodedByBrowser([file]), exif ?? new Uint8Array());
+  return upright(await decodedByBrowser([file], ground), exif ?? new Uint8Array());
 }
 
 /**
  * @param {Blob} blob
- * @param {{ bits: number, largeSide: number }} model The bits that its 16-bit images use, and the shorter side from
+ * @param {{ tones: import('./raster.js').Tones, largeSide: number }} model Its tones, and the shorter side from
  *   which it sees the block means of a JPEG.
  * @returns {Promise<Raster>}
  */
-export async function decodePicture(blob, { bits, largeSide }) {
+export async function decodePicture(blob, { tones, largeSide }) {
   if (blob.size > MAX_FILE) throw new Refusal('This file has more than 64 MiB. Scale it down.');
   const file = new Uint8Array(await blob.arrayBuffer());
-  if (spells(file, '\x89PNG\r\n\x1a\n')) return decodePng(file, bits);
+  if (spells(file, '\x89PNG\r\n\x1a\n')) return decodePng(file, tones);
   if (spells(file, '\xff\xd8')) return decodeJpeg(file, largeSide);
-  if (spells(file, 'RIFF') && spells(file, 'WEBP', 8)) return decodeWebp(file);
-  if (spells(file, 'GIF8') || spells(file, 'BM')) return decodedByBrowser([file]);
+  if (spells(file, 'RIFF') && spells(file, 'WEBP', 8)) return decodeWebp(file, tones.ground);
+  if (spells(file, 'GIF8') || spells(file, 'BM')) return decodedByBrowser([file], tones.ground);
   if (/^(II[*+]\0|MM\0[*+]|P[1-6])/.test(String.fromCharCode(...file.subarray(0, 4)))) {
     throw new Refusal('This page cannot read TIFF or PNM files. Save the picture as PNG, or ask ffp2p predict.');
   }

@@ -2,6 +2,8 @@
 
 import { damaged, newRaster, spells, upright, viewOf } from './raster.js';
 
+/** @typedef {import('./raster.js').Tones} Tones */
+
 const [GREY, RGB, INDEXED, GREY_ALPHA, RGBA] = [0, 2, 3, 4, 6];
 
 /** The samples of a pixel, and the possible depths, by colour type. */
@@ -86,18 +88,24 @@ function unfilter(filter, row, above, step) {
 }
 
 /**
- * Returns a function that writes a pixel of a row as red, green and blue on white.
+ * Returns a function that writes a pixel of a row as red, green and blue on the ground.
  * @param {Record<string, Uint8Array[]>} chunks
  * @param {{ type: number, depth: number, samples: number }} format
- * @param {number} bits
+ * @param {Tones} tones
  * @returns {(row: Uint8Array, pixel: number, data: Uint8Array, to: number) => void}
  */
-function painter({ PLTE: [palette], tRNS: [clear = new Uint8Array()] }, { type, depth, samples }, bits) {
+function painter({ PLTE: [palette], tRNS: [clear = new Uint8Array()] }, { type, depth, samples }, { bits, window, ground }) {
   if (type === INDEXED && (!palette || palette.length % 3 !== 0)) throw damaged();
   const most = 2 ** depth - 1;
   /** @type {(row: Uint8Array, at: number) => number} */
   const sample = (row, at) =>
     depth === 16 ? (row[2 * at] << 8) | row[2 * at + 1] : (row[(at * depth) >> 3] >> (8 - depth - ((at * depth) & 7))) & most;
+  /** @param {number} value */
+  const narrow = (value) => {
+    if (!window) return Math.min(255, value >> (bits - 8));
+    const [low, high] = [window.low, window.high].map(Math.fround);
+    return Math.min(255, Math.max(0, Math.floor(((value - low) * 255) / (high - low) + 0.5)));
+  };
   const isKeyed = [GREY, RGB].includes(type) && clear.length >= 2 * samples;
   const key = isKeyed ? Array.from({ length: samples }, (_, at) => viewOf(clear).getUint16(2 * at) & most) : null;
   return (row, pixel, data, to) => {
@@ -109,8 +117,8 @@ function painter({ PLTE: [palette], tRNS: [clear = new Uint8Array()] }, { type, 
     for (let channel = 0; channel < 3; channel++) {
       let ink = sample(row, samples < 3 ? first : first + channel);
       if (type === INDEXED) ink = palette[3 * ink + channel] ?? 0;
-      else ink = depth === 16 ? Math.min(255, ink >> (bits - 8)) : (ink * 255) / most;
-      data[to + channel] = (ink * alpha + 255 * (255 - alpha) + 127) / 255;
+      else ink = depth === 16 ? narrow(ink) : (ink * 255) / most;
+      data[to + channel] = (ink * alpha + ground * (255 - alpha) + 127) / 255;
     }
   };
 }
@@ -118,16 +126,16 @@ function painter({ PLTE: [palette], tRNS: [clear = new Uint8Array()] }, { type, 
 /**
  * The default image, without gamma or a colour profile.
  * @param {Uint8Array<ArrayBuffer>} file
- * @param {number} bits The bits that the model's 16-bit images use.
+ * @param {Tones} tones
  */
-export async function decodePng(file, bits) {
+export async function decodePng(file, tones) {
   const chunks = chunksOf(file);
   const [header] = chunks.IHDR;
   if (header?.length !== 13) throw damaged();
   const [width, height, depth, type] = [viewOf(header).getUint32(0), viewOf(header).getUint32(4), header[8], header[9]];
   const { samples = 0, depths } = COLOUR_TYPES.get(type) ?? {};
   if (!depths?.includes(depth)) throw damaged();
-  const [raster, paint] = [newRaster(width, height), painter(chunks, { type, depth, samples }, bits)];
+  const [raster, paint] = [newRaster(width, height), painter(chunks, { type, depth, samples }, tones)];
   const passes = (header[12] ? ADAM7 : [[0, 0, 1, 1]]).map(([left, top, across, down]) => {
     const columns = Math.ceil((width - left) / across);
     const rows = columns > 0 ? Math.ceil((height - top) / down) : 0;

@@ -1,7 +1,7 @@
 // Decoded pictures, their limits, and their Exif orientation.
 
 /**
- * A picture on a white background. The bytes of its stored pixel (x, y) begin at `origin + x * across + y * down`.
+ * An opaque picture. The bytes of its stored pixel (x, y) begin at `origin + x * across + y * down`.
  * @typedef {object} Raster
  * @property {number} width
  * @property {number} height
@@ -11,6 +11,14 @@
  * @property {number} origin
  * @property {number} across
  * @property {number} down
+ */
+
+/**
+ * How the model's training turned files into bytes.
+ * @typedef {object} Tones
+ * @property {number} bits The bits that 16-bit images use.
+ * @property {{ low: number, high: number } | null} window The values of such images that become black and white.
+ * @property {number} ground The grey behind transparent pixels.
  */
 
 const MAX_AREA = 2 ** 26;

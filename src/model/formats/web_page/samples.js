@@ -13,10 +13,11 @@ const frameOf = (metadata) => JSON.parse(metadata['ffp2p.photo'] ?? (metadata['f
 /** The picture in a file, unless the model cannot be asked about it. */
 async function pictureIn(file, metadata) {
   const [, rows, columns] = measuresOf(metadata);
-  const bits = JSON.parse(metadata['ffp2p.spec']).form.conventions?.bits ?? 16;
+  const { bits = 16, window = null, ground = 255 } = JSON.parse(metadata['ffp2p.spec']).form.conventions ?? {};
+  const tones = { bits, window, ground };
   const frame = frameOf(metadata);
-  if (frame) return decodePicture(file, { bits, largeSide: frame.resized * MIN_PHOTO_REDUCTION });
-  const raster = await decodePicture(file, { bits, largeSide: rows === columns ? rows * MIN_REDUCTION : Infinity });
+  if (frame) return decodePicture(file, { tones, largeSide: frame.resized * MIN_PHOTO_REDUCTION });
+  const raster = await decodePicture(file, { tones, largeSide: rows === columns ? rows * MIN_REDUCTION : Infinity });
   if (rows === columns || (raster.width === columns && raster.height === rows)) return raster;
   throw new Refusal(`This picture is ${raster.width} x ${raster.height} pixels, and the model sees ${columns} x ${rows}. Scale it to that.`);
 }

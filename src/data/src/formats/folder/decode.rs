@@ -7,7 +7,11 @@ use std::{
 };
 
 use super::{file_tree::FileTree, pixel_buffer::PixelBuffer};
-use crate::{error::DataError, picture, source::reading::Watch};
+use crate::{
+    error::DataError,
+    picture::{self, tones::Tones},
+    source::reading::Watch,
+};
 
 /// Each thread may hold a photo of 64 megapixels.
 const MAX_THREADS: usize = 8;
@@ -25,7 +29,7 @@ pub(super) fn decode_all<T: FileTree>(
     locations: &[&T::Location],
     split: usize,
     side: Option<usize>,
-    bits: Option<u8>,
+    tones: Tones,
     watch: &mut Watch<'_>,
 ) -> Result<PixelBuffer, DataError> {
     let buffer = Mutex::new(PixelBuffer::new(locations.len(), split, tree.max_bytes()));
@@ -37,7 +41,7 @@ pub(super) fn decode_all<T: FileTree>(
             // A separate statement, to release the lock before decoding.
             let next = locked(&receiver).recv();
             let Ok((row, bytes)) = next else { return };
-            let image = picture::decode(&bytes, side, bits);
+            let image = picture::decode(&bytes, side, tones);
             let image = image.map(|image| (image, *blake3::hash(&bytes).as_bytes()));
             locked(&buffer).put(row, image, side.is_some());
         }

@@ -169,7 +169,7 @@ fn read_all<T: FileTree>(
 }
 
 /// Raise this when decoding changes, to invalidate cached sets.
-const PIXEL_VERSION: u32 = 3;
+const PIXEL_VERSION: u32 = 4;
 
 /// A cache key from the paths, sizes and modification times of the files, and from their labels.
 pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<String> {

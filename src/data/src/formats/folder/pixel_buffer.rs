@@ -1,13 +1,14 @@
 //! Collects decoded images in any order, each directly in its row, so that no pixel is stored twice.
 
-use std::io;
+use std::{collections::BTreeSet, io};
 
 use crate::{
     backbone_id::BackboneId,
     limits::{self, in_units, memory},
-    picture::{ImageFlaw, Picture},
+    picture::{ImageFlaw, Picture, tones::Seen},
     shape::Dims,
-    source::reading::{NARROW_REMARK, OBLONG_REMARK},
+    source::reading::{NARROW_REMARK, OBLONG_REMARK, TURNED_REMARK},
+    summary::counted,
 };
 
 #[derive(Debug, Default)]
@@ -27,8 +28,9 @@ pub(super) struct PixelBuffer {
     oblong: usize,
     narrow: usize,
     pub(super) rotated: usize,
-    /// The most bits that a 16-bit image needs.
-    pub(super) bits: Option<u8>,
+    pub(super) seen: Seen,
+    /// The rows of the images that have a single colour.
+    pub(super) blank: BTreeSet<usize>,
     /// The number of unusable images, and the first of them.
     pub(super) unusable: usize,
     pub(super) first: Option<(usize, ImageFlaw)>,
@@ -50,6 +52,18 @@ pub(super) fn check_split(count: usize, dims: Dims) -> io::Result<()> {
     limits::check_split(count, dims.values(), &format!("images of {dims}"), way)
 }
 
+/// Images with fewer pixels may well have one colour.
+const MIN_BLANK_AREA: usize = 64;
+
+/// The shades of a blank image differ by no more.
+const BLANK_SHADES: u8 = 2;
+
+fn is_blank(dims: Dims, planes: &[u8]) -> bool {
+    let area = dims.height * dims.columns;
+    let is_even = |plane: &[u8]| plane.iter().all(|shade| shade.abs_diff(plane[0]) <= BLANK_SHADES);
+    area >= MIN_BLANK_AREA && planes.chunks_exact(area).all(is_even)
+}
+
 impl PixelBuffer {
     pub(super) fn new(count: usize, split: usize, max_bytes: u64) -> Self {
         Self { count, split, max_bytes, hashes: vec![None; count], ..Self::default() }
@@ -62,7 +76,7 @@ impl PixelBuffer {
         image: Result<(Picture, [u8; 32]), ImageFlaw>,
         is_resized: bool,
     ) {
-        let (Picture { dims, pixels, shorter_side, longer_side, rotated, bits }, hash) = match image
+        let (Picture { dims, pixels, shorter_side, longer_side, rotated, seen }, hash) = match image
         {
             Ok(image) => image,
             Err(ImageFlaw::Large { .. }) if !is_resized => {
@@ -92,7 +106,8 @@ impl PixelBuffer {
             self.oblong += usize::from(5 * longer_side >= 7 * shorter_side);
             self.narrow += usize::from(longer_side >= 2 * shorter_side);
         }
-        self.bits = self.bits.max(bits);
+        self.seen.add(seen);
+        self.blank.extend(is_blank(dims, &pixels).then_some(row));
         self.rotated += usize::from(rotated);
     }
 
@@ -126,8 +141,19 @@ impl PixelBuffer {
         true
     }
 
+    /// Remarks on the images that were decoded. `path` names the one in a row.
+    pub(super) fn remarks(&self, path: impl Fn(usize) -> String) -> impl Iterator<Item = String> {
+        let rotated = (self.rotated > 0)
+            .then(|| format!("{} {TURNED_REMARK}", counted(self.rotated, "image")));
+        let blank = self.blank.first().map(|first| {
+            let images = counted(self.blank.len(), "blank image");
+            format!("{images} of a single colour, such as {} (remove or convert those that should show something)", path(*first))
+        });
+        [self.shape_remark(), rotated, blank].into_iter().flatten()
+    }
+
     /// Says so if most files are far from square.
-    pub(super) fn shape_remark(&self) -> Option<String> {
+    fn shape_remark(&self) -> Option<String> {
         let remarks = [(self.narrow, NARROW_REMARK), (self.oblong, OBLONG_REMARK)];
         remarks
             .into_iter()

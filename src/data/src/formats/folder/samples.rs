@@ -18,11 +18,12 @@ use crate::{
     error::{DataError, also_unusable, unreadable},
     images::Images,
     limits::{larger_split, memory},
+    picture::tones::Tones,
     set::{Data, Split, groups},
     shape::Dims,
     source::{
         hints::Hints,
-        reading::{RESIZED_REMARK, Reading, SIDE, TURNED_REMARK, Watch},
+        reading::{RESIZED_REMARK, Reading, SIDE, Watch},
     },
     split::{
         self, HELD_OUT_REMARK,
@@ -51,7 +52,7 @@ pub(super) fn load<T: FileTree>(
     let share = if has_test_split { 0.0 } else { reading.share() };
     let split = larger_split(train_count, share).max(test.len());
     let images: Vec<Image<T::Location>> = train.into_iter().chain(test).collect();
-    let (mut buffer, bits) =
+    let (mut buffer, tones) =
         decode_uniform(tree, &images, split, reading, hints, &mut remarks, watch)?;
     let (hashes, side) = (take(&mut buffer.hashes), buffer.usual_side());
     let place = |row: usize| {
@@ -90,9 +91,7 @@ pub(super) fn load<T: FileTree>(
         remarks.push(format!("{count} left out: {name} {flaw}{}", also_unusable(more)));
     }
     remarks.extend(twin_remark(classes));
-    remarks.extend(buffer.shape_remark());
-    let rotated = Some(buffer.rotated).filter(|count| *count > 0);
-    remarks.extend(rotated.map(|count| format!("{} {TURNED_REMARK}", counted(count, "image"))));
+    remarks.extend(buffer.remarks(path));
     if !has_test_split && !splits[0].is_empty() {
         remarks.push(format!("the test images {HELD_OUT_REMARK}"));
     }
@@ -101,7 +100,7 @@ pub(super) fn load<T: FileTree>(
     let groups = groups::of_samples(&splits, &groups);
     let (dims, splits) = into_splits(tree, buffer, splits)?;
     remarks.extend(split::image_leak_warning(&splits, dims));
-    let mut conventions = Conventions { bits, ..Conventions::default() };
+    let mut conventions = Conventions::of_tones(tones);
     conventions.edit(|details| details.record_choices(hints));
     let data = Data::of_images("folder", dims, classes, classes.len(), splits);
     let data = data.with_remarks(remarks).with_files(files, side).with_groups(groups);
@@ -139,7 +138,7 @@ fn path_of<S>(set: &Inventory<S>, split: usize, image: &Image<S>) -> String {
     format!("{}{}{}", set.prefixes[split], folder.unwrap_or_default(), shown_bytes(&image.name))
 }
 
-/// The images at one size and depth, and the bits that 16-bit images use if fewer than all. `split` is the
+/// The images at one size, and their tones. `split` is the
 /// size of the larger split.
 fn decode_uniform<T: FileTree>(
     tree: &T,
@@ -149,16 +148,17 @@ fn decode_uniform<T: FileTree>(
     hints: &Hints,
     remarks: &mut Vec<String>,
     watch: &mut Watch<'_>,
-) -> Result<(PixelBuffer, Option<u8>), DataError> {
+) -> Result<(PixelBuffer, Tones), DataError> {
     let mut side = reading.image_size;
     let locations: Vec<_> = images.iter().map(|image| &image.location).collect();
-    let mut decode = |side, bits| decode_all(tree, &locations, split, side, bits, watch);
-    let mut buffer = decode(side, hints.bits)?;
+    let mut decode = |side, tones| decode_all(tree, &locations, split, side, tones, watch);
+    let known = hints.tones.unwrap_or_default();
+    let mut buffer = decode(side, known)?;
     let needs_resizing = match buffer.abort {
         Some(Abort::TooLarge(_)) if side.is_none() => {
             let some: Vec<_> =
                 locations.iter().copied().step_by(images.len().div_ceil(PROBES)).collect();
-            let probed = decode_all(tree, &some, 0, None, hints.bits, &mut |_, _| {})?;
+            let probed = decode_all(tree, &some, 0, None, known, &mut |_, _| {})?;
             matches!(probed.abort, Some(Abort::NeedsResizing))
         }
         ref abort => matches!(abort, Some(Abort::NeedsResizing)),
@@ -166,17 +166,17 @@ fn decode_uniform<T: FileTree>(
     if needs_resizing {
         side = Some(SIDE);
         drop(buffer);
-        buffer = decode(side, hints.bits)?;
+        buffer = decode(side, known)?;
         remarks.push(format!(
             "{RESIZED_REMARK}: cut to squares and resized to {SIDE} x {SIDE} \
              (--image-size N chooses another size)"
         ));
     }
-    let bits = hints.bits.or(buffer.bits).filter(|bits| *bits < 16);
-    if let (Some(used), None, None) = (bits, hints.bits, &buffer.abort) {
+    let tones = hints.tones.unwrap_or_else(|| buffer.seen.tones());
+    if tones != known && buffer.abort.is_none() {
         drop(buffer);
-        buffer = decode(side, bits)?;
-        remarks.push(format!("the 16-bit images use {used} bits"));
+        buffer = decode(side, tones)?;
+        remarks.extend(tones.remarks());
     }
     if let Some(dims) = buffer.dims.filter(|_| reading.colour && buffer.abort.is_none()) {
         buffer.allocate(Dims { channels: 3, ..dims });
@@ -187,7 +187,7 @@ fn decode_uniform<T: FileTree>(
             let reason = "its images are too large in colour; choose an --image-size";
             Err(tree.layout_error(reason.to_owned()))
         }
-        None => Ok((buffer, bits)),
+        None => Ok((buffer, tones)),
     }
 }
 

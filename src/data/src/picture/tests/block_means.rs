@@ -38,7 +38,7 @@ fn the_mean_of_an_area_is_that_of_the_whole_image() {
         let mut planes = Vec::new();
         small.planes(&pixels, &mut planes);
         let found = means(&planes, (small.height, small.columns), 2);
-        let whole = super::super::decode(file, None, None).unwrap().pixels;
+        let whole = super::super::decode(file, None, Tones::default()).unwrap().pixels;
         let expected = means(&whole, (TALL, WIDE), 16);
         assert_eq!(found.len(), expected.len());
         for (found, expected) in found.iter().zip(&expected) {
@@ -56,7 +56,7 @@ fn photographs_have_the_same_pixels_everywhere() {
         "f5134bd06059839b",
         "ec1f6c1cc2fe53fc",
     ]) {
-        let found = super::super::decode(file, Some(3), None).unwrap();
+        let found = super::super::decode(file, Some(3), Tones::default()).unwrap();
         assert_eq!(&blake3::hash(&found.pixels).to_hex().as_str()[..16], pin);
     }
 }

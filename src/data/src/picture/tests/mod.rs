@@ -64,7 +64,7 @@ fn a_jpeg_of_a_huge_declared_size_is_refused() {
 
 /// Decodes an image as it is.
 fn decode(bytes: &[u8]) -> Result<Picture, ImageFlaw> {
-    super::decode(bytes, None, None)
+    super::decode(bytes, None, Tones::default())
 }
 
 fn chunk(kind: &[u8; 4], content: &[u8]) -> Vec<u8> {
@@ -250,7 +250,7 @@ fn other_formats_have_the_pixels_that_were_written() {
         let Picture { dims, pixels, .. } = decode(&bytes).unwrap();
         assert_eq!(dims, Dims { height: 2, columns: 3, channels: 3 });
         assert_eq!((pixels[0], pixels[1], pixels[6], pixels[17]), (0, 42, 14, 238), "{format:?}");
-        assert_eq!(super::decode(&bytes, Some(1), None).unwrap().pixels.len(), 3);
+        assert_eq!(super::decode(&bytes, Some(1), Tones::default()).unwrap().pixels.len(), 3);
         let mut random = crate::digits::random::Stream::new(6, 0, 0);
         for mut damaged in corrupted(&bytes).take(5000) {
             damaged.truncate(damaged.len() - random.below(2) * random.below(20));

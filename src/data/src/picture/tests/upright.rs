@@ -23,20 +23,20 @@ fn the_stored_orientation_does_not_change_a_photo() {
     let mut random = crate::digits::random::Stream::new(6, 0, 0);
     let pixels: Vec<u8> = (0..dims.values()).map(|_| random.below(256) as u8).collect();
     let plain = grey_png(dims, &pixels, 1);
-    let expected = photo(&plain, None, Frame::TIMM).unwrap();
+    let expected = photo(&plain, Tones::default(), Frame::TIMM).unwrap();
     assert!(
         !is_turned(&plain)
-            && photo(&plain, None, Frame::TIMM.turned(Turn::Last)).unwrap() == expected
+            && photo(&plain, Tones::default(), Frame::TIMM.turned(Turn::Last)).unwrap() == expected
     );
     for (orientation, inverse) in INVERSES {
         let (stored, turned) = oriented(inverse, dims, &pixels);
         let file = grey_png(stored, &turned, orientation);
         assert!(
-            is_turned(&file) && photo(&file, None, Frame::TIMM).unwrap() == expected,
+            is_turned(&file) && photo(&file, Tones::default(), Frame::TIMM).unwrap() == expected,
             "{orientation}"
         );
         assert!(
-            photo(&file, None, Frame::TIMM.turned(Turn::Last)).unwrap() != expected,
+            photo(&file, Tones::default(), Frame::TIMM.turned(Turn::Last)).unwrap() != expected,
             "{orientation}"
         );
     }

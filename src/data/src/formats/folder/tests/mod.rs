@@ -4,6 +4,7 @@ mod groups;
 mod layouts;
 mod limits;
 mod oddities;
+mod tones;
 mod zips;
 
 use std::fs;
