@@ -2,7 +2,7 @@
 
 use super::shared::{
     backbone::check_given,
-    checks::{check_out, thread_count},
+    checks::{check_ending, check_out, thread_count},
     error::CommandError,
     event_sinks::event_sinks,
     run_notes::RunNotes,
@@ -23,6 +23,7 @@ use crate::{
 pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let signals = Signals::listen()?;
     let threads = thread_count(args.threads, 1)?;
+    args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     let given = args.spec.read()?;
     let mut sink = event_sinks(&args.output, false, args.store.is_none())?;
     let run = check_given(&given, args.store.as_deref(), None, &mut *sink)?;

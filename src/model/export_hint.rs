@@ -13,13 +13,44 @@ pub(crate) fn how_to_export(spec: &Spec, named: Option<&str>) -> String {
 
 /// A path as a shell takes it.
 pub(crate) fn quoted(path: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@%".contains(c);
-    if path.chars().all(|c| is_plain(c) || cfg!(windows) && c == '\\') {
-        path.to_owned()
-    } else if cfg!(windows) {
-        // Both of its shells know these quotes, and no path contains one.
-        format!("\"{path}\"")
-    } else {
-        format!("'{}'", path.replace('\'', "'\\''"))
+    if cfg!(windows) { for_powershell(path) } else { for_sh(path) }
+}
+
+fn is_plain(path: &str, signs: &str) -> bool {
+    path.chars().all(|sign| sign.is_ascii_alphanumeric() || signs.contains(sign))
+}
+
+fn for_sh(path: &str) -> String {
+    match is_plain(path, "/._-+:@%") {
+        true => path.to_owned(),
+        false => format!("'{}'", path.replace('\'', "'\\''")),
+    }
+}
+
+/// Double quotes, because cmd would run what follows a `&` within single ones.
+fn for_powershell(path: &str) -> String {
+    if is_plain(path, "/\\._-+:") {
+        return path.to_owned();
+    }
+    let mut text = String::from('"');
+    for sign in path.chars() {
+        // PowerShell also ends a string at a typographic quote.
+        if "$`\"“”„".contains(sign) {
+            text.push('`');
+        }
+        text.push(sign);
+    }
+    text + "\""
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_stays_text() {
+        assert_eq!(for_powershell(r"C:\data\pets"), r"C:\data\pets");
+        assert_eq!(for_powershell(r"C:\$(calc) ”`"), r#""C:\`$(calc) `”``""#);
+        assert_eq!(for_sh("$(x) 'y"), r"'$(x) '\''y'");
     }
 }

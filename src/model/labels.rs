@@ -6,7 +6,7 @@
 use crate::{
     data::{Data, listed_names},
     spec::{SampleForm, Spec},
-    text::position,
+    text::{percent_decoded, position},
 };
 
 /// The reason why a model cannot be scored on a data set.
@@ -44,9 +44,16 @@ pub(super) fn labels_in(spec: &Spec, data: &Data) -> Result<Vec<u8>, MismatchErr
     if !found.has_samples_of(wanted) {
         return Err(MismatchError::Sample { found: found.to_string(), wanted: wanted.to_string() });
     }
-    let by_rank = wanted.conventions.nameless && data.names().len() == spec.network.classes;
+    // A project may have renamed the classes of a model since it was trained on this set.
+    let by_rank = (wanted.conventions.nameless || data.id() == spec.data)
+        && data.names().len() == spec.network.classes;
     let names = if by_rank { data.names().to_vec() } else { wanted.names(spec.network.classes) };
-    let label = |name: &String| position(&names, name).map(|at| at as u8);
+    // The folders of a project escape what a file name cannot have.
+    let label = |name: &String| {
+        position(&names, name)
+            .or_else(|| position(&names, &percent_decoded(name)))
+            .map(|at| at as u8)
+    };
     let map: Vec<Option<u8>> = data.names().iter().map(label).collect();
     let missing: Vec<String> = data
         .names()

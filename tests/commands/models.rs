@@ -217,3 +217,19 @@ fn the_library_learns_pixels_and_answers_as_the_command_does() {
             < 1e-3
     );
 }
+
+#[test]
+fn an_ending_of_another_format_is_refused_before_any_work() {
+    let home = tempfile::tempdir().unwrap();
+    for command in [&["train"][..], &["join"], &["up"], &["export", "none.safetensors"]] {
+        let output = std::process::Command::new(env!("CARGO_BIN_EXE_ffp2p"))
+            .args(command)
+            .args(["--out", "m.TFLite"])
+            .current_dir(home.path())
+            .env("HOME", home.path())
+            .output()
+            .unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(2) && said.contains("write .tflite files"), "{said}");
+    }
+}

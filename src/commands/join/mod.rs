@@ -7,9 +7,10 @@ mod session;
 
 pub(super) use running::{HAS_SIBLINGS, SIBLING};
 
-use super::shared::error::CommandError;
+use super::shared::{checks::check_ending, error::CommandError};
 use crate::cli::JoinArgs;
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
+    args.node.output.out.as_deref().map_or(Ok(()), check_ending)?;
     session::Session::new(args)?.run()
 }

@@ -7,7 +7,7 @@ use crate::{
     commands::shared::{
         access::find_and_unlock,
         backbone::require_backbone,
-        checks::{check_out, check_writable, load_model},
+        checks::{check_ending, check_out, check_writable, load_model},
         error::CommandError,
     },
     events::{Event, EventSink, notes::note},
@@ -62,6 +62,9 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
 }
 
 fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
+    if args.format.is_none() {
+        check_ending(&args.out)?;
+    }
     check_writable("--out", &args.out)?;
     args.trained_by.iter().try_for_each(|path| check_writable("--trained-by", path))?;
     if args.trained_by.as_deref().is_some_and(|path| output_file::is_same(path, &args.out)) {

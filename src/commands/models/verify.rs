@@ -16,7 +16,7 @@ use crate::{
     },
     model::Model,
     sharing,
-    spec::{Run, Spec},
+    spec::{Run, SampleForm, Spec},
     text::shown_path,
     train::{TrainOptions, train},
     view,
@@ -34,7 +34,12 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     let mut sink = view::for_stdout(args.json);
     let data = data_of(&model.spec, &args, &mut *sink)?;
     report_data(&mut *sink, &data);
-    let run = Run::of(model.spec.clone(), data)
+    let mut spec = model.spec.clone();
+    if data.id() == spec.data && !spec.form.conventions.nameless {
+        // A project gives the classes of its model other names than their folders have. No tensor depends on them.
+        spec.form.classes = SampleForm::of(&data).classes;
+    }
+    let run = Run::of(spec, data)
         .map_err(|error| CommandError::Usage(format!("{}: {error}", shown_path(&args.model))))?;
     if args.init.is_none() {
         require_initial_weights(&model.spec)?;

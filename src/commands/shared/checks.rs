@@ -45,6 +45,12 @@ pub(crate) fn check_out(out: Option<&Path>, spec: &Spec) -> Result<(), CommandEr
     })
 }
 
+/// Refuses an `--out` whose ending names a format that is not written.
+pub(crate) fn check_ending(out: &Path) -> Result<(), CommandError> {
+    FileKind::check_ending(out)
+        .map_err(|reason| CommandError::Usage(format!("--out {}: {reason}", shown_path(out))))
+}
+
 /// Refuses an output file that cannot be written.
 pub(crate) fn check_writable(flag: &str, path: &Path) -> Result<(), CommandError> {
     output_file::check(path, 0).map_err(|error| {

@@ -10,7 +10,7 @@ use tokio::{runtime::Runtime, sync::mpsc};
 
 use super::shared::{
     backbone::check_given,
-    checks::{check_out, thread_count},
+    checks::{check_ending, check_out, thread_count},
     error::CommandError,
     event_sinks::event_sinks,
     protocol_config::protocol_config,
@@ -53,6 +53,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     args.network.rendezvous = args.network.rendezvous()?;
     let secret = args.network.secret()?;
     protocol_config(&args.keep)?;
+    args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     // A wrong spec is reported once, here, not by every node.
     let given = args.spec.clone().read()?;
     let mut sink = event_sinks(&args.output, true, args.store.is_none())?;

@@ -40,6 +40,11 @@ pub fn position(names: &[String], name: &str) -> Option<usize> {
     exact.or_else(|| names.iter().position(|it| folded(it) == folded(name)))
 }
 
+/// A text with each `%2F` and the like replaced by what it stands for.
+pub fn percent_decoded(text: &str) -> Cow<'_, str> {
+    percent_encoding::percent_decode_str(text).decode_utf8_lossy()
+}
+
 /// A shard's label: its layer, and its index if layers are sharded.
 pub fn shard_label(layer: usize, index: usize, is_sharded: bool) -> String {
     if is_sharded { format!("{layer}.{index}") } else { layer.to_string() }

@@ -20,6 +20,11 @@ use crate::spec::{Spec, weights};
 /// Bytes of weights in an ONNX file: protocol buffers end at 2 GiB, and the rest of the file needs some room.
 const MAX_ONNX: usize = (1 << 31) - (64 << 20);
 
+/// The endings of other formats. A program that opens such a file would fail on safetensors.
+const FOREIGN_ENDINGS: &str = "tflite lite pt pth ptl pt2 pte ckpt torchscript h5 hdf5 keras pb pbtxt mlmodel mlpackage \
+                               gguf ggml ort engine trt plan pkl pickle joblib npy mat json yaml xml csv tsv txt zip gz tar \
+                               js wasm caffemodel rknn nb mnn param pmml svg png pdf";
+
 /// A file format for models.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(clap::ValueEnum))]
@@ -65,6 +70,18 @@ impl FileKind {
             .extension()
             .is_some_and(|it| it.eq_ignore_ascii_case("html") || it.eq_ignore_ascii_case("htm"));
         if is_page { Self::Html } else { Format::of(path).into() }
+    }
+
+    /// Refuses a name that promises a format which is not written.
+    pub(crate) fn check_ending(path: &Path) -> Result<(), String> {
+        let ending = path.extension().unwrap_or_default().to_string_lossy().to_lowercase();
+        if !FOREIGN_ENDINGS.split(' ').any(|foreign| foreign == ending) {
+            return Ok(());
+        }
+        Err(format!(
+            "ffp2p does not write .{ending} files; name a .safetensors, .onnx, .npz or .html file \
+             (converters for most other formats read ONNX)"
+        ))
     }
 
     /// Whether the file goes from a sample to a class by itself, and so contains any backbone.

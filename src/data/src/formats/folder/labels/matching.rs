@@ -4,10 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use percent_encoding::percent_decode_str;
-
 use super::words::{Path, Role};
-use crate::formats::folder::file_names::without_ending;
+use crate::{formats::folder::file_names::without_ending, text::percent_decoded};
 
 /// Folders above a file that tell it from others of its name.
 const MAX_FOLDERS: usize = 3;
@@ -45,7 +43,7 @@ fn without_upload_prefix(file: &str) -> Option<&str> {
 /// The path in a cell. Label Studio writes local files as `/data/local-files/?d=my%20photos/1.jpg`.
 fn path_in(cell: &str) -> String {
     let path = match cell.split_once("/local-files/?d=") {
-        Some((_, escaped)) => percent_decode_str(escaped).decode_utf8_lossy(),
+        Some((_, escaped)) => percent_decoded(escaped),
         None => cell.into(),
     };
     path.replace('\\', "/")
