@@ -41,6 +41,16 @@ pub(crate) fn record_as_ours(path: &Path) -> io::Result<()> {
     replace_private(&receipt_of(path), stamp(path)?.as_bytes())
 }
 
+/// Deletes a cached model file and its receipt, if ffp2p wrote it.
+#[cfg(feature = "net")]
+pub(crate) fn remove_if_ours(path: &Path) -> io::Result<()> {
+    if is_ours(path) {
+        std::fs::remove_file(path)?;
+        std::fs::remove_file(receipt_of(path))?;
+    }
+    Ok(())
+}
+
 /// Whether this is a receipt, or a file that ffp2p wrote and nobody has replaced since.
 pub(crate) fn is_ours(path: &Path) -> bool {
     const MAX_BYTES: u64 = 128;

@@ -47,6 +47,8 @@
 
 #[cfg(feature = "net")]
 mod advice;
+#[cfg(feature = "cli")]
+mod awake;
 pub mod bench;
 mod cache;
 pub mod checkpoint;

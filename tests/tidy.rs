@@ -253,7 +253,7 @@ fn links_lead_to_headings() {
 /// The modules of the main package, from the top. None uses a module of a higher layer.
 const LAYERS: [&str; 5] = [
     "commands",
-    "cli dashboard invite own_program view",
+    "awake cli dashboard invite own_program view",
     "node project",
     "advice config description pilot sharing",
     "bench cache checkpoint diverged events features folders model naming pool schedule sequential sim spec store traces train",

@@ -10,7 +10,7 @@ use std::{
     time::Instant,
 };
 
-use ffp2p_files::{LockedFile, check_own_folder, open_private_file, output_file};
+use ffp2p_files::{LockedFile, atomic_file, check_own_folder, open_private_file, output_file};
 use serde_json::json;
 
 use super::DashboardError;
@@ -191,7 +191,7 @@ fn open_for_append(path: &Path) -> io::Result<OpenLog> {
 /// Creates a log. An existing one is renamed first.
 fn new_log(path: &Path) -> io::Result<File> {
     if fs::metadata(path).is_ok_and(|it| it.is_file() && it.len() > 0) {
-        fs::rename(path, output_file::backup_name(path)?)?;
+        atomic_file::rename(path, output_file::backup_name(path)?)?;
     }
     File::create(path)
 }

@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 use super::{Event, EventSink};
 use crate::{data::Data, text::thousands};
 
+/// The start of the notes on the progress of reading.
+pub(crate) const READING_FILES: &str = "reading files";
+
 pub(crate) fn note(sink: &mut dyn EventSink, message: impl Into<String>) {
     sink.on_event(&Event::Note { message: message.into() });
 }
@@ -16,7 +19,7 @@ pub(crate) fn report_data(sink: &mut dyn EventSink, data: &Data) {
 }
 
 pub(crate) fn file_progress(sink: &mut dyn EventSink) -> impl FnMut(usize, usize) {
-    progress_notes(sink, "reading files")
+    progress_notes(sink, READING_FILES)
 }
 
 /// A progress callback. It reports after a second, then whenever the elapsed time has doubled.

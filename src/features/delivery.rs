@@ -4,7 +4,7 @@
 //!
 //! Rule: it has no pixel, no file name and no hash of a whole file.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, mem::take, path::Path};
 
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +22,10 @@ use crate::{
 pub(crate) const MAX_DELIVERED: usize = 5_000;
 /// Holds that many records, and a header with 256 classes.
 pub(crate) const MAX_DELIVERY_BYTES: u64 = 6 << 20;
+/// Files of other classes that a delivery names, at most.
+const MAX_WITHHELD: usize = 4 * MAX_DELIVERED;
+/// Earlier names of classes that a machine remembers.
+const MAX_ALIASES: usize = 2048;
 const ID_BYTES: usize = 6;
 /// The photos whose size decides the side of the features, if the host leaves it open.
 const MEASURED: usize = 5;
@@ -31,6 +35,19 @@ struct Header {
     backbone: BackboneId,
     /// The host's ids of its classes.
     classes: Vec<String>,
+    /// The tag of each record's file. Version 0.3.0 sent none.
+    #[serde(default)]
+    tags: Vec<FileTag>,
+    /// The tags of the files that the machine still has, but not in a class that the host knows.
+    #[serde(default)]
+    withheld: Vec<FileTag>,
+}
+
+/// Recognises a file again, whatever its class.
+pub(crate) type FileTag = u32;
+
+fn tag_of(file: &FileHash) -> FileTag {
+    blake3::keyed_hash(file, b"tag").as_bytes().first_chunk().copied().map_or(0, u32::from_le_bytes)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,9 +61,44 @@ pub(crate) struct Delivery {
 pub(crate) struct Delivered<'a> {
     /// Hexadecimal digits, which change with the photo's content, class or split.
     pub(crate) id: String,
+    pub(crate) tag: Option<FileTag>,
     pub(crate) class: &'a str,
     pub(crate) is_test: bool,
     pub(crate) features: &'a [u8],
+}
+
+/// The host's classes, and the names under which a machine has known them.
+#[derive(Debug, Default)]
+pub(crate) struct HostClasses {
+    ids: Vec<String>,
+    names: Vec<String>,
+    /// Each name or folder that a class has had, the oldest first, and the id of that class.
+    aliases: Vec<String>,
+    alias_ids: Vec<String>,
+}
+
+impl HostClasses {
+    /// Takes the host's present classes, each as its id, name and folder. A name stays with the class that had it first.
+    pub(crate) fn update(&mut self, classes: &[[&String; 3]]) {
+        self.ids = classes.iter().map(|[id, ..]| (*id).clone()).collect();
+        self.names = classes.iter().map(|[_, name, _]| (*name).clone()).collect();
+        let earlier = take(&mut self.aliases).into_iter().zip(take(&mut self.alias_ids));
+        let earlier = earlier.filter(|(_, id)| self.ids.contains(id)).take(MAX_ALIASES);
+        (self.aliases, self.alias_ids) = earlier.unzip();
+        for [id, name, folder] in classes {
+            for alias in [*name, *folder] {
+                if !self.aliases.contains(alias) {
+                    self.aliases.push(alias.clone());
+                    self.alias_ids.push((*id).clone());
+                }
+            }
+        }
+    }
+
+    fn label(&self, folder: &str) -> Option<usize> {
+        let id = &self.alias_ids[position(&self.aliases, folder)?];
+        self.ids.iter().position(|known| known == id)
+    }
 }
 
 /// The photos of a folder that belong to the host's classes, each once.
@@ -56,16 +108,20 @@ struct Listing {
     sides: Vec<usize>,
     /// The numbers of photos in other classes.
     foreign: BTreeMap<String, usize>,
+    withheld: Vec<FileTag>,
     unusable: usize,
 }
 
 impl Listing {
-    fn of(folder: &Path, names: &[String]) -> Result<Self, FeaturesError> {
+    fn of(folder: &Path, classes: &HostClasses) -> Result<Self, FeaturesError> {
         let mut all = Self::default();
         let visited = visit_images(folder, true, usize::MAX, &mut |found, file| {
             let class = found.class.unwrap_or_default();
-            match (position(names, class), file) {
-                (None, _) => *all.foreign.entry(class.to_owned()).or_default() += 1,
+            match (classes.label(class), file) {
+                (None, file) => {
+                    *all.foreign.entry(class.to_owned()).or_default() += 1;
+                    all.withheld.extend(file.map(|file| tag_of(blake3::hash(file).as_bytes())));
+                }
                 (_, Err(_)) => all.unusable += 1,
                 (Some(label), Ok(file)) => {
                     all.photos.insert(*blake3::hash(file).as_bytes(), (label, found.is_test));
@@ -110,14 +166,13 @@ impl Listing {
 
 impl Delivery {
     /// Computes the features of the photos in a folder or an archive, and returns remarks on those left out.
-    /// `ids` are the host's classes. `names` has their names, and then the names of their folders.
     pub(crate) fn of_folder(
         folder: &Path,
-        (ids, names): (&[String], &[String]),
+        classes: &HostClasses,
         backbone: &BackboneId,
         watch: &mut Watch<'_>,
     ) -> Result<(Self, Vec<String>), FeaturesError> {
-        let mut listing = Listing::of(folder, names)?;
+        let mut listing = Listing::of(folder, classes)?;
         let own_side = || feature_side(listing.sides.iter().copied().max().unwrap_or(PHOTO_SIDE));
         let backbone = backbone.clone().with_stages(backbone.side().unwrap_or_else(own_side));
         let files: Vec<_> = listing.photos.keys().take(MAX_DELIVERED).copied().collect();
@@ -127,18 +182,23 @@ impl Delivery {
         };
         let computed = of_image_files(&files, &backbone, &mut visit, watch)?;
         let mut records = Vec::new();
+        let mut tags = Vec::new();
         for ((file, (label, is_test)), features) in listing.photos.iter().zip(computed) {
-            let label = label % ids.len().max(1);
-            let Some((class, features)) = ids.get(label).zip(features) else {
+            let Some((class, features)) = classes.ids.get(*label).zip(features) else {
                 listing.unusable += 1;
                 continue;
             };
             let split = u8::from(*is_test);
             let id = blake3::keyed_hash(file, &[class.as_bytes(), &[split]].concat());
-            records.extend([&id.as_bytes()[..ID_BYTES], &[label as u8, split], &features].concat());
+            records
+                .extend([&id.as_bytes()[..ID_BYTES], &[*label as u8, split], &features].concat());
+            tags.push(tag_of(file));
         }
-        let remarks = listing.remarks(&names[..ids.len().min(names.len())]);
-        Ok((Self { header: Header { backbone, classes: ids.to_vec() }, records }, remarks))
+        let remarks = listing.remarks(&classes.names);
+        listing.withheld.truncate(MAX_WITHHELD);
+        let header =
+            Header { backbone, classes: classes.ids.clone(), tags, withheld: listing.withheld };
+        Ok((Self { header, records }, remarks))
     }
 
     /// `None` unless untrusted bytes are a whole delivery within the limits.
@@ -150,6 +210,7 @@ impl Delivery {
         let is_sound = backbone.is_sound()
             && backbone.side().is_some()
             && count <= MAX_DELIVERED
+            && delivery.header.withheld.len() <= MAX_WITHHELD
             && count * delivery.record_len() == delivery.records.len();
         is_sound.then_some(delivery)
     }
@@ -162,17 +223,22 @@ impl Delivery {
         &self.header.backbone
     }
 
+    pub(crate) fn withheld(&self) -> &[FileTag] {
+        &self.header.withheld
+    }
+
     fn record_len(&self) -> usize {
         ID_BYTES + 2 + feature_count(self.backbone())
     }
 
     pub(crate) fn photos(&self) -> impl Iterator<Item = Delivered<'_>> {
-        self.records.chunks_exact(self.record_len()).filter_map(|record| {
+        self.records.chunks_exact(self.record_len()).enumerate().filter_map(|(at, record)| {
             let (id, [label, split, features @ ..]) = record.split_at(ID_BYTES) else {
                 return None;
             };
             Some(Delivered {
                 id: id.iter().map(|byte| format!("{byte:02x}")).collect(),
+                tag: self.header.tags.get(at).copied(),
                 class: self.header.classes.get(usize::from(*label))?,
                 is_test: *split != 0,
                 features,
@@ -180,7 +246,7 @@ impl Delivery {
         })
     }
 
-    /// A delivery of made-up features. Each photo is a number and the index of its class.
+    /// A delivery of made-up features. Each photo is a number and the index of its class; 255 withholds it.
     #[cfg(test)]
     pub(crate) fn made_up(backbone: &BackboneId, classes: &[String], photos: &[(u8, u8)]) -> Self {
         let record = |&(number, label): &(u8, u8)| {
@@ -191,14 +257,37 @@ impl Delivery {
             let features = (0..feature_count(backbone)).map(value);
             [number, label, 0, 0, 0, 0, label, 0].into_iter().chain(features).collect::<Vec<_>>()
         };
-        let header = Header { backbone: backbone.clone(), classes: classes.to_vec() };
-        Self { header, records: photos.iter().flat_map(record).collect() }
+        let (given, withheld): (Vec<_>, Vec<_>) =
+            photos.iter().partition(|(_, label)| *label != u8::MAX);
+        let tags =
+            |photos: &[(u8, u8)]| photos.iter().map(|(number, _)| FileTag::from(*number)).collect();
+        let header = Header {
+            backbone: backbone.clone(),
+            classes: classes.to_vec(),
+            tags: tags(&given),
+            withheld: tags(&withheld),
+        };
+        Self { header, records: given.iter().flat_map(record).collect() }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_folder_stays_with_its_class_through_renames() {
+        let mut classes = HostClasses::default();
+        let mut update = |all: &[[&str; 2]]| {
+            let all: Vec<_> = all.iter().map(|class| class.map(str::to_owned)).collect();
+            classes.update(&all.iter().map(|[id, name]| [id, name, name]).collect::<Vec<_>>());
+            ["ants", "bees", "wasps"].map(|folder| classes.label(folder))
+        };
+        assert_eq!(update(&[["1", "ants"], ["2", "bees"]]), [Some(0), Some(1), None]);
+        assert_eq!(update(&[["1", "ants"], ["2", "wasps"]]), [Some(0), Some(1), Some(1)]);
+        assert_eq!(update(&[["1", "bees"], ["2", "ants"]]), [Some(0), Some(1), Some(1)]);
+        assert_eq!(update(&[["2", "ants"]]), [Some(0), Some(0), Some(0)]);
+    }
 
     #[test]
     fn only_a_whole_delivery_within_the_limits_is_read() {

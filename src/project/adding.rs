@@ -305,19 +305,56 @@ impl<'a> Incoming<'a> {
             );
         }
         let project = self.project;
-        let classes = project.make_classes(self.accepted.iter().map(|it| &it.class), by_folders)?;
-        for (number, Destination { split, class, name }) in self.accepted.iter().enumerate() {
-            let (folder, thumbnail) =
-                (project.class_path(split, &classes[class]), project.thumbnail_path(name));
-            let [photo, small] =
-                ["", ".small"].map(|it| self.folder.path().join(it).join(number.to_string()));
-            [&folder, atomic_file::folder_of(&thumbnail)]
-                .into_iter()
-                .try_for_each(fs::create_dir_all)
-                .and_then(|()| fs::rename(small, &thumbnail))
-                .and_then(|()| fs::rename(photo, folder.join(name)))
-                .map_err(failed(&folder))?;
-        }
+        let before = project.marks();
+        let mut moved = Vec::new();
+        let entered = project
+            .make_classes(self.accepted.iter().map(|photo| &photo.class), by_folders)
+            .and_then(|folders| {
+                project.move_in(self.folder.path(), &self.accepted, &folders, &mut moved)
+            });
+        entered.inspect_err(|_| project.take_back(&moved, &before))?;
         Ok(Added { photos: self.accepted.len(), remarks })
+    }
+}
+
+impl Project {
+    /// Moves the photos and their thumbnails out of `staged`, and notes each new file in `moved`.
+    fn move_in(
+        &self,
+        staged: &Path,
+        photos: &[Destination],
+        folders: &BTreeMap<&String, String>,
+        moved: &mut Vec<PathBuf>,
+    ) -> Result<(), ProjectError> {
+        for (number, Destination { split, class, name }) in photos.iter().enumerate() {
+            let photo = self.class_path(split, &folders[class]).join(name);
+            for (from, to) in [(".small", self.thumbnail_path(name)), ("", photo)] {
+                let folder = atomic_file::folder_of(&to);
+                fs::create_dir_all(folder)
+                    .and_then(|()| {
+                        atomic_file::rename(staged.join(from).join(number.to_string()), &to)
+                    })
+                    .map_err(failed(folder))?;
+                moved.push(to);
+            }
+        }
+        Ok(())
+    }
+
+    /// Undoes a part of an upload, as far as the disk allows. `before` are the classes that there were.
+    fn take_back(&self, moved: &[PathBuf], before: &[Mark]) {
+        moved.iter().for_each(|file| drop(fs::remove_file(file)));
+        let now = self.marks();
+        for new in now
+            .iter()
+            .filter(|class| !before.contains(class) && self.files(&class.folder).is_empty())
+        {
+            SPLITS
+                .iter()
+                .for_each(|split| drop(fs::remove_dir_all(self.class_path(split, &new.folder))));
+        }
+        for lost in before.iter().filter(|class| !now.contains(class)) {
+            drop(self.write_mark(&lost.folder, lost));
+        }
     }
 }

@@ -169,7 +169,7 @@ impl Project {
         for split in SPLITS {
             let folder = self.class_path(split, &old.folder);
             if folder.exists() {
-                fs::rename(&folder, self.class_path(split, &new.folder))
+                atomic_file::rename(&folder, self.class_path(split, &new.folder))
                     .map_err(failed(&folder))?;
             }
         }

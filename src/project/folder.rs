@@ -9,7 +9,10 @@ use std::{
 };
 
 use etcetera::BaseStrategy as _;
-use ffp2p_files::{atomic_file::replace_private, create_private_folder};
+use ffp2p_files::{
+    atomic_file::{self, replace_private},
+    create_private_folder,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -171,7 +174,7 @@ impl Projects {
         let others = listed(&self.0, true);
         let renamed = self.named(unused(name, others.iter().filter(|it| **it != project.name))?);
         project.pin_id()?;
-        fs::rename(&project.folder, &renamed.folder).map_err(failed(&project.folder))?;
+        atomic_file::rename(&project.folder, &renamed.folder).map_err(failed(&project.folder))?;
         project.hand_runs_to(&renamed);
         Ok(renamed)
     }

@@ -30,7 +30,11 @@ mod zipping;
 pub(crate) use adding::is_table;
 pub use adding::{Added, MAX_PHOTOS};
 pub use classes::Class;
-pub(crate) use contributors::{Contributor, Kind};
+pub(crate) use contributors::{
+    Contributor, Kind,
+    room::Room,
+    scores::{ROOM_SCORES, RoomScores},
+};
 pub use error::ProjectError;
 pub use folder::{Project, Projects};
 pub(crate) use names::{class_folder, file_name, is_hidden};

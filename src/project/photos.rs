@@ -2,6 +2,8 @@
 
 use std::{fs, io, path::PathBuf};
 
+use ffp2p_files::atomic_file;
+
 use super::{
     classes::{Mark, SPLITS},
     error::{ProjectError, failed, refused},
@@ -62,7 +64,7 @@ impl Project {
         let folders = SPLITS.map(|split| (split, self.class_path(split, &class.folder)));
         let mut folders = folders.into_iter().rev().filter(|it| it.1.exists());
         record(self.path(), &Act::RemovedClass { class }, |step| {
-            folders.try_for_each(|(split, folder)| fs::rename(folder, step.join(split)))
+            folders.try_for_each(|(split, folder)| atomic_file::rename(folder, step.join(split)))
         })
     }
 
@@ -117,7 +119,7 @@ impl Project {
         self.before_change();
         let target = self.free_path(&found, &to)?;
         let act = Act::MovedPhoto { photo: found.name, from: found.class, to };
-        record(self.path(), &act, |_| fs::rename(found.file, target))
+        record(self.path(), &act, |_| atomic_file::rename(found.file, target))
     }
 
     /// Deletes a photo. [`Project::undo`] brings it back.
@@ -139,7 +141,7 @@ impl Project {
         self.remove_thumbnail(photo);
         record(self.path(), &Act::RemovedPhoto { photo: name, class }, |step| {
             fs::create_dir(step.join(split))?;
-            fs::rename(file, step.join(split).join(photo))
+            atomic_file::rename(file, step.join(split).join(photo))
         })
     }
 
@@ -175,12 +177,12 @@ impl Project {
             .or_else(|flaw| refused(format!("{photo} {flaw}")))
     }
 
-    /// On Windows, `fs::rename` takes paths beyond 260 characters, and `atomic_file` does not.
+    /// It is only a cache, so it is not synced.
     pub(super) fn keep_thumbnail(&self, photo: &str, png: &[u8]) -> io::Result<()> {
         let folder = self.path().join("thumbnails");
         fs::create_dir_all(&folder)?;
         let part = tempfile::NamedTempFile::new_in(folder)?.into_temp_path();
         fs::write(&part, png)?;
-        fs::rename(&part, self.thumbnail_path(photo))
+        atomic_file::rename(&part, self.thumbnail_path(photo))
     }
 }

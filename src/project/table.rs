@@ -73,7 +73,7 @@ impl Project {
         self.save_settings(&Settings { label, ..self.settings()? })?;
         let path = self.table_path();
         match table {
-            Some(table) => fs::rename(table, &path).map_err(failed(&path)),
+            Some(table) => atomic_file::rename(table, &path).map_err(failed(&path)),
             None if path.exists() => fs::remove_file(&path).map_err(failed(&path)),
             None => Ok(()),
         }

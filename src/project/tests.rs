@@ -226,3 +226,20 @@ fn a_list_in_a_zip_gives_the_classes_and_a_photo_in_two_is_named() {
     assert!(remarks[0].ends_with("`label` of train.csv"), "{remarks:?}");
     assert!(remarks[1].starts_with("1 photo in two classes: 3.png"), "{remarks:?}");
 }
+
+#[test]
+fn an_upload_that_fails_half_way_leaves_nothing() {
+    let (folder, _, project) = empty();
+    project.add_class("first").unwrap();
+    let before = project.classes();
+    let files =
+        (0..20).map(|at| (format!("{}/{at}.png", ["a", "b"][usize::from(at % 2)]), png(at)));
+    let sources = zip(folder.path(), files);
+    // No file can be renamed over a folder.
+    let obstacle = project.thumbnail_path("7.png");
+    fs::create_dir_all(&obstacle).unwrap();
+    assert!(project.add(&sources, None).is_err());
+    assert_eq!(project.classes(), before);
+    fs::remove_dir(obstacle).unwrap();
+    assert_eq!(project.add(&sources, None).unwrap().photos, 20);
+}

@@ -10,7 +10,9 @@ use std::{
 };
 
 use ffp2p_files::{
-    LockedFile, atomic_file::replace_private, claim_private_folder, open_private_file,
+    LockedFile,
+    atomic_file::{self, replace_private},
+    claim_private_folder, open_private_file,
 };
 use ffp2p_proto::Hash;
 
@@ -262,7 +264,7 @@ impl Partial {
             // The set is malformed at its source, so there is nothing to resume.
             fs::remove_file(&from).map_err(failed(&from))?;
         } else {
-            fs::rename(&from, &to).map_err(failed(&to))?;
+            atomic_file::rename(&from, &to).map_err(failed(&to))?;
         }
         data.ok_or(SharingError::Malformed(self.id))
     }

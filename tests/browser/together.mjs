@@ -84,8 +84,8 @@ async function refusals(guest, link, ended, hostAddress) {
   await refuses('a file that is no photo', adding, '<svg/>', 'neither a JPEG nor a PNG');
   await refuses('a large file', adding, 20 << 20, 'send a smaller one');
   await refuses('a long name', `${link}/name`, 'x'.repeat(41), '1 to 40');
-  for (const name of ['third', 'fourth']) await request(guest, `${link}/name`, name);
-  await refuses('a fifth name', `${link}/name`, 'fifth', 'enough names');
+  for (let number = 3; number <= 40; number++) await request(guest, `${link}/name`, `pupil ${number}`);
+  await refuses('a name too many', `${link}/name`, 'one more', 'enough names');
   // Requests come faster than they are earned, so some round is refused.
   const flood = await guest.evaluate(async () => {
     for (let round = 0; round < 100; round++) {

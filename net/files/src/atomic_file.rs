@@ -77,9 +77,17 @@ fn write(path: &Path, mode: u32, fill: impl FnOnce(&mut File) -> io::Result<()>)
     sync::file(file.as_file())?;
     let mut part = file.into_temp_path();
     // On Windows, `persist` fails from 260 characters on; the standard library has no such limit.
-    retry(is_busy, RENAME_PAUSE, || fs::rename(&part, path))?;
+    rename(&part, path)?;
     part.disable_cleanup(true);
     sync::folder(folder)
+}
+
+/// As [`fs::rename`], and tries again for a moment while another program has either file open.
+///
+/// # Errors
+/// The system's.
+pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
+    retry(is_busy, RENAME_PAUSE, || fs::rename(&from, &to))
 }
 
 /// Windows refuses to rename while a virus scanner or a reader has either file open.

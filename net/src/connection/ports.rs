@@ -12,6 +12,9 @@ use socket2::{Domain, Socket, Type};
 /// The default port, which no other service has registered.
 pub const DEFAULT_PORT: u16 = 4477;
 
+/// Taken when the default is, as by the host of an invitation, so that a firewall can let its training in too.
+const SPARE_PORT: u16 = 4479;
+
 /// Attempts to get a free port, which another program may take first.
 const ATTEMPTS: usize = 16;
 
@@ -31,6 +34,9 @@ pub(crate) fn claim(at: SocketAddr) -> io::Result<Claim> {
 /// Claims `port`, or else a free port, on every interface of each available IP version.
 pub(crate) fn claim_everywhere(port: u16) -> io::Result<Vec<Claim>> {
     match claim_dual_stack(port) {
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse && port == DEFAULT_PORT => {
+            claim_everywhere(SPARE_PORT)
+        }
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => retry(0, || claim_dual_stack(0)),
         claimed => claimed,
     }

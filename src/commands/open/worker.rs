@@ -14,12 +14,14 @@ use std::{
 
 use crate::{
     advice::recipe::report_recipe,
+    awake::AwakeWhileTraining,
     cli::NetworkArgs,
     commands::shared::{
         backbone::check_given,
         checks::{check_out, thread_count},
         error::CommandError,
     },
+    config::upgrades::{record_start, resume_across_upgrade},
     events::notes::report_data,
     project::Project,
     store::{Disk, Durability},
@@ -45,18 +47,23 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
         }
         std::process::exit(CommandError::Interrupted.exit_code().into());
     });
-    let (given, mut sink) = (attempt.given(), view::for_stdout(true));
-    let run = check_given(&given, Some(&attempt.store()), Some(&network.visitor()?), &mut *sink)?;
+    let given = attempt.given();
+    let store = attempt.store();
+    let mut sink = AwakeWhileTraining::new(view::for_stdout(true));
+    let run = check_given(&given, Some(&store), Some(&network.visitor()?), &mut sink)?;
+    let run = resume_across_upgrade(run, &given, Some(&store), &mut sink);
     check_out(Some(&attempt.out()), &run.spec)?;
-    report_data(&mut *sink, &run.data);
-    report_recipe(&mut *sink, &given, &run);
+    report_data(&mut sink, &run.data);
+    report_recipe(&mut sink, &given, &run);
+    let disk = Disk::open(&store, &run.spec)?;
+    record_start(Some(&disk), &given, &run);
     let options = TrainOptions {
         threads: thread_count(None, 1)?,
         out: Some(attempt.out()),
-        disk: Some(Disk::open(&attempt.store(), &run.spec)?),
+        disk: Some(disk),
         durability: Durability::BestEffort,
         stop,
     };
     has_begun.store(true, Ordering::Relaxed);
-    Ok(train(&run, options, &mut *sink).map(drop)?)
+    Ok(train(&run, options, &mut sink).map(drop)?)
 }

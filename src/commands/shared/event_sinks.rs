@@ -2,6 +2,7 @@
 
 use super::error::CommandError;
 use crate::{
+    awake::AwakeWhileTraining,
     cli::OutputArgs,
     dashboard::{Dashboard, Logged},
     events::EventSink,
@@ -25,7 +26,8 @@ pub(crate) fn event_sinks(
     page_by_default: bool,
     is_default_store: bool,
 ) -> Result<Box<dyn EventSink>, CommandError> {
-    let mut sink = view::for_stdout(output.json);
+    let mut sink: Box<dyn EventSink> =
+        Box::new(AwakeWhileTraining::new(view::for_stdout(output.json)));
     if let Some(path) = &output.log {
         sink = Box::new(Logged::to_file(sink, path)?);
     } else if let Some(runs) = StateDir::of_user().ok().filter(|_| is_default_store) {

@@ -155,7 +155,7 @@ fn lock(session: &Arc<Session>, project: &Project, is_locked: bool) -> Result<()
     let mut trainer = session.trainer();
     project.set_secret(secret.map_err(|error| PageError::Failed(error.to_string()))?)?;
     if trainer.state(project).shared {
-        trainer.share(project, false)?;
+        trainer.share_anew(project)?;
     }
     drop(trainer);
     session.invitation_of(project).map_or(Ok(()), |_| inviting::invite(session, project))
@@ -215,7 +215,7 @@ fn apply(
         Change::Invite {} if session.invitation_of(project).is_some() => Value::Null,
         Change::Invite {} => json!(inviting::invite(session, project)?),
         Change::Uninvite {} => {
-            json!(session.invitation_of(project).map(|_| session.replace_invitation(None)))
+            json!(session.invitation_of(project).map(|_| session.end_invitation()))
         }
         Change::RemoveContributor { contributor } => {
             json!(project.remove_contributor(&contributor)?)

@@ -91,7 +91,7 @@ fn model(project: &Project, trained: &Trained) -> Value {
         "hash": trained.model().hash().to_string(), "inputs": Column::by_source(&form.table).map(column).collect::<Vec<_>>(),
         "classes": trained.names(), "ids": trained.class_ids(), "changed": trained.is_changed(),
         "features": form.backbone().is_some(), "tuned": form.conventions.has_photos(),
-        "warning": project.review_warning(trained.model()),
+        "warning": project.review_warning(trained.model()), "room": project.room_of(trained.model()),
     })
 }
 
@@ -111,8 +111,10 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     let undo = steps.first().map(
         |latest| json!({ "latest": step(latest), "count": steps.len(), "most": MAX_UNDO_STEPS }),
     );
-    let invitation = inviting::ways_in(session, project)
-        .map(|(link, line)| json!({ "qr": qr_code(&link), "link": link, "line": line + unlock }));
+    let invitation = inviting::ways_in(session, project).map(|(link, line)| {
+        let problem = session.invitation_of(project).and_then(|invitation| invitation.problem());
+        json!({ "qr": qr_code(&link), "link": link, "line": line + unlock, "problem": problem })
+    });
     let joined = session.helper().as_ref().and_then(|it| it.joined(project));
     json!({
         "invitation": invitation, "contributors": inviting::contributors(session, project), "joined": joined,
@@ -120,6 +122,7 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
         "classes": project.classes(), "table": project.table(), "model": project.trained().ok().map(|trained| model(project, &trained)),
         "process": state.process, "sharing": state, "shareable": is_shareable, "fetched": fetches(project),
         "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
+        "federated": attempt.as_ref().is_some_and(|it| it.federation().is_some()),
         "quick": attempt.as_ref().and_then(Attempt::quick_accuracy), "tunes": attempt.is_some_and(|it| it.given().settings.tune.is_some()),
         "undo": undo, "log": project.attempt_id(),
     })

@@ -5,6 +5,7 @@
 use std::{
     collections::VecDeque,
     fs,
+    net::SocketAddr,
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, MutexGuard,
@@ -46,8 +47,8 @@ pub(crate) struct Session {
     uploads: Mutex<VecDeque<(String, Arc<Upload>)>>,
     model: Mutex<Option<LoadedModel>>,
     invitation: Mutex<Option<Arc<OpenInvitation>>>,
-    /// The port for guests, from the first invitation on.
-    guest_port: Mutex<Option<u16>>,
+    /// The address for guests, from the first invitation on.
+    guest_address: Mutex<Option<SocketAddr>>,
     helper: Mutex<Option<Helper>>,
 }
 
@@ -71,7 +72,7 @@ impl Session {
             .map_err(|error| PageError::Failed(format!("{}: {error}", shown_path(&scratch))))?;
         let (changing, changes, uploads, model) = Default::default();
         let trainer = Mutex::new(Trainer::new(host.clone()));
-        let (invitation, guest_port, helper) = Default::default();
+        let (invitation, guest_address, helper) = Default::default();
         Ok(Self {
             projects,
             host,
@@ -82,7 +83,7 @@ impl Session {
             uploads,
             model,
             invitation,
-            guest_port,
+            guest_address,
             helper,
         })
     }
@@ -108,8 +109,14 @@ impl Session {
         old.iter().for_each(|it| it.end());
     }
 
-    pub(super) fn guest_port(&self) -> MutexGuard<'_, Option<u16>> {
-        locked(&self.guest_port)
+    /// Ends the invitation, and the sharing that it began.
+    pub(super) fn end_invitation(&self) {
+        self.replace_invitation(None);
+        self.trainer().end_invited_sharing();
+    }
+
+    pub(super) fn guest_address(&self) -> MutexGuard<'_, Option<SocketAddr>> {
+        locked(&self.guest_address)
     }
 
     pub(super) fn helper(&self) -> MutexGuard<'_, Option<Helper>> {

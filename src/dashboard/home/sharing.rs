@@ -1,7 +1,7 @@
 //! The one process of the page, which trains a project or shares it, and the changes between the two.
 //!
 //! Rule: a project is open to the network only through [`Trainer::share`], or for the machines of its invitation. That
-//! lasts for one run, and any change to the examples ends it.
+//! lasts for one run, and any change to the examples ends it. So does the end of the invitation that began it.
 
 use serde::Serialize;
 
@@ -18,6 +18,8 @@ use crate::{
 pub(crate) struct Trainer {
     host: Host,
     training: Option<Training>,
+    /// Whether an invitation began the sharing, and not the owner.
+    is_invited: bool,
     /// The project's stamp when it was last compared with what is shared.
     stamp: String,
     /// The id of a project whose sharing has ended by itself, and why.
@@ -38,7 +40,7 @@ pub(super) struct State {
 
 impl Trainer {
     pub(super) fn new(host: Host) -> Self {
-        Self { host, training: None, stamp: String::new(), ended: None }
+        Self { host, training: None, is_invited: false, stamp: String::new(), ended: None }
     }
 
     fn of(&self, project: &Project) -> Option<&Training> {
@@ -92,6 +94,7 @@ impl Trainer {
         let attempt = project.begin_attempt(beginning)?;
         let audience = if has_company { network } else { Audience::Nobody };
         self.training = Some(Training::start(attempt, audience, has_company, &self.host)?);
+        self.is_invited = has_company;
         self.stamp.clear();
         Ok(())
     }
@@ -113,15 +116,36 @@ impl Trainer {
             return Err(PageError::Usage(text.to_owned()));
         }
         if self.of(project).is_some_and(|it| it.is_shared() && *it.audience() == audience) {
+            self.is_invited = false;
             return Ok(());
         }
         self.make_way(project, "another project was shared")?;
+        self.is_invited = false;
         self.ended.take_if(|it| it.0 == project.id());
         let attempt =
             project.attempt().map_or_else(|| project.begin_attempt(Beginning::Continue), Ok)?;
         self.training = Some(Training::start(attempt, audience, false, &self.host)?);
         self.stamp.clear();
         Ok(())
+    }
+
+    /// Goes on sharing under the project's present lock.
+    pub(super) fn share_anew(&mut self, project: &Project) -> Result<(), PageError> {
+        let is_invited = self.is_invited;
+        self.share(project, false)?;
+        self.is_invited = is_invited;
+        Ok(())
+    }
+
+    pub(super) fn end_invited_sharing(&mut self) {
+        let shared =
+            self.training.as_ref().filter(|training| self.is_invited && training.is_shared());
+        let Some(project) = shared.map(|training| training.project().clone()) else { return };
+        let why = match self.unshare(&project) {
+            Ok(()) => "the invitation was ended".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        self.ended = Some((project.id(), why));
     }
 
     /// Whether there is a run on the present examples that is finished or in progress.

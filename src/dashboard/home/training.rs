@@ -5,6 +5,7 @@
 
 use std::{
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
+    path::PathBuf,
     process::{Child, ChildStderr, ChildStdout, Command, Stdio},
     sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
     thread,
@@ -128,17 +129,21 @@ fn follow(
     mut log: Option<Logged>,
     status: &Arc<Mutex<Status>>,
 ) -> bool {
+    let mut saved = None;
     for line in BufReader::new(stdout).lines().map_while(Result::ok) {
         note_fetch(attempt.project(), &line);
         let Ok(event) = serde_json::from_str::<Event>(&line) else { continue };
         if let Event::Ready { peer, run, listen, .. } = event.clone() {
             locked(status).node = Some(Announced { peer, run, listen });
         }
+        if let Event::Saved { file, .. } = &event {
+            saved = Some(PathBuf::from(file));
+        }
         log.iter_mut().for_each(|log| log.on_event(&event));
         if !matches!(event, Event::Done { .. }) || log.take().is_none() {
             continue;
         }
-        if let Err(error) = attempt.finish() {
+        if let Err(error) = attempt.finish(saved.as_deref()) {
             locked(status).phase = Phase::Failed(error.to_string());
             continue;
         }

@@ -11,6 +11,8 @@ use std::{
 
 use tempfile::TempDir;
 
+use ffp2p_files::atomic_file;
+
 use super::PageError;
 use crate::{
     project::{MAX_PHOTOS, class_folder, file_name, is_hidden, is_table},
@@ -106,7 +108,9 @@ impl Upload {
         let files = Some(self.folder.path().join("files")).filter(|it| it.exists());
         let stays = |it: &fs::DirEntry| {
             let beside = files.as_ref().filter(|_| is_table(&it.path()));
-            beside.is_none_or(|files| fs::rename(it.path(), files.join(it.file_name())).is_err())
+            beside.is_none_or(|files| {
+                atomic_file::rename(it.path(), files.join(it.file_name())).is_err()
+            })
         };
         let single = fs::read_dir(self.folder.path().join("single")).into_iter().flatten();
         let single: Vec<_> = single.flatten().filter(stays).collect();

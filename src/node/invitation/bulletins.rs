@@ -9,7 +9,7 @@ use ffp2p_net::MachineId;
 use ffp2p_proto::BlobRef;
 use serde::{Deserialize, Serialize};
 
-use crate::{data::BackboneId, features::delivery::MAX_DELIVERY_BYTES};
+use crate::{data::BackboneId, features::delivery::MAX_DELIVERY_BYTES, project::RoomScores};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(600);
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,6 +47,9 @@ pub(crate) struct Round {
     pub(crate) photos: BTreeMap<String, usize>,
     /// Nobody trains until every member has the data, so that the run survives the host from its first step.
     pub(crate) has_begun: bool,
+    /// Once the host has the model and has judged it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) scores: Option<RoomScores>,
 }
 
 /// The host's bulletin.

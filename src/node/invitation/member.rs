@@ -90,8 +90,10 @@ pub(crate) struct Member {
     entry: Entry,
     photos: Option<Photos>,
     may_download: fn(&str) -> bool,
-    /// The latest sentences about the classes and about its photos, which are not repeated.
-    said: [String; 2],
+    /// The latest sentences about the classes, its photos and the model, which are not repeated.
+    said: [String; 3],
+    /// The key of the latest round that it took part in.
+    trained: Option<String>,
 }
 
 async fn listen(net: Handle, host: NodeId, news: watch::Sender<Heard>) {
@@ -147,6 +149,7 @@ impl Member {
             photos,
             may_download,
             said,
+            trained: None,
         })
     }
 
@@ -164,6 +167,9 @@ impl Member {
         self.net.post(encoded(&self.entry));
         loop {
             let heard = self.heard.borrow_and_update().clone();
+            let round = heard.round().filter(|round| self.trained.as_ref() == Some(&round.key));
+            let scores = round.and_then(|round| round.scores.as_ref());
+            self.say(2, scores.map(|scores| scores.in_words(&self.id)), sink);
             if heard.has_ended {
                 return Ok(None);
             }
@@ -174,6 +180,8 @@ impl Member {
                 if let Some(round) = round
                     && let Some(invited) = self.answer(round, sink).await
                 {
+                    self.trained = Some(round.key.clone());
+                    self.said[2].clear();
                     return Ok(Some(invited));
                 }
                 self.deliver(offer, sink).await?;

@@ -15,7 +15,10 @@ use crate::{
     config::Given,
     data::{BackboneId, Hints, Reading, Source, counted, is_container, listed_names},
     events::{EventSink, notes::progress_notes},
-    features::{FeaturesError, delivery::Delivery},
+    features::{
+        FeaturesError,
+        delivery::{Delivery, HostClasses},
+    },
     node::JoinError,
     text::shown_path,
 };
@@ -68,6 +71,7 @@ type Inputs = (Option<String>, Vec<Class>, BackboneId);
 pub(super) struct Photos {
     folder: PathBuf,
     source: Arc<DeliverySource>,
+    classes: HostClasses,
     read: Option<(Inputs, Instant)>,
     /// The number of photos in the delivery, and that of each class in words.
     count: usize,
@@ -76,7 +80,14 @@ pub(super) struct Photos {
 
 impl Photos {
     pub(super) fn new(folder: PathBuf, source: Arc<DeliverySource>) -> Self {
-        Self { folder, source, read: None, count: 0, by_class: String::new() }
+        Self {
+            folder,
+            source,
+            classes: HostClasses::default(),
+            read: None,
+            count: 0,
+            by_class: String::new(),
+        }
     }
 
     pub(super) fn source(&self) -> Source {
@@ -109,12 +120,12 @@ impl Photos {
         Offer { classes, backbone, .. }: &Offer,
         sink: &mut dyn EventSink,
     ) -> Result<(BlobRef, Vec<String>), FeaturesError> {
-        let ids: Vec<_> = classes.iter().map(|it| it.id.clone()).collect();
-        let names = classes.iter().map(|it| &it.name).chain(classes.iter().map(|it| &it.folder));
-        let names: Vec<_> = names.cloned().collect();
+        let offered: Vec<_> =
+            classes.iter().map(|class| [&class.id, &class.name, &class.folder]).collect();
+        self.classes.update(&offered);
         let mut watch = progress_notes(sink, "computing features");
         let (delivery, remarks) =
-            Delivery::of_folder(&self.folder, (&ids, &names), backbone, &mut watch)?;
+            Delivery::of_folder(&self.folder, &self.classes, backbone, &mut watch)?;
         let photos: Vec<_> = delivery.photos().map(|it| it.class).collect();
         let counts =
             classes.iter().map(|it| (photos.iter().filter(|id| **id == it.id).count(), &it.name));

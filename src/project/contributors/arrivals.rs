@@ -17,7 +17,7 @@ use super::Contributor;
 use crate::{
     data::BackboneId,
     features::{
-        delivery::Delivery,
+        delivery::{Delivery, FileTag},
         feature_side,
         pooled::{ENDING, Pooled, pin_backbone, pinned_backbone},
     },
@@ -92,10 +92,11 @@ impl Project {
         self.contributors_path().join(format!("{id}.delivered"))
     }
 
-    /// The ids of the photos in the latest delivery that was admitted, also those that the host has deleted since.
-    fn delivered(&self, id: &str) -> BTreeSet<String> {
+    /// The ids and tags of the photos that a machine has delivered and still has, also those that the host has deleted.
+    fn delivered(&self, id: &str) -> BTreeMap<String, Option<FileTag>> {
         let text = fs::read_to_string(self.delivered_path(id)).unwrap_or_default();
-        text.lines().map(str::to_owned).collect()
+        let lines = text.lines().map(|line| line.split_once(' ').unwrap_or((line, "")));
+        lines.map(|(photo, tag)| (photo.to_owned(), tag.parse().ok())).collect()
     }
 
     fn keep_waiting(&self, name: &str, bytes: &[u8]) -> Result<(), ProjectError> {
@@ -130,7 +131,7 @@ impl Project {
         let photos = files.iter().filter_map(|it| contributor_of(it.split_once('~')?.1));
         let features = self.waiting_delivery(id).map_or(0, |delivery| {
             let known = self.delivered(id);
-            delivery.photos().filter(|it| !known.contains(&it.id)).count()
+            delivery.photos().filter(|it| !known.contains_key(&it.id)).count()
         });
         photos.filter(|it| it == id).count() + features
     }
@@ -285,7 +286,7 @@ impl Project {
             if let Some(class) = class {
                 let to = self.class_path(SPLITS[0], &class.folder);
                 fs::create_dir_all(&to)
-                    .and_then(|()| fs::rename(&file, to.join(photo)))
+                    .and_then(|()| atomic_file::rename(&file, to.join(photo)))
                     .map_err(failed(&to))?;
             }
         }
@@ -302,23 +303,36 @@ impl Project {
 
     /// Adds the new photos and removes those that the machine has no more. The host's changes to the others stay.
     fn admit(&self, id: &str, delivery: &Delivery) -> io::Result<()> {
-        let (known, marks) = (self.delivered(id), self.marks());
-        let class = |class: &str| marks.iter().find(|it| it.id == class);
-        let photos =
-            delivery.photos().filter_map(|it| Some((it.id.clone(), (class(it.class)?, it))));
-        let photos: BTreeMap<_, _> = photos.collect();
-        let (own, all) = self.own_and_all(id);
-        let names: BTreeSet<_> = photos.keys().map(|it| contributed_name(id, it, ENDING)).collect();
-        own.iter()
-            .filter(|it| !names.contains(&it.name))
-            .try_for_each(|it| fs::remove_file(&it.file))?;
-        let new = photos.iter().filter(|it| !known.contains(it.0));
-        for (photo, (class, it)) in new.take(MAX_PHOTOS.saturating_sub(all - own.len())) {
-            let folder = self.class_path(SPLITS[usize::from(it.is_test)], &class.folder);
-            fs::create_dir_all(&folder)?;
-            write_synced(&folder.join(contributed_name(id, photo, ENDING)), it.features)?;
+        let known = self.delivered(id);
+        let marks = self.marks();
+        let withheld: BTreeSet<&FileTag> = delivery.withheld().iter().collect();
+        // A photo stays while its file exists, whatever has become of its class.
+        let mut kept = known.clone();
+        kept.retain(|_, tag| tag.is_some_and(|tag| withheld.contains(&tag)));
+        let mut new = BTreeMap::new();
+        for photo in delivery.photos() {
+            let is_known = known.contains_key(&photo.id);
+            let class = marks.iter().find(|class| class.id == photo.class);
+            if is_known || class.is_some() {
+                kept.insert(photo.id.clone(), photo.tag);
+            }
+            new.extend(class.filter(|_| !is_known).map(|class| (photo.id.clone(), (class, photo))));
         }
-        let list: Vec<_> = photos.into_keys().collect();
+        let (own, all) = self.own_and_all(id);
+        let names: BTreeSet<_> =
+            kept.keys().map(|photo| contributed_name(id, photo, ENDING)).collect();
+        for gone in own.iter().filter(|photo| !names.contains(&photo.name)) {
+            fs::remove_file(&gone.file)?;
+        }
+        for (class, photo) in new.values().take(MAX_PHOTOS.saturating_sub(all - own.len())) {
+            let folder = self.class_path(SPLITS[usize::from(photo.is_test)], &class.folder);
+            fs::create_dir_all(&folder)?;
+            write_synced(&folder.join(contributed_name(id, &photo.id, ENDING)), photo.features)?;
+        }
+        let line = |(photo, tag): (String, Option<FileTag>)| {
+            tag.map_or(photo.clone(), |tag| format!("{photo} {tag}"))
+        };
+        let list: Vec<_> = kept.into_iter().map(line).collect();
         atomic_file::replace(&self.delivered_path(id), list.join("\n").as_bytes())
     }
 }

@@ -4,7 +4,8 @@
 //! begin with `from-ID-`, so moving, deleting and undo need no further record.
 
 mod arrivals;
-mod scores;
+pub(super) mod room;
+pub(super) mod scores;
 #[cfg(test)]
 mod tests;
 
@@ -160,7 +161,7 @@ impl Project {
         let act = Act::RemovedContributor { id: id.to_owned(), name, classes: classes.clone() };
         record(self.path(), &act, |step| {
             for file in self.files_of_record(id) {
-                fs::rename(&file, step.join(file.file_name().unwrap_or_default()))?;
+                atomic_file::rename(&file, step.join(file.file_name().unwrap_or_default()))?;
             }
             for (at, class) in classes.iter().enumerate() {
                 for split in SPLITS {
@@ -171,7 +172,7 @@ impl Project {
                     {
                         self.remove_thumbnail(photo);
                         fs::create_dir_all(&to)?;
-                        fs::rename(from.join(photo), to.join(photo))?;
+                        atomic_file::rename(from.join(photo), to.join(photo))?;
                     }
                 }
             }

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use crate::project::{error::ProjectError, folder::Project, names::contributor_of};
+use super::Kind;
+use crate::{
+    data::counted,
+    project::{error::ProjectError, folder::Project, names::contributor_of},
+};
 
 const HOST: &str = "This machine";
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Score {
     /// Empty for the host.
     id: String,
@@ -20,7 +24,53 @@ pub(crate) struct Score {
     unseen: Option<usize>,
 }
 
+/// The start of the sentence in which a machine tells of the host's scores.
+pub(crate) const ROOM_SCORES: &str = "the room's model: ";
+
+/// What the machines of an invitation are told of its model.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct RoomScores {
+    /// The photos that the host's review gets right, and all that it has judged.
+    right: usize,
+    of: usize,
+    contributors: usize,
+    /// Those of the machines.
+    each: Vec<Score>,
+}
+
+impl RoomScores {
+    /// For the contributor with this id.
+    pub(crate) fn in_words(&self, id: &str) -> String {
+        let Self { right, of, contributors, each } = self;
+        let percent = 100.0 * *right as f64 / (*of).max(1) as f64;
+        let photos = counted(*of, "photo");
+        let contributors = counted(*contributors, "contributor");
+        let mut words = format!(
+            "{ROOM_SCORES}{percent:.1} % right ({right} of {photos} of {contributors}, each judged by a model that had not seen it)"
+        );
+        if let Some(Score { right, of, unseen, .. }) = each.iter().find(|score| score.id == id) {
+            words += &format!(". Of this machine's photos it gets {right} of {of} right");
+            words.extend(
+                unseen.map(|unseen| format!(", and a model that saw none of them {unseen}")),
+            );
+        }
+        words
+    }
+}
+
 impl Project {
+    pub(crate) fn room_scores(&self) -> Result<RoomScores, ProjectError> {
+        let guesses = self.review()?;
+        let right = guesses.values().filter(|guess| guess.label == guess.truth).count();
+        let mut each = self.scores()?;
+        let contributors = each.len().max(1);
+        each.retain(|score| {
+            self.contributor(&score.id).is_some_and(|it| it.kind() == Kind::Machine)
+        });
+        each.iter_mut().for_each(|score| score.name.clear());
+        Ok(RoomScores { right, of: guesses.len(), contributors, each })
+    }
+
     /// The host first. Empty unless the model was judged on a contributor's photo.
     pub(crate) fn scores(&self) -> Result<Vec<Score>, ProjectError> {
         let (guesses, unseen) = (self.review()?, self.unseen_review()?);

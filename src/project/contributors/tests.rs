@@ -123,6 +123,24 @@ fn a_delivery_replaces_the_last_but_not_the_hosts_changes() {
 }
 
 #[test]
+fn a_photo_stays_while_its_machine_has_the_file() {
+    let (_folder, _, project, _) = with_classes();
+    let machine = enrolled(&project, 1, Kind::Machine);
+    let admitted = |photos: &[(u8, u8)]| {
+        deliver(&project, &machine, 96, photos).unwrap();
+        project.admit_arrivals().unwrap();
+        counts(&project)
+    };
+    assert_eq!(admitted(&[(1, 0), (2, 1), (3, 1)]), ["ants 1", "bees 2"]);
+    project.rename_class("bees", "wasps").unwrap();
+    assert_eq!(admitted(&[(1, 0), (2, u8::MAX), (3, u8::MAX)]), ["ants 1", "wasps 2"]);
+    project.move_photo(&project.classes()[1].photos[0], "ants").unwrap();
+    project.remove_class("wasps").unwrap();
+    assert_eq!(admitted(&[(1, 0), (2, u8::MAX), (3, u8::MAX)]), ["ants 2"]);
+    assert_eq!(admitted(&[(1, 0)]), ["ants 1"]);
+}
+
+#[test]
 fn a_contributor_is_taken_out_as_a_whole_and_comes_back_by_undo() {
     let (_folder, _, project, ids) = with_classes();
     let (guest, machine) =

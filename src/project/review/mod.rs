@@ -22,6 +22,8 @@ use crate::{data::Reading, model::Model, sharing};
 
 const FILE: &str = "review.json";
 
+const DIVIDED_SERIES: &str = "an earlier version judged each frame of a series on its own, so the accuracy may be too high (train again)";
+
 /// The class that a model sees in a photo.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[non_exhaustive]
@@ -68,9 +70,7 @@ impl Project {
             );
         }
         let review = match self.kept_review(trained.model()) {
-            Some(kept) if kept.keeps_groups || trained.is_changed() => kept,
-            // It needs the pretrained network, which may have gone.
-            Some(kept) => self.compute_review(&trained).unwrap_or(kept),
+            Some(kept) => kept,
             None if trained.is_changed() => Review::default(),
             None => self.compute_review(&trained)?,
         };
@@ -93,11 +93,16 @@ impl Project {
 
     /// After [`Project::review`]: why its accuracy may be too high.
     pub(crate) fn review_warning(&self, model: &Model) -> Option<String> {
-        self.kept_review(model)?.warning
+        let review = self.kept_review(model)?;
+        let has_series = || review.guesses.keys().any(|photo| photo.contains("frame"));
+        if !review.keeps_groups && has_series() {
+            return Some(DIVIDED_SERIES.to_owned());
+        }
+        review.warning
     }
 
     /// After [`Project::review`]: the photos that it has judged.
-    pub(super) fn reviewed_photos(&self) -> Option<Vec<String>> {
+    pub(crate) fn reviewed_photos(&self) -> Option<Vec<String>> {
         Some(self.kept_review(&self.model().ok()?)?.guesses.into_keys().collect())
     }
 

@@ -4,7 +4,11 @@
 //!
 //! Rule: they are kept apart from the user's other runs, so no other command lists, resumes or serves them.
 
-use std::{collections::BTreeMap, fs, io, path::PathBuf};
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use ffp2p_files::{atomic_file, create_private_folder};
 use serde::{Deserialize, Serialize};
@@ -14,10 +18,11 @@ use crate::{
     config::Given,
     model::Model,
     project::{
-        error::{ProjectError, failed},
+        error::{ProjectError, failed, refused},
         folder::{Project, now},
     },
     spec::Spec,
+    text::shown_path,
 };
 
 const NOTE: &str = "attempt.json";
@@ -26,7 +31,7 @@ const START: &str = "start.safetensors";
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
 struct Note {
-    /// Another version may have other defaults.
+    /// Another version may have other defaults. It finds an unfinished run again, but would not serve a finished one.
     version: String,
     examples: Examples,
     /// The hash of the project's model: the earlier one until the end, and then the result.
@@ -70,7 +75,7 @@ impl Project {
     /// The latest training, unless the examples or the model have changed since.
     pub(crate) fn attempt(&self) -> Option<Attempt> {
         self.latest_attempt().filter(|Attempt { note, .. }| {
-            note.version == env!("CARGO_PKG_VERSION")
+            (!note.is_finished || note.version == env!("CARGO_PKG_VERSION"))
                 && note.examples == Examples::of(self)
                 && note.model == model_hash(self)
         })
@@ -211,14 +216,25 @@ impl Attempt {
         runs.for_each(|run| drop(fs::remove_file(run.path().join("needs-secret"))));
     }
 
-    /// Makes the result the project's model.
-    pub(crate) fn finish(&mut self) -> Result<(), ProjectError> {
-        let model = Model::load(&self.out())?;
-        self.project.adopt(&model, self.note.examples.clone())?;
+    /// Makes the result the project's model. `rescued` is where the training put it if it could not write [`Attempt::out`].
+    pub(crate) fn finish(&mut self, rescued: Option<&Path>) -> Result<(), ProjectError> {
+        let out = self.out();
+        let file = rescued.filter(|_| !out.exists()).unwrap_or(&out);
+        if !file.exists() {
+            return refused(
+                "the model could not be saved; check that the disk has room, and train again",
+            );
+        }
+        let model = Model::load(file)?;
+        self.project.adopt(&model, self.note.examples.clone()).or_else(|error| {
+            let file = shown_path(&std::path::absolute(file).unwrap_or_else(|_| file.to_owned()));
+            refused(format!("{error}; until you train again, the model is in {file}"))
+        })?;
+        env!("CARGO_PKG_VERSION").clone_into(&mut self.note.version);
         (self.note.model, self.note.is_finished) = (Some(model.hash().to_string()), true);
         self.note.run = Some(model.spec.run_id().to_string());
         self.save()?;
-        fs::remove_file(self.out()).map_err(failed(&self.folder))
+        fs::remove_file(file).map_err(failed(&self.folder))
     }
 
     fn save(&self) -> Result<(), ProjectError> {

@@ -32,7 +32,7 @@ fn a_rename_carries_over_and_any_other_change_shows() {
     fill(&project, &["b", "a/b"]);
     let mut attempt = project.begin_attempt(super::Beginning::Continue).unwrap();
     train_to(&project, attempt.out());
-    attempt.finish().unwrap();
+    attempt.finish(None).unwrap();
     let in_file = || Model::load(&project.model_path()).unwrap().spec.form.classes;
     assert_eq!(in_file(), ["a/b", "b"]);
     assert!(project.attempt().is_some_and(|it| it.is_finished()));
@@ -97,4 +97,33 @@ fn another_table_or_label_column_shows() {
     }
     add(61);
     assert!(is_changed(&project));
+}
+
+#[test]
+fn an_unfinished_training_outlasts_an_upgrade() {
+    let (_folder, _, project) = empty();
+    fill(&project, &["a", "b"]);
+    let store = project.begin_attempt(super::Beginning::Continue).unwrap().store();
+    fs::create_dir(&store).unwrap();
+    let path = project.attempt_path().join("attempt.json");
+    let note = fs::read_to_string(&path).unwrap();
+    fs::write(path, note.replace(env!("CARGO_PKG_VERSION"), "0.3.0")).unwrap();
+    project.begin_attempt(super::Beginning::Continue).unwrap();
+    assert!(store.exists());
+}
+
+#[test]
+fn a_model_that_cannot_enter_the_project_is_named() {
+    let (folder, _, project) = empty();
+    fill(&project, &["a", "b"]);
+    let mut attempt = project.begin_attempt(super::Beginning::Continue).unwrap();
+    assert!(attempt.finish(None).unwrap_err().to_string().contains("the disk has room"));
+    let rescued = folder.path().join("rescued.safetensors");
+    train_to(&project, rescued.clone());
+    fs::create_dir(project.model_path()).unwrap();
+    let said = attempt.finish(Some(&rescued)).unwrap_err().to_string();
+    assert!(said.ends_with(&format!("the model is in {}", rescued.display())), "{said}");
+    fs::remove_dir(project.model_path()).unwrap();
+    attempt.finish(Some(&rescued)).unwrap();
+    assert!(project.model().is_ok() && !rescued.exists());
 }

@@ -233,6 +233,6 @@ impl Projects {
         project.pin_id()?;
         project.forget_traces()?;
         let act = Act::RemovedProject { name: project.name().to_owned() };
-        record(self.path(), &act, |step| fs::rename(project.path(), step.join(CONTENT)))
+        record(self.path(), &act, |step| atomic_file::rename(project.path(), step.join(CONTENT)))
     }
 }

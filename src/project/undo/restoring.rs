@@ -4,6 +4,8 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
+use ffp2p_files::atomic_file;
+
 use super::{Act, CONTENT, Step, discard};
 use crate::{
     project::{
@@ -25,7 +27,8 @@ impl Projects {
             return refused("this step belongs to a project; undo it there");
         };
         let project = numbered(name, |name| self.free(name))?;
-        fs::rename(step.folder.join(CONTENT), project.path()).map_err(failed(project.path()))?;
+        atomic_file::rename(step.folder.join(CONTENT), project.path())
+            .map_err(failed(project.path()))?;
         discard(&step.folder)?;
         Ok(project)
     }
@@ -53,7 +56,7 @@ impl Project {
                 let to = self.marks().into_iter().find(|it| it.id == to.id);
                 if let Some(found) = to.and_then(|to| self.locate_in(to, photo)) {
                     let target = self.free_path(&found, &self.revived(from)?)?;
-                    fs::rename(&found.file, &target).map_err(failed(&target))?;
+                    atomic_file::rename(&found.file, &target).map_err(failed(&target))?;
                 }
             }
             Act::SetTable { replaced, label } => {
@@ -92,7 +95,9 @@ impl Project {
         let (mut files, to) = (listed(step, false), self.contributors_path());
         files.retain(|it| it.starts_with(id));
         fs::create_dir_all(&to)
-            .and_then(|()| files.iter().try_for_each(|it| fs::rename(step.join(it), to.join(it))))
+            .and_then(|()| {
+                files.iter().try_for_each(|it| atomic_file::rename(step.join(it), to.join(it)))
+            })
             .map_err(failed(&to))
     }
 
@@ -113,7 +118,7 @@ impl Project {
                     name => Ok(name),
                 })?;
                 fs::create_dir_all(&to)
-                    .and_then(|()| fs::rename(entry.path(), to.join(&name)))
+                    .and_then(|()| atomic_file::rename(entry.path(), to.join(&name)))
                     .map_err(failed(&to))?;
                 taken.insert(folded(&name));
             }

@@ -8,9 +8,10 @@ use std::{
 };
 
 use crate::{
-    cache::model_path,
+    cache::{model_path, remove_if_ours},
     data::FileHash,
     features,
+    model::Model,
     project::{
         error::{ProjectError, refused},
         folder::Project,
@@ -103,9 +104,16 @@ impl Project {
             let removed = state.as_ref().map_or(Ok(()), |state| state.remove(run));
             removed.or_else(|error| refused(error.to_string()))?;
         }
-        for start in specs.iter().filter_map(|spec| spec.start.as_ref().and_then(StartName::blob)) {
-            // Only a node that used the default store has cached it.
-            drop(model_path(&start.hash.to_string()).and_then(fs::remove_file));
+        let remaining = state.as_ref().map(StateDir::runs).unwrap_or_default();
+        let is_needed = |start| remaining.iter().any(|run| run.spec.start.as_ref() == Some(start));
+        let starts =
+            specs.iter().filter_map(|spec| spec.start.as_ref()).filter(|start| !is_needed(*start));
+        for start in starts.filter_map(StartName::blob) {
+            // A tuning starts from the pretrained network, which is no model of this project.
+            let path =
+                model_path(&start.hash.to_string()).ok().filter(|path| Model::load(path).is_ok());
+            // It is only a copy, and `ffp2p forget` finds it too.
+            drop(path.as_deref().map(remove_if_ours));
         }
         forget_photos(self.path());
         let sets: Vec<_> = specs.into_iter().map(|spec| spec.data).collect();

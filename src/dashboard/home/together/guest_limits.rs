@@ -1,4 +1,6 @@
-//! Bounds on the connections and the requests of each device, so that one guest cannot keep the others out.
+//! Bounds on the connections and the requests of each address, so that one guest cannot keep the others out.
+//!
+//! Behind a router a whole room has one address, so each gets what 40 phones need, but never all there is.
 
 use std::{
     collections::BTreeMap,
@@ -15,30 +17,52 @@ use ffp2p_net::is_nearby;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::{TcpListener, TcpStream},
+    sync::Semaphore,
     time::{Sleep, sleep},
 };
 
 use crate::dashboard::home::training::locked;
 
-/// Browsers open six.
-const MAX_CONNECTIONS: usize = 12;
+/// A browser opens six.
+const MAX_CONNECTIONS: usize = 256;
+/// Of all devices outside this network together, which are only told so.
+const MAX_OUTSIDE_CONNECTIONS: usize = 12;
+/// Requests whose bodies are read at a time. The others wait.
+const MAX_UPLOADS: usize = 12;
 /// Of all devices together.
 const MAX_ALL_CONNECTIONS: usize = 512;
 const MAX_DEVICES: usize = 1024;
 /// A connection without a byte for this long is closed: a phone may leave without a word.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
-const REQUESTS_A_SECOND: f64 = 40.0;
+const REQUESTS_A_SECOND: f64 = 80.0;
 /// A page of thumbnails comes at once.
-const BURST: f64 = 400.0;
+const BURST: f64 = 800.0;
+
+/// Whose share a connection counts against.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Device {
+    Nearby(IpAddr),
+    Outside,
+}
+
+impl Device {
+    pub(super) fn at(ip: IpAddr) -> Self {
+        // Campuses and providers use 100.64.0.0/10 as they do private addresses (RFC 6598).
+        let is_shared =
+            matches!(ip.to_canonical(), IpAddr::V4(ip) if ip.to_bits() >> 22 == (100 << 2) + 1);
+        if is_shared || is_nearby(ip) { Self::Nearby(ip) } else { Self::Outside }
+    }
+}
 
 #[derive(Debug)]
-struct Device {
+struct Share {
     connections: usize,
+    uploads: Arc<Semaphore>,
     /// The requests that it may still make, and when that was counted.
     allowance: (f64, Instant),
 }
 
-impl Device {
+impl Share {
     fn allowance(&self, now: Instant) -> f64 {
         let (left, at) = self.allowance;
         (left + REQUESTS_A_SECOND * now.duration_since(at).as_secs_f64()).min(BURST)
@@ -46,45 +70,56 @@ impl Device {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Devices(Mutex<BTreeMap<IpAddr, Device>>);
+pub(super) struct Devices(Mutex<BTreeMap<Device, Share>>);
 
 impl Devices {
-    fn connect(&self, ip: IpAddr, now: Instant) -> bool {
+    fn connect(&self, device: Device, now: Instant) -> bool {
         let mut all = locked(&self.0);
-        all.retain(|_, it| it.connections > 0 || it.allowance(now) < BURST);
-        let is_full = all.len() >= MAX_DEVICES && !all.contains_key(&ip)
-            || all.values().map(|it| it.connections).sum::<usize>() >= MAX_ALL_CONNECTIONS;
+        all.retain(|_, share| share.connections > 0 || share.allowance(now) < BURST);
+        let is_full = all.len() >= MAX_DEVICES && !all.contains_key(&device)
+            || all.values().map(|share| share.connections).sum::<usize>() >= MAX_ALL_CONNECTIONS;
         if is_full {
             return false;
         }
-        let device = all.entry(ip).or_insert(Device { connections: 0, allowance: (BURST, now) });
-        let has_room = device.connections < MAX_CONNECTIONS;
-        device.connections += usize::from(has_room);
+        let share = all.entry(device).or_insert_with(|| Share {
+            connections: 0,
+            uploads: Arc::new(Semaphore::new(MAX_UPLOADS)),
+            allowance: (BURST, now),
+        });
+        let most =
+            if device == Device::Outside { MAX_OUTSIDE_CONNECTIONS } else { MAX_CONNECTIONS };
+        let has_room = share.connections < most;
+        share.connections += usize::from(has_room);
         has_room
     }
 
-    fn disconnect(&self, ip: IpAddr) {
-        locked(&self.0).entry(ip).and_modify(|it| it.connections -= 1);
+    fn disconnect(&self, device: Device) {
+        locked(&self.0).entry(device).and_modify(|share| share.connections -= 1);
     }
 
     /// Counts a request, unless the device has made too many.
-    pub(super) fn allows_request(&self, ip: IpAddr, now: Instant) -> bool {
+    pub(super) fn allows_request(&self, device: Device, now: Instant) -> bool {
         let mut all = locked(&self.0);
-        let Some(device) = all.get_mut(&ip).filter(|it| it.allowance(now) >= 1.0) else {
+        let Some(share) = all.get_mut(&device).filter(|share| share.allowance(now) >= 1.0) else {
             return false;
         };
-        device.allowance = (device.allowance(now) - 1.0, now);
+        share.allowance = (share.allowance(now) - 1.0, now);
         true
+    }
+
+    /// The permits for the uploads of a connected device.
+    pub(super) fn uploads(&self, device: Device) -> Option<Arc<Semaphore>> {
+        locked(&self.0).get(&device).map(|share| Arc::clone(&share.uploads))
     }
 }
 
-/// Accepts only devices of this network, within the bounds.
+/// Accepts connections within the bounds.
 pub(super) struct BoundedListener(pub(super) TcpListener, pub(super) Arc<Devices>);
 
 pub(super) struct Connection {
     stream: TcpStream,
     idle: Pin<Box<Sleep>>,
-    ip: IpAddr,
+    device: Device,
     devices: Arc<Devices>,
 }
 
@@ -95,9 +130,10 @@ impl Listener for BoundedListener {
     async fn accept(&mut self) -> (Connection, SocketAddr) {
         loop {
             let (stream, at) = Listener::accept(&mut self.0).await;
-            if is_nearby(at.ip()) && self.1.connect(at.ip(), Instant::now()) {
+            let device = Device::at(at.ip());
+            if self.1.connect(device, Instant::now()) {
                 let (idle, devices) = (Box::pin(sleep(IDLE_TIMEOUT)), Arc::clone(&self.1));
-                return (Connection { stream, idle, ip: at.ip(), devices }, at);
+                return (Connection { stream, idle, device, devices }, at);
             }
         }
     }
@@ -154,7 +190,7 @@ impl AsyncWrite for Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.devices.disconnect(self.ip);
+        self.devices.disconnect(self.device);
     }
 }
 
@@ -165,8 +201,9 @@ mod tests {
     #[test]
     fn one_device_uses_up_only_its_own_share() {
         let (devices, now) = (Devices::default(), Instant::now());
-        let [one, other] = [1, 2].map(|it| IpAddr::from([10, 0, 0, it]));
-        assert_eq!((0..100).filter(|_| devices.connect(one, now)).count(), MAX_CONNECTIONS);
+        let [one, other] = [1, 2].map(|it| Device::at(IpAddr::from([100, 64, it, 7])));
+        assert_eq!((0..1000).filter(|_| devices.connect(one, now)).count(), MAX_CONNECTIONS);
+        assert_eq!(Device::at(IpAddr::from([100, 128, 0, 1])), Device::Outside);
         let requests = |ip, at| (0..1000).filter(|_| devices.allows_request(ip, at)).count() as f64;
         assert_eq!(requests(one, now), BURST);
         (0..MAX_CONNECTIONS).for_each(|_| devices.disconnect(one));
@@ -177,7 +214,8 @@ mod tests {
             "a new connection earns nothing"
         );
         assert_eq!(requests(one, now + Duration::from_secs(1)), REQUESTS_A_SECOND);
-        let crowd = (0..2000_u32).filter(|it| devices.connect(IpAddr::from(it.to_be_bytes()), now));
+        let crowd = (0..2000_u32)
+            .filter(|it| devices.connect(Device::Nearby(IpAddr::from(it.to_be_bytes())), now));
         assert_eq!(crowd.count(), MAX_ALL_CONNECTIONS - 2);
     }
 }

@@ -3,7 +3,7 @@
 //! Rule: everything but static files needs the open invitation's token. A guest's key reaches only its own photos.
 
 use std::{
-    net::{Ipv4Addr, SocketAddr, TcpListener},
+    net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
     sync::{Arc, Mutex},
     thread,
     time::{Duration, Instant},
@@ -13,18 +13,20 @@ use axum::{
     Router,
     body::{Body, to_bytes},
     extract::{ConnectInfo, Path, Query, Request, State},
-    http::{StatusCode, header},
+    http::{Method, StatusCode, header},
     middleware::{Next, from_fn_with_state},
     response::{IntoResponse as _, Response},
     routing::{get, post},
     serve::ListenerExt as _,
 };
+use ffp2p_net::Listen;
+use futures::future::OptionFuture;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{
-    guest_limits::{BoundedListener, Devices},
+    guest_limits::{BoundedListener, Device, Devices},
     open_invitation::{OpenInvitation, TAKEN_OUT, in_words},
 };
 use crate::{
@@ -55,6 +57,8 @@ const KEY_LENGTH: usize = 26;
 
 const ENDED: &str =
     "this invitation has ended, or the link is incomplete; ask the host for a new one";
+const OUTSIDE: &str =
+    "this device is outside the host's network; join the same Wi-Fi as the host\n";
 const ONLY_PHOTOS: &str =
     "guests can only add and remove their own photos; open the link that the host shows\n";
 
@@ -77,13 +81,14 @@ struct Parameters {
 
 type Shared = State<Arc<Guests>>;
 
-/// Starts the server unless it runs, and returns its port. It stays, so that an ended link gets an answer.
-pub(super) fn serve(session: &Arc<Session>) -> Result<u16, PageError> {
-    let mut port = session.guest_port();
-    if let Some(port) = *port {
-        return Ok(port);
+/// Starts the server unless it runs, and returns its address. It stays, so that an ended link gets an answer.
+pub(super) fn serve(session: &Arc<Session>) -> Result<SocketAddr, PageError> {
+    let mut address = session.guest_address();
+    if let Some(address) = *address {
+        return Ok(address);
     }
-    let bind = |port| TcpListener::bind((Ipv4Addr::UNSPECIFIED, port));
+    let ip = listen_ip(&session.host().visitor.listen);
+    let bind = |port| TcpListener::bind((ip, port));
     let cannot = |error| {
         failed(format!("guests cannot be served ({error}); check the network, and try again"))
     };
@@ -104,7 +109,18 @@ pub(super) fn serve(session: &Arc<Session>) -> Result<u16, PageError> {
             served.inspect_err(|error| tracing::error!(%error, "the server for guests has ended")),
         );
     });
-    Ok(*port.insert(at.port()))
+    Ok(*address.insert(at))
+}
+
+/// Of the addresses that `--listen` names, the one that phones are most likely to reach.
+fn listen_ip(listen: &Listen) -> IpAddr {
+    let named = match listen {
+        Listen::Everywhere(_) => None,
+        Listen::At(all) => {
+            all.iter().map(SocketAddr::ip).min_by_key(|ip| (ip.is_loopback(), ip.is_ipv6()))
+        }
+    };
+    named.unwrap_or(Ipv4Addr::UNSPECIFIED.into())
 }
 
 fn routes(guests: Arc<Guests>) -> Router {
@@ -132,10 +148,15 @@ async fn guard(
     request: Request,
     next: Next,
 ) -> Response {
-    add_security_headers(match guests.devices.allows_request(peer.ip(), Instant::now()) {
-        true => next.run(request).await,
-        false => (StatusCode::TOO_MANY_REQUESTS, "that is too much at once; wait a moment\n")
-            .into_response(),
+    let device = Device::at(peer.ip());
+    add_security_headers(if device == Device::Outside {
+        (StatusCode::FORBIDDEN, OUTSIDE).into_response()
+    } else if guests.devices.allows_request(device, Instant::now()) {
+        let uploads = guests.devices.uploads(device).filter(|_| request.method() == Method::POST);
+        let _turn = OptionFuture::from(uploads.map(Semaphore::acquire_owned)).await;
+        next.run(request).await
+    } else {
+        (StatusCode::TOO_MANY_REQUESTS, "that is too much at once; wait a moment\n").into_response()
     })
 }
 
@@ -211,12 +232,16 @@ async fn name(
         plainly(Project::check_name(&name))?;
         if !invitation.allows_name(peer.ip()) {
             return refused(
-                "this device has given enough names; go on under one of them, or ask for a new link",
+                "this network address has given enough names; go on under one of them, or ask for a new link",
             );
         }
-        guests
-            .session
-            .change(|| plainly(guests.project(&token)?.enrol(&id_of(&key), &name, Kind::Guest)))?;
+        guests.session.change(|| {
+            plainly(invitation.note(guests.project(&token)?.enrol(
+                &id_of(&key),
+                &name,
+                Kind::Guest,
+            )))
+        })?;
         Ok(json!({ "key": key }))
     });
     Ok(as_json(&answer.await?))
@@ -254,7 +279,7 @@ async fn add(
     Query(asked): Query<Parameters>,
     body: Body,
 ) -> Result<Response, Refusal> {
-    guests.invitation(&token)?;
+    let invitation = guests.invitation(&token)?;
     let too_large =
         format!("this photo has more than {} MB; send a smaller one", MAX_PHOTO_BYTES >> 20);
     let (shared, (_permit, file)) =
@@ -266,7 +291,8 @@ async fn add(
         drop(decoding);
         shared.session.change(|| {
             let (project, guest) = shared.guest(&token, &asked.key)?;
-            Ok(json!({ "name": plainly(project.receive_photo(&guest, &asked.class, &photo))? }))
+            let name = invitation.note(project.receive_photo(&guest, &asked.class, &photo));
+            Ok(json!({ "name": plainly(name)? }))
         })
     });
     Ok(as_json(&answer.await?))

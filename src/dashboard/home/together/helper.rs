@@ -24,7 +24,7 @@ use crate::{
     },
     events::{Event, EventSink as _},
     own_program::SECRET_VARIABLE,
-    project::Project,
+    project::{Project, ROOM_SCORES, Room},
 };
 
 /// The time to hand over its work.
@@ -95,7 +95,8 @@ fn in_words(event: &Event, steps: &mut Option<u64>) -> Option<String> {
     }
     match event {
         Event::Note { message } if steps.is_none() => {
-            let is_technical = ["--", "`", "joining run"].iter().any(|it| message.contains(it));
+            let is_technical =
+                ["--", "`", "joining run", ROOM_SCORES].iter().any(|it| message.contains(it));
             (!is_technical).then(|| message.clone())
         }
         Event::Fetching { .. } => Some("fetching the examples".to_owned()),
@@ -110,7 +111,26 @@ fn in_words(event: &Event, steps: &mut Option<u64>) -> Option<String> {
     }
 }
 
-fn follow(stdout: ChildStdout, project: Option<&Project>, status: &Mutex<Status>) {
+/// Notes in a contributed project whose model it has got, and then how the host has judged it.
+fn note_room(target: &JoinTarget, event: &Event, room: &mut Option<Room>) {
+    let JoinTarget::Invitation { host, project: Some(project), .. } = target else { return };
+    if let Event::Done { model, .. } = event {
+        *room = Some(Room { model: model.clone(), host: host.clone(), scores: None });
+    } else if let Event::Note { message } = event
+        && let Some((room, scores)) = room.as_mut().zip(message.strip_prefix(ROOM_SCORES))
+    {
+        room.scores = Some(scores.to_owned());
+    } else {
+        return;
+    }
+    if let Some(Err(error)) = room.as_ref().map(|room| project.note_room(room)) {
+        tracing::warn!(%error, "the origin of the model is not noted");
+    }
+}
+
+fn follow(stdout: ChildStdout, target: &JoinTarget, status: &Mutex<Status>) {
+    let project = target.project();
+    let mut room = None;
     let (mut log, mut steps) = (None::<Logged>, None);
     for line in BufReader::new(stdout).lines().map_while(Result::ok) {
         let Ok(event) = serde_json::from_str::<Event>(&line) else { continue };
@@ -121,6 +141,7 @@ fn follow(stdout: ChildStdout, project: Option<&Project>, status: &Mutex<Status>
                 .ok()
                 .and_then(|()| Logged::appending(&project.log_path()).ok());
         }
+        note_room(target, &event, &mut room);
         log.iter_mut().for_each(|log| log.on_event(&event));
         log.take_if(|_| matches!(event, Event::Done { .. } | Event::Stopped(_)));
         if let Some(words) = in_words(&event, &mut steps) {
@@ -147,11 +168,11 @@ impl Helper {
             child.stdout.take().zip(child.stderr.take()).ok_or_else(|| failed("cannot join"))?;
         let status =
             Arc::new(Mutex::new(Status { words: "looking around".to_owned(), ended: None }));
-        let (shared, project, (end, ended)) =
-            (Arc::clone(&status), target.project().cloned(), mpsc::sync_channel(0));
+        let (shared, followed, (end, ended)) =
+            (Arc::clone(&status), target.clone(), mpsc::sync_channel(0));
         let complaints = thread::spawn(move || complaint(stderr));
         thread::spawn(move || {
-            follow(stdout, project.as_ref(), &shared);
+            follow(stdout, &followed, &shared);
             let (last, mut status) = (complaints.join().unwrap_or_default(), locked(&shared));
             if let Some(failure) =
                 last.strip_prefix("ffp2p: ").filter(|it| !it.starts_with("note: "))

@@ -33,17 +33,23 @@ pub(in crate::dashboard::home) fn invite(
         Listen::Everywhere(_) => Config { listen: Listen::Everywhere(DEFAULT_PORT), ..network },
         Listen::At(_) => on_any_port(&network),
     };
-    let token = session.invitation_of(project).map(|it| it.token().to_owned());
-    let token = token.map_or_else(|| random_text(PASSWORD_LENGTH), Ok).map_err(failed)?;
-    let at = lan_address(SocketAddr::from((Ipv4Addr::UNSPECIFIED, guests::serve(session)?)));
+    let at = lan_address(guests::serve(session)?);
     let at = if at.ip().is_unspecified() {
         SocketAddr::from((Ipv4Addr::LOCALHOST, at.port()))
     } else {
         at
     };
-    session.replace_invitation(None);
-    let invitation = OpenInvitation::open(project, network, format!("http://{at}/{token}"), token)?;
-    session.replace_invitation(Some(invitation));
+    let token = if let Some(open) = session.invitation_of(project) {
+        // Its port is needed again. Guests go on with it until it is replaced.
+        open.end();
+        open.token().to_owned()
+    } else {
+        session.end_invitation();
+        project.forget_idle_contributors();
+        random_text(PASSWORD_LENGTH).map_err(failed)?
+    };
+    let opened = OpenInvitation::open(project, network, format!("http://{at}/{token}"), token);
+    session.replace_invitation(Some(opened.inspect_err(|_| session.end_invitation())?));
     Ok(())
 }
 

@@ -11,6 +11,7 @@ use ffp2p_net::Config;
 use ffp2p_proto::NodeId;
 
 use crate::{
+    awake::Awake,
     dashboard::home::{
         PageError,
         training::{Announced, Phase, Training, locked, run_name},
@@ -26,8 +27,8 @@ use crate::{
 
 /// The longest wait for machines that fetch features, and for those that fetch or reduce photos.
 const HOLDS: [Duration; 2] = [Duration::from_secs(30), Duration::from_secs(180)];
-/// The names that one device may take during an invitation.
-const MAX_NAMES: usize = 4;
+/// The names that one address may take during an invitation. Behind a router, a whole room has one.
+const MAX_NAMES: usize = 40;
 /// Devices that may take a name, and machines that are answered, during an invitation.
 const MAX_ARRIVALS: usize = 1024;
 pub(super) const TAKEN_OUT: &str = "the host has taken your photos out; ask to be let in again";
@@ -54,6 +55,9 @@ pub(in crate::dashboard::home) struct OpenInvitation {
     inviter: RwLock<Option<Inviter>>,
     state: Mutex<State>,
     names: Mutex<BTreeMap<IpAddr, usize>>,
+    /// Why the latest contribution could not be kept, if the fault is the host's.
+    problem: Mutex<Option<String>>,
+    _awake: Awake,
 }
 
 fn offer(project: &Project, weights: &BackboneId, state: &State) -> Offer {
@@ -76,12 +80,23 @@ impl OpenInvitation {
         token: String,
     ) -> Result<Self, PageError> {
         let (weights, name) = (default_weights(Fallback::Allowed), run_name(project));
-        project.forget_idle_contributors();
         project.choose_backbone(&weights)?;
         let inviter = Inviter::start(network, &name, offer(project, &weights, &State::default()))?;
         let (project_id, project_name) = (project.id(), project.name().to_owned());
-        let (inviter, (state, names)) = (RwLock::new(Some(inviter)), Default::default());
-        Ok(Self { project_id, project_name, name, token, link, weights, inviter, state, names })
+        let (inviter, (state, names, problem)) = (RwLock::new(Some(inviter)), Default::default());
+        Ok(Self {
+            project_id,
+            project_name,
+            name,
+            token,
+            link,
+            weights,
+            inviter,
+            state,
+            names,
+            problem,
+            _awake: Awake::new("hosting an invitation"),
+        })
     }
 
     /// Tells its machines, and frees its port.
@@ -122,7 +137,22 @@ impl OpenInvitation {
         self.with_inviter(Inviter::members)
     }
 
-    /// Counts a further name for a guest's device, unless it has had its share.
+    /// Remembers for the host's page whether its disk has refused a contribution.
+    pub(super) fn note<T>(&self, kept: Result<T, ProjectError>) -> Result<T, ProjectError> {
+        kept.inspect(|_| *locked(&self.problem) = None).inspect_err(|error| self.note_fault(error))
+    }
+
+    pub(super) fn note_fault(&self, error: &ProjectError) {
+        if matches!(error, ProjectError::Io { .. }) {
+            *locked(&self.problem) = Some(format!("a contribution could not be kept; {error}"));
+        }
+    }
+
+    pub(in crate::dashboard::home) fn problem(&self) -> Option<String> {
+        locked(&self.problem).clone()
+    }
+
+    /// Counts a further name for a guest's address, unless it has had its share.
     pub(super) fn allows_name(&self, device: IpAddr) -> bool {
         let mut names = locked(&self.names);
         if names.len() >= MAX_ARRIVALS && !names.contains_key(&device) {
@@ -143,7 +173,7 @@ impl OpenInvitation {
                 && !state.enrolled.contains(&id)
                 && state.enrolled.len() < MAX_ARRIVALS
             {
-                change(&mut || match project.enrol(&id, &name, Kind::Machine) {
+                change(&mut || match self.note(project.enrol(&id, &name, Kind::Machine)) {
                     Ok(_) => drop(state.enrolled.insert(id.clone())),
                     Err(error) => receipt.refusal = Some(in_words(&error)),
                 });
@@ -152,8 +182,9 @@ impl OpenInvitation {
                 receipt.refusal.take_if(|it| it == TAKEN_OUT);
                 if let Some((blob, bytes)) = self.with_inviter(|it| it.take_delivery(&id)) {
                     change(&mut || {
-                        let refusal =
-                            project.receive_delivery(&machine, &bytes, &self.weights).err();
+                        let refusal = self
+                            .note(project.receive_delivery(&machine, &bytes, &self.weights))
+                            .err();
                         receipt = Receipt {
                             delivery: Some(blob),
                             refusal: refusal.as_ref().map(in_words),
@@ -194,8 +225,15 @@ impl OpenInvitation {
             let at =
                 node.listen.iter().filter_map(|it| it.parse().ok()).take(MAX_ADDRESSES).collect();
             let is_federated = attempt.federation().is_some();
-            let round =
-                Round { key: node.peer, run: node.run, at, is_federated, photos, has_begun: false };
+            let round = Round {
+                key: node.peer,
+                run: node.run,
+                at,
+                is_federated,
+                photos,
+                has_begun: false,
+                scores: None,
+            };
             (round, Instant::now() + HOLDS[usize::from(attempt.given().settings.tune.is_some())])
         });
         let is_awaited = |it: &ConnectedMember| {
@@ -206,6 +244,12 @@ impl OpenInvitation {
             training.release();
         }
         round.has_begun = !training.is_held();
+        // Without a review on disk, each call would try to make one.
+        let has_review =
+            || training.phase() == Phase::Serving && training.project().reviewed_photos().is_some();
+        if round.scores.is_none() && has_review() {
+            round.scores = training.project().room_scores().ok();
+        }
         (round, until)
     }
 }

@@ -28,7 +28,7 @@ fn follow_invitation(session: &Session) -> Option<Project> {
     };
     let Some(project) = invitation.project(session.projects()).ok().filter(|it| !it.has_table())
     else {
-        session.change(|| session.replace_invitation(None));
+        session.change(|| session.end_invitation());
         return None;
     };
     invitation.collect(&project, &|change| session.change(change));
@@ -46,6 +46,7 @@ fn admit(session: &Session, project: &Project) {
     let admitted =
         session.change(|| (!session.is_training(project)).then(|| project.admit_arrivals()));
     if let Some(Err(error)) = admitted {
+        session.invitation_of(project).inspect(|invitation| invitation.note_fault(&error));
         tracing::warn!(%error, "contributed photos are still waiting");
     }
 }

@@ -5,7 +5,11 @@ const token = new URLSearchParams(location.search).get('token');
 /** The address of an image or a download, which cannot send a header. */
 export const address = (path, parameters) => `${path}?${new URLSearchParams({ ...parameters, token })}`;
 
+const MAX_COPIED = 64 << 20;
+
 export async function post(path, parameters, body) {
+  // Safari may send a chosen file as an empty body.
+  if (body instanceof File && body.size <= MAX_COPIED) body = await body.arrayBuffer();
   const request = { method: 'POST', headers: { 'x-ffp2p-token': token }, body };
   const response = await fetch(`${path}?${new URLSearchParams(parameters)}`, request).catch(() => {
     throw new Error('ffp2p does not answer. If it has ended, start it again: your projects are on disk.');

@@ -7,7 +7,7 @@ import { count } from '../format.js';
 /**
  * @typedef {object} Shown The parts of the program's answer that concern invitations.
  * @property {string} name
- * @property {{ link: string, qr: string[], line: string } | null} [invitation]
+ * @property {{ link: string, qr: string[], line: string, problem: string | null } | null} [invitation]
  * @property {{ host: string, words: string } | null} [joined]
  * @property {{ photos: Record<string, number> }[]} [contributors]
  * @property {{ shared: boolean }} sharing
@@ -66,8 +66,10 @@ export function drawInvitation(shown, change) {
   Object.assign(element('uninvite'), { hidden: !invitation, onclick: press('uninvite') });
   element('invitation').hidden = !invitation;
   say('invite-words', invitation
-    ? 'Photos from phones come to this machine, and are not encrypted on the way. Machines keep theirs, train along, and get the model and its data. Without a secret, any machine on this network can join.'
+    ? 'Photos from phones come to this machine, and are not encrypted on the way. Machines keep theirs, train along, and get the model and its data. Unless it is locked, any machine on this network can join.'
     : 'Let others on this network add photos, from a phone or their own machine.');
+  element('invite-problem').hidden = !invitation?.problem;
+  say('invite-problem', invitation?.problem ? plain(invitation.problem).text : '');
   drawPoster(shown);
   if (!invitation) return;
   say('invite-link', invitation.link);

@@ -62,7 +62,7 @@ function draw(project) {
 
 export async function drawReview(project) {
   const { model, table } = project.shown;
-  $('review').hidden = !model || model.inputs.length > 0 || Boolean(table) || project.isTraining || Boolean(project.shown.joined);
+  $('review').hidden = !model || model.inputs.length > 0 || Boolean(table) || project.isTraining || Boolean(project.shown.joined || model.room);
   if ($('review').hidden) return void (review = {});
   // An undo may have made a review possible.
   const isDue = review.wasChanged && !model.changed && !score(project);

@@ -9,6 +9,7 @@ import { plain } from './wording.js';
  * @property {{ phase: string } | null} process
  * @property {{ features: boolean, tuned: boolean } | null} model
  * @property {boolean} tunes Whether the latest training is a tuning.
+ * @property {boolean} federated Whether its photos stay on their machines.
  * @property {object | null} table
  * @property {boolean} shareable Whether there is a run on the present examples.
  * @property {string | null} secret
@@ -20,8 +21,9 @@ import { plain } from './wording.js';
  */
 
 /** @param {Shown} shown */
-function dataInWords({ table, model, shareable, process, tunes }) {
+function dataInWords({ table, model, shareable, process, tunes, federated }) {
   if (table) return 'the rows of the table, with every column that is learnt from';
+  if (federated) return 'none of the photos';
   if (tunes || model?.tuned) return 'the photos themselves, at a reduced size';
   const features = 'numbers that describe each photo';
   if (!model || !shareable || process?.phase === 'training') return `${features}, or the pictures themselves if they are trained on pixels, as small ones are`;
@@ -65,6 +67,8 @@ export function drawSharing(shown, isReady, change) {
   Object.assign(element('unshare'), { hidden: !shared, onclick: () => change('unshare') });
   const lock = /** @type {HTMLInputElement} */ (element('lock'));
   Object.assign(lock, { checked: secret !== null || inherits, disabled: inherits || problem !== null, onchange: () => change('lock', { locked: lock.checked }) });
+  // There is one lock, and an open invitation shows it.
+  element('locking').hidden = Boolean(shown.invitation);
   say('lock-words', inherits ? 'Locked with the secret in FFP2P_SECRET' : 'Lock with a secret');
   element('joining').hidden = !shared;
   element('secret-line').hidden = secret === null;

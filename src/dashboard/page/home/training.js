@@ -65,6 +65,7 @@ function sentence(project, state) {
   const { process, model } = project.shown;
   const [last, photos] = [state.evals.at(-1), score(project)];
   if (process?.phase === 'failed') return 'The training has failed.';
+  if (model?.room && !isRunning(project)) return `Trained with ${model.room.host}${model.room.scores ? `: ${model.room.scores}.` : ', which has its score'}`;
   if (project.shown.joined) return isRunning(project) ? 'Training' : model ? 'The model has arrived' : 'Waiting for the training';
   if (process?.phase === 'training') return state.phase === 'done' ? 'Checking the model' : state.run ? 'Training' : 'Preparing';
   if (log.next > 0 && state.phase !== 'done' && log.isRead) return 'The training was interrupted. Train continues it.';

@@ -62,6 +62,7 @@ pub(super) fn load<T: FileTree>(
     };
     let samples: Vec<_> = (0..images.len()).filter_map(place).collect();
     let labels: BTreeSet<usize> = samples.iter().map(|image| image.label.into()).collect();
+    let lacks_class = images.iter().any(|image| !labels.contains(&image.class));
     let (splits, groups) = match buffer.dims {
         Some(dims) => {
             let photos = Photos {
@@ -81,15 +82,7 @@ pub(super) fn load<T: FileTree>(
     };
     let path = |row: usize| path_of(&set, usize::from(row >= train_count), &images[row]);
     remarks.extend(in_two_classes(&hashes, |row| images[row].class, path));
-    if let Some((row, flaw)) = buffer.first.take() {
-        let (name, more) = (path(row), buffer.unusable - 1);
-        // Unusable images are an error only if they empty a class or the test split.
-        if splits[1].is_empty() || images.iter().any(|image| !labels.contains(&image.class)) {
-            return Err(DataError::Image { set: tree.path().to_owned(), name, flaw, more });
-        }
-        let count = counted(buffer.unusable, "image");
-        remarks.push(format!("{count} left out: {name} {flaw}{}", also_unusable(more)));
-    }
+    remarks.extend(unusable(tree, &mut buffer, path, lacks_class || splits[1].is_empty())?);
     remarks.extend(twin_remark(classes));
     remarks.extend(buffer.remarks(path));
     if !has_test_split && !splits[0].is_empty() {
@@ -105,6 +98,23 @@ pub(super) fn load<T: FileTree>(
     let data = Data::of_images("folder", dims, classes, classes.len(), splits);
     let data = data.with_remarks(remarks).with_files(files, side).with_groups(groups);
     Ok(data.with_conventions(conventions))
+}
+
+/// A remark on the images that cannot be used. They are an error only if they have emptied a class or the test split.
+fn unusable(
+    tree: &impl FileTree,
+    buffer: &mut PixelBuffer,
+    path: impl Fn(usize) -> String,
+    have_emptied: bool,
+) -> Result<Option<String>, DataError> {
+    let Some((row, flaw)) = buffer.first.take() else { return Ok(None) };
+    let name = path(row);
+    let more = buffer.unusable - 1;
+    if have_emptied {
+        return Err(DataError::Image { set: tree.path().to_owned(), name, flaw, more });
+    }
+    let count = counted(buffer.unusable, "image");
+    Ok(Some(format!("{count} left out: {name} {flaw}{}", also_unusable(more))))
 }
 
 /// Both splits, and a group for each row. With a split of the set's own, the test rows begin at `first_test`.

@@ -1,0 +1,146 @@
+// What an invitation must not lose or give away, and the figures that a host and a contributor are shown.
+//
+// node tests/browser/invitation.mjs FFP2P OUTDIR TAR-OF-HAND-SIGNS DEFAULT-WEIGHTS
+//
+// It needs root.
+
+import { execFileSync } from 'node:child_process';
+import { copyFileSync, existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+
+import { PATIENCE, check, drop, main, picture, until } from './browser.mjs';
+import { room } from './room.mjs';
+
+const SCREEN = { width: 1280, height: 800 };
+const CLASSES = ['ant', 'bee'];
+const [SERIES, FRAMES] = [24, 8];
+
+const [program, out, archive, weights] = process.argv.slice(2).map((path) => resolve(path));
+const { folder, machines: [host, machine] } = room(program, ['teacher', 'pc-02']);
+const backbone = join(host.home, '.cache/ffp2p/models/resnet18.safetensors');
+
+const shows = (page, id, pattern, sentence) =>
+  until(page, sentence, ([id, pattern]) => new RegExp(pattern).test(document.getElementById(id).textContent), [id, pattern]);
+const click = (page, name) => page.getByRole('button', { name, exact: true }).click({ timeout: PATIENCE });
+
+function put(path, bytes) {
+  mkdirSync(join(folder, path, '..'), { recursive: true });
+  writeFileSync(join(folder, path), bytes);
+}
+
+/** Deals two signs to the host and the machine, and makes series of one photo each, in classes that mean nothing. */
+function deal() {
+  execFileSync('tar', ['xf', archive, '-C', folder]);
+  const signs = readdirSync(join(folder, 'train')).map((sign) => join(folder, 'train', sign));
+  const photo = (sign, at) => readFileSync(join(signs[sign], readdirSync(signs[sign]).sort()[at]));
+  CLASSES.forEach((name, sign) => {
+    for (let at = 0; at < 30; at++) put(`${at < 20 ? 'signs' : 'mine'}/${name}/${at}.jpg`, photo(sign, 3 * at));
+  });
+  for (let series = 0; series < SERIES; series++) {
+    for (let frame = 0; frame < FRAMES; frame++) {
+      // Bytes after the end of a JPEG change the file, and not the picture.
+      const bytes = Buffer.concat([photo(5, 4 * series), Buffer.from([frame])]);
+      put(`series/${CLASSES[series % 2]}/camera-${series}-frame${frame}.jpg`, bytes);
+    }
+  }
+  mkdirSync(join(backbone, '..'), { recursive: true });
+  copyFileSync(weights, backbone);
+}
+
+async function openPage(own, ...flags) {
+  const address = (await own.start('open', '--no-browser', ...flags).says(/http:/)).match(/http:\S+/)[0];
+  const browser = await own.browser();
+  const page = await browser.newPage({ viewport: SCREEN });
+  await page.goto(address);
+  return { address, browser, page };
+}
+
+async function seriesAreJudgedAsWholes(page) {
+  await drop(page, 'h1', [join(folder, 'series')]);
+  await shows(page, 'added', 'photos added', 'the series are added');
+  await click(page, 'Train');
+  await shows(page, 'phase', '% right', 'and trained on');
+  const said = await page.locator('#phase').textContent();
+  check(Number(said.match(/([\d.]+) % right/)[1]) < 80, `labels that mean nothing score near chance: ${said}`);
+}
+
+/** The pixels of a photo of fine stripes, as a guest's page reduces it in a browser that does not smooth. */
+const reduceStripes = (guest, isScrambled) => guest.evaluate(async (isScrambled) => {
+  const { reduced } = await import('/files/guest/reduce.js');
+  const photo = new OffscreenCanvas(4000, 3000).getContext('2d');
+  photo.fillStyle = 'white';
+  photo.fillRect(0, 0, 4000, 3000);
+  photo.fillStyle = 'black';
+  for (let x = 0; x < 4000; x += 7) photo.fillRect(x, 0, 3, 3000);
+  const file = new File([await photo.canvas.convertToBlob()], 'stripes.png');
+  delete CanvasRenderingContext2D.prototype.imageSmoothingQuality;
+  if (isScrambled) CanvasRenderingContext2D.prototype.getImageData = () => ({ data: crypto.getRandomValues(new Uint8Array(256)) });
+  try {
+    photo.drawImage(await createImageBitmap(await reduced(file)), 0, 0);
+    return [...photo.getImageData(0, 100, 500, 1).data.filter((_, at) => at % 4 === 0)];
+  } catch (error) {
+    return error.message;
+  }
+}, isScrambled);
+
+await main(async () => {
+  mkdirSync(out, { recursive: true });
+  deal();
+  const { address, browser, page } = await openPage(host, '--listen', `${host.address}:0`);
+  await seriesAreJudgedAsWholes(page);
+  await page.goto(address);
+  await drop(page, 'h1', [join(folder, 'signs')]);
+  await shows(page, 'added', 'photos added', 'the host has its photos');
+  await click(page, 'Invite others');
+  await page.locator('#invitation').waitFor();
+  const link = await page.locator('#invite-link').textContent();
+  const guest = await browser.newPage();
+  check(await guest.goto('http://127.0.0.1:4480/').then(() => false, () => true), 'guests are served only where --listen says');
+
+  const named = await browser.newPage();
+  await named.goto(link);
+  const { key } = await named.evaluate(async (link) => (await fetch(`${link}/name`, { method: 'POST', body: 'Table 1' })).json(), link);
+  check(await page.getByRole('switch', { name: /secret/ }).count() === 1, 'there is one lock');
+  for (const secret of ['.', '^$']) {
+    await page.locator('#invite-lock').click();
+    await shows(page, 'invite-secret', secret, 'it is switched');
+  }
+  const state = await named.evaluate(async (address) => (await fetch(address)).json(), `${link}/state?key=${key}`);
+  check(state.own?.name === 'Table 1', 'a guest without a photo stays');
+  const shades = await reduceStripes(named, false);
+  check(Math.max(...shades) - Math.min(...shades) < 110, `fine stripes become grey: ${Math.min(...shades)} to ${Math.max(...shades)}`);
+  check((await reduceStripes(named, true)).includes('fingerprinting'), 'and a scrambled canvas is refused');
+
+  const other = await openPage(machine);
+  await other.page.getByRole('button', { name: /Join with my photos/ }).click({ timeout: PATIENCE });
+  await other.page.locator('#joined').waitFor({ timeout: PATIENCE });
+  await drop(other.page, 'h1', [join(folder, 'mine')]);
+  await shows(page, 'contributors', 'pc-02: 10 ant.*10 bee', 'the photos of the machine arrive');
+  const name = page.locator('#classes input[type=text], #classes input:not([type])').first();
+  await name.fill('emmet');
+  await name.press('Enter');
+  await shows(other.page, 'joined-words', '10 emmet', 'its folder follows a renamed class');
+  await click(page, 'Train');
+  await shows(page, 'phase', 'of 60 photos', 'the room trains on all photos');
+  const score = (await page.locator('#phase').textContent()).match(/[\d.]+ % right/)[0];
+  await shows(other.page, 'phase', `teacher: ${score} .*60 photos of 2 contributors.* of 20 right`, 'the machine shows the room’s score and its own');
+
+  await click(page, 'End the invitation');
+  await shows(page, 'exposure', '^Private$', 'the end of the invitation ends the sharing');
+  await other.page.locator('#joined').waitFor({ state: 'hidden', timeout: PATIENCE });
+  await shows(other.page, 'phase', `teacher: ${score}`, 'the machine keeps that score');
+  await picture(other.page, join(out, 'invitation-contributor.png'), SCREEN);
+  const runs = machine.start('runs', '--json');
+  await runs.ended;
+  check(!runs.lines.some((line) => /"event":"(run|invitation)"/.test(line)), 'and finds nothing on the network');
+
+  await host.run('projects', 'add', 'tuned', 'mine');
+  const tuned = join(host.home, '.local/share/ffp2p/projects/tuned');
+  await host.run('join', '--new', '--exit-when-done', '--tune', '--image-size=32', '--epochs=1', `--data=folder:${tuned}/photos`, `--out=${tuned}/model.safetensors`);
+  const models = () => readdirSync(join(backbone, '..')).join();
+  const before = models();
+  await host.run('projects', 'rm', 'tuned');
+  check(!existsSync(tuned) && models() === before, `deleting a tuned project keeps the pretrained network: ${before}`);
+  await Promise.all([browser.close(), other.browser.close()]);
+  process.exit(0);
+});
