@@ -8,8 +8,8 @@ use std::error::Error;
 
 use ffp2p::{
     data::Data,
-    sim::{Churn, CostModel, Simulation},
     spec::{Placement, Spec},
+    train::sim::{Churn, CostModel, Simulation},
 };
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -17,7 +17,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let run = Spec::builder().layers([784, 100, 100]).epochs(4).check(data)?;
     println!("run {}", run.spec.run_id());
 
-    // A closure is a sink of events; so are the views of the command line in `ffp2p::view`.
+    // A closure is a sink of events; so are the views of the command line in `ffp2p::app::view`.
     let mut show = |event: &Event| {
         if let Event::Eval { epoch, samples, softmax_accuracy, .. } = event {
             println!("epoch {epoch}: {:.1} % of {samples} digits", softmax_accuracy * 100.0);

@@ -5,10 +5,10 @@
 use std::{env, error::Error, path::Path};
 
 use ffp2p::{
-    config::Given,
     events::Event,
     node::Lan,
     spec::{Features, Spec},
+    train::config::Given,
 };
 
 #[tokio::main]

@@ -5,11 +5,13 @@
 use std::{io::Write as _, path::Path, sync::LazyLock};
 
 use crate::{
-    checkpoint::{decode, decode_change, decode_head, decode_table, decode_weights, encode},
     data::{self, Data, manifest::Manifest},
     ff::{self, Delta, Encoding, NetworkSpec, Objective, Optimizer, Shard, ShardState},
     model::Model,
-    spec::Spec,
+    spec::{
+        Spec,
+        checkpoint::{decode, decode_change, decode_head, decode_table, decode_weights, encode},
+    },
 };
 
 const SHARD: Shard = Shard { layer: 0, index: 0 };

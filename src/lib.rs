@@ -10,24 +10,28 @@
 //! # What a program needs
 //!
 //! - [`node::Lan`] finds, joins, starts and exports runs on the network, and [`train::train`] trains alone.
-//! - [`config::Given`] names a data set and settings, as the command's flags do. [`spec::SpecBuilder`] has the
+//! - [`train::config::Given`] names a data set and settings, as the command's flags do. [`spec::SpecBuilder`] has the
 //!   settings, and [`data::Data`] the samples.
 //! - [`events::Event`] is what happens meanwhile, and [`model::Model`] the result.
 //!
-//! # The other modules
+//! # The modules
 //!
-//! - [`ff`] is the mathematics.
-//! - [`net`] and [`proto`] have the types of the network and of the decisions, such as secrets and hashes.
-//! - [`features`] turns photos into the outputs of a pretrained network.
-//! - [`sharing`] gives data sets to peers and fetches them.
+//! Each uses only those before it.
+//!
+//! - [`ff`] is the mathematics, and [`data`] reads samples. [`net`] and [`proto`] are the network and the decisions.
+//! - [`system`] has the training threads.
+//! - [`spec`] says what a run computes, and [`events`] what happens during it.
+//! - [`cache`] keeps what can be made or fetched again.
+//! - [`backbone`] turns photos into the outputs of a pretrained network.
+//! - [`model`] evaluates, applies and exports the result.
 //! - [`store`] has the runs that are kept on disk.
+//! - [`mod@train`] trains alone, times a step and simulates a run.
 //! - [`project`] keeps the photos or the table that a user collects, with their model.
-//! - [`sim`] simulates a run in virtual time, [`mod@bench`] times a step of it.
-//! - [`schedule`], [`sequential`], [`checkpoint`] and [`diverged`] are the building blocks of training.
-//! - [`view`] shows events, [`cli`] and [`commands`] are the command line.
+//! - [`node`] trains with other machines.
+//! - [`app`] is the command line and the pages.
 //!
 //! Without the default feature `cli`, the library trains alone and uses models. The feature `net` adds nodes,
-//! `config` and `project`.
+//! `train::config` and `project`.
 //!
 //! ```
 //! use ffp2p::{data::Data, events::Event, spec::Spec, train::{TrainOptions, train}};
@@ -45,60 +49,36 @@
     allow(dead_code, unused, reason = "some helpers serve only the commands")
 )]
 
-#[cfg(feature = "net")]
-mod advice;
 #[cfg(feature = "cli")]
-mod awake;
-pub mod bench;
-mod cache;
-pub mod checkpoint;
-#[cfg(feature = "cli")]
-pub mod cli;
-#[cfg(feature = "cli")]
-pub mod commands;
-#[cfg(feature = "net")]
-pub mod config;
-#[cfg(feature = "cli")]
-pub mod dashboard;
+pub mod app;
+pub mod backbone;
+pub mod cache;
 mod deprecated;
-#[cfg(feature = "net")]
-mod description;
-pub mod diverged;
 pub mod events;
-pub mod features;
-mod folders;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
-#[cfg(feature = "cli")]
-mod invite;
 pub mod model;
 #[cfg(feature = "net")]
-mod naming;
-#[cfg(feature = "net")]
 pub mod node;
-#[cfg(feature = "cli")]
-mod own_program;
-#[cfg(feature = "net")]
-mod pilot;
-pub mod pool;
 #[cfg(feature = "net")]
 pub mod project;
-pub mod schedule;
-pub mod sequential;
-#[cfg(feature = "net")]
-pub mod sharing;
-pub mod sim;
 pub mod spec;
 pub mod store;
-mod traces;
+pub mod system;
 pub mod train;
-#[cfg(feature = "cli")]
-pub mod view;
 
 pub use blake3;
 pub use bytes;
 #[expect(deprecated, reason = "the old names stay public")]
-pub use deprecated::export;
+pub use deprecated::{
+    bench, checkpoint, diverged, export, features, pool, schedule, sequential, sim,
+};
+#[cfg(feature = "cli")]
+#[expect(deprecated, reason = "the old names stay public")]
+pub use deprecated::{cli, commands, dashboard, view};
+#[cfg(feature = "net")]
+#[expect(deprecated, reason = "the old names stay public")]
+pub use deprecated::{config, sharing};
 pub use ffp2p_data as data;
 use ffp2p_data::text;
 pub use ffp2p_ff as ff;

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use ffp2p::{cli::Cli, commands, view};
+use ffp2p::app::{cli::Cli, commands, view};
 
 /// Libraries are silenced: they log routine events, such as a departed peer or blocked multicast, as errors.
 const DEFAULT_LOG: &str = "off,ffp2p=warn,ffp2p_net=warn,ffp2p_proto=warn";

@@ -103,7 +103,7 @@ fn bincode_is_in_two_files() {
         sources().into_iter().filter(|path| code(path).contains("bincode::")).collect();
     let is_codec = |path: &&PathBuf| {
         path.ends_with("net/src/wire/messages.rs")
-            || path.ends_with("src/checkpoint/mod.rs")
+            || path.ends_with("src/spec/checkpoint/mod.rs")
             || path.ends_with("tests/tidy.rs")
     };
     assert!(users.iter().all(|path| is_codec(&path)), "{users:?}");
@@ -250,21 +250,18 @@ fn links_lead_to_headings() {
     }
 }
 
-/// The modules of the main package, from the top. None uses a module of a higher layer.
-const LAYERS: [&str; 5] = [
-    "commands",
-    "awake cli dashboard invite own_program view",
-    "node project",
-    "advice config description pilot sharing",
-    "bench cache checkpoint diverged events features folders model naming pool schedule sequential sim spec store traces train",
+/// The folders of the main package. Each uses only those before it.
+const LAYERS: [&str; 11] = [
+    "system", "spec", "events", "cache", "backbone", "model", "store", "train", "project", "node",
+    "app",
 ];
 
 #[test]
 fn no_module_uses_a_higher_layer() {
-    let layer = |module: &str| LAYERS.iter().position(|it| it.split(' ').any(|it| it == module));
+    let layer = |module: &str| LAYERS.iter().position(|name| *name == module);
     let package = imports::Package::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
     let is_upward = |(from, to): &(String, String)| {
-        layer(from).zip(layer(to)).is_some_and(|(from, to)| to < from)
+        layer(from).zip(layer(to)).is_some_and(|(from, to)| to > from)
     };
     let upward: Vec<_> = package.top_imports().into_iter().filter(is_upward).collect();
     assert!(upward.is_empty(), "{upward:?}");

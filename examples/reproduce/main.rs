@@ -21,12 +21,10 @@ use std::{
 
 use clap::Parser;
 use ffp2p::{
-    config::SpecArgs,
     ff::Inline,
     model::{Model, other_correct},
-    schedule::Schedule,
-    sequential::Sequential,
     spec::Run,
+    train::{config::SpecArgs, schedule::Schedule, sequential::Sequential},
 };
 use peers::Federation;
 use results::{Line, Results};

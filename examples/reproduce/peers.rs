@@ -5,8 +5,8 @@
 use ffp2p::{
     data::{BatchSizeError, Data},
     ff::epoch_order,
-    schedule::Schedule,
     spec::Run,
+    train::schedule::Schedule,
 };
 use serde::Deserialize;
 

@@ -1,6 +1,6 @@
 //! Errors of reading, writing and assembling a model.
 
-use crate::{features::FeaturesError, ff::NetworkError, spec::ForeignSpecError};
+use crate::{backbone::FeaturesError, ff::NetworkError, spec::ForeignSpecError};
 
 /// A model cannot be read, written or assembled.
 #[derive(Debug, thiserror::Error)]

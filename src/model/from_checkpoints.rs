@@ -10,9 +10,11 @@ use ndarray::Array2;
 
 use super::error::ModelError;
 use crate::{
-    checkpoint::{self, CheckpointError},
     ff::{Layers, NetworkSpec, Shard, ShardState, hash_layers},
-    spec::Spec,
+    spec::{
+        Spec,
+        checkpoint::{self, CheckpointError},
+    },
 };
 
 /// Checkpoints of a network's shards after `step` steps.

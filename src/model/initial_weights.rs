@@ -9,7 +9,7 @@ use safetensors::SafeTensors;
 
 use super::{error::ModelError, trained_network::Model};
 use crate::{
-    features::tensors_in,
+    backbone::tensors_in,
     ff::{Network, Tensor},
     spec::{Run, Spec, Start, StartName},
 };

@@ -29,11 +29,10 @@ use super::{
     scoring::{blocks, each_block},
 };
 use crate::{
-    checkpoint::encoded_len,
+    backbone::Backbone,
     data::{Background, Column, Data, Frame, Images, gather, lfs_pointer},
-    features::Backbone,
     ff::{Evaluation, Layers as _, Network, Workers, model_hash},
-    spec::{Classifier, MAX_SPEC_BYTES, Spec},
+    spec::{Classifier, MAX_SPEC_BYTES, Spec, checkpoint::encoded_len},
 };
 
 /// Length of a model file that is read, at most, bytes.
@@ -50,7 +49,7 @@ pub(crate) fn model_size(spec: &Spec) -> u64 {
 /// A trained network with its spec.
 ///
 /// ```
-/// use ffp2p::{data::Data, model::Model, pool::Pool, spec::Spec, train::{TrainOptions, train}};
+/// use ffp2p::{data::Data, model::Model, spec::Spec, system::pool::Pool, train::{TrainOptions, train}};
 ///
 /// let data = Data::open("digits:200+50")?;
 /// let run = Spec::builder().layers([784, 32]).epochs(1).batch_size(20).check(data.clone())?;

@@ -6,9 +6,11 @@ use ffp2p_proto::{Checkpoint, Recomputed};
 use super::trainer::{Scorer, hashed};
 use crate::{
     ff::{Workers as _, encoded_len},
-    schedule::Schedule,
-    sequential::{ByLayers, Sequential},
     spec::{ActivationKind, Run, Spec, weights},
+    train::{
+        schedule::Schedule,
+        sequential::{ByLayers, Sequential},
+    },
 };
 
 /// Bytes a weight: its value and two moments.
@@ -86,7 +88,7 @@ mod tests {
     use ffp2p_net::Activity;
 
     use super::*;
-    use crate::{data::Data, ff::Inline, node::trainer::ComputeGate, pool::Pool};
+    use crate::{data::Data, ff::Inline, node::trainer::ComputeGate, system::pool::Pool};
 
     #[test]
     fn a_probe_is_the_first_layer_of_the_chapter() {

@@ -23,9 +23,9 @@ use super::{
 use crate::{
     data::{Data, PRIVATE},
     model::{Model, ModelError, Stored, score},
-    sequential::made,
     spec::Run,
     store::Durability,
+    train::sequential::made,
 };
 
 #[derive(Debug)]

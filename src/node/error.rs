@@ -2,9 +2,9 @@
 
 use crate::{
     data::{BatchSizeError, LostSampleError},
-    diverged::Diverged,
     model::ModelError,
     store::StoreError,
+    train::diverged::Diverged,
 };
 
 /// Maximum nodes that train one run.

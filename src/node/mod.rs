@@ -6,6 +6,7 @@
 mod audit;
 mod blobs;
 mod completion;
+pub(crate) mod description;
 mod driver;
 mod error;
 mod inputs;
@@ -15,6 +16,7 @@ pub(crate) mod joining;
 mod peers;
 mod persistence;
 mod reporting;
+mod sharing;
 mod shell;
 mod trainer;
 mod types;

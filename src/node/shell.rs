@@ -22,7 +22,7 @@ use super::{
     trainer::{Command, Reply, Trainer},
     types::Ending,
 };
-use crate::{diverged::Diverged, model::how_to_export, sharing::FetchLog, spec::Spec};
+use crate::{model::how_to_export, node::sharing::FetchLog, spec::Spec, train::diverged::Diverged};
 
 /// All components of a node except the state machine.
 pub(super) struct Shell {

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use ffp2p_proto::Hash;
 
 use crate::{
-    pool::Pool,
     store::{Disk, Durability},
+    system::pool::Pool,
 };
 
 /// A node's local settings, other than those of the network.

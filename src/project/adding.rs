@@ -26,7 +26,7 @@ use crate::{
     data::{
         FileHash, FoundImage, ImageFlaw, MAX_FILE, counted, holds_table, is_container, visit_images,
     },
-    pool::Pool,
+    system::pool::Pool,
     text::{folded, shown, shown_path, thousands},
 };
 

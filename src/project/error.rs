@@ -6,12 +6,11 @@ use std::{
 };
 
 use crate::{
-    config::SpecArgsError,
+    backbone::FeaturesError,
     data::DataError,
-    features::FeaturesError,
     model::ModelError,
     text::{shown, shown_path},
-    train::TrainError,
+    train::{TrainError, config::SpecArgsError},
 };
 
 /// Why a project cannot be read or changed.

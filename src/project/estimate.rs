@@ -7,16 +7,17 @@ use super::{
     folder::Project,
 };
 use crate::{
-    bench,
-    config::{Given, SpecArgsError},
-    data::{PHOTO_SIDE, Tones, photo, shorter_side},
-    features::{
+    backbone::{
         Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_weights, feature_side,
         pooled::{Pooled, is_features},
     },
-    pool::Pool,
+    data::{PHOTO_SIDE, Tones, photo, shorter_side},
+    system::pool::Pool,
     text::shown,
-    train::TrainError,
+    train::{
+        TrainError, bench,
+        config::{Given, SpecArgsError},
+    },
 };
 
 /// With fewer, nothing is left to test on.

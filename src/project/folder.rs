@@ -19,7 +19,7 @@ use super::{
     error::{ProjectError, failed, refused},
     names::{known, listed, numbered, unused},
 };
-use crate::{config::Given, data::Source, features::pooled::Pooled, text::shown_path};
+use crate::{backbone::pooled::Pooled, data::Source, text::shown_path, train::config::Given};
 
 const MAX_PROJECTS: usize = 1000;
 const SETTINGS: &str = "settings.json";

@@ -12,8 +12,8 @@ use super::{
     undo::{Act, record},
 };
 use crate::{
+    backbone::pooled::is_features,
     data::{ImageFlaw, png_file, preview},
-    features::pooled::is_features,
 };
 
 /// The sides of thumbnails.

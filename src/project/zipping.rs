@@ -11,7 +11,7 @@ use super::{
     folder::Project,
     names::listed,
 };
-use crate::{data::table_ending, features::pooled::is_features};
+use crate::{backbone::pooled::is_features, data::table_ending};
 
 impl Project {
     /// Writes `train/CLASS/` and perhaps `test/CLASS/`, or the table. Photos that stayed on other machines are left out.

@@ -10,9 +10,9 @@ use super::{
     check::require,
 };
 use crate::{
-    checkpoint,
     data::Data,
     ff::{self, Head, LabelEmbedding, NetworkSpec, Norm, Objective},
+    spec::checkpoint,
 };
 
 /// Convolutions along a row can make sense, as for a time series. So can these, which need pixels otherwise.

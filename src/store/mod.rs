@@ -3,7 +3,6 @@
 //! Rule: a checkpoint counts as stored only once it would survive a power cut. Only its owner or
 //! the user deletes it.
 
-mod checkpointer;
 mod database_file;
 mod disk;
 #[cfg(test)]
@@ -17,7 +16,6 @@ mod origin;
 mod state_dir;
 mod writer;
 
-pub(crate) use checkpointer::Checkpointer;
 pub use disk::Disk;
 pub use error::{Durability, StoreError};
 pub(crate) use files::{is_earlier_format, read_blob};

@@ -11,9 +11,9 @@ use super::{
     files::{FORMAT, PREVIOUS_FORMAT, RUNS, lock_run, read_small, write_atomic},
 };
 use crate::{
+    cache::owned_files::{Traces, layouts},
     spec::{ForeignSpecError, MAX_SPEC_BYTES, Spec},
     text::shown,
-    traces::{Traces, layouts},
 };
 
 /// The file with the flags that were typed, as a JSON list.

@@ -21,9 +21,9 @@ use super::{
     origin::Origin,
 };
 use crate::{
+    cache::owned_files::{Traces, layouts},
     data::Source,
     spec::Spec,
-    traces::{Traces, layouts},
 };
 
 /// Digits of a run id that name its folder.
@@ -129,7 +129,9 @@ impl StateDir {
     /// # Errors
     /// If the user has no home.
     pub fn of_user() -> Result<Self, StoreError> {
-        crate::folders::runs().map(Self).map_err(|error| StoreError::NoHome(error.to_string()))
+        crate::system::folders::runs()
+            .map(Self)
+            .map_err(|error| StoreError::NoHome(error.to_string()))
     }
 
     /// A state directory at `path`.

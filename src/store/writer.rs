@@ -171,7 +171,7 @@ impl Writer {
         drop(self.queue.idle.wait_while(self.queue.lock(), works));
     }
 
-    pub(super) fn is_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         let backlog = self.queue.lock();
         backlog.busy || !backlog.tasks.is_empty()
     }

@@ -8,9 +8,11 @@ use std::{
 
 use bytes::Bytes;
 use ffp2p::{
-    checkpoint::{encode, encode_change},
     ff::{self, Network, ShardState},
-    spec::{Run, Spec},
+    spec::{
+        Run, Spec,
+        checkpoint::{encode, encode_change},
+    },
 };
 use ffp2p_net::{BlobSource, Config, Event, Handle, Listen, RunInfo, spawn};
 use ffp2p_proto::{

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 
-import { isUnnamed, nameOf } from '../../src/dashboard/page/home/project_name.js';
-import { Teamwork, stages } from '../../src/dashboard/page/home/teamwork.js';
-import { leaks, plain, weaknesses } from '../../src/dashboard/page/home/wording.js';
-import { apply, fresh } from '../../src/dashboard/page/run_state.js';
+import { isUnnamed, nameOf } from '../../src/app/dashboard/page/home/project_name.js';
+import { Teamwork, stages } from '../../src/app/dashboard/page/home/teamwork.js';
+import { leaks, plain, weaknesses } from '../../src/app/dashboard/page/home/wording.js';
+import { apply, fresh } from '../../src/app/dashboard/page/run_state.js';
 import { HOST, READY, replacement } from './tuned_run.mjs';
 
 test('messages lose their flags, paths and system errors', () => {

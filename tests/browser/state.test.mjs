@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 
 import './home_logic.test.mjs';
-import { History, read } from '../../src/dashboard/page/history.js';
-import { fraction, link, tally, UNKNOWN } from '../../src/dashboard/page/run_state.js';
+import { History, read } from '../../src/app/dashboard/page/history.js';
+import { fraction, link, tally, UNKNOWN } from '../../src/app/dashboard/page/run_state.js';
 
 const READY = { at: 0, event: 'ready', peer: 'aa', name: 'attic', run: 'ab12', listen: [], shards: [[0, 0], [1, 0]], steps: 240, chapter_steps: 60 };
 const [ATTIC, KITCHEN] = [{ peer: 'aa', name: 'attic' }, { peer: 'bb', name: 'kitchen' }];

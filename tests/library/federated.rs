@@ -10,12 +10,10 @@ use std::{
 };
 
 use ffp2p::{
-    checkpoint,
     data::{Data, Images},
     ff::{Inline, Objective},
-    schedule::Schedule,
-    sequential::Sequential,
-    spec::{Placement, Run, Spec},
+    spec::{Placement, Run, Spec, checkpoint},
+    train::{schedule::Schedule, sequential::Sequential},
 };
 use ffp2p_proto::{
     Hash, Message, ShardId,

@@ -5,12 +5,10 @@
 use std::rc::Rc;
 
 use ffp2p::{
-    checkpoint,
     data::Data,
     ff::{Delta, Inline, Negatives},
-    schedule::Schedule,
-    sequential::Sequential,
-    spec::{ActivationKind, Run, Spec},
+    spec::{ActivationKind, Run, Spec, checkpoint},
+    train::{schedule::Schedule, sequential::Sequential},
 };
 use ffp2p_proto::{
     Hash, Placement,

@@ -5,13 +5,12 @@
 use std::{cell::RefCell, collections::BTreeMap};
 
 use ffp2p::{
-    checkpoint,
     ff::{
         Activations, Buffers, Change, Delta, FirstInput, Inline, Mean, NetworkSpec, Shard,
         ShardState, concat, decode, encode,
     },
-    schedule::Schedule,
-    spec::Run,
+    spec::{Run, checkpoint},
+    train::schedule::Schedule,
 };
 use ffp2p_proto::{Plan, ShardId, sim::Mathematics};
 

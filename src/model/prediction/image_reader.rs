@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::ood_detector::OodDetector;
 use crate::{
+    backbone::{Backbone, FeaturesError},
     data::{BackboneId, Background, Frame, ImageFlaw, Images, Tones, photo, picture},
-    features::{Backbone, FeaturesError},
-    pool::Pool,
     spec::Spec,
+    system::pool::Pool,
 };
 
 #[derive(Debug)]

@@ -14,10 +14,10 @@ use std::{
 pub(crate) use self::{image_reader::ImageReader, ood_detector::OodDetector};
 use super::trained_network::Model;
 use crate::{
+    backbone::FeaturesError,
     data::{Column, Frame, ImageFlaw, Images, MAX_FILE, reframed},
-    features::FeaturesError,
     ff::Inline,
-    pool::Pool,
+    system::pool::Pool,
     text::shown_path,
 };
 

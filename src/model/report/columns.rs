@@ -7,7 +7,7 @@ use crate::{
     data::{Column, Data, Images},
     ff::{Answers, epoch_order},
     model::{Mistake, Model},
-    pool::Pool,
+    system::pool::Pool,
     text::{position, shown},
 };
 

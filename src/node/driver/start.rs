@@ -8,26 +8,25 @@ use tokio::{sync::mpsc, time::Instant};
 
 use super::{Node, REPLICA_ONLY};
 use crate::{
-    checkpoint::checkpoints_len,
-    description::{about_data, as_demonstration, run_info},
     events::EventSink,
     model::shares_last_score,
     node::{
         blobs::BlobStore,
         completion::Completion,
+        description::{about_data, as_demonstration, run_info},
         error::NodeError,
         peers::{capacity::Capacity, departure::Freedom, joiners::Joiners, other_runs::OtherRuns},
         persistence::Persistence,
         reporting::{Reporter, warning},
+        sharing::Serving,
         shell::Shell,
         trainer::{ComputeGate, Trainer},
         types::Settings,
     },
-    pool::Pool,
-    schedule::Schedule,
-    sharing::Serving,
-    spec::Run,
+    spec::{Run, checkpoint::checkpoints_len},
     store::Guard,
+    system::pool::Pool,
+    train::schedule::Schedule,
 };
 
 const REPLY_QUEUE: usize = 64;

@@ -9,7 +9,7 @@ use ffp2p_net::MachineId;
 use ffp2p_proto::BlobRef;
 use serde::{Deserialize, Serialize};
 
-use crate::{data::BackboneId, features::delivery::MAX_DELIVERY_BYTES, project::RoomScores};
+use crate::{backbone::delivery::MAX_DELIVERY_BYTES, data::BackboneId, project::RoomScores};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(600);
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);

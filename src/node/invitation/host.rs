@@ -20,10 +20,12 @@ use tokio::{
 
 use super::bulletins::{Entry, Offer, POLL_INTERVAL, POLL_TIMEOUT, contributor_id, encoded};
 use crate::{
+    backbone::{blob_of, cached_file},
     data::BackboneId,
-    description::invitation::announcement,
-    features::{blob_of, cached_file},
-    node::{JoinError, NodeError, joining::network::runtime::runtime},
+    node::{
+        JoinError, NodeError, description::invitation::announcement,
+        joining::network::runtime::runtime,
+    },
 };
 
 /// The least time between two fetches from one member.

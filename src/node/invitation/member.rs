@@ -22,24 +22,24 @@ use super::{
     photos::{DeliverySource, Photos, RESCAN},
 };
 use crate::{
-    cache::keep_model,
-    config::Given,
+    backbone::{blob_of, cached_file},
+    cache::models::keep_model,
     data::{counted, listed_names},
-    description::invitation::Invitation,
     events::{EventSink, notes::note},
-    features::{blob_of, cached_file},
     node::{
         JoinError, NodeError,
+        description::invitation::Invitation,
         joining::{
             backbone::{Supply, with_backbone},
             loading::load_run,
             network::defaults::{as_visitor, on_any_port},
             search::await_run,
         },
+        sharing::fetch_model,
     },
-    sharing::fetch_model,
     spec::Run,
     text::shown,
+    train::config::Given,
 };
 
 /// A host that is silent for this long has gone.

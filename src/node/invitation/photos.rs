@@ -12,15 +12,15 @@ use ffp2p_proto::{BlobRef, Hash};
 
 use super::bulletins::{Class, Offer};
 use crate::{
-    config::Given,
-    data::{BackboneId, Hints, Reading, Source, counted, is_container, listed_names},
-    events::{EventSink, notes::progress_notes},
-    features::{
+    backbone::{
         FeaturesError,
         delivery::{Delivery, HostClasses},
     },
+    data::{BackboneId, Hints, Reading, Source, counted, is_container, listed_names},
+    events::{EventSink, notes::progress_notes},
     node::JoinError,
     text::shown_path,
+    train::config::Given,
 };
 
 /// How often the files are checked for changes.

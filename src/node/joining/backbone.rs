@@ -9,26 +9,28 @@ use ffp2p_net::Config;
 
 use super::{discovery::discover_runs, network::runtime::runtime};
 use crate::{
-    cache::keep_model,
-    config::{
-        Given, SpecArgsError,
-        upgrades::{begun_on_refused_files, begun_under_other_rules},
-    },
-    data::BackboneId,
-    description::{aim, run_info},
-    events::{
-        EventSink,
-        notes::{file_progress, note},
-    },
-    features::{
+    backbone::{
         Backbone, Fallback, FeaturesError, HubFile, blob_of, default_weights,
         download::{DownloadError, Hub, notes::download_notes},
         initial_weights,
     },
-    node::JoinError,
-    sharing::fetch_model,
+    cache::models::keep_model,
+    data::BackboneId,
+    events::{
+        EventSink,
+        notes::{file_progress, note},
+    },
+    node::{
+        JoinError,
+        description::{aim, run_info},
+        sharing::fetch_model,
+    },
     spec::{Run, Spec},
     text::megabytes,
+    train::config::{
+        Given, SpecArgsError,
+        upgrades::{begun_on_refused_files, begun_under_other_rules},
+    },
 };
 
 /// Runs whose peers are asked.

@@ -11,14 +11,16 @@ use futures::future::join_all;
 use super::observer::Observer;
 use crate::{
     data::{PRIVATE, kind_of},
-    description::{
-        self,
-        invitation::{Invitation, is_invitation},
-        preparation::Preparation,
-    },
     events::{reports::Report, speed},
     model::eval_event,
-    node::{JoinError, MAX_MACHINES, NodeError},
+    node::{
+        JoinError, MAX_MACHINES, NodeError,
+        description::{
+            self,
+            invitation::{Invitation, is_invitation},
+            preparation::Preparation,
+        },
+    },
     spec::{Setting, Spec, typed_settings},
     store::kept::summary::Summary,
 };

@@ -3,13 +3,13 @@
 use std::io;
 
 use crate::{
-    config::{InputError, SpecArgsError},
+    backbone::FeaturesError,
+    cache::SharingError,
     data::DataError,
-    features::FeaturesError,
     model::ModelError,
     node::error::NodeError,
-    sharing::SharingError,
     store::{StoreError, kept::KeptError},
+    train::config::{InputError, SpecArgsError},
 };
 
 /// Why a run cannot be found, joined or exported. Messages name the flags of the program.

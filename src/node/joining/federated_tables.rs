@@ -3,9 +3,9 @@
 
 use super::discovery::{FoundRun, discover_runs};
 use crate::{
-    config::{Given, upgrades::on_given_data},
     node::JoinError,
     spec::{Placement, Run, Spec, shape_of},
+    train::config::{Given, upgrades::on_given_data},
 };
 
 fn has_private_tables(spec: &Spec) -> bool {

@@ -21,18 +21,11 @@ use super::{
     search::{Joinable, await_joinable, await_run},
 };
 use crate::{
-    advice::tuning::exposure_note,
-    config::{
-        Given,
-        run_inputs::{cache_start_model, record_data_path},
-        upgrades::{record_start, resume_across_upgrade},
-    },
     events::{
         EventSink,
         notes::{note, report_data},
     },
     model::Model,
-    naming::host_name,
     node::{
         driver::Node,
         invitation::{Invited, Member},
@@ -42,6 +35,15 @@ use crate::{
     store::{
         StoreUser,
         kept::opening::{OpenStore, open_store},
+    },
+    system::naming::host_name,
+    train::{
+        advice::tuning::exposure_note,
+        config::{
+            Given,
+            run_inputs::{cache_start_model, record_data_path},
+            upgrades::{record_start, resume_across_upgrade},
+        },
     },
 };
 

@@ -8,22 +8,27 @@ use super::{
     unfinished_runs::{kept_data, kept_test_shares},
 };
 use crate::{
-    cache::kept_model,
-    config::{
-        Given,
-        run_inputs::{local_data, with_local_start_model},
-    },
+    cache::{Cache, models::kept_model},
     data::{Data, PRIVATE, Reading, Source},
-    description::{aim, run_info},
     events::{
         EventSink,
         notes::{file_progress, note},
     },
     model::begin_with,
-    node::{JoinError, NodeError},
-    sharing::{self, Cache, Wanted, fetch},
+    node::{
+        JoinError, NodeError,
+        description::{aim, run_info},
+        sharing::{Wanted, fetch, fetch_model},
+    },
     spec::{Run, StartName},
     store::KeptRun,
+    train::{
+        config::{
+            Given,
+            run_inputs::{local_data, with_local_start_model},
+        },
+        reading,
+    },
 };
 
 /// Loads or fetches the data set and the starting model of an existing run.
@@ -75,7 +80,7 @@ async fn load_data(
         let mut with = |test_share| {
             let reading = Reading { test_share, ..given.reading.clone() };
             with_backbone(Supply::on(network, may_download), sink, |sink| {
-                sharing::read_for(spec, &source, reading.clone(), &mut file_progress(sink))
+                reading::read_for(spec, &source, reading.clone(), &mut file_progress(sink))
             })
         };
         let first = with(given.reading.test_share);
@@ -126,7 +131,7 @@ async fn with_start_model(
         Some(file) => file,
         None => {
             let info = run_info(&run.spec, network, None, None);
-            sharing::fetch_model(info, blob, network.clone()).await?
+            fetch_model(info, blob, network.clone()).await?
         }
     };
     Ok(begin_with(run, Path::new("the model that the run begins with"), file)?)

@@ -11,8 +11,7 @@ use ffp2p_proto::{
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{
-    description::run_info,
-    node::{BlobStore, JoinError, Names, NodeError, input_of},
+    node::{BlobStore, JoinError, Names, NodeError, description::run_info, input_of},
     spec::Spec,
 };
 

@@ -11,11 +11,14 @@ use super::{
     network::defaults::on_any_port,
 };
 use crate::{
-    description::{aim, invitation::Invitation, preparation::Preparation},
     events::{EventSink, notes::note},
-    naming::run_name,
-    node::{JoinError, NodeError, wait_for_end},
+    node::{
+        JoinError, NodeError,
+        description::{aim, invitation::Invitation, preparation::Preparation},
+        wait_for_end,
+    },
     store::kept::{KeptError, choice::choose_run},
+    system::naming::run_name,
 };
 
 /// The wait for more runs after the first. It exceeds the longest delay before a peer dials.

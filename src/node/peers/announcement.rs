@@ -11,7 +11,7 @@ use tokio::{
     time::{Instant, interval, timeout},
 };
 
-use crate::description::preparation::Preparation;
+use crate::node::description::preparation::Preparation;
 
 /// A run that is ready sooner is never announced.
 const DELAY: Duration = Duration::from_millis(300);

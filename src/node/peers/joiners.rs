@@ -9,7 +9,7 @@ use std::{
 use ffp2p_net::Event;
 use ffp2p_proto::NodeId;
 
-use crate::sharing::Demand;
+use crate::node::sharing::Demand;
 
 /// Time allowed between a machine's survey and its fetch, and between its fetch and its join.
 const GRACE: Duration = Duration::from_secs(10);

@@ -12,7 +12,7 @@ use tokio::task::{JoinError, JoinSet};
 use super::departure::{Departure, Fits, Freedom, Move, Stake};
 use crate::{
     data::PRIVATE,
-    description::{
+    node::description::{
         difference::{Side, difference},
         invitation::is_invitation,
         is_demonstration, is_id_of,
@@ -182,7 +182,7 @@ impl OtherRuns {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{data::Data, description::about_data};
+    use crate::{data::Data, node::description::about_data};
 
     fn none() -> OtherRuns {
         let run = Spec::builder().check(Data::open("digits:200+20").unwrap()).unwrap();

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use crate::{
     events::{Event, EventSink, Former, StepRate, Stopped, ready::ready},
-    sharing::Fetched,
+    node::sharing::Fetched,
     spec::Spec,
     text::shard_label,
 };

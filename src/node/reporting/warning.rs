@@ -1,6 +1,6 @@
 //! The warning that a run is open to strangers.
 
-use crate::{sharing::manifest, spec::Run};
+use crate::{node::sharing::manifest, spec::Run};
 
 /// `None` if a secret or an allow list protects the run.
 pub(crate) fn warning(run: &Run, network: &ffp2p_net::Config) -> Option<&'static str> {

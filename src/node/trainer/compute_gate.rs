@@ -16,7 +16,7 @@ use ffp2p_net::Activity;
 use super::account::Account;
 use crate::{
     ff::{Buffers, Mark, Task, Workers},
-    pool::Pool,
+    system::pool::Pool,
 };
 
 /// Ratio of training time to scoring time under contention.

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 
 use crate::{
-    checkpoint::{self, CheckpointError},
     ff::{
         Activations, DecodeError, FeedbackTable, FirstInput, NetworkSpec, Shard, decode, decode_all,
     },
-    schedule::Schedule,
+    spec::checkpoint::{self, CheckpointError},
+    train::schedule::Schedule,
 };
 
 #[derive(Clone, Copy)]

@@ -7,8 +7,8 @@ use ffp2p_proto::{BlobRef, Hash, Plan};
 
 use super::commands::Blob;
 use crate::{
-    checkpoint,
     ff::{Change, FeedbackTable, NetworkSpec, Shard, ShardState},
+    spec::checkpoint,
 };
 
 pub(super) enum State {

@@ -7,9 +7,9 @@ use ffp2p_proto::Plan;
 
 use super::{commands::Blob, loaded_shard::hashed};
 use crate::{
-    checkpoint::{self, Cell},
     ff::{Fault, Shard},
-    schedule::Schedule,
+    spec::checkpoint::{self, Cell},
+    train::schedule::Schedule,
 };
 
 pub(super) enum MergeError<'a> {

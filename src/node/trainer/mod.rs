@@ -22,7 +22,7 @@ use ffp2p_proto::MAX_SHARDS;
 use tokio::sync::mpsc;
 
 use super::error::NodeError;
-use crate::schedule::Schedule;
+use crate::train::schedule::Schedule;
 pub(super) use commands::{Command, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};
 pub(super) use loaded_shard::hashed;

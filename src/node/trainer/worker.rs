@@ -23,9 +23,9 @@ use super::{
     speed::Speed,
 };
 use crate::{
-    checkpoint,
     ff::{Activations, Fault, Shard, ShardState, StepReport, encode},
-    schedule::Schedule,
+    spec::checkpoint,
+    train::schedule::Schedule,
 };
 
 /// Replies are held back while this many steps are queued.

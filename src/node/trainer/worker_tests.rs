@@ -1,7 +1,7 @@
 //! Tests of the trainer's commands and refusals.
 
 use super::*;
-use crate::pool::Pool;
+use crate::system::pool::Pool;
 use crate::{
     data::Data,
     ff::{FeedbackTable, Negatives},

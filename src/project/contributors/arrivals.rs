@@ -15,12 +15,12 @@ use serde::Serialize;
 
 use super::Contributor;
 use crate::{
-    data::BackboneId,
-    features::{
+    backbone::{
         delivery::{Delivery, FileTag},
         feature_side,
         pooled::{ENDING, Pooled, pin_backbone, pinned_backbone},
     },
+    data::BackboneId,
     project::{
         adding::MAX_PHOTOS,
         classes::{Mark, SPLITS},

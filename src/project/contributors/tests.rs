@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::{
+    backbone::delivery::Delivery,
     data::BackboneId,
-    features::delivery::Delivery,
     project::{
         Projects,
         tests::{counts, empty, png},

@@ -5,16 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use ndarray::ArrayView1;
 
 use crate::{
-    config::SpecArgsError,
     data::{Data, FileHash, Fold, folds},
     model::Model,
-    pool::Pool,
     project::{
         error::{ProjectError, refused},
         names::contributor_of,
     },
     spec::{SampleForm, Spec},
-    train::{TrainOptions, train},
+    system::pool::Pool,
+    train::{TrainOptions, config::SpecArgsError, train},
 };
 
 const FOLDS: usize = 4;

@@ -18,7 +18,7 @@ use super::{
     folder::Project,
     trained::Trained,
 };
-use crate::{data::Reading, model::Model, sharing};
+use crate::{data::Reading, model::Model, train::reading};
 
 const FILE: &str = "review.json";
 
@@ -136,7 +136,7 @@ impl Project {
     fn compute_review(&self, trained: &Trained) -> Result<Review, ProjectError> {
         let (model, marks, path) = (trained.model(), self.marks(), self.path().join(FILE));
         let data =
-            sharing::read_for(&model.spec, &self.source(), Reading::default(), &mut |_, _| {})?;
+            reading::read_for(&model.spec, &self.source(), Reading::default(), &mut |_, _| {})?;
         let id =
             |folder: &String| marks.iter().find(|it| it.folder == *folder).map(|it| it.id.clone());
         let ids: Vec<_> = data.names().iter().map(|it| id(it).unwrap_or_default()).collect();

@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{examples::Examples, federation::Federation};
 use crate::{
-    config::Given,
     model::Model,
     project::{
         error::{ProjectError, failed, refused},
@@ -23,6 +22,7 @@ use crate::{
     },
     spec::Spec,
     text::shown_path,
+    train::config::Given,
 };
 
 const NOTE: &str = "attempt.json";

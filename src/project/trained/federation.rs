@@ -4,13 +4,13 @@ use serde::{Deserialize, Serialize};
 
 use super::examples::Examples;
 use crate::{
-    config::Given,
-    features::pooled::is_features,
+    backbone::pooled::is_features,
     project::{
         error::{ProjectError, refused},
         folder::Project,
     },
     spec::{Placement, tuning_effort},
+    train::config::Given,
 };
 
 /// A machine with fewer photos could not fill a batch after its test photos are held out.

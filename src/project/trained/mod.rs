@@ -24,7 +24,7 @@ use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
 };
-use crate::{data::Reading, model::Model, sharing, spec::MAX_SPEC_BYTES};
+use crate::{data::Reading, model::Model, spec::MAX_SPEC_BYTES, train::reading};
 
 const FILE: &str = "trained.json";
 
@@ -165,7 +165,7 @@ impl Project {
     fn presumed_examples(&self, model: &Model) -> Examples {
         let spec = &model.spec;
         let fits = if self.has_table() {
-            let data = sharing::read_for(spec, &self.source(), Reading::default(), &mut |_, _| {});
+            let data = reading::read_for(spec, &self.source(), Reading::default(), &mut |_, _| {});
             data.is_ok_and(|it| it.has_id(&spec.data))
         } else {
             // Reading the photos would take too long, so only names are compared.

@@ -8,17 +8,17 @@ use std::{
 };
 
 use crate::{
-    cache::{model_path, remove_if_ours},
+    backbone,
+    cache::models::{model_path, remove_if_ours},
     data::FileHash,
-    features,
     model::Model,
     project::{
         error::{ProjectError, refused},
         folder::Project,
     },
-    sharing,
     spec::StartName,
     store::{KeptRun, Origin, StateDir},
+    train::reading,
 };
 
 /// The hashes of all files below a folder.
@@ -48,8 +48,8 @@ pub(super) fn forget_photos(folder: &Path) {
 
 pub(in crate::project) fn forget_files(photos: &BTreeSet<FileHash>) {
     if !photos.is_empty() {
-        features::forget_photos(photos);
-        sharing::forget_sets(photos, &[]);
+        backbone::forget_photos(photos);
+        reading::forget_sets(photos, &[]);
     }
 }
 
@@ -117,7 +117,7 @@ impl Project {
         }
         forget_photos(self.path());
         let sets: Vec<_> = specs.into_iter().map(|spec| spec.data).collect();
-        sharing::forget_sets(&BTreeSet::new(), &sets);
+        reading::forget_sets(&BTreeSet::new(), &sets);
         Ok(())
     }
 }

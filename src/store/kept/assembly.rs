@@ -10,8 +10,7 @@ use ffp2p_proto::{NodeId, ShardId, Span};
 use super::{KeptError, choice::choose_run};
 use crate::{
     model::Model,
-    sequential::NO_NODE,
-    spec::Spec,
+    spec::{Spec, checkpoint::NO_NODE},
     store::{Disk, read_blob},
 };
 

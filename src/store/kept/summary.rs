@@ -10,9 +10,9 @@ use serde_json::json;
 use crate::{
     data::listed_names,
     events::{Event, EventSink, log_file, report_parts::RunFacts},
-    naming::host_name,
     spec::Spec,
     store::{KeptRun, StateDir},
+    system::naming::host_name,
 };
 
 const MAX_MACHINES: usize = 64;

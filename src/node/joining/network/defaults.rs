@@ -5,7 +5,7 @@ use std::{io, net::SocketAddr};
 use ffp2p_files::host::own_file;
 use ffp2p_net::{Config, Listen, Machine};
 
-use crate::{folders::home_state, node::JoinError, text::shown_path};
+use crate::{node::JoinError, system::folders::home_state, text::shown_path};
 
 /// The identity of this machine, kept in the user's home.
 pub(crate) fn machine_identity() -> Result<Machine, JoinError> {

@@ -1,0 +1,91 @@
+//! Which flags `-h` shows. `--help`, the manual pages and the completions have them all.
+
+use clap::Command;
+
+/// The flags that most people need, for each command that has many.
+const COMMON: [(&str, &str); 11] = [
+    ("invite", "add run port secret"),
+    ("open", "dashboard no-browser peer"),
+    ("join", "data tune epochs layers run wait name out dashboard threads peer secret"),
+    ("up", "nodes data tune epochs layers objective name out dashboard threads secret"),
+    (
+        "train",
+        "data tune features init epochs batch-size layers objective lr out dashboard threads",
+    ),
+    ("export", "out format run wait now peer secret"),
+    ("status", "json run peer secret"),
+    ("doctor", "json peer secret"),
+    ("runs", "kept json peer secret"),
+    ("step", "data layers objective batch-size threads rounds json"),
+    ("sim", "nodes gflops link churn data layers objective placement shards json"),
+];
+
+const FOOTER: &str = "These are the most common flags. Use --help to see all of them.";
+
+/// Hides the uncommon flags of a command and its subcommands from `-h`.
+pub(super) fn shorten(command: Command) -> Command {
+    let Some((_, common)) = COMMON.iter().find(|(name, _)| *name == command.get_name()) else {
+        return command.mut_subcommands(shorten);
+    };
+    let examples = command.get_after_help().cloned().unwrap_or_default();
+    let command = command.after_help(format!("{examples}\n\n{FOOTER}")).after_long_help(examples);
+    command.mut_args(|flag| {
+        let is_common = flag.get_long().is_none_or(|name| common.split(' ').any(|it| it == name));
+        flag.hide_short_help(!is_common)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{CommandFactory as _, Parser as _};
+
+    use super::*;
+    use crate::app::cli::Cli;
+
+    /// A command and all below it, each with the words that call it.
+    fn commands(command: &Command, above: &str) -> Vec<(String, Command)> {
+        let call = format!("{above}{}", command.get_name());
+        let below = command.get_subcommands().flat_map(|it| commands(it, &format!("{call} ")));
+        below.chain([(call.clone(), command.clone())]).collect()
+    }
+
+    #[test]
+    fn short_help_has_at_most_a_dozen_flags_and_points_to_the_rest() {
+        for (call, command) in commands(&Cli::command(), "") {
+            let [short, long] = ["-h", "--help"].map(|flag| {
+                Cli::try_parse_from(call.split(' ').chain([flag])).unwrap_err().to_string()
+            });
+            let flags = || command.get_arguments().filter(|it| !it.is_hide_set());
+            let shown: Vec<_> = flags()
+                .filter(|it| !it.is_hide_short_help_set())
+                .filter_map(|it| it.get_long())
+                .collect();
+            assert!(shown.len() <= 12, "list the common flags of `{call}` in COMMON");
+            assert_eq!(
+                short.contains(FOOTER),
+                flags().any(|it| it.is_hide_short_help_set()),
+                "{short}"
+            );
+            assert!(flags().filter_map(|it| it.get_long()).all(|it| long.contains(it)), "{long}");
+            for (_, common) in COMMON.iter().filter(|(name, _)| *name == command.get_name()) {
+                assert_eq!(shown.len(), common.split(' ').count(), "{call} shows {shown:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn every_command_has_an_example_that_parses() {
+        let commands = commands(&Cli::command(), "");
+        assert!(commands.len() > 15);
+        for (call, command) in commands.iter().filter(|(_, it)| !it.is_subcommand_required_set()) {
+            let help = command.get_after_help().unwrap().to_string();
+            let examples: Vec<_> =
+                help.lines().filter_map(|line| line.strip_prefix("  ")).collect();
+            assert!(examples.iter().any(|example| example.starts_with(call)), "{call}: {help}");
+            for example in examples {
+                let words = example.split(' ').take_while(|word| *word != ">");
+                assert!(Cli::try_parse_from(words).is_ok(), "{example}");
+            }
+        }
+    }
+}

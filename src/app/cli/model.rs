@@ -1,0 +1,141 @@
+//! The flags of the commands that read or write a trained model.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use super::NetworkArgs;
+use crate::{
+    data::{DateOrder, LabelSource},
+    model::FileKind,
+    train::config::choice,
+};
+
+/// `ffp2p predict`
+#[derive(Args, Clone, Debug)]
+pub struct PredictArgs {
+    /// The exported model
+    #[arg(value_name = "MODEL")]
+    pub(crate) model: PathBuf,
+    /// Images, folders, archives or `-` for standard input; tables if the model was trained on one
+    #[arg(value_name = "FILE", required = true)]
+    pub(crate) files: Vec<PathBuf>,
+    /// Write a CSV file: the input rows or image names, plus the columns prediction and confidence
+    #[arg(long, value_name = "FILE")]
+    pub(crate) out: Option<PathBuf>,
+    /// Show the K likeliest classes
+    #[arg(long, value_name = "K", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub(crate) top: u16,
+    /// How to read dates such as 03/04/2024, where neither their column nor the training decides
+    #[arg(long, value_name = "NAME", value_parser = choice::<DateOrder>())]
+    pub(crate) date_order: Option<DateOrder>,
+    /// Print one JSON object per image or row
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// Threads to compute with [default: all cores]
+    #[arg(long, value_name = "N")]
+    pub(crate) threads: Option<usize>,
+}
+
+/// `ffp2p inspect`
+#[derive(Args, Clone, Debug)]
+pub struct InspectArgs {
+    /// The exported model
+    #[arg(value_name = "MODEL")]
+    pub(crate) model: PathBuf,
+    /// Also show which machines trained each layer, from the file that `export --trained-by` wrote
+    #[arg(long, value_name = "FILE")]
+    pub(crate) trained_by: Option<PathBuf>,
+    /// Print one JSON object
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+/// `ffp2p export`
+#[derive(Args, Clone, Debug)]
+pub struct ExportArgs {
+    /// Convert this model file, instead of looking for a run
+    #[arg(value_name = "MODEL", conflicts_with_all = ["store", "run", "trained_by", "wait", "now"])]
+    pub(crate) model: Option<PathBuf>,
+    /// Where to write the model
+    #[arg(long, value_name = "FILE")]
+    pub(crate) out: PathBuf,
+    /// File format [default: by the extension: .onnx, .npz, .html, otherwise safetensors]
+    #[arg(long, value_name = "FORMAT")]
+    pub(crate) format: Option<FileKind>,
+    /// Print one JSON object per line
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// Read only this store [default: ask the LAN, then look at this machine's kept runs]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) store: Option<PathBuf>,
+    /// Choose the run with this name or id prefix
+    #[arg(long, value_name = "NAME|ID")]
+    pub(crate) run: Option<String>,
+    /// Also write which machine trained each chapter, as JSON
+    #[arg(long, value_name = "FILE")]
+    pub(crate) trained_by: Option<PathBuf>,
+    /// Wait for the run to be complete
+    #[arg(long)]
+    pub(crate) wait: bool,
+    /// Export the unfinished model as it is now
+    #[arg(long, conflicts_with = "wait")]
+    pub(crate) now: bool,
+    #[command(flatten)]
+    pub(crate) network: NetworkArgs,
+}
+
+/// `ffp2p eval`
+#[derive(Args, Clone, Debug)]
+pub struct EvalArgs {
+    /// The exported model
+    #[arg(value_name = "FILE")]
+    pub(crate) model: PathBuf,
+    /// Data set whose test split is used, as in `train --data`; images are resized to fit the model
+    #[arg(long, value_name = "SET")]
+    pub(crate) data: String,
+    /// Share of each class to test on, if a folder has no test/ [default: all that the model has not seen]
+    #[arg(long, value_name = "P", allow_negative_numbers = true)]
+    pub(crate) test_share: Option<f64>,
+    /// How to read dates such as 03/04/2024, where neither their column nor the training decides
+    #[arg(long, value_name = "NAME", value_parser = choice::<DateOrder>())]
+    pub(crate) date_order: Option<DateOrder>,
+    /// What gives the photos their labels, where that is ambiguous
+    #[arg(long, value_name = "NAME", value_parser = choice::<LabelSource>())]
+    pub(crate) labels: Option<LabelSource>,
+    /// Write the confusion matrix to this file, as a table (.csv) or a picture (.svg)
+    #[arg(long, value_name = "FILE")]
+    pub(crate) confusion: Option<PathBuf>,
+    /// Write the model's most confident mistakes to this file (.svg)
+    #[arg(long, value_name = "FILE")]
+    pub(crate) worst: Option<PathBuf>,
+    /// Print one JSON object per line
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// Threads to compute with [default: all cores]
+    #[arg(long, value_name = "N")]
+    pub(crate) threads: Option<usize>,
+}
+
+/// `ffp2p verify`
+#[derive(Args, Clone, Debug)]
+pub struct VerifyArgs {
+    /// The exported model
+    #[arg(value_name = "FILE")]
+    pub(crate) model: PathBuf,
+    /// The training data, as in `train --data` [default: the run's generated or fetched data]
+    #[arg(long, value_name = "SET")]
+    pub(crate) data: Option<String>,
+    /// The training's --init model, unless it is stored on this machine
+    #[arg(long, value_name = "MODEL")]
+    pub(crate) init: Option<PathBuf>,
+    /// The training's --test-share, if it had one
+    #[arg(long, value_name = "P", requires = "data")]
+    pub(crate) test_share: Option<f64>,
+    /// Print one JSON object per line
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// Threads to train with [default: all cores]
+    #[arg(long, value_name = "N")]
+    pub(crate) threads: Option<usize>,
+}

@@ -1,0 +1,167 @@
+//! The flags that several commands take.
+//!
+//! Flatten a group with a heading last: clap also puts all later flags under that heading.
+
+use std::{ffi::OsString, path::PathBuf};
+
+use clap::Args;
+use ffp2p_net::{MAX_NODE_NAME, is_node_name};
+use ffp2p_proto::AUDIT_ALL;
+
+use crate::{node::joining::lan::AUDIT_PERCENT, train::config::SpecFlags};
+
+/// The output of a command.
+#[derive(Args, Clone, Debug, Default)]
+pub struct OutputArgs {
+    /// Print one JSON object per line instead of text
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// Write the trained model to this file (.onnx, .npz, .html, otherwise safetensors)
+    #[arg(long, value_name = "FILE")]
+    pub(crate) out: Option<PathBuf>,
+    /// Show the run in a browser [default: 127.0.0.1:4478 for `up`, otherwise none]
+    ///
+    /// Without an address, only this machine can open the page.
+    #[arg(long, value_name = "ADDRESS|none", num_args = 0..=1)]
+    pub(crate) dashboard: Option<Option<String>>,
+    /// Write all events to this file as JSON lines, for `ffp2p replay` [default: a file in the run's store]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) log: Option<PathBuf>,
+}
+
+/// The network of a node.
+#[derive(Args, Clone, Debug, Default)]
+#[command(next_help_heading = "Network")]
+pub struct NetworkArgs {
+    /// Address to listen on [default: port 4477 of every interface, or a free port if it is taken]
+    #[arg(long, value_name = "IP:PORT")]
+    pub(crate) listen: Vec<String>,
+    /// Connect to this peer; each node prints its address when it starts
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) peer: Vec<String>,
+    /// Connect only to nodes with the same swarm name
+    #[arg(long, value_name = "NAME", default_value = "default")]
+    pub(crate) swarm: String,
+    /// Do not look for peers by multicast DNS
+    #[arg(long)]
+    pub(crate) no_mdns: bool,
+    /// Folder through which nodes on one host find each other [default: one per user]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) rendezvous: Option<PathBuf>,
+    /// Lock the run with a secret, or access a locked run
+    ///
+    /// Asks for the secret, or reads it from FILE. You can also set FFP2P_SECRET.
+    #[arg(long, value_name = "FILE", num_args = 0..=1, require_equals = true)]
+    pub(crate) secret: Option<Option<PathBuf>>,
+    /// Admit only the machines listed in this file; `ffp2p doctor` prints a machine's entry
+    #[arg(long, value_name = "FILE")]
+    pub(crate) allow: Option<PathBuf>,
+}
+
+impl NetworkArgs {
+    /// These values as flags for another process, without the secret.
+    pub(crate) fn to_flags(&self) -> Vec<OsString> {
+        let Self { listen, peer, swarm, no_mdns, rendezvous, secret: _, allow } = self;
+        let texts = [("--listen", listen), ("--peer", peer), ("--swarm", &vec![swarm.clone()])];
+        let texts = texts
+            .iter()
+            .flat_map(|(flag, values)| values.iter().map(move |it| format!("{flag}={it}")));
+        let texts = texts.chain(no_mdns.then(|| "--no-mdns".to_owned())).map(OsString::from);
+        let paths = [("--rendezvous", rendezvous), ("--allow", allow)].into_iter();
+        texts
+            .chain(
+                paths
+                    .filter_map(|(flag, path)| Some([flag.into(), path.clone()?.into()]))
+                    .flatten(),
+            )
+            .collect()
+    }
+}
+
+/// Replication, failure detection and audits.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Recovery and audits (not part of the spec: nodes may differ)")]
+pub struct KeepArgs {
+    /// Copies of each checkpoint on other nodes
+    #[arg(long, value_name = "N", default_value_t = 2)]
+    pub(crate) replicas: usize,
+    /// Seconds of silence after which a node's shards are taken over
+    #[arg(long, value_name = "SECONDS", default_value_t = 2.5)]
+    pub(crate) silence: f64,
+    /// Maximum space for activation batches kept for takeovers
+    #[arg(long, value_name = "MIB", default_value_t = 512)]
+    pub(crate) batch_space: u64,
+    /// Stop accepting other nodes' checkpoints when checkpoints take this much space
+    #[arg(long, value_name = "MIB", default_value_t = 4096)]
+    pub(crate) copy_space: u64,
+    /// Percent of this node's work to spend on checking other nodes' results; `all` checks every result, and
+    /// 0 none
+    #[arg(long, value_name = "PERCENT|all", default_value_t = AUDIT_PERCENT, value_parser = parse_audit)]
+    pub(crate) audit: u64,
+}
+
+fn parse_audit(text: &str) -> Result<u64, String> {
+    match text.parse() {
+        _ if text == "all" => Ok(AUDIT_ALL),
+        Ok(percent @ 0..=1000) => Ok(percent),
+        _ => Err("choose 0 to 1000 percent, or all".to_owned()),
+    }
+}
+
+impl KeepArgs {
+    /// These values as flags for another process.
+    pub fn to_flags(&self) -> Vec<String> {
+        let Self { replicas, silence, batch_space, copy_space, audit } = self;
+        let audit = if *audit == AUDIT_ALL { "all".to_owned() } else { audit.to_string() };
+        let flags = [
+            format!("--replicas={replicas}"),
+            format!("--silence={silence}"),
+            format!("--batch-space={batch_space}"),
+            format!("--copy-space={copy_space}"),
+            format!("--audit={audit}"),
+        ];
+        flags.into()
+    }
+}
+
+/// The flags that `join` and `up` have in common.
+#[derive(Args, Clone, Debug)]
+pub struct NodeArgs {
+    #[command(flatten)]
+    pub(crate) spec: SpecFlags,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+    /// Name the run, so that others can choose it
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
+    pub(crate) name: Option<String>,
+    /// Name this node; `up` appends a number for each [default: the host name]
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
+    pub(crate) node_name: Option<String>,
+    /// Store checkpoints in this folder; `up` makes a subfolder for each node, and `none` stores nothing
+    /// [default: a folder in ~/.local/state/ffp2p/runs]
+    #[arg(long, value_name = "DIR|none")]
+    pub(crate) store: Option<PathBuf>,
+    /// Threads per node [default: all cores, divided among the nodes of `up`]
+    #[arg(long, value_name = "N")]
+    pub(crate) threads: Option<usize>,
+    /// Train at the lowest priority, and give way to other programs
+    #[arg(long)]
+    pub(crate) nice: bool,
+    #[command(flatten)]
+    pub(crate) network: NetworkArgs,
+    #[command(flatten)]
+    pub(crate) keep: KeepArgs,
+}
+
+/// Validates a name from the command line.
+///
+/// # Errors
+/// If it is invalid; the message lists the allowed characters.
+pub(super) fn parse_name(text: &str) -> Result<String, String> {
+    if is_node_name(text) {
+        return Ok(text.to_owned());
+    }
+    Err(format!(
+        "a node's name has 1 to {MAX_NODE_NAME} letters, digits, dots, dashes and underscores"
+    ))
+}

@@ -1,0 +1,162 @@
+//! `ffp2p doctor`: explains why nodes do not find each other.
+
+use ffp2p_net::{Diagnosis, Echo, Finding, Neighbour, examine};
+
+use super::shared::error::CommandError;
+use crate::{
+    app::{cli::DoctorArgs, view::line},
+    events::{report_parts, reports::Report},
+    ff::Rounding,
+    node::{NodeError, joining::network::runtime::runtime},
+};
+
+/// How to open the ports, by system: those of a node, of a host's training, and of its guests.
+const FIREWALLS: [(&str, &str); 4] = [
+    ("Linux, ufw", "sudo ufw allow 4477,4479,4480/tcp && sudo ufw allow 5353/udp"),
+    (
+        "Linux, firewalld",
+        "sudo firewall-cmd --permanent --add-port=4477/tcp --add-port=4479-4480/tcp --add-service=mdns && sudo firewall-cmd --reload",
+    ),
+    (
+        "macOS",
+        "System Settings, Network, Firewall, Options: add ffp2p and allow incoming connections",
+    ),
+    (
+        "Windows, as administrator",
+        "netsh advfirewall firewall add rule name=ffp2p dir=in action=allow program=\"PATH\\ffp2p.exe\"",
+    ),
+];
+
+/// The placeholder in the command for Windows.
+const PROGRAM: &str = "PATH\\ffp2p.exe";
+
+pub(super) fn run(args: DoctorArgs) -> Result<(), CommandError> {
+    let network = args.network.node()?;
+    let machine = network.machine.id().to_string();
+    if !args.json {
+        line("looking around for ten seconds ...");
+    }
+    let diagnosis = runtime()?.block_on(examine(network)).map_err(NodeError::from)?;
+    let text = if args.json {
+        report(&diagnosis, machine).to_json()
+    } else {
+        as_text(&diagnosis, &machine)
+    };
+    line(&text);
+    Ok(())
+}
+
+fn as_text(diagnosis: &Diagnosis, machine: &str) -> String {
+    let mut lines = Vec::new();
+    let mut row = |title: &str, text: String| lines.push(format!("{title:<13}{text}"));
+    row("this machine", machine.to_owned());
+    row("rounding", describe_rounding());
+    row("kernel", super::shared::kernel::describe());
+    for it in &diagnosis.interfaces {
+        row("address", format!("{}/{} on {}", it.ip, it.prefix, it.name));
+    }
+    let listening: Vec<_> = diagnosis.report.listening.iter().map(ToString::to_string).collect();
+    row("tested with", listening.join(", "));
+    for (family, echo) in ["IPv4", "IPv6"].iter().zip(&diagnosis.multicast) {
+        row("multicast", format!("{family}: {}", describe_echo(echo.as_ref())));
+    }
+    if let Some((folder, files)) = &diagnosis.report.rendezvous {
+        row("this host", format!("{files} other nodes in {}", folder.display()));
+    }
+    for neighbour in &diagnosis.neighbours {
+        row("met", describe_neighbour(neighbour));
+    }
+    for peer in &diagnosis.report.unreached {
+        row("not reached", peer.to_string());
+    }
+    lines.push(String::new());
+    if diagnosis.findings.is_empty() {
+        lines.push("nothing keeps nodes apart here".to_owned());
+    }
+    lines.extend(diagnosis.findings.iter().map(|finding| format!("found: {finding}")));
+    if diagnosis.findings.iter().any(Finding::is_firewall) {
+        lines.push("\nto open the ports:".to_owned());
+        let own = std::env::current_exe().ok().filter(|_| cfg!(windows));
+        let program = own.map_or_else(|| PROGRAM.to_owned(), |it| it.display().to_string());
+        lines.extend(
+            FIREWALLS
+                .iter()
+                .map(|(system, how)| format!("  {system}: {}", how.replace(PROGRAM, &program))),
+        );
+    }
+    lines.join("\n")
+}
+
+fn describe_rounding() -> String {
+    match Rounding::measured() {
+        it if it.is_usual() => "as most processors: it can train with them".to_owned(),
+        it => format!(
+            "{it}, unlike most: this processor has no fused multiply-add; it can train with others like it, \
+             and keeps copies for other machines"
+        ),
+    }
+}
+
+fn describe_echo(echo: Option<&Echo>) -> String {
+    match echo {
+        None => "no address".to_owned(),
+        Some(Echo::Heard) => "sent and heard".to_owned(),
+        Some(Echo::Silent) => "sent, and not heard on this machine itself".to_owned(),
+        Some(Echo::Failed(why)) => format!("does not work: {why}"),
+    }
+}
+
+fn describe_neighbour(neighbour: &Neighbour) -> String {
+    let met = &neighbour.met;
+    let at = met.listens.first().map_or_else(|| "an unknown port".to_owned(), ToString::to_string);
+    let run = met.run.map_or_else(|| "no run".to_owned(), |run| format!("run {}", run.short()));
+    let came = if met.came { "it connected" } else { "this machine connected" };
+    let heard = if met.heard { "heard by multicast" } else { "not heard by multicast" };
+    let port = match &neighbour.port {
+        Some(Ok(())) => "its port is open".to_owned(),
+        Some(Err(why)) => format!("its port: {why}"),
+        None => "its port was not tried".to_owned(),
+    };
+    format!("{} at {at}, {run}; {came}, {port}, {heard}", met.name)
+}
+
+fn report(diagnosis: &Diagnosis, machine: String) -> Report {
+    let echo = |echo: &Echo| match echo {
+        Echo::Heard => "heard".to_owned(),
+        Echo::Silent => "silent".to_owned(),
+        Echo::Failed(why) => why.clone(),
+    };
+    let [ipv4, ipv6] = diagnosis.multicast.each_ref().map(|it| it.as_ref().map(echo));
+    let interfaces = diagnosis.interfaces.iter().map(|it| report_parts::Interface {
+        name: it.name.clone(),
+        address: it.ip.to_string(),
+        prefix: it.prefix,
+    });
+    let met = diagnosis.neighbours.iter().map(|it| report_parts::Met {
+        name: it.met.name.clone(),
+        listens: it.met.listens.iter().map(ToString::to_string).collect(),
+        run: it.met.run.map(|run| run.to_string()),
+        came: it.met.came,
+        heard: it.met.heard,
+        port: it.port.clone().map(|port| port.err().unwrap_or_else(|| "open".to_owned())),
+    });
+    let unreached = diagnosis.report.unreached.iter().map(|it| {
+        it.tried.iter().cloned().map(|(at, why)| report_parts::Tried { at, why }).collect()
+    });
+    let finding = |it: &Finding| report_parts::Finding { cause: it.code(), text: it.to_string() };
+    Report::Doctor {
+        machine,
+        rounding: Rounding::measured().to_string(),
+        interfaces: interfaces.collect(),
+        listening: diagnosis.report.listening.iter().map(ToString::to_string).collect(),
+        multicast: report_parts::Multicast { ipv4, ipv6 },
+        rendezvous: diagnosis
+            .report
+            .rendezvous
+            .as_ref()
+            .map(|(folder, _)| folder.display().to_string()),
+        met: met.collect(),
+        unreached: unreached.collect(),
+        findings: diagnosis.findings.iter().map(finding).collect(),
+    }
+}

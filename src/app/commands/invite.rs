@@ -1,0 +1,94 @@
+//! `ffp2p invite`: serves the program to this network, and prints the lines that fetch it and join the run.
+//!
+//! Rule: only the programs are served, and only to nearby addresses. For a locked run the address has a random part,
+//! and the secret itself is never sent.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use ffp2p_net::{Config, DEFAULT_PORT, lan_address};
+
+use super::shared::{access::unlocking, error::CommandError, signals::Signals};
+use crate::{
+    app::{
+        cli::InviteArgs,
+        dashboard::http::serve,
+        installer::{programs, server},
+        view::line,
+    },
+    node::{
+        description::invitation::contributing_line,
+        joining::{
+            network::runtime::runtime,
+            search::{Joinable, await_joinable},
+        },
+    },
+    system::naming::random_text,
+};
+
+/// Letters of the random part of an address: 80 bits.
+const TOKEN_LENGTH: usize = 16;
+
+fn failed(error: std::io::Error) -> CommandError {
+    CommandError::Failed(format!("the invitation has ended: {error}"))
+}
+
+pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
+    let signals = Signals::listen()?;
+    let programs = programs::collect(&args.add).map_err(CommandError::Usage)?;
+    let listener = server::listen(args.port).map_err(|error| {
+        CommandError::Usage(format!("--port {}: {error}; name another port", args.port))
+    })?;
+    let mut at = lan_address(listener.local_addr().map_err(failed)?);
+    let is_offline = at.ip().is_unspecified();
+    if is_offline {
+        at.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
+    let (runtime, mut network) = (runtime()?, args.network.visitor()?);
+    let mut notes = crate::app::view::for_stdout(false);
+    let find = async |network: &mut Config| {
+        await_joinable(network, args.run.as_deref(), &mut *notes).await
+    };
+    let run = match runtime.block_on(unlocking(&mut network, find)) {
+        Err(CommandError::NothingYet(_)) if args.run.is_none() => None,
+        found => Some(found?),
+    };
+    let token =
+        network.secret.as_ref().map(|_| random_text(TOKEN_LENGTH)).transpose().map_err(failed)?;
+    let token = token.map_or_else(String::new, |it| format!("/{it}"));
+    let port = args.network.listen()?.first().map(SocketAddr::port).filter(|port| *port != 0);
+    let port = port.unwrap_or(DEFAULT_PORT);
+    let join = join_arguments(run.as_ref(), SocketAddr::new(at.ip(), port), &network);
+    line(&match run {
+        Some(Joinable::Run(run)) => {
+            format!("to join run {}, paste the line for each machine's system", run.label())
+        }
+        Some(Joinable::Invitation(it)) => format!(
+            "to help with {}, paste the line for each machine's system; to give photos too, end it with Ctrl-C and type ./{}",
+            it.name,
+            contributing_line(&it.name)
+        ),
+        None => "no run was found; machines that paste their line wait for the next one".to_owned(),
+    });
+    let routes = server::routes(programs, at, &token, &join);
+    if is_offline {
+        line(
+            "\nthis machine has no IPv4 network, so these lines work only here; connect it and run `ffp2p invite` again",
+        );
+    }
+    line("\nCtrl-C ends the invitation; the run goes on");
+    runtime.block_on(serve(listener, routes, signals.controls())).map_err(failed)
+}
+
+/// `peer` is for networks that block multicast.
+fn join_arguments(run: Option<&Joinable>, peer: SocketAddr, network: &Config) -> String {
+    let which = match run {
+        Some(Joinable::Run(run)) => format!("--run {}", run.run_id().short()),
+        Some(Joinable::Invitation(it)) => format!("--run {}", it.id.short()),
+        None => "--wait".to_owned(),
+    };
+    let mut text = format!("join {which} --peer {peer}");
+    if network.swarm != Config::default().swarm {
+        text += &format!(" --swarm={}", network.swarm);
+    }
+    if network.secret.is_some() { text + " --secret" } else { text }
+}

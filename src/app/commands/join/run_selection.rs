@@ -1,0 +1,247 @@
+//! Selects the run for `join`: from the flags, from the network or from disk.
+//!
+//! Rule: if several runs qualify, the user chooses. A peer's spec is checked and shown before training.
+
+use std::{
+    io::{BufRead, IsTerminal as _},
+    time::Duration,
+};
+
+use super::selected_run::{Choice, SelectedRun, Target, load};
+use crate::{
+    app::{
+        cli::{JoinArgs, NodeArgs},
+        commands::shared::{
+            access::{Unlock, unlock, unlocking},
+            error::CommandError,
+        },
+        view::line,
+    },
+    data::Reading,
+    events::{EventSink, notes::note},
+    node::{
+        JoinError,
+        joining::{
+            discovery::{Discovery, FoundRun, add_details, discover_runs},
+            search::{Joinable, await_joinable, await_preparations},
+            unfinished_runs::{as_found, kept_by_id, resumable_runs, several_unfinished},
+        },
+    },
+    spec::SpecBuilder,
+    store::{
+        KeptRun,
+        kept::{choice::check_run, listing::kept_as_text},
+    },
+    train::config::Given,
+};
+
+/// The pause between searches with `--wait`.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Attempts that the user has at the prompt.
+const MAX_ANSWERS: usize = 5;
+
+/// The run to go on with after a demonstration has given way. With several it never asks: nobody may be watching.
+pub(super) async fn select_real_run(
+    args: &JoinArgs,
+    given: &Given,
+    node: &ffp2p_net::Config,
+    network: &mut ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<SelectedRun, CommandError> {
+    let mut around = discover_runs(network).await?;
+    if !around.runs.iter().any(|run| run.is_joinable() && !run.is_demonstration()) {
+        around.runs.clear();
+        around.preparing.truncate(1);
+        let name = around.preparing.first().and_then(|it| it.name.clone());
+        around = await_preparations(network, around, name.as_deref(), sink).await?;
+    }
+    let real = around.runs.into_iter().filter(|run| run.is_joinable() && !run.is_demonstration());
+    let choice = match real.min_by_key(|run| (!run.needs_help(), run.workers())) {
+        Some(run) => (run, None).into(),
+        None if args.wait => (wait_for_run(network, sink).await?, None).into(),
+        None => Choice::Demonstration,
+    };
+    load(choice, args, given, node, network, sink).await
+}
+
+/// If the run is locked, this prompts for its secret and stores it in `network`.
+pub(super) async fn choose(
+    args: &JoinArgs,
+    given: &Given,
+    network: &mut ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<Target, CommandError> {
+    let JoinArgs { ref node, ref run, wait, new, .. } = *args;
+    let reads_as_usual =
+        given.reading == Reading::default() || given.data.is_some() || run.is_some();
+    let is_plain = reads_as_usual
+        && given.settings == SpecBuilder::default()
+        && (given.init.is_none() || run.is_some());
+    match run {
+        Some(_) if !is_plain => {
+            let text = "--run: its settings come from the run; leave the other ones out";
+            Err(CommandError::Usage(text.to_owned()))
+        }
+        Some(run) => {
+            check_run(run)?;
+            find_named(network, run, sink).await
+        }
+        None if wait && !is_plain => {
+            let text = "--wait: its settings come from the run; leave the other ones out";
+            Err(CommandError::Usage(text.to_owned()))
+        }
+        None if wait => Ok((wait_for_run(network, sink).await?, None).into()),
+        None if new || !is_plain || given.data.is_some() => Ok(Target::Run(Choice::Flags)),
+        None => discover_or_resume(network, node, sink).await,
+    }
+}
+
+/// Looks for an invitation or a run on the network, then for a run on disk.
+async fn find_named(
+    network: &mut ffp2p_net::Config,
+    run: &str,
+    sink: &mut dyn EventSink,
+) -> Result<Target, CommandError> {
+    match unlocking(network, async |network| await_joinable(network, Some(run), sink).await).await {
+        Err(CommandError::NothingYet(nobody)) => {
+            let kept = kept_by_id(run).ok_or(CommandError::NothingYet(nobody))?;
+            Ok((as_found(&kept), Some(kept)).into())
+        }
+        found => Ok(match found? {
+            Joinable::Run(run) => (*run, None).into(),
+            Joinable::Invitation(invitation) => Target::Invitation(invitation),
+        }),
+    }
+}
+
+/// Waits without limit for a run that needs help, and prefers the run with the fewest machines.
+async fn wait_for_run(
+    network: &ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<FoundRun, CommandError> {
+    note(sink, "waiting until somebody trains here");
+    let mut may_be_mistyped = network.secret.is_some();
+    loop {
+        let Discovery { runs, preparing, locked, .. } = discover_runs(network).await?;
+        // A question would end the waiting of a machine that nobody watches.
+        if may_be_mistyped && runs.is_empty() && preparing.is_empty() && !locked.is_empty() {
+            may_be_mistyped = false;
+            let why = JoinError::locked(network, &locked);
+            note(sink, format!("{why}; if you mistyped it, press Ctrl-C and start again"));
+        }
+        let is_wanted =
+            |run: &FoundRun| run.needs_help() && (preparing.is_empty() || !run.is_demonstration());
+        let found = runs.into_iter().filter(is_wanted);
+        if let Some(run) = found.min_by_key(|run| (run.is_demonstration(), run.workers())) {
+            return Ok(run);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn resume_unfinished(
+    mut runs: Vec<KeptRun>,
+    is_interactive: bool,
+    sink: &mut dyn EventSink,
+) -> Result<Choice, CommandError> {
+    if runs.len() > 1 && !is_interactive {
+        return Err(several_unfinished(&runs).into());
+    }
+    let run = if runs.len() > 1 { Some(prompt(runs, kept_as_text)?) } else { runs.pop() };
+    let text = match run {
+        Some(_) => {
+            "no run was found here: resuming the unfinished one on this machine; `ffp2p join --new` starts \
+             the default run"
+        }
+        None => {
+            "no run was found here: starting the default one, on generated digits; others join it with \
+             `ffp2p join`"
+        }
+    };
+    note(sink, text);
+    Ok(run.map_or(Choice::Demonstration, |run| (as_found(&run), Some(run)).into()))
+}
+
+/// For a plain `join`: an invitation or a run on the network, or else an unfinished run on disk.
+async fn discover_or_resume(
+    network: &mut ffp2p_net::Config,
+    node: &NodeArgs,
+    sink: &mut dyn EventSink,
+) -> Result<Target, CommandError> {
+    let mut around = discover_runs(network).await?;
+    while around.runs.is_empty() && around.preparing.is_empty() && around.invitations.is_empty() {
+        match unlock(network, &around.locked, "starts a run of your own")? {
+            Unlock::Given => around = discover_runs(network).await?,
+            Unlock::Declined => return Ok(Target::Run(Choice::Flags)),
+            Unlock::NotAsked => break,
+        }
+    }
+    if let Some(invitation) = around.invitation(None)? {
+        return Ok(Target::Invitation(invitation));
+    }
+    around = await_preparations(network, around, None, sink).await?;
+    if around.runs.len() > 1 {
+        add_details(&mut around.runs, network).await;
+    }
+    let Discovery { runs: found, locked, .. } = around;
+    if found.is_empty() && !locked.is_empty() {
+        let text =
+            format!("{}, or start one of your own with --new", JoinError::locked(network, &locked));
+        return Err(CommandError::Usage(text));
+    }
+    let is_interactive = !node.output.json && std::io::stdin().is_terminal();
+    if found.is_empty() {
+        let kept = if node.store.is_none() { resumable_runs() } else { Vec::new() };
+        return resume_unfinished(kept, is_interactive, sink).map(Target::Run);
+    }
+    if found.len() > 1 && is_interactive {
+        return prompt(found, FoundRun::in_words).map(|run| (run, None).into());
+    }
+    if found.len() > 1 {
+        let list: Vec<_> = found.iter().map(FoundRun::in_words).collect();
+        let text = format!("there are several runs; choose one with --run:\n{}", list.join("\n"));
+        return Err(CommandError::Usage(text));
+    }
+    Ok(found
+        .into_iter()
+        .next()
+        .map_or(Target::Run(Choice::Demonstration), |run| (run, None).into()))
+}
+
+fn prompt<T>(mut found: Vec<T>, in_words: impl Fn(&T) -> String) -> Result<T, CommandError> {
+    for (number, run) in (1..).zip(&found) {
+        line(&format!("{number}  {}", in_words(run)));
+    }
+    match read_number(std::io::stdin().lock(), found.len()) {
+        Some(number) => Ok(found.swap_remove(number - 1)),
+        None => {
+            let text = "no run was chosen; choose one with --run NAME or ID";
+            Err(CommandError::Usage(text.to_owned()))
+        }
+    }
+}
+
+/// Asks for a number from 1 to `count`, again after a wrong answer; `None` at the end of the input.
+fn read_number(input: impl BufRead, count: usize) -> Option<usize> {
+    let mut answers = input.lines();
+    for _ in 0..MAX_ANSWERS {
+        line(&format!("which run? 1 to {count}, or Ctrl-C for none"));
+        let number = answers.next()?.ok()?.trim().parse().ok();
+        if number.is_some_and(|number| (1..=count).contains(&number)) {
+            return number;
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_answer_is_asked_again() {
+        assert_eq!(read_number(&b"x\n\n3\n 2\n"[..], 2), Some(2));
+        assert_eq!(read_number(&b"0\n"[..], 2), None);
+    }
+}

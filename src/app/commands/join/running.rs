@@ -1,0 +1,101 @@
+//! Runs a node under the control of signals, and of the program that started this one.
+
+use std::{
+    io::{self, BufRead as _, Read as _, Write as _},
+    ops::ControlFlow,
+    pin::Pin,
+    thread,
+};
+
+use ffp2p_proto::NodeId;
+use tokio::sync::mpsc;
+
+use crate::{
+    app::{
+        cli::JoinArgs,
+        commands::shared::{
+            error::CommandError,
+            signals::{CONTROL_CAPACITY, Signals},
+        },
+        own_program::GO,
+    },
+    node::{Control, Departure, Ending, Freedom, Node, NodeError},
+};
+
+/// Completes when the node is to leave its run.
+pub(super) type Recall = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+pub(super) async fn run_node(
+    mut node: Node,
+    freedom: Freedom,
+    signals: &Signals,
+    &JoinArgs { leave_on_eof, hold, .. }: &JoinArgs,
+    recall: Option<Recall>,
+) -> Result<Option<Departure>, CommandError> {
+    let (control, controls) = mpsc::channel(CONTROL_CAPACITY);
+    if hold {
+        // The queue is still empty.
+        let _ = control.try_send(Control::Pause);
+    }
+    if let Some(recall) = recall {
+        let control = control.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                () = recall => drop(control.send(Control::Abandon).await),
+                () = control.closed() => {}
+            }
+        });
+    }
+    let reading = leave_on_eof.then(|| {
+        let (control, siblings) = (control.clone(), node.siblings());
+        if std::env::var_os(HAS_SIBLINGS).is_some() {
+            // Events have only the start of a key. If this fails, the others verify this node.
+            let _ = writeln!(io::stderr(), "{SIBLING}{}", node.id().to_hex());
+        }
+        thread::spawn(move || wait_for_eof(&control, &siblings))
+    });
+    signals.watch(control);
+    let ending = match node.run_or_leave(controls, freedom).await? {
+        ControlFlow::Break(ending) => ending,
+        ControlFlow::Continue(to) => {
+            signals.unwatch();
+            return Ok(Some(to));
+        }
+    };
+    // The thread that reads standard input may still wait for it, and ends with the process.
+    let read = reading.filter(thread::JoinHandle::is_finished).map(thread::JoinHandle::join);
+    if read.is_some_and(|read| read.is_err()) {
+        return Err(NodeError::Panicked("thread that reads standard input").into());
+    }
+    match ending {
+        Ending::Done(_) => Ok(None),
+        Ending::Interrupted if leave_on_eof => Err(CommandError::Abandoned),
+        Ending::Interrupted => Err(CommandError::Interrupted),
+    }
+}
+
+/// A node of `up` writes this and its key to standard error. `up` passes the line on to all its nodes.
+pub(in crate::app::commands) const SIBLING: &str = "sibling ";
+
+/// The environment variable that `up` sets for its nodes.
+pub(in crate::app::commands) const HAS_SIBLINGS: &str = "FFP2P_HAS_SIBLINGS";
+
+const MAX_LINE: u64 = 128;
+
+/// The program that started this node is gone when standard input ends.
+fn wait_for_eof(control: &mpsc::Sender<Control>, siblings: &mpsc::Sender<NodeId>) {
+    let (mut input, mut line) = (io::stdin().lock(), Vec::new());
+    while input.by_ref().take(MAX_LINE).read_until(b'\n', &mut line).is_ok_and(|read| read > 0) {
+        let key = str::from_utf8(&line).ok().and_then(|it| it.trim_end().strip_prefix(SIBLING));
+        if let Some(key) = key.and_then(ffp2p_proto::Hash::from_hex) {
+            // Fails only once the node has ended.
+            let _ = siblings.blocking_send(NodeId(key.0));
+        }
+        if line.trim_ascii_end() == GO.as_bytes() {
+            let _ = control.blocking_send(Control::Resume);
+        }
+        line.clear();
+    }
+    // The node may have ended meanwhile.
+    let _ = control.blocking_send(Control::Abandon);
+}

@@ -1,0 +1,122 @@
+//! Makes the run that `join` has chosen ready to train, and announces it meanwhile.
+
+use crate::{
+    app::{
+        cli::JoinArgs,
+        commands::shared::{
+            backbone::{check_given, may_download},
+            error::CommandError,
+        },
+    },
+    events::{EventSink, notes::note},
+    node::{
+        Announcement,
+        description::{invitation::Invitation, preparation::announcement},
+        joining::{
+            discovery::FoundRun, federated_tables::find_federated_run, loading::load_run,
+            network::defaults::on_any_port,
+        },
+    },
+    spec::Run,
+    store::{Guard, KeptRun},
+    train::{
+        advice::recipe::report_recipe,
+        config::{
+            Given,
+            upgrades::{resume_across_upgrade, resume_chosen_run},
+        },
+    },
+};
+
+pub(super) struct SelectedRun {
+    pub(super) run: Run,
+    pub(super) name: Option<String>,
+    /// Whether the flags describe it, rather than a peer or the store.
+    pub(super) is_new: bool,
+    /// Whether it is the default run, which nobody asked for.
+    pub(super) is_demonstration: bool,
+    /// Stands in for the node until that starts.
+    pub(super) announcement: Option<Announcement>,
+}
+
+/// What `join` has chosen.
+pub(super) enum Target {
+    Run(Choice),
+    Invitation(Invitation),
+}
+
+impl From<Candidate> for Target {
+    fn from(candidate: Candidate) -> Self {
+        Self::Run(candidate.into())
+    }
+}
+
+/// Where the run comes from.
+pub(super) enum Choice {
+    Flags,
+    Demonstration,
+    Existing(Box<Candidate>),
+}
+
+impl From<Candidate> for Choice {
+    fn from(candidate: Candidate) -> Self {
+        Self::Existing(Box::new(candidate))
+    }
+}
+
+/// Reads or fetches the run's inputs. A run that is not on the network yet is announced meanwhile.
+pub(super) async fn load(
+    choice: Choice,
+    args: &JoinArgs,
+    given: &Given,
+    node: &ffp2p_net::Config,
+    network: &mut ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<SelectedRun, CommandError> {
+    let node = ffp2p_net::Config { secret: network.secret.clone(), ..node.clone() };
+    let announce = |name: &Option<String>, data: Option<&str>| {
+        Announcement::start(&node, announcement(name.clone(), data))
+    };
+    let (name, store) = (args.node.name.clone(), args.node.store.as_deref());
+    if let Choice::Existing(candidate) = choice {
+        let (found, kept) = *candidate;
+        let name = name.or_else(|| found.name());
+        let is_demonstration = found.is_demonstration() && args.run.is_none();
+        // A stored run that lacks its lock will be refused, and must not be announced either.
+        let is_guarded = |kept: &&KeptRun| {
+            (node.secret.is_some() || !Guard::Secret.is_recorded_for(kept))
+                && (node.allowed.is_some() || !Guard::AllowList.is_recorded_for(kept))
+        };
+        let announcement =
+            kept.as_ref().filter(is_guarded).map(|kept| announce(&name, kept.data().as_deref()));
+        let mut beside =
+            if announcement.is_some() { on_any_port(network) } else { network.clone() };
+        let run = load_run(found, kept, given, &mut beside, may_download, sink).await?;
+        network.run = beside.run;
+        return Ok(SelectedRun { run, name, is_new: false, is_demonstration, announcement });
+    }
+    // A name means that somebody wants this run.
+    let is_demonstration = matches!(choice, Choice::Demonstration) && name.is_none();
+    let announcement = (!is_demonstration).then(|| announce(&name, given.data.as_deref()));
+    let beside = on_any_port(network);
+    // A node of `up` may have a new store beside those that hold the run.
+    let stores =
+        if args.chosen.is_some() { store.and_then(std::path::Path::parent) } else { store };
+    let run = check_given(given, stores, Some(&beside), sink)?;
+    let run = match &args.chosen {
+        Some(id) => resume_chosen_run(run, given, store, id, sink),
+        None => resume_across_upgrade(run, given, store, sink),
+    };
+    report_recipe(sink, given, &run);
+    let (run, name) = match find_federated_run(&run, given, &beside).await? {
+        Some((found, run)) => {
+            note(sink, format!("joining run {}", found.in_words()));
+            (run, name.or_else(|| found.name()))
+        }
+        None => (run, name),
+    };
+    Ok(SelectedRun { run, name, is_new: true, is_demonstration, announcement })
+}
+
+/// A run, with its saved state if it was found on disk and not on the network.
+pub(super) type Candidate = (FoundRun, Option<KeptRun>);

@@ -1,0 +1,166 @@
+//! `ffp2p forget`: lists or deletes everything that this user's commands keep on this machine.
+//!
+//! Rule: only what ffp2p wrote is deleted, and the rest is named. A folder called `ffp2p` may be a link.
+
+use std::path::{Path, PathBuf};
+
+use ffp2p_files::{
+    check_own_folder,
+    host::{is_record, local_folder},
+};
+
+use super::kept_files;
+use crate::{
+    app::{cli::ForgetArgs, commands::shared::error::CommandError, view::line},
+    cache::{
+        models,
+        owned_files::{Kind, Layout, Traces, layouts},
+    },
+    node::joining::network::rendezvous::default_folders,
+    project::Projects,
+    store::StateDir,
+    system::folders,
+    text::{megabytes, shown_path},
+};
+
+/// The size of a machine's key.
+const IDENTITY_BYTES: u64 = 64;
+
+/// One of ffp2p's folders.
+struct Location {
+    folder: PathBuf,
+    content: &'static str,
+    traces: Traces,
+}
+
+fn state(name: &str, path: &Path) -> Option<Kind> {
+    let is_host = |host: &str| host.chars().all(|it| it.is_ascii_alphanumeric() || it == '-');
+    let is_identity = name.strip_prefix("identity-").is_some_and(is_host)
+        && path.metadata().is_ok_and(|it| it.len() == IDENTITY_BYTES);
+    match name {
+        "runs" => Some(Kind::Folder(layouts::runs)),
+        "identity" | "pause" => Some(Kind::File),
+        _ => (is_identity || is_record(name)).then_some(Kind::File),
+    }
+}
+
+fn cache(name: &str, _: &Path) -> Option<Kind> {
+    match name {
+        "data" => Some(Kind::Folder(layouts::data_sets)),
+        "models" => Some(Kind::Folder(|_, path| models::is_ours(path).then_some(Kind::File))),
+        _ => is_record(name).then_some(Kind::File),
+    }
+}
+
+fn local(name: &str, _: &Path) -> Option<Kind> {
+    match name {
+        "state" => Some(Kind::Folder(state)),
+        "cache" => Some(Kind::Folder(cache)),
+        _ => is_record(name).then_some(Kind::File),
+    }
+}
+
+fn user_data(name: &str, _: &Path) -> Option<Kind> {
+    (name == "projects").then_some(Kind::Folder(projects))
+}
+
+/// Every folder is a project, and the files are those of a running page.
+fn projects(name: &str, path: &Path) -> Option<Kind> {
+    (path.is_dir() || [".address", ".lock", ".ticket"].contains(&name)).then_some(Kind::Whole)
+}
+
+/// The files are named by peer id.
+fn addresses(name: &str, _: &Path) -> Option<Kind> {
+    let is_id = name.starts_with("12D3KooW") && name.chars().all(|it| it.is_ascii_alphanumeric());
+    is_id.then_some(Kind::File)
+}
+
+fn locations(with_projects: bool) -> Vec<Location> {
+    // Anybody can make these names, so another user's folder is left alone.
+    let if_own = |folder: PathBuf| check_own_folder(&folder).is_ok().then_some(folder);
+    let around_projects = Projects::usual_path().and_then(|it| Some(it.parent()?.to_owned()));
+    let mut all: Vec<(_, Layout, _)> = vec![
+        (folders::home_state().ok(), state, "runs with their models, and the identity"),
+        (folders::home_cache().ok(), cache, "data sets, features and fetched networks"),
+        (if_own(local_folder()), local, "runs, data sets or names of this host"),
+        (around_projects.filter(|_| with_projects), user_data, "projects with their photos"),
+    ];
+    for folder in default_folders() {
+        all.push((if_own(folder), addresses, "addresses of nodes"));
+    }
+    let location = |(folder, layout, content): (Option<PathBuf>, Layout, _)| {
+        folder.map(|folder| Location { traces: Traces::find(&folder, layout), folder, content })
+    };
+    all.into_iter().filter_map(location).collect()
+}
+
+/// Two locations may be one folder, as on Windows, and then each finds the other's files.
+fn foreign(locations: &[Location], with_projects: bool) -> Vec<PathBuf> {
+    // They get a line of their own.
+    let projects = Projects::usual_path().filter(|_| !with_projects);
+    let is_ours = |path: &PathBuf| {
+        Some(path) == projects.as_ref() || locations.iter().any(|it| it.traces.contains(path))
+    };
+    let all = locations.iter().flat_map(|it| it.traces.foreign());
+    let mut foreign: Vec<_> = all.filter(|path| !is_ours(path)).cloned().collect();
+    foreign.sort();
+    foreign.dedup();
+    foreign
+}
+
+pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
+    let runs = StateDir::of_user()?.runs();
+    if let Some(run) = runs.iter().find(|run| run.in_use && args.all) {
+        let id = run.id().short();
+        return Err(CommandError::Usage(format!(
+            "run {id} is in use: stop the process that trains it first"
+        )));
+    }
+    let locations = locations(args.projects);
+    for Location { folder, content, traces } in &locations {
+        let (folder, size) = (shown_path(folder), megabytes(traces.bytes()));
+        if args.all {
+            traces.delete().map_err(|error| {
+                CommandError::Failed(format!("{folder}: {error}; delete it yourself"))
+            })?;
+        }
+        if !traces.is_empty() {
+            line(&format!(
+                "{}{content}, {size}, in {folder}",
+                if args.all { "deleted " } else { "" }
+            ));
+        }
+    }
+    if locations.iter().all(|it| it.traces.is_empty()) {
+        line("no runs and no data sets are kept on this machine");
+    } else if !args.all {
+        let flags = if args.projects { "--all --projects" } else { "--all" };
+        line(&format!(
+            "`ffp2p forget {flags}` deletes these; export the models that you need first"
+        ));
+    }
+    let verb = if args.all { "kept" } else { "keeps" };
+    kept_files::in_words(verb, &foreign(&locations, args.projects))
+        .iter()
+        .for_each(|text| line(text));
+    warn_of_projects(args);
+    Ok(())
+}
+
+/// Says what deleting the projects would cost.
+fn warn_of_projects(args: &ForgetArgs) {
+    const WARNING: &str = "photos from the camera have no other copy";
+    let Some(folder) = Projects::usual_path() else { return };
+    let traces = Traces::find(&folder, projects);
+    if traces.is_empty() {
+        return;
+    }
+    if !args.projects {
+        let (folder, size) = (shown_path(&folder), megabytes(traces.bytes()));
+        line(&format!(
+            "your projects stay in {folder}, {size}; --projects deletes them too, and {WARNING}"
+        ));
+    } else if !args.all {
+        line(&format!("deleted projects cannot be restored, and {WARNING}"));
+    }
+}

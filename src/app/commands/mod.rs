@@ -1,0 +1,72 @@
+//! One module for each command. A command turns flags into library calls, and results into output and an exit code.
+
+mod bench;
+mod data;
+mod doctor;
+mod invite;
+mod join;
+mod machine;
+mod manual;
+mod models;
+mod open;
+mod predict;
+mod projects;
+mod replay;
+mod runs;
+mod shared;
+mod sim;
+mod status;
+mod train;
+mod up;
+
+#[doc(hidden)]
+pub use crate::app::own_program::is_started_by_a_loader;
+pub use open::is_started_by_a_person;
+pub use shared::error::CommandError;
+
+use crate::app::cli::Command;
+
+/// Runs a command.
+///
+/// # Errors
+/// See [`CommandError`].
+pub fn run(command: Command) -> Result<(), CommandError> {
+    // These commands install their own handlers, and first check which signals were ignored at start-up.
+    if !matches!(
+        command,
+        Command::Join(_)
+            | Command::Up(_)
+            | Command::Train(_)
+            | Command::Verify(_)
+            | Command::Open(_)
+            | Command::Invite(_)
+    ) {
+        shared::signals::survive_pauses();
+    }
+    shared::kernel::choose()?;
+    match command {
+        Command::Open(args) => open::run(args),
+        Command::Projects(args) => projects::run(args),
+        Command::Join(args) => join::run(args),
+        Command::Up(args) => up::run(args),
+        Command::Train(args) => train::run(args),
+        Command::Export(args) => models::export::run(args),
+        Command::Predict(args) => predict::run(args),
+        Command::Inspect(args) => models::inspect::run(args),
+        Command::Eval(args) => models::eval::run(args),
+        Command::Verify(args) => models::verify::run(args),
+        Command::Status(args) => status::run(args),
+        Command::Replay(args) => replay::run(args),
+        Command::Doctor(args) => doctor::run(args),
+        Command::Runs(args) => runs::run(args),
+        Command::Data(args) => data::run(args),
+        Command::Invite(args) => invite::run(args),
+        Command::Pause => machine::pause(true),
+        Command::Resume => machine::pause(false),
+        Command::Forget(args) => machine::forget(&args),
+        Command::Bench(args) => bench::run(args),
+        Command::Sim(args) => sim::run(args),
+        Command::Completions(args) => manual::completions(args),
+        Command::Man(args) => manual::pages(&args),
+    }
+}

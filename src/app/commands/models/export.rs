@@ -1,0 +1,180 @@
+//! `ffp2p export`: writes a model file from a peer, a store or another model file.
+
+use std::{path::Path, time::SystemTime};
+
+use crate::{
+    app::{
+        cli::ExportArgs,
+        commands::shared::{
+            access::find_and_unlock,
+            backbone::require_backbone,
+            checks::{check_ending, check_out, check_writable, load_model},
+            error::CommandError,
+        },
+        view,
+    },
+    events::{Event, EventSink, notes::note},
+    model::{FileKind, Model},
+    node::joining::{
+        model_fetching::{IfUnfinished, from_lan},
+        network::runtime::runtime,
+        search::until_real_run,
+    },
+    store::{
+        KeptRun,
+        kept::{
+            assembly::{assemble, run_in_store, unfinished_message},
+            choice::check_run,
+            listing::{kept_as_text, kept_runs, latest_kept},
+        },
+    },
+    text::shown_path,
+};
+use ffp2p_files::output_file;
+
+const ELSEWHERE: &str =
+    "`ffp2p runs` lists the runs, --run ID takes one, and --store DIR reads another folder";
+
+pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
+    check_args(&args)?;
+    let mut sink = view::for_stdout(args.json);
+    let mut network = None;
+    let model = match (&args.model, &args.store) {
+        (Some(file), _) => load_model(file)?,
+        (None, Some(dir)) => from_store(dir, &args, &mut *sink)?,
+        (None, None) => from_anywhere(&args, network.insert(args.network.visitor()?), &mut *sink)?,
+    };
+    let format = args.format.unwrap_or_else(|| FileKind::of(&args.out));
+    let unfit = |error| CommandError::Usage(format!("--out {}: {error}", shown_path(&args.out)));
+    // A model that is too large for another format ends with code 1 when it is written, as in version 0.2.0.
+    if format == FileKind::Timm {
+        format.check(&model.spec).map_err(unfit)?;
+    }
+    if format.is_complete() {
+        require_backbone(&model.spec, network.as_ref())?;
+    }
+    model.write(&args.out, format)?;
+    args.trained_by.iter().try_for_each(|path| model.save_trained_by(path))?;
+    let (file, model) = (args.out.display().to_string(), model.hash().to_string());
+    sink.on_event(&Event::Saved { file, model: model.clone() });
+    if !args.json {
+        note(&mut *sink, format!("model {model}"));
+    }
+    Ok(())
+}
+
+fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
+    if args.format.is_none() {
+        check_ending(&args.out)?;
+    }
+    check_writable("--out", &args.out)?;
+    args.trained_by.iter().try_for_each(|path| check_writable("--trained-by", path))?;
+    if args.trained_by.as_deref().is_some_and(|path| output_file::is_same(path, &args.out)) {
+        let text = "--trained-by: this is the file of --out; name another";
+        return Err(CommandError::Usage(text.to_owned()));
+    }
+    Ok(args.run.as_deref().map_or(Ok(()), check_run)?)
+}
+
+fn from_store(
+    dir: &Path,
+    args: &ExportArgs,
+    sink: &mut dyn EventSink,
+) -> Result<Model, CommandError> {
+    let (spec, stores) = run_in_store(dir, args.run.as_deref())?;
+    check_out(Some(&args.out), &spec)?;
+    let model = assemble(&spec, &stores, args.now)?;
+    // Scripts read a single object here.
+    if !args.json {
+        note(sink, format!("run {} as kept in {}", spec.run_id().short(), shown_path(dir)));
+    }
+    Ok(model)
+}
+
+/// The model of the run on the network, or why there is no such run.
+async fn from_network(
+    args: &ExportArgs,
+    network: &mut ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<Result<Model, String>, CommandError> {
+    let asked = args.run.as_deref();
+    let if_unfinished = match (args.now, args.wait) {
+        (true, _) => IfUnfinished::TakeLatest,
+        (false, true) => IfUnfinished::Wait,
+        (false, false) => IfUnfinished::Fail,
+    };
+    loop {
+        let found = find_and_unlock(network, asked, args.wait.then_some(&mut *sink)).await;
+        let run = match found {
+            Err(CommandError::NothingYet(reason)) => return Ok(Err(reason)),
+            found => found?,
+        };
+        let may_give_way = args.wait && asked.is_none() && run.is_demonstration();
+        let spec = run.spec()?;
+        check_out(Some(&args.out), spec)?;
+        tokio::select! {
+            model = from_lan(spec, network.clone(), if_unfinished, sink) => return Ok(Ok(model?)),
+            () = until_real_run(network), if may_give_way => {}
+        }
+    }
+}
+
+/// Tries the network, then the kept runs.
+fn from_anywhere(
+    args: &ExportArgs,
+    network: &mut ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<Model, CommandError> {
+    let (runtime, began) = (runtime()?, SystemTime::now());
+    let search_error = match runtime.block_on(from_network(args, network, sink))? {
+        Ok(model) => return Ok(model),
+        Err(reason) => reason,
+    };
+    let kept = kept_runs();
+    let nothing =
+        |why: String| CommandError::NothingYet(format!("{search_error}\n{why}; {ELSEWHERE}"));
+    let run = latest_kept(kept, args.run.as_deref())?.ok_or_else(|| {
+        nothing(match args.run.as_deref() {
+            Some(asked) => {
+                format!("no run that is kept here is called {asked}, or begins with that")
+            }
+            None => "no complete run is kept here".to_owned(),
+        })
+    })?;
+    if let Some(why) = objection(&run, args, began) {
+        return Err(nothing(why));
+    }
+    let which = if args.run.is_some() {
+        "the kept run"
+    } else {
+        "the latest kept run (--run takes another)"
+    };
+    note(sink, format!("exporting {which}: {}", kept_as_text(&run)));
+    check_out(Some(&args.out), &run.spec)?;
+    Ok(assemble(&run.spec, &run.stores, args.now)?)
+}
+
+/// The reason not to export this kept run, if any. `began` is the command's start time.
+fn objection(run: &KeptRun, args: &ExportArgs, began: SystemTime) -> Option<String> {
+    let (id, network) = (run.id().short(), &args.network);
+    let means_live = !network.peer.is_empty()
+        || network.swarm != ffp2p_net::Config::default().swarm
+        || args.wait && run.changed < began;
+    let has_model = run.is_complete() || args.now && run.steps.iter().all(|step| *step > 0);
+    if run.in_use {
+        Some(format!(
+            "a process is training run {id}: give its --rendezvous or --peer, and --now or --wait"
+        ))
+    } else if means_live && args.run.is_none() {
+        Some(format!(
+            "--wait, --peer and --swarm mean a run on the network; --run {id} takes the latest kept one"
+        ))
+    } else if has_model {
+        None
+    } else {
+        Some(format!(
+            "run {id} is not complete here: {}",
+            unfinished_message(&run.steps, run.spec.network.steps)
+        ))
+    }
+}

@@ -1,0 +1,139 @@
+//! `ffp2p inspect`: describes a model file.
+
+use ffp2p_proto::NodeId;
+
+use crate::{
+    app::{
+        cli::InspectArgs,
+        commands::shared::{checks::load_model, error::CommandError},
+        view::line,
+    },
+    backbone::{HubFile, initial_weights},
+    data::{Column, kind_of, listed_names},
+    events::{report_parts::Trainer, reports::Report},
+    model::{Model, ModelError, Trainers, trainers},
+    spec::{Setting, typed_settings},
+    text::{megabytes, shown, thousands},
+};
+
+/// Longer lists are truncated.
+const MAX_CLASSES: usize = 20;
+const MAX_MACHINES: usize = 8;
+
+pub(crate) fn run(args: InspectArgs) -> Result<(), CommandError> {
+    let usage = |error: ModelError| CommandError::Usage(error.to_string());
+    let model = load_model(&args.model)?;
+    let trained = args.trained_by.as_deref().map(|path| trainers(path, &model.spec));
+    let trained = trained.transpose().map_err(usage)?;
+    if args.json {
+        line(&report(&model, trained.as_deref()).to_json());
+    } else {
+        describe(&model);
+        for (at, layer) in trained.iter().flatten().enumerate() {
+            line(&format!("layer {:<3} {}", at, trainers_as_text(layer)));
+        }
+    }
+    Ok(())
+}
+
+fn weights(model: &Model) -> u64 {
+    model.network.tensors().iter().map(|tensor| tensor.data.len() as u64).sum()
+}
+
+fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
+    let (spec, form) = (&model.spec, &model.spec.form);
+    let trainer =
+        |(peer, chapters): &(NodeId, u64)| Trainer { peer: peer.to_hex(), chapters: *chapters };
+    Report::Inspect {
+        model: model.hash().to_string(),
+        run: spec.run_id().to_string(),
+        data: spec.data.clone(),
+        sample: form.to_string(),
+        classes: form.names(spec.network.classes),
+        layers: spec.network.layers.to_string(),
+        weights: weights(model),
+        settings: typed_settings(spec, None).into_iter().map(|it| (it.flag, it.value)).collect(),
+        label: (!form.table.is_empty()).then(|| form.conventions.label().map(str::to_owned)),
+        inputs: Column::by_source(&form.table).map(|it| Column::source(it).to_owned()).collect(),
+        backbone: form.backbone().map(|it| it.hash().to_owned()),
+        drawn: spec.background().in_words().map(|[learnt, _]| learnt),
+        trained_by: trained
+            .map(|all| all.iter().map(|it| it.iter().map(trainer).collect()).collect()),
+    }
+}
+
+fn describe(model: &Model) {
+    let (spec, weights) = (&model.spec, weights(model));
+    let names = spec.form.names(spec.network.classes);
+    let more = names.len().saturating_sub(MAX_CLASSES);
+    let rest = if more > 0 { format!(" and {more} more") } else { String::new() };
+    let listed = names.iter().take(MAX_CLASSES).cloned().collect::<Vec<_>>().join(", ");
+    let settings = typed_settings(spec, None);
+    let typed = settings.iter().map(Setting::to_string);
+    line(&format!("model     {}", model.hash()));
+    line(&format!("run       {}", spec.run_id()));
+    line(&format!("tells     {} classes apart: {listed}{rest}", names.len()));
+    line(&format!("sees      {}", spec.form));
+    if let Some(backbone) = spec.form.backbone() {
+        let name = HubFile::of(backbone).map_or(backbone.hash(), |it| it.repository);
+        let side = backbone.frame().side();
+        line(&format!(
+            "backbone  ResNet-18 ({name}), which turns a photo of {side} x {side} into these features"
+        ));
+    }
+    if let Some([learnt, opposite]) = spec.background().in_words() {
+        line(&format!("drawn     {learnt}; images that are {opposite} are inverted"));
+    }
+    if let Some(label) = spec.form.conventions.label() {
+        line(&format!("label     {}", shown(label)));
+    }
+    if !spec.form.table.is_empty() {
+        line(&format!(
+            "inputs    {}",
+            Column::by_source(&spec.form.table).map(input).collect::<Vec<_>>().join(", ")
+        ));
+    }
+    line(&format!("data      {}", kind_of(&spec.data)));
+    line(&format!(
+        "layers    {}: {} numbers, {}",
+        spec.network.layers,
+        thousands(weights),
+        megabytes(weights * size_of::<f32>() as u64)
+    ));
+    if let Some(file) = initial_weights(spec).as_ref().and_then(HubFile::of) {
+        line(&format!("began     with {} ({})", file.title, file.repository));
+    } else if let Some(start) = &spec.start {
+        line(&format!("began     with the model in a file with the hash {}", start.file));
+    }
+    if model.step < spec.network.steps {
+        let (step, steps) = (thousands(model.step), thousands(spec.network.steps));
+        line(&format!("unfinished: taken out after step {step} of {steps}"));
+    }
+    line(&format!("settings  {}", typed.collect::<Vec<_>>().join(" ")));
+}
+
+/// The name of a column, with its categories if it has any.
+fn input(column: &[Column]) -> String {
+    let texts: Vec<String> =
+        column.iter().filter_map(|it| it.text.clone()).filter(|it| !it.is_empty()).collect();
+    let name = shown(Column::source(column));
+    if texts.is_empty() { name.into_owned() } else { format!("{name} ({})", listed_names(&texts)) }
+}
+
+/// Each trainer's share of the recorded chapters.
+fn trainers_as_text(layer: &Trainers) -> String {
+    let all: u64 =
+        layer.iter().map(|(_, chapters)| chapters).fold(0, |sum, it| sum.saturating_add(*it));
+    if all == 0 {
+        return "no trainer is on record".to_owned();
+    }
+    let one = |(peer, chapters): &(NodeId, u64)| {
+        format!("{peer} {:.0} %", 100.0 * *chapters as f64 / all as f64)
+    };
+    let listed: Vec<String> = layer.iter().take(MAX_MACHINES).map(one).collect();
+    let rest = match layer.len().saturating_sub(MAX_MACHINES) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    format!("trained by {}{rest} (chapters on record: {})", listed.join(", "), thousands(all))
+}

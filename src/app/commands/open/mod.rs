@@ -1,0 +1,101 @@
+//! `ffp2p open`, also plain `ffp2p`: serves this machine's page, where projects are made, trained and tried.
+//!
+//! Rule: the page has no logic of its own. It calls [`crate::project`], and trains in a process of its own.
+
+mod launch;
+mod worker;
+
+use std::{
+    fs::{self, TryLockError},
+    net::SocketAddr,
+    path::Path,
+    sync::Arc,
+};
+
+use ffp2p_files::{LockedFile, atomic_file::replace_private, open_private_file};
+
+use super::shared::{backbone::may_download, error::CommandError, signals::Signals};
+use crate::{
+    app::{
+        cli::{NetworkArgs, OpenArgs},
+        dashboard::{
+            self,
+            home::{Host, access::Access, routes, session::Session, together},
+            http::serve,
+        },
+        view::line,
+    },
+    node::joining::network::runtime::runtime,
+    project::Projects,
+    text::shown_path,
+};
+pub use launch::is_started_by_a_person;
+
+/// Locked by the process that serves the projects.
+const LOCK: &str = ".lock";
+/// Holds the page's address. It is a file of its own, because Windows reads no locked file.
+const ADDRESS: &str = ".address";
+
+pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
+    let signals = Signals::listen()?;
+    let projects = Projects::of_user()?;
+    if let Some(project) = &args.train {
+        return worker::run(&projects.open(project)?, &args.network);
+    }
+    let path = projects.path().join(ADDRESS);
+    let failed = |error| CommandError::Failed(format!("{}: {error}", shown_path(&path)));
+    let lock = open_private_file(&projects.path().join(LOCK)).map_err(failed)?;
+    let _lock = match LockedFile::try_lock(lock) {
+        Err(TryLockError::WouldBlock) => {
+            let address = fs::read_to_string(&path).map_err(failed)?;
+            line(&format!("the page is open already, at {address}"));
+            show(&address, projects.path(), &args);
+            return Ok(());
+        }
+        // Some network file systems have no locks.
+        locked => locked.ok(),
+    };
+    let listener = dashboard::listen(args.dashboard.as_deref())?;
+    let at = listener.local_addr().map_err(failed)?;
+    let access = Access::new(at, projects.path())?;
+    let address = access.own_address();
+    replace_private(&path, address.as_bytes()).map_err(failed)?;
+    let session = Arc::new(Session::new(projects.clone(), host(&args.network)?)?);
+    together::watch(&session);
+    announce(&access, at);
+    show(&address, projects.path(), &args);
+
+    let routes = routes::routes(Arc::clone(&session), Arc::new(access));
+    let runtime = runtime()?;
+    let served = runtime.block_on(serve(listener, routes, signals.controls()));
+    session.close();
+    // Requests in progress may be cut off: each change to a project is atomic.
+    runtime.shutdown_background();
+    served.map_err(|error| CommandError::Failed(format!("the page has ended: {error}")))
+}
+
+fn host(network: &NetworkArgs) -> Result<Host, CommandError> {
+    if network.secret.is_some() {
+        let text = "--secret: each project has its own; lock the run on the page";
+        return Err(CommandError::Usage(text.to_owned()));
+    }
+    let (flags, secret, visitor) = (network.to_flags(), network.secret()?, network.visitor()?);
+    Ok(Host { flags, secret, visitor, may_download })
+}
+
+fn announce(access: &Access, at: SocketAddr) {
+    line(&format!("the page is at {}", access.own_address()));
+    if let Some(password) = access.password() {
+        let at = ffp2p_net::lan_address(at);
+        line(&format!(
+            "other machines open http://{at}/ with any user name and the password {password}"
+        ));
+    }
+    line("Ctrl-C ends it; projects stay on disk");
+}
+
+fn show(address: &str, projects: &Path, args: &OpenArgs) {
+    if !args.no_browser && launch::open_browser(address, projects).is_none() {
+        line("no browser could be started; open that address yourself");
+    }
+}

@@ -1,0 +1,74 @@
+//! The process that trains a project privately, as `ffp2p train` would.
+//!
+//! Rule: it starts no node. It uses the network only to ask for the pretrained network, if that is missing.
+
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread,
+    time::Duration,
+};
+
+use crate::{
+    app::{
+        awake::AwakeWhileTraining,
+        cli::NetworkArgs,
+        commands::shared::{
+            backbone::check_given,
+            checks::{check_out, thread_count},
+            error::CommandError,
+        },
+        view,
+    },
+    events::notes::report_data,
+    project::Project,
+    store::{Disk, Durability},
+    train::{
+        TrainOptions,
+        advice::recipe::report_recipe,
+        config::upgrades::{record_start, resume_across_upgrade},
+        train,
+    },
+};
+
+/// The time to finish a step and to save, after the page has gone.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), CommandError> {
+    let changed = || CommandError::Usage("the project has changed; train again".to_owned());
+    let attempt = project.attempt().ok_or_else(changed)?;
+    let (stop, has_begun) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+    let flags = [&stop, &has_begun].map(Arc::clone);
+    thread::spawn(move || {
+        let [stop, has_begun] = flags;
+        // An error also means that the page has gone.
+        let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
+        stop.store(true, Ordering::Relaxed);
+        if has_begun.load(Ordering::Relaxed) {
+            thread::sleep(LEAVE_TIMEOUT);
+        }
+        std::process::exit(CommandError::Interrupted.exit_code().into());
+    });
+    let given = attempt.given();
+    let store = attempt.store();
+    let mut sink = AwakeWhileTraining::new(view::for_stdout(true));
+    let run = check_given(&given, Some(&store), Some(&network.visitor()?), &mut sink)?;
+    let run = resume_across_upgrade(run, &given, Some(&store), &mut sink);
+    check_out(Some(&attempt.out()), &run.spec)?;
+    report_data(&mut sink, &run.data);
+    report_recipe(&mut sink, &given, &run);
+    let disk = Disk::open(&store, &run.spec)?;
+    record_start(Some(&disk), &given, &run);
+    let options = TrainOptions {
+        threads: thread_count(None, 1)?,
+        out: Some(attempt.out()),
+        disk: Some(disk),
+        durability: Durability::BestEffort,
+        stop,
+    };
+    has_begun.store(true, Ordering::Relaxed);
+    Ok(train(&run, options, &mut sink).map(drop)?)
+}

@@ -1,0 +1,96 @@
+//! Prints predictions as text or JSON.
+
+use ndarray::ArrayView1;
+use serde_json::{Value, json};
+
+use crate::{
+    app::{
+        cli::PredictArgs,
+        view::{complain, line},
+    },
+    model::Model,
+    text::shown,
+};
+
+/// The output format, and the number of unreadable files.
+pub(super) struct Answers {
+    names: Vec<String>,
+    top: usize,
+    json: bool,
+    /// Whether they go to a file instead of being printed as text.
+    is_quiet: bool,
+    failed: u64,
+}
+
+impl Answers {
+    pub(super) fn new(model: &Model, args: &PredictArgs) -> Self {
+        let names = model.spec.form.names(model.spec.network.classes);
+        Self {
+            names,
+            top: usize::from(args.top),
+            json: args.json,
+            is_quiet: args.out.is_some(),
+            failed: 0,
+        }
+    }
+
+    /// The likeliest classes, at least one.
+    pub(super) fn ranked(&self, row: ArrayView1<'_, f32>) -> Vec<(&str, f32)> {
+        let mut classes: Vec<_> =
+            self.names.iter().map(String::as_str).zip(row.iter().copied()).collect();
+        classes.sort_by(|a, b| b.1.total_cmp(&a.1));
+        classes.truncate(self.top);
+        classes
+    }
+
+    /// `number` is the line of a table's row. The `note` is on unreadable cells, or on a sample unlike the training's.
+    pub(super) fn print(
+        &self,
+        sample: &str,
+        row: ArrayView1<'_, f32>,
+        number: Option<usize>,
+        note: Option<&str>,
+    ) {
+        let top = self.ranked(row).into_iter();
+        if !self.json {
+            if let Some(note) = note {
+                let in_line = number.map(|it| format!(" (line {it})")).unwrap_or_default();
+                complain(&format!("note: {sample}{in_line}: {note}"));
+            }
+            if !self.is_quiet {
+                let classes =
+                    top.map(|(name, share)| format!("{} {:.1} %", shown(name), 100.0 * share));
+                line(&format!("{sample}: {}", classes.collect::<Vec<_>>().join(", ")));
+            }
+            return;
+        }
+        let top: Vec<Value> = top
+            .map(|(label, probability)| json!({ "label": label, "probability": probability }))
+            .collect();
+        let mut answer = top.first().cloned().unwrap_or_default();
+        answer["file"] = sample.into();
+        if self.top > 1 {
+            answer["top"] = top.into();
+        }
+        if let Some(number) = number {
+            answer["line"] = number.into();
+        }
+        if let Some(note) = note {
+            answer["note"] = note.into();
+        }
+        line(&answer.to_string());
+    }
+
+    pub(super) fn fail(&mut self, file: &str, reason: &str) {
+        self.failed += 1;
+        if self.json {
+            line(&json!({ "file": file, "error": reason }).to_string());
+        } else {
+            complain(reason);
+        }
+    }
+
+    pub(super) fn failed(&self) -> u64 {
+        self.failed
+    }
+}

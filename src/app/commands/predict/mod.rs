@@ -1,0 +1,87 @@
+//! `ffp2p predict`: classifies images or table rows. An unreadable file or cell does not stop the rest.
+
+mod answers;
+mod images;
+
+use std::path::{Path, PathBuf};
+
+use super::shared::{
+    backbone::require_backbone,
+    checks::{load_model, thread_count},
+    error::CommandError,
+};
+use crate::{
+    app::{cli::PredictArgs, view::complain},
+    data::{Hints, Questions},
+    model::{ImageReader, Model},
+    system::pool::Pool,
+    text::{shown_path, thousands},
+};
+use answers::Answers;
+use ffp2p_files::output_file;
+
+pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
+    let pool = Pool::new(thread_count(args.threads, 1)?);
+    let model = load_model(&args.model)?;
+    let is_table = !model.spec.form.table.is_empty();
+    if let Some(out) = &args.out {
+        check_out(out, &args.files, is_table).map_err(|reason| {
+            CommandError::Usage(format!("--out {}: {reason}", shown_path(out)))
+        })?;
+    }
+    require_backbone(&model.spec, None)?;
+    let reader = ImageReader::new(&model.spec)?;
+    let mut answers = Answers::new(&model, &args);
+    let table = match is_table {
+        true => rows(&model, &args, &pool, &mut answers),
+        false => images::answer(&model, &reader, &args.files, &pool, &mut answers),
+    };
+    if let (Some(out), Some(table)) = (&args.out, &table) {
+        output_file::replace(out, table)
+            .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(out))))?;
+        complain(&format!("note: the answers are in {}", shown_path(out)));
+    }
+    Err(CommandError::Usage(match answers.failed() {
+        0 if is_table || table.is_some() => return Ok(()),
+        0 => "there is no image in these folders".to_owned(),
+        1 => "a file could not be read".to_owned(),
+        more => format!("{} files could not be read", thousands(more)),
+    }))
+}
+
+fn check_out(out: &Path, files: &[PathBuf], is_table: bool) -> Result<(), String> {
+    let has_ending = |ending| out.extension().is_some_and(|it| it.eq_ignore_ascii_case(ending));
+    let reason = if !["csv", "tsv", "txt"].into_iter().any(has_ending) {
+        "the answers are written as CSV; name a .csv file"
+    } else if files.iter().any(|file| output_file::is_same(file, out)) {
+        "this would replace the table that is read; name another file"
+    } else if is_table && files.len() > 1 {
+        "it holds one table; run the command once for each"
+    } else {
+        return output_file::check(out, 0).map_err(|error| format!("{error}; name another file"));
+    };
+    Err(reason.to_owned())
+}
+
+/// Classifies the rows of each table, and returns the CSV for `--out`.
+fn rows(model: &Model, args: &PredictArgs, pool: &Pool, answers: &mut Answers) -> Option<Vec<u8>> {
+    let hints = Hints { date_order: args.date_order, ..model.spec.hints() };
+    let mut table = None;
+    for file in &args.files {
+        let name = shown_path(file);
+        let read = Questions::read(file, &model.spec.form.table, &hints);
+        let Ok(questions) = read.inspect_err(|error| answers.fail(&name, &error.to_string()))
+        else {
+            continue;
+        };
+        questions.remarks().iter().for_each(|remark| complain(&format!("note: {name}: {remark}")));
+        let found = model.probabilities(questions.samples(), pool);
+        for (row, probabilities) in found.rows().into_iter().enumerate() {
+            let (sample, line) = (format!("{name} row {}", row + 1), questions.line(row));
+            answers.print(&sample, probabilities, Some(line), questions.note(row));
+        }
+        let best = found.rows().into_iter().map(|row| answers.ranked(row)[0]);
+        table = args.out.is_some().then(|| questions.answered(best));
+    }
+    table
+}

@@ -1,0 +1,76 @@
+//! Gets a missing backbone for a command, which asks before a download if there is a terminal.
+
+use std::{
+    io::{self, IsTerminal as _},
+    path::Path,
+};
+
+use console::Term;
+use ffp2p_net::Config;
+
+use super::error::CommandError;
+use crate::{
+    app::{cli::NetworkArgs, view::complain},
+    backbone::{initial_weights, weights_file},
+    events::{Event, EventSink, notes::note},
+    node::joining::backbone::{
+        Supply, check_or_resume, check_with_best_weights, load_backbone, with_backbone,
+    },
+    spec::{Run, Spec},
+    train::{
+        advice::pixels::pixel_note,
+        config::{Given, SpecFlags},
+    },
+};
+
+pub(crate) fn supply(network: Option<&Config>) -> Supply<'_> {
+    let usual_network =
+        || NetworkArgs { swarm: Config::default().swarm, ..NetworkArgs::default() }.visitor().ok();
+    Supply { network, usual_network, may_download }
+}
+
+/// The run that the flags describe, unless they began another one that `store` holds.
+pub(crate) fn check_given(
+    given: &Given,
+    store: Option<&Path>,
+    network: Option<&Config>,
+    sink: &mut dyn EventSink,
+) -> Result<Run, CommandError> {
+    Ok(check_or_resume(given, store, supply(network), sink)?)
+}
+
+/// The run that the flags describe, for a command that only measures it. Notes go to standard error.
+pub(crate) fn check_to_measure(args: SpecFlags) -> Result<Run, CommandError> {
+    let given = args.read()?;
+    let run = check_with_best_weights(&given, supply(None), &mut to_stderr)?;
+    pixel_note(&given, &run.data).into_iter().for_each(|message| note(&mut to_stderr, message));
+    Ok(run)
+}
+
+/// Makes sure that the backbone of a model is here, if it has one. Notes go to standard error.
+pub(crate) fn require_backbone(spec: &Spec, network: Option<&Config>) -> Result<(), CommandError> {
+    Ok(load_backbone(spec, supply(network), &mut to_stderr)?)
+}
+
+/// Makes sure that the pretrained weights from which a model was tuned are here, if they are on the hub.
+pub(crate) fn require_initial_weights(spec: &Spec) -> Result<(), CommandError> {
+    let load = |_: &mut dyn EventSink| initial_weights(spec).as_ref().map(weights_file).transpose();
+    Ok(with_backbone(supply(None), &mut to_stderr, load).map(drop)?)
+}
+
+pub(crate) fn to_stderr(event: &Event) {
+    if let Event::Note { message } = event {
+        complain(&format!("note: {message}"));
+    }
+}
+
+pub(crate) fn may_download(what: &str) -> bool {
+    let (terminal, mut answer) = (Term::stderr(), String::new());
+    if !(terminal.is_term() && io::stdin().is_terminal()) {
+        return true;
+    }
+    let question = format!("Photos need a pretrained network, once. Download {what}? [Y/n] ");
+    let read = terminal.write_str(&question).and_then(|()| io::stdin().read_line(&mut answer));
+    read.is_ok_and(|length| length > 0)
+        && ["", "y", "yes"].contains(&answer.trim().to_lowercase().as_str())
+}

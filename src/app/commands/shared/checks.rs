@@ -1,0 +1,77 @@
+//! Checks of flags and files, made before any training or network search.
+
+use std::path::Path;
+
+use ffp2p_files::output_file;
+
+use super::error::CommandError;
+use crate::{
+    model::{FileKind, Model, model_size},
+    spec::Spec,
+    system::pool::Pool,
+    text::shown_path,
+};
+
+/// Stands for every run, or every data set, after `rm`.
+pub(crate) const ALL: &str = "all";
+
+const MAX_THREADS: usize = 1024;
+
+/// The threads of each of this host's `nodes`. A number that is asked for also limits the work before a run.
+pub(crate) fn thread_count(asked: Option<usize>, nodes: usize) -> Result<usize, CommandError> {
+    match asked {
+        None => Ok(Pool::default_threads(nodes)),
+        Some(threads) if (1..=MAX_THREADS).contains(&threads) => {
+            Pool::limit_default_threads(threads * nodes);
+            Ok(threads)
+        }
+        Some(threads) => {
+            Err(CommandError::Usage(format!("--threads {threads}: choose 1 to {MAX_THREADS}")))
+        }
+    }
+}
+
+/// Refuses an `--out` that could not hold the model, before hours are spent on training.
+pub(crate) fn check_out(out: Option<&Path>, spec: &Spec) -> Result<(), CommandError> {
+    let Some(path) = out else { return Ok(()) };
+    let name = shown_path(path);
+    FileKind::of(path)
+        .check(spec)
+        .map_err(|error| CommandError::Usage(format!("--out {name}: {error}")))?;
+    output_file::check(path, model_size(spec)).map_err(|error| {
+        CommandError::Usage(format!(
+            "--out {name}: {error}; name a file in a folder that has room and can be written"
+        ))
+    })
+}
+
+/// Refuses an `--out` whose ending names a format that is not written.
+pub(crate) fn check_ending(out: &Path) -> Result<(), CommandError> {
+    FileKind::check_ending(out)
+        .map_err(|reason| CommandError::Usage(format!("--out {}: {reason}", shown_path(out))))
+}
+
+/// Refuses an output file that cannot be written.
+pub(crate) fn check_writable(flag: &str, path: &Path) -> Result<(), CommandError> {
+    output_file::check(path, 0).map_err(|error| {
+        CommandError::Usage(format!("{flag} {}: {error}; name another file", shown_path(path)))
+    })
+}
+
+/// Loads a model that the user named, so a failure is a usage error.
+pub(crate) fn load_model(path: &Path) -> Result<Model, CommandError> {
+    Model::load(path).map_err(|error| CommandError::Usage(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn threads_are_bounded() {
+        assert_eq!(thread_count(Some(5), 3).unwrap(), 5);
+        for wrong in [0, MAX_THREADS + 1] {
+            assert!(thread_count(Some(wrong), 3).is_err());
+        }
+    }
+}

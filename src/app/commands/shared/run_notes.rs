@@ -1,0 +1,192 @@
+//! Notes that a command adds at the start and at the end of a run.
+//!
+//! Rule: with `--json` no note is added after the last event of a command that ends by itself.
+
+use std::thread::{self, JoinHandle};
+
+use crate::{
+    app::{cli::OutputArgs, view::complain},
+    cache::Cache,
+    events::{Event, EventSink},
+    model::report::classes::class_report,
+    spec::{Run, Spec},
+    text::{megabytes, shown_path},
+    train::{
+        advice::{recipe::machine_limit, tuning::Verdict},
+        config::Given,
+    },
+};
+
+/// Why `join` does not end with its run.
+const STAYS: &str = "the run is complete. This node stays so that other machines can fetch the model; Ctrl-C ends it";
+
+const UNUSED: &str = "this machine has trained nothing: unless it took part earlier, the model has not learnt from its data. \
+     To include them, start the run again on all machines, with another --seed";
+
+/// A sink that forwards all events and inserts the notes.
+pub(crate) struct RunNotes {
+    sink: Box<dyn EventSink>,
+    is_json: bool,
+    /// These follow `ready`, which scripts expect first.
+    first: Vec<String>,
+    last: Vec<String>,
+    stays: Option<String>,
+    is_done: bool,
+    /// With the run's last epoch, and that epoch's accuracy once it is known.
+    verdict: Option<(Verdict, u64, Option<f64>)>,
+    comparison: Option<JoinHandle<String>>,
+    /// The run whose last confusion matrix is still to be explained.
+    unexplained: Option<Spec>,
+    /// Whether the run is federated, and this machine has trained no step of it yet.
+    has_unused_data: bool,
+}
+
+impl RunNotes {
+    pub(crate) fn new(sink: Box<dyn EventSink>, output: &OutputArgs) -> Self {
+        Self {
+            sink,
+            is_json: output.json,
+            first: Vec::new(),
+            last: Vec::new(),
+            stays: None,
+            is_done: false,
+            verdict: None,
+            comparison: None,
+            unexplained: None,
+            has_unused_data: false,
+        }
+    }
+
+    pub(crate) fn started(&mut self, spec: &Spec, name: Option<&str>) {
+        let id = spec.run_id().short();
+        let called = name.map_or_else(|| id.clone(), |name| format!("{name} ({id})"));
+        self.first.push(format!("started run {called} on this machine"));
+    }
+
+    pub(crate) fn invite(&mut self, name: &str) {
+        self.first.push(format!("other machines join this run with `ffp2p join --run {name}`"));
+    }
+
+    pub(crate) fn machine_limit(&mut self, given: &Given, run: &Run) {
+        self.first.extend(machine_limit(given, run));
+    }
+
+    /// Suggests `--tune` at the end, or compares its result with the quick model.
+    pub(crate) fn judge_photos(&mut self, given: &Given, run: &Run, threads: usize) {
+        self.verdict = Verdict::of(given, run, threads).map(|it| (it, run.spec.epochs, None));
+    }
+
+    /// Says at the end what the accuracy hides.
+    pub(crate) fn explain_score(&mut self, run: &Run) {
+        self.unexplained = (!run.data.is_drawn()).then(|| run.spec.clone());
+    }
+
+    /// Says at the end if a federated run was complete without this machine's data.
+    pub(crate) fn watch_private_data(&mut self, spec: &Spec) {
+        self.has_unused_data = spec.plan().is_private();
+    }
+
+    fn begin_verdict(&mut self) {
+        let Some((verdict, _, Some(accuracy))) = self.verdict.take() else { return };
+        match verdict {
+            Verdict::Offer(offer) => self.last.extend(offer(accuracy)),
+            Verdict::Comparison(compare) => {
+                self.last.push(
+                    "the tuned model is complete; comparing it with the quick one".to_owned(),
+                );
+                self.comparison = thread::Builder::new().spawn(move || compare(accuracy)).ok();
+            }
+        }
+    }
+
+    /// Explains at the end why the node keeps running, and whether stopping it would lose the model.
+    pub(crate) fn stays(&mut self, is_saved: bool) {
+        let advice =
+            if is_saved { " safely" } else { ", so first save the model: ffp2p export --out FILE" };
+        self.stays = Some(format!("{STAYS}{advice}"));
+    }
+
+    /// Mentions at the end that the fetched data set remains on disk.
+    pub(crate) fn cached_data(&mut self, spec: &Spec) {
+        let sets = Cache::of_user().map(|cache| cache.list()).unwrap_or_default();
+        let id = spec.data.replacen(':', "-", 1);
+        let kind = if spec.form.conventions.has_photos() { "reduced" } else { "fetched" };
+        for set in sets.iter().filter(|set| id.starts_with(&set.name)) {
+            let (size, folder, name) = (megabytes(set.bytes), shown_path(&set.folder), &set.name);
+            self.last.push(format!(
+                "the {kind} data set ({size}) stays in {folder}; `ffp2p data rm {name}` removes it"
+            ));
+        }
+    }
+
+    /// Explains at the end how to reopen the page. `is_kept` means that the run's folder has a log.
+    pub(crate) fn replay(&mut self, output: &OutputArgs, spec: &Spec, is_kept: bool) {
+        let log = output.log.as_deref().map(shown_path);
+        let advice = match log.or_else(|| is_kept.then(|| spec.run_id().short())) {
+            Some(log) if log.contains(' ') => format!("`ffp2p replay '{log}'` shows it again"),
+            Some(log) => format!("`ffp2p replay {log}` shows it again"),
+            None => "train with --log FILE to see it again with `ffp2p replay FILE`".to_owned(),
+        };
+        self.last.push(format!("the page closes with this command; {advice}"));
+    }
+
+    fn emit(&mut self, notes: impl IntoIterator<Item = String>) {
+        notes.into_iter().for_each(|message| self.sink.on_event(&Event::Note { message }));
+    }
+}
+
+impl EventSink for RunNotes {
+    fn on_event(&mut self, event: &Event) {
+        if let (Event::Eval { epoch, softmax_accuracy, .. }, Some((_, last, accuracy))) =
+            (event, &mut self.verdict)
+            && epoch == last
+        {
+            *accuracy = Some(*softmax_accuracy);
+        } else if matches!(event, Event::Done { .. }) {
+            self.begin_verdict();
+            self.last.extend(self.has_unused_data.then(|| UNUSED.to_owned()));
+        }
+        self.has_unused_data &= !matches!(event, Event::Training { .. });
+        if let Event::Confusion { epoch, counts } = event
+            && let Some(Spec { form, network, .. }) =
+                self.unexplained.take_if(|it| it.epochs == *epoch)
+        {
+            let report = class_report(
+                &form.names(network.classes),
+                counts,
+                form.conventions.details().balanced,
+            );
+            self.last.splice(..0, report);
+        }
+        // A node that stays computes the matrix after it is done.
+        let is_end = self.is_done || matches!(event, Event::Done { .. } | Event::Stopped(_));
+        let mut notes = if is_end { std::mem::take(&mut self.last) } else { Vec::new() };
+        if self.is_json {
+            self.emit(notes.drain(..));
+        }
+        self.sink.on_event(event);
+        self.is_done |= matches!(event, Event::Done { .. });
+        if matches!(event, Event::Ready { .. }) {
+            notes.append(&mut self.first);
+        }
+        // With the next regular event, so that they follow the node's own notes and are the last lines on the screen.
+        if self.is_done && self.stays.is_some() && matches!(event, Event::Traffic { .. }) {
+            notes.extend(
+                self.comparison.take_if(|it| it.is_finished()).and_then(|it| it.join().ok()),
+            );
+            notes.extend(self.stays.take_if(|_| self.comparison.is_none()));
+        }
+        self.emit(notes);
+    }
+}
+
+impl Drop for RunNotes {
+    /// A command that ends by itself waits for the comparison. A node that stays was told to stop.
+    fn drop(&mut self) {
+        let comparison = self.comparison.take().filter(|_| self.stays.is_none());
+        match comparison.and_then(|it| it.join().ok()) {
+            Some(message) if self.is_json => complain(&format!("note: {message}")),
+            message => self.emit(message),
+        }
+    }
+}

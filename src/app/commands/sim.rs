@@ -1,0 +1,263 @@
+//! `ffp2p sim`: forecasts a run on machines that the user describes.
+
+use std::{fmt::Display, time::Instant};
+
+use super::shared::{
+    backbone::check_to_measure, checks::thread_count, error::CommandError,
+    protocol_config::protocol_config,
+};
+use crate::{
+    app::{cli::SimArgs, view::line},
+    events::{
+        report_parts::{NewcomerSpeed, Remedy, Stall},
+        reports::Report,
+    },
+    spec::Run,
+    system::pool::Pool,
+    train::{
+        TrainError, bench,
+        sim::{
+            Change, Churn, CostModel, Link, MAX_NODES, MAX_PER_HOUR, Newcomer, Prediction,
+            Simulation, helpful_changes,
+        },
+    },
+};
+
+/// The gain at which doubling the machines is worthwhile.
+const MIN_GAIN_PERCENT: f64 = 10.0;
+
+/// Benchmark rounds, if `--gflops` is not given.
+const ROUNDS: usize = 5;
+
+/// Possible GFLOP/s of a machine.
+const GFLOPS: std::ops::RangeInclusive<f64> = 0.01..=1e6;
+
+pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
+    let nodes = checked_nodes(&args.nodes)?;
+    if args.joins.is_some() && nodes.first() == Some(&1) {
+        return Err(usage(
+            "nodes",
+            1,
+            "with --joins there are 2 or more, of which the last comes later",
+        ));
+    }
+    if let Some(wrong) = args.gflops.iter().find(|it| !GFLOPS.contains(it)) {
+        return Err(usage("gflops", wrong, "choose 0.01 to 1000000 for each machine"));
+    }
+    if !(0.0..=MAX_PER_HOUR).contains(&args.churn) {
+        return Err(usage("churn", args.churn, format!("choose 0 to {MAX_PER_HOUR} an hour")));
+    }
+    let run = check_to_measure(args.spec.clone())?;
+    let simulation = simulation(&args, &run)?;
+    if !args.json {
+        print_header(&simulation, &args);
+    }
+    let (found, stalled) = print_rows(&simulation, &nodes, args.json)?;
+    let remedy = scaling_limit(&found).and_then(|limit| remedy(&args, &run, &found, limit));
+    print_conclusion(&found, stalled, remedy.as_ref(), args.json);
+    Ok(())
+}
+
+fn simulation(args: &SimArgs, run: &Run) -> Result<Simulation, CommandError> {
+    let link: Link = args.link.parse().map_err(|error| usage("link", &args.link, error))?;
+    let config = protocol_config(&args.keep)?;
+    let (costs, gflops) = machines(args, run)?;
+    Ok(Simulation {
+        churn: Churn { per_hour: args.churn },
+        joins: args.joins,
+        config,
+        seed: args.sim_seed,
+        chapters: args.chapters,
+        ..Simulation::new(run, costs, gflops, link)
+    })
+}
+
+/// Simulates each setting that adds parallel work or saves traffic, with the first number of nodes above the limit.
+fn remedy(args: &SimArgs, run: &Run, found: &[Prediction], limit: usize) -> Option<Remedy> {
+    let nodes = found.iter().map(|it| it.nodes).find(|it| *it > limit)?;
+    let best =
+        found.iter().filter(|it| it.nodes <= nodes).map(Prediction::speed_up).fold(0.0, f64::max);
+    let gain = |changed: &Run| {
+        let speed_up = simulation(args, changed).ok()?.predict(nodes).ok()?.speed_up();
+        (speed_up >= best * (1.0 + MIN_GAIN_PERCENT / 100.0)).then_some(speed_up)
+    };
+    let (_, flag, speed_up) =
+        helpful_changes(run, &Change::ALL, gain).max_by(|a, b| a.2.total_cmp(&b.2))?;
+    Some(Remedy { flag, nodes, speed_up })
+}
+
+/// One line for each number of nodes, up to the first with which the run stalls.
+fn print_rows(
+    simulation: &Simulation,
+    nodes: &[usize],
+    as_json: bool,
+) -> Result<(Vec<Prediction>, bool), CommandError> {
+    let mut found = Vec::new();
+    for &nodes in nodes {
+        match simulation.predict(nodes) {
+            Ok(next) => {
+                line(&if as_json { report(&next).to_json() } else { row(&next) });
+                if let Some(newcomer) = next.newcomer.filter(|_| !as_json) {
+                    line(&newcomer_line(newcomer));
+                }
+                found.push(next);
+            }
+            Err(reason) => {
+                let text = format!("{nodes} nodes stall: {reason}");
+                if found.is_empty() {
+                    return Err(CommandError::Failed(text));
+                }
+                if as_json {
+                    let stall = Stall { nodes, reason: reason.to_string() };
+                    line(&Report::Stalled(stall.clone()).to_json());
+                    line(&Report::Still(stall).to_json());
+                } else {
+                    line(&text);
+                }
+                return Ok((found, true));
+            }
+        }
+    }
+    Ok((found, false))
+}
+
+fn usage(flag: &str, value: impl Display, reason: impl Display) -> CommandError {
+    CommandError::Usage(format!("--{flag} {value}: {reason}"))
+}
+
+/// The numbers of nodes, in rising order.
+fn checked_nodes(nodes: &[usize]) -> Result<Vec<usize>, CommandError> {
+    if let Some(wrong) = nodes.iter().find(|it| !(1..=MAX_NODES).contains(*it)) {
+        return Err(usage("nodes", wrong, format!("choose 1 to {MAX_NODES}")));
+    }
+    let mut nodes = nodes.to_vec();
+    nodes.sort_unstable();
+    nodes.dedup();
+    Ok(nodes)
+}
+
+/// The cost of the machines' work, and their speeds.
+fn machines(args: &SimArgs, run: &Run) -> Result<(CostModel, Vec<f64>), CommandError> {
+    let network = &run.spec.network;
+    if !args.gflops.is_empty() {
+        return Ok((CostModel::default_for(network, run.data.is_drawn()), args.gflops.clone()));
+    }
+    let threads = thread_count(args.threads, 1)?;
+    let pool = Pool::new(threads);
+    let began = Instant::now();
+    if run.data.is_drawn() {
+        run.data.train(threads);
+    }
+    let drawing = began.elapsed().as_secs_f64() / f64::from(run.data.shape().train);
+    let cost = pool.inside(|| bench::step(run, threads, ROUNDS, &pool));
+    let cost = cost.map_err(TrainError::from)?;
+    let (costs, gflops) = CostModel::measured(network, &cost, drawing);
+    Ok((costs, vec![gflops]))
+}
+
+fn print_header(simulation: &Simulation, args: &SimArgs) {
+    let spec = &simulation.spec;
+    let layers = &spec.network.layers;
+    let gflops =
+        simulation.gflops.iter().map(|it| format!("{it:.0}")).collect::<Vec<_>>().join(",");
+    let shards = spec.network.shards_per_layer;
+    let placement = serde_json::json!(spec.placement);
+    let placement = placement.as_str().unwrap_or_default();
+    line(&format!("layers {layers}, {shards} shards, {placement}, {} epochs", spec.epochs));
+    line(&format!(
+        "machines of {gflops} GFLOP/s, link {}, {} crashes an hour",
+        args.link, args.churn
+    ));
+    line(
+        "nodes  busy    alone s  together s  speed-up  ceiling  share  MB/epoch  network %  again %  chapters",
+    );
+}
+
+fn row(found: &Prediction) -> String {
+    format!(
+        "{:>5} {:>5} {:>10.1} {:>11.1} {:>9.2} {:>8.2} {:>6.3} {:>9.2} {:>10.1} {:>8.1}  {} of {}",
+        found.nodes,
+        found.busy,
+        found.alone_seconds,
+        found.together_seconds,
+        found.speed_up(),
+        found.ceiling,
+        found.speed_up() / found.ceiling,
+        found.megabytes,
+        found.network * 100.0,
+        found.again * 100.0,
+        found.chapters_simulated,
+        found.chapters,
+    )
+}
+
+fn newcomer_line(newcomer: Newcomer) -> String {
+    let Newcomer { at, lowest_before: before, lowest_after: after, slow_seconds, later } = newcomer;
+    format!(
+        "      the last one joins at {at:.1} s: lowest speed before {before:.2}, after {after:.2}, \
+         below 0.90 for {slow_seconds:.1} s, later {later:.2}"
+    )
+}
+
+fn report(found: &Prediction) -> Report {
+    Report::Sim {
+        nodes: found.nodes,
+        busy: found.busy,
+        alone_seconds: found.alone_seconds,
+        together_seconds: found.together_seconds,
+        speed_up: found.speed_up(),
+        ceiling: found.ceiling,
+        share: found.speed_up() / found.ceiling,
+        megabytes_a_link_and_epoch: found.megabytes,
+        network_share: found.network,
+        network_seconds: found.network * found.together_seconds * found.nodes as f64,
+        crashes: found.crashes,
+        trained_again: found.again,
+        chapters_simulated: found.chapters_simulated,
+        chapters: found.chapters,
+        newcomer: found.newcomer.map(|it| NewcomerSpeed {
+            joined_seconds: it.at,
+            lowest_before: it.lowest_before,
+            lowest_after: it.lowest_after,
+            slow_seconds: it.slow_seconds,
+            later: it.later,
+        }),
+    }
+}
+
+fn print_conclusion(found: &[Prediction], stalled: bool, remedy: Option<&Remedy>, as_json: bool) {
+    if found.len() + usize::from(stalled) < 2 {
+        return;
+    }
+    let last = found.last().filter(|_| stalled).map(|it| it.nodes);
+    let stops = scaling_limit(found).or(last);
+    let report = Report::Pays {
+        until_nodes: stops,
+        margin_percent: MIN_GAIN_PERCENT,
+        remedy: remedy.cloned(),
+    };
+    line(&match stops {
+        _ if as_json => report.to_json(),
+        Some(nodes) => format!(
+            "It stops paying at {nodes} nodes: from there, twice as many gain less than {MIN_GAIN_PERCENT} %."
+        ),
+        None => format!(
+            "It pays up to the last line: twice as many always gain {MIN_GAIN_PERCENT} % or more."
+        ),
+    });
+    if let Some(Remedy { flag, nodes, speed_up }) = remedy.filter(|_| !as_json) {
+        line(&format!(
+            "With {flag}, {nodes} nodes reach {speed_up:.2}. That changes the model, so check its accuracy."
+        ));
+    }
+}
+
+/// The first node count at which doubling gains too little, judged by the next row.
+fn scaling_limit(found: &[Prediction]) -> Option<usize> {
+    let gains = found.windows(2).map(|two| {
+        let doublings = (two[1].nodes as f64 / two[0].nodes as f64).log2();
+        (two[0].nodes, (two[1].speed_up() / two[0].speed_up()).powf(1.0 / doublings))
+    });
+    let mut gains = gains.skip_while(|(_, gain)| *gain >= 1.0 + MIN_GAIN_PERCENT / 100.0);
+    gains.next().map(|(nodes, _)| nodes)
+}

@@ -1,0 +1,241 @@
+//! `ffp2p status`: shows a run's peers, their shards and its progress.
+//!
+//! Rule: it transfers a few kilobytes, whatever the model's size.
+
+use std::time::Duration;
+
+use ffp2p_net::{AboutData, Contribution};
+use ffp2p_proto::{Audits, Config, Kept, MAX_MEMBERS, PeerView, Role, Snapshot};
+use serde_json::json;
+
+use super::shared::{access::find_and_unlock, error::CommandError};
+use crate::{
+    app::{
+        cli::StatusArgs,
+        view::{line, sentence, time_spent, trained},
+    },
+    data::kind_of,
+    events::{
+        report_parts::{DataStatus, PeerStatus, ShardStatus},
+        reports::Report,
+    },
+    model::eval_event,
+    node::{
+        description,
+        joining::{discovery::join_flags, network::runtime::runtime, observer::Observer},
+        time_shares,
+    },
+    spec::{Setting, Spec, typed_settings},
+    text::duration,
+};
+
+const HEARTBEATS: u64 = 3;
+
+/// A few heartbeats at their slowest rate.
+fn listen_time() -> Duration {
+    Duration::from_millis(HEARTBEATS * Config::default().heartbeat_interval_ms(MAX_MEMBERS))
+}
+
+/// The state of a run as its peers report it.
+struct Status<'a> {
+    spec: &'a Spec,
+    observer: &'a Observer,
+    snapshot: Snapshot,
+    data: Option<&'a AboutData>,
+}
+
+pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
+    let text = runtime()?.block_on(async {
+        let mut network = args.network.visitor()?;
+        let found = find_and_unlock(&mut network, args.run.as_deref(), None).await?;
+        let spec = found.spec()?;
+        let observer = Observer::listen(spec, network, listen_time()).await?;
+        let data = observer.descriptions().values().find_map(|about| about.data.as_ref());
+        let status = Status { spec, observer: &observer, snapshot: observer.snapshot(), data };
+        let text = if args.json { status.report().to_json() } else { status.as_table() };
+        observer.leave().await;
+        Ok::<_, CommandError>(text)
+    })?;
+    line(&text);
+    Ok(())
+}
+
+impl Status<'_> {
+    /// The settings that differ from their defaults.
+    fn typed(&self) -> Vec<Setting> {
+        let classes = self.data.map(|data| data.classes as usize);
+        typed_settings(self.spec, classes)
+    }
+
+    /// Seconds since the oldest worker joined.
+    fn age(&self) -> Option<u64> {
+        self.workers().filter_map(|peer| self.age_of(peer)).max()
+    }
+
+    fn age_of(&self, peer: &PeerView) -> Option<u64> {
+        Some(self.observer.descriptions().get(&peer.id)?.age_seconds)
+    }
+
+    fn workers(&self) -> impl Iterator<Item = &PeerView> {
+        self.snapshot.peers.iter().filter(|peer| matches!(peer.role, Role::Worker | Role::Paused))
+    }
+
+    /// The sum of the peers' own audit counts.
+    fn audits(&self) -> Audits {
+        self.snapshot.peers.iter().fold(Audits::default(), |sum, peer| Audits {
+            checked: sum.checked.saturating_add(peer.audits.checked),
+            unchecked: sum.unchecked.saturating_add(peer.audits.unchecked),
+            probed: sum.probed.saturating_add(peer.audits.probed),
+            last: sum.last || peer.audits.last,
+        })
+    }
+
+    fn report(&self) -> Report {
+        let Self { spec, snapshot, .. } = self;
+        let peers: Vec<_> = snapshot.peers.iter().skip(1).map(|peer| self.peer(peer)).collect();
+        let shards: Vec<_> = snapshot
+            .shards
+            .iter()
+            .map(|shard| ShardStatus {
+                shard: shard.shard.0,
+                row: shard.shard.0,
+                peer: shard.owner.map(|(peer, _)| peer.to_string()),
+                name: shard.owner.map(|(peer, _)| self.observer.name(peer)),
+                term: shard.owner.map(|(_, term)| term.0),
+                step: shard.done,
+                checkpoint: shard.checkpoint.map(|(step, _)| step),
+                copies: shard.checkpoint.map(|(_, copies)| copies),
+            })
+            .collect();
+        let data = self.data;
+        let samples = data.and_then(|data| data.samples);
+        let typed = self.typed().into_iter().map(|flag| (flag.flag, flag.value));
+        Report::Status {
+            run: spec.run_id().to_string(),
+            steps: spec.network.steps,
+            data: DataStatus {
+                id: spec.data.clone(),
+                kind: kind_of(&spec.data).to_owned(),
+                form: data.map(|data| data.form.clone()),
+                classes: spec.network.classes,
+                train: samples.map(|(train, _)| train),
+                test: samples.map(|(_, test)| test),
+            },
+            layers: spec.network.layers.clone(),
+            objective: spec.network.objective,
+            flags: typed.collect(),
+            age_seconds: self.age(),
+            audits: self.audits(),
+            peers,
+            shards: shards.clone(),
+            rows: shards,
+            bytes_in: self.observer.traffic().bytes_in,
+            bytes_out: self.observer.traffic().bytes_out,
+        }
+    }
+
+    fn peer(&self, peer: &PeerView) -> PeerStatus {
+        let contribution = self.observer.contribution(peer.id);
+        PeerStatus {
+            peer: peer.id.to_string(),
+            name: self.observer.name(peer.id),
+            role: match peer.role {
+                Role::Worker => "worker",
+                Role::Paused => "paused",
+                Role::Observer | Role::Onlooker => "observer",
+            },
+            leaving: peer.leaving,
+            age_seconds: self.age_of(peer),
+            mmacs_per_second: peer.speed,
+            share: contribution.map(Contribution::share),
+            speedup: contribution.and_then(Contribution::speedup),
+            time: contribution.map(time_shares),
+            awaited: contribution.and_then(|it| self.awaited(it)),
+            batch_bytes: peer.kept.batches,
+            checkpoint_bytes: peer.kept.checkpoints,
+            on_disk: peer.kept.on_disk,
+            full: peer.kept.full,
+            audits: peer.audits,
+        }
+    }
+
+    fn awaited(&self, by: Contribution) -> Option<String> {
+        by.awaited().map(|peer| self.observer.name(peer))
+    }
+
+    fn as_table(&self) -> String {
+        let Self { spec, snapshot, .. } = self;
+        let mut lines = self.header();
+        let width = self.workers().map(|it| self.observer.name(it.id).chars().count()).max();
+        let width = width.unwrap_or(0).max("nobody".len());
+        for peer in self.workers() {
+            let role = match peer.role {
+                _ if peer.leaving => "leaving",
+                Role::Paused => "paused",
+                Role::Worker | Role::Observer | Role::Onlooker => "worker",
+            };
+            let (name, speed) = (self.observer.name(peer.id), peer.speed as f64 / 500.0);
+            lines.push(format!(
+                "node {name:width$}  {role:7}  {speed:6.1} GFLOP/s{}",
+                storage(&peer.kept)
+            ));
+            if let Some(done) = self.observer.contribution(peer.id) {
+                let time = time_spent(&time_shares(done), self.awaited(done).as_deref());
+                let both = [trained(done.share(), done.speedup())].into_iter().chain(time);
+                lines.extend(both.map(|it| format!("     {:width$}  {it}", "")));
+            }
+        }
+        for shard in &snapshot.shards {
+            let owner =
+                shard.owner.map_or_else(|| "nobody".to_owned(), |(id, _)| self.observer.name(id));
+            let checkpoint = shard.checkpoint.map_or_else(
+                || "no checkpoint yet".to_owned(),
+                |(step, holders)| match holders {
+                    1 => format!("checkpoint at {step}, one holder"),
+                    holders => format!("checkpoint at {step}, {holders} holders"),
+                },
+            );
+            let (shard, done, steps) = (shard.shard, shard.done, spec.network.steps);
+            lines.push(format!(
+                "shard {shard:3}  {owner:width$}  step {done:>6}/{steps}  {checkpoint}"
+            ));
+        }
+        let Audits { checked, unchecked, probed, .. } = self.audits();
+        lines.push(format!("audits of chapters: {checked} checked, {unchecked} due but not checked, {probed} checked in the first layer"));
+        if let Some(score) = snapshot.scores.last() {
+            lines.extend(sentence(&eval_event(spec, score)));
+        }
+        lines.join("\n")
+    }
+
+    fn header(&self) -> Vec<String> {
+        let Self { spec, data, snapshot, .. } = self;
+        let age =
+            self.age().map_or_else(String::new, |age| format!(", up for {}", duration(age as f64)));
+        let steps = spec.network.steps.max(1);
+        let done = snapshot.shards.iter().map(|shard| shard.done.min(steps)).sum::<u64>();
+        let percent = done * 100 / (steps * snapshot.shards.len().max(1) as u64);
+        let progress =
+            if percent == 100 { "complete".to_owned() } else { format!("{percent} % done") };
+        let data = data.map_or_else(|| kind_of(&spec.data).to_owned(), description::in_words);
+        let objective = json!(spec.network.objective);
+        let objective = objective.as_str().unwrap_or_default();
+        let typed = self.typed();
+        let typed =
+            if typed.is_empty() { "all at their defaults".to_owned() } else { join_flags(&typed) };
+        vec![
+            format!("run {}, {progress}{age}", spec.run_id().short()),
+            format!("data {data}"),
+            format!("layers {}, trained for {objective}", &spec.network.layers),
+            format!("flags {typed}"),
+        ]
+    }
+}
+
+fn storage(kept: &Kept) -> String {
+    let megabytes = |bytes: u64| bytes as f64 / 1e6;
+    let (batches, checkpoints) = (megabytes(kept.batches), megabytes(kept.checkpoints));
+    let on_disk = if kept.on_disk { ", also in its store" } else { "" };
+    let full = if kept.full { ", no room for more" } else { "" };
+    format!("  keeps {batches:.1} MB of batches, {checkpoints:.1} MB of checkpoints{on_disk}{full}")
+}

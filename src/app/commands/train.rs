@@ -1,0 +1,52 @@
+//! `ffp2p train`: trains a whole run in one process, without a network.
+
+use super::shared::{
+    backbone::check_given,
+    checks::{check_ending, check_out, thread_count},
+    error::CommandError,
+    event_sinks::event_sinks,
+    run_notes::RunNotes,
+    signals::Signals,
+};
+use crate::{
+    app::cli::TrainArgs,
+    events::notes::report_data,
+    store::{
+        StoreUser,
+        kept::opening::{OpenStore, open_store},
+    },
+    train::{
+        TrainOptions,
+        advice::recipe::{report_duration, report_recipe},
+        config::upgrades::{record_start, resume_across_upgrade},
+        train_and_store,
+    },
+};
+
+pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
+    let signals = Signals::listen()?;
+    let threads = thread_count(args.threads, 1)?;
+    args.output.out.as_deref().map_or(Ok(()), check_ending)?;
+    let given = args.spec.read()?;
+    let mut sink = event_sinks(&args.output, false, args.store.is_none())?;
+    let run = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
+    let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
+    check_out(args.output.out.as_deref(), &run.spec)?;
+    report_data(&mut *sink, &run.data);
+    report_recipe(&mut *sink, &given, &run);
+    report_duration(&mut *sink, &run, threads);
+    let store = args.store.as_deref();
+    let OpenStore { disk, durability } =
+        open_store(store, &run.spec, StoreUser::Train, &mut *sink)?;
+    record_start(disk.as_ref(), &given, &run);
+    let mut sink = RunNotes::new(sink, &args.output);
+    sink.explain_score(&run);
+    sink.judge_photos(&given, &run, threads);
+    if args.output.has_page() {
+        sink.replay(&args.output, &run.spec, store.is_none() && disk.is_some());
+    }
+    let (out, stop) = (args.output.out, signals.flag());
+    let options = TrainOptions { threads, out, disk, durability, stop };
+    let (_, failure) = train_and_store(&run, options, &mut sink)?;
+    failure.map_or(Ok(()), |error| Err(error.into()))
+}

@@ -1,0 +1,289 @@
+//! Merges the events of several nodes: duplicates are dropped, and the furthest progress wins.
+
+use std::{collections::BTreeSet, io::Write, path::Path, time::Instant};
+
+use crate::{
+    app::{commands::shared::error::CommandError, view::Log},
+    events::{Event, EventSink, PROGRESS, StepRate, Stopped},
+};
+
+/// The peer state that `state` cancels.
+fn opposite(state: &str) -> Option<&'static str> {
+    match state {
+        "paused" => Some("resumed"),
+        "resumed" => Some("paused"),
+        _ => None,
+    }
+}
+
+/// In a merged view no node is "this node".
+fn clear_own(event: &mut Event) {
+    if let Event::Owner { own, .. } = event {
+        *own = false;
+    } else if let Event::Contribution { own, speedup, .. } = event {
+        // The nodes share this machine, so none of them knows its speed alone.
+        (*own, *speedup) = (false, None);
+    } else if let Event::ChapterOwner { own, from, .. } | Event::Takeover { own, from, .. } = event
+    {
+        *own = false;
+        from.iter_mut().for_each(|from| from.own = false);
+    }
+}
+
+fn keep<T>(list: &mut Vec<T>, marked: &[bool]) {
+    let mut marks = marked.iter();
+    list.retain(|_| marks.next().copied().unwrap_or(false));
+}
+
+/// The size of each of the two generations of keys.
+const MAX_KEYS: usize = 1 << 15;
+
+/// The keys of the latest events that were shown.
+#[derive(Default)]
+struct RecentKeys {
+    new: BTreeSet<String>,
+    old: BTreeSet<String>,
+}
+
+impl RecentKeys {
+    /// Whether the key is new.
+    fn insert(&mut self, key: String) -> bool {
+        if self.new.len() == MAX_KEYS {
+            self.old = std::mem::take(&mut self.new);
+        }
+        !self.old.contains(&key) && self.new.insert(key)
+    }
+
+    fn remove(&mut self, key: &str) {
+        self.new.remove(key);
+        self.old.remove(key);
+    }
+}
+
+pub(super) struct EventMerger {
+    sink: Box<dyn EventSink>,
+    seen: RecentKeys,
+    started: Instant,
+    shards: Vec<u64>,
+    rate: StepRate,
+    models: BTreeSet<String>,
+    /// Bytes in, bytes out and gossip bytes in.
+    traffic: [u64; 3],
+    /// Chapters trained, per shard.
+    trained: Vec<u64>,
+    /// A node's store with the model.
+    store: Option<String>,
+    /// Whether a node wrote the model to `out`.
+    is_saved: bool,
+    out: String,
+    /// The fallback file that a node wrote instead.
+    rescued: Option<String>,
+    /// The combined progress of the stopped nodes.
+    stopped: Option<Stopped>,
+}
+
+impl EventMerger {
+    pub(super) fn new(sink: Box<dyn EventSink>, out: Option<&Path>) -> Self {
+        Self {
+            sink,
+            seen: RecentKeys::default(),
+            started: Instant::now(),
+            shards: Vec::new(),
+            rate: StepRate::start(),
+            models: BTreeSet::new(),
+            traffic: [0; 3],
+            trained: Vec::new(),
+            store: None,
+            is_saved: false,
+            out: out.map(|out| out.display().to_string()).unwrap_or_default(),
+            rescued: None,
+            stopped: None,
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other events are compared as JSON")]
+    pub(super) fn show(&mut self, mut event: Event) {
+        clear_own(&mut event);
+        if let Event::Takeover { shards, places, terms, .. } = &mut event {
+            self.keep_new(shards, places, terms);
+            if shards.is_empty() {
+                return;
+            }
+        }
+        let key = match &event {
+            Event::Progress { shards, owners, names, peers, .. } => {
+                return self.progress(shards, owners, names, *peers);
+            }
+            Event::Stopped(stopped) => return self.stop(stopped.clone()),
+            Event::Done { model, bytes_in, bytes_out, gossip_in, trained, store, .. } => {
+                self.store = self.store.take().or_else(|| store.clone());
+                self.trained.resize(trained.len(), 0);
+                self.trained.iter_mut().zip(trained).for_each(|(sum, more)| *sum += more);
+                self.models.insert(model.clone());
+                let more = [bytes_in, bytes_out, gossip_in];
+                self.traffic.iter_mut().zip(more).for_each(|(sum, more)| *sum += more);
+                return;
+            }
+            // Each node does its own first step.
+            Event::Training { .. }
+            | Event::Taken { .. }
+            | Event::Takeover { .. }
+            | Event::Traffic { .. }
+            | Event::Ready { .. } => None,
+            // The nodes of one host fetch checkpoints from each other all the time.
+            Event::Fetched { what, .. } if what != "data" => return,
+            // Concerns only one node's store.
+            Event::Restored { .. } => return,
+            Event::Chapter { shard, chapter, .. } => Some(format!("chapter {shard} {chapter}")),
+            Event::Eval { epoch, .. } => Some(format!("eval {epoch}")),
+            Event::Confusion { epoch, .. } => Some(format!("confusion {epoch}")),
+            Event::Saved { file, .. } => {
+                self.is_saved |= *file == self.out;
+                self.rescued = Some(file.clone());
+                Some(event.to_json())
+            }
+            // The name is not known yet; another node will report it.
+            Event::Peer { peer, name, .. } if name == peer => return,
+            Event::Peer { peer, state, .. } => {
+                // It may pause again.
+                if let Some(ended) = opposite(state) {
+                    self.seen.remove(&format!("peer {peer} {ended}"));
+                }
+                Some(format!("peer {peer} {state}"))
+            }
+            Event::Owner { shard, peer, term, .. } => Some(format!("owner {shard} {peer} {term}")),
+            Event::ChapterOwner { chapter, branch, peer, term, .. } => {
+                Some(format!("chapter-owner {chapter} {branch:?} {peer} {term}"))
+            }
+            _ => Some(event.to_json()),
+        };
+        if key.is_none_or(|key| self.seen.insert(key)) {
+            self.sink.on_event(&event);
+        }
+    }
+
+    /// Keeps those shards of a takeover that no node reported yet.
+    fn keep_new(&mut self, shards: &mut Vec<u16>, places: &mut Vec<String>, terms: &mut Vec<u64>) {
+        let seen = &mut self.seen;
+        let is_new: Vec<bool> = shards
+            .iter()
+            .zip(&*terms)
+            .map(|(shard, term)| seen.insert(format!("takeover {shard} {term}")))
+            .collect();
+        keep(shards, &is_new);
+        keep(places, &is_new);
+        keep(terms, &is_new);
+    }
+
+    fn progress(&mut self, shards: &[u64], owners: &[String], names: &[String], peers: usize) {
+        self.shards.resize(shards.len(), 0);
+        for (known, &reported) in self.shards.iter_mut().zip(shards) {
+            *known = reported.max(*known);
+        }
+        if self.rate.elapsed() < PROGRESS.mul_f64(0.9) {
+            return;
+        }
+        self.sink.on_event(&Event::Progress {
+            shards: self.shards.clone(),
+            peer: String::new(),
+            owners: owners.to_vec(),
+            names: names.to_vec(),
+            peers,
+            steps_per_second: self.rate.report(&self.shards),
+            own_steps: Vec::new(),
+        });
+    }
+
+    /// All nodes tend to fail with the same error, which is shown once.
+    pub(super) fn forward_stderr(&mut self, line: String) {
+        if !line.starts_with("ffp2p: ") || self.seen.insert(line.clone()) {
+            // Standard error may be closed.
+            let _ = Log.write_all((line + "\n").as_bytes());
+        }
+    }
+
+    /// All nodes stop together, so the run counts as stopped alone.
+    fn stop(&mut self, reported: Stopped) {
+        let Some(known) = &mut self.stopped else {
+            self.stopped = Some(Stopped { alone: true, ..reported });
+            return;
+        };
+        let further = |known: &mut [u64], reported: &[u64]| {
+            known
+                .iter_mut()
+                .zip(reported)
+                .for_each(|(known, reported)| *known = *reported.max(known));
+        };
+        further(&mut known.shards, &reported.shards);
+        further(&mut known.kept, &reported.kept);
+        known.store = known.store.take().or(reported.store);
+    }
+
+    /// Shows the end. False when no node completed the run.
+    pub(super) fn finish(mut self) -> Result<bool, CommandError> {
+        let Some(model) = self.models.pop_first() else {
+            if let Some(stopped) = self.stopped.take() {
+                self.sink.on_event(&Event::Stopped(stopped));
+            }
+            return Ok(false);
+        };
+        if let Some(other) = self.models.pop_first() {
+            let text = format!("the nodes disagree on the model: {model} and {other}");
+            return Err(CommandError::Failed(text));
+        }
+        let [bytes_in, bytes_out, gossip_in] = self.traffic;
+        let seconds = self.started.elapsed().as_secs_f64();
+        let (trained, store) = (self.trained, self.store);
+        let done = Event::Done { model, seconds, bytes_in, bytes_out, gossip_in, trained, store };
+        self.sink.on_event(&done);
+        if self.is_saved {
+            return Ok(true);
+        }
+        if let Some(file) = self.rescued {
+            return Err(CommandError::Failed(format!(
+                "no node could write {}; the model is in {file}",
+                self.out
+            )));
+        }
+        let text =
+            "no node could write the model; `ffp2p export --out FILE` writes it from the store";
+        Err(CommandError::Failed(text.to_owned()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_node_is_marked_as_this_one() {
+        let text = r#"{"event":"chapter-owner","chapter":0,"peer":"a","own":true,"term":2,"from":{"peer":"b","name":"b","own":true}}"#;
+        let mut event = serde_json::from_str(text).unwrap();
+        clear_own(&mut event);
+        assert!(!event.to_json().contains(r#""own""#));
+    }
+
+    #[test]
+    fn only_the_latest_events_are_remembered() {
+        let mut seen = RecentKeys::default();
+        assert!((0..=2 * MAX_KEYS).all(|key| seen.insert(key.to_string())));
+        assert!(!seen.insert(MAX_KEYS.to_string()) && seen.insert(0.to_string()));
+    }
+
+    #[test]
+    fn a_takeover_that_several_nodes_report_is_shown_once() {
+        let mut merged = EventMerger::new(Box::new(|_: &Event| ()), None);
+        let mut reported = |shards: &[u16], term: u64| {
+            let (mut shards, mut terms) = (shards.to_vec(), vec![term; shards.len()]);
+            let mut places = shards.iter().map(ToString::to_string).collect();
+            merged.keep_new(&mut shards, &mut places, &mut terms);
+            assert_eq!(places, shards.iter().map(ToString::to_string).collect::<Vec<_>>());
+            assert_eq!(terms, vec![term; shards.len()]);
+            shards
+        };
+        assert_eq!(reported(&[1, 2], 1), [1, 2]);
+        assert_eq!(reported(&[0, 1, 2, 3], 1), [0, 3]);
+        assert!(reported(&[1, 2], 1).is_empty());
+        assert_eq!(reported(&[1, 2], 2), [1, 2]);
+    }
+}

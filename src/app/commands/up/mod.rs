@@ -1,0 +1,193 @@
+//! `ffp2p up`: starts several `ffp2p join` processes on this host and shows them in one view.
+
+mod event_merger;
+mod nodes;
+
+use std::path::{Path, PathBuf};
+
+use ffp2p_files::output_file;
+use tokio::{runtime::Runtime, sync::mpsc};
+
+use super::shared::{
+    backbone::check_given,
+    checks::{check_ending, check_out, thread_count},
+    error::CommandError,
+    event_sinks::event_sinks,
+    protocol_config::protocol_config,
+    run_notes::RunNotes,
+    signals::{CONTROL_CAPACITY, Signals},
+};
+use crate::{
+    app::cli::{NodeArgs, UpArgs},
+    events::{Event, EventSink, notes::note},
+    model::Model,
+    node::{
+        Announcement, Control,
+        description::preparation::announcement,
+        joining::network::{defaults::machine_identity, runtime::runtime},
+    },
+    spec::{Placement, Spec},
+    system::{naming::run_name, pool::Pool},
+    train::{
+        advice::{recipe::report_duration, tuning::exposure_note},
+        config::{Given, SpecArgsError, upgrades::resume_across_upgrade},
+    },
+};
+use event_merger::EventMerger;
+use nodes::{Launch, Nodes, Output};
+
+const MAX_NODES: usize = 64;
+
+/// The exit code for a usage error.
+const WRONG_INPUT: i32 = 2;
+
+const DEFAULT_OUT: &str = "model.safetensors";
+
+pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
+    let UpArgs { nodes, node: mut args } = args;
+    let signals = Signals::listen()?;
+    if !(1..=MAX_NODES).contains(&nodes) {
+        return Err(CommandError::Usage(format!("--nodes {nodes}: choose 1 to {MAX_NODES}")));
+    }
+    args.threads = Some(thread_count(args.threads, nodes)?);
+    // Chosen once, so that a problem with it is reported once.
+    args.network.rendezvous = args.network.rendezvous()?;
+    let secret = args.network.secret()?;
+    protocol_config(&args.keep)?;
+    args.output.out.as_deref().map_or(Ok(()), check_ending)?;
+    // A wrong spec is reported once, here, not by every node.
+    let given = args.spec.clone().read()?;
+    let mut sink = event_sinks(&args.output, true, args.store.is_none())?;
+    let runtime = runtime()?;
+    let announced = announce(&args, &given, secret.as_deref(), &runtime)?;
+    let run = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
+    let run = resume_across_upgrade(run, &given, args.store.as_deref(), &mut *sink);
+    let spec = run.spec.clone();
+    spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
+    match &args.output.out {
+        Some(_) => check_out(args.output.out.as_deref(), &spec)?,
+        None => args.output.out = Some(default_out(&spec, &mut *sink)?),
+    }
+    report_duration(&mut *sink, &run, Pool::default_threads(1));
+    if let Some(exposure) = exposure_note(&spec, &args.network.node_with(secret.as_deref())?) {
+        note(&mut *sink, exposure);
+    }
+    runtime.block_on(announced.end());
+    // --peer and private data ask for other machines.
+    let is_apart = args.network.peer.is_empty() && spec.placement != Placement::Federated;
+    if is_apart {
+        args.name.get_or_insert(run_name(&machine_identity()?));
+    }
+    args.name.iter().for_each(|name| sink.on_run_name(name));
+    let mut notes = RunNotes::new(sink, &args.output);
+    args.name.iter().for_each(|name| notes.invite(name));
+    notes.machine_limit(&given, &run);
+    notes.explain_score(&run);
+    notes.judge_photos(&given, &run, Pool::default_threads(1));
+    // The nodes read their own.
+    drop(run);
+    if args.output.dashboard.is_none() || args.output.has_page() {
+        notes.replay(&args.output, &spec, args.store.is_none());
+    }
+    let mut flags = given.to_flags();
+    flags.push(format!("--chosen={}", spec.run_id()));
+    flags.extend(is_apart.then(|| "--apart".to_owned()));
+    let launch = Launch { args: &args, spec: flags, secret };
+    runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))
+}
+
+/// The user did not name this file, so a failure is not a usage error.
+fn default_out(spec: &Spec, sink: &mut dyn EventSink) -> Result<PathBuf, CommandError> {
+    let refused = |error: CommandError| CommandError::Failed(error.to_string());
+    check_out(Some(Path::new(DEFAULT_OUT)), spec).map_err(refused)?;
+    back_up_other_model(spec, sink).map_err(|error| {
+        CommandError::Failed(format!("{DEFAULT_OUT}: {error}; name another file with --out"))
+    })?;
+    Ok(DEFAULT_OUT.into())
+}
+
+/// Lets other machines know of the run while its data are being read.
+fn announce(
+    args: &NodeArgs,
+    given: &Given,
+    secret: Option<&str>,
+    runtime: &Runtime,
+) -> Result<Announcement, CommandError> {
+    let (network, _inside) = (args.network.node_with(secret)?, runtime.enter());
+    Ok(Announcement::start(&network, announcement(args.name.clone(), given.data.as_deref())))
+}
+
+/// Copies the default file aside, unless it holds this run's model.
+fn back_up_other_model(spec: &Spec, sink: &mut dyn EventSink) -> std::io::Result<()> {
+    let path = Path::new(DEFAULT_OUT);
+    if path.exists() && !Model::load(path).is_ok_and(|model| model.spec == *spec) {
+        let backup = output_file::backup_name(path)?;
+        std::fs::copy(path, &backup)?;
+        note(
+            sink,
+            format!("{DEFAULT_OUT} is from another run, and is kept as {}", backup.display()),
+        );
+    }
+    Ok(())
+}
+
+/// Starts the nodes and shows their events until the last one has ended.
+async fn watch(
+    launch: &Launch<'_>,
+    count: usize,
+    signals: &Signals,
+    sink: Box<dyn EventSink>,
+) -> Result<(), CommandError> {
+    let mut nodes = Nodes::start(launch, count)?;
+    let (control, mut controls) = mpsc::channel(CONTROL_CAPACITY);
+    signals.watch(control);
+    let mut merged = EventMerger::new(sink, launch.args.output.out.as_deref());
+    let (mut running, mut stops, mut failed) = (count, 0u32, None);
+    while running > 0 {
+        tokio::select! {
+            output = nodes.next() => match output {
+                Some(Output::Event(event)) => merged.show(*event),
+                Some(Output::Line(line)) => merged.forward_stderr(line),
+                Some(Output::Ended(number)) => {
+                    running -= 1;
+                    let end = nodes.end(number).await;
+                    if let Some(end) = end.filter(|_| stops == 0) {
+                        let message = format!("node {number} of this host ended early ({end})");
+                        merged.show(Event::Note { message });
+                    }
+                    failed = failed.or(end);
+                    if end.and_then(|end| end.code()) == Some(WRONG_INPUT) {
+                        nodes.leave();
+                    }
+                }
+                // A reader task failed; `close` reports it.
+                None => {
+                    nodes.kill();
+                    break;
+                }
+            },
+            Some(control) = controls.recv() => match control {
+                Control::Pause | Control::Resume => nodes.pause(control == Control::Pause),
+                Control::Stop | Control::Abandon => {
+                    stops += 1;
+                    nodes.leave();
+                    if stops > 1 {
+                        nodes.kill();
+                    }
+                }
+            },
+        }
+    }
+    nodes.close().await?;
+    match (merged.finish()?, stops, failed.and_then(|end| end.code())) {
+        (_, _, Some(WRONG_INPUT)) => {
+            Err(CommandError::Usage("a node could not be started; see above".to_owned()))
+        }
+        (true, _, _) => Ok(()),
+        (false, 1.., _) => Err(CommandError::Interrupted),
+        (false, 0, _) => {
+            let text = "the nodes stopped before the run was complete";
+            Err(CommandError::Failed(text.to_owned()))
+        }
+    }
+}

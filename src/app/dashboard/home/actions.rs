@@ -1,0 +1,233 @@
+//! The requests of the page, and the library calls that carry them out.
+
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{
+    PageError,
+    access::PASSWORD_LENGTH,
+    listing,
+    session::Session,
+    together::{inviting, joining},
+};
+use crate::{
+    project::{Beginning, Project, Step},
+    system::naming::random_text,
+};
+
+/// A request. Most concern the project that it names.
+#[derive(Debug, Deserialize)]
+pub(super) struct Request {
+    #[serde(default)]
+    project: String,
+    /// The project's id. With it, a tab that is out of date cannot act on another project of the same name.
+    id: Option<String>,
+    /// The same for the class that a change names.
+    class_id: Option<String>,
+    /// The id of the class in which the tab shows the photo that a change names.
+    within: Option<String>,
+    #[serde(flatten)]
+    action: Action,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Action {
+    Overview {},
+    Runs { secret: Option<String> },
+    Join { run: String, photos: bool, secret: Option<String> },
+    HelpAny { on: bool },
+    Leave {},
+    Example {},
+    Scores {},
+    Pulse {},
+    UndoProject { step: u64 },
+    PurgeProject { step: u64 },
+    Create { name: String },
+    Show {},
+    Estimate {},
+    Events { from: u64 },
+    Review {},
+    Stop {},
+    BeginUpload { files: u64, bytes: u64 },
+    CancelUpload { upload: String },
+    Change(Change),
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Change {
+    Rename { name: String },
+    Remove {},
+    AddClass { name: String },
+    RenameClass { class: String, name: String },
+    RemoveClass { class: String },
+    Add { upload: String, class: Option<String> },
+    MovePhoto { photo: String, class: String },
+    RemovePhoto { photo: String },
+    SetLabel { column: String },
+    Lock { locked: bool },
+    Train { afresh: bool },
+    Tune {},
+    Share { train: bool },
+    Unshare {},
+    Invite {},
+    Uninvite {},
+    RemoveContributor { contributor: String },
+    Undo { step: u64 },
+    Purge { step: u64 },
+}
+
+fn outdated<T>() -> Result<T, PageError> {
+    Err(PageError::Usage("the list of changes is out of date; look at it again".to_owned()))
+}
+
+fn deleted_project(session: &Session, id: u64) -> Result<Step, PageError> {
+    session.projects().steps().into_iter().find(|it| it.id() == id).map_or_else(outdated, Ok)
+}
+
+pub(super) fn answer(session: &Arc<Session>, request: Request) -> Result<Value, PageError> {
+    let Request { project: name, id, class_id, within, action } = request;
+    let (projects, project) = (session.projects(), || session.project(&name, id.as_deref()));
+    Ok(match action {
+        Action::Overview {} => listing::overview(session),
+        Action::Runs { secret } => joining::runs(session, secret.as_deref())?,
+        Action::Join { run, photos, secret } => joining::join(session, run, photos, secret)?.into(),
+        Action::HelpAny { on } => joining::help_with_any(session, on)?.into(),
+        Action::Leave {} => joining::help_with_any(session, false)?.into(),
+        Action::Example {} => session.change(|| projects.create_example())?.name().into(),
+        Action::Scores {} => json!(project()?.scores()?),
+        Action::Pulse {} if name.is_empty() => listing::pulse(session, &projects.list()).into(),
+        Action::Pulse {} => listing::pulse(session, project().ok().as_slice()).into(),
+        Action::UndoProject { step } => session.change(|| -> Result<_, PageError> {
+            Ok(json!(projects.undo(&deleted_project(session, step)?)?.name()))
+        })?,
+        Action::PurgeProject { step } => session.change(|| -> Result<_, PageError> {
+            Ok(json!(deleted_project(session, step)?.purge()?))
+        })?,
+        Action::Create { name } => session.change(|| projects.create(&name))?.name().into(),
+        Action::Show {} => listing::project(session, &project()?),
+        Action::Estimate {} => listing::estimate(&project()?)?,
+        Action::Events { from } => listing::events(session, &project()?, from),
+        Action::Review {} => {
+            let project = project()?;
+            session.model(&project)?;
+            json!(project.review()?)
+        }
+        Action::Stop {} => {
+            let stop = |it: &Project| session.trainer().release(it, "the training was stopped");
+            json!(project().iter().for_each(stop))
+        }
+        Action::BeginUpload { files, bytes } => session.begin_upload(files, bytes)?.into(),
+        Action::CancelUpload { upload } => session.end_upload(&upload).is_ok().into(),
+        Action::Change(mut change) => session.change(|| {
+            let project = project()?;
+            if let Some((class, id)) = change.class().zip(class_id) {
+                *class = project.class_with_id(&id)?;
+            }
+            apply(session, &project, change, within.as_deref())
+        })?,
+    })
+}
+
+impl Change {
+    /// The existing class that it names.
+    fn class(&mut self) -> Option<&mut String> {
+        let (Self::RenameClass { class, .. }
+        | Self::RemoveClass { class }
+        | Self::MovePhoto { class, .. }
+        | Self::Add { class: Some(class), .. }) = self
+        else {
+            return None;
+        };
+        Some(class)
+    }
+}
+
+/// A run that is shared stays so, and an invitation stays open, under the new lock.
+fn lock(session: &Arc<Session>, project: &Project, is_locked: bool) -> Result<(), PageError> {
+    if project.read_secret()?.is_some() == is_locked {
+        return Ok(());
+    }
+    let secret = is_locked.then(|| random_text(PASSWORD_LENGTH)).transpose();
+    let mut trainer = session.trainer();
+    project.set_secret(secret.map_err(|error| PageError::Failed(error.to_string()))?)?;
+    if trainer.state(project).shared {
+        trainer.share_anew(project)?;
+    }
+    drop(trainer);
+    session.invitation_of(project).map_or(Ok(()), |_| inviting::invite(session, project))
+}
+
+/// Refuses a change that the project's processes rule out, and ends those that it would break.
+fn make_way(session: &Session, project: &Project, change: &Change) -> Result<(), PageError> {
+    use Change::{Invite, Lock, Remove, Rename, Share, Train, Tune, Uninvite, Unshare};
+    if !matches!(change, Lock { .. } | Share { .. } | Unshare {} | Invite {} | Uninvite {}) {
+        session.require_idle(project)?;
+    }
+    if matches!(change, Rename { .. } | Remove {}) {
+        session.trainer().release(project, "the project was renamed or deleted");
+        session.helper().take_if(|it| it.uses(project));
+    }
+    let is_joined = session.helper().as_ref().is_some_and(|it| it.joined(project).is_some());
+    if is_joined && matches!(change, Train { .. } | Tune {} | Share { .. } | Invite {}) {
+        let text =
+            "these photos go to another machine's project, which trains them; leave that first";
+        return Err(PageError::Usage(text.to_owned()));
+    }
+    Ok(())
+}
+
+fn apply(
+    session: &Arc<Session>,
+    project: &Project,
+    change: Change,
+    within: Option<&str>,
+) -> Result<Value, PageError> {
+    make_way(session, project, &change)?;
+    Ok(match change {
+        Change::Rename { name } => session.projects().rename(project, &name)?.name().into(),
+        Change::Remove {} => json!(session.projects().remove(project)?),
+        Change::AddClass { name } => project.add_class(&name)?.into(),
+        Change::RenameClass { class, name } => project.rename_class(&class, &name)?.into(),
+        Change::RemoveClass { class } => json!(project.remove_class(&class)?),
+        Change::Add { upload, class } => {
+            let upload = session.end_upload(&upload)?;
+            let added = project.add(&upload.sources(class.is_some()), class.as_deref());
+            json!(
+                added
+                    .map_err(|error| PageError::Usage(upload.without_folder(&error.to_string())))?
+            )
+        }
+        Change::MovePhoto { photo, class } => json!(project.move_photo_of(within, &photo, &class)?),
+        Change::RemovePhoto { photo } => json!(project.remove_photo_of(within, &photo)?),
+        Change::SetLabel { column } => json!(project.set_label(&column)?),
+        Change::Lock { locked } => json!(lock(session, project, locked)?),
+        Change::Train { afresh } => {
+            let beginning = if afresh { Beginning::Afresh } else { Beginning::Continue };
+            json!(inviting::train(session, project, |_| Ok(beginning))?)
+        }
+        Change::Tune {} => {
+            json!(inviting::train(session, project, |it| inviting::tuning(project, it))?)
+        }
+        Change::Invite {} if session.invitation_of(project).is_some() => Value::Null,
+        Change::Invite {} => json!(inviting::invite(session, project)?),
+        Change::Uninvite {} => {
+            json!(session.invitation_of(project).map(|_| session.end_invitation()))
+        }
+        Change::RemoveContributor { contributor } => {
+            json!(project.remove_contributor(&contributor)?)
+        }
+        Change::Share { train } => json!(session.trainer().share(project, train)?),
+        Change::Unshare {} => json!(session.trainer().unshare(project)?),
+        Change::Undo { step } | Change::Purge { step }
+            if project.steps().first().map(Step::id) != Some(step) =>
+        {
+            outdated()?
+        }
+        Change::Undo { .. } => project.undo()?.in_words().into(),
+        Change::Purge { .. } => json!(project.purge()?),
+    })
+}

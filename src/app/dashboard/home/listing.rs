@@ -1,0 +1,171 @@
+//! What the page shows of this machine, its network and a project, as JSON.
+
+use std::{
+    fs,
+    io::{Read as _, Seek as _, SeekFrom},
+};
+
+use qrcodegen::{QrCode, QrCodeEcc};
+use serde_json::{Value, json};
+
+use super::{
+    PageError,
+    fetches::fetches,
+    session::Session,
+    together::{helper::Helper, inviting},
+    training::run_name,
+};
+use crate::{
+    backbone::{HubFile, cached_file},
+    data::{BackboneId, Column, listed_names},
+    project::{Attempt, MAX_UNDO_STEPS, Project, Step, Trained},
+    store::{
+        KeptRun,
+        kept::{listing::kept_runs, summary::Summary},
+    },
+    system::pool::Pool,
+    text::megabytes,
+    train::advice::tuning::offer,
+};
+
+/// A text that differs whenever the page must show these projects anew.
+pub(super) fn pulse(session: &Session, projects: &[Project]) -> String {
+    let project = |it: &Project| {
+        let state = session.trainer().state(it);
+        json!([it.stamp(), state, inviting::company(session, it)])
+    };
+    let helping = session.helper().as_ref().map(Helper::overview);
+    let deleted: Vec<_> = session.projects().steps().iter().map(Step::id).collect();
+    let all = json!([
+        session.changes(),
+        deleted,
+        helping,
+        projects.iter().map(project).collect::<Vec<_>>()
+    ]);
+    blake3::hash(all.to_string().as_bytes()).to_string()
+}
+
+fn step(step: &Step) -> Value {
+    json!({ "id": step.id(), "words": step.in_words(), "days": step.days_left(), "project": step.deleted_project() })
+}
+
+/// The projects, their models, and the models in other stored runs.
+pub(super) fn overview(session: &Session) -> Value {
+    let (projects, runs) = (session.projects().list(), kept_runs());
+    let pulse = pulse(session, &projects);
+    let project = |project: &Project| {
+        let (classes, state) = (project.classes(), session.trainer().state(project));
+        let photos: usize = classes.iter().map(|class| class.photos.len()).sum();
+        json!({
+            "name": project.name(), "id": project.id(), "classes": classes.len(), "photos": photos, "table": project.has_table(),
+            "trained": project.model_path().exists(), "process": state.process, "shared": state.shared,
+            "invited": session.invitation_of(project).is_some(),
+        })
+    };
+    let of_project = |project: &Project| {
+        let trained = project.trained().ok()?;
+        let changed = if trained.is_changed() { "; changed since training" } else { "" };
+        let about = format!("classes {}{changed}", listed_names(&trained.names()));
+        let run = trained.model().spec.run_id().short();
+        Some(json!({ "run": run, "name": project.name(), "project": project.id(), "about": about }))
+    };
+    let of_run = |run: &KeptRun| {
+        let summary = Summary::of(run);
+        json!({ "run": run.id().short(), "name": summary.name, "about": summary.in_words(&run.spec) })
+    };
+    let helping = session.helper().as_ref().map(Helper::overview);
+    let owned: Vec<_> =
+        projects.iter().flat_map(|it| it.own_runs(&runs)).map(KeptRun::id).collect();
+    let others = runs.iter().filter(|run| run.is_complete() && !owned.contains(&run.id()));
+    json!({
+        "helping": helping, "pulse": pulse, "projects": projects.iter().map(project).collect::<Vec<_>>(),
+        "models": projects.iter().filter_map(of_project).chain(others.map(of_run)).collect::<Vec<_>>(),
+        "deleted": session.projects().steps().iter().map(step).collect::<Vec<_>>(),
+    })
+}
+
+fn model(project: &Project, trained: &Trained) -> Value {
+    let column = |inputs: &[Column]| json!({ "name": Column::source(inputs), "categories": inputs.iter().filter_map(|it| it.text.as_ref()).collect::<Vec<_>>() });
+    let form = &trained.model().spec.form;
+    json!({
+        "hash": trained.model().hash().to_string(), "inputs": Column::by_source(&form.table).map(column).collect::<Vec<_>>(),
+        "classes": trained.names(), "ids": trained.class_ids(), "changed": trained.is_changed(),
+        "features": form.backbone().is_some(), "tuned": form.conventions.has_photos(),
+        "warning": project.review_warning(trained.model()), "room": project.room_of(trained.model()),
+    })
+}
+
+pub(super) fn project(session: &Session, project: &Project) -> Value {
+    // It comes first, so that a change during the rest shows in the next one.
+    let pulse = pulse(session, std::slice::from_ref(project));
+    let trainer = session.trainer();
+    let (state, is_shareable) = (trainer.state(project), trainer.is_shareable(project));
+    drop(trainer);
+    let problem = project.read_secret().err().map(|error| error.to_string());
+    let secret = project.read_secret().unwrap_or_default();
+    let inherits_secret = secret.is_none() && session.host().secret.is_some();
+    // Each shell sets a variable in its own way, so `join` asks for the secret.
+    let unlock = if secret.is_some() || inherits_secret { " --secret" } else { "" };
+    let join = format!("ffp2p join --run={}{unlock}", run_name(project));
+    let (steps, attempt) = (project.steps(), project.attempt());
+    let undo = steps.first().map(
+        |latest| json!({ "latest": step(latest), "count": steps.len(), "most": MAX_UNDO_STEPS }),
+    );
+    let invitation = inviting::ways_in(session, project).map(|(link, line)| {
+        let problem = session.invitation_of(project).and_then(|invitation| invitation.problem());
+        json!({ "qr": qr_code(&link), "link": link, "line": line + unlock, "problem": problem })
+    });
+    let joined = session.helper().as_ref().and_then(|it| it.joined(project));
+    json!({
+        "invitation": invitation, "contributors": inviting::contributors(session, project), "joined": joined,
+        "name": project.name(), "id": project.id(), "pulse": pulse, "folder": project.path().display().to_string(),
+        "classes": project.classes(), "table": project.table(), "model": project.trained().ok().map(|trained| model(project, &trained)),
+        "process": state.process, "sharing": state, "shareable": is_shareable, "fetched": fetches(project),
+        "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
+        "federated": attempt.as_ref().is_some_and(|it| it.federation().is_some()),
+        "quick": attempt.as_ref().and_then(Attempt::quick_accuracy), "tunes": attempt.is_some_and(|it| it.given().settings.tune.is_some()),
+        "undo": undo, "log": project.attempt_id(),
+    })
+}
+
+/// The rows of a QR code, with `#` for a dark module.
+fn qr_code(text: &str) -> Vec<String> {
+    let Ok(code) = QrCode::encode_text(text, QrCodeEcc::Medium) else { return Vec::new() };
+    let row = |y| (0..code.size()).map(|x| if code.get_module(x, y) { '#' } else { ' ' }).collect();
+    (0..code.size()).map(row).collect()
+}
+
+/// The seconds that training will take, and the download that it needs first.
+pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
+    let (seconds, id) = (project.estimate()?, BackboneId::torchvision());
+    let is_missing = project.needs_backbone() && cached_file(&id).is_none();
+    let download = HubFile::of(&id).filter(|_| is_missing).map(
+        |HubFile { title, repository, licence, .. }| {
+            format!("{title} ({repository}, {}, {licence} licence)", megabytes(id.size()))
+        },
+    );
+    Ok(json!({ "seconds": seconds, "download": download, "tuning": tuning(project) }))
+}
+
+/// The words beside the button that tunes; `None` hides it.
+fn tuning(project: &Project) -> Option<String> {
+    let (model, accuracy) = (project.model().ok()?, project.quick_accuracy()?);
+    let (side, threads) = (project.photo_side().ok()?, Pool::default_threads(1));
+    let words = offer(model.spec.form.backbone()?, accuracy, project.photo_count(), side, threads)?;
+    let federated = " Photos that stayed on other machines are trained on there, so those machines must be present (a federated run).";
+    Some(format!("Tuning {words}.{}", if project.has_remote_photos() { federated } else { "" }))
+}
+
+/// The complete lines of a project's log from byte `from` on, and the phase of its process before they were read.
+pub(super) fn events(session: &Session, project: &Project, from: u64) -> Value {
+    /// Bytes in one answer. Each line is much shorter.
+    const MAX_BYTES: u64 = 4 << 20;
+    let (process, mut bytes) = (session.trainer().state(project).process, Vec::new());
+    // A project that was never trained here has no log.
+    let _ = fs::File::open(project.log_path()).and_then(|mut file| {
+        file.seek(SeekFrom::Start(from))?;
+        file.take(MAX_BYTES).read_to_end(&mut bytes)
+    });
+    bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1));
+    json!({ "process": process, "log": project.attempt_id(), "lines": String::from_utf8_lossy(&bytes), "next": from.saturating_add(bytes.len() as u64) })
+}

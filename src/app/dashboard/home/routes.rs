@@ -1,0 +1,212 @@
+//! The addresses of the page's server. A failure is one line of text.
+//!
+//! Rule: every body has a limit, and work that blocks runs outside the server's thread.
+
+use std::{
+    fs::{self, File},
+    io::{self, Read as _},
+    process::Stdio,
+    sync::Arc,
+};
+
+use axum::{
+    Router,
+    body::{Body, Bytes},
+    extract::{DefaultBodyLimit, Path, Query, State},
+    http::{StatusCode, header},
+    middleware::from_fn_with_state,
+    response::{IntoResponse, Response},
+    routing::{get, post},
+};
+use futures::{StreamExt as _, stream};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::task::block_in_place;
+
+use super::{
+    PageError,
+    access::{Access, guard},
+    actions,
+    error::{Refusal, as_json, blocking, failed},
+    session::Session,
+    training::{ffp2p, last_line},
+};
+use crate::{
+    app::dashboard::{HOME, asset},
+    data::{MAX_FILE, Questions},
+    ff::Inline,
+    model::{FileKind, Model, Prediction, UNLIKE},
+    project::Project,
+    store::kept::listing::{find_kept, kept_runs},
+};
+
+const MAX_ACTION_BYTES: usize = 64 << 10;
+/// Bytes of a download that are read at a time.
+const PIECE: u64 = 1 << 20;
+const DOWNLOADS: [&str; 5] = ["html", "npz", "onnx", "safetensors", "zip"];
+
+/// The parameters in an address; each route reads some of them.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Parameters {
+    project: String,
+    id: Option<String>,
+    photo: String,
+    large: bool,
+    upload: String,
+    path: String,
+    format: String,
+    /// A stored run, instead of a project.
+    run: Option<String>,
+}
+
+type Shared = State<Arc<Session>>;
+
+pub(crate) fn routes(session: Arc<Session>, access: Arc<Access>) -> Router {
+    let file = |Path(name): Path<String>| async move { asset(&name).ok_or(StatusCode::NOT_FOUND) };
+    Router::new()
+        .route("/", get(|| async { HOME }))
+        .route("/{*name}", get(file))
+        .route("/do", post(act).layer(DefaultBodyLimit::max(MAX_ACTION_BYTES)))
+        .route("/upload", post(upload))
+        .route("/predict", post(predict).layer(DefaultBodyLimit::max(MAX_FILE as usize)))
+        .route("/thumbnail", get(thumbnail))
+        .route("/download", get(download))
+        .layer(from_fn_with_state(access, guard))
+        .with_state(session)
+}
+
+async fn act(State(session): Shared, body: Bytes) -> Result<Response, Refusal> {
+    let request = serde_json::from_slice(&body);
+    let request = request
+        .map_err(|_| PageError::Usage("the request is unknown; reload the page".to_owned()))?;
+    Ok(as_json(&blocking(move || actions::answer(&session, request)).await?))
+}
+
+async fn upload(
+    State(session): Shared,
+    Query(asked): Query<Parameters>,
+    body: Body,
+) -> Result<Response, Refusal> {
+    let upload = session.upload(&asked.upload)?;
+    let (mut file, mut pieces) =
+        (block_in_place(|| upload.create(&asked.path))?, body.into_data_stream());
+    while let Some(piece) = pieces.next().await {
+        block_in_place(|| upload.append(&mut file, &piece.map_err(failed)?))?;
+    }
+    Ok(as_json(&Value::Null))
+}
+
+async fn thumbnail(
+    State(session): Shared,
+    Query(asked): Query<Parameters>,
+) -> Result<Response, Refusal> {
+    let png = blocking(move || {
+        let (project, photo) =
+            (session.project(&asked.project, asked.id.as_deref())?, &asked.photo);
+        Ok(if asked.large { project.large_thumbnail(photo) } else { project.thumbnail(photo) }?)
+    })
+    .await?;
+    Ok(([(header::CONTENT_TYPE, "image/png")], png).into_response())
+}
+
+/// The body is an image, or a table of one row.
+async fn predict(
+    State(session): Shared,
+    Query(asked): Query<Parameters>,
+    body: Bytes,
+) -> Result<Response, Refusal> {
+    let answer = blocking(move || {
+        let model = session.model(&session.project(&asked.project, asked.id.as_deref())?)?;
+        let (found, note) = match model.spec.form.table.is_empty() {
+            true => {
+                let found = model
+                    .predict_encoded("this file", &body)
+                    .map_err(|it| PageError::Usage(it.to_string()))?;
+                let note = found.is_out_of_distribution.then(|| UNLIKE.to_owned());
+                (found, note)
+            }
+            false => predict_row(&session, &model, &body)?,
+        };
+        let classes = model.spec.form.names(model.spec.network.classes);
+        Ok(json!({ "classes": classes, "probabilities": found.probabilities, "note": note }))
+    });
+    Ok(as_json(&answer.await?))
+}
+
+fn predict_row(
+    session: &Session,
+    model: &Model,
+    table: &[u8],
+) -> Result<(Prediction, Option<String>), PageError> {
+    let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
+    let file = folder.path().join("row.csv");
+    fs::write(&file, table).map_err(failed)?;
+    let questions = Questions::read(&file, &model.spec.form.table, &model.spec.hints())?;
+    let answers = model.probabilities(questions.samples(), &Inline);
+    let first = answers
+        .rows()
+        .into_iter()
+        .next()
+        .ok_or_else(|| PageError::Usage("fill in a field".to_owned()))?;
+    Ok((model.prediction(first.to_vec()), questions.note(0).map(str::to_owned)))
+}
+
+async fn download(
+    State(session): Shared,
+    Query(asked): Query<Parameters>,
+) -> Result<Response, Refusal> {
+    let (file, folder) = blocking(move || export(&session, &asked)).await?;
+    let length = file.metadata().map_err(failed)?.len();
+    // The folder lives until the last piece is sent.
+    let pieces = stream::try_unfold((file, folder), |(file, folder)| async {
+        let mut piece = Vec::new();
+        block_in_place(|| (&file).take(PIECE).read_to_end(&mut piece))?;
+        Ok::<_, io::Error>((!piece.is_empty()).then_some((piece, (file, folder))))
+    });
+    // An exported page must never run with the rights of this one.
+    let kind = [
+        (header::CONTENT_TYPE, "application/octet-stream"),
+        (header::CONTENT_DISPOSITION, "attachment"),
+    ];
+    Ok((kind, [(header::CONTENT_LENGTH, length)], Body::from_stream(pieces)).into_response())
+}
+
+/// Writes the file into a temporary folder, and opens it.
+fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), PageError> {
+    if !DOWNLOADS.contains(&asked.format.as_str()) {
+        return Err(PageError::Usage(format!("choose one of {}", DOWNLOADS.join(", "))));
+    }
+    let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
+    // An exported page takes its title from the name of its file.
+    let named = session.project(&asked.project, asked.id.as_deref()).ok();
+    let stem = named.as_ref().map_or("model", Project::name);
+    let path = folder.path().join(format!("{stem}.{}", asked.format));
+    let has_run = |project: &Project| {
+        project.model().is_ok_and(|it| Some(it.spec.run_id().short()) == asked.run)
+    };
+    let owner =
+        asked.run.as_ref().and_then(|_| session.projects().list().into_iter().find(has_run));
+    if let Some(project) = owner {
+        session.model(&project)?.save(&path)?;
+    } else if let Some(run) = &asked.run {
+        let store = find_kept(&kept_runs(), run)?.folder.clone();
+        let mut command = ffp2p(&["export", "--store"]).map_err(failed)?;
+        let output = command
+            .arg(store)
+            .arg("--out")
+            .arg(&path)
+            .stdin(Stdio::null())
+            .output()
+            .map_err(failed)?;
+        output.status.success().then_some(()).ok_or_else(|| failed(last_line(&output.stderr)))?;
+    } else if asked.format == "zip" {
+        session.project(&asked.project, asked.id.as_deref())?.write_zip(&path)?;
+    } else {
+        let project = session.project(&asked.project, asked.id.as_deref())?;
+        let order: Vec<_> = project.classes().into_iter().map(|it| it.name).collect();
+        session.model(&project)?.write_ordered(&path, FileKind::of(&path), &order)?;
+    }
+    Ok((File::open(path).map_err(failed)?, folder))
+}

@@ -1,0 +1,208 @@
+//! The state of the page's server: the training, the invitation, the uploads and the loaded model. Projects have theirs on disk.
+//!
+//! Rule: one change at a time, and none to a project while it trains.
+
+use std::{
+    collections::VecDeque,
+    fs,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use ffp2p_files::create_private_folder;
+
+use super::{
+    Host, PageError,
+    access::PASSWORD_LENGTH,
+    sharing::Trainer,
+    together::{helper::Helper, open_invitation::OpenInvitation},
+    training::{Phase, locked},
+    uploads::Upload,
+};
+use crate::{
+    model::Model,
+    node::joining::backbone::{Supply, load_backbone},
+    project::{Project, Projects},
+    system::naming::random_text,
+    text::shown_path,
+};
+
+/// A further upload replaces the oldest, which a closed tab has probably left.
+const MAX_UPLOADS: usize = 8;
+
+#[derive(Debug)]
+pub(crate) struct Session {
+    projects: Projects,
+    host: Host,
+    /// The folder for uploads and downloads.
+    scratch: PathBuf,
+    changing: Mutex<()>,
+    /// The number of changes so far.
+    changes: AtomicU64,
+    trainer: Mutex<Trainer>,
+    uploads: Mutex<VecDeque<(String, Arc<Upload>)>>,
+    model: Mutex<Option<LoadedModel>>,
+    invitation: Mutex<Option<Arc<OpenInvitation>>>,
+    /// The address for guests, from the first invitation on.
+    guest_address: Mutex<Option<SocketAddr>>,
+    helper: Mutex<Option<Helper>>,
+}
+
+#[derive(Debug)]
+struct LoadedModel {
+    /// The stamp of its project, and the number of changes, when it was read.
+    state: (String, u64),
+    model: Arc<Model>,
+}
+
+fn usage<T>(text: impl Into<String>) -> Result<T, PageError> {
+    Err(PageError::Usage(text.into()))
+}
+
+impl Session {
+    pub(crate) fn new(projects: Projects, host: Host) -> Result<Self, PageError> {
+        let scratch = projects.path().join(".scratch");
+        // Only a killed server leaves something there.
+        let _ = fs::remove_dir_all(&scratch);
+        create_private_folder(&scratch)
+            .map_err(|error| PageError::Failed(format!("{}: {error}", shown_path(&scratch))))?;
+        let (changing, changes, uploads, model) = Default::default();
+        let trainer = Mutex::new(Trainer::new(host.clone()));
+        let (invitation, guest_address, helper) = Default::default();
+        Ok(Self {
+            projects,
+            host,
+            scratch,
+            changing,
+            changes,
+            trainer,
+            uploads,
+            model,
+            invitation,
+            guest_address,
+            helper,
+        })
+    }
+
+    /// Ends all that other machines see. The invitation goes first, so that its machines finish a training by themselves.
+    pub(crate) fn close(&self) {
+        self.replace_invitation(None);
+        self.trainer().end("the page was closed");
+        *self.helper() = None;
+    }
+
+    /// The invitation that is open.
+    pub(super) fn invitation(&self) -> Option<Arc<OpenInvitation>> {
+        locked(&self.invitation).clone()
+    }
+
+    pub(super) fn invitation_of(&self, project: &Project) -> Option<Arc<OpenInvitation>> {
+        self.invitation().filter(|it| it.is_of(project))
+    }
+
+    pub(super) fn replace_invitation(&self, new: Option<OpenInvitation>) {
+        let old = std::mem::replace(&mut *locked(&self.invitation), new.map(Arc::new));
+        old.iter().for_each(|it| it.end());
+    }
+
+    /// Ends the invitation, and the sharing that it began.
+    pub(super) fn end_invitation(&self) {
+        self.replace_invitation(None);
+        self.trainer().end_invited_sharing();
+    }
+
+    pub(super) fn guest_address(&self) -> MutexGuard<'_, Option<SocketAddr>> {
+        locked(&self.guest_address)
+    }
+
+    pub(super) fn helper(&self) -> MutexGuard<'_, Option<Helper>> {
+        locked(&self.helper)
+    }
+
+    pub(super) fn is_training(&self, project: &Project) -> bool {
+        self.trainer().state(project).process == Some(Phase::Training)
+    }
+
+    pub(super) fn projects(&self) -> &Projects {
+        &self.projects
+    }
+
+    /// The project with this id, or without one, of this name.
+    pub(super) fn project(&self, name: &str, id: Option<&str>) -> Result<Project, PageError> {
+        Ok(id.map_or_else(|| self.projects.open(name), |id| self.projects.with_id(id, name))?)
+    }
+
+    pub(super) fn host(&self) -> &Host {
+        &self.host
+    }
+
+    pub(super) fn scratch(&self) -> &Path {
+        &self.scratch
+    }
+
+    pub(crate) fn trainer(&self) -> MutexGuard<'_, Trainer> {
+        locked(&self.trainer)
+    }
+
+    pub(super) fn changes(&self) -> u64 {
+        self.changes.load(Ordering::Relaxed)
+    }
+
+    /// Makes a change while no other is made.
+    pub(super) fn change<T>(&self, change: impl FnOnce() -> T) -> T {
+        let _changing = locked(&self.changing);
+        let result = change();
+        self.trainer().check_anew(&self.projects);
+        self.changes.fetch_add(1, Ordering::Relaxed);
+        result
+    }
+
+    pub(super) fn require_idle(&self, project: &Project) -> Result<(), PageError> {
+        if self.is_training(project) {
+            return usage("this project is training; wait for the end, or stop it");
+        }
+        Ok(())
+    }
+
+    /// Returns the id of a new upload.
+    pub(super) fn begin_upload(&self, files: u64, bytes: u64) -> Result<String, PageError> {
+        let upload = Arc::new(Upload::begin(&self.scratch, files, bytes)?);
+        let id =
+            random_text(PASSWORD_LENGTH).map_err(|error| PageError::Failed(error.to_string()))?;
+        let mut uploads = locked(&self.uploads);
+        uploads.truncate(MAX_UPLOADS - 1);
+        uploads.push_front((id.clone(), upload));
+        Ok(id)
+    }
+
+    pub(super) fn upload(&self, id: &str) -> Result<Arc<Upload>, PageError> {
+        let found = locked(&self.uploads).iter().find(|it| it.0 == id).map(|it| Arc::clone(&it.1));
+        found.map_or_else(|| usage("the upload was cancelled; add the files again"), Ok)
+    }
+
+    pub(super) fn end_upload(&self, id: &str) -> Result<Arc<Upload>, PageError> {
+        let upload = self.upload(id)?;
+        locked(&self.uploads).retain(|it| it.0 != id);
+        Ok(upload)
+    }
+
+    /// A project's model, with its backbone. A camera asks several times a second, so the latest stays loaded.
+    pub(super) fn model(&self, project: &Project) -> Result<Arc<Model>, PageError> {
+        let state = (project.stamp(), self.changes());
+        let mut loaded = locked(&self.model);
+        if let Some(loaded) = loaded.as_ref().filter(|it| it.state == state) {
+            return Ok(Arc::clone(&loaded.model));
+        }
+        let model = Arc::new(project.model()?);
+        load_backbone(
+            &model.spec,
+            Supply::on(&self.host.visitor, self.host.may_download),
+            &mut |_: &_| (),
+        )?;
+        Ok(Arc::clone(&loaded.insert(LoadedModel { state, model }).model))
+    }
+}

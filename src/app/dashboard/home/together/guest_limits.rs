@@ -1,0 +1,221 @@
+//! Bounds on the connections and the requests of each address, so that one guest cannot keep the others out.
+//!
+//! Behind a router a whole room has one address, so each gets what 40 phones need, but never all there is.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{IpAddr, SocketAddr},
+    pin::Pin,
+    sync::{Arc, Mutex},
+    task::{Context, Poll, ready},
+    time::{Duration, Instant},
+};
+
+use axum::serve::Listener;
+use ffp2p_net::is_nearby;
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    net::{TcpListener, TcpStream},
+    sync::Semaphore,
+    time::{Sleep, sleep},
+};
+
+use crate::app::dashboard::home::training::locked;
+
+/// A browser opens six.
+const MAX_CONNECTIONS: usize = 256;
+/// Of all devices outside this network together, which are only told so.
+const MAX_OUTSIDE_CONNECTIONS: usize = 12;
+/// Requests whose bodies are read at a time. The others wait.
+const MAX_UPLOADS: usize = 12;
+/// Of all devices together.
+const MAX_ALL_CONNECTIONS: usize = 512;
+const MAX_DEVICES: usize = 1024;
+/// A connection without a byte for this long is closed: a phone may leave without a word.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+const REQUESTS_A_SECOND: f64 = 80.0;
+/// A page of thumbnails comes at once.
+const BURST: f64 = 800.0;
+
+/// Whose share a connection counts against.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Device {
+    Nearby(IpAddr),
+    Outside,
+}
+
+impl Device {
+    pub(super) fn at(ip: IpAddr) -> Self {
+        // Campuses and providers use 100.64.0.0/10 as they do private addresses (RFC 6598).
+        let is_shared =
+            matches!(ip.to_canonical(), IpAddr::V4(ip) if ip.to_bits() >> 22 == (100 << 2) + 1);
+        if is_shared || is_nearby(ip) { Self::Nearby(ip) } else { Self::Outside }
+    }
+}
+
+#[derive(Debug)]
+struct Share {
+    connections: usize,
+    uploads: Arc<Semaphore>,
+    /// The requests that it may still make, and when that was counted.
+    allowance: (f64, Instant),
+}
+
+impl Share {
+    fn allowance(&self, now: Instant) -> f64 {
+        let (left, at) = self.allowance;
+        (left + REQUESTS_A_SECOND * now.duration_since(at).as_secs_f64()).min(BURST)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Devices(Mutex<BTreeMap<Device, Share>>);
+
+impl Devices {
+    fn connect(&self, device: Device, now: Instant) -> bool {
+        let mut all = locked(&self.0);
+        all.retain(|_, share| share.connections > 0 || share.allowance(now) < BURST);
+        let is_full = all.len() >= MAX_DEVICES && !all.contains_key(&device)
+            || all.values().map(|share| share.connections).sum::<usize>() >= MAX_ALL_CONNECTIONS;
+        if is_full {
+            return false;
+        }
+        let share = all.entry(device).or_insert_with(|| Share {
+            connections: 0,
+            uploads: Arc::new(Semaphore::new(MAX_UPLOADS)),
+            allowance: (BURST, now),
+        });
+        let most =
+            if device == Device::Outside { MAX_OUTSIDE_CONNECTIONS } else { MAX_CONNECTIONS };
+        let has_room = share.connections < most;
+        share.connections += usize::from(has_room);
+        has_room
+    }
+
+    fn disconnect(&self, device: Device) {
+        locked(&self.0).entry(device).and_modify(|share| share.connections -= 1);
+    }
+
+    /// Counts a request, unless the device has made too many.
+    pub(super) fn allows_request(&self, device: Device, now: Instant) -> bool {
+        let mut all = locked(&self.0);
+        let Some(share) = all.get_mut(&device).filter(|share| share.allowance(now) >= 1.0) else {
+            return false;
+        };
+        share.allowance = (share.allowance(now) - 1.0, now);
+        true
+    }
+
+    /// The permits for the uploads of a connected device.
+    pub(super) fn uploads(&self, device: Device) -> Option<Arc<Semaphore>> {
+        locked(&self.0).get(&device).map(|share| Arc::clone(&share.uploads))
+    }
+}
+
+/// Accepts connections within the bounds.
+pub(super) struct BoundedListener(pub(super) TcpListener, pub(super) Arc<Devices>);
+
+pub(super) struct Connection {
+    stream: TcpStream,
+    idle: Pin<Box<Sleep>>,
+    device: Device,
+    devices: Arc<Devices>,
+}
+
+impl Listener for BoundedListener {
+    type Io = Connection;
+    type Addr = SocketAddr;
+
+    async fn accept(&mut self) -> (Connection, SocketAddr) {
+        loop {
+            let (stream, at) = Listener::accept(&mut self.0).await;
+            let device = Device::at(at.ip());
+            if self.1.connect(device, Instant::now()) {
+                let (idle, devices) = (Box::pin(sleep(IDLE_TIMEOUT)), Arc::clone(&self.1));
+                return (Connection { stream, idle, device, devices }, at);
+            }
+        }
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.0.local_addr()
+    }
+}
+
+impl Connection {
+    fn timed<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        polled: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if polled.is_ready() {
+            self.idle.as_mut().reset(tokio::time::Instant::now() + IDLE_TIMEOUT);
+            return polled;
+        }
+        ready!(self.idle.as_mut().poll(context));
+        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
+    }
+}
+
+impl AsyncRead for Connection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        to: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let polled = Pin::new(&mut self.stream).poll_read(context, to);
+        self.timed(context, polled)
+    }
+}
+
+impl AsyncWrite for Connection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let polled = Pin::new(&mut self.stream).poll_write(context, bytes);
+        self.timed(context, polled)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.devices.disconnect(self.device);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_device_uses_up_only_its_own_share() {
+        let (devices, now) = (Devices::default(), Instant::now());
+        let [one, other] = [1, 2].map(|it| Device::at(IpAddr::from([100, 64, it, 7])));
+        assert_eq!((0..1000).filter(|_| devices.connect(one, now)).count(), MAX_CONNECTIONS);
+        assert_eq!(Device::at(IpAddr::from([100, 128, 0, 1])), Device::Outside);
+        let requests = |ip, at| (0..1000).filter(|_| devices.allows_request(ip, at)).count() as f64;
+        assert_eq!(requests(one, now), BURST);
+        (0..MAX_CONNECTIONS).for_each(|_| devices.disconnect(one));
+        assert!(devices.connect(one, now) && devices.connect(other, now));
+        assert_eq!(
+            (requests(one, now), requests(other, now)),
+            (0.0, BURST),
+            "a new connection earns nothing"
+        );
+        assert_eq!(requests(one, now + Duration::from_secs(1)), REQUESTS_A_SECOND);
+        let crowd = (0..2000_u32)
+            .filter(|it| devices.connect(Device::Nearby(IpAddr::from(it.to_be_bytes())), now));
+        assert_eq!(crowd.count(), MAX_ALL_CONNECTIONS - 2);
+    }
+}

@@ -1,0 +1,331 @@
+//! The server for guests. It has a port of its own, on which none of the host's routes exist.
+//!
+//! Rule: everything but static files needs the open invitation's token. A guest's key reaches only its own photos.
+
+use std::{
+    net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
+    sync::{Arc, Mutex},
+    thread,
+    time::{Duration, Instant},
+};
+
+use axum::{
+    Router,
+    body::{Body, to_bytes},
+    extract::{ConnectInfo, Path, Query, Request, State},
+    http::{Method, StatusCode, header},
+    middleware::{Next, from_fn_with_state},
+    response::{IntoResponse as _, Response},
+    routing::{get, post},
+    serve::ListenerExt as _,
+};
+use ffp2p_net::Listen;
+use futures::future::OptionFuture;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::{sync::Semaphore, time::timeout};
+
+use super::{
+    guest_limits::{BoundedListener, Device, Devices},
+    open_invitation::{OpenInvitation, TAKEN_OUT, in_words},
+};
+use crate::{
+    app::dashboard::{
+        GUEST, add_security_headers, asset,
+        home::{
+            PageError,
+            access::is_same,
+            error::{Refusal, as_json, blocking, failed},
+            session::Session,
+            training::locked,
+        },
+    },
+    node::joining::network::runtime::runtime,
+    project::{Contributor, Kind, Project, ProjectError},
+    system::naming::random_text,
+};
+
+/// Any free port serves if this one is taken.
+const PORT: u16 = 4480;
+/// The guests' page reduces photos to far less.
+const MAX_PHOTO_BYTES: usize = 4 << 20;
+const MAX_NAME_BYTES: usize = 1024;
+/// Bodies in memory at a time.
+const MAX_UPLOADS: usize = 32;
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
+const KEY_LENGTH: usize = 26;
+
+const ENDED: &str =
+    "this invitation has ended, or the link is incomplete; ask the host for a new one";
+const OUTSIDE: &str =
+    "this device is outside the host's network; join the same Wi-Fi as the host\n";
+const ONLY_PHOTOS: &str =
+    "guests can only add and remove their own photos; open the link that the host shows\n";
+
+#[derive(Debug)]
+struct Guests {
+    session: Arc<Session>,
+    devices: Arc<Devices>,
+    uploads: Semaphore,
+    /// A small file can decode to a very large image, so one is decoded at a time.
+    decoding: Mutex<()>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Parameters {
+    key: String,
+    class: String,
+    photo: String,
+}
+
+type Shared = State<Arc<Guests>>;
+
+/// Starts the server unless it runs, and returns its address. It stays, so that an ended link gets an answer.
+pub(super) fn serve(session: &Arc<Session>) -> Result<SocketAddr, PageError> {
+    let mut address = session.guest_address();
+    if let Some(address) = *address {
+        return Ok(address);
+    }
+    let ip = listen_ip(&session.host().visitor.listen);
+    let bind = |port| TcpListener::bind((ip, port));
+    let cannot = |error| {
+        failed(format!("guests cannot be served ({error}); check the network, and try again"))
+    };
+    let listener = bind(PORT).or_else(|_| bind(0)).map_err(cannot)?;
+    let at = listener.set_nonblocking(true).and_then(|()| listener.local_addr()).map_err(cannot)?;
+    let (devices, runtime) = (Arc::<Devices>::default(), runtime()?);
+    let (uploads, decoding) = (Semaphore::new(MAX_UPLOADS), Mutex::default());
+    let guests =
+        Guests { session: Arc::clone(session), devices: Arc::clone(&devices), uploads, decoding };
+    let service = routes(Arc::new(guests)).into_make_service_with_connect_info::<SocketAddr>();
+    thread::spawn(move || {
+        let served = runtime.block_on(async {
+            let listener = BoundedListener(tokio::net::TcpListener::from_std(listener)?, devices);
+            // Only a tapped listener of another type tells handlers the address.
+            axum::serve(listener.tap_io(|_| {}), service).await
+        });
+        drop(
+            served.inspect_err(|error| tracing::error!(%error, "the server for guests has ended")),
+        );
+    });
+    Ok(*address.insert(at))
+}
+
+/// Of the addresses that `--listen` names, the one that phones are most likely to reach.
+fn listen_ip(listen: &Listen) -> IpAddr {
+    let named = match listen {
+        Listen::Everywhere(_) => None,
+        Listen::At(all) => {
+            all.iter().map(SocketAddr::ip).min_by_key(|ip| (ip.is_loopback(), ip.is_ipv6()))
+        }
+    };
+    named.unwrap_or(Ipv4Addr::UNSPECIFIED.into())
+}
+
+fn routes(guests: Arc<Guests>) -> Router {
+    let refuse = || async { (StatusCode::FORBIDDEN, ONLY_PHOTOS) };
+    let file = |Path(name): Path<String>| async move {
+        asset(&name).ok_or((StatusCode::FORBIDDEN, ONLY_PHOTOS))
+    };
+    Router::new()
+        .route("/files/{*name}", get(file))
+        .route("/{token}", get(page))
+        .route("/{token}/name", post(name))
+        .route("/{token}/state", get(state))
+        .route("/{token}/photo", post(add))
+        .route("/{token}/thumbnail", get(thumbnail))
+        .route("/{token}/remove", post(remove))
+        .fallback(refuse)
+        .method_not_allowed_fallback(refuse)
+        .layer(from_fn_with_state(Arc::clone(&guests), guard))
+        .with_state(guests)
+}
+
+async fn guard(
+    State(guests): Shared,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let device = Device::at(peer.ip());
+    add_security_headers(if device == Device::Outside {
+        (StatusCode::FORBIDDEN, OUTSIDE).into_response()
+    } else if guests.devices.allows_request(device, Instant::now()) {
+        let uploads = guests.devices.uploads(device).filter(|_| request.method() == Method::POST);
+        let _turn = OptionFuture::from(uploads.map(Semaphore::acquire_owned)).await;
+        next.run(request).await
+    } else {
+        (StatusCode::TOO_MANY_REQUESTS, "that is too much at once; wait a moment\n").into_response()
+    })
+}
+
+fn refused<T>(text: impl Into<String>) -> Result<T, PageError> {
+    Err(PageError::Usage(text.into()))
+}
+
+fn plainly<T>(result: Result<T, ProjectError>) -> Result<T, PageError> {
+    result.or_else(|error| refused(in_words(&error)))
+}
+
+/// A guest's id shows nothing of its key.
+fn id_of(key: &str) -> String {
+    blake3::hash(format!("guest {key}").as_bytes()).to_hex()[..16].to_owned()
+}
+
+impl Guests {
+    fn invitation(&self, token: &str) -> Result<Arc<OpenInvitation>, PageError> {
+        let open = self.session.invitation().filter(|it| is_same(token.as_bytes(), it.token()));
+        open.ok_or_else(|| PageError::Gone(ENDED.to_owned()))
+    }
+
+    fn project(&self, token: &str) -> Result<Project, PageError> {
+        self.invitation(token)?
+            .project(self.session.projects())
+            .map_err(|_| PageError::Gone(ENDED.to_owned()))
+    }
+
+    fn guest(&self, token: &str, key: &str) -> Result<(Project, Contributor), PageError> {
+        let project = self.project(token)?;
+        match project.contributor(&id_of(key)) {
+            Some(guest) => Ok((project, guest)),
+            None if key.is_empty() => refused("give your name first"),
+            None => refused(TAKEN_OUT),
+        }
+    }
+
+    /// The body of a request, and the permit that counts it.
+    async fn body(
+        &self,
+        body: Body,
+        most: usize,
+        too_long: &str,
+    ) -> Result<(impl Sized, Vec<u8>), PageError> {
+        let read = async { (self.uploads.acquire().await, to_bytes(body, most).await) };
+        match timeout(UPLOAD_TIMEOUT, read).await {
+            Ok((permit, Ok(bytes))) => Ok((permit, bytes.into())),
+            Ok((_, Err(_))) => refused(too_long),
+            Err(_) => {
+                refused("that took too long to send; move nearer to the Wi-Fi, and try again")
+            }
+        }
+    }
+}
+
+async fn page(State(guests): Shared, Path(token): Path<String>) -> Result<Response, Refusal> {
+    guests.invitation(&token)?;
+    Ok(GUEST.into_response())
+}
+
+async fn name(
+    State(guests): Shared,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    Path(token): Path<String>,
+    body: Body,
+) -> Result<Response, Refusal> {
+    let invitation = guests.invitation(&token)?;
+    let name =
+        guests.body(body, MAX_NAME_BYTES, "that name is too long; give a shorter one").await?.1;
+    let answer = blocking(move || {
+        let (name, key) =
+            (String::from_utf8_lossy(&name), random_text(KEY_LENGTH).map_err(failed)?);
+        plainly(Project::check_name(&name))?;
+        if !invitation.allows_name(peer.ip()) {
+            return refused(
+                "this network address has given enough names; go on under one of them, or ask for a new link",
+            );
+        }
+        guests.session.change(|| {
+            plainly(invitation.note(guests.project(&token)?.enrol(
+                &id_of(&key),
+                &name,
+                Kind::Guest,
+            )))
+        })?;
+        Ok(json!({ "key": key }))
+    });
+    Ok(as_json(&answer.await?))
+}
+
+async fn state(
+    State(guests): Shared,
+    Path(token): Path<String>,
+    Query(asked): Query<Parameters>,
+) -> Result<Response, Refusal> {
+    let answer = blocking(move || {
+        let project = guests.project(&token)?;
+        let classes = project
+            .classes_without_photos()
+            .into_iter()
+            .map(|it| json!({ "id": it.id, "name": it.name }));
+        let own = project.contributor(&id_of(&asked.key)).map(|guest| {
+            let (photos, trained) = (project.photos_of(&guest), project.trained_photos());
+            let model = trained.map(|(hash, used)| {
+                json!({ "hash": hash, "used": photos.iter().filter(|it| used.contains(&it.name)).count() })
+            });
+            json!({ "name": guest.name(), "photos": photos, "model": model })
+        });
+        Ok(json!({
+            "project": project.name(), "id": project.id(), "host": guests.session.host().visitor.name,
+            "classes": classes.collect::<Vec<_>>(), "training": guests.session.is_training(&project), "own": own,
+        }))
+    });
+    Ok(as_json(&answer.await?))
+}
+
+async fn add(
+    State(guests): Shared,
+    Path(token): Path<String>,
+    Query(asked): Query<Parameters>,
+    body: Body,
+) -> Result<Response, Refusal> {
+    let invitation = guests.invitation(&token)?;
+    let too_large =
+        format!("this photo has more than {} MB; send a smaller one", MAX_PHOTO_BYTES >> 20);
+    let (shared, (_permit, file)) =
+        (Arc::clone(&guests), guests.body(body, MAX_PHOTO_BYTES, &too_large).await?);
+    let answer = blocking(move || {
+        shared.guest(&token, &asked.key)?;
+        let decoding = locked(&shared.decoding);
+        let photo = plainly(Project::check_photo(&file))?;
+        drop(decoding);
+        shared.session.change(|| {
+            let (project, guest) = shared.guest(&token, &asked.key)?;
+            let name = invitation.note(project.receive_photo(&guest, &asked.class, &photo));
+            Ok(json!({ "name": plainly(name)? }))
+        })
+    });
+    Ok(as_json(&answer.await?))
+}
+
+async fn thumbnail(
+    State(guests): Shared,
+    Path(token): Path<String>,
+    Query(asked): Query<Parameters>,
+) -> Result<Response, Refusal> {
+    let png = blocking(move || {
+        let (project, guest) = guests.guest(&token, &asked.key)?;
+        plainly(project.thumbnail_for(&guest, &asked.photo))
+    });
+    Ok(([(header::CONTENT_TYPE, "image/png")], png.await?).into_response())
+}
+
+async fn remove(
+    State(guests): Shared,
+    Path(token): Path<String>,
+    Query(asked): Query<Parameters>,
+) -> Result<Response, Refusal> {
+    let removed = blocking(move || {
+        guests.guest(&token, &asked.key)?;
+        guests.session.change(|| {
+            let (project, guest) = guests.guest(&token, &asked.key)?;
+            plainly(project.withdraw_photo(
+                &guest,
+                &asked.photo,
+                guests.session.is_training(&project),
+            ))
+        })
+    });
+    removed.await?;
+    Ok(as_json(&Value::Null))
+}

@@ -1,0 +1,234 @@
+//! The process with which this machine joins the run or the invitation of another: an `ffp2p join`.
+//!
+//! Rule: it stops when its standard input closes, so it never outlives the page for long.
+
+use std::{
+    ffi::OsString,
+    io::{BufRead as _, BufReader},
+    process::{Child, ChildStdout, Stdio},
+    sync::{Arc, Mutex, mpsc},
+    thread,
+    time::{Duration, Instant},
+};
+
+use serde_json::{Value, json};
+
+use crate::{
+    app::{
+        dashboard::{
+            Logged,
+            home::{
+                Host, PageError,
+                error::failed,
+                training::{complaint, ffp2p, locked},
+            },
+        },
+        own_program::SECRET_VARIABLE,
+    },
+    events::{Event, EventSink as _},
+    project::{Project, ROOM_SCORES, Room},
+};
+
+/// The time to hand over its work.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The pause before it looks for the next run.
+const PAUSE: Duration = Duration::from_secs(3);
+
+/// What is joined.
+#[derive(Clone, Debug)]
+pub(super) enum JoinTarget {
+    AnyRun,
+    Run {
+        id: String,
+    },
+    /// With a project, its photos are contributed and it gets the models.
+    Invitation {
+        id: String,
+        host: String,
+        project: Option<Project>,
+    },
+}
+
+#[derive(Debug, Default)]
+struct Status {
+    /// The latest sentence about it.
+    words: String,
+    ended: Option<Instant>,
+}
+
+#[derive(Debug)]
+pub(in crate::app::dashboard::home) struct Helper {
+    target: JoinTarget,
+    host: Host,
+    secret: Option<String>,
+    child: Child,
+    status: Arc<Mutex<Status>>,
+    /// Disconnected when the process has ended.
+    ended: mpsc::Receiver<()>,
+}
+
+impl JoinTarget {
+    fn flags(&self) -> Vec<OsString> {
+        let mut flags: Vec<OsString> = match self {
+            Self::AnyRun => vec!["--wait".into(), "--exit-when-done".into()],
+            Self::Run { id } => vec![format!("--run={id}").into(), "--exit-when-done".into()],
+            Self::Invitation { id, .. } => vec![format!("--run={id}").into()],
+        };
+        if let Some(project) = self.project() {
+            flags.extend(["--data".into(), project.source().to_string().into()]);
+            flags.extend(["--out".into(), project.model_path().into()]);
+        }
+        flags
+    }
+
+    fn project(&self) -> Option<&Project> {
+        let Self::Invitation { project, .. } = self else { return None };
+        project.as_ref()
+    }
+}
+
+/// The sentence for an event, if it tells news. Notes during a run, and those with flags or ids, are for a terminal.
+#[expect(clippy::wildcard_enum_match_arm, reason = "other events tell no news")]
+fn in_words(event: &Event, steps: &mut Option<u64>) -> Option<String> {
+    match event {
+        Event::Ready { steps: all, .. } => *steps = Some(*all),
+        Event::Done { .. } | Event::Stopped(_) => *steps = None,
+        _ => {}
+    }
+    match event {
+        Event::Note { message } if steps.is_none() => {
+            let is_technical =
+                ["--", "`", "joining run", ROOM_SCORES].iter().any(|it| message.contains(it));
+            (!is_technical).then(|| message.clone())
+        }
+        Event::Fetching { .. } => Some("fetching the examples".to_owned()),
+        Event::Progress { shards, .. } => {
+            let percent = (100 * shards.iter().min()?).checked_div((*steps)?)?;
+            Some(format!("training together: {percent} % done"))
+        }
+        Event::Done { .. } => {
+            Some("the training is complete, and this machine has the model".to_owned())
+        }
+        _ => None,
+    }
+}
+
+/// Notes in a contributed project whose model it has got, and then how the host has judged it.
+fn note_room(target: &JoinTarget, event: &Event, room: &mut Option<Room>) {
+    let JoinTarget::Invitation { host, project: Some(project), .. } = target else { return };
+    if let Event::Done { model, .. } = event {
+        *room = Some(Room { model: model.clone(), host: host.clone(), scores: None });
+    } else if let Event::Note { message } = event
+        && let Some((room, scores)) = room.as_mut().zip(message.strip_prefix(ROOM_SCORES))
+    {
+        room.scores = Some(scores.to_owned());
+    } else {
+        return;
+    }
+    if let Some(Err(error)) = room.as_ref().map(|room| project.note_room(room)) {
+        tracing::warn!(%error, "the origin of the model is not noted");
+    }
+}
+
+fn follow(stdout: ChildStdout, target: &JoinTarget, status: &Mutex<Status>) {
+    let project = target.project();
+    let mut room = None;
+    let (mut log, mut steps) = (None::<Logged>, None);
+    for line in BufReader::new(stdout).lines().map_while(Result::ok) {
+        let Ok(event) = serde_json::from_str::<Event>(&line) else { continue };
+        if let Some(project) = project.filter(|_| matches!(event, Event::Ready { .. })) {
+            // Without a log, the page only shows less.
+            log = project
+                .restart_log()
+                .ok()
+                .and_then(|()| Logged::appending(&project.log_path()).ok());
+        }
+        note_room(target, &event, &mut room);
+        log.iter_mut().for_each(|log| log.on_event(&event));
+        log.take_if(|_| matches!(event, Event::Done { .. } | Event::Stopped(_)));
+        if let Some(words) = in_words(&event, &mut steps) {
+            locked(status).words = words;
+        }
+    }
+}
+
+impl Helper {
+    pub(super) fn start(
+        target: JoinTarget,
+        secret: Option<String>,
+        host: &Host,
+    ) -> Result<Self, PageError> {
+        let mut command = ffp2p(&["join", "--json", "--stop-on-eof"]).map_err(failed)?;
+        command
+            .args(target.flags())
+            .args(&host.flags)
+            .envs(secret.iter().map(|it| (SECRET_VARIABLE, it)));
+        let spawned =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+        let mut child = spawned.map_err(|error| failed(format!("cannot join: {error}")))?;
+        let (stdout, stderr) =
+            child.stdout.take().zip(child.stderr.take()).ok_or_else(|| failed("cannot join"))?;
+        let status =
+            Arc::new(Mutex::new(Status { words: "looking around".to_owned(), ended: None }));
+        let (shared, followed, (end, ended)) =
+            (Arc::clone(&status), target.clone(), mpsc::sync_channel(0));
+        let complaints = thread::spawn(move || complaint(stderr));
+        thread::spawn(move || {
+            follow(stdout, &followed, &shared);
+            let (last, mut status) = (complaints.join().unwrap_or_default(), locked(&shared));
+            if let Some(failure) =
+                last.strip_prefix("ffp2p: ").filter(|it| !it.starts_with("note: "))
+            {
+                failure.clone_into(&mut status.words);
+            }
+            status.ended = Some(Instant::now());
+            drop(end);
+        });
+        Ok(Self { target, host: host.clone(), secret, child, status, ended })
+    }
+
+    /// A machine that helps with any run goes on to the next.
+    pub(super) fn keep_going(&mut self) {
+        let is_due = locked(&self.status).ended.is_some_and(|at| at.elapsed() >= PAUSE);
+        if is_due && matches!(self.target, JoinTarget::AnyRun) {
+            match Self::start(JoinTarget::AnyRun, self.secret.clone(), &self.host) {
+                Ok(next) => *self = next,
+                Err(error) => {
+                    *locked(&self.status) =
+                        Status { words: error.to_string(), ended: Some(Instant::now()) }
+                }
+            }
+        }
+    }
+
+    pub(in crate::app::dashboard::home) fn uses(&self, project: &Project) -> bool {
+        self.target.project().is_some_and(|it| it.name() == project.name())
+    }
+
+    /// What the start page shows.
+    pub(in crate::app::dashboard::home) fn overview(&self) -> Value {
+        let (status, is_any) = (locked(&self.status), matches!(self.target, JoinTarget::AnyRun));
+        json!({
+            "any": is_any, "project": self.target.project().map(Project::name), "words": status.words,
+            "ended": status.ended.is_some() && !is_any,
+        })
+    }
+
+    /// What a project shows while it is being contributed.
+    pub(in crate::app::dashboard::home) fn joined(&self, project: &Project) -> Option<Value> {
+        let JoinTarget::Invitation { host, .. } = &self.target else { return None };
+        let status = locked(&self.status);
+        (self.uses(project) && status.ended.is_none())
+            .then(|| json!({ "host": host, "words": status.words }))
+    }
+}
+
+impl Drop for Helper {
+    fn drop(&mut self) {
+        drop(self.child.stdin.take());
+        // Each step fails if the process has ended already.
+        let _ = self.ended.recv_timeout(LEAVE_TIMEOUT);
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

@@ -1,0 +1,140 @@
+//! The runs and invitations on this network, as the page lists and joins them.
+
+use ffp2p_proto::Hash;
+use serde_json::{Value, json};
+
+use super::helper::{Helper, JoinTarget};
+use crate::{
+    app::dashboard::home::{PageError, session::Session},
+    data::counted,
+    node::{
+        JoinError, Network,
+        description::invitation::{Invitation, contributing_line, is_invitation},
+        invitation::Member,
+        joining::{
+            discovery::{Discovery, FoundRun, discover_runs},
+            network::{defaults::on_any_port, runtime::runtime},
+        },
+    },
+    project::{Project, ProjectError},
+    store::kept::choice::check_id_prefix,
+};
+
+/// A thread of its own is outside the server's runtime.
+fn on_network<T: Send>(
+    work: impl AsyncFnOnce() -> Result<T, JoinError> + Send,
+) -> Result<T, PageError> {
+    let done = std::thread::scope(|scope| scope.spawn(|| runtime()?.block_on(work())).join());
+    Ok(done.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?)
+}
+
+fn of_run(run: &FoundRun) -> Value {
+    let state = match run.about.as_ref().map(|it| it.progress.permille / 10) {
+        Some(100..) | None => "has been trained".to_owned(),
+        Some(percent) => format!(
+            "is being trained by {}: {percent} % done",
+            counted(run.workers().into(), "machine")
+        ),
+    };
+    let words = format!("{} {state}", run.name().unwrap_or_else(|| "A model".to_owned()));
+    json!({
+        "about": run.in_words(), "join": format!("ffp2p join --run {}", run.id.short()), "kind": "run", "name": run.name(),
+        "run": run.run_id().to_string(), "words": words, "finished": !run.is_unfinished(),
+    })
+}
+
+/// Listening takes a few seconds. This machine's own invitation is left out.
+pub(in crate::app::dashboard::home) fn runs(
+    session: &Session,
+    secret: Option<&str>,
+) -> Result<Value, PageError> {
+    let network = on_any_port(&session.host().with_secret(secret)?);
+    let Discovery { runs, locked, invitations, .. } =
+        on_network(async || discover_runs(&network).await)?;
+    let own = session.invitation().and_then(|it| it.node());
+    let invited = invitations.iter().filter(|it| Some(it.host) != own).map(|it| {
+        json!({
+            "about": it.to_string(), "join": contributing_line(&it.name), "kind": "invitation", "name": it.name,
+            "run": it.id.to_string(), "words": format!("{} invites you to add photos to {}", it.host_name, it.name), "finished": false,
+        })
+    });
+    let is_apart =
+        |run: &&FoundRun| invitations.iter().all(|it| Some(&it.name) != run.name().as_ref());
+    let locked = locked.iter().map(|at| {
+        json!({
+            "about": format!("a locked run at {at}"), "join": "ffp2p join --secret", "kind": "locked", "name": null,
+            "run": null, "words": format!("The machine at {at} needs a secret"), "finished": false,
+        })
+    });
+    Ok(invited.chain(runs.iter().filter(is_apart).map(of_run)).chain(locked).collect())
+}
+
+/// A project with the invitation's classes. The same one serves later invitations of this name and host.
+fn project_for(
+    session: &Session,
+    invitation: &Invitation,
+    network: &Network,
+) -> Result<Project, PageError> {
+    let classes = on_network(async || {
+        let mut member =
+            Member::connect(invitation.clone(), network.clone(), None, |_| false).await?;
+        let classes = member.classes().await;
+        member.leave().await;
+        Ok(classes)
+    })?;
+    let classes = classes.ok_or_else(gone)?;
+    session.change(|| {
+        let key = format!("{} {}", invitation.host_name, invitation.name);
+        let project = session.projects().for_invitation(&invitation.name, &key)?;
+        session.require_idle(&project)?;
+        for added in classes.iter().map(|name| project.add_class(name)) {
+            if !matches!(added, Err(ProjectError::Taken(_))) {
+                added?;
+            }
+        }
+        Ok(project)
+    })
+}
+
+fn gone() -> PageError {
+    PageError::Usage("that is not on this network any more; look again".to_owned())
+}
+
+/// Returns the name of the project whose photos are contributed, if any.
+pub(in crate::app::dashboard::home) fn join(
+    session: &Session,
+    id: String,
+    with_photos: bool,
+    secret: Option<String>,
+) -> Result<Option<String>, PageError> {
+    check_id_prefix(&id)?;
+    let network = on_any_port(&session.host().with_secret(secret.as_deref())?);
+    let (mut target, mut name) = (JoinTarget::Run { id: id.clone() }, None);
+    if Hash::from_hex(&id).is_some_and(is_invitation) {
+        let around = on_network(async || discover_runs(&network).await)?;
+        let invitation = around.invitation(Some(&id))?.ok_or_else(gone)?;
+        let project =
+            with_photos.then(|| project_for(session, &invitation, &network)).transpose()?;
+        name = project.as_ref().map(|it| it.name().to_owned());
+        target = JoinTarget::Invitation { id, host: invitation.host_name, project };
+    }
+    replace(session, Some(target), secret).map(|()| name)
+}
+
+pub(in crate::app::dashboard::home) fn help_with_any(
+    session: &Session,
+    is_on: bool,
+) -> Result<(), PageError> {
+    replace(session, is_on.then_some(JoinTarget::AnyRun), None)
+}
+
+fn replace(
+    session: &Session,
+    target: Option<JoinTarget>,
+    secret: Option<String>,
+) -> Result<(), PageError> {
+    let mut helper = session.helper();
+    *helper = None;
+    *helper = target.map(|it| Helper::start(it, secret, session.host())).transpose()?;
+    Ok(())
+}

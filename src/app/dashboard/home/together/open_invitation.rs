@@ -1,0 +1,265 @@
+//! An open invitation: its link, who has come, and what its machines are told.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::{Mutex, RwLock},
+    time::{Duration, Instant},
+};
+
+use ffp2p_net::Config;
+use ffp2p_proto::NodeId;
+
+use crate::{
+    app::{
+        awake::Awake,
+        dashboard::home::{
+            PageError,
+            training::{Announced, Phase, Training, locked, run_name},
+        },
+    },
+    backbone::{Fallback, default_weights},
+    data::BackboneId,
+    node::invitation::{
+        bulletins::{Class, MAX_ADDRESSES, Offer, Receipt, Round},
+        host::{ConnectedMember, Inviter},
+    },
+    project::{Kind, Project, ProjectError, Projects},
+};
+
+/// The longest wait for machines that fetch features, and for those that fetch or reduce photos.
+const HOLDS: [Duration; 2] = [Duration::from_secs(30), Duration::from_secs(180)];
+/// The names that one address may take during an invitation. Behind a router, a whole room has one.
+const MAX_NAMES: usize = 40;
+/// Devices that may take a name, and machines that are answered, during an invitation.
+const MAX_ARRIVALS: usize = 1024;
+pub(super) const TAKEN_OUT: &str = "the host has taken your photos out; ask to be let in again";
+
+#[derive(Debug, Default)]
+struct State {
+    receipts: BTreeMap<String, Receipt>,
+    /// The machines that were enrolled. One whose record has gone was taken out.
+    enrolled: BTreeSet<String>,
+    /// With the time when its hold ends.
+    round: Option<(Round, Instant)>,
+}
+
+#[derive(Debug)]
+pub(in crate::app::dashboard::home) struct OpenInvitation {
+    project_id: String,
+    /// The project's name when it began, which the announced one is made from.
+    project_name: String,
+    name: String,
+    token: String,
+    link: String,
+    weights: BackboneId,
+    /// `None` once it has ended.
+    inviter: RwLock<Option<Inviter>>,
+    state: Mutex<State>,
+    names: Mutex<BTreeMap<IpAddr, usize>>,
+    /// Why the latest contribution could not be kept, if the fault is the host's.
+    problem: Mutex<Option<String>>,
+    _awake: Awake,
+}
+
+fn offer(project: &Project, weights: &BackboneId, state: &State) -> Offer {
+    let class = |it: crate::project::Class| Class { id: it.id, name: it.name, folder: it.folder };
+    Offer {
+        classes: project.classes_without_photos().into_iter().map(class).collect(),
+        backbone: project.contributors_backbone(weights),
+        receipts: state.receipts.clone(),
+        round: state.round.as_ref().map(|it| it.0.clone()),
+        has_ended: false,
+    }
+}
+
+impl OpenInvitation {
+    /// `link` ends in `token`.
+    pub(super) fn open(
+        project: &Project,
+        network: Config,
+        link: String,
+        token: String,
+    ) -> Result<Self, PageError> {
+        let (weights, name) = (default_weights(Fallback::Allowed), run_name(project));
+        project.choose_backbone(&weights)?;
+        let inviter = Inviter::start(network, &name, offer(project, &weights, &State::default()))?;
+        let (project_id, project_name) = (project.id(), project.name().to_owned());
+        let (inviter, (state, names, problem)) = (RwLock::new(Some(inviter)), Default::default());
+        Ok(Self {
+            project_id,
+            project_name,
+            name,
+            token,
+            link,
+            weights,
+            inviter,
+            state,
+            names,
+            problem,
+            _awake: Awake::new("hosting an invitation"),
+        })
+    }
+
+    /// Tells its machines, and frees its port.
+    pub(in crate::app::dashboard::home) fn end(&self) {
+        let inviter = self.inviter.write().ok().and_then(|mut it| it.take());
+        drop(inviter);
+    }
+
+    fn with_inviter<T: Default>(&self, work: impl FnOnce(&Inviter) -> T) -> T {
+        self.inviter.read().ok().and_then(|it| it.as_ref().map(work)).unwrap_or_default()
+    }
+
+    pub(in crate::app::dashboard::home) fn is_of(&self, project: &Project) -> bool {
+        self.project_id == project.id()
+    }
+
+    pub(super) fn project(&self, projects: &Projects) -> Result<Project, ProjectError> {
+        projects.with_id(&self.project_id, &self.project_name)
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(super) fn token(&self) -> &str {
+        &self.token
+    }
+
+    pub(super) fn link(&self) -> &str {
+        &self.link
+    }
+
+    pub(super) fn node(&self) -> Option<NodeId> {
+        self.with_inviter(|it| Some(it.node()))
+    }
+
+    pub(super) fn members(&self) -> Vec<ConnectedMember> {
+        self.with_inviter(Inviter::members)
+    }
+
+    /// Remembers for the host's page whether its disk has refused a contribution.
+    pub(super) fn note<T>(&self, kept: Result<T, ProjectError>) -> Result<T, ProjectError> {
+        kept.inspect(|_| *locked(&self.problem) = None).inspect_err(|error| self.note_fault(error))
+    }
+
+    pub(super) fn note_fault(&self, error: &ProjectError) {
+        if matches!(error, ProjectError::Io { .. }) {
+            *locked(&self.problem) = Some(format!("a contribution could not be kept; {error}"));
+        }
+    }
+
+    pub(in crate::app::dashboard::home) fn problem(&self) -> Option<String> {
+        locked(&self.problem).clone()
+    }
+
+    /// Counts a further name for a guest's address, unless it has had its share.
+    pub(super) fn allows_name(&self, device: IpAddr) -> bool {
+        let mut names = locked(&self.names);
+        if names.len() >= MAX_ARRIVALS && !names.contains_key(&device) {
+            return false;
+        }
+        let count = names.entry(device).or_default();
+        *count = count.saturating_add(1);
+        *count <= MAX_NAMES
+    }
+
+    /// Enrols new machines and keeps their deliveries. `change` runs its argument while no other change is made.
+    pub(super) fn collect(&self, project: &Project, change: &dyn Fn(&mut dyn FnMut())) {
+        let (mut state, members) = (locked(&self.state), self.members());
+        state.receipts.retain(|id, _| members.iter().any(|it| it.id == *id));
+        for ConnectedMember { id, name, .. } in members {
+            let mut receipt = state.receipts.get(&id).cloned().unwrap_or_default();
+            if !state.receipts.contains_key(&id)
+                && !state.enrolled.contains(&id)
+                && state.enrolled.len() < MAX_ARRIVALS
+            {
+                change(&mut || match self.note(project.enrol(&id, &name, Kind::Machine)) {
+                    Ok(_) => drop(state.enrolled.insert(id.clone())),
+                    Err(error) => receipt.refusal = Some(in_words(&error)),
+                });
+            }
+            if let Some(machine) = project.contributor(&id) {
+                receipt.refusal.take_if(|it| it == TAKEN_OUT);
+                if let Some((blob, bytes)) = self.with_inviter(|it| it.take_delivery(&id)) {
+                    change(&mut || {
+                        let refusal = self
+                            .note(project.receive_delivery(&machine, &bytes, &self.weights))
+                            .err();
+                        receipt = Receipt {
+                            delivery: Some(blob),
+                            refusal: refusal.as_ref().map(in_words),
+                        };
+                    });
+                }
+            } else if state.enrolled.contains(&id) {
+                receipt.refusal = Some(TAKEN_OUT.to_owned());
+            }
+            state.receipts.insert(id, receipt);
+        }
+    }
+
+    /// Tells the machines of the project's shared training, and lets that begin once they are ready.
+    pub(super) fn announce(&self, project: &Project, training: Option<&mut Training>) {
+        let mut state = locked(&self.state);
+        let earlier = state.round.take();
+        // The machines finish a run whose host has the model or has crashed, and leave one that was stopped.
+        let has_crashed =
+            training.as_ref().is_some_and(|it| matches!(it.phase(), Phase::Failed(_)));
+        state.round = match training.and_then(|it| Some((it.announced()?, it))) {
+            Some((node, training)) => Some(self.round(node, training, earlier)),
+            None => earlier.filter(|it| has_crashed || project.has_model_of(&it.0.run)),
+        };
+        self.with_inviter(|it| it.post(offer(project, &self.weights, &state)));
+    }
+
+    fn round(
+        &self,
+        node: Announced,
+        training: &mut Training,
+        earlier: Option<(Round, Instant)>,
+    ) -> (Round, Instant) {
+        let (mut round, until) = earlier.filter(|it| it.0.key == node.peer).unwrap_or_else(|| {
+            let attempt = training.attempt();
+            let mut photos = attempt.examples().contributed();
+            photos.retain(|id, _| attempt.federation().is_none_or(|it| it.machines().contains(id)));
+            let at =
+                node.listen.iter().filter_map(|it| it.parse().ok()).take(MAX_ADDRESSES).collect();
+            let is_federated = attempt.federation().is_some();
+            let round = Round {
+                key: node.peer,
+                run: node.run,
+                at,
+                is_federated,
+                photos,
+                has_begun: false,
+                scores: None,
+            };
+            (round, Instant::now() + HOLDS[usize::from(attempt.given().settings.tune.is_some())])
+        });
+        let is_awaited = |it: &ConnectedMember| {
+            it.answered.as_ref() != Some(&round.key)
+                && (round.photos.contains_key(&it.id) || !it.has_photos)
+        };
+        if Instant::now() >= until || !self.members().iter().any(is_awaited) {
+            training.release();
+        }
+        round.has_begun = !training.is_held();
+        // Without a review on disk, each call would try to make one.
+        let has_review =
+            || training.phase() == Phase::Serving && training.project().reviewed_photos().is_some();
+        if round.scores.is_none() && has_review() {
+            round.scores = training.project().room_scores().ok();
+        }
+        (round, until)
+    }
+}
+
+/// A refusal for a contributor, who is not told the host's paths.
+pub(super) fn in_words(error: &ProjectError) -> String {
+    let ProjectError::Refused(text) = error else {
+        return "the host could not do this; tell the host, and try again".to_owned();
+    };
+    text.clone()
+}

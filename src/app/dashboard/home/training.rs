@@ -1,0 +1,281 @@
+//! The process that trains a project: a private worker, or `ffp2p join` if it is shared.
+//! Its events go to the project's log, where the page reads them.
+//!
+//! Rule: the process leaves when its standard input closes, so it never outlives the page for long.
+
+use std::{
+    io::{self, BufRead as _, BufReader, Read as _, Write as _},
+    path::PathBuf,
+    process::{Child, ChildStderr, ChildStdout, Command, Stdio},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    thread,
+    time::Duration,
+};
+
+use ffp2p_net::to_node_name;
+use serde::Serialize;
+
+use super::{Host, PageError, fetches::note_fetch};
+use crate::{
+    app::{
+        dashboard::Logged,
+        own_program::{self, GO, SECRET_VARIABLE},
+    },
+    events::{Event, EventSink as _},
+    project::{Attempt, Examples, Project},
+};
+
+/// The time to save its work. Checkpoints and features survive the kill that follows.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(4);
+/// The time that a node has to say goodbye.
+const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The part of its standard error that is kept.
+const MAX_COMPLAINT_BYTES: u64 = 64 << 10;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "phase", content = "reason", rename_all = "kebab-case")]
+pub(super) enum Phase {
+    Training,
+    /// The model is saved, and the page answers with it.
+    Serving,
+    Failed(String),
+}
+
+/// Who can reach a training.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Audience {
+    Nobody,
+    Network { secret: Option<String> },
+}
+
+/// What a process says of itself once it has read the data.
+#[derive(Clone, Debug)]
+pub(super) struct Announced {
+    pub(super) peer: String,
+    pub(super) run: String,
+    pub(super) listen: Vec<String>,
+}
+
+#[derive(Debug)]
+struct Status {
+    phase: Phase,
+    is_running: bool,
+    node: Option<Announced>,
+    /// Why the process ended after the model was saved.
+    complaint: Option<String>,
+}
+
+#[derive(Debug)]
+pub(super) struct Training {
+    attempt: Attempt,
+    project_id: String,
+    audience: Audience,
+    /// Whether it takes no work until [`Training::release`].
+    is_held: bool,
+    child: Child,
+    status: Arc<Mutex<Status>>,
+    /// Disconnected when the process has ended.
+    ended: mpsc::Receiver<()>,
+}
+
+pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// This program with these arguments.
+pub(super) fn ffp2p(args: &[&str]) -> io::Result<Command> {
+    let mut command = own_program::command()?;
+    command.args(args);
+    Ok(command)
+}
+
+/// The last line of a standard error, which has the reason for a failure.
+pub(super) fn last_line(bytes: &[u8]) -> String {
+    let text = String::from_utf8_lossy(bytes);
+    text.lines().last().unwrap_or("it was ended from outside; try again").to_owned()
+}
+
+/// The name under which other machines find a project's run.
+pub(super) fn run_name(project: &Project) -> String {
+    to_node_name(project.name())
+}
+
+fn command(attempt: &Attempt, audience: &Audience) -> io::Result<Command> {
+    let Audience::Network { secret } = audience else {
+        return ffp2p(&["open", &format!("--train={}", attempt.project().name())]);
+    };
+    let mut command = ffp2p(&["join", "--new", "--json", "--leave-on-eof"])?;
+    command.arg(format!("--name={}", run_name(attempt.project())));
+    command.arg("--store").arg(attempt.store()).args(attempt.given().to_flags());
+    if !attempt.is_finished() {
+        command.arg("--out").arg(attempt.out());
+    }
+    match secret {
+        Some(secret) => _ = command.env(SECRET_VARIABLE, secret),
+        None => attempt.unlock(),
+    }
+    Ok(command)
+}
+
+pub(super) fn complaint(stderr: ChildStderr) -> String {
+    let (mut stderr, mut kept) = (stderr.take(MAX_COMPLAINT_BYTES), Vec::new());
+    // A broken pipe only shortens the message.
+    let _ = stderr.read_to_end(&mut kept).and_then(|_| io::copy(stderr.get_mut(), &mut io::sink()));
+    last_line(&kept)
+}
+
+/// Reads the events to their end, and returns whether the training got that far. A run that is only served has no `log`.
+fn follow(
+    stdout: ChildStdout,
+    mut attempt: Attempt,
+    mut log: Option<Logged>,
+    status: &Arc<Mutex<Status>>,
+) -> bool {
+    let mut saved = None;
+    for line in BufReader::new(stdout).lines().map_while(Result::ok) {
+        note_fetch(attempt.project(), &line);
+        let Ok(event) = serde_json::from_str::<Event>(&line) else { continue };
+        if let Event::Ready { peer, run, listen, .. } = event.clone() {
+            locked(status).node = Some(Announced { peer, run, listen });
+        }
+        if let Event::Saved { file, .. } = &event {
+            saved = Some(PathBuf::from(file));
+        }
+        log.iter_mut().for_each(|log| log.on_event(&event));
+        if !matches!(event, Event::Done { .. }) || log.take().is_none() {
+            continue;
+        }
+        if let Err(error) = attempt.finish(saved.as_deref()) {
+            locked(status).phase = Phase::Failed(error.to_string());
+            continue;
+        }
+        let (project, status) = (attempt.project().clone(), Arc::clone(status));
+        thread::spawn(move || {
+            // The photos may be changed as soon as the phase does. The page asks again, and shows any error.
+            drop(project.review());
+            locked(&status).phase = Phase::Serving;
+        });
+    }
+    log.is_none()
+}
+
+impl Training {
+    pub(super) fn start(
+        attempt: Attempt,
+        audience: Audience,
+        is_held: bool,
+        host: &Host,
+    ) -> Result<Self, PageError> {
+        let failed =
+            |error: io::Error| PageError::Failed(format!("cannot start the training: {error}"));
+        let project = attempt.project();
+        let mut log = (!attempt.is_finished())
+            .then(|| Logged::appending(&project.log_path()))
+            .transpose()
+            .map_err(|error| PageError::Usage(error.to_string()))?;
+        log.iter_mut().for_each(|log| log.on_run_name(&run_name(project)));
+        let mut child = command(&attempt, &audience)
+            .map_err(failed)?
+            .args(&host.flags)
+            .args(is_held.then_some("--hold"))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .map_err(failed)?;
+        let (stdout, stderr) = child
+            .stdout
+            .take()
+            .zip(child.stderr.take())
+            .ok_or_else(|| failed(io::ErrorKind::BrokenPipe.into()))?;
+        let complaints = thread::spawn(move || complaint(stderr));
+        let phase = if log.is_some() { Phase::Training } else { Phase::Serving };
+        let status = Status { phase, is_running: true, node: None, complaint: None };
+        let (status, (end, ended)) = (Arc::new(Mutex::new(status)), mpsc::sync_channel(0));
+        let (shared, followed) = (Arc::clone(&status), attempt.clone());
+        thread::spawn(move || {
+            let is_done = follow(stdout, followed, log, &shared);
+            let complaint = complaints.join().unwrap_or_default();
+            let mut status = locked(&shared);
+            status.is_running = false;
+            if is_done {
+                status.complaint = Some(complaint);
+            } else {
+                status.phase = Phase::Failed(complaint);
+            }
+            drop(end);
+        });
+        Ok(Self { project_id: project.id(), attempt, audience, is_held, child, status, ended })
+    }
+
+    pub(super) fn project(&self) -> &Project {
+        self.attempt.project()
+    }
+
+    pub(super) fn project_id(&self) -> &str {
+        &self.project_id
+    }
+
+    pub(super) fn examples(&self) -> &Examples {
+        self.attempt.examples()
+    }
+
+    pub(super) fn audience(&self) -> &Audience {
+        &self.audience
+    }
+
+    pub(super) fn phase(&self) -> Phase {
+        locked(&self.status).phase.clone()
+    }
+
+    pub(super) fn is_shared(&self) -> bool {
+        self.audience != Audience::Nobody && locked(&self.status).is_running
+    }
+
+    pub(super) fn is_listening(&self) -> bool {
+        locked(&self.status).node.is_some()
+    }
+
+    /// `None` unless it is shared and has read its data.
+    pub(super) fn announced(&self) -> Option<Announced> {
+        self.is_shared().then(|| locked(&self.status).node.clone())?
+    }
+
+    pub(super) fn attempt(&self) -> &Attempt {
+        &self.attempt
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        self.is_held
+    }
+
+    pub(super) fn release(&mut self) {
+        if let Some(input) = self.child.stdin.as_mut().filter(|_| self.is_held) {
+            // The process may have ended.
+            let _ = writeln!(input, "{GO}");
+        }
+        self.is_held = false;
+    }
+
+    /// Why a node that had a finished run to serve has ended, once.
+    pub(super) fn take_failure_to_serve(&self) -> Option<String> {
+        locked(&self.status).complaint.take().filter(|_| self.audience != Audience::Nobody)
+    }
+}
+
+impl Drop for Training {
+    fn drop(&mut self) {
+        drop(self.child.stdin.take());
+        let patience = match self.audience {
+            Audience::Nobody => LEAVE_TIMEOUT,
+            Audience::Network { .. } if self.is_listening() => GOODBYE_TIMEOUT,
+            Audience::Network { .. } => Duration::ZERO,
+        };
+        // Each step fails if the process has ended already.
+        let _ = self.ended.recv_timeout(patience);
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        // Its last events may still be on their way, and may bring a model.
+        let _ = self.ended.recv_timeout(LEAVE_TIMEOUT);
+    }
+}

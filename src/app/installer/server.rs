@@ -1,0 +1,85 @@
+//! Serves the programs, and prints the lines that fetch them.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{Ipv4Addr, SocketAddr, TcpListener},
+    sync::Arc,
+};
+
+use axum::{
+    Router,
+    extract::{ConnectInfo, State},
+    http::{StatusCode, Uri},
+    routing::get,
+};
+use bytes::Bytes;
+use ffp2p_net::is_nearby;
+
+use super::{
+    lines,
+    programs::{Program, System},
+};
+use crate::app::view::line;
+
+/// The answers by the hash of their path, so that a lookup reveals nothing about the random part.
+type Files = BTreeMap<[u8; 32], (Option<System>, Bytes)>;
+
+pub(crate) fn listen(port: u16) -> io::Result<TcpListener> {
+    TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))
+}
+
+/// `token` is the random part of the address with its slash, if any, and `join` the arguments that join the run.
+pub(crate) fn routes(
+    programs: BTreeMap<System, Program>,
+    at: SocketAddr,
+    token: &str,
+    join: &str,
+) -> Router {
+    Router::new().fallback(get(answer)).with_state(Arc::new(publish(programs, at, token, join)))
+}
+
+async fn answer(
+    State(files): State<Arc<Files>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    uri: Uri,
+) -> Result<Bytes, (StatusCode, &'static str)> {
+    let found = files.get(blake3::hash(uri.path().as_bytes()).as_bytes());
+    let refusal =
+        (StatusCode::NOT_FOUND, "use a line that `ffp2p invite` printed, on its network\n");
+    let (system, bytes) = found.filter(|_| is_nearby(peer.ip())).ok_or(refusal)?;
+    if let Some(system) = system {
+        line(&format!("{} fetches the program for {}", peer.ip(), system.names().1));
+    }
+    Ok(bytes.clone())
+}
+
+/// Prints the lines, and returns the files that they fetch.
+fn publish(programs: BTreeMap<System, Program>, at: SocketAddr, token: &str, join: &str) -> Files {
+    let (base, mut files) = (format!("http://{at}{token}"), Files::new());
+    let mut add = |path: &str, system, bytes| {
+        files.insert(blake3::hash(format!("{token}/{path}").as_bytes()).into(), (system, bytes));
+    };
+    // A script on standard input could not ask for the secret.
+    let is_open = token.is_empty();
+    let mut short = lines::short_lines(at);
+    if is_open {
+        add("", None, lines::script(&programs, &base, join).into());
+    }
+    for (system, Program { bytes, sha256 }) in programs {
+        let text = lines::line(system, &sha256, &base, join);
+        line(&format!("\n{}:\n{text}", system.names().0));
+        add(system.names().1, Some(system), bytes);
+        if is_open && system == System::Windows {
+            add("windows", None, text.into());
+            short.push(lines::short_powershell_line(at));
+        }
+    }
+    if is_open {
+        line(&format!(
+            "\nshorter to type (any one of them), but anybody who controls this network could change what they run:\n{}",
+            short.join("\n")
+        ));
+    }
+    files
+}

@@ -1,0 +1,11 @@
+//! The application: the command line, the terminal view and the pages in a browser.
+//!
+//! Rule: nothing outside this folder uses it.
+
+mod awake;
+pub mod cli;
+pub mod commands;
+pub mod dashboard;
+mod installer;
+mod own_program;
+pub mod view;

@@ -1,0 +1,197 @@
+//! The content of the board: progress, speed, time left, accuracy and machines.
+
+use super::{
+    machines::Machines,
+    speed::{Estimate, SpeedEstimator},
+};
+use crate::{
+    events::{Event, speed},
+    text::{duration, thousands},
+};
+
+/// The state of a run, built from its events.
+#[derive(Debug, Default)]
+pub(super) struct Board {
+    /// 0 until the run is known.
+    shards: usize,
+    steps: u64,
+    /// First digits of this node's key; empty without a network.
+    peer: String,
+    peers: usize,
+    is_paused: bool,
+    is_done: bool,
+    speed: SpeedEstimator,
+    machines: Machines,
+    /// The latest scored epoch and its accuracy.
+    score: Option<(u64, f64)>,
+    /// The latest loss of the top shard.
+    loss: Option<f64>,
+}
+
+impl Board {
+    /// Applies an event at `now` seconds.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a view ignores other events")]
+    pub(super) fn apply(&mut self, event: &Event, now: f64) {
+        self.machines.apply(event);
+        match event {
+            Event::Ready { peer, shards, steps, .. } if self.shards == 0 => {
+                self.peer.clone_from(peer);
+                self.shards = shards.len();
+                self.steps = *steps;
+            }
+            Event::Progress { shards, peers, .. } if shards.len() == self.shards => {
+                self.speed.observe(now, shards, self.peer.is_empty());
+                self.peers = *peers;
+            }
+            Event::Peer { peer, state, .. } if *peer == self.peer => {
+                self.is_paused = state == "paused";
+            }
+            Event::Chapter { shard, loss, .. } if usize::from(*shard) + 1 == self.shards => {
+                self.loss = Some(*loss);
+            }
+            // Machines score in parallel, so epochs may arrive out of order.
+            Event::Eval { epoch, softmax_accuracy, .. }
+                if self.score.is_none_or(|(latest, _)| *epoch >= latest) =>
+            {
+                self.score = Some((*epoch, *softmax_accuracy));
+            }
+            Event::Done { .. } => {
+                self.speed.observe(now, &vec![self.steps; self.shards], self.peer.is_empty());
+                self.is_done = true;
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.is_done
+    }
+
+    pub(super) fn percent(&self) -> u64 {
+        self.speed.percent(self.steps)
+    }
+
+    /// The whole run in one line; `None` until the run is known.
+    pub(super) fn summary(&self, now: f64) -> Option<String> {
+        let mut parts = vec![format!("{} % of {} steps", self.percent(), thousands(self.steps))];
+        parts.extend(self.is_paused.then(|| "paused".to_owned()));
+        match self.speed.estimate(now, self.steps) {
+            Estimate::NotStarted => parts.push("waiting for the first steps".to_owned()),
+            Estimate::Unmeasured | Estimate::Complete => {}
+            Estimate::Running { per_second, left } => {
+                parts.extend([speed(per_second), format!("about {} left", duration(left))]);
+            }
+            Estimate::Stalled(seconds) => parts.push(format!("no step for {}", duration(seconds))),
+        }
+        match self.peers {
+            _ if self.peer.is_empty() => {}
+            1 => parts.push("1 peer".to_owned()),
+            peers => parts.push(format!("{peers} peers")),
+        }
+        (self.shards > 0).then(|| parts.join(", "))
+    }
+
+    /// At most `rows` lines, the most important first; none before or after the run.
+    pub(super) fn lines(&self, now: f64, columns: usize, rows: usize) -> Vec<String> {
+        let Some(summary) = self.summary(now).filter(|_| !self.is_done) else { return Vec::new() };
+        let mut lines: Vec<String> = Vec::new();
+        for part in summary.split_inclusive(", ") {
+            match lines.last_mut() {
+                Some(line) if line.len() + part.len() <= columns => *line += part,
+                _ => lines.push(part.to_owned()),
+            }
+        }
+        let accuracy =
+            |(epoch, it): (u64, f64)| format!("accuracy {:.2} % after epoch {epoch}", 100.0 * it);
+        lines.extend(self.score.map(accuracy));
+        lines.extend(self.machines.lines(columns));
+        lines.extend(self.loss.map(|loss| format!("loss {loss:.3} in the last layer")));
+        if lines.len() > rows && rows > 2 {
+            lines[rows - 1] = format!("({} more lines)", lines.len() + 1 - rows);
+        }
+        lines.truncate(rows);
+        lines
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    /// A run without a network if `peer` is empty.
+    pub(in crate::app::view) fn ready(peer: &str, shards: usize, steps: u64) -> Event {
+        let shards: Vec<_> = (0..shards).map(|layer| (layer, 0)).collect();
+        let event = json!({
+            "event": "ready", "peer": peer, "run": "00", "listen": [],
+            "shards": shards, "steps": steps, "chapter_steps": steps,
+        });
+        from_value(event).unwrap()
+    }
+
+    pub(in crate::app::view) fn progress(shards: &[u64], peers: usize) -> Event {
+        let event = json!({
+            "event": "progress", "shards": shards, "owners": vec!["ab"; shards.len()],
+            "peers": peers, "steps_per_second": 0,
+        });
+        from_value(event).unwrap()
+    }
+
+    #[test]
+    fn a_run_is_summed_up() {
+        let mut board = Board::default();
+        assert_eq!(board.summary(0.0), None);
+        board.apply(&ready("ab", 2, 4800), 0.0);
+        board.apply(&progress(&[0, 0], 3), 0.0);
+        let expected = "0 % of 4,800 steps, waiting for the first steps, 3 peers";
+        assert_eq!(board.summary(0.0).as_deref(), Some(expected));
+        board.apply(&progress(&[1600, 1600], 4), 1.0);
+        assert_eq!(board.summary(1.0).as_deref(), Some("33 % of 4,800 steps, 4 peers"));
+        board.apply(&progress(&[1910, 1910], 1), 2.0);
+        let expected = "39 % of 4,800 steps, 310 steps/s, about 10 s left, 1 peer";
+        assert_eq!(board.summary(2.0).as_deref(), Some(expected));
+        let expected = "39 % of 4,800 steps, no step for 3 min, 1 peer";
+        assert_eq!(board.summary(182.0).as_deref(), Some(expected));
+        board.apply(&progress(&[4800, 4800], 1), 183.0);
+        assert_eq!(board.summary(190.0).as_deref(), Some("100 % of 4,800 steps, 1 peer"));
+    }
+
+    #[test]
+    fn a_slow_run_alone_says_when_it_ends() {
+        let mut board = Board::default();
+        board.apply(&ready("", 2, 26_000), 0.0);
+        (0..40).for_each(|at| board.apply(&progress(&[at, at], 1), at as f64 * 5.0));
+        let expected = "0 % of 26,000 steps, 12 steps/min, about 36 h 3 min left";
+        assert_eq!(board.summary(195.0).as_deref(), Some(expected));
+    }
+
+    #[test]
+    fn a_small_window_keeps_the_most_important_lines() {
+        let eval = |epoch| json!({ "event": "eval", "epoch": epoch, "samples": 10, "softmax_accuracy": 0.9 });
+        let mut board = Board::default();
+        board.apply(&ready("ab", 2, 100), 0.0);
+        board.apply(&progress(&[1, 1], 1), 0.0);
+        assert_eq!(board.lines(0.0, 20, 24), ["1 % of 100 steps, ", "1 peer"]);
+        for event in [
+            Event::Peer { peer: "cd".into(), name: "attic".into(), state: "joined".into() },
+            Event::Chapter { shard: 1, chapter: 0, loss: 0.5, peer: "ab".into() },
+            from_value(eval(2)).unwrap(),
+            from_value(eval(1)).unwrap(),
+            // The wrong number of shards.
+            progress(&[50, 50, 50], 7),
+        ] {
+            board.apply(&event, 0.0);
+        }
+        let all = [
+            "1 % of 100 steps, 1 peer",
+            "accuracy 90.00 % after epoch 2",
+            "ab     100 % of the work  layers 0 and 1",
+            "attic    0 % of the work  waits for work",
+            "loss 0.500 in the last layer",
+        ];
+        assert_eq!(board.lines(0.0, 80, 5), all);
+        assert_eq!(board.lines(0.0, 80, 3), [all[0], all[1], "(3 more lines)"]);
+        assert_eq!(board.lines(0.0, 80, 1), [all[0]]);
+    }
+}

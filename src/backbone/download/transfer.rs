@@ -1,0 +1,177 @@
+//! Repeats requests until the partial file is complete, or until trying again is pointless.
+
+use std::{
+    io::{self, Read as _},
+    time::Duration,
+};
+
+use ffp2p_proto::Hash;
+use url::Url;
+
+use super::{
+    environment::Environment,
+    failure::{DownloadError, Progress},
+    partial_file::PartialFile,
+    request::{self, Answer},
+};
+use crate::backbone::hub_file::HubFile;
+
+/// Retries in a row that may bring no new byte. The pauses before them double, from a second.
+pub(super) const MAX_RETRIES: u32 = 5;
+
+/// Requests in all, for a server that hangs up after every few bytes.
+pub(super) const MAX_REQUESTS: u32 = 200;
+
+/// The longest pause that a server may ask for. The hub counts requests over five minutes.
+const MAX_WAIT: Duration = Duration::from_secs(310);
+
+/// A mirror may know only this branch. The hash still decides whether its file is right.
+const FALLBACK_REVISION: &str = "main";
+
+const BUFFER_BYTES: usize = 64 << 10;
+
+pub(super) struct Transfer<'a> {
+    environment: &'a Environment,
+    file: &'a HubFile,
+    partial: &'a mut PartialFile,
+    watch: &'a mut dyn FnMut(Progress),
+    revision: &'static str,
+    token: Option<String>,
+    /// Whether a server has sent bytes of the file, or asked for patience.
+    has_answered: bool,
+    has_begun: bool,
+    /// Whether the file is pieced together from several answers.
+    is_resumed: bool,
+    /// Whether the bytes so far have been thrown away once.
+    has_restarted: bool,
+}
+
+impl<'a> Transfer<'a> {
+    pub(super) fn new(
+        environment: &'a Environment,
+        file: &'a HubFile,
+        partial: &'a mut PartialFile,
+        watch: &'a mut dyn FnMut(Progress),
+    ) -> Self {
+        Self {
+            environment,
+            file,
+            partial,
+            watch,
+            revision: file.revision,
+            token: environment.token(),
+            has_answered: false,
+            has_begun: false,
+            is_resumed: false,
+            has_restarted: false,
+        }
+    }
+
+    /// The verified file.
+    pub(super) fn run(mut self, sleep: fn(Duration)) -> Result<Vec<u8>, DownloadError> {
+        let (mut requests, mut retries) = (0, 0);
+        loop {
+            let before = self.partial.len();
+            let Err(error) = self.complete() else {
+                let bytes = self.partial.read(self.file.blob.size)?;
+                if Hash::of(&bytes) == self.file.blob.hash {
+                    return Ok(bytes);
+                }
+                // Bytes from before a power cut, or from another server, may be the wrong ones.
+                if !self.restart()? {
+                    return Err(DownloadError::OtherFile);
+                }
+                continue;
+            };
+            if self.asks_differently(&error)? {
+                continue;
+            }
+            requests += 1;
+            retries = if self.partial.len() > before { 0 } else { retries + 1 };
+            let is_allowed = retries <= MAX_RETRIES && requests < MAX_REQUESTS;
+            let Some(wait) = self.pause_after(&error, retries).filter(|_| is_allowed) else {
+                return Err(error);
+            };
+            (self.watch)(Progress::Retry { why: error.to_string(), wait });
+            sleep(wait);
+        }
+    }
+
+    /// Throws away the bytes so far, and tells whether starting again may help.
+    fn restart(&mut self) -> io::Result<bool> {
+        self.partial.clear()?;
+        Ok(self.is_resumed && !std::mem::replace(&mut self.has_restarted, true))
+    }
+
+    /// Changes the request if the server may accept another. Each change happens once.
+    fn asks_differently(&mut self, error: &DownloadError) -> io::Result<bool> {
+        let DownloadError::Status { code, .. } = *error else { return Ok(false) };
+        Ok(match code {
+            416 => self.restart()?,
+            // The file is public, so an expired token must not stand in the way.
+            401 | 403 if self.token.is_some() => self.token.take().is_some(),
+            400 | 404 | 410 | 422 => {
+                std::mem::replace(&mut self.revision, FALLBACK_REVISION) != FALLBACK_REVISION
+            }
+            _ => false,
+        })
+    }
+
+    /// The pause before the next request; `None` if that would fail, too.
+    fn pause_after(&mut self, error: &DownloadError, retries: u32) -> Option<Duration> {
+        let usual = Duration::from_secs((1 << retries) / 2);
+        match *error {
+            DownloadError::Status { code: 408 | 429 | 500..=599, wait, .. } => {
+                self.has_answered = true;
+                Some(wait.unwrap_or(usual)).filter(|wait| *wait <= MAX_WAIT)
+            }
+            DownloadError::Broken(_) => Some(usual),
+            // A machine without the internet learns that at once.
+            DownloadError::Unreachable { .. } => self.has_answered.then_some(usual),
+            DownloadError::Status { .. }
+            | DownloadError::Variable(_)
+            | DownloadError::Certificate { .. }
+            | DownloadError::OtherFile
+            | DownloadError::Redirects
+            | DownloadError::Disk(_) => None,
+        }
+    }
+
+    /// Makes one request for the missing bytes, if any are missing.
+    fn complete(&mut self) -> Result<(), DownloadError> {
+        let (kept, wanted) = (self.partial.len(), self.file.blob.size);
+        self.is_resumed = kept > 0;
+        if kept >= wanted {
+            return Ok(());
+        }
+        let address = self.file.address(self.environment.endpoint()?.as_str(), self.revision);
+        let address = Url::parse(&address).map_err(|_| DownloadError::Redirects)?;
+        let Answer { start, size, mut body } =
+            request::get(self.environment, &address, self.token.as_deref(), kept)?;
+        if size.is_some_and(|size| size != wanted) {
+            return Err(DownloadError::OtherFile);
+        }
+        let Some(known) = kept.checked_sub(start) else {
+            self.restart()?;
+            return Err(DownloadError::Broken("it sent another part of the file".to_owned()));
+        };
+        self.has_answered = true;
+        if !std::mem::replace(&mut self.has_begun, true) {
+            (self.watch)(Progress::Begun { kept });
+        }
+        let broken = |error| DownloadError::of_body(&error);
+        // A server that ignores the range sends everything again.
+        io::copy(&mut body.by_ref().take(known), &mut io::sink()).map_err(broken)?;
+        let (mut body, mut buffer) = (body.take(wanted - kept), vec![0; BUFFER_BYTES]);
+        while self.partial.len() < wanted {
+            match body.read(&mut buffer) {
+                Ok(0) => return Err(DownloadError::Broken("the answer ended early".to_owned())),
+                Ok(count) => self.partial.append(&buffer[..count])?,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(broken(error)),
+            }
+            (self.watch)(Progress::Received(self.partial.len()));
+        }
+        Ok(())
+    }
+}

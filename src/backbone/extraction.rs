@@ -1,0 +1,258 @@
+//! Computes the features of a set of images, on all cores.
+//!
+//! Labels, splits and order come from the set as it was read. Its files are then read again, at the backbone's size.
+
+use std::{collections::BTreeMap, mem, path::Path};
+
+use super::{error::FeaturesError, weights::Backbone};
+use crate::cache::features::{KEY_START, PhotoCache};
+use crate::{
+    data::{
+        BackboneId, Data, FileHash, Source, Tones, Turn, Watch, images_below, is_turned, photo,
+    },
+    ff::Workers as _,
+    spec::feature_count,
+    system::pool::Pool,
+};
+
+/// Each thread may hold a photo of 64 megapixels.
+pub(super) const MAX_THREADS: usize = 8;
+/// Files in memory at a time, per thread.
+pub(super) const BATCH: usize = 4;
+
+/// Replaces each image of a set with its features. `source` is where the set was read; without it, or for sets that
+/// are not image files, the set's own pixels are enlarged. `watch` receives the images done, and their total.
+///
+/// # Errors
+/// If the backbone is not in the cache, the samples are not images, or their files cannot be read again.
+pub fn extract(
+    images: Data,
+    source: Option<&Source>,
+    backbone: &BackboneId,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    extract_turned(images, source, backbone, Turn::First, watch)
+}
+
+/// As [`extract`], with a choice of when photos get their Exif orientation.
+pub(crate) fn extract_turned(
+    images: Data,
+    source: Option<&Source>,
+    backbone: &BackboneId,
+    turn: Turn,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    if !images.are_images() {
+        return Err(FeaturesError::NotImages);
+    }
+    let (id, backbone) = (backbone, Backbone::cached(backbone)?);
+    let features = match source {
+        Some(Source::Folder { path }) if !images.files().is_empty() => {
+            of_files(&images, path, (id, &backbone), turn, watch)?
+        }
+        _ => of_pixels(&images, (id, &backbone), watch),
+    };
+    Ok(images.with_features(id.clone(), feature_count(id), features))
+}
+
+/// Passes image files to its argument.
+pub(super) type Visit<'a> = dyn FnMut(&mut dyn FnMut(&[u8])) + 'a;
+
+/// The features of each of `files`, or `None` if it is no usable image. `visit` is called if the cache lacks any.
+pub(super) fn of_image_files(
+    files: &[FileHash],
+    id: &BackboneId,
+    visit: &mut Visit<'_>,
+    watch: &mut Watch<'_>,
+) -> Result<Vec<Option<Vec<u8>>>, FeaturesError> {
+    if files.is_empty() {
+        return Ok(Vec::new());
+    }
+    let backbone = Backbone::cached(id)?;
+    let key = |file: &FileHash| file_key(file, Tones::default(), Turn::First);
+    let prepare = |file: &[u8]| photo(file, Tones::default(), id.frame()).ok();
+    let mut work = Extraction::new(files.iter().map(key), (id, &backbone), &prepare, watch);
+    if !work.missing.is_empty() {
+        visit(&mut |file| work.offer(key(blake3::hash(file).as_bytes()), file));
+        work.flush();
+    }
+    let rows = files.iter().zip(work.features.chunks_exact(feature_count(id)));
+    Ok(rows.map(|(it, row)| (!work.missing.contains_key(&key(it))).then(|| row.to_vec())).collect())
+}
+
+/// The cache key of a file's features. Those of [`Turn::Last`] are the keys of version 0.2.0.
+/// Unusual tones change only its second half, so that the first finds all keys of a file.
+fn file_key(file: &FileHash, tones: Tones, turn: Turn) -> FileHash {
+    let suffix: &[u8] = if turn == Turn::Last { b"" } else { b"upright" };
+    let mut key = *blake3::keyed_hash(file, &[&[tones.bits()], suffix].concat()).as_bytes();
+    if let Some(unusual) = tones.unusual() {
+        let mixed = blake3::keyed_hash(&key, unusual.as_bytes());
+        key[KEY_START..].copy_from_slice(&mixed.as_bytes()[KEY_START..]);
+    }
+    key
+}
+
+/// Removes the features of these image files from the cache, however they were read.
+#[cfg(feature = "net")]
+pub(crate) fn forget_photos(files: &std::collections::BTreeSet<FileHash>) {
+    let ways = (1..=16)
+        .flat_map(|bits| [Turn::First, Turn::Last].map(|turn| (Tones::of_bits(bits), turn)));
+    let keys =
+        ways.flat_map(|(tones, turn)| files.iter().map(move |file| file_key(file, tones, turn)));
+    crate::cache::features::erase(&keys.filter_map(|key| key.first_chunk().copied()).collect());
+}
+
+fn of_files(
+    images: &Data,
+    path: &Path,
+    backbone: Loaded<'_>,
+    turn: Turn,
+    watch: &mut Watch<'_>,
+) -> Result<Vec<u8>, FeaturesError> {
+    let tones = images.conventions().tones();
+    // Without turned files both orders give the same features, and older caches serve as they are.
+    let [own, other] =
+        match backbone.0.side().is_some() || turn == Turn::First && images.has_turned_files() {
+            true => [Turn::First, Turn::Last],
+            false => [Turn::Last, Turn::First],
+        };
+    let key = |file: &FileHash| file_key(file, tones, own);
+    let prepare = |file: &[u8]| photo(file, tones, backbone.0.frame().turned(own)).ok();
+    let mut work = Extraction::new(images.files().iter().map(key), backbone, &prepare, watch);
+    if !work.missing.is_empty() {
+        work.find_twins(
+            images.files().iter().map(|file| [key(file), file_key(file, tones, other)]),
+        );
+        // An unreadable file matters only if it is a sample, which the count below reveals.
+        let _ = images_below(path, &mut |_, file| {
+            file.into_iter().for_each(|file| work.offer(key(blake3::hash(file).as_bytes()), file));
+        });
+    }
+    work.finish().ok_or_else(|| FeaturesError::Changed(path.to_owned()))
+}
+
+fn of_pixels(images: &Data, backbone: Loaded<'_>, watch: &mut Watch<'_>) -> Vec<u8> {
+    let threads = Pool::default_threads(1);
+    let splits = [images.train(threads), images.test(threads).0];
+    let rows = || splits.into_iter().flat_map(|split| (0..split.count()).map(|at| split.row(at)));
+    let shape = images.shape();
+    let salt = blake3::hash(format!("{} {}", shape.channels, shape.height).as_bytes());
+    let key = |row: &[u8]| *blake3::keyed_hash(salt.as_bytes(), row).as_bytes();
+    let prepare = |row: &[u8]| Some(images.as_photo(row, backbone.0.frame()));
+    let mut work = Extraction::new(rows().map(key), backbone, &prepare, watch);
+    rows().for_each(|row| work.offer(key(row), row));
+    work.finish().unwrap_or_default()
+}
+
+/// The kind of features, and the network that computes them.
+type Loaded<'a> = (&'a BackboneId, &'a Backbone);
+
+/// Turns a file or an image into the backbone's input.
+type Prepare<'a> = dyn Fn(&[u8]) -> Option<Vec<u8>> + Sync + 'a;
+
+struct Extraction<'a, 'w> {
+    backbone: Loaded<'a>,
+    prepare: &'a Prepare<'a>,
+    watch: &'a mut Watch<'w>,
+    pool: Pool,
+    cache: Option<PhotoCache>,
+    /// The samples of each image that has no features yet; duplicates have several.
+    missing: BTreeMap<FileHash, Vec<usize>>,
+    /// The number of images that the cache lacked.
+    total: usize,
+    /// Cached features of missing images, which are right if the image has no Exif orientation.
+    twins: BTreeMap<FileHash, Vec<u8>>,
+    batch: BTreeMap<FileHash, Vec<u8>>,
+    features: Vec<u8>,
+}
+
+impl<'a, 'w> Extraction<'a, 'w> {
+    /// Starts with the features that the cache has for the samples' `keys`.
+    fn new(
+        keys: impl Iterator<Item = FileHash>,
+        backbone: Loaded<'a>,
+        prepare: &'a Prepare<'a>,
+        watch: &'a mut Watch<'w>,
+    ) -> Self {
+        let (mut missing, mut count) = (BTreeMap::<_, Vec<_>>::new(), 0);
+        for key in keys {
+            missing.entry(key).or_default().push(count);
+            count += 1;
+        }
+        let pool = Pool::new(Pool::default_threads(1).min(MAX_THREADS));
+        let (batch, features) = (BTreeMap::new(), vec![0; count * feature_count(backbone.0)]);
+        let mut work = Self {
+            backbone,
+            prepare,
+            watch,
+            pool,
+            cache: None,
+            missing,
+            total: 0,
+            twins: BTreeMap::new(),
+            batch,
+            features,
+        };
+        let cache = PhotoCache::of_user(backbone.0);
+        let cache =
+            cache.inspect_err(|error| tracing::debug!(%error, "features are not cached")).ok();
+        cache.iter().for_each(|cache| cache.read(|key, features| work.put(key, features)));
+        Self { cache, total: work.missing.len(), ..work }
+    }
+
+    fn put(&mut self, key: &FileHash, features: &[u8]) {
+        for sample in self.missing.remove(key).unwrap_or_default() {
+            self.features[sample * features.len()..][..features.len()].copy_from_slice(features);
+        }
+    }
+
+    /// Looks up the missing images by their other keys: `keys` has pairs of an image's own and its other one.
+    fn find_twins(&mut self, keys: impl Iterator<Item = [FileHash; 2]>) {
+        let wanted = keys.filter(|[own, _]| self.missing.contains_key(own));
+        let wanted: BTreeMap<_, _> = wanted.map(|[own, other]| (other, own)).collect();
+        let Some(cache) = &self.cache else { return };
+        cache.read(|key, features| {
+            self.twins.extend(wanted.get(key).map(|own| (*own, features.to_vec())));
+        });
+    }
+
+    fn put_and_cache(&mut self, key: &FileHash, features: &[u8]) {
+        self.put(key, features);
+        self.cache.take_if(|cache| cache.add(key, features).is_err());
+    }
+
+    fn offer(&mut self, key: FileHash, image: &[u8]) {
+        if let Some(features) = self.twins.remove(&key).filter(|_| !is_turned(image)) {
+            self.put_and_cache(&key, &features);
+        }
+        if self.missing.contains_key(&key) {
+            self.batch.insert(key, image.to_vec());
+        }
+        if self.batch.len() >= BATCH * self.pool.count() {
+            self.flush();
+        }
+    }
+
+    fn flush(&mut self) {
+        let (prepare, (id, backbone)) = (self.prepare, self.backbone);
+        let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
+        let parts: Vec<_> = batch.chunks(batch.len().div_ceil(self.pool.count()).max(1)).collect();
+        let found = self.pool.map(&parts, |part| {
+            let photos = part.iter().filter_map(|(key, image)| Some((*key, prepare(image)?)));
+            let (keys, photos): (Vec<_>, Vec<_>) = photos.unzip();
+            (keys, backbone.features(id, &photos.iter().map(Vec::as_slice).collect::<Vec<_>>()))
+        });
+        for (keys, features) in found {
+            for (key, features) in keys.iter().zip(features.chunks_exact(feature_count(id))) {
+                self.put_and_cache(key, features);
+            }
+        }
+        (self.watch)(self.total - self.missing.len(), self.total);
+    }
+
+    /// `None` if an image was never offered.
+    fn finish(mut self) -> Option<Vec<u8>> {
+        self.flush();
+        self.missing.is_empty().then_some(self.features)
+    }
+}

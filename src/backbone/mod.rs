@@ -1,0 +1,45 @@
+//! Transfer learning: a pretrained backbone turns each photo into features, and the run trains on those.
+//!
+//! The features are the run's data set, so peers need neither the photos nor the backbone.
+//!
+//! Rule: nothing is downloaded unless the caller allows it. A backbone that is not in the cache is an
+//! error, never a reason to train on pixels instead.
+//!
+//! ```no_run
+//! use ffp2p::{data::Source, backbone::{Backbone, extract}, spec::Spec};
+//!
+//! let backbone = Backbone::import("model.safetensors")?;
+//! let source: Source = "folder:pets".parse()?;
+//! let data = extract(source.open()?, Some(&source), &backbone.id().clone().with_stages(224), &mut |_, _| {})?;
+//! let run = Spec::builder().check(data)?;
+//! # Ok::<_, Box<dyn std::error::Error>>(())
+//! ```
+
+mod default_choice;
+#[cfg(feature = "net")]
+pub(crate) mod delivery;
+#[cfg(feature = "net")]
+pub(crate) mod download;
+mod error;
+mod extraction;
+mod hub_file;
+#[cfg(feature = "net")]
+pub(crate) mod pooled;
+mod reduction;
+mod weights;
+
+pub(crate) use default_choice::{
+    MIN_PHOTO_SIDE, PixelCause, backbone_for, causes_in_settings, feature_side, pixel_causes,
+    squeezes,
+};
+pub use error::FeaturesError;
+pub use extraction::extract;
+pub(crate) use extraction::extract_turned;
+#[cfg(feature = "net")]
+pub(crate) use extraction::forget_photos;
+pub(crate) use hub_file::{HubFile, blob_of, initial_weights};
+pub(crate) use reduction::reduce;
+pub use weights::Backbone;
+pub(crate) use weights::{
+    Fallback, cached_file, default_weights, resolve, tensors_in, weights_file,
+};

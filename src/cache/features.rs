@@ -1,0 +1,138 @@
+//! The features of every photo seen so far, by the photo's hash.
+//!
+//! They are appended as they are computed, so an interrupted command loses nothing.
+//!
+//! Rule: each record has a checksum. A damaged record, like any other cache error, only costs time.
+
+use std::{
+    io::{self, BufReader, Read as _, Seek as _, SeekFrom, Write as _},
+    path::Path,
+};
+
+use ffp2p_files::{LockedFile, claim_private_folder, open_private_file};
+
+use crate::{
+    data::{BackboneId, FileHash},
+    ff::{ResNet, Rounding},
+    system::folders,
+};
+
+/// Raise this when preprocessing or quantisation changes for all photos.
+const VERSION: u32 = 1;
+const HASH: usize = size_of::<FileHash>();
+/// A larger file starts again empty.
+const MAX_RECORDS: u64 = 2_000_000;
+/// How the names of the folders begin, and the features in each of their records. The longer name comes last.
+const KINDS: [(&str, usize); 2] =
+    [("features-", ResNet::FEATURES), ("features-stages-", ResNet::STAGE_FEATURES)];
+
+/// A record is the photo's hash, its features, and the hash of both.
+fn record_len(features: usize) -> usize {
+    HASH + features + HASH
+}
+
+/// The open cache of one backbone. Other processes wait for it, and then find the features there.
+pub(crate) struct PhotoCache {
+    file: LockedFile,
+    record_len: usize,
+}
+
+impl PhotoCache {
+    /// It lies among the data sets, so `ffp2p data` lists and removes it.
+    pub(crate) fn of_user(backbone: &BackboneId) -> io::Result<Self> {
+        let (kind, features) = KINDS[usize::from(backbone.side().is_some())];
+        let side = backbone.side().map_or_else(String::new, |side| format!(" {side}"));
+        let fit = if backbone.frame().is_squeezed() { " squeezed" } else { "" };
+        let key = format!("{VERSION} {} {}{side}{fit}", backbone.hash(), Rounding::measured());
+        let name = format!("{kind}{}", &blake3::hash(key.as_bytes()).to_hex()[..16]);
+        let folder = folders::data_sets()?.join(name);
+        claim_private_folder(&folder)?;
+        Self::open(&folder.join("content"), features)
+    }
+
+    fn open(path: &Path, features: usize) -> io::Result<Self> {
+        let (file, record_len) =
+            (LockedFile::lock(open_private_file(path)?)?, record_len(features));
+        let records = file.metadata()?.len() / record_len as u64;
+        file.set_len(if records > MAX_RECORDS { 0 } else { records * record_len as u64 })?;
+        Ok(Self { file, record_len })
+    }
+
+    /// Visits the intact records.
+    pub(crate) fn read(&self, mut each: impl FnMut(&FileHash, &[u8])) {
+        let (mut file, mut record) = (BufReader::new(&*self.file), vec![0; self.record_len]);
+        if file.rewind().is_err() {
+            return;
+        }
+        while file.read_exact(&mut record).is_ok() {
+            let (body, checksum) = record.split_at(self.record_len - HASH);
+            if let Some((photo, features)) =
+                body.split_first_chunk().filter(|_| blake3::hash(body) == *checksum)
+            {
+                each(photo, features);
+            }
+        }
+    }
+
+    pub(crate) fn add(&mut self, photo: &FileHash, features: &[u8]) -> io::Result<()> {
+        let mut record = [photo, features].concat();
+        record.extend(*blake3::hash(&record).as_bytes());
+        self.file.seek(SeekFrom::End(0))?;
+        self.file.write_all(&record)
+    }
+}
+
+/// The bytes of a key that do not depend on unusual tones.
+pub(crate) const KEY_START: usize = 16;
+
+/// Overwrites the records whose keys start with these, for every backbone. Records never move, so this needs no lock.
+#[cfg(feature = "net")]
+pub(crate) fn erase(keys: &std::collections::BTreeSet<[u8; KEY_START]>) {
+    let erase = |path: &Path, len: usize| -> io::Result<()> {
+        let mut file = std::fs::File::options().write(true).open(path)?;
+        let (mut records, mut record) = (BufReader::new(std::fs::File::open(path)?), vec![0; len]);
+        for at in (0..MAX_RECORDS).map(|record| record * len as u64) {
+            records.read_exact(&mut record)?;
+            if record.first_chunk().is_some_and(|start| keys.contains(start)) {
+                file.seek(SeekFrom::Start(at))?;
+                file.write_all(&vec![0; len])?;
+            }
+        }
+        Ok(())
+    };
+    let sets = folders::data_sets().and_then(std::fs::read_dir).into_iter().flatten().flatten();
+    for set in sets {
+        let is_of = |kind: &str| set.file_name().as_encoded_bytes().starts_with(kind.as_bytes());
+        if let Some((_, features)) = KINDS.into_iter().rfind(|(kind, _)| is_of(kind)) {
+            // The end of the file is an error too.
+            drop(erase(&set.path().join("content"), record_len(features)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damaged_and_cut_records_are_skipped() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("content");
+        let add = |number: u8| {
+            PhotoCache::open(&path, ResNet::FEATURES)
+                .unwrap()
+                .add(&[number; HASH], &[number; ResNet::FEATURES])
+                .unwrap();
+        };
+        (1..=3).for_each(add);
+        let mut bytes = std::fs::read(&path).unwrap();
+        bytes[100] ^= 1;
+        std::fs::write(&path, &bytes[..3 * record_len(ResNet::FEATURES) - 1]).unwrap();
+        add(4);
+        let mut found = Vec::new();
+        PhotoCache::open(&path, ResNet::FEATURES)
+            .unwrap()
+            .read(|photo, features| found.push((photo[0], features[511])));
+        assert_eq!(found, [(2, 2), (4, 4)]);
+    }
+}

@@ -1,0 +1,14 @@
+//! The user's cache: files that can be made or fetched again.
+
+#[cfg(feature = "net")]
+mod error;
+pub(crate) mod features;
+pub(crate) mod models;
+pub(crate) mod owned_files;
+#[cfg(feature = "net")]
+pub(crate) mod sets;
+
+#[cfg(feature = "net")]
+pub use error::SharingError;
+#[cfg(feature = "net")]
+pub use sets::{Cache, CachedSet};

@@ -1,0 +1,190 @@
+//! Explains how two runs differ, in terms of flags. It names causes, but not the defaults that follow from them.
+//!
+//! Rule: class names are the only text from the other spec that is shown, and they are escaped.
+
+use ffp2p_net::AboutData;
+
+use crate::{
+    data::{PRIVATE, UNKNOWN, kind_of, listed_names},
+    node::description::{in_words, noun},
+    spec::{Setting, Spec, data_setting, settings},
+    text::thousands,
+};
+
+/// A run: its spec, and the description of its data, if there is one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Side<'a> {
+    pub(crate) spec: &'a Spec,
+    pub(crate) data: Option<&'a AboutData>,
+}
+
+impl Side<'_> {
+    /// The number of classes of the data, as far as it is known.
+    fn classes(&self) -> Option<usize> {
+        // In a federated run, `--classes` is part of the data's form.
+        let data = self.data.filter(|_| !self.is_private())?;
+        Some(data.classes as usize).filter(|classes| *classes <= self.spec.network.classes)
+    }
+
+    fn is_private(&self) -> bool {
+        self.spec.data.starts_with(PRIVATE)
+    }
+
+    /// Whether a machine that joins gets the data set from its peers.
+    fn is_fetched(&self) -> bool {
+        let id = &self.spec.data;
+        !self.is_private() && kind_of(id) != UNKNOWN && data_setting(id).is_none()
+    }
+
+    /// Whether the samples or their form differ.
+    fn has_other_data(&self, other: Side<'_>) -> bool {
+        self.spec.data != other.spec.data || self.spec.form != other.spec.form
+    }
+}
+
+/// How another run differs from this node's, and how to join it.
+pub(crate) fn difference(theirs: Side<'_>, ours: Side<'_>) -> String {
+    let there = settings(theirs.spec, theirs.classes());
+    let here = settings(ours.spec, ours.classes());
+    let other_data = theirs.has_other_data(ours);
+    let both = there.iter().filter_map(|it| Some((it, named(&here, &it.flag)?)));
+    let differing = both.filter(|(it, own)| it.value != own.value);
+    let is_consequence = |(it, own): &(&Setting, &Setting)| {
+        it.is_default && own.is_default
+            || other_data && it.flag == "layers" && differ_only_in_input(it, own)
+    };
+    let describe = |(it, own): (&Setting, &Setting)| {
+        format!("--{} is {} there, {} here", it.flag, it.value, own.value)
+    };
+    let mut causes: Vec<_> =
+        differing.clone().filter(|it| !is_consequence(it)).map(describe).collect();
+    if other_data && theirs.is_private() == ours.is_private() {
+        let same_flags = typed(&there).eq(typed(&here));
+        let prefix = if same_flags { "same flags, other data" } else { "other data" };
+        causes.push(format!("{prefix}: {}", data_difference(theirs, ours)));
+    }
+    if theirs.spec.rounding != ours.spec.rounding {
+        causes.push(
+            "its processors round differently, so this machine could keep copies only".into(),
+        );
+    }
+    if theirs.spec.start != ours.spec.start {
+        causes.push("it does not begin with the same model (--init)".into());
+    }
+    if causes.is_empty() {
+        // The peer may have described its data incorrectly.
+        causes.extend(differing.map(describe));
+    }
+    let mut text = causes.join("; ");
+    let advice =
+        join_by_id(theirs, ours).unwrap_or_else(|| join_by_flags(&there, &here, theirs, ours));
+    if !advice.is_empty() {
+        text += &format!(". To join that run, start again {advice}");
+    }
+    text
+}
+
+fn typed(flags: &[Setting]) -> impl Iterator<Item = &Setting> {
+    flags.iter().filter(|flag| !flag.is_default)
+}
+
+fn named<'a>(flags: &'a [Setting], name: &str) -> Option<&'a Setting> {
+    flags.iter().find(|flag| flag.flag == name)
+}
+
+/// The input's width follows from the data, so it is not a cause.
+fn differ_only_in_input(there: &Setting, here: &Setting) -> bool {
+    let hidden = |flag: &Setting| flag.value.split_once(',').map(|(_, tail)| tail.to_owned());
+    hidden(there) == hidden(here)
+}
+
+fn data_difference(theirs: Side<'_>, ours: Side<'_>) -> String {
+    let same_kind = kind_of(&theirs.spec.data) == kind_of(&ours.spec.data);
+    let (Some(there), Some(here)) = (theirs.data, ours.data) else {
+        return format!("{} there, {} here", kind_of(&theirs.spec.data), kind_of(&ours.spec.data));
+    };
+    let (their_names, our_names) = (&theirs.spec.form.classes, &ours.spec.form.classes);
+    if same_kind && their_names != our_names {
+        let [there, here] = [theirs.spec, ours.spec]
+            .map(|spec| listed_names(&spec.form.names(spec.network.classes)));
+        return format!("the classes {there} there, {here} here");
+    }
+    let form = |data: &AboutData| (data.form.clone(), data.classes);
+    if !same_kind || form(there) != form(here) {
+        return format!("{} there; {} here", in_words(there), in_words(here));
+    }
+    let noun = noun(there);
+    match (there.samples, here.samples) {
+        (Some((train, test)), Some((our_train, our_test))) => {
+            let [train, test, our_train, our_test] =
+                [train, test, our_train, our_test].map(|n| thousands(n.into()));
+            match (train == our_train, test == our_test) {
+                (true, true) => {
+                    format!("{train} + {test} {noun} on both sides, but not the same ones")
+                }
+                (false, true) => format!("{train} {noun} there, {our_train} here"),
+                (true, false) => format!("{test} test {noun} there, {our_test} here"),
+                _ => format!("{train} + {test} {noun} there, {our_train} + {our_test} here"),
+            }
+        }
+        _ if theirs.spec.form.table != ours.spec.form.table => {
+            "the columns, or their means and categories, differ".to_owned()
+        }
+        _ if theirs.spec.form.conventions != ours.spec.form.conventions => {
+            "another label column or bit depth there".to_owned()
+        }
+        _ => "classes of other names there".to_owned(),
+    }
+}
+
+/// Advice for a run that flags alone cannot reproduce.
+fn join_by_id(theirs: Side<'_>, ours: Side<'_>) -> Option<String> {
+    let (id, other_data) = (theirs.spec.run_id().short(), theirs.has_other_data(ours));
+    if theirs.spec.rounding != ours.spec.rounding || theirs.spec.start != ours.spec.start {
+        Some(format!("with --run {id}"))
+    } else if other_data && theirs.is_fetched() {
+        Some(format!("with only --run {id}, which also fetches its data"))
+    } else if other_data && theirs.is_private() && !theirs.spec.form.table.is_empty() {
+        Some(format!("with only --run {id} --data csv:FILE"))
+    } else {
+        None
+    }
+}
+
+/// The flags to add and to drop in order to join the other run.
+fn join_by_flags(there: &[Setting], here: &[Setting], theirs: Side<'_>, ours: Side<'_>) -> String {
+    let added = typed(there).filter(|it| !here.contains(it));
+    let mut with: Vec<_> = added.map(Setting::to_string).collect();
+    let dropped = typed(here).filter(|own| typed(there).all(|it| it.flag != own.flag));
+    let mut without: Vec<_> = dropped.map(|it| format!("--{}", it.flag)).collect();
+    let mut parts = Vec::new();
+    if theirs.has_other_data(ours) {
+        match data_setting(&theirs.spec.data) {
+            Some(Setting { is_default: true, .. }) => without.insert(0, "--data".to_owned()),
+            Some(flag) => with.insert(0, format!("--data {}", flag.value)),
+            None if theirs.is_private() => {
+                let classes = theirs.spec.network.classes;
+                if classes != ours.spec.network.classes {
+                    with.insert(0, format!("--classes {classes}"));
+                }
+                let form = |run: Side<'_>| run.data.map(|data| data.form.clone());
+                // Private data are known only by their form, and the class names may differ.
+                if ours.is_private() || form(theirs) != form(ours) {
+                    parts.push("with data of that form".to_owned());
+                }
+            }
+            None => parts.push("with the same data as there".to_owned()),
+        }
+    }
+    if !with.is_empty() {
+        parts.insert(0, format!("with {}", with.join(" ")));
+    }
+    if !without.is_empty() {
+        parts.push(format!("without {}", without.join(" ")));
+    }
+    parts.join(" and ")
+}
+
+#[cfg(test)]
+#[path = "difference_tests.rs"]
+mod tests;

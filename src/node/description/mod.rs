@@ -1,0 +1,110 @@
+//! How a node describes its run and its data to others.
+//!
+//! Rule: private data are described only by their form, never by their number of samples.
+
+pub(crate) mod difference;
+pub(crate) mod invitation;
+pub(crate) mod preparation;
+
+use ffp2p_net::{About, AboutData, Config, RunInfo};
+use ffp2p_proto::Hash;
+
+use crate::{
+    data::{PRIVATE, kind_of},
+    ff::NetworkSpec,
+    node::sharing::manifest,
+    spec::{Run, Spec},
+    text::thousands,
+};
+
+/// Length of the prefix that a group's id shares with its run's id, in bytes.
+const COMMON: usize = 24;
+
+/// The kind of data of a demonstration. Its spec does not tell, because a user may ask for the same run.
+const DEMONSTRATION: &str = "digits as a demonstration";
+
+/// The network id of a group that trains a run separately. Stores and models use the run's own id.
+pub(crate) fn group_id(spec: &Spec, name: &str) -> Hash {
+    let mut id = spec.run_id();
+    id.0[COMMON..].copy_from_slice(&Hash::of(name.as_bytes()).0[COMMON..]);
+    id
+}
+
+/// Whether `id` is that of the run, or of a group that trains it.
+pub(crate) fn is_id_of(id: Hash, spec: &Spec) -> bool {
+    id.0[..COMMON] == spec.run_id().0[..COMMON]
+}
+
+/// Makes nodes and visitors with this configuration connect to the peers that announce `id`.
+pub(crate) fn aim(network: &mut Config, id: Hash) {
+    network.run = Some(RunInfo { id, spec: bytes::Bytes::new(), name: None, data: None });
+}
+
+/// A node's announcement of its run and its data, in the group that `network` selects.
+pub(crate) fn run_info(
+    spec: &Spec,
+    network: &Config,
+    name: Option<String>,
+    data: Option<AboutData>,
+) -> RunInfo {
+    let id = network.run.as_ref().map(|run| run.id).filter(|id| is_id_of(*id, spec));
+    RunInfo { id: id.unwrap_or_else(|| spec.run_id()), spec: spec.canonical().into(), name, data }
+}
+
+/// The description of a node's data.
+pub(crate) fn about_data(run: &Run) -> AboutData {
+    let Run { spec: Spec { data, network: NetworkSpec { classes, .. }, .. }, .. } = run;
+    let (shape, form) = (run.data.shape(), &run.spec.form);
+    AboutData {
+        kind: kind_of(data).to_owned(),
+        form: form.to_string(),
+        classes: *classes as u32,
+        samples: (!data.starts_with(PRIVATE)).then_some((shape.train, shape.test)),
+        manifest: manifest(run).map_or(0, |manifest| manifest.len() as u32),
+    }
+}
+
+/// Marks a description of data as that of a demonstration: the run that a plain `join` starts when it finds none.
+pub(crate) fn as_demonstration(data: AboutData) -> AboutData {
+    AboutData { kind: DEMONSTRATION.to_owned(), ..data }
+}
+
+pub(crate) fn is_demonstration(about: Option<&About>) -> bool {
+    about.and_then(|about| about.data.as_ref()).is_some_and(|data| data.kind == DEMONSTRATION)
+}
+
+/// The plural noun for the samples.
+pub(crate) fn noun(data: &AboutData) -> &'static str {
+    if data.form.ends_with("numbers") { "rows" } else { "images" }
+}
+
+/// A description of data as a phrase.
+pub(crate) fn in_words(data: &AboutData) -> String {
+    let AboutData { kind, form, classes, samples, manifest: _ } = data;
+    let noun = noun(data);
+    let samples = samples.map_or_else(
+        || noun.to_owned(),
+        |(train, test)| format!("{} + {} {noun}", thousands(train.into()), thousands(test.into())),
+    );
+    let classes = if *classes == 1 { "1 class".to_owned() } else { format!("{classes} classes") };
+    format!("{kind}, {samples} of {form}, {classes}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{data::Data, spec::Placement};
+
+    #[test]
+    fn private_data_are_described_only_by_their_form() {
+        let check = |placement: Placement| {
+            let data = Data::open("digits:2000+50").unwrap();
+            Spec::builder().placement(placement).check(data).unwrap()
+        };
+        let about = about_data(&check(Placement::SingleLayer));
+        assert_eq!(in_words(&about), "digits, 2,000 + 50 images of 28 x 28 grey, 10 classes");
+        let about = about_data(&check(Placement::Federated));
+        assert_eq!(about.samples, None);
+        assert_eq!(in_words(&about), "private, images of 28 x 28 grey, 10 classes");
+    }
+}

@@ -1,0 +1,221 @@
+//! A shard's state as bytes, which peers store, send and hash.
+//!
+//! Rule: equal states give equal bytes. Decoding requires the announced step, the exact length and
+//! finite numbers, and only the spec determines how much is allocated.
+//!
+//! Layout: a header (bincode, fixed-width little-endian), then each of [`NetworkSpec::parameters`]
+//! as f32 with its moments encoded as [`ff::Delta`], then the running statistics. The last
+//! checkpoint of a run has no moments. The feedback shard stores one byte per training sample.
+
+use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
+use ffp2p_proto::NodeId;
+use ndarray::Array2;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+mod body;
+mod change;
+mod error;
+#[cfg(feature = "net")]
+mod merge;
+
+use self::body::{Body, Reader};
+pub(crate) use self::change::change_len;
+pub use self::change::{decode_change, encode_change};
+pub use self::error::CheckpointError;
+#[cfg(feature = "net")]
+pub(crate) use self::merge::{Cell, MergeError};
+use crate::ff::{self, FeedbackTable, NetworkSpec, Optimizer, Shard, ShardState};
+
+/// The author of checkpoints that were trained without a network.
+pub(crate) const NO_NODE: NodeId = NodeId([0; 32]);
+
+const MAGIC: [u8; 8] = *b"ffp2p-cp";
+
+/// Changes whenever the layout does.
+const VERSION: u32 = 2;
+
+const HEADER_LIMIT: usize = 128;
+
+const CONFIG: Configuration<LittleEndian, Fixint, Limit<HEADER_LIMIT>> =
+    bincode::config::standard().with_fixed_int_encoding().with_limit::<HEADER_LIMIT>();
+
+/// Identifies the cell.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Header {
+    magic: [u8; 8],
+    version: u32,
+    layer: u32,
+    shard: u32,
+    inputs: u32,
+    width: u32,
+    classes: u32,
+    optimizer: Optimizer,
+    step: u64,
+}
+
+/// The header of the feedback shard's table of `samples` entries at a step.
+fn table_header(spec: &NetworkSpec, samples: usize, step: u64) -> Header {
+    Header {
+        magic: MAGIC,
+        version: VERSION,
+        layer: spec.depth() as u32,
+        shard: 0,
+        inputs: spec.classes as u32,
+        width: samples as u32,
+        classes: spec.classes as u32,
+        optimizer: spec.optimizer,
+        step,
+    }
+}
+
+fn header(spec: &NetworkSpec, shard: Shard, step: u64) -> Header {
+    Header {
+        magic: MAGIC,
+        version: VERSION,
+        layer: shard.layer as u32,
+        shard: shard.index as u32,
+        inputs: spec.input_width(shard) as u32,
+        width: spec.width(shard) as u32,
+        classes: spec.classes as u32,
+        optimizer: spec.optimizer,
+        step,
+    }
+}
+
+/// The length of a checkpoint after `step` steps, with the header rounded up to its limit.
+pub(crate) fn encoded_len(spec: &NetworkSpec, shard: Shard, step: u64) -> usize {
+    HEADER_LIMIT + Body::of_checkpoint(spec, shard, step).len()
+}
+
+/// The length of the checkpoints of all shards at one step.
+#[cfg(feature = "net")]
+pub(crate) fn checkpoints_len(spec: &NetworkSpec) -> u64 {
+    spec.shards().into_iter().map(|shard| encoded_len(spec, shard, 0) as u64).sum()
+}
+
+/// An upper bound on the length of a run's checkpoints, changes, tables and activation batches.
+pub(crate) fn most_len(spec: &NetworkSpec) -> usize {
+    let lengths = |shard| {
+        // Later checkpoints have no more moments than the first one.
+        [encoded_len(spec, shard, 0), change_len(spec, shard), ff::encoded_len(spec, shard)]
+    };
+    // An epoch may end with less than a batch of unused samples.
+    let samples = (spec.steps_per_epoch as usize + 1).saturating_mul(spec.batch_size);
+    let table = spec.feedback_shard().map_or(0, |_| HEADER_LIMIT + samples);
+    spec.shards().into_iter().flat_map(lengths).fold(table, usize::max)
+}
+
+/// Encodes a state, which must belong to this shard and spec.
+#[must_use]
+pub fn encode(state: &ShardState, spec: &NetworkSpec, shard: Shard) -> Vec<u8> {
+    let mut bytes = encode_header(&header(spec, shard, state.step));
+    Body::of_checkpoint(spec, shard, state.step).write(state.iter(), &state.statistics, &mut bytes);
+    bytes
+}
+
+/// The bytes of the feedback shard's table.
+#[must_use]
+pub fn encode_table(table: &FeedbackTable, spec: &NetworkSpec) -> Vec<u8> {
+    let mut bytes = encode_header(&table_header(spec, table.labels().len(), table.step()));
+    bytes.extend(table.labels());
+    bytes
+}
+
+fn encode_header(header: &impl Serialize) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    // Writing a small fixed-width header to memory cannot fail.
+    let written = bincode::serde::encode_into_std_write(header, &mut bytes, CONFIG);
+    debug_assert!(written.is_ok(), "the header outgrew its limit");
+    bytes
+}
+
+/// Returns the header and its length.
+fn decode_header<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), CheckpointError> {
+    bincode::serde::decode_from_slice(bytes, CONFIG).map_err(|_| CheckpointError::Header)
+}
+
+/// Returns the header's length if it is the expected one.
+fn check_header(bytes: &[u8], expected: &Header) -> Result<usize, CheckpointError> {
+    let (found, read): (Header, usize) = decode_header(bytes)?;
+    if found == *expected {
+        return Ok(read);
+    }
+    let step = found.step;
+    if found == (Header { step, ..expected.clone() }) {
+        return Err(CheckpointError::Step { expected: expected.step, found: step });
+    }
+    Err(CheckpointError::Other)
+}
+
+/// Decodes the feedback table after `step` steps from untrusted bytes.
+///
+/// # Errors
+/// If the bytes are not exactly such a table.
+pub fn decode_table(
+    bytes: &[u8],
+    spec: &NetworkSpec,
+    samples: usize,
+    step: u64,
+) -> Result<FeedbackTable, CheckpointError> {
+    let read = check_header(bytes, &table_header(spec, samples, step))?;
+    let (expected, found) = (read + samples, bytes.len());
+    if found != expected {
+        return Err(CheckpointError::Length { expected, found });
+    }
+    FeedbackTable::from_parts(spec, bytes[read..].to_vec(), step).ok_or(CheckpointError::Number)
+}
+
+/// Decodes a shard's state after `step` steps from untrusted bytes. The spec must be valid.
+///
+/// # Errors
+/// If the bytes are not exactly the checkpoint of that cell of this spec.
+pub fn decode(
+    bytes: &[u8],
+    spec: &NetworkSpec,
+    shard: Shard,
+    step: u64,
+) -> Result<ShardState, CheckpointError> {
+    let (parameters, statistics) = open(bytes, spec, shard, step)?.read(true)?;
+    Ok(ShardState::from_parts(parameters, statistics, step))
+}
+
+/// As [`decode`], but drops the optimiser state, which is most of the data.
+///
+/// # Errors
+/// As [`decode`].
+pub fn decode_weights(
+    bytes: &[u8],
+    spec: &NetworkSpec,
+    shard: Shard,
+    step: u64,
+) -> Result<ShardState, CheckpointError> {
+    let (parameters, statistics) = open(bytes, spec, shard, step)?.read(false)?;
+    Ok(ShardState::new(parameters.into_iter().map(|it| it.value), statistics))
+}
+
+/// Decodes only the head's output layer; the other numbers are not checked.
+///
+/// # Errors
+/// If the header, the length or the head are not those of this cell of this spec.
+pub fn decode_head(
+    bytes: &[u8],
+    spec: &NetworkSpec,
+    shard: Shard,
+    step: u64,
+) -> Result<Array2<f32>, CheckpointError> {
+    open(bytes, spec, shard, step)?.read_head()
+}
+
+/// Checks header and length.
+fn open<'a>(
+    bytes: &'a [u8],
+    spec: &'a NetworkSpec,
+    shard: Shard,
+    step: u64,
+) -> Result<Reader<'a>, CheckpointError> {
+    let read = check_header(bytes, &header(spec, shard, step))?;
+    Body::of_checkpoint(spec, shard, step).open(bytes, read)
+}
+
+#[cfg(test)]
+mod tests;

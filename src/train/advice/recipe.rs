@@ -1,0 +1,193 @@
+//! Notes before a new run: the recipe's choices, the limit on machines and the estimated duration.
+
+use super::{pixels::pixel_note, tuning::duration_note};
+use crate::{
+    data::{Cues, Data, counted, kind_of},
+    events::{EventSink, notes::note},
+    ff::Objective,
+    spec::{ActivationKind, Placement, Run, Spec, SpecBuilder},
+    system::pool::Pool,
+    text::duration,
+    train::{
+        bench,
+        config::Given,
+        selection,
+        sim::{Change, helpful_changes, useful_machines},
+    },
+};
+
+/// Timing a shorter run would delay it noticeably.
+const MIN_TIMED_STEPS: u64 = 20;
+
+/// Images with a longer side are worth making smaller.
+const SMALL_SIDE: usize = 32;
+
+/// Reports the recipe's choices as flags, and warns of settings that do not suit the images.
+pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec, data, .. }: &Run) {
+    let network = &spec.network;
+    report_choices(sink, given, spec, data);
+    if given.settings.crop.is_none() && given.init.is_none() {
+        crop_note(spec, data).into_iter().for_each(|message| note(sink, message));
+    }
+    if data.backbone().is_some() && given.settings.features.is_none() && given.init.is_none() {
+        let Cues { handedness, position, .. } = data.previews().cues();
+        let advice = if handedness || position {
+            "left and right, or exact position, may tell these classes apart; features show little of that, so also try --features none"
+        } else {
+            "training on the features of a pretrained network; --features none trains on pixels"
+        };
+        note(sink, advice);
+    }
+    pixel_note(given, data).into_iter().for_each(|message| note(sink, message));
+    if !network.layers.is_convolutional() {
+        if given.settings.recipe.is_none() && given.settings.wants_convolutions(data) {
+            note(
+                sink,
+                "these settings train dense layers; images learn better with --recipe images alone",
+            );
+        }
+        return;
+    }
+    let Cues { handedness, brightness, position } = data.cues();
+    if network.flip && !handedness && given.settings.flip.is_none() && !data.is_drawn() {
+        note(
+            sink,
+            "mirrored images count as the same class; if left and right matter, add --flip false",
+        );
+    }
+    for (matters, cue, is_kept, flag) in [
+        (handedness, "left and right", !network.flip, "--flip false"),
+        (
+            brightness && !data.are_photos(),
+            "brightness or contrast",
+            network.standardized,
+            "--keep-brightness true",
+        ),
+        (position, "exact position", network.shift == 0, "--shift 0"),
+    ] {
+        let effect = match is_kept {
+            true => format!("which {flag} preserves"),
+            false => format!("but these settings discard that: try {flag}"),
+        };
+        if matters {
+            note(sink, format!("{cue} may tell these classes apart, {effect}"));
+        }
+    }
+}
+
+fn crop_note(spec: &Spec, data: &Data) -> Option<&'static str> {
+    match spec.form.frame()?.is_squeezed() {
+        true => Some("each photo is squeezed whole into a square; --crop true uses only its middle"),
+        false => data.has_oblong_files().then_some(
+            "only the central square of a photo is used, so if objects lie near its ends, add --crop false",
+        ),
+    }
+}
+
+/// Nothing is said of a resumed or fine-tuned run, which inherits its settings.
+fn report_choices(sink: &mut dyn EventSink, given: &Given, spec: &Spec, data: &Data) {
+    let mut chosen = given.settings.chosen(data);
+    let longest = chosen.epochs.filter(|it| *it > spec.epochs && selection::chooses_epochs(spec));
+    chosen.epochs = longest.map(|_| spec.epochs).or(chosen.epochs);
+    let Ok(mut built) = given.settings.clone().or(chosen.clone()).build(data) else { return };
+    built.start = spec.start.clone().filter(|_| given.init.is_none());
+    built.form.conventions = spec.form.conventions.clone();
+    if chosen == SpecBuilder::default() || built != *spec {
+        return;
+    }
+    note(sink, format!("the recipe chose {}", chosen.to_flags().join(" ")));
+    if let Some(longest) = longest {
+        let epochs = counted(spec.epochs as usize, "epoch");
+        note(
+            sink,
+            format!(
+                "it stops after {epochs} of {longest}: in trials on the training rows, longer runs did worse"
+            ),
+        );
+    }
+}
+
+/// Says how many machines can speed the run up, and which flag raises that number.
+pub(crate) fn machine_limit(given: &Given, run: &Run) -> Option<String> {
+    // Tables and features take seconds on one machine; these placements are not chosen for speed.
+    let is_small = !run.data.table().is_empty() || run.data.backbone().is_some();
+    if is_small || [Placement::Federated, Placement::Sequential].contains(&run.spec.placement) {
+        return None;
+    }
+    let (network, most) = (&run.spec.network, useful_machines(&run.spec.plan()));
+    // Goodness loses too much accuracy with branches.
+    let may_branch =
+        network.objective == Objective::Softmax && run.spec.activations == ActivationKind::Online;
+    let changes: &[Change] = if may_branch {
+        &[Change::MoreBranches, Change::MoreShards]
+    } else {
+        &[Change::MoreShards]
+    };
+    let gain = |changed: &Run| Some(useful_machines(&changed.spec.plan())).filter(|it| *it > most);
+    let remedy = helpful_changes(run, changes, gain).next();
+    let branches = matches!(remedy, Some((Change::MoreBranches, ..)));
+    let is_short = given.settings.branches.is_none() && network.branches == 1;
+    let cost = match (is_short && branches, network.layers.is_convolutional()) {
+        (true, false) => {
+            "; on MNIST that costs 1.3 points of accuracy in 1,200 steps, and 0.4 in 4,800"
+        }
+        (true, true) if run.data.are_photos() => ", at some cost in accuracy",
+        (true, true) => "; on 2,000 photos that costs 4 points of accuracy in 5 epochs",
+        (false, _) => ", at some cost in accuracy",
+    };
+    let remedy = remedy.map_or_else(String::new, |(_, flag, more)| {
+        format!(". {flag} raises that to {more}{cost}")
+    });
+    let machines = if most == 1 { "machine" } else { "machines" };
+    Some(format!("this run gains no speed beyond {most} {machines}{remedy}"))
+}
+
+/// Estimates the duration of a convolutional run, and suggests how to shorten it.
+pub(crate) fn report_duration(sink: &mut dyn EventSink, run: &Run, threads: usize) {
+    let spec = &run.spec;
+    let is_short = spec.network.steps < MIN_TIMED_STEPS && !run.data.are_photos();
+    if !spec.network.layers.is_convolutional() || is_short {
+        return;
+    }
+    let pool = Pool::new(threads);
+    let Ok(seconds) = pool.inside(|| bench::whole_run(run, threads, &pool)) else { return };
+    if run.data.are_photos() {
+        return note(sink, duration_note(spec, seconds));
+    }
+    let mut message =
+        format!("the whole run will take about {} on this machine alone", duration(seconds));
+    let fewer = spec.epochs.div_ceil(3);
+    if fewer < spec.epochs {
+        let shorter = duration(seconds * fewer as f64 / spec.epochs as f64);
+        message += &format!("; --epochs {fewer} instead of {} takes about {shorter}", spec.epochs);
+    }
+    if kind_of(&spec.data) == "folder" && spec.form.height > SMALL_SIDE {
+        message += &format!("; --image-size {SMALL_SIDE} is faster, too");
+    }
+    note(sink, message);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::data::Data;
+
+    #[test]
+    fn the_machine_limit_names_a_flag_that_raises_it() {
+        let limit = |settings: SpecBuilder| {
+            let settings = settings.layers([784; 5]).chapter_steps(10);
+            let run = settings.check(Data::open("digits:2000+10").unwrap()).unwrap();
+            machine_limit(&Given { settings, ..Given::default() }, &run)
+        };
+        let softmax = || Spec::builder().objective(Objective::Softmax).epochs(100);
+        for (settings, expected) in [
+            (softmax(), "beyond 4 machines. --branches 4 raises that to 16; on MNIST"),
+            (softmax().branches(4), "beyond 16 machines. --branches 8 raises that to 32, at some"),
+            (Spec::builder().epochs(100), "--shards 2 raises that"),
+        ] {
+            let said = limit(settings).unwrap();
+            assert!(said.contains(expected), "{said}");
+        }
+        assert_eq!(limit(softmax().placement(Placement::Sequential)), None);
+    }
+}

@@ -1,0 +1,130 @@
+//! What the user is told about `--tune`: its time, where the photos go, and how it compares with the quick model.
+
+use crate::{
+    data::BackboneId,
+    events::Event,
+    spec::{MANY_PHOTOS, Placement, Run, Spec},
+    text::duration,
+    train::{TrainOptions, bench::tuning_seconds, config::Given, sim::ceiling, train},
+};
+
+/// The part of the largest possible speed-up that four machines have reached (docs/PERFORMANCE.md, "Tuning").
+const EFFICIENCY: f64 = 0.75;
+
+/// A quick model with this accuracy leaves no room.
+const GOOD_ENOUGH: f64 = 0.98;
+
+/// The time of a tuned run that takes `seconds` on this machine.
+pub(crate) fn duration_note(spec: &Spec, seconds: f64) -> String {
+    let (photos, epochs) = (&spec.form, spec.epochs);
+    let speedup = (EFFICIENCY * ceiling(&spec.plan(), &[1.0; 4])).max(1.0);
+    format!("tuning for {epochs} epochs at {photos} takes {}", times(seconds, speedup))
+}
+
+fn times(seconds: f64, speedup: f64) -> String {
+    let (alone, together) = (duration(seconds), duration(seconds / speedup));
+    format!("about {alone} on this machine alone, and about {together} with four such machines")
+}
+
+/// Says who can get the photos; `None` unless a node serves any.
+pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<String> {
+    let is_served = spec.form.conventions.has_photos() && spec.placement != Placement::Federated;
+    let who = match network.secret.is_some() || network.allowed.is_some() {
+        true => "the machines that this locked run admits get them",
+        false => {
+            "any machine of this network can get them. To lock the run, stop it and add --secret"
+        }
+    };
+    let side = spec.form.height;
+    is_served.then(|| format!("the photos leave this machine, reduced to {side} x {side}: {who}"))
+}
+
+/// Suggests tuning after a quick model with this accuracy, if that leaves room and there are enough photos.
+/// The caller adds the subject of the sentence.
+pub(crate) fn offer(
+    backbone: &BackboneId,
+    accuracy: f64,
+    photos: u32,
+    side_of_files: usize,
+    threads: usize,
+) -> Option<String> {
+    if accuracy >= GOOD_ENOUGH || photos < MANY_PHOTOS {
+        return None;
+    }
+    let seconds = tuning_seconds(backbone, photos, side_of_files)? / threads as f64;
+    Some(format!("may learn these photos better. It takes {}", times(seconds, 4.0 * EFFICIENCY)))
+}
+
+/// The last words about a run of photos, given its accuracy.
+pub(crate) enum Verdict {
+    /// Takes a moment.
+    Offer(Box<dyn FnOnce(f64) -> Option<String> + Send>),
+    /// Takes as long as the quick model does.
+    Comparison(Box<dyn FnOnce(f64) -> String + Send>),
+}
+
+impl Verdict {
+    /// `None` on a machine without the photos' files.
+    pub(crate) fn of(given: &Given, Run { spec, data, .. }: &Run, threads: usize) -> Option<Self> {
+        if data.files().is_empty() && given.data.is_none() {
+            return None;
+        }
+        if let Some(backbone) = spec.form.backbone().cloned() {
+            let (photos, side) = (data.shape().train, data.usual_side());
+            let flags = if given.init.is_some() { "--tune without --init" } else { "--tune" };
+            return Some(Self::Offer(Box::new(move |accuracy| {
+                Some(format!("{flags} {}", offer(&backbone, accuracy, photos, side, threads)?))
+            })));
+        }
+        // A federated model has learnt from other photos too, so it has no quick counterpart here.
+        let is_comparable =
+            spec.form.conventions.has_photos() && spec.placement != Placement::Federated;
+        let (given, spec) = (given.clone(), spec.clone());
+        is_comparable.then(|| {
+            Self::Comparison(Box::new(move |tuned| match quick_accuracy(&given, &spec, threads) {
+                Ok(quick) => comparison(tuned, quick),
+                Err(why) => format!("the quick model may be better, but could not be tried: {why}"),
+            }))
+        })
+    }
+}
+
+fn quick_accuracy(given: &Given, tuned: &Spec, threads: usize) -> Result<f64, String> {
+    let run = given.quick_twin(tuned, &mut |_, _| {}).map_err(|error| error.to_string())?;
+    let mut accuracy = 0.0;
+    let mut sink = |event: &Event| {
+        if let Event::Eval { softmax_accuracy, .. } = event {
+            accuracy = *softmax_accuracy;
+        }
+    };
+    let options = TrainOptions { threads, ..TrainOptions::default() };
+    train(&run, options, &mut sink).map_err(|error| error.to_string())?;
+    Ok(accuracy)
+}
+
+fn comparison(tuned: f64, quick: f64) -> String {
+    let figures = format!("tuned {:.1} %, quick {:.1} %", 100.0 * tuned, 100.0 * quick);
+    match tuned < quick {
+        true => format!(
+            "the quick model is better on these test photos ({figures}): leave --tune out to get it"
+        ),
+        false => format!("on these test photos: {figures}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_worse_tuned_model_is_called_that() {
+        assert!(comparison(0.909, 0.954).starts_with("the quick model is better"));
+        assert_eq!(comparison(0.845, 0.61), "on these test photos: tuned 84.5 %, quick 61.0 %");
+    }
+
+    #[test]
+    fn tuning_is_not_offered_without_room_or_with_few_photos() {
+        let offered = |accuracy, photos| offer(&BackboneId::torchvision(), accuracy, photos, 99, 1);
+        assert_eq!([offered(0.99, 5000), offered(0.6, MANY_PHOTOS - 1)], [None, None]);
+    }
+}

@@ -1,0 +1,315 @@
+//! Training a whole run in one process, without a network: the reference.
+//!
+//! Rule: every other way to train the run must give this model.
+
+use std::{
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Instant,
+};
+
+use crate::{
+    data::{BatchSizeError, LostSampleError},
+    events::{Event, EventSink, PROGRESS, StepRate, Stopped, ready::ready},
+    model::{Model, ModelError, eval_event, how_to_export, score},
+    spec::Run,
+    store::{Disk, Durability, StoreError},
+    system::pool::Pool,
+    train::{
+        checkpointer::Checkpointer, diverged::Diverged, schedule::Schedule, sequential::Sequential,
+    },
+};
+
+/// Options that do not affect the model.
+#[derive(Debug)]
+pub struct TrainOptions {
+    /// Training threads.
+    pub threads: usize,
+    /// File for the trained model.
+    pub out: Option<PathBuf>,
+    /// The store to save to and resume from.
+    pub disk: Option<Disk>,
+    /// Whether a failing store is an error.
+    pub durability: Durability,
+    /// Set by the caller to stop after the step in progress.
+    pub stop: Arc<AtomicBool>,
+}
+
+impl Default for TrainOptions {
+    /// All cores, nothing kept.
+    fn default() -> Self {
+        Self {
+            threads: Pool::default_threads(1),
+            out: None,
+            disk: None,
+            durability: Durability::None,
+            stop: Arc::default(),
+        }
+    }
+}
+
+/// The reason why there is no trained model.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum TrainError {
+    /// The data set and the spec do not fit.
+    #[error(transparent)]
+    Schedule(#[from] BatchSizeError),
+    /// A sample cannot be read.
+    #[error(transparent)]
+    Sample(#[from] LostSampleError),
+    /// The store cannot be used.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The model cannot be written.
+    #[error(transparent)]
+    Model(#[from] ModelError),
+    /// Training went wrong beyond repair.
+    #[error(transparent)]
+    Diverged(#[from] Diverged),
+    /// The run is complete, but its model is in no file and in no store.
+    #[error(
+        "the trained model is kept nowhere: no folder could be written; train again with --out FILE"
+    )]
+    Nowhere,
+    /// The caller stopped it.
+    #[error("stopped before the run was complete")]
+    Interrupted,
+}
+
+/// Trains a run to its end, resuming from its store, and returns the model.
+///
+/// ```
+/// use ffp2p::{data::Data, events::Event, spec::Spec, train::{TrainOptions, train}};
+///
+/// let data = Data::open("digits:200+50")?;
+/// let run = Spec::builder().layers([784, 32]).epochs(2).batch_size(20).check(data)?;
+/// let mut epochs = 0;
+/// let mut count = |event: &Event| epochs += u32::from(matches!(event, Event::Eval { .. }));
+/// let model = train(&run, TrainOptions::default(), &mut count)?;
+/// assert_eq!((epochs, model.spec.run_id()), (2, run.spec.run_id()));
+/// # Ok::<_, Box<dyn std::error::Error>>(())
+/// ```
+///
+/// A store that fails is reported to `sink`, and training continues. If neither the store nor `out` takes the model,
+/// it is written to `ffp2p-HASH.safetensors` in the current folder.
+///
+/// # Errors
+/// If the training diverges or is stopped, the store cannot be read, or `out` cannot be written.
+pub fn train(
+    run: &Run,
+    options: TrainOptions,
+    sink: &mut dyn EventSink,
+) -> Result<Model, TrainError> {
+    train_and_store(run, options, sink).map(|(model, _)| model)
+}
+
+/// As [`train`], with the failure of the store, for a caller that does not hold on to the model.
+pub(crate) fn train_and_store(
+    run: &Run,
+    options: TrainOptions,
+    sink: &mut dyn EventSink,
+) -> Result<(Model, Option<TrainError>), TrainError> {
+    let started = Instant::now();
+    let TrainOptions { threads, out, disk, durability, stop } = options;
+    sink.on_event(&ready(&run.spec, String::new(), String::new(), Vec::new()));
+    let (writer, stored) = disk.map(Checkpointer::open).transpose()?.unzip();
+    let schedule = Schedule::new(run, threads)?;
+    let mut sequential = Sequential::new(run.spec.clone(), schedule);
+    let kept_step = sequential.resume(&stored.unwrap_or_default());
+    let checkpointing = Checkpointing { writer, step: kept_step, durability, failure: None };
+    let (pool, rate) = (Pool::new(threads), StepRate::start());
+    let mut training =
+        Training { run, sequential, pool, sink, rate, chapters: 0, checkpointing, stop };
+    training.report_resumed();
+    let trained = training.run();
+    run.data.check()?;
+    trained?;
+    let Training { sequential, mut checkpointing, sink, chapters, .. } = training;
+    checkpointing.close(sink);
+    let store = checkpointing.folder();
+    let trained = vec![chapters; run.spec.network.shards().len()];
+    let (spec, step) = (run.spec.clone(), run.spec.network.steps);
+    let model = Model { spec, network: sequential.into_network(), provenance: Vec::new(), step };
+    let hash = model.hash().to_string();
+    let saved = out.as_deref().map_or(Ok(()), |path| model.save(path));
+    let needs_file = store.is_none() && (out.is_some() || durability != Durability::None);
+    let file =
+        out.clone().filter(|_| saved.is_ok()).or_else(|| needs_file.then(|| model.rescue())?);
+    if let Some(file) = &file {
+        sink.on_event(&Event::Saved { file: file.display().to_string(), model: hash.clone() });
+    }
+    sink.on_event(&Event::Done {
+        model: hash,
+        seconds: started.elapsed().as_secs_f64(),
+        bytes_in: 0,
+        bytes_out: 0,
+        gossip_in: 0,
+        trained,
+        store: store.clone(),
+    });
+    if let (None, Some(store)) = (&out, &store) {
+        let named = (durability == Durability::Required).then_some(store.as_str());
+        sink.on_event(&Event::Note { message: how_to_export(&model.spec, named) });
+    }
+    saved?;
+    let nowhere = (needs_file && file.is_none()).then_some(TrainError::Nowhere);
+    Ok((model, nowhere.or(checkpointing.failure.map(TrainError::from))))
+}
+
+/// The checkpoints of a training on disk.
+struct Checkpointing {
+    writer: Option<Checkpointer>,
+    /// The last saved step.
+    step: u64,
+    durability: Durability,
+    /// The failure of a store that was required.
+    failure: Option<StoreError>,
+}
+
+impl Checkpointing {
+    /// The store, for the user.
+    fn folder(&self) -> Option<String> {
+        self.writer.as_ref().map(|writer| writer.folder().to_owned())
+    }
+
+    /// Saves the run, if it can be resumed from this point.
+    fn keep(&mut self, sequential: &Sequential, sink: &mut dyn EventSink) {
+        let (Some(writer), Some(step)) = (&mut self.writer, sequential.step()) else { return };
+        match writer.keep(sequential.checkpoints()) {
+            Ok(()) => self.step = step,
+            Err(error) => self.give_up(error, sink),
+        }
+    }
+
+    /// Flushes and closes the store.
+    fn close(&mut self, sink: &mut dyn EventSink) {
+        if let Some(Err(error)) = self.writer.as_mut().map(Checkpointer::close) {
+            self.give_up(error, sink);
+        }
+    }
+
+    /// Continues in memory: there is no peer to hand the work to.
+    fn give_up(&mut self, error: StoreError, sink: &mut dyn EventSink) {
+        (self.writer, self.step) = (None, 0);
+        let message = format!("{error}; from here on this run is in memory only");
+        sink.on_event(&Event::Note { message });
+        self.failure = (self.durability == Durability::Required).then_some(error);
+    }
+}
+
+/// A run in progress.
+struct Training<'a> {
+    run: &'a Run,
+    sequential: Sequential,
+    pool: Pool,
+    sink: &'a mut dyn EventSink,
+    rate: StepRate,
+    /// Chapters trained by this process.
+    chapters: u64,
+    checkpointing: Checkpointing,
+    stop: Arc<AtomicBool>,
+}
+
+impl Training<'_> {
+    /// Trains the remaining chapters, unless it is stopped.
+    fn run(&mut self) -> Result<(), TrainError> {
+        let plan = self.run.spec.plan();
+        let mut done = vec![self.checkpointing.step; self.run.spec.network.shards().len()];
+        self.report_progress(&done);
+        while let Some(from) = self.sequential.step().filter(|step| *step < plan.steps) {
+            let chapter = plan.chapter_of(from);
+            let is_stopped = self.stop.load(Ordering::Relaxed);
+            let losses = if is_stopped { None } else { self.chapter(chapter, &mut done)? };
+            self.checkpointing.keep(&self.sequential, self.sink);
+            let Some(losses) = losses else { return Err(self.interrupted(done)) };
+            self.chapters += 1;
+            self.report_chapter(chapter, &losses);
+            if self.sequential.step() == Some(plan.steps) {
+                self.report_progress(&done);
+            }
+            plan.epochs_ending(plan.chapter_end(from)).for_each(|epoch| self.score(epoch));
+        }
+        Ok(())
+    }
+
+    /// Trains a chapter, or what is left of it, until it is stopped; `done` follows the shards' steps.
+    fn chapter(&mut self, chapter: u64, done: &mut [u64]) -> Result<Option<Vec<f64>>, Diverged> {
+        let Self { sequential, pool, sink, rate, stop, .. } = self;
+        let mut go_on = |steps: &[u64]| {
+            done.copy_from_slice(steps);
+            if rate.elapsed() >= PROGRESS {
+                sink.on_event(&progress(steps, rate));
+            }
+            !stop.load(Ordering::Relaxed)
+        };
+        pool.inside(|| sequential.chapter_while(chapter, pool, &mut go_on))
+    }
+
+    fn score(&mut self, epoch: u64) {
+        let Run { spec, data, .. } = self.run;
+        let Ok((score, counts)) =
+            score(&mut self.sequential.network(), spec, data, epoch, &self.pool);
+        if data.check().is_ok() {
+            self.sink.on_event(&Event::Confusion { epoch, counts });
+            self.sink.on_event(&eval_event(spec, &score));
+        }
+    }
+
+    fn report_progress(&mut self, done: &[u64]) {
+        self.sink.on_event(&progress(done, &mut self.rate));
+    }
+
+    fn report_chapter(&mut self, chapter: u64, losses: &[f64]) {
+        for (shard, &loss) in losses.iter().enumerate() {
+            let (shard, peer) = (shard as u16, String::new());
+            self.sink.on_event(&Event::Chapter { shard, chapter, loss, peer });
+        }
+    }
+
+    /// Reports the step from which a kept run resumes.
+    fn report_resumed(&mut self) {
+        let Run { spec, .. } = self.run;
+        let (step, steps) = (self.checkpointing.step, spec.network.steps);
+        let Some(folder) = self.checkpointing.folder().filter(|_| step > 0) else { return };
+        let shards = vec![step; spec.network.shards().len()];
+        let checkpoints = shards.len();
+        self.sink.on_event(&Event::Restored { shards, checkpoints });
+        if step == steps {
+            let message = format!(
+                "nothing is left to train: this run is complete in {folder}; --store none trains it \
+                 again"
+            );
+            self.sink.on_event(&Event::Note { message });
+            self.score(spec.epochs);
+        }
+    }
+
+    /// Reports how far it came.
+    fn interrupted(&mut self, shards: Vec<u64>) -> TrainError {
+        self.checkpointing.close(self.sink);
+        self.sink.on_event(&Event::Stopped(Stopped {
+            kept: vec![self.checkpointing.step; shards.len()],
+            shards,
+            steps: self.run.spec.network.steps,
+            alone: true,
+            store: self.checkpointing.folder(),
+        }));
+        self.checkpointing.failure.take().map_or(TrainError::Interrupted, TrainError::from)
+    }
+}
+
+fn progress(shards: &[u64], rate: &mut StepRate) -> Event {
+    Event::Progress {
+        steps_per_second: rate.report(shards),
+        peer: String::new(),
+        owners: vec![String::new(); shards.len()],
+        names: vec![String::new(); shards.len()],
+        shards: shards.to_vec(),
+        peers: 1,
+        own_steps: Vec::new(),
+    }
+}

@@ -1,0 +1,238 @@
+//! The time of a training step, next to that of the matrix products in it.
+//!
+//! The two are timed alternately and the median counts, so a busy machine slows both alike.
+
+mod clock;
+#[cfg(feature = "net")]
+mod tuning;
+
+use std::time::{Duration, Instant};
+
+use ndarray::Array2;
+
+use crate::{
+    data::BatchSizeError,
+    ff::{
+        Activations, FirstInput, Network, NetworkSpec, Phase, ProductBaseline, Products, Shard,
+        Workers, decode, encode,
+    },
+    model::scored_samples,
+    spec::Run,
+    train::schedule::Schedule,
+};
+use clock::Clocked;
+#[cfg(feature = "net")]
+pub(crate) use tuning::tuning_seconds;
+
+/// The minimum duration of one measurement.
+const TURN: Duration = Duration::from_millis(250);
+
+/// Steps timed to estimate the duration of a run.
+const TIMED_STEPS: usize = 5;
+
+/// Slow steps are timed only this long.
+const LONG_TIMING: Duration = Duration::from_secs(2);
+
+/// The cost of scoring a sample, in units of training on one.
+const SCORING: f64 = 0.3;
+
+/// The cost of encoding and merging a branch, in steps.
+const MERGING: f64 = 0.4;
+
+/// How many times as fast a step is with integer products, on a processor with VNNI.
+const INTEGER_GAIN: f64 = 2.8;
+
+/// How many times as fast a step of this network is as one with floats. All other work takes equally long.
+pub(crate) fn gain(network: &NetworkSpec) -> f64 {
+    if network.layers.products() == Products::I8 { INTEGER_GAIN } else { 1.0 }
+}
+
+/// The cost of a step.
+#[derive(Debug, Clone, PartialEq)]
+pub struct StepCost {
+    /// Steps per measurement.
+    pub steps: u32,
+    /// Seconds of a whole step, images, labels and rounding included.
+    pub step: f64,
+    /// Seconds of its matrix products alone.
+    pub products: f64,
+    /// Floating point operations of these, two for each multiply-accumulate.
+    pub operations: u64,
+    /// Seconds to prepare a step's images and labels.
+    pub input: f64,
+    /// Time of a step by layer and phase.
+    pub phases: Vec<PhaseCost>,
+    /// The cost of activation batches, by layer.
+    pub activation_batches: Vec<BatchCost>,
+}
+
+/// The time of a phase of a layer in a step.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct PhaseCost {
+    /// The layer.
+    pub layer: usize,
+    /// The phase.
+    pub phase: Phase,
+    /// Thread-seconds.
+    pub seconds: f64,
+}
+
+/// The cost of an activation batch of a shard of a layer.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct BatchCost {
+    /// Bytes.
+    pub bytes: usize,
+    /// Seconds to encode them.
+    pub encode: f64,
+    /// Seconds to decode them.
+    pub decode: f64,
+}
+
+impl StepCost {
+    /// The time of the products as a share of the whole step.
+    #[must_use]
+    pub fn ratio(&self) -> f64 {
+        self.products / self.step
+    }
+}
+
+/// Times steps of a spec on its own data, in `rounds` rounds.
+///
+/// # Errors
+/// If the data set is smaller than a mini-batch.
+pub fn step(
+    run: &Run,
+    threads: usize,
+    rounds: usize,
+    workers: &dyn Workers,
+) -> Result<StepCost, BatchSizeError> {
+    let mut bench = Bench::new(run, threads)?;
+    let spec = run.spec.network.clone();
+    let mut baseline = ProductBaseline::new(&spec);
+    baseline.run(workers);
+    let began = Instant::now();
+    bench.steps(2, workers);
+    let steps = (2.0 * TURN.as_secs_f64() / began.elapsed().as_secs_f64()).ceil() as u32;
+    let (mut whole, mut products, mut input) = (Vec::new(), Vec::new(), Vec::new());
+    for _ in 0..rounds {
+        whole.push(timed(steps, || bench.steps(1, workers)));
+        products.push(timed(steps, || baseline.run(workers)));
+        input.push(timed(steps, || bench.pixels = bench.input().pixels));
+    }
+    let clock = Clocked::new(workers);
+    bench.steps(steps, &clock);
+    let per_step = |spent: Duration| spent.as_secs_f64() / f64::from(steps);
+    let phases = clock.spent().into_iter();
+    Ok(StepCost {
+        steps,
+        step: median(whole),
+        products: median(products),
+        operations: 2 * baseline.macs(),
+        input: median(input),
+        phases: phases
+            .map(|((layer, phase), spent)| PhaseCost { layer, phase, seconds: per_step(spent) })
+            .collect(),
+        activation_batches: activation_batches(&spec),
+    })
+}
+
+/// Seconds that a run takes here, scoring included, by the median of a few of its steps.
+///
+/// # Errors
+/// If the data set is smaller than a mini-batch.
+pub(crate) fn whole_run(
+    run: &Run,
+    threads: usize,
+    workers: &dyn Workers,
+) -> Result<f64, BatchSizeError> {
+    let mut bench = Bench::new(run, threads)?;
+    let (began, mut steps) = (Instant::now(), Vec::new());
+    // The first step is slow, because it is the first to use its memory.
+    while steps.len() < TIMED_STEPS && (steps.len() < 2 || began.elapsed() < LONG_TIMING) {
+        steps.push(timed(1, || bench.steps(1, workers)));
+    }
+    let step = median(steps.split_off(1));
+    let (spec, test) = (&run.spec, run.data.shape().test as usize);
+    let between = (spec.epochs - 1) as f64 * scored_samples(spec, 0).min(test) as f64;
+    // The last score uses floats, whatever the steps do.
+    let scored = between + gain(&spec.network) * (test * usize::from(spec.network.views)) as f64;
+    let branches = spec.plan().chapters() as f64 * f64::from(spec.network.branches);
+    Ok(step
+        * (spec.network.steps as f64
+            + MERGING * branches
+            + SCORING * scored / spec.network.batch_size as f64))
+}
+
+/// A run that repeats its steps.
+struct Bench {
+    network: Network,
+    schedule: Schedule,
+    at: u64,
+    /// Memory for the next step's images.
+    pixels: Array2<f32>,
+}
+
+impl Bench {
+    fn new(run: &Run, threads: usize) -> Result<Self, BatchSizeError> {
+        let schedule = Schedule::new(run, threads)?;
+        schedule.draw(threads);
+        let network = Network::init(run.spec.network.clone());
+        Ok(Self { network, schedule, at: 0, pixels: Array2::default((0, 0)) })
+    }
+
+    fn input(&mut self) -> FirstInput {
+        let step = self.at % self.network.spec().steps;
+        self.at += 1;
+        self.schedule.first_input(step, None, std::mem::take(&mut self.pixels))
+    }
+
+    fn steps(&mut self, count: u32, workers: &dyn Workers) {
+        for _ in 0..count {
+            let input = self.input();
+            self.network.train_step(&input, workers);
+            self.pixels = input.pixels;
+        }
+    }
+}
+
+/// Times the activation batches, layer by layer; the time does not depend on the values.
+fn activation_batches(spec: &NetworkSpec) -> Vec<BatchCost> {
+    let shards = (0..spec.depth()).map(|layer| Shard { layer, index: 0 });
+    let time = |shard| {
+        let shape = (spec.objective.passes() * spec.batch_size, spec.width(shard));
+        let states = Array2::from_shape_fn(shape, |(i, j)| ((i + 7 * j) % 256) as f32);
+        let logits = Array2::zeros((spec.batch_size, spec.output_logits()));
+        let activations = Activations { states, logits };
+        let bytes = encode(&activations, spec, shard);
+        BatchCost {
+            bytes: bytes.len(),
+            encode: timed(ENCODINGS, || drop(encode(&activations, spec, shard))),
+            decode: timed(ENCODINGS, || drop(decode(&bytes, spec, shard))),
+        }
+    };
+    shards.map(time).collect()
+}
+
+/// Encodings and decodings that are timed.
+const ENCODINGS: u32 = 20;
+
+/// The mean duration of `count` calls, in seconds.
+fn timed(count: u32, mut work: impl FnMut()) -> f64 {
+    let began = Instant::now();
+    (0..count).for_each(|_| work());
+    began.elapsed().as_secs_f64() / f64::from(count)
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values.get(values.len() / 2).copied().unwrap_or_default()
+}
+
+/// The peak memory of this process in bytes, if the system reports it.
+#[must_use]
+pub fn peak_memory() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
+    let kibibytes: u64 = line.trim().trim_end_matches(" kB").parse().ok()?;
+    Some(kibibytes * 1024)
+}

@@ -1,0 +1,128 @@
+//! From flags and a TOML file to a checked run.
+
+#[cfg(feature = "cli")]
+mod args;
+mod checking;
+#[cfg(test)]
+#[cfg(feature = "cli")]
+mod page_tests;
+#[cfg(test)]
+#[cfg(feature = "cli")]
+mod photo_tests;
+pub(crate) mod run_inputs;
+#[cfg(test)]
+#[cfg(feature = "cli")]
+mod table_tests;
+#[cfg(test)]
+#[cfg(feature = "cli")]
+mod tests;
+pub(crate) mod upgrades;
+
+use std::path::PathBuf;
+
+use crate::{
+    backbone::{Fallback, FeaturesError},
+    data::{DataError, Reading, Watch},
+    model::ModelError,
+    spec::{Run, SpecBuilder, SpecError},
+    text::shown_path,
+};
+#[cfg(feature = "cli")]
+pub(crate) use args::choice;
+#[cfg(feature = "cli")]
+pub use args::{SpecArgs, SpecFlags};
+
+/// Why the flags and the spec file give no spec.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SpecArgsError {
+    /// The data set cannot be opened.
+    #[error(transparent)]
+    Data(#[from] DataError),
+    /// The features of the photos cannot be computed.
+    #[error(transparent)]
+    Features(FeaturesError),
+    /// The initial model cannot be used.
+    #[error("--init {0}")]
+    Model(#[from] ModelError),
+    /// A setting is wrong.
+    #[error("--{}{}{}: {}", .0.setting.replace('_', "-"), if .0.value.is_empty() { "" } else { " " }, .0.value, .0.problem)]
+    Spec(SpecError),
+    /// The spec file cannot be used.
+    #[error("{}: {reason}", shown_path(path))]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// The problem.
+        reason: String,
+    },
+}
+
+impl From<FeaturesError> for SpecArgsError {
+    fn from(error: FeaturesError) -> Self {
+        if let FeaturesError::Data(error) = error {
+            Self::Data(error)
+        } else {
+            Self::Features(error)
+        }
+    }
+}
+
+/// Why the model that a run begins with cannot be had.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InputError {
+    #[error("{0}")]
+    Wrong(String),
+    #[error(transparent)]
+    Model(#[from] ModelError),
+}
+
+/// The settings from flags and spec file combined, with the name of the data set.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Given {
+    /// The data set as typed; `None` for the default.
+    pub data: Option<String>,
+    /// The initial model.
+    pub init: Option<PathBuf>,
+    /// How the data set's files are read.
+    pub reading: Reading,
+    /// Everything else.
+    pub settings: SpecBuilder,
+}
+
+impl Given {
+    /// Opens the data set and builds the spec.
+    ///
+    /// # Errors
+    /// The first invalid file or setting.
+    pub fn check(&self) -> Result<Run, SpecArgsError> {
+        self.check_watched(&mut |_, _| {})
+    }
+
+    /// Like [`Given::check`], and reports the progress of reading to `watch`.
+    ///
+    /// # Errors
+    /// See [`Given::check`].
+    pub fn check_watched(&self, watch: &mut Watch<'_>) -> Result<Run, SpecArgsError> {
+        self.check_with(Fallback::Allowed, watch)
+    }
+
+    /// These values, with the missing ones taken from `other`.
+    fn or(self, other: Self) -> Self {
+        Self {
+            data: self.data.or(other.data),
+            init: self.init.or(other.init),
+            reading: self.reading.or(other.reading),
+            settings: self.settings.or(other.settings),
+        }
+    }
+
+    /// These values as flags for another process.
+    #[must_use]
+    pub fn to_flags(&self) -> Vec<String> {
+        let data = self.data.iter().flat_map(|data| ["--data".to_owned(), data.clone()]);
+        let init =
+            self.init.iter().flat_map(|path| ["--init".to_owned(), path.display().to_string()]);
+        data.chain(init).chain(self.reading.to_flags()).chain(self.settings.to_flags()).collect()
+    }
+}

@@ -1,0 +1,86 @@
+//! Which settings leave photos their features.
+
+use std::{fs, path::Path};
+
+use super::{tests::parse, *};
+use crate::ff::{Key, Purpose, ResNet};
+use crate::{
+    backbone::{PixelCause, pixel_causes},
+    data::{BackboneId, Data, Source},
+    spec::Problem,
+};
+
+/// Forty grey pictures in two classes. `draw` gets a pixel's place from the centre, and a random tone.
+fn pictures(folder: &Path, side: u32, draw: impl Fn(i32, i32, u8) -> u8) -> Data {
+    let mut stream = Key::new(1, Purpose::Data).stream();
+    let places = || (0..side as i32).map(|at| at - side as i32 / 2);
+    for number in 0..40 {
+        let all = places().flat_map(|y| places().map(move |x| (x, y)));
+        let pixels: Vec<_> = all.map(|(x, y)| draw(x, y, 90 + stream.below(90) as u8)).collect();
+        let class = folder.join(["a", "b"][number % 2]);
+        fs::create_dir_all(&class).unwrap();
+        let file = fs::File::create(class.join(format!("{number}.png"))).unwrap();
+        png::Encoder::new(file, side, side)
+            .write_header()
+            .unwrap()
+            .write_image_data(&pixels)
+            .unwrap();
+    }
+    Source::Folder { path: folder.to_owned() }.open().unwrap()
+}
+
+fn given(flags: &str) -> Given {
+    let flags: Vec<_> = flags.split_whitespace().filter_map(|it| it.split_once('=')).collect();
+    parse(&flags).read().unwrap()
+}
+
+fn causes(flags: &str, images: &Data) -> Vec<PixelCause> {
+    let Given { settings, reading, .. } = given(flags);
+    pixel_causes(&settings, &reading, images)
+}
+
+#[test]
+fn harmless_settings_keep_features_and_build() {
+    let folder = tempfile::tempdir().unwrap();
+    let photos = pictures(folder.path(), 64, |_, _, tone| tone);
+    let (backbone, width) = (BackboneId::torchvision().with_stages(96), ResNet::STAGE_FEATURES);
+    let features = photos.clone().with_features(backbone, width, vec![0; 40 * width]);
+    let harmless = "optimizer=adam optimizer=sgd objective=softmax objective=goodness shards=2 shards=5 \
+                    activations=refreshed layers=960,64,64 recipe=tables norm=batch norm=rms head=mlp head=conv \
+                    classifier=goodness negatives=adaptive label-embedding=overlay label-strength=3 \
+                    peer-normalization=0.1 flip=false shift=0 views=1 contrast-normalization=false \
+                    placement=single-layer test-share=0.2";
+    for flag in harmless.split_whitespace() {
+        assert_eq!(causes(flag, &photos), [], "{flag}");
+        let spec = given(flag).settings.build(&features);
+        assert!(spec.as_ref().is_ok_and(|spec| spec.epochs >= 10), "{flag}: {spec:?}");
+    }
+    let needing = "recipe=images layers=1x64x64,8c3 optimizer=muon shift=2 reflect=true flip=true \
+                   alternate-flip=true cutout=4 keep-brightness=true whiten=true views=2";
+    for flag in needing.split_whitespace() {
+        let named = format!("--{}", flag.trim_end_matches("=true").replace('=', " "));
+        assert_eq!(causes(flag, &photos), [PixelCause::Setting(named)]);
+        assert_eq!(given(flag).settings.build(&features).unwrap_err().problem, Problem::Pixels);
+    }
+    for flag in
+        ["features=none", "recipe=none", "image-size=32", "layers=4096,8", "placement=federated"]
+    {
+        assert_eq!(causes(flag, &photos).len(), 1, "{flag}");
+    }
+    let error = given("layers=100,8").check_samples(photos).unwrap_err().to_string();
+    assert!(error.contains("960 to train on features, or with 4096"), "{error}");
+}
+
+#[test]
+fn a_border_does_not_make_a_photo_a_drawing() {
+    let of = |side, draw: &dyn Fn(bool, u8) -> u8| {
+        let folder = tempfile::tempdir().unwrap();
+        causes("", &pictures(folder.path(), side, |x, y, tone| draw(x * x + y * y < 800, tone)))
+    };
+    for border in [0, 255] {
+        assert_eq!(of(64, &|is_inside, tone| if is_inside { tone } else { border }), []);
+        let disc = |is_inside, tone| if is_inside { 100 + tone / 32 } else { border };
+        assert_eq!(of(64, &disc), [PixelCause::Drawings]);
+    }
+    assert_eq!(of(48, &|_, tone| tone), [PixelCause::Small(48)]);
+}

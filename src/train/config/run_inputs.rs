@@ -1,0 +1,85 @@
+//! Finds a run's data set and starting model on this machine, and records them for a later resume.
+
+use std::path::Path;
+
+use bytes::Bytes;
+
+use super::InputError;
+use crate::{
+    backbone::{cached_file, initial_weights},
+    cache::{
+        Cache,
+        models::{keep_model, kept_model},
+    },
+    data::{Data, DataError, Source},
+    model::begin_with,
+    spec::{Run, Spec, StartName},
+    store::StateDir,
+    text::shown_path,
+};
+
+/// Records the data set's path, so that the run can resume without `--data`.
+pub(crate) fn record_data_path(spec: &Spec, data: Option<&str>) {
+    let source = data.and_then(|data| data.parse::<Source>().ok()?.anywhere());
+    let Some(source) = source else { return };
+    let noted = StateDir::of_user().and_then(|state| state.note_data(spec, &source));
+    if let Err(error) = noted {
+        tracing::debug!(%error, "where the data lie is not noted");
+    }
+}
+
+/// The path that [`record_data_path`] has recorded, as `--data` takes it.
+pub(crate) fn recorded_data_path(spec: &Spec) -> Option<String> {
+    StateDir::of_user().ok()?.data_of(spec)
+}
+
+/// Caches the starting model, so that the run can resume without `--init`.
+pub(crate) fn cache_start_model(run: &Run) {
+    let blob = run.spec.start.as_ref().and_then(StartName::blob);
+    if let Some((blob, start)) = blob.zip(run.start.as_ref())
+        && let Err(error) = keep_model(blob, &start.file)
+    {
+        tracing::debug!(%error, "the model that the run begins with is not kept");
+    }
+}
+
+/// Takes the starting model from the named file or the cache.
+///
+/// # Errors
+/// If the model is missing or has the wrong hash.
+pub(crate) fn with_local_start_model(run: Run, named: Option<&Path>) -> Result<Run, InputError> {
+    let wrong = |text: String| Err(InputError::Wrong(text));
+    let Some(blob) = run.spec.start.as_ref().and_then(StartName::blob) else {
+        return match named {
+            None => Ok(run),
+            Some(_) => wrong("the run begins with no model: leave --init out".to_owned()),
+        };
+    };
+    let (name, file) = match named {
+        Some(path) => match std::fs::read(path) {
+            Ok(file) => (path, Bytes::from(file)),
+            Err(error) => return wrong(format!("--init {}: {error}", shown_path(path))),
+        },
+        None => match kept_model(blob).or_else(|| cached_file(&initial_weights(&run.spec)?)) {
+            Some(file) => (Path::new("the model that the run begins with"), file),
+            None => {
+                let name = blob.hash.short();
+                return wrong(format!(
+                    "the run begins with a model ({name}): name its file with --init"
+                ));
+            }
+        },
+    };
+    if ffp2p_proto::Hash::of(&file) != blob.hash {
+        return wrong(format!("{}: the run begins with another model", shown_path(name)));
+    }
+    Ok(begin_with(run, name, file)?)
+}
+
+/// The data set with this id, if it can be generated or is cached.
+pub(crate) fn local_data(id: &str) -> Result<Option<Data>, DataError> {
+    match Source::of_id(id) {
+        Some(source) => source.open().map(Some),
+        None => Ok(Cache::of_user().ok().and_then(|cache| cache.open(id))),
+    }
+}

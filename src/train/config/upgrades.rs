@@ -1,0 +1,244 @@
+//! Resumes runs from earlier versions, whose flags produce a different spec under today's defaults.
+//!
+//! Rule: the same command continues its run across an upgrade. Within one version, other flags mean another run.
+
+use std::{cmp::Reverse, fs, path::Path};
+
+use super::{Given, run_inputs::with_local_start_model};
+use crate::{
+    backbone::causes_in_settings,
+    data::{PRIVATE, Source, kind_of},
+    events::{
+        EventSink,
+        notes::{file_progress, note},
+    },
+    ff::Delta,
+    spec::{Placement, Run, Spec, shape_of},
+    store::{Disk, Origin, StateDir, is_earlier_format, kept::opening::NONE},
+    train::reading,
+};
+
+/// The kept run that these flags started under other defaults, or else `fresh`.
+pub(crate) fn resume_across_upgrade(
+    fresh: Run,
+    given: &Given,
+    store: Option<&Path>,
+    sink: &mut dyn EventSink,
+) -> Run {
+    let kept = origins(store);
+    let earlier = by_known_defaults(&kept, &fresh, given, sink)
+        .or_else(|| by_typed_settings(&kept, &fresh, given, sink));
+    let Some(earlier) = earlier.filter(|it| it.spec != fresh.spec) else { return fresh };
+    let id = earlier.spec.run_id().short();
+    let way = store.map_or(format!("`ffp2p runs rm {id}`"), |_| "another --store".to_owned());
+    let why = match earlier.spec.data.starts_with(PRIVATE) {
+        true => "which this command left unfinished",
+        false => "which an earlier version began with every setting that was typed",
+    };
+    let message =
+        format!("continuing run {id}, {why}; to start again with today's defaults, use {way}");
+    note(sink, message);
+    earlier
+}
+
+/// The unfinished run that these very flags began, where they would lead to features today, or be refused.
+///
+/// It is looked for first, because it needs neither the backbone nor a valid fresh run.
+pub(crate) fn begun_under_other_rules(
+    given: &Given,
+    store: Option<&Path>,
+    sink: &mut dyn EventSink,
+) -> Option<Run> {
+    let may_get_features = given.init.is_none()
+        && given.settings.features.is_none()
+        && causes_in_settings(&given.settings, &given.reading).is_empty();
+    let has_pixels =
+        |spec: &Spec| kind_of(&spec.data) == "folder" && spec.form.backbone().is_none();
+    let is_refused = |spec: &Spec| {
+        spec.check_learns().is_err()
+            || spec.form.backbone().is_some() && given.settings.check_for_features().is_err()
+    };
+    let mut specs = unfinished_with_flags(given, store).into_iter();
+    let spec = &specs.find(|spec| may_get_features && has_pixels(spec) || is_refused(spec))?;
+    let source = given.data.as_ref().map_or(Some(Source::DIGITS), |data| data.parse().ok())?;
+    let watch = &mut file_progress(sink);
+    // Small pictures take this path at every resume, so they are first read as a fresh run reads them, from the same cache.
+    let as_fresh =
+        (!is_refused(spec)).then(|| reading::read(&source, &given.reading, &given.hints(), watch));
+    let data = match as_fresh {
+        Some(Ok(data)) if data.has_id(&spec.data) => data,
+        _ => reading::read_for(spec, &source, given.reading.clone(), watch).ok()?,
+    };
+    with_local_start_model(Run::of(spec.clone(), data).ok()?, given.init.as_deref()).ok()
+}
+
+/// The unfinished run that these very flags began, on files that are refused today.
+pub(crate) fn begun_on_refused_files(
+    given: &Given,
+    store: Option<&Path>,
+    sink: &mut dyn EventSink,
+) -> Option<Run> {
+    let source = given.source().ok()?;
+    let spec = unfinished_with_flags(given, store).into_iter().next()?;
+    let data = reading::read_for(&spec, &source, given.reading.clone(), &mut file_progress(sink));
+    with_local_start_model(Run::of(spec, data.ok()?).ok()?, given.init.as_deref()).ok()
+}
+
+/// The unfinished runs that these very flags began, the latest first.
+fn unfinished_with_flags(given: &Given, store: Option<&Path>) -> Vec<Spec> {
+    let typed = flags(given);
+    let mut kept = origins(store);
+    kept.sort_by_key(|run| Reverse(run.opened));
+    let is_complete = |spec: &Spec| kept.iter().any(|run| run.spec == *spec && run.is_complete());
+    let runs = kept.iter().filter(|run| run.flags.as_ref() == Some(&typed));
+    runs.map(|run| &run.spec).filter(|spec| !is_complete(spec)).cloned().collect()
+}
+
+/// For a node of `up`: the run that `up` chose. The node's store may be new, so the adjacent stores are searched.
+pub(crate) fn resume_chosen_run(
+    fresh: Run,
+    given: &Given,
+    store: Option<&Path>,
+    id: &str,
+    sink: &mut dyn EventSink,
+) -> Run {
+    if fresh.spec.run_id().to_string() == id {
+        return fresh;
+    }
+    let mut kept = origins(store.and_then(Path::parent)).into_iter();
+    let chosen = kept.find(|run| run.spec.run_id().to_string() == id);
+    chosen.and_then(|run| on_given_data(&run.spec, &fresh, given, sink)).unwrap_or(fresh)
+}
+
+/// Records the flags with the run, so that they find it again under other defaults, and its training samples.
+pub(crate) fn record_start(disk: Option<&Disk>, given: &Given, run: &Run) {
+    reading::seen::record(run);
+    if let Some(Err(error)) = disk.map(|disk| Origin::record(disk, &flags(given))) {
+        tracing::debug!(%error, "the flags of the run are not recorded");
+    }
+}
+
+/// The flags in a form that does not depend on the current folder.
+fn flags(given: &Given) -> Vec<String> {
+    let files = given.data.as_ref().and_then(|data| data.parse::<Source>().ok()?.anywhere());
+    let data = files.map(|files| files.to_string()).or_else(|| given.data.clone());
+    Given { data, init: None, ..given.clone() }.to_flags()
+}
+
+fn origins(store: Option<&Path>) -> Vec<Origin> {
+    let folders = match store {
+        Some(none) if none == Path::new(NONE) => Vec::new(),
+        Some(folder) => vec![folder.to_owned()],
+        None => {
+            // `StateDir::runs` would open every database, and skip stores in other formats.
+            let runs = StateDir::of_user().ok().and_then(|state| fs::read_dir(state.path()).ok());
+            runs.into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+        }
+    };
+    let stores = folders.iter().flat_map(|folder| Disk::stores(folder));
+    stores.flat_map(|store| Origin::all(&store)).collect()
+}
+
+/// The run, complete or not, that these flags gave before version 0.2.0.
+fn by_known_defaults(
+    kept: &[Origin],
+    fresh: &Run,
+    given: &Given,
+    sink: &mut dyn EventSink,
+) -> Option<Run> {
+    let mut legacy: Vec<_> = kept.iter().filter(|run| run.version.is_none()).collect();
+    legacy.dedup_by_key(|run| run.spec.run_id());
+    if legacy.iter().any(|run| run.spec == fresh.spec) {
+        return None;
+    }
+    let defaults = Spec::builder().placement(Placement::SingleLayer).delta(Delta::F32).branches(1);
+    let in_format_2 = Given { settings: given.settings.clone().or(defaults), ..given.clone() };
+    legacy.into_iter().find_map(|run| {
+        let given = if is_earlier_format(&run.store) { &in_format_2 } else { given };
+        legacy_run(given, run.spec.clone(), fresh, sink)
+    })
+}
+
+/// The latest unfinished run that has every typed setting, and was begun with these flags or by another version.
+fn by_typed_settings(
+    kept: &[Origin],
+    fresh: &Run,
+    given: &Given,
+    sink: &mut dyn EventSink,
+) -> Option<Run> {
+    if kept.iter().any(|run| run.spec == fresh.spec) {
+        return None;
+    }
+    let typed = flags(given);
+    let is_same = |run: &Origin| run.flags.as_ref() == Some(&typed);
+    // A spec records neither its recipe nor its private files.
+    let kind = |spec: &Spec| (spec.network.layers.is_convolutional(), spec.network.objective);
+    let is_candidate = |run: &Origin| {
+        run.version.as_deref() != Some(env!("CARGO_PKG_VERSION"))
+            && !typed.is_empty()
+            && (given.settings.recipe.is_none() || kind(&run.spec) == kind(&fresh.spec))
+            && (!run.spec.data.starts_with(PRIVATE) || run.spec.form.table == fresh.spec.form.table)
+    };
+    let mut runs: Vec<_> = kept.iter().filter(|run| is_same(run) || is_candidate(run)).collect();
+    runs.sort_by_key(|run| Reverse((is_same(run), run.opened)));
+    runs.dedup_by_key(|run| run.spec.run_id());
+    let is_complete = |spec: &Spec| kept.iter().any(|it| it.spec == *spec && it.is_complete());
+    let specs = runs.into_iter().map(|run| &run.spec);
+    specs.filter(|spec| is_related(spec, &fresh.spec) && !is_complete(spec)).find_map(|spec| {
+        let run = on_given_data(spec, fresh, given, sink)?;
+        run.with(given.settings.clone()).filter(|run| run.spec == *spec)
+    })
+}
+
+/// Whether two runs may use the same files and starting model.
+fn is_related(old: &Spec, new: &Spec) -> bool {
+    kind_of(&old.data) == kind_of(&new.data)
+        && old.start == new.start
+        && old.form.conventions.details().group_by == new.form.conventions.details().group_by
+        && old.form.conventions.details().labels == new.form.conventions.details().labels
+        && (old.form.classes.is_empty() || old.form.classes == new.form.classes)
+}
+
+/// The run of `spec`, if `--data` names its data set.
+pub(crate) fn on_given_data(
+    spec: &Spec,
+    fresh: &Run,
+    given: &Given,
+    sink: &mut dyn EventSink,
+) -> Option<Run> {
+    let run = Run::of(spec.clone(), fresh.data.clone()).ok().or_else(|| {
+        let source = given.data.as_ref()?.parse().ok()?;
+        let data =
+            reading::read_for(spec, &source, given.reading.clone(), &mut file_progress(sink));
+        Run::of(spec.clone(), data.ok()?).ok()
+    })?;
+    with_local_start_model(run, given.init.as_deref()).ok()
+}
+
+/// The run of `spec`, if these flags gave it in version 0.1.0.
+fn legacy_run(given: &Given, spec: Spec, fresh: &Run, sink: &mut dyn EventSink) -> Option<Run> {
+    let (old, new) = (&spec.form, &fresh.spec.form);
+    let is_related = old.conventions.may_be_legacy() && is_related(&spec, &fresh.spec);
+    let shape = given.init.as_ref().map(|_| shape_of(&spec)).unwrap_or_default();
+    let settings = is_related.then(|| given.settings.clone().or(shape))?;
+    let build = |data| {
+        Some(
+            Spec { start: spec.start.clone(), ..settings.build_legacy(data).ok()? }
+                .named_as(&spec, data),
+        )
+    };
+    let today = build(&fresh.data)?;
+    // Files are read again only if their split may be all that differs.
+    let data = if today.data == spec.data {
+        fresh.data.clone()
+    } else if today.network.layers.layers() == spec.network.layers.layers()
+        && (old.has_samples_of(new) || !old.table.is_empty())
+    {
+        let source = given.data.as_ref()?.parse().ok()?;
+        reading::read_for(&spec, &source, given.reading.clone(), &mut file_progress(sink)).ok()?
+    } else {
+        return None;
+    };
+    let spec = build(&data).filter(|built| *built == spec)?;
+    with_local_start_model(Run { spec, data, start: None }, given.init.as_deref()).ok()
+}

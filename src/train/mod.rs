@@ -1,0 +1,20 @@
+//! Training on one machine: from settings to a run, from a run to a model, and how long that takes.
+
+#[cfg(feature = "net")]
+pub(crate) mod advice;
+mod alone;
+pub mod bench;
+mod checkpointer;
+#[cfg(feature = "net")]
+pub mod config;
+pub mod diverged;
+#[cfg(feature = "net")]
+pub(crate) mod reading;
+pub mod schedule;
+#[cfg(feature = "net")]
+mod selection;
+pub mod sequential;
+pub mod sim;
+
+pub(crate) use alone::train_and_store;
+pub use alone::{TrainError, TrainOptions, train};

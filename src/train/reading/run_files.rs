@@ -1,0 +1,176 @@
+//! Reads files as an existing run or model did.
+//!
+//! Rule: the run's own files get their original split, also if an earlier version read them in another way.
+
+use super::{
+    read_cache::{read, read_photos, read_previews},
+    seen,
+};
+use crate::{
+    backbone::{self, FeaturesError, pooled::Pooled},
+    data::{BackboneId, Data, Hints, PRIVATE, Reading, Rules, Source, Turn, Watch, kind_of},
+    spec::Spec,
+};
+
+/// Reads files with the options of the run `spec`.
+pub(crate) fn read_for(
+    spec: &Spec,
+    source: &Source,
+    reading: Reading,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    read_with_hints(spec, source, reading, &spec.hints(), watch)
+}
+
+/// As [`read_for`], where flags have changed the run's own hints.
+pub(crate) fn read_with_hints(
+    spec: &Spec,
+    source: &Source,
+    reading: Reading,
+    hints: &Hints,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    if let Some(pooled) =
+        Pooled::find(source).filter(|it| spec.form.backbone() == Some(it.backbone()))
+    {
+        let mut by = |rules| pooled.read(&reading, &Hints { rules, ..hints.clone() }, watch);
+        let found = by(Rules::Current);
+        if found.as_ref().is_ok_and(|data| data.has_id(&spec.data)) {
+            return found;
+        }
+        return by(Rules::V03).ok().filter(|data| data.has_id(&spec.data)).map_or(found, Ok);
+    }
+    let reading = reading.or(spec.form.reading(source));
+    let with = |hints: &Hints, watch: &mut Watch<'_>| match spec.form.conventions.has_photos() {
+        true => Ok(in_classes_of(spec, read_previews(source, &reading, hints, watch)?)),
+        false => Ok(read(source, &reading, hints, watch)?),
+    };
+    let by = |rules, watch: &mut Watch<'_>| with(&Hints { rules, ..hints.clone() }, watch);
+    let found = with(hints, watch).or_else(|error| {
+        without_recorded_choices(spec, hints).map_or(Err(error), |hints| with(&hints, watch))
+    });
+    let earlier = earlier_rules(spec, source, found.as_ref().ok());
+    // Features and photos take long, so they are first made only of sets that have the run's classes.
+    let is_plain = !spec.form.conventions.has_photos() && spec.form.backbone().is_none();
+    let may_be_own =
+        |data: &Data| is_plain || data.names() == spec.form.names(spec.network.classes);
+    let (found, waiting) = match found {
+        Ok(data) if !may_be_own(&data) => (Ok(data), true),
+        found => (found.and_then(|data| as_samples(spec, data, source, watch)), false),
+    };
+    if !waiting && found.as_ref().is_ok_and(|data| earlier.is_empty() || data.has_id(&spec.data)) {
+        return found;
+    }
+    for rules in earlier {
+        let data = by(rules, watch).ok().filter(may_be_own);
+        let data = data.and_then(|data| as_samples(spec, data, source, watch).ok());
+        if let Some(own) = data.filter(|data| data.has_id(&spec.data)) {
+            return Ok(own);
+        }
+    }
+    if waiting { as_samples(spec, found?, source, watch) } else { found }
+}
+
+/// Reads files to test a model on: their own test split, or else all samples that the model has not seen.
+pub(crate) fn read_unseen(
+    spec: &Spec,
+    source: &Source,
+    hints: &Hints,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    let held_out = read_with_hints(spec, source, Reading::TO_TEST, hints, watch);
+    let seen = seen::recorded(&spec.data);
+    // Without a record, the files of a federated run look like any others.
+    let may_be_own =
+        |data: &Data| data.has_id(&spec.data) || seen.is_empty() && spec.data.starts_with(PRIVATE);
+    if held_out.as_ref().is_ok_and(|data| !data.is_held_out() || may_be_own(data)) {
+        return held_out;
+    }
+    let warning = seen.is_empty().then_some(
+        "this machine has no record of the training, so if the model has seen any of these, the accuracy is too high",
+    );
+    let all = Reading { test_share: Some(1.0), ..Reading::TO_TEST };
+    let hints = Hints { seen: seen.into(), ..hints.clone() };
+    match (read_with_hints(spec, source, all, &hints, watch), held_out) {
+        (Ok(data), _) => Ok(data.with_remark(warning)),
+        (Err(_), Ok(data)) => Ok(data.with_remark(Some(
+            "the model has seen all of them or related ones, so the accuracy is too high",
+        ))),
+        (Err(_), Err(error)) => Err(error),
+    }
+}
+
+/// Other files than the training's may lack its list or its column of groups. `None` if that changes nothing.
+fn without_recorded_choices(spec: &Spec, hints: &Hints) -> Option<Hints> {
+    let recorded = spec.form.conventions.details();
+    let labels = hints.labels.filter(|_| hints.labels != recorded.labels);
+    let group_by = hints.group_by.clone().filter(|_| hints.group_by != recorded.group_by);
+    (labels != hints.labels || group_by != hints.group_by).then(|| Hints {
+        labels,
+        group_by,
+        ..hints.clone()
+    })
+}
+
+/// A machine of a federated run need not have photos of every class.
+fn in_classes_of(spec: &Spec, images: Data) -> Data {
+    let names = spec.form.names(spec.network.classes);
+    let differs =
+        spec.data.starts_with(PRIVATE) && images.shape().train > 0 && images.names() != names;
+    differs.then(|| images.with_classes(&names)).flatten().unwrap_or(images)
+}
+
+/// The rules of earlier versions under which the files may be the run's set, and another than `found`.
+fn earlier_rules(spec: &Spec, source: &Source, found: Option<&Data>) -> Vec<Rules> {
+    let is_table = matches!(source, Source::Csv { .. });
+    if !is_table && !matches!(source, Source::Folder { .. })
+        || found.is_some_and(|data| kind_of(data.id()) != kind_of(&spec.data))
+    {
+        return Vec::new();
+    }
+    // Only a second read can tell an earlier split from other files of the same kind.
+    let may_be_split = found.is_none_or(|data| data.shape().train > 0);
+    let has_changed =
+        if is_table { may_be_split } else { found.is_none_or(Data::has_newer_layout) };
+    let may_be_legacy = may_be_split && spec.form.conventions.may_be_legacy();
+    let rules = [(Rules::V03, has_changed), (Rules::V02, has_changed), (Rules::V01, may_be_legacy)];
+    rules.into_iter().filter_map(|(rules, may_differ)| may_differ.then_some(rules)).collect()
+}
+
+/// What the run takes as samples: the set as it was read, its features, or its photos.
+fn as_samples(
+    spec: &Spec,
+    data: Data,
+    source: &Source,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    match (spec.form.backbone(), spec.form.frame()) {
+        (Some(backbone), _) => features_for(spec, data, source, backbone, watch),
+        (None, Some(frame)) => read_photos(source, &data, frame, watch),
+        (None, None) => Ok(data),
+    }
+}
+
+/// The features of photos. A run of version 0.2.0 gets those that its data id names, so that it can go on.
+fn features_for(
+    spec: &Spec,
+    photos: Data,
+    source: &Source,
+    backbone: &BackboneId,
+    watch: &mut Watch<'_>,
+) -> Result<Data, FeaturesError> {
+    let data = backbone::extract(photos.clone(), Some(source), backbone, watch)?;
+    let steps = u64::from(data.shape().train).checked_div(spec.network.batch_size as u64);
+    let may_be_own = kind_of(data.id()) == kind_of(&spec.data)
+        && steps == Some(spec.network.steps_per_epoch)
+        && data.names() == spec.form.names(spec.network.classes);
+    if data.has_id(&spec.data)
+        || !may_be_own
+        || backbone.side().is_some()
+        || !photos.has_turned_files()
+    {
+        return Ok(data);
+    }
+    let earlier = backbone::extract_turned(photos, Some(source), backbone, Turn::Last, watch)?;
+    Ok(if earlier.has_id(&spec.data) { earlier } else { data })
+}

@@ -1,0 +1,159 @@
+//! The samples of each step: the spec's order over the data set.
+//!
+//! Rule: a step's samples, images, labels and negatives follow from the spec, the data set and the
+//! step number alone, so every peer that has the data set sees the same, wherever it starts.
+
+use std::collections::BTreeMap;
+
+use ffp2p_proto::Plan;
+use ndarray::Array2;
+
+use crate::{
+    data::{Batches, Data},
+    ff::{
+        Fault, FeedbackTable, FirstInput, Map, Network, NetworkSpec, Shard, ShardState, augment,
+        epoch_order, negative_labels,
+    },
+    spec::{Run, Spec, Start},
+};
+
+/// The order of an epoch's samples.
+type Order = Box<dyn Fn(u64) -> Vec<u32> + Send>;
+
+/// A spec with its data set, step by step.
+pub struct Schedule {
+    spec: Spec,
+    data: Data,
+    batches: Batches<Order>,
+    threads: usize,
+    start: Option<Start>,
+}
+
+impl std::fmt::Debug for Schedule {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Schedule").field("data", &self.data).finish_non_exhaustive()
+    }
+}
+
+impl Schedule {
+    /// The schedule of a checked spec; generated images are drawn on `threads` threads.
+    ///
+    /// # Errors
+    /// If the data set is smaller than a batch. A checked spec rules this out.
+    pub fn new(run: &Run, threads: usize) -> Result<Self, crate::data::BatchSizeError> {
+        let (seed, n) = (run.spec.network.seed, run.data.shape().train);
+        let balanced_set = run.spec.form.conventions.details().balanced.then(|| run.data.clone());
+        let order: Order =
+            Box::new(move |epoch| match (epoch_order(seed, epoch, n), &balanced_set) {
+                (order, Some(data)) => balanced(&order, data.train_labels()),
+                (order, None) => order,
+            });
+        let batch_size = run.spec.network.batch_size as u32;
+        let batches = Batches::new(n, batch_size, order)?;
+        let (spec, data, start) = (run.spec.clone(), run.data.clone(), run.start.clone());
+        Ok(Self { spec, data, batches, threads, start })
+    }
+
+    /// A shard before the first step.
+    pub fn first_state(&self, shard: Shard) -> ShardState {
+        let given = self.start.as_ref().and_then(|start| start.state(shard));
+        given.unwrap_or_else(|| ShardState::init(&self.spec.network, shard))
+    }
+
+    /// The same as a checkpoint.
+    #[cfg(feature = "net")]
+    pub(crate) fn first_checkpoint(&self, shard: Shard) -> bytes::Bytes {
+        crate::spec::checkpoint::encode(&self.first_state(shard), &self.spec.network, shard).into()
+    }
+
+    /// The network before the first step.
+    pub fn first_network(&self) -> Network {
+        let given = self.start.as_ref().map(|start| Network::clone(&start.network));
+        given.unwrap_or_else(|| Network::init(self.spec.network.clone()))
+    }
+
+    /// The network's settings.
+    pub fn network(&self) -> &NetworkSpec {
+        &self.spec.network
+    }
+
+    /// The run's plan, as the protocol uses it.
+    pub fn plan(&self) -> Plan {
+        self.spec.plan()
+    }
+
+    /// Renders the training images of a generated data set, which takes seconds.
+    pub fn draw(&self, threads: usize) {
+        if self.data.is_drawn() {
+            self.data.train(threads);
+        }
+    }
+
+    /// A sample that could not be read spoils the first layer. [`Data::check`] then gives the cause.
+    pub(crate) fn fault(&self) -> Option<Fault> {
+        self.data.check().err().map(|_| Fault::Weights)
+    }
+
+    /// The right labels of a step.
+    pub fn labels(&mut self, step: u64) -> Vec<u8> {
+        let samples = self.batches.samples(step);
+        labels_of(&self.data, &samples)
+    }
+
+    /// One step of the feedback shard, from the logits of the last layer.
+    ///
+    /// # Errors
+    /// As [`FeedbackTable::learn`].
+    pub fn draw_wrong_labels(
+        &mut self,
+        table: &mut FeedbackTable,
+        logits: &Array2<f32>,
+    ) -> Result<(), Fault> {
+        let samples = self.batches.samples(table.step());
+        let labels = labels_of(&self.data, &samples);
+        table.learn(&self.spec.network, &samples, &labels, logits)
+    }
+
+    /// The feedback shard's table before its first step.
+    pub fn first_table(&self) -> FeedbackTable {
+        FeedbackTable::init(self.samples())
+    }
+
+    /// Number of training samples.
+    pub fn samples(&self) -> usize {
+        self.data.shape().train as usize
+    }
+
+    /// The first layer's input at a step. `table` supplies adaptive negatives. The memory of `old`
+    /// is reused if its shape matches. Afterwards, [`Data::check`] tells whether all samples could be read.
+    pub fn first_input(
+        &mut self,
+        step: u64,
+        table: Option<&FeedbackTable>,
+        old: Array2<f32>,
+    ) -> FirstInput {
+        let samples = self.batches.samples(step);
+        let network = &self.spec.network;
+        let labels = labels_of(&self.data, &samples);
+        let epoch = self.batches.epoch(step);
+        let negatives = negative_labels(network, epoch, &samples, &labels, table);
+        let mut pixels = self.data.train_batch(&samples, self.threads, old);
+        let shape = self.data.shape();
+        let image = Map { channels: shape.channels, height: shape.height, width: shape.columns() };
+        augment(network, epoch, &samples, image, &mut pixels);
+        FirstInput::new(network, pixels, labels, negatives)
+    }
+}
+
+/// As many samples, with the classes in turn. A small class starts again when its samples run out.
+fn balanced(order: &[u32], labels: &[u8]) -> Vec<u32> {
+    let mut classes = BTreeMap::<u8, Vec<u32>>::new();
+    order.iter().for_each(|&it| classes.entry(labels[it as usize]).or_default().push(it));
+    let round = |round: usize| classes.values().map(move |class| class[round % class.len()]);
+    (0..order.len()).flat_map(round).take(order.len()).collect()
+}
+
+fn labels_of(data: &Data, samples: &[u32]) -> Vec<u8> {
+    let labels = data.train_labels();
+    samples.iter().map(|&sample| labels[sample as usize]).collect()
+}

@@ -1,0 +1,130 @@
+//! Short trial runs before a small run, which choose its length and calibrate its probabilities.
+//!
+//! Rule: they see only the training split, and their result is part of the spec. So the test score stays honest,
+//! and every peer, even one without the data, exports the same file.
+
+mod temperature;
+
+use crate::{
+    data::{Column, Data, gather},
+    ff::{Answers, Inline, Objective},
+    model::OodDetector,
+    spec::{MAX_SPEC_BYTES, Placement, Run, Spec, SpecBuilder},
+    system::pool::Pool,
+    train::{schedule::Schedule, sequential::Sequential},
+};
+use temperature::{Fit, HeldOut};
+
+/// Each trial holds out one of this many folds.
+const FOLDS: usize = 5;
+
+/// Further folds are held out in turn until this many samples have been, or the longest trials together take this
+/// many multiply-accumulates.
+const ENOUGH_SAMPLES: usize = 1500;
+const ENOUGH_MACS: u64 = 20_000_000_000;
+
+/// Fewer training samples say too little.
+const MIN_SAMPLES: u32 = 20;
+
+/// A run of more multiply-accumulates gets no trials: they would be noticed, and it has few epochs to overfit in.
+const MAX_MACS: u64 = 200_000_000_000;
+
+/// The shortest trial.
+const MIN_STEPS: u64 = 40;
+
+/// Longer trials end after two in a row whose loss is this many times the best.
+const WORSE: f64 = 1.03;
+
+/// Whether trials choose the length of such a run, unless it is given.
+pub(crate) fn chooses_epochs(spec: &Spec) -> bool {
+    applies(spec) && !spec.form.table.is_empty()
+}
+
+/// Commands that spell out a run of version 0.2.0 must still name that run, so its inputs are excluded.
+fn applies(spec: &Spec) -> bool {
+    let has_new_inputs = Column::are_detailed(&spec.form.table)
+        || spec.form.backbone().is_some_and(|it| it.side().is_some());
+    has_new_inputs
+        && spec.placement != Placement::Federated
+        && spec.network.objective == Objective::Softmax
+}
+
+/// The run with what its trials found. `settings` are those that built it.
+pub(crate) fn refined(mut run: Run, settings: &SpecBuilder) -> Run {
+    if !applies(&run.spec) {
+        return run;
+    }
+    if let Some((epochs, fit)) = best_trial(&run, settings.epochs.is_none()) {
+        if let Ok(spec) = settings.clone().epochs(epochs).build(&run.data) {
+            run.spec = spec;
+        }
+        run.spec.form.conventions.edit(|it| it.temperature = Some(fit.hundredths));
+    }
+    if run.spec.form.backbone().is_some() {
+        let ood_detector = OodDetector::of(run.data.train(1)).map(|it| it.to_text());
+        run.spec.form.conventions.edit(|it| it.ood_detector = ood_detector);
+    }
+    if run.spec.canonical().len() > MAX_SPEC_BYTES {
+        // The names of the classes have taken the room.
+        run.spec.form.conventions.edit(|it| (it.ood_detector, it.temperature) = (None, None));
+    }
+    run
+}
+
+fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
+    let Run { spec, data, .. } = run;
+    let macs = spec.network.shards().into_iter().map(|it| spec.network.step_macs(it));
+    let macs = macs.fold(0, u64::saturating_add).saturating_mul(spec.network.steps);
+    if macs > MAX_MACS || data.shape().train < MIN_SAMPLES {
+        return None;
+    }
+    let is_long_enough = |epochs: &u64| epochs * spec.network.steps_per_epoch >= MIN_STEPS;
+    let shorter = |epochs: &u64| Some(epochs / 2).filter(is_long_enough);
+    let lengths = std::iter::successors(Some(spec.epochs), shorter);
+    let count = if may_shorten && chooses_epochs(spec) { usize::MAX } else { 1 };
+    let lengths: Vec<u64> = lengths.take(count).collect();
+    let used = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / FOLDS);
+    let used = used.min(ENOUGH_MACS.div_ceil(macs.max(1)).min(FOLDS as u64) as usize);
+    let folds = data.folds(FOLDS).into_iter().take(used);
+    let folds: Vec<Trial> = folds
+        .map(|fold| Trial { learnt: data.part(&fold.learnt, 1), held_out: fold.held_out })
+        .collect();
+    let pool = Pool::new(Pool::default_threads(1).min(used));
+    let (mut best, mut worse) = (None::<(u64, Fit)>, 0);
+    for epochs in lengths.into_iter().rev() {
+        let held_out: Option<Vec<HeldOut>> =
+            pool.map(&folds, |fold| fold.run(run, epochs)).into_iter().collect();
+        let fit = Fit::of(&held_out?, spec.form.conventions.details().balanced);
+        let least = best.map_or(f64::INFINITY, |(_, best)| best.loss);
+        worse = if fit.loss > WORSE * least { worse + 1 } else { 0 };
+        best = if fit.loss < least { Some((epochs, fit)) } else { best };
+        if worse == 2 {
+            break;
+        }
+    }
+    best
+}
+
+/// The samples that a trial learns from, and those that it holds out.
+struct Trial {
+    learnt: Data,
+    held_out: Vec<u32>,
+}
+
+impl Trial {
+    /// `None` if the settings do not fit the smaller set, or the training diverges.
+    fn run(&self, whole: &Run, epochs: u64) -> Option<HeldOut> {
+        let mut settings = SpecBuilder::of(&whole.spec).epochs(epochs);
+        settings.batch_size = settings.batch_size.min(Some(self.learnt.shape().train as usize));
+        settings.chapter_steps = None;
+        let run = settings.check(self.learnt.clone()).ok()?;
+        let mut training = Sequential::new(run.spec.clone(), Schedule::new(&run, 1).ok()?);
+        for chapter in 0..run.spec.plan().chapters() {
+            training.chapter(chapter, &Inline).ok()?;
+        }
+        let samples = gather(whole.data.train(1), &self.held_out);
+        let scores = training.network().answer(&samples, false, &Inline).softmax;
+        let labels = self.held_out.iter().map(|at| whole.data.train_labels()[*at as usize]);
+        Some(HeldOut::new(&Answers::probabilities(&run.spec.network, &scores), labels.collect()))
+    }
+}

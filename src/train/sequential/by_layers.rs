@@ -1,0 +1,141 @@
+//! A chapter, trained again branch by branch and layer by layer to verify a peer. Only one shard is decoded at a time.
+//!
+//! No layer depends on a higher one, so the bytes equal those from training all layers in step.
+
+use std::{ops::Range, sync::MutexGuard};
+
+use bytes::Bytes;
+use ffp2p_proto::{Checkpoint, Hash};
+
+use crate::{
+    ff::{Buffers, Change, NetworkSpec, Shard, ShardState, Workers, decode_all, encode},
+    spec::checkpoint::{self, Cell, encode_change},
+    train::schedule::Schedule,
+};
+
+/// The encoded outputs of a layer, by step of the branch and by shard.
+type Outputs = Vec<Vec<Vec<u8>>>;
+
+/// Above the first layer it needs online activations. It never supports adaptive negatives.
+pub(crate) struct ByLayers<'a> {
+    pub(crate) schedule: Schedule,
+    pub(crate) chapter: u64,
+    /// The checkpoints at the chapter's start, by shard; none for the first chapter.
+    pub(crate) starts: &'a [(Checkpoint, Bytes)],
+    /// Branches that are not trained again, with their changes by shard.
+    pub(crate) known: &'a [(u16, Vec<Bytes>)],
+    pub(crate) workers: &'a dyn Workers,
+    /// Lends scratch memory for one step.
+    pub(crate) buffers: &'a dyn Fn() -> MutexGuard<'a, Buffers>,
+    pub(crate) proceed: &'a dyn Fn() -> bool,
+}
+
+/// What a layer reads and writes.
+#[derive(Default)]
+struct Flow {
+    below: Outputs,
+    /// Empty if no layer reads them.
+    made: Outputs,
+}
+
+impl ByLayers<'_> {
+    /// Trains the lowest layers. Returns their checkpoints and the hashes of their changes by branch and shard, or
+    /// nothing if a start is unreadable, numbers overflow or `proceed` returns false.
+    pub(crate) fn train(mut self, layers: usize) -> Option<(Vec<Bytes>, Vec<Hash>)> {
+        let (spec, plan) = (&self.schedule.network().clone(), self.schedule.plan());
+        if !spec.is_merged() {
+            return Some((self.branch(spec, layers, self.steps())?, Vec::new()));
+        }
+        let (mut all, branches) = (Vec::new(), plan.branches_of(self.chapter));
+        for branch in 0..branches {
+            let steps = plan.branch_steps(self.chapter, branch);
+            let known = self.known.iter().find(|(it, _)| *it == branch).map(|(_, it)| it.clone());
+            all.push((known.or_else(|| self.branch(spec, layers, steps.clone()))?, steps.end));
+        }
+        let merge = |(at, shard): (usize, Shard)| {
+            (self.proceed)().then_some(())?;
+            let changes = all.iter().map(|(changes, end)| Some((&changes.get(at)?[..], *end)));
+            let changes: Vec<_> = changes.collect::<Option<_>>()?;
+            let cell = Cell { spec, shard, steps: self.steps() };
+            let mean = (branches > 1).then(|| cell.mean(&changes)).transpose().ok()?;
+            let start = self.starts.get(at).map(|(_, bytes)| bytes.clone());
+            let start = start.unwrap_or_else(|| self.schedule.first_checkpoint(shard));
+            cell.apply(&start, mean.as_deref().unwrap_or(changes[0].0), branches)
+                .ok()
+                .map(Bytes::from)
+        };
+        let shards = spec.shards().into_iter().take(layers * spec.shards_per_layer);
+        let ends = shards.enumerate().map(merge).collect::<Option<_>>()?;
+        Some((ends, all.iter().flat_map(|(changes, _)| changes).map(|it| Hash::of(it)).collect()))
+    }
+
+    fn steps(&self) -> Range<u64> {
+        let plan = self.schedule.plan();
+        plan.chapter_start(self.chapter)..plan.chapter_start(self.chapter + 1)
+    }
+
+    fn start(&self, spec: &NetworkSpec, shard: Shard) -> Option<ShardState> {
+        if self.chapter == 0 && self.starts.is_empty() {
+            return Some(self.schedule.first_state(shard));
+        }
+        let (_, bytes) = self.starts.get(shard.layer * spec.shards_per_layer + shard.index)?;
+        checkpoint::decode(bytes, spec, shard, self.steps().start).ok()
+    }
+
+    /// The change of each shard over these steps, or its checkpoint if the run does not merge.
+    fn branch(
+        &mut self,
+        spec: &NetworkSpec,
+        layers: usize,
+        steps: Range<u64>,
+    ) -> Option<Vec<Bytes>> {
+        let (mut results, mut flow) = (Vec::new(), Flow::default());
+        for layer in 0..layers {
+            let read = if layer + 1 < layers { steps.clone().count() } else { 0 };
+            flow = Flow { below: flow.made, made: vec![Vec::new(); read] };
+            for shard in (0..spec.shards_per_layer).map(|index| Shard { layer, index }) {
+                (self.proceed)().then_some(())?;
+                let state = self.start(spec, shard)?;
+                let start = spec.is_merged().then(|| state.copy_weights());
+                let end = self.trained(spec, (shard, state), steps.clone(), &mut flow)?;
+                results.push(Bytes::from(match start {
+                    Some(start) => {
+                        let change = Change::between(spec, shard, &start, end);
+                        encode_change(&change, spec, shard, steps.end, self.steps().end)
+                    }
+                    None => checkpoint::encode(&end, spec, shard),
+                }));
+            }
+        }
+        Some(results)
+    }
+
+    /// The shard after these steps.
+    fn trained(
+        &mut self,
+        spec: &NetworkSpec,
+        (shard, mut state): (Shard, ShardState),
+        steps: Range<u64>,
+        Flow { below, made }: &mut Flow,
+    ) -> Option<ShardState> {
+        state.step = steps.start;
+        for (at, step) in steps.enumerate() {
+            (self.proceed)().then_some(())?;
+            let buffers = &mut (self.buffers)();
+            let (outputs, report) = if shard.layer == 0 {
+                let input = self.schedule.first_input(step, None, Default::default());
+                state.train_first(spec, shard, &input, buffers, self.workers)
+            } else {
+                let lower = Shard { layer: shard.layer - 1, index: 0 };
+                let input = decode_all(below.get(at)?, spec, lower, None).ok()?;
+                state.train(spec, shard, &input, &self.schedule.labels(step), buffers, self.workers)
+            };
+            report.fault.or(self.schedule.fault()).is_none().then_some(())?;
+            if let Some(made) = made.get_mut(at) {
+                made.push(encode(&outputs, spec, shard));
+            }
+            buffers.give(outputs.states);
+        }
+        state.fault().is_none().then_some(state)
+    }
+}

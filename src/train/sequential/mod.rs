@@ -1,0 +1,388 @@
+//! The sequential reference: every cell of a run in one process, chapter by chapter.
+//!
+//! Rule: every placement must produce the same bytes as this code.
+
+#[cfg(feature = "net")]
+mod by_layers;
+mod resume;
+
+#[cfg(feature = "net")]
+pub(crate) use by_layers::ByLayers;
+pub(crate) use resume::made;
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use ffp2p_proto::{Hash, Plan};
+use ndarray::Array2;
+
+use crate::{
+    ff::{
+        Activations, Below, Change, Fault, FeedbackTable, FirstInput, Mean, Network, Shard,
+        ShardState, StepReport, Workers, concat, decode, encode,
+    },
+    spec::{ActivationKind, Spec, checkpoint::encode_change},
+    train::{diverged::Diverged, schedule::Schedule},
+};
+
+/// The outputs of a layer in a chapter: encoded, by step and shard.
+type Encoded = Vec<Vec<Vec<u8>>>;
+
+/// A run that is trained in one process.
+#[derive(Debug)]
+pub struct Sequential {
+    spec: Spec,
+    plan: Plan,
+    schedule: Schedule,
+    /// With private data, the schedules of the peers whose turn comes later.
+    waiting: VecDeque<Schedule>,
+    network: Network,
+    /// The state of the feedback shard, if there is one.
+    table: Option<FeedbackTable>,
+    /// The table at the end of each of the last `depth` chapters, oldest first.
+    tables: VecDeque<FeedbackTable>,
+    /// Memory for the next step's images.
+    pixels: Array2<f32>,
+    /// If set, collects the hashes of the branches' changes.
+    changes: Option<Vec<Hash>>,
+}
+
+/// The progress of a chapter, by shard.
+struct Progress<'a> {
+    /// Summed losses.
+    losses: Vec<f64>,
+    /// Steps of the run that are done.
+    done: Vec<u64>,
+    proceed: &'a mut dyn FnMut(&[u64]) -> bool,
+}
+
+impl Progress<'_> {
+    /// Records a step of the shards from `first` on. Returns whether to continue.
+    fn add(&mut self, first: usize, step: u64, reports: &[StepReport]) -> bool {
+        for (shard, report) in (first..).zip(reports) {
+            self.losses[shard] += f64::from(report.loss);
+            self.done[shard] = step + 1;
+        }
+        (self.proceed)(&self.done)
+    }
+}
+
+impl Sequential {
+    /// The run before its first step.
+    pub fn new(spec: Spec, schedule: Schedule) -> Self {
+        let network = schedule.first_network();
+        let table = spec.network.feedback_shard().map(|_| schedule.first_table());
+        let (tables, pixels) = (VecDeque::new(), Array2::default((0, 0)));
+        let waiting = VecDeque::new();
+        let plan = spec.plan();
+        Self { plan, spec, schedule, waiting, network, table, tables, pixels, changes: None }
+    }
+
+    /// Steps done, or `None` if the run stopped at a point from which it cannot resume.
+    pub fn step(&self) -> Option<u64> {
+        let mut steps = self.network.shards().iter().map(|shard| shard.step);
+        let first = steps.next()?;
+        let are_level = steps.all(|step| step == first);
+        (are_level && self.can_resume_at(first)).then_some(first)
+    }
+
+    fn can_resume_at(&self, step: u64) -> bool {
+        !self.spec.network.is_merged() && self.spec.activations == ActivationKind::Online
+            || self.plan.is_boundary(step)
+    }
+
+    /// The current network.
+    pub fn network(&self) -> &Network {
+        &self.network
+    }
+
+    /// Ends the run and returns its network.
+    pub fn into_network(self) -> Network {
+        self.network
+    }
+
+    /// As [`Sequential::chapter_while`], but returns the hashes of the changes, by branch and
+    /// shard.
+    ///
+    /// # Errors
+    /// If a number is not finite.
+    pub(crate) fn chapter_with_changes(
+        &mut self,
+        chapter: u64,
+        workers: &dyn Workers,
+        proceed: &mut dyn FnMut(&[u64]) -> bool,
+    ) -> Result<Option<Vec<Hash>>, Diverged> {
+        self.changes = Some(Vec::new());
+        let losses = self.chapter_while(chapter, workers, proceed);
+        let changes = self.changes.take();
+        Ok(losses?.and(changes))
+    }
+
+    /// Rotates through the schedules of peers with private data. Each trains a chapter, or a branch
+    /// if chapters are merged.
+    pub fn take_turns(&mut self, schedules: impl IntoIterator<Item = Schedule>) {
+        let mut schedules = schedules.into_iter();
+        if let Some(first) = schedules.next() {
+            (self.schedule, self.waiting) = (first, schedules.collect());
+        }
+    }
+
+    fn next_turn(&mut self) {
+        if let Some(next) = self.waiting.pop_front() {
+            self.waiting.push_back(std::mem::replace(&mut self.schedule, next));
+        }
+    }
+
+    /// Trains `chapter`, which must be the next one. Returns the mean loss of each shard.
+    ///
+    /// # Errors
+    /// If a shard has a fault: at the step that shows it, or at the chapter's end.
+    pub fn chapter(&mut self, chapter: u64, workers: &dyn Workers) -> Result<Vec<f64>, Diverged> {
+        let losses = self.chapter_while(chapter, workers, &mut |_| true)?;
+        Ok(losses.unwrap_or_default())
+    }
+
+    /// Trains or resumes a chapter. After each step, `proceed` receives every shard's step count
+    /// and may stop the chapter, which gives `None`. The losses cover the steps of this call.
+    ///
+    /// # Errors
+    /// As [`Sequential::chapter`].
+    pub fn chapter_while(
+        &mut self,
+        chapter: u64,
+        workers: &dyn Workers,
+        proceed: &mut dyn FnMut(&[u64]) -> bool,
+    ) -> Result<Option<Vec<f64>>, Diverged> {
+        let steps = self.chapter_steps(chapter);
+        let begun = self.step().filter(|step| steps.contains(step)).unwrap_or(steps.start);
+        let (steps, end, count) = (begun..steps.end, steps.end, steps.end - begun);
+        let shards = self.network.shards().len();
+        let mut progress =
+            Progress { losses: vec![0.0; shards], done: vec![begun; shards], proceed };
+        let is_complete = if self.spec.network.is_merged() {
+            self.branches(chapter, |run, steps| run.steps(steps, &mut progress, workers))?
+        } else {
+            self.steps(steps, &mut progress, workers)?
+        };
+        self.check_states(end)?;
+        if !is_complete {
+            return Ok(None);
+        }
+        if !self.spec.network.is_merged() {
+            self.next_turn();
+        }
+        if let Some(table) = &self.table {
+            self.tables.push_back(table.clone());
+            if self.tables.len() > self.spec.network.depth() {
+                self.tables.pop_front();
+            }
+        }
+        Ok(Some(progress.losses.iter().map(|sum| sum / count.max(1) as f64).collect()))
+    }
+
+    /// Trains consecutive steps. Returns false if stopped.
+    fn steps(
+        &mut self,
+        steps: Range<u64>,
+        progress: &mut Progress<'_>,
+        workers: &dyn Workers,
+    ) -> Result<bool, Diverged> {
+        match self.spec.activations {
+            ActivationKind::Online => self.online(steps, progress, workers),
+            ActivationKind::Refreshed => self.refreshed(steps, progress, workers),
+        }
+    }
+
+    /// Runs `train` on each branch of a chapter, and merges the changes. Returns false if `train`
+    /// does, and then restores the chapter's start.
+    fn branches(
+        &mut self,
+        chapter: u64,
+        mut train: impl FnMut(&mut Self, Range<u64>) -> Result<bool, Diverged>,
+    ) -> Result<bool, Diverged> {
+        let spec = &self.spec.network.clone();
+        let (steps, branches) = (self.chapter_steps(chapter), self.plan.branches_of(chapter));
+        let starts = self.network.replace_shards(Vec::new());
+        let mut means: Vec<Mean> = Vec::new();
+        for branch in 0..branches {
+            let part = self.plan.branch_steps(chapter, branch);
+            let copy = |start: &ShardState| ShardState { step: part.start, ..start.clone() };
+            drop(self.network.replace_shards(starts.iter().map(copy).collect()));
+            if !train(self, part.clone())? {
+                drop(self.network.replace_shards(starts));
+                return Ok(false);
+            }
+            self.next_turn();
+            self.check_states(part.end)?;
+            let ends = self.network.replace_shards(Vec::new());
+            for (at, (shard, end)) in spec.shards().into_iter().zip(ends).enumerate() {
+                let change = Change::between(spec, shard, &starts[at], end);
+                if let Some(hashes) = &mut self.changes {
+                    let bytes = encode_change(&change, spec, shard, part.end, steps.end);
+                    hashes.push(Hash::of(&bytes));
+                }
+                match means.get_mut(at) {
+                    Some(mean) => mean.add(&change),
+                    None => means.push(Mean::of(change)),
+                }
+            }
+        }
+        let merge = |(start, mean): (_, Mean)| {
+            mean.finish(spec).applied(spec, start, steps.clone(), branches)
+        };
+        drop(self.network.replace_shards(starts.iter().zip(means).map(merge).collect()));
+        Ok(true)
+    }
+
+    fn chapter_steps(&self, chapter: u64) -> Range<u64> {
+        self.plan.chapter_start(chapter)..self.plan.chapter_start(chapter + 1)
+    }
+
+    fn check_states(&self, step: u64) -> Result<(), Diverged> {
+        self.check(0, self.network.shards().iter().map(ShardState::fault), step)
+    }
+
+    /// Turns the first fault into an error. `faults` starts at layer `first`.
+    fn check(
+        &self,
+        first: usize,
+        faults: impl Iterator<Item = Option<Fault>>,
+        step: u64,
+    ) -> Result<(), Diverged> {
+        let spec = &self.spec.network;
+        let shards = spec.shards().into_iter().skip(first * spec.shards_per_layer);
+        let faults = faults.map(|fault| fault.or(self.schedule.fault()));
+        match shards.zip(faults).find_map(|(shard, fault)| Some((shard, fault?))) {
+            Some((shard, fault)) => Err(Diverged::new(spec, shard, step, fault)),
+            None => Ok(()),
+        }
+    }
+
+    /// The first layer's input. Adaptive negatives are `depth` chapters old.
+    fn images(&mut self, step: u64) -> FirstInput {
+        let is_old = self.tables.len() == self.spec.network.depth();
+        let table = self.tables.front().filter(|_| is_old);
+        self.schedule.first_input(step, table, std::mem::take(&mut self.pixels))
+    }
+
+    fn update_table(&mut self, logits: &Array2<f32>, step: u64) -> Result<(), Diverged> {
+        let (spec, Some(table)) = (&self.spec.network, &mut self.table) else { return Ok(()) };
+        let drawn = self.schedule.draw_wrong_labels(table, logits);
+        drawn.map_err(|fault| Diverged::new(spec, spec.top_shard(), step + 1, fault))
+    }
+
+    /// Trains all layers step by step.
+    fn online(
+        &mut self,
+        steps: Range<u64>,
+        progress: &mut Progress<'_>,
+        workers: &dyn Workers,
+    ) -> Result<bool, Diverged> {
+        for step in steps.clone() {
+            let input = self.images(step);
+            let (reports, logits) = self.network.train_step(&input, workers);
+            self.check(0, reports.iter().map(|report| report.fault), step + 1)?;
+            self.update_table(&logits, step)?;
+            self.pixels = input.pixels;
+            if !progress.add(0, step, &reports) {
+                return Ok(step + 1 == steps.end);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Trains layer by layer, and recomputes each layer's outputs with its final weights.
+    fn refreshed(
+        &mut self,
+        steps: Range<u64>,
+        progress: &mut Progress<'_>,
+        workers: &dyn Workers,
+    ) -> Result<bool, Diverged> {
+        let mut below: Encoded = Vec::new();
+        for layer in 0..self.spec.network.depth() {
+            let first = layer * self.spec.network.shards_per_layer;
+            for (at, step) in steps.clone().enumerate() {
+                let reports = self.train_layer(layer, step, below.get(at), workers)?;
+                if !progress.add(first, step, &reports) {
+                    return Ok(false);
+                }
+            }
+            let is_read = layer + 1 < self.spec.network.depth() || self.table.is_some();
+            let mut outputs = Vec::new();
+            for (at, step) in steps.clone().enumerate().filter(|_| is_read) {
+                let forward = |network: &mut Network, below: &Below<'_>| {
+                    network.forward(layer, step, below, workers)
+                };
+                let shards = self.on_input(layer, step, below.get(at), forward)?;
+                self.check(layer, shards.iter().map(Activations::fault), step + 1)?;
+                outputs.push(self.encoded(layer, &shards));
+                self.network.give(shards);
+            }
+            below = outputs;
+        }
+        for (at, step) in steps.enumerate().filter(|_| self.table.is_some()).collect::<Vec<_>>() {
+            let depth = self.spec.network.depth();
+            let top = self.decoded(depth, step, below.get(at))?;
+            self.update_table(&top.logits, step)?;
+        }
+        Ok(true)
+    }
+
+    /// Trains one layer for a step, and discards its outputs.
+    fn train_layer(
+        &mut self,
+        layer: usize,
+        step: u64,
+        below: Option<&Vec<Vec<u8>>>,
+        workers: &dyn Workers,
+    ) -> Result<Vec<StepReport>, Diverged> {
+        let (outputs, reports) = self.on_input(layer, step, below, |network, below| {
+            network.train_layer(layer, below, workers)
+        })?;
+        self.network.give(outputs);
+        self.check(layer, reports.iter().map(|report| report.fault), step + 1)?;
+        Ok(reports)
+    }
+
+    /// Runs `work` on the network and the input of a layer in a step.
+    fn on_input<T>(
+        &mut self,
+        layer: usize,
+        step: u64,
+        below: Option<&Vec<Vec<u8>>>,
+        work: impl Fn(&mut Network, &Below<'_>) -> T,
+    ) -> Result<T, Diverged> {
+        if layer == 0 {
+            let input = self.images(step);
+            let done = work(&mut self.network, &Below::Images(&input));
+            self.pixels = input.pixels;
+            return Ok(done);
+        }
+        let read = self.decoded(layer, step, below)?;
+        let labels = self.schedule.labels(step);
+        Ok(work(&mut self.network, &Below::Layer(&read, &labels)))
+    }
+
+    fn encoded(&self, layer: usize, shards: &[Activations]) -> Vec<Vec<u8>> {
+        let spec = &self.spec.network;
+        let encode = |(shard, it)| encode(it, spec, Shard { layer, index: shard });
+        shards.iter().enumerate().map(encode).collect()
+    }
+
+    /// The input of `layer` in a step; outputs without a fault can be decoded.
+    fn decoded(
+        &self,
+        layer: usize,
+        step: u64,
+        below: Option<&Vec<Vec<u8>>>,
+    ) -> Result<Activations, Diverged> {
+        let below = below.into_iter().flatten();
+        let shard = |index| Shard { layer: layer - 1, index };
+        let decode =
+            |(index, bytes): (usize, &Vec<u8>)| decode(bytes, &self.spec.network, shard(index));
+        let shards: Result<Vec<Activations>, _> = below.enumerate().map(decode).collect();
+        let (spec, below) = (&self.spec.network, Shard { layer: layer - 1, index: 0 });
+        let diverged = |_| Diverged::new(spec, below, step + 1, Fault::Weights);
+        shards.map(|shards| concat(&shards)).map_err(diverged)
+    }
+}
