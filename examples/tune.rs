@@ -8,7 +8,7 @@ use ffp2p::{
     events::Event,
     node::Lan,
     spec::{Features, Spec},
-    train::config::Given,
+    train::config::RunConfig,
 };
 
 #[tokio::main]
@@ -16,7 +16,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let folder = env::args().nth(1).ok_or("name a folder with a subfolder for each class")?;
     let weights = env::args().nth(2).map_or(Features::Resnet18, |it| Features::File(it.into()));
     let settings = Spec::builder().tune(true).features(weights);
-    let given = Given { data: Some(format!("folder:{folder}")), settings, ..Given::default() };
+    let given =
+        RunConfig { data: Some(format!("folder:{folder}")), settings, ..RunConfig::default() };
     let lan = Lan::new()?.secret(env::var("FFP2P_SECRET").ok().as_deref())?.allow_download();
     let node = lan.start(&given, |event: &Event| println!("{}", event.to_json())).await?;
     node.finish().await?.save(Path::new("tuned.safetensors"))?;

@@ -4,6 +4,11 @@
 #[deprecated(note = "use `Run`")]
 pub type Checked = crate::spec::Run;
 
+/// The earlier name of [`RunConfig`](crate::train::config::RunConfig).
+#[cfg(feature = "net")]
+#[deprecated(note = "use `RunConfig`")]
+pub type Given = crate::train::config::RunConfig;
+
 /// The earlier name of [`Simulation`](crate::train::sim::Simulation).
 #[deprecated(note = "use `Simulation`")]
 pub type Rehearsal = crate::train::sim::Simulation;
@@ -43,7 +48,9 @@ pub mod commands {
 /// The earlier name of [`train::config`](mod@crate::train::config).
 #[cfg(feature = "net")]
 #[deprecated(note = "use `train::config`")]
+#[expect(deprecated, reason = "the old name stays public")]
 pub mod config {
+    pub use super::Given;
     pub use crate::train::config::*;
 }
 

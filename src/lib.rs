@@ -10,7 +10,7 @@
 //! # What a program needs
 //!
 //! - [`node::Lan`] finds, joins, starts and exports runs on the network, and [`train::train`] trains alone.
-//! - [`train::config::Given`] names a data set and settings, as the command's flags do. [`spec::SpecBuilder`] has the
+//! - [`train::config::RunConfig`] names a data set and settings, as the command's flags do. [`spec::SpecBuilder`] has the
 //!   settings, and [`data::Data`] the samples.
 //! - [`events::Event`] is what happens meanwhile, and [`model::Model`] the result.
 //!

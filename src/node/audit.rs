@@ -20,7 +20,7 @@ const MODEL_BYTES: usize = 3 * size_of::<f32>();
 pub(super) type Outcome = (Recomputed, Vec<Bytes>);
 
 /// The checkpoints at a chapter's start, and the changes of the branches that need no training.
-type Given<'a> = (&'a [(Checkpoint, Bytes)], &'a [(u16, Vec<Bytes>)]);
+type RunConfig<'a> = (&'a [(Checkpoint, Bytes)], &'a [(u16, Vec<Bytes>)]);
 
 /// How much of a chapter an audit recomputes.
 #[derive(Clone, Copy)]
@@ -35,7 +35,7 @@ pub(super) fn recompute(
     run: &Run,
     chapter: u64,
     scope: Scope,
-    (starts, known): Given<'_>,
+    (starts, known): RunConfig<'_>,
     scorer: &Scorer<'_>,
     proceed: impl Fn() -> bool,
 ) -> Option<Outcome> {

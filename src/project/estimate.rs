@@ -16,7 +16,7 @@ use crate::{
     text::shown,
     train::{
         TrainError, bench,
-        config::{Given, SpecArgsError},
+        config::{RunConfig, SpecArgsError},
     },
 };
 
@@ -50,7 +50,7 @@ impl Project {
             return Ok(OVERHEAD + seconds / threads as f64);
         }
         // Rows and small pictures are read in a moment, so their run itself is timed.
-        let run = match Given::check(&self.given(false)) {
+        let run = match RunConfig::check(&self.given(false)) {
             Err(SpecArgsError::Features(FeaturesError::Missing { .. })) => {
                 return Ok(OVERHEAD + self.photo_files()?.len() as f64 * USUAL_FEATURES);
             }

@@ -19,7 +19,7 @@ use super::{
     error::{ProjectError, failed, refused},
     names::{known, listed, numbered, unused},
 };
-use crate::{backbone::pooled::Pooled, data::Source, text::shown_path, train::config::Given};
+use crate::{backbone::pooled::Pooled, data::Source, text::shown_path, train::config::RunConfig};
 
 const MAX_PROJECTS: usize = 1000;
 const SETTINGS: &str = "settings.json";
@@ -284,11 +284,12 @@ impl Project {
     /// The settings that train it. Unless `afresh` is set, a model of photos is the starting point,
     /// except in a project that others have contributed to.
     #[must_use]
-    pub fn given(&self, afresh: bool) -> Given {
+    pub fn given(&self, afresh: bool) -> RunConfig {
         // A table trains in seconds, and its columns may have changed. A contributor who was taken out must leave no trace.
         let continues = !afresh && !self.has_table() && !self.contributors_path().exists();
         let init = Some(self.model_path()).filter(|model| continues && model.exists());
-        let mut given = Given { data: Some(self.source().to_string()), init, ..Given::default() };
+        let mut given =
+            RunConfig { data: Some(self.source().to_string()), init, ..RunConfig::default() };
         let example = fs::read_to_string(self.folder.join(EXAMPLE));
         if example.is_ok_and(|it| it == self.example_count().to_string()) {
             (given.settings.epochs, given.settings.batch_size) =

@@ -127,7 +127,7 @@ pub enum Problem {
     Features,
     /// `tune` does not match the data set.
     #[error(
-        "the data set does not match this; `Given::check` prepares photos and pretrained weights"
+        "the data set does not match this; `RunConfig::check` prepares photos and pretrained weights"
     )]
     Tune,
     /// The photos were not prepared as `crop` asks.

@@ -39,7 +39,7 @@ use crate::{
     },
     spec::Run,
     text::shown,
-    train::config::Given,
+    train::config::RunConfig,
 };
 
 /// A host that is silent for this long has gone.
@@ -74,7 +74,7 @@ pub(crate) struct Invited {
     /// The network of the node.
     pub(crate) network: Config,
     /// Names this machine's photos if the run is federated.
-    pub(crate) given: Given,
+    pub(crate) given: RunConfig,
 }
 
 #[derive(Debug)]
@@ -324,7 +324,8 @@ impl Member {
         let found = await_run(&mut visitor, Some(&round.run), sink).await?;
         let is_federated = found.spec()?.plan().is_private();
         let own = self.photos.as_ref().filter(|_| is_federated && round.is_federated);
-        let given = Given { data: own.map(|it| it.source().to_string()), ..Given::default() };
+        let given =
+            RunConfig { data: own.map(|it| it.source().to_string()), ..RunConfig::default() };
         let run = load_run(found, None, &given, &mut visitor, self.may_download, sink).await?;
         let (name, network) =
             (self.invitation.name.clone(), Config { run: visitor.run, ..network });

@@ -20,14 +20,14 @@ use crate::{
     events::{EventSink, notes::progress_notes},
     node::JoinError,
     text::shown_path,
-    train::config::Given,
+    train::config::RunConfig,
 };
 
 /// How often the files are checked for changes.
 pub(super) const RESCAN: Duration = Duration::from_secs(2);
 
 /// The photos that `--data` names, if any.
-pub(crate) fn folder_to_contribute(given: &Given) -> Result<Option<PathBuf>, JoinError> {
+pub(crate) fn folder_to_contribute(given: &RunConfig) -> Result<Option<PathBuf>, JoinError> {
     let refused = |text: &str| Err(JoinError::Input(text.to_owned()));
     if given.init.is_some() || given.reading != Reading::default() {
         return refused("the host of an invitation chooses the settings; give only --data");

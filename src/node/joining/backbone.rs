@@ -28,7 +28,7 @@ use crate::{
     spec::{Run, Spec},
     text::megabytes,
     train::config::{
-        Given, SpecArgsError,
+        RunConfig, SpecArgsError,
         upgrades::{begun_on_refused_files, begun_under_other_rules},
     },
 };
@@ -65,7 +65,7 @@ pub(crate) fn load_backbone(
 
 /// Reads the data and builds the run that the flags describe, unless they began another one that `store` holds.
 pub(crate) fn check_or_resume(
-    given: &Given,
+    given: &RunConfig,
     store: Option<&Path>,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
@@ -83,7 +83,7 @@ pub(crate) fn check_or_resume(
 
 /// Falls back to the weights of version 0.2.0 only after the default ones could not be had.
 pub(crate) fn check_with_best_weights(
-    given: &Given,
+    given: &RunConfig,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {

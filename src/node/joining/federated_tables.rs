@@ -5,7 +5,7 @@ use super::discovery::{FoundRun, discover_runs};
 use crate::{
     node::JoinError,
     spec::{Placement, Run, Spec, shape_of},
-    train::config::{Given, upgrades::on_given_data},
+    train::config::{RunConfig, upgrades::on_given_data},
 };
 
 fn has_private_tables(spec: &Spec) -> bool {
@@ -13,7 +13,7 @@ fn has_private_tables(spec: &Spec) -> bool {
 }
 
 /// The run of `spec` on this machine's table, if it differs from `own` only by its columns' statistics.
-pub(crate) fn adopt_statistics(spec: &Spec, own: &Run, given: &Given) -> Option<Run> {
+pub(crate) fn adopt_statistics(spec: &Spec, own: &Run, given: &RunConfig) -> Option<Run> {
     let (theirs, ours) = (&spec.form, &own.spec.form);
     let is_alike = has_private_tables(spec)
         && has_private_tables(&own.spec)
@@ -27,7 +27,7 @@ pub(crate) fn adopt_statistics(spec: &Spec, own: &Run, given: &Given) -> Option<
 /// Searches before starting a node, so that this machine's own statistics are not announced needlessly.
 pub(crate) async fn find_federated_run(
     own: &Run,
-    given: &Given,
+    given: &RunConfig,
     network: &ffp2p_net::Config,
 ) -> Result<Option<(FoundRun, Run)>, JoinError> {
     if !has_private_tables(&own.spec) {

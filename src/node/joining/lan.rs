@@ -40,7 +40,7 @@ use crate::{
     train::{
         advice::tuning::exposure_note,
         config::{
-            Given,
+            RunConfig,
             run_inputs::{cache_start_model, record_data_path},
             upgrades::{record_start, resume_across_upgrade},
         },
@@ -145,7 +145,7 @@ impl Lan {
     pub async fn join(&self, mut sink: impl EventSink + 'static) -> Result<Node, JoinError> {
         let mut visitor = as_visitor(self.network.clone());
         let found = await_run(&mut visitor, self.run.as_deref(), &mut sink).await?;
-        let (name, given) = (found.name(), Given::default());
+        let (name, given) = (found.name(), RunConfig::default());
         let run = load_run(found, None, &given, &mut visitor, self.may_download, &mut sink).await?;
         let network = Network { run: visitor.run, ..self.network.clone() };
         self.node(run, name, None, network, sink).await
@@ -186,7 +186,7 @@ impl Lan {
     /// If the data or a setting is wrong, or the pretrained network cannot be had.
     pub async fn start(
         &self,
-        given: &Given,
+        given: &RunConfig,
         mut sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
         let visitor = on_any_port(&as_visitor(self.network.clone()));
@@ -228,7 +228,7 @@ impl Lan {
         &self,
         run: Run,
         name: Option<String>,
-        given: Option<&Given>,
+        given: Option<&RunConfig>,
         network: Network,
         mut sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {

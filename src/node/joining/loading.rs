@@ -24,7 +24,7 @@ use crate::{
     store::KeptRun,
     train::{
         config::{
-            Given,
+            RunConfig,
             run_inputs::{local_data, with_local_start_model},
         },
         reading,
@@ -35,7 +35,7 @@ use crate::{
 pub(crate) async fn load_run(
     found: FoundRun,
     kept: Option<KeptRun>,
-    given: &Given,
+    given: &RunConfig,
     network: &mut ffp2p_net::Config,
     may_download: fn(&str) -> bool,
     sink: &mut dyn EventSink,
@@ -67,7 +67,7 @@ pub(crate) async fn load_run(
 /// Reads, generates or fetches a run's data set.
 async fn load_data(
     found: &FoundRun,
-    given: &Given,
+    given: &RunConfig,
     kept: Option<KeptRun>,
     network: &ffp2p_net::Config,
     may_download: fn(&str) -> bool,

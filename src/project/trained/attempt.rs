@@ -22,7 +22,7 @@ use crate::{
     },
     spec::Spec,
     text::shown_path,
-    train::config::Given,
+    train::config::RunConfig,
 };
 
 const NOTE: &str = "attempt.json";
@@ -177,9 +177,9 @@ impl Attempt {
         self.note.is_finished
     }
 
-    pub(crate) fn given(&self) -> Given {
+    pub(crate) fn given(&self) -> RunConfig {
         let init = Some(self.folder.join(START)).filter(|it| it.exists());
-        let mut given = Given { init, ..self.project.given(true) };
+        let mut given = RunConfig { init, ..self.project.given(true) };
         if self.note.tunes {
             given.settings = Spec::builder().tune(true);
         }

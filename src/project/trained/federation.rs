@@ -10,7 +10,7 @@ use crate::{
         folder::Project,
     },
     spec::{Placement, tuning_effort},
-    train::config::Given,
+    train::config::RunConfig,
 };
 
 /// A machine with fewer photos could not fill a batch after its test photos are held out.
@@ -72,7 +72,7 @@ impl Federation {
     }
 
     /// Each machine trains one branch of every chapter.
-    pub(super) fn apply(&self, given: &mut Given) {
+    pub(super) fn apply(&self, given: &mut RunConfig) {
         given.reading.image_size = Some(self.side);
         given.settings.placement = Some(Placement::Federated);
         given.settings.branches = u16::try_from(self.machines.len() + 1).ok();

@@ -4,11 +4,11 @@ use crate::{
     backbone::{PixelCause, pixel_causes},
     data::{Data, kind_of},
     ff::ResNet,
-    train::config::Given,
+    train::config::RunConfig,
 };
 
 /// `None` unless the samples are pixels that might be photos.
-pub(crate) fn pixel_note(given: &Given, data: &Data) -> Option<String> {
+pub(crate) fn pixel_note(given: &RunConfig, data: &Data) -> Option<String> {
     let are_digits = ["digits", "mnist"].contains(&kind_of(data.id()));
     if !data.are_images() || data.are_photos() || data.shape().height == 1 || are_digits {
         return None;

@@ -10,7 +10,7 @@ use crate::{
     text::duration,
     train::{
         bench,
-        config::Given,
+        config::RunConfig,
         selection,
         sim::{Change, helpful_changes, useful_machines},
     },
@@ -23,7 +23,11 @@ const MIN_TIMED_STEPS: u64 = 20;
 const SMALL_SIDE: usize = 32;
 
 /// Reports the recipe's choices as flags, and warns of settings that do not suit the images.
-pub(crate) fn report_recipe(sink: &mut dyn EventSink, given: &Given, Run { spec, data, .. }: &Run) {
+pub(crate) fn report_recipe(
+    sink: &mut dyn EventSink,
+    given: &RunConfig,
+    Run { spec, data, .. }: &Run,
+) {
     let network = &spec.network;
     report_choices(sink, given, spec, data);
     if given.settings.crop.is_none() && given.init.is_none() {
@@ -85,7 +89,7 @@ fn crop_note(spec: &Spec, data: &Data) -> Option<&'static str> {
 }
 
 /// Nothing is said of a resumed or fine-tuned run, which inherits its settings.
-fn report_choices(sink: &mut dyn EventSink, given: &Given, spec: &Spec, data: &Data) {
+fn report_choices(sink: &mut dyn EventSink, given: &RunConfig, spec: &Spec, data: &Data) {
     let mut chosen = given.settings.chosen(data);
     let longest = chosen.epochs.filter(|it| *it > spec.epochs && selection::chooses_epochs(spec));
     chosen.epochs = longest.map(|_| spec.epochs).or(chosen.epochs);
@@ -108,7 +112,7 @@ fn report_choices(sink: &mut dyn EventSink, given: &Given, spec: &Spec, data: &D
 }
 
 /// Says how many machines can speed the run up, and which flag raises that number.
-pub(crate) fn machine_limit(given: &Given, run: &Run) -> Option<String> {
+pub(crate) fn machine_limit(given: &RunConfig, run: &Run) -> Option<String> {
     // Tables and features take seconds on one machine; these placements are not chosen for speed.
     let is_small = !run.data.table().is_empty() || run.data.backbone().is_some();
     if is_small || [Placement::Federated, Placement::Sequential].contains(&run.spec.placement) {
@@ -177,7 +181,7 @@ mod tests {
         let limit = |settings: SpecBuilder| {
             let settings = settings.layers([784; 5]).chapter_steps(10);
             let run = settings.check(Data::open("digits:2000+10").unwrap()).unwrap();
-            machine_limit(&Given { settings, ..Given::default() }, &run)
+            machine_limit(&RunConfig { settings, ..RunConfig::default() }, &run)
         };
         let softmax = || Spec::builder().objective(Objective::Softmax).epochs(100);
         for (settings, expected) in [

@@ -5,7 +5,7 @@ use crate::{
     events::Event,
     spec::{MANY_PHOTOS, Placement, Run, Spec},
     text::duration,
-    train::{TrainOptions, bench::tuning_seconds, config::Given, sim::ceiling, train},
+    train::{TrainOptions, bench::tuning_seconds, config::RunConfig, sim::ceiling, train},
 };
 
 /// The part of the largest possible speed-up that four machines have reached (docs/PERFORMANCE.md, "Tuning").
@@ -65,7 +65,11 @@ pub(crate) enum Verdict {
 
 impl Verdict {
     /// `None` on a machine without the photos' files.
-    pub(crate) fn of(given: &Given, Run { spec, data, .. }: &Run, threads: usize) -> Option<Self> {
+    pub(crate) fn of(
+        given: &RunConfig,
+        Run { spec, data, .. }: &Run,
+        threads: usize,
+    ) -> Option<Self> {
         if data.files().is_empty() && given.data.is_none() {
             return None;
         }
@@ -89,7 +93,7 @@ impl Verdict {
     }
 }
 
-fn quick_accuracy(given: &Given, tuned: &Spec, threads: usize) -> Result<f64, String> {
+fn quick_accuracy(given: &RunConfig, tuned: &Spec, threads: usize) -> Result<f64, String> {
     let run = given.quick_twin(tuned, &mut |_, _| {}).map_err(|error| error.to_string())?;
     let mut accuracy = 0.0;
     let mut sink = |event: &Event| {

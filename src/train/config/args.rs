@@ -14,7 +14,7 @@ use serde::{
     de::{self, DeserializeOwned, value::StrDeserializer},
 };
 
-use super::{Given, SpecArgsError};
+use super::{RunConfig, SpecArgsError};
 use crate::{
     data::Reading,
     ff,
@@ -94,19 +94,19 @@ macro_rules! args {
 
         impl $args {
             /// These arguments, without the spec file.
-            pub(super) fn given(self) -> Given {
+            pub(super) fn given(self) -> RunConfig {
                 let Self { data, init, image_size, test_share, .. } = self;
                 let mut settings = SpecBuilder::default();
                 $($(settings.$name = self.$name.map(Into::into);)*)*
                 let reading = Reading { image_size, test_share, ..Reading::default() };
-                Given { data, init, reading, settings }
+                RunConfig { data, init, reading, settings }
             }
 
             /// Reads the spec file, if any, and overrides it with the flags.
             ///
             /// # Errors
             /// If the file cannot be read or contains an unknown key or value.
-            pub fn read(mut self) -> Result<Given, SpecArgsError> {
+            pub fn read(mut self) -> Result<RunConfig, SpecArgsError> {
                 let file = self.spec.take().map(|path| read_toml(&path)).transpose()?;
                 Ok(self.given().or(file.map(SpecFlags::given).unwrap_or_default()))
             }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{Given, SpecArgsError};
+use super::{RunConfig, SpecArgsError};
 use crate::{
     backbone::{
         self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
@@ -19,7 +19,7 @@ use crate::{
 
 const DEFAULT_DATA: &str = "digits";
 
-impl Given {
+impl RunConfig {
     pub(crate) fn source(&self) -> Result<Source, SpecArgsError> {
         Ok(self.data.as_deref().unwrap_or(DEFAULT_DATA).parse()?)
     }

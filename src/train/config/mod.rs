@@ -79,7 +79,7 @@ pub(crate) enum InputError {
 
 /// The settings from flags and spec file combined, with the name of the data set.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Given {
+pub struct RunConfig {
     /// The data set as typed; `None` for the default.
     pub data: Option<String>,
     /// The initial model.
@@ -90,7 +90,7 @@ pub struct Given {
     pub settings: SpecBuilder,
 }
 
-impl Given {
+impl RunConfig {
     /// Opens the data set and builds the spec.
     ///
     /// # Errors
@@ -99,10 +99,10 @@ impl Given {
         self.check_watched(&mut |_, _| {})
     }
 
-    /// Like [`Given::check`], and reports the progress of reading to `watch`.
+    /// Like [`RunConfig::check`], and reports the progress of reading to `watch`.
     ///
     /// # Errors
-    /// See [`Given::check`].
+    /// See [`RunConfig::check`].
     pub fn check_watched(&self, watch: &mut Watch<'_>) -> Result<Run, SpecArgsError> {
         self.check_with(Fallback::Allowed, watch)
     }

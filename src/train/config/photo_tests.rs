@@ -29,13 +29,13 @@ fn pictures(folder: &Path, side: u32, draw: impl Fn(i32, i32, u8) -> u8) -> Data
     Source::Folder { path: folder.to_owned() }.open().unwrap()
 }
 
-fn given(flags: &str) -> Given {
+fn given(flags: &str) -> RunConfig {
     let flags: Vec<_> = flags.split_whitespace().filter_map(|it| it.split_once('=')).collect();
     parse(&flags).read().unwrap()
 }
 
 fn causes(flags: &str, images: &Data) -> Vec<PixelCause> {
-    let Given { settings, reading, .. } = given(flags);
+    let RunConfig { settings, reading, .. } = given(flags);
     pixel_causes(&settings, &reading, images)
 }
 

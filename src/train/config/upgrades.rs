@@ -4,7 +4,7 @@
 
 use std::{cmp::Reverse, fs, path::Path};
 
-use super::{Given, run_inputs::with_local_start_model};
+use super::{RunConfig, run_inputs::with_local_start_model};
 use crate::{
     backbone::causes_in_settings,
     data::{PRIVATE, Source, kind_of},
@@ -21,7 +21,7 @@ use crate::{
 /// The kept run that these flags started under other defaults, or else `fresh`.
 pub(crate) fn resume_across_upgrade(
     fresh: Run,
-    given: &Given,
+    given: &RunConfig,
     store: Option<&Path>,
     sink: &mut dyn EventSink,
 ) -> Run {
@@ -45,7 +45,7 @@ pub(crate) fn resume_across_upgrade(
 ///
 /// It is looked for first, because it needs neither the backbone nor a valid fresh run.
 pub(crate) fn begun_under_other_rules(
-    given: &Given,
+    given: &RunConfig,
     store: Option<&Path>,
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
@@ -74,7 +74,7 @@ pub(crate) fn begun_under_other_rules(
 
 /// The unfinished run that these very flags began, on files that are refused today.
 pub(crate) fn begun_on_refused_files(
-    given: &Given,
+    given: &RunConfig,
     store: Option<&Path>,
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
@@ -85,7 +85,7 @@ pub(crate) fn begun_on_refused_files(
 }
 
 /// The unfinished runs that these very flags began, the latest first.
-fn unfinished_with_flags(given: &Given, store: Option<&Path>) -> Vec<Spec> {
+fn unfinished_with_flags(given: &RunConfig, store: Option<&Path>) -> Vec<Spec> {
     let typed = flags(given);
     let mut kept = origins(store);
     kept.sort_by_key(|run| Reverse(run.opened));
@@ -97,7 +97,7 @@ fn unfinished_with_flags(given: &Given, store: Option<&Path>) -> Vec<Spec> {
 /// For a node of `up`: the run that `up` chose. The node's store may be new, so the adjacent stores are searched.
 pub(crate) fn resume_chosen_run(
     fresh: Run,
-    given: &Given,
+    given: &RunConfig,
     store: Option<&Path>,
     id: &str,
     sink: &mut dyn EventSink,
@@ -111,7 +111,7 @@ pub(crate) fn resume_chosen_run(
 }
 
 /// Records the flags with the run, so that they find it again under other defaults, and its training samples.
-pub(crate) fn record_start(disk: Option<&Disk>, given: &Given, run: &Run) {
+pub(crate) fn record_start(disk: Option<&Disk>, given: &RunConfig, run: &Run) {
     reading::seen::record(run);
     if let Some(Err(error)) = disk.map(|disk| Origin::record(disk, &flags(given))) {
         tracing::debug!(%error, "the flags of the run are not recorded");
@@ -119,10 +119,10 @@ pub(crate) fn record_start(disk: Option<&Disk>, given: &Given, run: &Run) {
 }
 
 /// The flags in a form that does not depend on the current folder.
-fn flags(given: &Given) -> Vec<String> {
+fn flags(given: &RunConfig) -> Vec<String> {
     let files = given.data.as_ref().and_then(|data| data.parse::<Source>().ok()?.anywhere());
     let data = files.map(|files| files.to_string()).or_else(|| given.data.clone());
-    Given { data, init: None, ..given.clone() }.to_flags()
+    RunConfig { data, init: None, ..given.clone() }.to_flags()
 }
 
 fn origins(store: Option<&Path>) -> Vec<Origin> {
@@ -143,7 +143,7 @@ fn origins(store: Option<&Path>) -> Vec<Origin> {
 fn by_known_defaults(
     kept: &[Origin],
     fresh: &Run,
-    given: &Given,
+    given: &RunConfig,
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
     let mut legacy: Vec<_> = kept.iter().filter(|run| run.version.is_none()).collect();
@@ -152,7 +152,7 @@ fn by_known_defaults(
         return None;
     }
     let defaults = Spec::builder().placement(Placement::SingleLayer).delta(Delta::F32).branches(1);
-    let in_format_2 = Given { settings: given.settings.clone().or(defaults), ..given.clone() };
+    let in_format_2 = RunConfig { settings: given.settings.clone().or(defaults), ..given.clone() };
     legacy.into_iter().find_map(|run| {
         let given = if is_earlier_format(&run.store) { &in_format_2 } else { given };
         legacy_run(given, run.spec.clone(), fresh, sink)
@@ -163,7 +163,7 @@ fn by_known_defaults(
 fn by_typed_settings(
     kept: &[Origin],
     fresh: &Run,
-    given: &Given,
+    given: &RunConfig,
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
     if kept.iter().any(|run| run.spec == fresh.spec) {
@@ -203,7 +203,7 @@ fn is_related(old: &Spec, new: &Spec) -> bool {
 pub(crate) fn on_given_data(
     spec: &Spec,
     fresh: &Run,
-    given: &Given,
+    given: &RunConfig,
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
     let run = Run::of(spec.clone(), fresh.data.clone()).ok().or_else(|| {
@@ -216,7 +216,7 @@ pub(crate) fn on_given_data(
 }
 
 /// The run of `spec`, if these flags gave it in version 0.1.0.
-fn legacy_run(given: &Given, spec: Spec, fresh: &Run, sink: &mut dyn EventSink) -> Option<Run> {
+fn legacy_run(given: &RunConfig, spec: Spec, fresh: &Run, sink: &mut dyn EventSink) -> Option<Run> {
     let (old, new) = (&spec.form, &fresh.spec.form);
     let is_related = old.conventions.may_be_legacy() && is_related(&spec, &fresh.spec);
     let shape = given.init.as_ref().map(|_| shape_of(&spec)).unwrap_or_default();

@@ -32,7 +32,7 @@ use crate::{
         KeptRun,
         kept::{choice::check_run, listing::kept_as_text},
     },
-    train::config::Given,
+    train::config::RunConfig,
 };
 
 /// The pause between searches with `--wait`.
@@ -44,7 +44,7 @@ const MAX_ANSWERS: usize = 5;
 /// The run to go on with after a demonstration has given way. With several it never asks: nobody may be watching.
 pub(super) async fn select_real_run(
     args: &JoinArgs,
-    given: &Given,
+    given: &RunConfig,
     node: &ffp2p_net::Config,
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
@@ -68,7 +68,7 @@ pub(super) async fn select_real_run(
 /// If the run is locked, this prompts for its secret and stores it in `network`.
 pub(super) async fn choose(
     args: &JoinArgs,
-    given: &Given,
+    given: &RunConfig,
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
 ) -> Result<Target, CommandError> {
@@ -172,7 +172,7 @@ async fn discover_or_resume(
     let mut around = discover_runs(network).await?;
     while around.runs.is_empty() && around.preparing.is_empty() && around.invitations.is_empty() {
         match unlock(network, &around.locked, "starts a run of your own")? {
-            Unlock::Given => around = discover_runs(network).await?,
+            Unlock::RunConfig => around = discover_runs(network).await?,
             Unlock::Declined => return Ok(Target::Run(Choice::Flags)),
             Unlock::NotAsked => break,
         }

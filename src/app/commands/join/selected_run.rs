@@ -22,7 +22,7 @@ use crate::{
     train::{
         advice::recipe::report_recipe,
         config::{
-            Given,
+            RunConfig,
             upgrades::{resume_across_upgrade, resume_chosen_run},
         },
     },
@@ -68,7 +68,7 @@ impl From<Candidate> for Choice {
 pub(super) async fn load(
     choice: Choice,
     args: &JoinArgs,
-    given: &Given,
+    given: &RunConfig,
     node: &ffp2p_net::Config,
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,

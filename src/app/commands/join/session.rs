@@ -47,7 +47,7 @@ use crate::{
     train::{
         advice::{recipe::report_duration, tuning::exposure_note},
         config::{
-            Given, SpecArgsError,
+            RunConfig, SpecArgsError,
             run_inputs::{cache_start_model, record_data_path, recorded_data_path},
             upgrades::record_start,
         },
@@ -60,7 +60,7 @@ const MAX_MOVES: usize = 16;
 /// The state that survives a switch to another run.
 pub(super) struct Session {
     args: JoinArgs,
-    given: Given,
+    given: RunConfig,
     network: Network,
     config: Config,
     threads: usize,
@@ -300,7 +300,7 @@ impl Session {
         notes.explain_score(&selected.run);
         notes.watch_private_data(spec);
         let data = self.given.data.clone().or_else(|| recorded_data_path(spec));
-        notes.judge_photos(&Given { data, ..self.given.clone() }, &selected.run, self.threads);
+        notes.judge_photos(&RunConfig { data, ..self.given.clone() }, &selected.run, self.threads);
         if selected.is_new && self.moves == 0 {
             notes.started(spec, selected.name.as_deref());
             notes.machine_limit(&self.given, &selected.run);

@@ -19,7 +19,7 @@ use crate::{
     spec::{Run, Spec},
     train::{
         advice::pixels::pixel_note,
-        config::{Given, SpecFlags},
+        config::{RunConfig, SpecFlags},
     },
 };
 
@@ -31,7 +31,7 @@ pub(crate) fn supply(network: Option<&Config>) -> Supply<'_> {
 
 /// The run that the flags describe, unless they began another one that `store` holds.
 pub(crate) fn check_given(
-    given: &Given,
+    given: &RunConfig,
     store: Option<&Path>,
     network: Option<&Config>,
     sink: &mut dyn EventSink,

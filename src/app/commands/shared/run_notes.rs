@@ -13,7 +13,7 @@ use crate::{
     text::{megabytes, shown_path},
     train::{
         advice::{recipe::machine_limit, tuning::Verdict},
-        config::Given,
+        config::RunConfig,
     },
 };
 
@@ -67,12 +67,12 @@ impl RunNotes {
         self.first.push(format!("other machines join this run with `ffp2p join --run {name}`"));
     }
 
-    pub(crate) fn machine_limit(&mut self, given: &Given, run: &Run) {
+    pub(crate) fn machine_limit(&mut self, given: &RunConfig, run: &Run) {
         self.first.extend(machine_limit(given, run));
     }
 
     /// Suggests `--tune` at the end, or compares its result with the quick model.
-    pub(crate) fn judge_photos(&mut self, given: &Given, run: &Run, threads: usize) {
+    pub(crate) fn judge_photos(&mut self, given: &RunConfig, run: &Run, threads: usize) {
         self.verdict = Verdict::of(given, run, threads).map(|it| (it, run.spec.epochs, None));
     }
 

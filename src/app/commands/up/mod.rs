@@ -30,7 +30,7 @@ use crate::{
     system::{naming::run_name, pool::Pool},
     train::{
         advice::{recipe::report_duration, tuning::exposure_note},
-        config::{Given, SpecArgsError, upgrades::resume_across_upgrade},
+        config::{RunConfig, SpecArgsError, upgrades::resume_across_upgrade},
     },
 };
 use event_merger::EventMerger;
@@ -109,7 +109,7 @@ fn default_out(spec: &Spec, sink: &mut dyn EventSink) -> Result<PathBuf, Command
 /// Lets other machines know of the run while its data are being read.
 fn announce(
     args: &NodeArgs,
-    given: &Given,
+    given: &RunConfig,
     secret: Option<&str>,
     runtime: &Runtime,
 ) -> Result<Announcement, CommandError> {

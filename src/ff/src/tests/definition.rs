@@ -39,20 +39,20 @@ fn normalized(x: &Array2<f64>) -> Array2<f64> {
 }
 
 /// The inputs of a step: the input of the shard, and the factors of dropout.
-struct Given {
+struct RunConfig {
     inputs: Array2<f64>,
     mask: Array2<f64>,
 }
 
 /// Outputs before normalisation.
-fn outputs(state: &ShardState, given: &Given) -> Array2<f64> {
+fn outputs(state: &ShardState, given: &RunConfig) -> Array2<f64> {
     let z = given.inputs.dot(&state.weights.value.mapv(f64::from));
     let z = z + state.bias.value.mapv(f64::from);
     z.mapv(|z| z.max(0.0)) * &given.mask
 }
 
 /// Sum over the mini-batch of ln p(positive) + ln (1 - p(negative)).
-fn likelihood(state: &ShardState, given: &Given) -> f64 {
+fn likelihood(state: &ShardState, given: &RunConfig) -> f64 {
     let h = outputs(state, given);
     let margins = (&h * &h).sum_axis(Axis(1)) - h.ncols() as f64;
     let case = |(row, margin): (usize, &f64)| match row / BATCH {
@@ -64,7 +64,7 @@ fn likelihood(state: &ShardState, given: &Given) -> f64 {
 }
 
 /// Sum over the mini-batch of the log-likelihood of the labels.
-fn head_likelihood(state: &ShardState, given: &Given, below: &Array2<f32>, y: &[u8]) -> f64 {
+fn head_likelihood(state: &ShardState, given: &RunConfig, below: &Array2<f32>, y: &[u8]) -> f64 {
     let states = normalized(&outputs(state, given));
     let neutral = states.select(Axis(0), &(2 * BATCH..3 * BATCH).collect::<Vec<_>>());
     let logits = neutral.dot(&state.head.value.mapv(f64::from)) + below.mapv(f64::from);
@@ -103,7 +103,7 @@ fn slope(
 struct Step {
     before: ShardState,
     after: ShardState,
-    given: Given,
+    given: RunConfig,
     below: Array2<f32>,
     labels: Vec<u8>,
     out: Activations,
@@ -153,7 +153,7 @@ fn steps((shards, dropout, label_embedding): (usize, f32, LabelEmbedding)) -> Ve
             steps.push(Step {
                 before,
                 after,
-                given: Given { inputs, mask: mask(&spec, shard) },
+                given: RunConfig { inputs, mask: mask(&spec, shard) },
                 below,
                 labels: input.labels.clone(),
                 out,
