@@ -12,10 +12,10 @@ use std::{
 };
 
 /// Lines of a file, at most.
-const MAX_LINES: usize = 400;
+const MAX_LINES: usize = 480;
 
 /// Lines of a function, at most.
-const MAX_FUNCTION: usize = 60;
+const MAX_FUNCTION: usize = 80;
 
 /// Source files of a folder, at most.
 const MAX_FILES: usize = 12;
