@@ -4,6 +4,7 @@
 
 use std::{
     io::Read,
+    sync::Arc,
     time::{Duration, SystemTime},
 };
 
@@ -45,8 +46,9 @@ pub(super) fn get(
         match response.status().as_u16() {
             200 | 206 => return answer(response),
             301..=303 | 307 | 308 => {
-                let next = header(&response, "location").and_then(|it| url.join(it).ok());
-                let next = next.filter(|it| ["http", "https"].contains(&it.scheme()));
+                let next =
+                    header(&response, "location").and_then(|location| url.join(location).ok());
+                let next = next.filter(|target| ["http", "https"].contains(&target.scheme()));
                 url = next.ok_or(DownloadError::Redirects)?;
             }
             code => {
@@ -64,10 +66,15 @@ fn send(
     token: Option<&str>,
     offset: u64,
 ) -> Result<Response<Body>, DownloadError> {
-    let (proxy, timeout) = (proxy::for_url(environment, url)?, Some(environment.timeout()));
-    let through = proxy.as_ref().map(|it| format!(" (through {}:{})", it.host(), it.port()));
+    let proxy = proxy::for_url(environment, url)?;
+    let timeout = Some(environment.timeout());
+    let through =
+        proxy.as_ref().map(|proxy| format!(" (through {}:{})", proxy.host(), proxy.port()));
+    let tls = TlsConfig::builder()
+        .root_certs(RootCerts::PlatformVerifier)
+        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()));
     let config = ureq::Agent::config_builder()
-        .tls_config(TlsConfig::builder().root_certs(RootCerts::PlatformVerifier).build())
+        .tls_config(tls.build())
         .proxy(proxy)
         .max_redirects(0)
         .http_status_as_error(false)
@@ -122,9 +129,11 @@ fn asked_wait<B>(response: &Response<B>, now: SystemTime) -> Option<Duration> {
     let until = |text| Some(date(text)?.duration_since(now).unwrap_or_default());
     let reset = || {
         let limit = header(response, "ratelimit").filter(|_| response.status() == 429)?;
-        limit.split([';', ',']).find_map(|it| seconds(it.trim().strip_prefix("t=")?))
+        limit.split([';', ',']).find_map(|part| seconds(part.trim().strip_prefix("t=")?))
     };
-    header(response, "retry-after").and_then(|it| seconds(it).or_else(|| until(it))).or_else(reset)
+    header(response, "retry-after")
+        .and_then(|text| seconds(text).or_else(|| until(text)))
+        .or_else(reset)
 }
 
 #[cfg(test)]
@@ -143,7 +152,7 @@ mod tests {
             (500, "ratelimit", "\"resolvers\";r=9;t=55", None),
         ] {
             let response = Response::builder().status(status).header(name, value).body(()).unwrap();
-            assert_eq!(asked_wait(&response, now).map(|it| it.as_secs()), expected, "{value}");
+            assert_eq!(asked_wait(&response, now).map(|wait| wait.as_secs()), expected, "{value}");
         }
     }
 }
