@@ -57,7 +57,7 @@ impl Environment {
 
     fn is_on(&self, name: &str) -> bool {
         let value = self.get(name).unwrap_or_default();
-        ["1", "on", "true", "yes"].iter().any(|it| it.eq_ignore_ascii_case(value))
+        ["1", "on", "true", "yes"].iter().any(|word| word.eq_ignore_ascii_case(value))
     }
 
     /// The variable that forbids downloads, if one does.
@@ -73,8 +73,8 @@ impl Environment {
     }
 
     pub(super) fn timeout(&self) -> Duration {
-        let seconds = self.get("HF_HUB_DOWNLOAD_TIMEOUT").and_then(|it| it.trim().parse().ok());
-        let seconds = seconds.filter(|it| *it > 0).unwrap_or(TIMEOUT_SECONDS);
+        let seconds = self.get("HF_HUB_DOWNLOAD_TIMEOUT").and_then(|text| text.trim().parse().ok());
+        let seconds = seconds.filter(|seconds| *seconds > 0).unwrap_or(TIMEOUT_SECONDS);
         Duration::from_secs(seconds.min(MAX_TIMEOUT_SECONDS))
     }
 
@@ -85,7 +85,8 @@ impl Environment {
         }
         let clean = |text: &str| {
             let token = text.trim();
-            let fits_header = !token.is_empty() && token.bytes().all(|it| it.is_ascii_graphic());
+            let fits_header =
+                !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
             fits_header.then(|| token.to_owned())
         };
         let saved = || {
@@ -114,7 +115,10 @@ impl Environment {
     /// The path in a variable. Files such as `.env` leave `~` and `$NAME` for the program to expand.
     fn path(&self, name: &str) -> Option<PathBuf> {
         let text = self.expanded(self.get(name)?);
-        match text.strip_prefix('~').filter(|it| it.is_empty() || it.starts_with(is_separator)) {
+        match text
+            .strip_prefix('~')
+            .filter(|rest| rest.is_empty() || rest.starts_with(is_separator))
+        {
             Some(rest) => Some(self.home.as_ref()?.join(rest.trim_start_matches(is_separator))),
             None => Some(text.into()),
         }
@@ -142,7 +146,7 @@ fn reference(text: &str) -> Option<(&str, &str)> {
         return rest.split_once('%');
     }
     let rest = text.strip_prefix('$')?;
-    let end = rest.find(|it: char| !it.is_ascii_alphanumeric() && it != '_');
+    let end = rest.find(|character: char| !character.is_ascii_alphanumeric() && character != '_');
     Some(rest.split_at(end.unwrap_or(rest.len())))
 }
 
@@ -168,7 +172,7 @@ mod tests {
             (("DISK", "/big"), "/nobody/.cache/huggingface/hub"),
         ];
         for first in 0..all.len() {
-            let variables: Vec<_> = all[first..].iter().map(|it| it.0).collect();
+            let variables: Vec<_> = all[first..].iter().map(|variable| variable.0).collect();
             assert_eq!(Environment::of(&variables).cache(), Some(all[first].1.into()));
         }
     }
@@ -200,7 +204,8 @@ mod tests {
 
     #[test]
     fn the_timeout_is_bounded() {
-        let seconds = |it| Environment::of(&[("HF_HUB_DOWNLOAD_TIMEOUT", it)]).timeout().as_secs();
+        let seconds =
+            |text| Environment::of(&[("HF_HUB_DOWNLOAD_TIMEOUT", text)]).timeout().as_secs();
         assert_eq!(["3", "0", "soon", "99999999999"].map(seconds), [3, 10, 10, 1800]);
     }
 }

@@ -43,7 +43,7 @@ pub(crate) enum DownloadError {
 }
 
 fn advice(code: u16, wait: Option<Duration>) -> String {
-    let wait = wait.map(|it| format!(" and asks to wait {}", duration(it.as_secs_f64())));
+    let wait = wait.map(|pause| format!(" and asks to wait {}", duration(pause.as_secs_f64())));
     let token = match code {
         401 | 403 => "; it may need a valid HF_TOKEN",
         429 => "; HF_TOKEN raises its limit on requests",
@@ -77,7 +77,7 @@ impl DownloadError {
 
     /// The error of reading an answer's body.
     pub(super) fn of_body(error: &io::Error) -> Self {
-        let inner = error.get_ref().and_then(|it| it.downcast_ref());
+        let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
         Self::Broken(match matches!(inner, Some(ureq::Error::Timeout(_))) {
             true => "timeout: the server stopped sending".to_owned(),
             false => format!("the connection broke: {}", shown(&error.to_string())),

@@ -48,7 +48,8 @@ impl Hub {
         let repository = format!("models--{}", file.repository.replace('/', "--"));
         let snapshots = self.environment.cache()?.join(repository).join("snapshots");
         let mut snapshots = snapshots.read_dir().ok()?.flatten();
-        snapshots.find_map(|it| models::read_verified(&it.path().join(file.name), file.blob))
+        snapshots
+            .find_map(|snapshot| models::read_verified(&snapshot.path().join(file.name), file.blob))
     }
 
     /// Downloads the file into the user's cache of models.

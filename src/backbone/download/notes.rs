@@ -17,7 +17,9 @@ pub(crate) fn download_notes(
     what: &str,
     size: u64,
 ) -> impl FnMut(Progress) {
-    let (mut began, mut before, mut next) = (Instant::now(), 0, Duration::from_secs(1));
+    let mut began = Instant::now();
+    let mut before = 0;
+    let mut next = Duration::from_secs(1);
     move |progress| {
         let message = match progress {
             Progress::OtherProcess => format!("waiting for another process that downloads {what}"),
@@ -38,7 +40,8 @@ pub(crate) fn download_notes(
                 }
                 next = passed + passed.min(MAX_PAUSE);
                 let left = passed.as_secs_f64() * (size - done) as f64 / (done - before) as f64;
-                let (done, size) = (megabytes(done), megabytes(size));
+                let done = megabytes(done);
+                let size = megabytes(size);
                 format!("downloading: {done} of {size}, about {} left", duration(left))
             }
             Progress::Retry { why, wait } if wait.is_zero() => {

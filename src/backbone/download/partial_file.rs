@@ -37,9 +37,12 @@ impl PartialFile {
         sleep: fn(Duration),
         waiting: impl FnOnce(),
     ) -> io::Result<Self> {
-        let (folder, path) = (folder_of(target), path_for(target));
+        let folder = folder_of(target);
+        let path = path_for(target);
         create_private_folder(folder)?;
-        let (mut waiting, mut longest, mut idle) = (Some(waiting), 0, 0);
+        let mut waiting = Some(waiting);
+        let mut longest = 0;
+        let mut idle = 0;
         while idle < MAX_IDLE_POLLS {
             // Opened anew each time, because the other process removes the file at its end.
             let Ok(file) = open_private_file(&path) else { break };
@@ -47,7 +50,9 @@ impl PartialFile {
             let len = file.metadata()?.len();
             match locked {
                 Ok(lock) => return Ok(Self { file, path: Some(path), len, _lock: Some(lock) }),
-                Err(TryLockError::WouldBlock) => waiting.take().into_iter().for_each(|it| it()),
+                Err(TryLockError::WouldBlock) => {
+                    waiting.take().into_iter().for_each(|notify| notify())
+                }
                 // Some network file systems have no locks.
                 Err(TryLockError::Error(_)) => break,
             }

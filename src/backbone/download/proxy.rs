@@ -66,7 +66,8 @@ fn exempts(entry: &str, url: &Url) -> bool {
     {
         return false;
     }
-    let (host, domain) = (bare_host(url), name.trim_matches(['*', '.', '[', ']']).to_lowercase());
+    let host = bare_host(url);
+    let domain = name.trim_matches(['*', '.', '[', ']']).to_lowercase();
     name == "*"
         || match host.parse() {
             Ok(address) => is_in_network(address, &domain).unwrap_or(false),
@@ -97,13 +98,14 @@ impl SystemProxy {
             },
         };
         let is_loopback =
-            host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback());
+            host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
         if is_loopback || self.exceptions.split(';').any(is_exception) {
             return None;
         }
-        let servers = || self.servers.split([';', ' ']).filter(|it| !it.is_empty());
-        let of = |kind: &str| servers().find_map(|it| it.strip_prefix(kind)?.strip_prefix('='));
-        let usual = of(url.scheme()).or_else(|| servers().find(|it| !it.contains('=')));
+        let servers = || self.servers.split([';', ' ']).filter(|server| !server.is_empty());
+        let of =
+            |kind: &str| servers().find_map(|server| server.strip_prefix(kind)?.strip_prefix('='));
+        let usual = of(url.scheme()).or_else(|| servers().find(|server| !server.contains('=')));
         usual.map(str::to_owned).or_else(|| Some(format!("socks4://{}", of("socks")?)))
     }
 }
@@ -138,7 +140,7 @@ mod tests {
         let all =
             [("https_proxy", "a"), ("HTTPS_PROXY", "b"), ("all_proxy", "c"), ("ALL_PROXY", "d")];
         let chosen = |variables: &[(&str, &str)], address| {
-            choose(&Environment::of(variables), None, &url(address)).map(|it| it.1)
+            choose(&Environment::of(variables), None, &url(address)).map(|choice| choice.1)
         };
         for first in 0..all.len() {
             assert_eq!(chosen(&all[first..], "https://hub.test").unwrap(), all[first].1);
@@ -186,7 +188,7 @@ mod tests {
         let chosen = |servers: &str, address| {
             let exceptions = "*.school.test;192.0.*;<local>".to_owned();
             let system = SystemProxy { servers: servers.to_owned(), exceptions };
-            choose(&Environment::of(&[]), Some(&system), &url(address)).map(|it| it.1)
+            choose(&Environment::of(&[]), Some(&system), &url(address)).map(|choice| choice.1)
         };
         assert_eq!(chosen("a:1", "https://hub.test").unwrap(), "a:1");
         assert_eq!(chosen("http=a:1;https=b:2", "https://hub.test").unwrap(), "b:2");

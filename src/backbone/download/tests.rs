@@ -77,8 +77,8 @@ fn tunnel(mut stream: &TcpStream, reply: &Reply) -> String {
 }
 
 fn response(head: &str, reply: &Reply) -> Vec<u8> {
-    let asked = head.lines().find_map(|it| it.strip_prefix("range: bytes=")?.strip_suffix('-'));
-    let start = asked.map_or(0, |it| it.parse().unwrap());
+    let asked = head.lines().find_map(|line| line.strip_prefix("range: bytes=")?.strip_suffix('-'));
+    let start = asked.map_or(0, |number| number.parse().unwrap());
     let partial = format!("206 Part\r\ncontent-range: bytes {start}-{}/{SIZE}", SIZE - 1);
     let (status, body, sent) = match reply {
         Reply::Range(sent) | Reply::Stall(sent) => (&*partial, content().split_off(start), *sent),
@@ -94,7 +94,8 @@ fn response(head: &str, reply: &Reply) -> Vec<u8> {
 /// The address of a server that gives these replies in turn, and the requests that it gets.
 fn serve(replies: impl IntoIterator<Item = Reply>) -> (String, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, replies) = (listener.local_addr().unwrap(), Vec::from_iter(replies));
+    let address = listener.local_addr().unwrap();
+    let replies = Vec::from_iter(replies);
     let (sender, requests) = sync_channel(replies.len());
     std::thread::spawn(move || {
         for reply in replies {
@@ -129,7 +130,8 @@ impl Machine {
     fn download_with(&mut self, variables: &[(&str, &str)]) -> Result<(), String> {
         let hub = Hub { environment: Environment::of(variables), sleep: drop };
         let keep = |bytes: &[u8]| fs::write(&self.target, bytes);
-        let result = hub.download_to(&file(), &self.target, keep, &mut |it| self.progress.push(it));
+        let result = hub
+            .download_to(&file(), &self.target, keep, &mut |progress| self.progress.push(progress));
         assert_eq!(fs::read(&self.target).ok(), result.is_ok().then(content));
         result.map_err(|error| error.to_string())
     }
@@ -145,8 +147,8 @@ impl Machine {
     }
 
     fn waits(&self) -> Vec<u64> {
-        let wait = |it: &Progress| {
-            if let Progress::Retry { wait, .. } = it { Some(wait.as_secs()) } else { None }
+        let wait = |progress: &Progress| {
+            if let Progress::Retry { wait, .. } = progress { Some(wait.as_secs()) } else { None }
         };
         self.progress.iter().filter_map(wait).collect()
     }
@@ -236,7 +238,7 @@ fn the_token_stays_with_the_endpoint() {
     let replies = [status("307 Here\r\nlocation: ../moved"), away.clone(), away];
     let (result, requests) = Machine::new().download(replies);
     assert!(result.is_ok() && requests[1].starts_with("get /a/b/resolve/moved "), "{result:?}");
-    assert!(requests.iter().all(|it| it.contains("authorization: bearer key")));
+    assert!(requests.iter().all(|request| request.contains("authorization: bearer key")));
     let stored: String = stored.iter().collect();
     assert!(stored.contains("bytes=10-") && !stored.contains("key"), "{stored}");
 }

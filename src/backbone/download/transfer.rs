@@ -69,7 +69,8 @@ impl<'a> Transfer<'a> {
 
     /// The verified file.
     pub(super) fn run(mut self, sleep: fn(Duration)) -> Result<Vec<u8>, DownloadError> {
-        let (mut requests, mut retries) = (0, 0);
+        let mut requests = 0;
+        let mut retries = 0;
         loop {
             let before = self.partial.len();
             let Err(error) = self.complete() else {
@@ -139,7 +140,8 @@ impl<'a> Transfer<'a> {
 
     /// Makes one request for the missing bytes, if any are missing.
     fn complete(&mut self) -> Result<(), DownloadError> {
-        let (kept, wanted) = (self.partial.len(), self.file.blob.size);
+        let kept = self.partial.len();
+        let wanted = self.file.blob.size;
         self.is_resumed = kept > 0;
         if kept >= wanted {
             return Ok(());
@@ -162,7 +164,8 @@ impl<'a> Transfer<'a> {
         let broken = |error| DownloadError::of_body(&error);
         // A server that ignores the range sends everything again.
         io::copy(&mut body.by_ref().take(known), &mut io::sink()).map_err(broken)?;
-        let (mut body, mut buffer) = (body.take(wanted - kept), vec![0; BUFFER_BYTES]);
+        let mut body = body.take(wanted - kept);
+        let mut buffer = vec![0; BUFFER_BYTES];
         while self.partial.len() < wanted {
             match body.read(&mut buffer) {
                 Ok(0) => return Err(DownloadError::Broken("the answer ended early".to_owned())),
