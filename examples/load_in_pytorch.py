@@ -1,7 +1,7 @@
 """An ffp2p model as a PyTorch module: Model("model.safetensors")(images) gives the probabilities of its `classes`.
 
 Images are N x planes x rows x columns, 0 to 255; for a model with a backbone, N x 1 x 1 x 960 features (docs/DATA.md).
-Needs torch and safetensors. What it does: docs/TRAINING.md."""
+Needs torch and safetensors. What it does: docs/reference/TRAINING.md."""
 import json
 
 import torch

@@ -212,8 +212,9 @@ fn messages_are_quoted_verbatim() {
 #[test]
 fn the_tests_that_promises_name_exist() {
     let all: String = sources().iter().map(|path| fs::read_to_string(path).unwrap()).collect();
-    let (_, promises) =
-        include_str!("../docs/TESTING.md").split_once("## Promises and their tests").unwrap();
+    let (_, promises) = include_str!("../docs/internals/TESTING.md")
+        .split_once("## Promises and their tests")
+        .unwrap();
     let rows =
         promises.lines().skip_while(|it| !it.starts_with('|')).take_while(|it| it.starts_with('|'));
     for name in rows.flat_map(|row| row.split('`').skip(1).step_by(2)) {

@@ -1,6 +1,6 @@
 //! A run's metrics in the Prometheus text format.
 //!
-//! Rule: the names and units in `docs/WATCHING.md` must not change.
+//! Rule: the names and units in `docs/reference/WATCHING.md` must not change.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 

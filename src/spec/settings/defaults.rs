@@ -12,13 +12,13 @@ use crate::{
 const LAYERS: [usize; 4] = [500; 4];
 
 /// Maximum samples per chapter. Checkpoints then cost 3 % of the training time at any layer width
-/// (docs/RECOVERY.md). Longer chapters would make a newcomer wait longer for work.
+/// (docs/reference/RECOVERY.md). Longer chapters would make a newcomer wait longer for work.
 const CHAPTER_SAMPLES: u64 = 20_000;
 
-/// Averaging this many branches loses little accuracy (docs/RESULTS.md).
+/// Averaging this many branches loses little accuracy (docs/reference/RESULTS.md).
 pub(crate) const BRANCHES: u16 = 4;
 
-/// Dense layers with fewer steps need all of them in a row, so they get one branch (docs/RESULTS.md).
+/// Dense layers with fewer steps need all of them in a row, so they get one branch (docs/reference/RESULTS.md).
 const LONG_RUN_STEPS: u64 = 12_000;
 
 /// Convolutions with fewer epochs get one branch, too. The `images` recipe never chooses fewer.

@@ -18,7 +18,7 @@ const TABLE_STEPS: u64 = 3000;
 /// Tables with at least this many rows get larger batches.
 const MANY_ROWS: u32 = 10_000;
 
-/// The layer on features, its batch size, and the target number of steps (docs/RESULTS.md, "Photos").
+/// The layer on features, its batch size, and the target number of steps (docs/reference/RESULTS.md, "Photos").
 const FEATURE_UNITS: usize = 256;
 const FEATURE_BATCH: usize = 32;
 const FEATURE_STEPS: u64 = 500;

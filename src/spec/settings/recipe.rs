@@ -24,7 +24,7 @@ const SMALL_SIDE: usize = 6;
 const MANY_CLASSES: usize = 50;
 
 /// Batch size with one branch. Several branches each take fewer steps, and learn more from smaller batches
-/// (docs/SETTINGS.md, "Recipes"). The minimum limits the overhead of Muon's orthogonalisation.
+/// (docs/reference/SETTINGS.md, "Recipes"). The minimum limits the overhead of Muon's orthogonalisation.
 const IMAGE_BATCH: usize = 64;
 const LEAST_IMAGE_BATCH: usize = 16;
 
@@ -33,7 +33,7 @@ const LEAST_IMAGE_BATCH: usize = 16;
 struct Effort {
     /// Filters of the first two convolutions.
     filters: usize,
-    /// Whether two convolutions share a head (docs/RESULTS.md, "Pairs").
+    /// Whether two convolutions share a head (docs/reference/RESULTS.md, "Pairs").
     pairs: bool,
     /// Target number of samples over all epochs.
     samples: u64,
@@ -42,7 +42,7 @@ struct Effort {
 /// For federated runs; version 0.1.0 always used it.
 const FULL: Effort = Effort { filters: 64, pairs: false, samples: 100_000 };
 
-/// Fewer images are learnt as well with half the filters (docs/RESULTS.md, "Few photos").
+/// Fewer images are learnt as well with half the filters (docs/reference/RESULTS.md, "Few photos").
 const MANY_IMAGES: u32 = 1000;
 
 /// About 40 epochs, and more for a handful of images, whose epochs have hardly any steps.
@@ -62,7 +62,7 @@ const LEAST_SIDE: usize = 8;
 const DRAWING_SIDE: usize = 32;
 const MANY_DRAWINGS: u32 = 30_000;
 
-/// Twice two convolutions, the first of which halves the map, as in airbench (docs/SETTINGS.md, "Recipes").
+/// Twice two convolutions, the first of which halves the map, as in airbench (docs/reference/SETTINGS.md, "Recipes").
 fn convolutions(shape: &Shape, filters: usize, pairs: bool) -> Architecture {
     let mut map = Map { channels: shape.channels, height: shape.height, width: shape.columns() };
     let mut text = format!("{}x{}x{}", map.channels, map.height, map.width);

@@ -1,4 +1,4 @@
-//! The recipe of `--tune`. Its figures are measured in docs/RESULTS.md, "Photos".
+//! The recipe of `--tune`. Its figures are measured in docs/reference/RESULTS.md, "With the defaults".
 
 use super::builder::SpecBuilder;
 use crate::{

@@ -8,7 +8,7 @@ use crate::{
     train::{TrainOptions, bench::tuning_seconds, config::RunConfig, sim::ceiling, train},
 };
 
-/// The part of the largest possible speed-up that four machines have reached (docs/PERFORMANCE.md, "Tuning").
+/// The part of the largest possible speed-up that four machines have reached (docs/reference/PERFORMANCE.md, "Tuning").
 const EFFICIENCY: f64 = 0.75;
 
 /// A quick model with this accuracy leaves no room.

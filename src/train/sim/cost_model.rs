@@ -48,7 +48,7 @@ pub struct CostModel {
     pub copy: Gflop,
 }
 
-/// Costs measured on one core of 50 to 100 GFLOP/s (docs/PERFORMANCE.md), those of the network and the
+/// Costs measured on one core of 50 to 100 GFLOP/s (docs/reference/PERFORMANCE.md), those of the network and the
 /// decisions next to shards of infinite width.
 const MEASURED: CostModel = CostModel {
     layers: Vec::new(),

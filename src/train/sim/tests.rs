@@ -88,7 +88,7 @@ fn heartbeats_can_saturate_a_link() {
     assert!(simulation.predict(MAX_NODES).is_err_and(|why| why == StalledError::Heartbeats));
 }
 
-/// `measured.csv` has the cases of docs/PERFORMANCE.md. Generated digits stand in for MNIST.
+/// `measured.csv` has the cases of docs/reference/PERFORMANCE.md. Generated digits stand in for MNIST.
 #[test]
 #[cfg(feature = "cli")]
 fn predictions_are_within_a_tenth_of_the_lab() {

@@ -1,6 +1,6 @@
 //! Command errors and their exit codes.
 //!
-//! Rule: every message says what to do, and `docs/CLI.md` lists every code.
+//! Rule: every message says what to do, and `docs/reference/CLI.md` lists every code.
 
 use crate::{
     app::dashboard::{DashboardError, home::PageError},

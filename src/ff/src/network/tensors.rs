@@ -194,7 +194,7 @@ impl Network {
         self.shards().chunks(spec.shards_per_layer).enumerate().flat_map(of_layer).collect()
     }
 
-    /// The model's tensors, as listed in `docs/TRAINING.md`. Label slots come before pixels. A head
+    /// The model's tensors, as listed in `docs/reference/TRAINING.md`. Label slots come before pixels. A head
     /// is divided by the number of shards, so one product with the layer's outputs gives their mean.
     #[must_use]
     pub fn tensors(&self) -> Vec<Tensor> {
