@@ -82,7 +82,7 @@ pub enum Command {
     /// List the cached data sets and features, or remove some
     #[command(after_help = "Examples:\n  ffp2p data list\n  ffp2p data rm folder-9c1e")]
     Data(DataArgs),
-    /// List or change the projects of that page
+    /// List or change the projects that `ffp2p open` shows
     #[command(
         after_help = "Examples:\n  ffp2p projects\n  ffp2p projects add pets --class cat photos/"
     )]

@@ -16,7 +16,7 @@ pub struct OutputArgs {
     /// Print one JSON object per line instead of text
     #[arg(long)]
     pub(crate) json: bool,
-    /// Write the trained model to this file (.onnx, .npz, .html, otherwise safetensors)
+    /// Write the trained model to this file (.safetensors, .onnx, .npz or .html)
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
     /// Show the run in a browser [default: 127.0.0.1:4478 for `up`, otherwise none]
@@ -33,7 +33,7 @@ pub struct OutputArgs {
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Network")]
 pub struct NetworkArgs {
-    /// Address to listen on [default: port 4477 of every interface, or a free port if it is taken]
+    /// Address to listen on [default: port 4477 of every interface; if it is taken, 4479 or a free port]
     #[arg(long, value_name = "IP:PORT")]
     pub(crate) listen: Vec<String>,
     /// Connect to this peer; each node prints its address when it starts
