@@ -13,7 +13,7 @@ use socket2::{Domain, Socket, Type};
 pub const DEFAULT_PORT: u16 = 4477;
 
 /// Taken when the default is, as by the host of an invitation, so that a firewall can let its training in too.
-const SPARE_PORT: u16 = 4479;
+const SPARE_PORT: u16 = 4481;
 
 /// Attempts to get a free port, which another program may take first.
 const ATTEMPTS: usize = 16;

@@ -33,7 +33,7 @@ pub struct OutputArgs {
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Network")]
 pub struct NetworkArgs {
-    /// Address to listen on [default: port 4477 of every interface; if it is taken, 4479 or a free port]
+    /// Address to listen on [default: port 4477 of every interface; if it is taken, 4481 or a free port]
     #[arg(long, value_name = "IP:PORT")]
     pub(crate) listen: Vec<String>,
     /// Connect to this peer; each node prints its address when it starts

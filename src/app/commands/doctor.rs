@@ -12,10 +12,10 @@ use crate::{
 
 /// How to open the ports, by system: those of a node, of a host's training, and of its guests.
 const FIREWALLS: [(&str, &str); 4] = [
-    ("Linux, ufw", "sudo ufw allow 4477,4479,4480/tcp && sudo ufw allow 5353/udp"),
+    ("Linux, ufw", "sudo ufw allow 4477,4480,4481/tcp && sudo ufw allow 5353/udp"),
     (
         "Linux, firewalld",
-        "sudo firewall-cmd --permanent --add-port=4477/tcp --add-port=4479-4480/tcp --add-service=mdns && sudo firewall-cmd --reload",
+        "sudo firewall-cmd --permanent --add-port=4477/tcp --add-port=4480-4481/tcp --add-service=mdns && sudo firewall-cmd --reload",
     ),
     (
         "macOS",
