@@ -34,7 +34,9 @@ pub(crate) fn read_from(
     mut file: impl BufRead,
     mut take: impl FnMut(&Event, u64, Option<&str>),
 ) -> io::Result<usize> {
-    let (mut line, mut unreadable, mut clock) = (Vec::new(), 0, 0);
+    let mut line = Vec::new();
+    let mut unreadable = 0;
+    let mut clock = 0;
     while (&mut file).take(MAX_LINE_BYTES).read_until(b'\n', &mut line)? > 0 {
         match serde_json::from_slice(&line) {
             Ok(Line { at, run_name, event }) => {
@@ -47,7 +49,7 @@ pub(crate) fn read_from(
             // `--json` repeats one event under its older name.
             Err(_)
                 if serde_json::from_slice(&line)
-                    .is_ok_and(|it: serde_json::Value| it["event"] == "turn") => {}
+                    .is_ok_and(|object: serde_json::Value| object["event"] == "turn") => {}
             Err(_) => unreadable += usize::from(!line.trim_ascii().is_empty()),
         }
         line.clear();

@@ -25,7 +25,8 @@ pub(crate) fn file_progress(sink: &mut dyn EventSink) -> impl FnMut(usize, usize
 /// A progress callback. It reports after a second, then whenever the elapsed time has doubled.
 pub(crate) fn progress_notes(sink: &mut dyn EventSink, task: &str) -> impl FnMut(usize, usize) {
     let start = || (Instant::now(), Duration::from_secs(1));
-    let ((mut began, mut next), mut before) = (start(), 0);
+    let (mut began, mut next) = start();
+    let mut before = 0;
     move |done, of| {
         // Photos are read a second time for their features.
         if done < std::mem::replace(&mut before, done) {
@@ -37,7 +38,8 @@ pub(crate) fn progress_notes(sink: &mut dyn EventSink, task: &str) -> impl FnMut
         }
         next = passed * 2;
         let left = passed.as_secs_f64() / done as f64 * of.saturating_sub(done) as f64;
-        let (done, of) = (thousands(done as u64), thousands(of as u64));
+        let done = thousands(done as u64);
+        let of = thousands(of as u64);
         note(sink, format!("{task}: {done} of {of}, about {left:.0} s left"));
     }
 }

@@ -18,7 +18,8 @@ struct Item {
 
 /// The items up to the line that closes their block. It relies on rustfmt's layout.
 fn items<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Vec<Item> {
-    let (mut all, mut item) = (Vec::new(), Item::default());
+    let mut all = Vec::new();
+    let mut item = Item::default();
     while let Some(line) = lines.next().map(str::trim).filter(|line| !line.starts_with('}')) {
         if let Some(comment) = line.strip_prefix("/// ") {
             item.comment += &format!(" {comment}");
@@ -37,7 +38,8 @@ fn items<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Vec<Item> {
 
 /// The enums and structs of some files, by name.
 fn types(sources: &[&str]) -> BTreeMap<String, Vec<Item>> {
-    let (mut all, mut lines) = (BTreeMap::new(), sources.iter().flat_map(|it| it.lines()));
+    let mut all = BTreeMap::new();
+    let mut lines = sources.iter().flat_map(|source| source.lines());
     while let Some(line) = lines.next() {
         if let ["pub" | "pub(crate)", "enum" | "struct", name, "{"] =
             line.split(' ').collect::<Vec<_>>()[..]
@@ -50,7 +52,8 @@ fn types(sources: &[&str]) -> BTreeMap<String, Vec<Item>> {
 
 /// An item's fields, or those of the struct that it holds, as a list.
 fn list(item: &Item, types: &BTreeMap<String, Vec<Item>>, depth: usize) -> String {
-    let held = item.kind.split(|it: char| !it.is_alphanumeric()).find_map(|name| types.get(name));
+    let held =
+        item.kind.split(|letter: char| !letter.is_alphanumeric()).find_map(|name| types.get(name));
     let field = |field: &Item| {
         if field.attributes.contains("flatten") {
             return list(field, types, depth);
@@ -68,10 +71,10 @@ fn section(variant: &Item, types: &BTreeMap<String, Vec<Item>>) -> String {
     let dashed = variant.name.replace(char::is_uppercase, "-").into_bytes();
     let letters = variant.name.to_lowercase().into_bytes().into_iter().zip(dashed);
     let kebab: String = letters
-        .map(|(it, mark)| format!("{}{}", if mark == b'-' { "-" } else { "" }, it as char))
+        .map(|(letter, mark)| format!("{}{}", if mark == b'-' { "-" } else { "" }, letter as char))
         .collect();
     let renamed =
-        variant.attributes.split("rename = \"").nth(1).and_then(|it| it.split('"').next());
+        variant.attributes.split("rename = \"").nth(1).and_then(|rest| rest.split('"').next());
     let name = renamed.unwrap_or(&kebab[1..]);
     format!("\n**`{name}`.**{}\n\n{}", variant.comment, list(variant, types, 0))
 }
@@ -85,14 +88,16 @@ fn the_events_page_is_current() {
         include_str!("report_parts.rs"),
     ];
     let types = types(&sources);
-    let all = |name: &str| types[name].iter().map(|it| section(it, &types)).collect::<String>();
+    let all =
+        |name: &str| types[name].iter().map(|variant| section(variant, &types)).collect::<String>();
     let text = format!(
         "\n### During a training\n{}\n### Of other commands\n{}",
         all("Event"),
         all("Report")
     );
     let page = std::fs::read_to_string(PAGE).unwrap();
-    let (before, after) = (page.split_once(BEGIN).unwrap().0, page.split_once(END).unwrap().1);
+    let before = page.split_once(BEGIN).unwrap().0;
+    let after = page.split_once(END).unwrap().1;
     let current = [before, BEGIN, &text, END, after].concat();
     if std::env::var_os("FFP2P_REWRITE").is_some() {
         return std::fs::write(PAGE, current).unwrap();

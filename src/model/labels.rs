@@ -40,7 +40,8 @@ pub enum MismatchError {
 
 /// The labels of the test samples of `data`, as the model of `spec` numbers their classes.
 pub(super) fn labels_in(spec: &Spec, data: &Data) -> Result<Vec<u8>, MismatchError> {
-    let (found, wanted) = (SampleForm::of(data), &spec.form);
+    let found = SampleForm::of(data);
+    let wanted = &spec.form;
     if !found.has_samples_of(wanted) {
         return Err(MismatchError::Sample { found: found.to_string(), wanted: wanted.to_string() });
     }
@@ -63,8 +64,9 @@ pub(super) fn labels_in(spec: &Spec, data: &Data) -> Result<Vec<u8>, MismatchErr
         .map(|(name, _)| name.clone())
         .collect();
     if !missing.is_empty() {
-        let (missing, found, wanted) =
-            (listed_names(&missing), listed_names(data.names()), listed_names(&names));
+        let missing = listed_names(&missing);
+        let found = listed_names(data.names());
+        let wanted = listed_names(&names);
         return Err(MismatchError::Class { missing, found, wanted });
     }
     let labels = data.test_labels().iter();

@@ -62,7 +62,7 @@ pub(crate) fn trainers(path: &Path, spec: &Spec) -> Result<Vec<Trainers>, ModelE
     for Trained { shard, first_chapter: first, last_chapter: last, peer } in lines {
         let shard = ShardId(shard);
         let is_known =
-            plan.model_shards().any(|it| it == shard) && first <= last && last < chapters;
+            plan.model_shards().any(|known| known == shard) && first <= last && last < chapters;
         let by = Hash::from_hex(&peer).map(|key| NodeId(key.0));
         let Some((layer, by)) = layers.get_mut(plan.layer(shard)).zip(by).filter(|_| is_known)
         else {
@@ -99,7 +99,8 @@ mod tests {
         let spec = Spec::builder().layers([784, 30, 20]).epochs(4).build(&data).unwrap();
         let last = spec.plan().chapters() - 1;
         assert!(last > 0);
-        let (a, b) = (NodeId([1; 32]), NodeId([2; 32]));
+        let a = NodeId([1; 32]);
+        let b = NodeId([2; 32]);
         let span = |shard, first, last, by| Span { shard: ShardId(shard), first, last, by };
         let file = tempfile::NamedTempFile::new().unwrap();
         save(file.path(), &[span(0, 0, 0, a), span(0, 1, last, b), span(1, 0, 0, a)]).unwrap();

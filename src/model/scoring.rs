@@ -43,7 +43,8 @@ pub(crate) fn score<L: Layers>(
     epoch: u64,
     workers: &dyn Workers,
 ) -> Result<(Score, Vec<Vec<u32>>), L::Error> {
-    let (labels, mut judged) = (data.test_labels(), Judgement::new(spec));
+    let labels = data.test_labels();
+    let mut judged = Judgement::new(spec);
     let part = spec.plan().score_part(epoch);
     let edge = |part: u64| (part * labels.len() as u64 / SCORE_PARTS) as usize;
     let samples = match part {
@@ -72,7 +73,7 @@ pub(crate) fn score<L: Layers>(
 /// Up to `count` samples, among which each class has the share that it has of all.
 fn in_proportion(labels: &[u8], count: usize) -> Vec<u32> {
     let mut by_class: Vec<u32> = (0..labels.len() as u32).collect();
-    by_class.sort_by_key(|it| labels[*it as usize]);
+    by_class.sort_by_key(|sample| labels[*sample as usize]);
     let count = count.min(labels.len());
     let middle = |at: usize| by_class[(2 * at + 1) * labels.len() / (2 * count)];
     let mut chosen: Vec<u32> = (0..count).map(middle).collect();
@@ -91,7 +92,7 @@ pub(crate) fn shares_last_score(spec: &Spec, test_samples: u32) -> bool {
     } else {
         network.views.into()
     };
-    let macs = network.shards().into_iter().map(|it| network.product_macs(it));
+    let macs = network.shards().into_iter().map(|shard| network.product_macs(shard));
     let work =
         macs.fold(0, u64::saturating_add).saturating_mul(passes as u64 * u64::from(test_samples));
     !spec.plan().is_private() && u64::from(test_samples) >= SCORE_PARTS && work >= LONG_SCORE
@@ -175,7 +176,7 @@ pub(super) fn each_block<L: Layers>(
     mut done: impl FnMut(Vec<u32>, &Answers),
 ) -> Result<(), L::Error> {
     for mut samples in blocks(layers.spec(), all.len()) {
-        samples.iter_mut().for_each(|it| *it = all[*it as usize]);
+        samples.iter_mut().for_each(|sample| *sample = all[*sample as usize]);
         let answers = ff::answer(layers, &pixels(&samples), true, workers)?;
         done(samples, &answers);
     }
@@ -205,7 +206,7 @@ mod tests {
         // As in a set of files, the classes alternate until the small one runs out.
         let labels: Vec<u8> = (0..5000).map(|at| u8::from(at < 2000 && at % 2 == 1)).collect();
         let chosen = in_proportion(&labels, 1200);
-        assert_eq!(chosen.iter().filter(|it| labels[**it as usize] == 1).count(), 240);
+        assert_eq!(chosen.iter().filter(|sample| labels[**sample as usize] == 1).count(), 240);
         assert!(chosen.len() == 1200 && chosen.is_sorted_by(|a, b| a < b));
         assert!(in_proportion(&labels, usize::MAX).into_iter().eq(0..5000));
     }

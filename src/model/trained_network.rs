@@ -144,7 +144,8 @@ impl Model {
 
     /// The test images on the background of the training images, if those agree on one.
     fn adapted(&self, data: &Data, threads: usize) -> Option<Images> {
-        let background = Some(self.spec.background()).filter(|it| *it != Background::Varied)?;
+        let background =
+            Some(self.spec.background()).filter(|background| *background != Background::Varied)?;
         let (images, _) = data.test(threads);
         let mut pixels: Vec<u8> =
             (0..images.count()).flat_map(|at| images.row(at)).copied().collect();
@@ -200,7 +201,8 @@ impl Model {
     ) -> Result<(), ModelError> {
         let io = |source| ModelError::Io { path: path.display().to_string(), source };
         format.check(&self.spec).map_err(io)?;
-        let (network, metadata) = (&self.network, self.metadata(&self.hash().to_string()));
+        let network = &self.network;
+        let metadata = self.metadata(&self.hash().to_string());
         let backbone = self.spec.form.backbone().filter(|_| format.is_complete());
         let backbone = backbone.map(Backbone::cached).transpose()?;
         let backbone = backbone.as_deref().map(Backbone::network);
@@ -246,8 +248,10 @@ impl Model {
         let table = json!(fields.collect::<Vec<_>>()).to_string();
         let table = (!form.table.is_empty()).then_some(("ffp2p.table", table));
         let label = form.conventions.label().map(|name| ("ffp2p.label", name.to_owned()));
-        let background = Some(self.spec.background()).filter(|it| *it != Background::Varied);
-        let background = background.map(|it| ("ffp2p.background", json!(it).to_string()));
+        let background =
+            Some(self.spec.background()).filter(|background| *background != Background::Varied);
+        let background =
+            background.map(|background| ("ffp2p.background", json!(background).to_string()));
         let frame = form.frame().map(|it| {
             let mut frame = json!({"side": it.side(), "resized": it.resized()});
             it.is_squeezed().then(|| frame["squeezed"] = true.into());
@@ -262,7 +266,7 @@ impl Model {
             )
             .chain(table)
             .chain(label)
-            .chain(form.backbone().map(|it| ("ffp2p.backbone", it.hash().to_owned())))
+            .chain(form.backbone().map(|backbone| ("ffp2p.backbone", backbone.hash().to_owned())))
             .chain(background)
             .chain(step)
             .map(|(key, value)| (key.to_owned(), value))

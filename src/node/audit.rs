@@ -39,7 +39,8 @@ pub(super) fn recompute(
     scorer: &Scorer<'_>,
     proceed: impl Fn() -> bool,
 ) -> Option<Outcome> {
-    let (spec, schedule) = (&run.spec, Schedule::new(run, 1).ok()?);
+    let spec = &run.spec;
+    let schedule = Schedule::new(run, 1).ok()?;
     // Yields to training between steps.
     let next = || {
         scorer.turn();
@@ -68,7 +69,14 @@ pub(super) fn recompute(
         }
         scorer.turn();
         let changes = sequential.chapter_with_changes(chapter, scorer, &mut |_| next()).ok()??;
-        (sequential.checkpoints().into_iter().map(|(it, bytes)| (it.blob, bytes)).unzip(), changes)
+        (
+            sequential
+                .checkpoints()
+                .into_iter()
+                .map(|(checkpoint, bytes)| (checkpoint.blob, bytes))
+                .unzip(),
+            changes,
+        )
     };
     Some((Recomputed { ends, changes }, bytes))
 }
@@ -76,7 +84,7 @@ pub(super) fn recompute(
 /// Whether a branch's activations take less memory than the weights of all layers.
 fn is_smaller_by_layers(spec: &Spec) -> bool {
     let network = &spec.network;
-    let step: usize = network.shards().into_iter().map(|it| encoded_len(network, it)).sum();
+    let step: usize = network.shards().into_iter().map(|shard| encoded_len(network, shard)).sum();
     spec.activations == ActivationKind::Online
         && network.feedback_shard().is_none()
         && (step as u64).saturating_mul(spec.chapter_steps.div_ceil(network.branches.into()))
@@ -111,11 +119,12 @@ mod tests {
                     .chapter_with_changes(chapter, &Inline, &mut |_| true)
                     .unwrap()
                     .unwrap();
-                let (scope, scorer) = (Scope::FirstLayer, gate.scorer(Activity::Checking));
+                let scope = Scope::FirstLayer;
+                let scorer = gate.scorer(Activity::Checking);
                 let (made, _) =
                     recompute(&run, chapter, scope, (&starts, &[]), &scorer, || true).unwrap();
                 starts = sequential.checkpoints()[..first].to_vec();
-                assert!(made.ends.iter().eq(starts.iter().map(|(it, _)| &it.blob)));
+                assert!(made.ends.iter().eq(starts.iter().map(|(start, _)| &start.blob)));
                 assert!(made.changes.iter().eq(changes.chunks(first).step_by(2).flatten()));
             }
         }
@@ -157,11 +166,11 @@ mod tests {
                 )
             };
             let (made, _) = again(&starts, true).unwrap();
-            assert!(made.ends.iter().eq(ends.iter().map(|(it, _)| &it.blob)));
+            assert!(made.ends.iter().eq(ends.iter().map(|(end, _)| &end.blob)));
             assert_eq!(Some(made.changes), changes);
             // A branch that is given is used as it is.
-            let (given, scorer) =
-                ([(0, vec![Bytes::new(); ends.len()])], gate.scorer(Activity::Checking));
+            let given = [(0, vec![Bytes::new(); ends.len()])];
+            let scorer = gate.scorer(Activity::Checking);
             let outcome =
                 recompute(&run, chapter, Scope::AllLayers, (&starts, &given), &scorer, || true);
             assert_eq!(

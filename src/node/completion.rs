@@ -111,14 +111,16 @@ impl Completion {
 
     /// Scores the network made of these checkpoints.
     pub(super) fn score(&mut self, epoch: u64, checkpoints: Vec<Hash>) {
-        let (spec, data, gate) =
-            (self.run.spec.clone(), self.run.data.clone(), Arc::clone(&self.gate));
+        let spec = self.run.spec.clone();
+        let data = self.run.data.clone();
+        let gate = Arc::clone(&self.gate);
         // Set now: by the time the task starts, the state machine may have raised the priority.
         self.gate.hurry(false);
         let part = spec.plan().score_part(epoch);
         // Peers share only counts, so whoever scores the first part reports the matrix.
         self.lacks_confusion = part == Some(0) || self.lacks_confusion && epoch != spec.epochs;
-        let (get, cancelled) = (self.reader(checkpoints.clone()), Arc::clone(&self.cancelled));
+        let get = self.reader(checkpoints.clone());
+        let cancelled = Arc::clone(&self.cancelled);
         self.tasks.spawn_blocking(move || {
             let scorer = gate.scorer(Activity::Scoring);
             let step = spec.plan().epoch_end(epoch);
@@ -147,10 +149,12 @@ impl Completion {
 
     /// A task that computes that matrix, if it is wanted: peers share only the accuracy.
     fn confusion(&mut self) -> Option<impl FnOnce() -> Vec<TaskResult> + use<>> {
-        let (Run { spec, data, .. }, gate) = (self.run.clone(), Arc::clone(&self.gate));
+        let Run { spec, data, .. } = self.run.clone();
+        let gate = Arc::clone(&self.gate);
         let get = self.reader(self.ends.clone());
         self.lacks_confusion.then_some(move || {
-            let (scorer, epoch) = (gate.scorer(Activity::Scoring), spec.plan().epochs());
+            let scorer = gate.scorer(Activity::Scoring);
+            let epoch = spec.plan().epochs();
             let score = || score(&mut Stored::new(&spec, get), &spec, &data, epoch, &scorer);
             let scored = gate.pool().aside(score);
             scored.into_iter().map(|(_, counts)| TaskResult::Confusion(epoch, counts)).collect()
@@ -165,15 +169,19 @@ impl Completion {
         scope: Scope,
         own: Vec<(u16, Vec<Hash>)>,
     ) {
-        let (run, shards, store) = (self.run.clone(), starts.len(), Arc::clone(&self.store));
-        let (gate, cancelled) = (Arc::clone(&self.gate), Arc::clone(&self.cancelled));
-        let (step, mut get) = (run.spec.plan().chapter_start(chapter), self.reader(starts));
+        let run = self.run.clone();
+        let shards = starts.len();
+        let store = Arc::clone(&self.store);
+        let gate = Arc::clone(&self.gate);
+        let cancelled = Arc::clone(&self.cancelled);
+        let step = run.spec.plan().chapter_start(chapter);
+        let mut get = self.reader(starts);
         self.tasks.spawn_blocking(move || {
             let shards = (0..shards).map(|shard| ShardId(shard as u16));
             let starts: Option<Vec<_>> =
                 shards.map(|shard| Some(made(shard, step, get(shard)?))).collect();
             let read = |(branch, changes): (u16, Vec<Hash>)| {
-                Some((branch, changes.iter().map(|it| store.get(it)).collect::<Option<_>>()?))
+                Some((branch, changes.iter().map(|hash| store.get(hash)).collect::<Option<_>>()?))
             };
             let own: Vec<_> = own.into_iter().filter_map(read).collect();
             let scorer = gate.scorer(Activity::Checking);
@@ -197,7 +205,7 @@ impl Completion {
 
     /// Called whenever all final checkpoints are available. Returns whether the model is already assembled.
     pub(super) fn complete(&mut self, checkpoints: Vec<Checkpoint>, provenance: Vec<Span>) -> bool {
-        let ends = checkpoints.iter().map(|it| it.blob.hash).collect();
+        let ends = checkpoints.iter().map(|checkpoint| checkpoint.blob.hash).collect();
         if std::mem::replace(&mut self.ends, ends) != self.ends {
             // The two sides of a partition finished differently, and this result has won.
             self.retract();
@@ -215,8 +223,11 @@ impl Completion {
         self.assembling = true;
         // Training is over, and whatever follows it needs the room.
         self.gate.free_buffers();
-        let (spec, store, out) = (self.run.spec.clone(), Arc::clone(&self.store), self.out.clone());
-        let checkpoints: Vec<Hash> = checkpoints.iter().map(|it| it.blob.hash).collect();
+        let spec = self.run.spec.clone();
+        let store = Arc::clone(&self.store);
+        let out = self.out.clone();
+        let checkpoints: Vec<Hash> =
+            checkpoints.iter().map(|checkpoint| checkpoint.blob.hash).collect();
         let get = self.reader(checkpoints.clone());
         let confusion = self.confusion().filter(|_| self.ends_by_itself);
         let must_persist = out.is_some() || self.durability != Durability::None;
@@ -237,7 +248,8 @@ impl Completion {
                 })
             };
             let steps = spec.network.steps;
-            let culprit = assembled.as_ref().err().and_then(|it| culprit(it, &checkpoints, steps));
+            let culprit =
+                assembled.as_ref().err().and_then(|error| culprit(error, &checkpoints, steps));
             let confusion = confusion.into_iter().flat_map(|task| task());
             culprit.into_iter().chain(confusion).chain([TaskResult::Model(assembled)]).collect()
         });
@@ -245,7 +257,8 @@ impl Completion {
 
     /// A checkpoint reader that returns `None` after cancellation.
     fn reader(&self, checkpoints: Vec<Hash>) -> impl FnMut(ShardId) -> Option<Bytes> + use<> {
-        let (store, cancelled) = (Arc::clone(&self.store), Arc::clone(&self.cancelled));
+        let store = Arc::clone(&self.store);
+        let cancelled = Arc::clone(&self.cancelled);
         move |shard| {
             let hash = checkpoints.get(usize::from(shard.0))?;
             if cancelled.load(Ordering::Relaxed) { None } else { store.get(hash) }

@@ -61,10 +61,14 @@ mod tests {
 
     #[test]
     fn a_job_with_a_lost_blob_fails() {
-        let (store, bytes) = (BlobStore::default(), Bytes::from_static(b"batch"));
-        let (here, lost) = (Hash::of(&bytes), Hash::of(b"lost"));
+        let store = BlobStore::default();
+        let bytes = Bytes::from_static(b"batch");
+        let here = Hash::of(&bytes);
+        let lost = Hash::of(b"lost");
         store.insert(here, bytes.clone());
-        let (shard, load, step) = (ShardId(1), 2, 3);
+        let shard = ShardId(1);
+        let load = 2;
+        let step = 3;
         let refresh =
             |inputs: Vec<Hash>| Output::Refresh { shard, load, step, inputs, feedback: None };
         let done = command(refresh(vec![here]), &store);

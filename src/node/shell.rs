@@ -305,7 +305,8 @@ impl Shell {
             Some(_) if is_nowhere && self.rescued.is_none() => Err(NodeError::Nowhere),
             Some(model) => Ok(Ending::Done(model)),
             None => {
-                let (kept, folder) = (self.persistence.kept(), self.persistence.folder());
+                let kept = self.persistence.kept();
+                let folder = self.persistence.folder();
                 self.reporter.stopped(&snapshot, kept, folder);
                 Ok(Ending::Interrupted)
             }

@@ -40,7 +40,7 @@ impl ImageReader {
 
     /// Whether a sample is unlike those of the training. Only models on features can tell.
     pub(crate) fn is_out_of_distribution(&self, sample: &[u8]) -> bool {
-        self.detector.as_ref().is_some_and(|it| !it.accepts(sample))
+        self.detector.as_ref().is_some_and(|detector| !detector.accepts(sample))
     }
 
     /// The number of values in a decoded image.

@@ -82,7 +82,8 @@ impl Model {
         reader: &ImageReader,
         pixels: &[u8],
     ) -> Result<Prediction, PredictError> {
-        let pixels = match self.spec.form.frame().filter(|it| it.side() != Frame::TIMM.side()) {
+        let pixels = match self.spec.form.frame().filter(|frame| frame.side() != Frame::TIMM.side())
+        {
             Some(frame) if pixels.len() == Frame::TIMM.values() => reframed(pixels, frame),
             _ => pixels.to_vec(),
         };
@@ -100,7 +101,8 @@ impl Model {
     /// If it is no readable image, or the model was trained on a table.
     pub fn predict_file(&self, path: impl AsRef<Path>) -> Result<Prediction, PredictError> {
         let reader = self.image_reader()?;
-        let (path, mut bytes) = (path.as_ref(), Vec::new());
+        let path = path.as_ref();
+        let mut bytes = Vec::new();
         let read =
             File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_end(&mut bytes));
         read.map_err(|error| PredictError::Io(shown_path(path), error))?;
@@ -143,8 +145,9 @@ impl Model {
         if numbers.len() != wanted {
             return Err(PredictError::Length { found: numbers.len(), wanted });
         }
-        let each =
-            Column::fields(inputs).zip(numbers).flat_map(|((_, count), it)| vec![*it; count]);
+        let each = Column::fields(inputs)
+            .zip(numbers)
+            .flat_map(|((_, count), number)| vec![*number; count]);
         self.classify(Column::scaled(inputs, &each.collect::<Vec<_>>()))
     }
 

@@ -34,7 +34,8 @@ pub(crate) fn class_report(
     };
     let untested: Vec<String> =
         classes.extract_if(.., |it| it.2 == 0).map(|it| it.0.clone()).collect();
-    let (accuracy, baseline) = (right as f64 / all as f64, most as f64 / all as f64);
+    let accuracy = right as f64 / all as f64;
+    let baseline = most as f64 / all as f64;
     let mut notes = Vec::new();
     if baseline * classes.len() as f64 > UNEQUAL || accuracy < baseline + NEAR {
         let mean =
@@ -74,7 +75,7 @@ mod tests {
     use super::*;
 
     fn report(confusion: &[&[u32]], is_balanced: bool) -> Vec<String> {
-        let confusion: Vec<_> = confusion.iter().map(|it| it.to_vec()).collect();
+        let confusion: Vec<_> = confusion.iter().map(|row| row.to_vec()).collect();
         class_report(
             &["well", "ill", "other"].map(str::to_owned)[..confusion.len()],
             &confusion,

@@ -23,14 +23,16 @@ const LETTER: usize = 8;
 
 /// The accuracy that is lost when each column is shuffled; `None` for images and very wide tables.
 pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<String> {
-    let (inputs, (rows, labels)) = (data.table(), data.test(1));
+    let inputs = data.table();
+    let (rows, labels) = data.test(1);
     let columns: Vec<&str> = Column::by_source(inputs).map(Column::source).collect();
     if !(2..=MAX_COLUMNS).contains(&columns.len()) {
         return None;
     }
-    let (count, names) =
-        (rows.count().min(MAX_ROWS), model.spec.form.names(model.spec.network.classes));
-    let sources = Column::by_source(inputs).flat_map(|it| vec![Column::source(it); it.len()]);
+    let count = rows.count().min(MAX_ROWS);
+    let names = model.spec.form.names(model.spec.network.classes);
+    let sources =
+        Column::by_source(inputs).flat_map(|column| vec![Column::source(column); column.len()]);
     let (sources, shuffled): (Vec<&str>, _) = (sources.collect(), epoch_order(0, 0, count as u32));
     let accuracy = |without: Option<&str>| {
         let cells = (0..count).flat_map(|row| (0..inputs.len()).map(move |at| (row, at)));
@@ -66,7 +68,7 @@ pub(crate) fn svg(data: &Data, mistakes: &[Mistake], names: &[String]) -> String
             Some(format!("{} {}", escaped(&column[0].name), escaped(&cell)))
         });
         let [class, predicted] =
-            [mistake.label, mistake.taken_for].map(|it| escaped(&names[usize::from(it)]));
+            [mistake.label, mistake.taken_for].map(|label| escaped(&names[usize::from(label)]));
         let values = values.take(MAX_LISTED).collect::<Vec<_>>().join(", ");
         format!("{class} taken for {predicted}, {:.0} %: {values}", 100.0 * mistake.probability)
     };
@@ -77,7 +79,7 @@ pub(crate) fn svg(data: &Data, mistakes: &[Mistake], names: &[String]) -> String
     };
     let lines: Vec<String> =
         [title.to_owned()].into_iter().chain(mistakes.iter().map(line)).collect();
-    let width = LETTER * (2 + lines.iter().map(|it| it.chars().count()).max().unwrap_or(0));
+    let width = LETTER * (2 + lines.iter().map(|line| line.chars().count()).max().unwrap_or(0));
     let mut text = format!(
         "<svg xmlns='http://www.w3.org/2000/svg' width='{width}' height='{}' font-family='monospace' \
          font-size='13'><rect width='100%' height='100%' fill='white'/>",

@@ -53,8 +53,10 @@ pub(crate) fn csv(found: &Judgement, names: &[String]) -> Vec<u8> {
 pub(crate) fn svg(found: &Judgement, names: &[String]) -> String {
     let names: Vec<String> = names.iter().map(|name| escaped(name)).collect();
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-    let (left, cells) = (LETTER * longest.min(MAX_LETTERS) + 24, CELL * names.len());
-    let (width, height) = (left + cells + 12, left + cells + 12);
+    let left = LETTER * longest.min(MAX_LETTERS) + 24;
+    let cells = CELL * names.len();
+    let width = left + cells + 12;
+    let height = left + cells + 12;
     let mut text = format!(
         "<svg xmlns='http://www.w3.org/2000/svg' width='{width}' height='{height}' viewBox='0 0 {width} {height}' \
          font-family='sans-serif' font-size='13'><title>Rows: classes. Columns: what they were taken for.</title>\
@@ -77,7 +79,8 @@ pub(crate) fn svg(found: &Judgement, names: &[String]) -> String {
         for (column, &count) in counts.iter().enumerate() {
             let share = f64::from(count) / f64::from(all.max(1));
             let colour = if row == column { "#1a7f5a" } else { "#c4442b" };
-            let (x, y) = (left + CELL * column, left + CELL * row);
+            let x = left + CELL * column;
+            let y = left + CELL * row;
             let ink = if share > 0.5 { "white" } else { "black" };
             // The square root keeps rare mistakes visible.
             let strength = if row == column { share } else { share.sqrt() };
@@ -87,7 +90,8 @@ pub(crate) fn svg(found: &Judgement, names: &[String]) -> String {
                  stroke='#ddd'/>"
             );
             if count > 0 {
-                let (x, y) = (x + CELL / 2, y + CELL / 2 + 5);
+                let x = x + CELL / 2;
+                let y = y + CELL / 2 + 5;
                 let _ = write!(
                     text,
                     "<text x='{x}' y='{y}' text-anchor='middle' fill='{ink}'>{count}</text>"

@@ -26,10 +26,12 @@ pub(crate) fn svg(
     mistakes: &[Mistake],
     names: &[String],
 ) -> Result<String, png::EncodingError> {
-    let ((images, _), shape) = (data.test(threads), data.shape());
+    let (images, _) = data.test(threads);
+    let shape = data.shape();
     let measures = [shape.channels, shape.height, shape.columns()];
     let rows = mistakes.len().div_ceil(COLUMNS).max(1);
-    let (width, height) = (COLUMNS * TILE, rows * (TILE + 16) + 8);
+    let width = COLUMNS * TILE;
+    let height = rows * (TILE + 16) + 8;
     let mut text = format!(
         "<svg xmlns='http://www.w3.org/2000/svg' width='{width}' height='{height}' viewBox='0 0 {width} {height}' \
          font-family='sans-serif' font-size='12' text-anchor='middle'><title>The surest mistakes</title>\
@@ -39,7 +41,8 @@ pub(crate) fn svg(
         let _ = write!(text, "<text x='{}' y='80'>no mistakes</text>", width / 2);
     }
     for (at, mistake) in mistakes.iter().enumerate() {
-        let (x, y) = (at % COLUMNS * TILE, at / COLUMNS * (TILE + 16) + 8);
+        let x = at % COLUMNS * TILE;
+        let y = at / COLUMNS * (TILE + 16) + 8;
         let image = STANDARD.encode(png_file(measures, images.row(mistake.sample as usize))?);
         let name = |label: u8| escaped(names.get(usize::from(label)).map_or("", String::as_str));
         let _ = write!(

@@ -75,8 +75,10 @@ impl BlobStore {
     }
 
     fn with_spill(spill: Spill, events: mpsc::Sender<StoreEvent>) -> Self {
-        let (shared, spill) = (Arc::<Shared>::default(), Arc::new(spill));
-        let (own, file) = (Arc::clone(&shared), Arc::clone(&spill));
+        let shared = Arc::<Shared>::default();
+        let spill = Arc::new(spill);
+        let own = Arc::clone(&shared);
+        let file = Arc::clone(&spill);
         let thread = std::thread::spawn(move || own.spill(&file));
         Self {
             shared,
@@ -96,7 +98,7 @@ impl BlobStore {
         restored: Vec<(Checkpoint, Bytes)>,
         failed: impl FnOnce(StoreError) + Send + 'static,
     ) -> Self {
-        let on_disk = restored.iter().map(|(it, _)| it.blob.hash).collect();
+        let on_disk = restored.iter().map(|(checkpoint, _)| checkpoint.blob.hash).collect();
         for (checkpoint, bytes) in restored {
             self.insert(checkpoint.blob.hash, bytes);
         }

@@ -76,8 +76,10 @@ mod tests {
 
     #[test]
     fn a_step_stays_while_an_observer_fetches_any_of_it() {
-        let (mut retention, now) = (Retention::default(), Instant::now());
-        let (observer, worker) = (NodeId([1; 32]), NodeId([2; 32]));
+        let mut retention = Retention::default();
+        let now = Instant::now();
+        let observer = NodeId([1; 32]);
+        let worker = NodeId([2; 32]);
         let hash = |step: u8, shard: u8| Hash([10 * step + shard; 32]);
         retention.set_observer(observer, true);
         for step in 1..=4 {
@@ -85,7 +87,7 @@ mod tests {
             retention.served(&hash(step, 0), if step == 1 { worker } else { observer }, now);
         }
         assert_eq!(
-            [1, 2, 3, 4].map(|it| retention.retains(hash(it, 1))),
+            [1, 2, 3, 4].map(|step| retention.retains(hash(step, 1))),
             [false, true, true, false]
         );
         retention.served(&hash(3, 1), observer, now + QUIET / 2);

@@ -106,7 +106,8 @@ mod tests {
 
     #[test]
     fn extents_are_reused_and_never_overlap() {
-        let (mut free_list, spill) = (FreeList::default(), Spill::create(None).unwrap());
+        let mut free_list = FreeList::default();
+        let spill = Spill::create(None).unwrap();
         let blob = |number: u8| vec![number; if number.is_multiple_of(3) { 1_000 } else { 10 }];
         let mut held: Vec<(Extent, Hash)> = Vec::new();
         for number in 0..200 {

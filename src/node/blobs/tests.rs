@@ -11,7 +11,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn a_private_blob_is_not_served() {
-    let (store, bytes) = (BlobStore::default(), Bytes::from_static(b"activations"));
+    let store = BlobStore::default();
+    let bytes = Bytes::from_static(b"activations");
     let hash = Hash::of(&bytes);
     store.insert_private(hash, bytes.clone());
     assert_eq!((store.read(&hash), store.get(&hash)), (Some(bytes.clone()), None));

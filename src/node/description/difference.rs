@@ -47,17 +47,17 @@ pub(crate) fn difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     let there = settings(theirs.spec, theirs.classes());
     let here = settings(ours.spec, ours.classes());
     let other_data = theirs.has_other_data(ours);
-    let both = there.iter().filter_map(|it| Some((it, named(&here, &it.flag)?)));
-    let differing = both.filter(|(it, own)| it.value != own.value);
-    let is_consequence = |(it, own): &(&Setting, &Setting)| {
-        it.is_default && own.is_default
-            || other_data && it.flag == "layers" && differ_only_in_input(it, own)
+    let both = there.iter().filter_map(|setting| Some((setting, named(&here, &setting.flag)?)));
+    let differing = both.filter(|(other, own)| other.value != own.value);
+    let is_consequence = |(other, own): &(&Setting, &Setting)| {
+        other.is_default && own.is_default
+            || other_data && other.flag == "layers" && differ_only_in_input(other, own)
     };
-    let describe = |(it, own): (&Setting, &Setting)| {
-        format!("--{} is {} there, {} here", it.flag, it.value, own.value)
+    let describe = |(other, own): (&Setting, &Setting)| {
+        format!("--{} is {} there, {} here", other.flag, other.value, own.value)
     };
     let mut causes: Vec<_> =
-        differing.clone().filter(|it| !is_consequence(it)).map(describe).collect();
+        differing.clone().filter(|pair| !is_consequence(pair)).map(describe).collect();
     if other_data && theirs.is_private() == ours.is_private() {
         let same_flags = typed(&there).eq(typed(&here));
         let prefix = if same_flags { "same flags, other data" } else { "other data" };
@@ -103,7 +103,8 @@ fn data_difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     let (Some(there), Some(here)) = (theirs.data, ours.data) else {
         return format!("{} there, {} here", kind_of(&theirs.spec.data), kind_of(&ours.spec.data));
     };
-    let (their_names, our_names) = (&theirs.spec.form.classes, &ours.spec.form.classes);
+    let their_names = &theirs.spec.form.classes;
+    let our_names = &ours.spec.form.classes;
     if same_kind && their_names != our_names {
         let [there, here] = [theirs.spec, ours.spec]
             .map(|spec| listed_names(&spec.form.names(spec.network.classes)));
@@ -139,7 +140,8 @@ fn data_difference(theirs: Side<'_>, ours: Side<'_>) -> String {
 
 /// Advice for a run that flags alone cannot reproduce.
 fn join_by_id(theirs: Side<'_>, ours: Side<'_>) -> Option<String> {
-    let (id, other_data) = (theirs.spec.run_id().short(), theirs.has_other_data(ours));
+    let id = theirs.spec.run_id().short();
+    let other_data = theirs.has_other_data(ours);
     if theirs.spec.rounding != ours.spec.rounding || theirs.spec.start != ours.spec.start {
         Some(format!("with --run {id}"))
     } else if other_data && theirs.is_fetched() {
@@ -153,10 +155,10 @@ fn join_by_id(theirs: Side<'_>, ours: Side<'_>) -> Option<String> {
 
 /// The flags to add and to drop in order to join the other run.
 fn join_by_flags(there: &[Setting], here: &[Setting], theirs: Side<'_>, ours: Side<'_>) -> String {
-    let added = typed(there).filter(|it| !here.contains(it));
+    let added = typed(there).filter(|setting| !here.contains(setting));
     let mut with: Vec<_> = added.map(Setting::to_string).collect();
-    let dropped = typed(here).filter(|own| typed(there).all(|it| it.flag != own.flag));
-    let mut without: Vec<_> = dropped.map(|it| format!("--{}", it.flag)).collect();
+    let dropped = typed(here).filter(|own| typed(there).all(|other| other.flag != own.flag));
+    let mut without: Vec<_> = dropped.map(|setting| format!("--{}", setting.flag)).collect();
     let mut parts = Vec::new();
     if theirs.has_other_data(ours) {
         match data_setting(&theirs.spec.data) {

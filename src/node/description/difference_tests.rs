@@ -32,7 +32,8 @@ fn base() -> SpecBuilder {
 
 #[test]
 fn a_flag_is_named_without_its_consequences() {
-    let (long, longer) = (run(base().epochs(500)), run(base().epochs(501)));
+    let long = run(base().epochs(500));
+    let longer = run(base().epochs(501));
     assert_eq!(
         message(&long, &longer),
         "--epochs is 500 there, 501 here. To join that run, start again with --epochs 500"
@@ -151,7 +152,8 @@ fn a_lie_about_data_hides_no_flag() {
 #[test]
 fn federated_data_are_compared_by_form() {
     let federated = |settings: SpecBuilder| run(settings.placement(Placement::Federated));
-    let (ours, default) = (federated(base()), run(base()));
+    let ours = federated(base());
+    let default = run(base());
     let theirs = federated(base().epoch_steps(30).classes(11));
     assert_eq!(
         message(&theirs, &ours),
@@ -174,7 +176,8 @@ fn federated_data_are_compared_by_form() {
 
 #[test]
 fn other_class_names_are_shown() {
-    let (mut theirs, ours) = (run(base()), run(base()));
+    let mut theirs = run(base());
+    let ours = run(base());
     theirs.0.form.classes = ["cat", "dog\u{1b}[2J"].map(str::to_owned).to_vec();
     let text = message(&theirs, &ours);
     assert!(
@@ -185,7 +188,8 @@ fn other_class_names_are_shown() {
 
 #[test]
 fn machines_that_round_differently_are_told_apart() {
-    let (here, mut there) = (run(base()), run(base().epochs(9)));
+    let here = run(base());
+    let mut there = run(base().epochs(9));
     there.0.rounding = serde_json::from_str("7").unwrap();
     let id = there.0.run_id().short();
     let text = message(&there, &here);

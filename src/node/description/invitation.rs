@@ -44,7 +44,8 @@ impl Invitation {
     pub(crate) fn of(found: &Found) -> Option<Self> {
         let about =
             found.about.as_ref().filter(|_| is_invitation(found.run) && found.spec == HOST)?;
-        let (name, host_name) = (about.run.clone()?, about.node.clone());
+        let name = about.run.clone()?;
+        let host_name = about.node.clone();
         Some(Self { id: found.run, name, host: found.peer, host_name })
     }
 

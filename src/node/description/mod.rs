@@ -54,7 +54,8 @@ pub(crate) fn run_info(
 /// The description of a node's data.
 pub(crate) fn about_data(run: &Run) -> AboutData {
     let Run { spec: Spec { data, network: NetworkSpec { classes, .. }, .. }, .. } = run;
-    let (shape, form) = (run.data.shape(), &run.spec.form);
+    let shape = run.data.shape();
+    let form = &run.spec.form;
     AboutData {
         kind: kind_of(data).to_owned(),
         form: form.to_string(),

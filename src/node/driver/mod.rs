@@ -160,7 +160,8 @@ impl Node {
     }
 
     async fn work(&mut self, mut controls: mpsc::Receiver<Control>) -> Result<(), NodeError> {
-        let (mut progress, mut asked) = (ticks(), 0);
+        let mut progress = ticks();
+        let mut asked = 0;
         while !self.finished || self.shell.completion.is_assembling() {
             let wakeup = self.started + Duration::from_millis(self.state.next_wakeup().0);
             tokio::select! {

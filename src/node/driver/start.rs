@@ -60,8 +60,12 @@ impl Node {
         sink: Box<dyn EventSink>,
     ) -> Result<Self, NodeError> {
         run.spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(NodeError::Spec)?;
-        let (has_secret, has_list) = (network.secret.is_some(), network.allowed.is_some());
-        settings.disk.iter().try_for_each(|it| Guard::enforce(it, has_secret, has_list, false))?;
+        let has_secret = network.secret.is_some();
+        let has_list = network.allowed.is_some();
+        settings
+            .disk
+            .iter()
+            .try_for_each(|disk| Guard::enforce(disk, has_secret, has_list, false))?;
         let (mut node, restored) =
             Self::assemble(is_demonstration, run, network, settings, sink).await?;
         node.restore(restored)?;
@@ -79,20 +83,25 @@ impl Node {
     ) -> Result<(Self, Vec<Checkpoint>), NodeError> {
         let Settings { threads, nice, name, config, out, disk, durability } = settings;
         let warning = warning(&run, &network);
-        let (spec, plan, about) = (run.spec.clone(), run.spec.plan(), about_data(&run));
+        let spec = run.spec.clone();
+        let plan = run.spec.plan();
+        let about = about_data(&run);
         let about = if is_demonstration { as_demonstration(about) } else { about };
         let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
         let info = run_info(&run.spec, &network, name, Some(about.clone()));
-        let (capacity, name) = (Capacity::new(info.id), network.name.clone());
+        let capacity = Capacity::new(info.id);
+        let name = network.name.clone();
         let remembered = disk.as_ref().map(|disk| disk.store().join("peers"));
         let network = ffp2p_net::Config { run: Some(info), remembered, ..network };
         let (store_sender, store_events) = mpsc::channel(STORE_QUEUE);
         let (store, restored) = BlobStore::open(disk, store_sender)?;
         store.make_room_for(checkpoints_len(&run.spec.network));
-        let (store, schedule) = (Arc::new(store), Schedule::new(&run, threads)?);
+        let store = Arc::new(store);
+        let schedule = Schedule::new(&run, threads)?;
         let blobs = Arc::new(Serving::new(Arc::clone(&store) as Arc<dyn BlobSource>, &run));
         let joiners = Joiners::new(blobs.demand().filter(|_| config.exit_when_done));
-        let (fetches, exits) = (blobs.log(), config.exit_when_done);
+        let fetches = blobs.log();
+        let exits = config.exit_when_done;
         let (net, events) = ffp2p_net::spawn(network, blobs).await?;
         let (sender, answers) = mpsc::channel(REPLY_QUEUE);
         let gate = Arc::new(ComputeGate::new(Pool::with(threads, nice)));

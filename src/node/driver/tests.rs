@@ -50,10 +50,12 @@ async fn close(mut node: Node) {
 /// Trains on one node while blobs are lost. Returns the model and the number of losses.
 async fn model_of_a_lossy_node(run: Run) -> (Option<Hash>, usize) {
     let mut node = node(run).await;
-    let (store, is_over) = (Arc::clone(&node.shell.store), Arc::new(AtomicBool::new(false)));
+    let store = Arc::clone(&node.shell.store);
+    let is_over = Arc::new(AtomicBool::new(false));
     let over = Arc::clone(&is_over);
     let losing = std::thread::spawn(move || {
-        let (mut lost, mut at) = (0, BETWEEN);
+        let mut lost = 0;
+        let mut at = BETWEEN;
         while lost < LOSSES && !over.load(Ordering::Relaxed) {
             if store.lose_one(at, lost) {
                 (lost, at) = (lost + 1, at + BETWEEN);
@@ -67,7 +69,8 @@ async fn model_of_a_lossy_node(run: Run) -> (Option<Hash>, usize) {
     is_over.store(true, Ordering::Relaxed);
     worked.expect("the run does not end").unwrap();
     // Repeating the same final checkpoints keeps the model; different ones retract it.
-    let ends: Vec<_> = node.state.snapshot().furthest.iter().map(|(it, _)| *it).collect();
+    let ends: Vec<_> =
+        node.state.snapshot().furthest.iter().map(|(checkpoint, _)| *checkpoint).collect();
     assert!(node.shell.completion.complete(ends.clone(), Vec::new()));
     let model = node.shell.completion.model();
     assert!(!node.shell.completion.complete(ends[1..].to_vec(), Vec::new()));
@@ -158,7 +161,8 @@ async fn a_locked_run_is_not_resumed_without_its_lock() {
         Node::start(run.clone(), network, settings, Box::new(|_: &Event| ()))
     };
     let secret = ffp2p_net::Secret::derive("eight or more").unwrap();
-    let (first, second) = (claim(), claim());
+    let first = claim();
+    let second = claim();
     close(start(first, Some(secret.clone())).await.unwrap()).await;
     for disk in [claim(), second] {
         let error = start(disk, None).await.unwrap_err();

@@ -137,7 +137,8 @@ fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<
         );
         Some(file)
     };
-    let (hub, on_hub) = (Hub::of_user(), HubFile::of(id));
+    let hub = Hub::of_user();
+    let on_hub = HubFile::of(id);
     match on_hub.and_then(|file| hub.cached_by_client(&file)).or_else(from_peers) {
         Some(file) => {
             keep_model(blob_of(id), &file).map_err(|error| format!("it cannot be cached ({error})"))
@@ -177,7 +178,8 @@ fn from_hub(
     }
     let failed = |error: DownloadError| format!("it cannot be downloaded ({error})");
     let HubFile { title, repository, licence, blob, .. } = file;
-    let (size, host) = (megabytes(blob.size), hub.host().map_err(failed)?);
+    let size = megabytes(blob.size);
+    let host = hub.host().map_err(failed)?;
     let what = format!("{title} ({repository}, {size}, {licence} licence) from {host}");
     if !(supply.may_download)(&what) {
         return Err("its download was declined".to_owned());

@@ -64,10 +64,13 @@ pub(super) async fn survey(
 ) -> Result<Discovery, SurveyError> {
     let mut found = ffp2p_net::survey(network.clone(), wait, further).await?;
     let invitations = found.runs.iter().filter_map(Invitation::of).collect();
-    found.runs.retain(|it| !is_invitation(it.run));
+    found.runs.retain(|announced| !is_invitation(announced.run));
     let mut preparing: Vec<Preparation> = Vec::new();
-    found.runs.retain(|it| {
-        let Some(new) = Preparation::of(it.run, &it.spec, it.about.as_ref()) else { return true };
+    found.runs.retain(|announced| {
+        let Some(new) = Preparation::of(announced.run, &announced.spec, announced.about.as_ref())
+        else {
+            return true;
+        };
         // Machines that type the same command prepare the same run.
         if preparing.iter().all(|old| old.name != new.name) {
             preparing.push(new);
@@ -75,7 +78,8 @@ pub(super) async fn survey(
         false
     });
     preparing.retain(|new| {
-        let mut names = found.runs.iter().filter_map(|it| it.about.as_ref()?.run.as_ref());
+        let mut names =
+            found.runs.iter().filter_map(|announced| announced.about.as_ref()?.run.as_ref());
         names.all(|name| Some(name) != new.name.as_ref())
     });
     let run = |found: ffp2p_net::Found| {
@@ -173,12 +177,12 @@ impl FoundRun {
     /// Whether it is still being trained.
     #[must_use]
     pub fn is_unfinished(&self) -> bool {
-        self.about.as_ref().is_some_and(|it| it.progress.permille < 1000)
+        self.about.as_ref().is_some_and(|about| about.progress.permille < 1000)
     }
 
     /// Whether the run has room and needs no private data.
     pub(crate) fn is_joinable(&self) -> bool {
-        !self.is_full() && self.spec.as_ref().is_ok_and(|it| !it.data.starts_with(PRIVATE))
+        !self.is_full() && self.spec.as_ref().is_ok_and(|spec| !spec.data.starts_with(PRIVATE))
     }
 
     pub(crate) fn needs_help(&self) -> bool {
@@ -267,9 +271,9 @@ impl FoundRun {
             test: samples.map(|(_, test)| test),
             layers: spec.map(|spec| spec.network.layers.clone()),
             steps: spec.map(|spec| spec.network.steps),
-            done: progress.map(|it| f64::from(it.permille) / 1e3),
-            steps_per_second: progress.map(|it| it.millisteps as f64 / 1e3),
-            peers: progress.map(|it| it.workers),
+            done: progress.map(|progress| f64::from(progress.permille) / 1e3),
+            steps_per_second: progress.map(|progress| progress.millisteps as f64 / 1e3),
+            peers: progress.map(|progress| progress.workers),
             locked: self.is_locked,
             trainable: spec.map(Spec::is_trainable_here),
             problem: self.spec.as_ref().err().cloned(),

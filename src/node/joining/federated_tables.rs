@@ -14,7 +14,8 @@ fn has_private_tables(spec: &Spec) -> bool {
 
 /// The run of `spec` on this machine's table, if it differs from `own` only by its columns' statistics.
 pub(crate) fn adopt_statistics(spec: &Spec, own: &Run, given: &RunConfig) -> Option<Run> {
-    let (theirs, ours) = (&spec.form, &own.spec.form);
+    let theirs = &spec.form;
+    let ours = &own.spec.form;
     let is_alike = has_private_tables(spec)
         && has_private_tables(&own.spec)
         && (&theirs.classes, &theirs.conventions) == (&ours.classes, &ours.conventions);

@@ -145,7 +145,8 @@ impl Lan {
     pub async fn join(&self, mut sink: impl EventSink + 'static) -> Result<Node, JoinError> {
         let mut visitor = as_visitor(self.network.clone());
         let found = await_run(&mut visitor, self.run.as_deref(), &mut sink).await?;
-        let (name, given) = (found.name(), RunConfig::default());
+        let name = found.name();
+        let given = RunConfig::default();
         let run = load_run(found, None, &given, &mut visitor, self.may_download, &mut sink).await?;
         let network = Network { run: visitor.run, ..self.network.clone() };
         self.node(run, name, None, network, sink).await
@@ -168,7 +169,8 @@ impl Lan {
                 "there is a run, but no invitation; its host presses Invite others".into(),
             ));
         };
-        let (network, folder) = (self.network.clone(), Some(folder.to_owned()));
+        let network = self.network.clone();
+        let folder = Some(folder.to_owned());
         let mut member = Member::connect(invitation, network, folder, self.may_download).await?;
         let invited = member.next_training(&mut sink).await;
         member.leave().await;
@@ -194,7 +196,7 @@ impl Lan {
         let run = resume_across_upgrade(run, given, None, &mut sink);
         let run = find_federated_run(&run, given, &visitor).await?.map_or(run, |(_, run)| run);
         report_data(&mut sink, &run.data);
-        exposure_note(&run.spec, &self.network).into_iter().for_each(|it| note(&mut sink, it));
+        exposure_note(&run.spec, &self.network).into_iter().for_each(|text| note(&mut sink, text));
         self.node(run, self.run.clone(), Some(given), self.network.clone(), sink).await
     }
 

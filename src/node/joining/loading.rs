@@ -113,7 +113,8 @@ async fn load_data(
         return Ok(source.open()?);
     }
     let cache = Cache::of_user()?;
-    let (run, network) = (run_info(spec, network, None, None), network.clone());
+    let run = run_info(spec, network, None, None);
+    let network = network.clone();
     Ok(fetch(Wanted { run, id: &spec.data, network, cache: &cache }, sink).await?)
 }
 

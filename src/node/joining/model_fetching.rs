@@ -48,8 +48,8 @@ pub(crate) async fn from_lan(
 ) -> Result<Model, JoinError> {
     note(sink, format!("found run {}", spec.run_id().short()));
     let mut observer = Observer::join(spec, Role::Observer, network).await?;
-    let (now, wait) =
-        (if_unfinished == IfUnfinished::TakeLatest, if_unfinished == IfUnfinished::Wait);
+    let now = if_unfinished == IfUnfinished::TakeLatest;
+    let wait = if_unfinished == IfUnfinished::Wait;
     let model = loop {
         if let Some(complete) = observer.step().await? {
             break final_model(&observer, spec, &complete);
@@ -84,14 +84,16 @@ async fn partial_model(
     let deadline = observer.elapsed() + RETRY_TIME;
     while observer.elapsed() < deadline {
         let Snapshot { furthest, provenance, .. } = observer.snapshot();
-        let Some(step) = furthest.first().map(|(it, _)| it.step) else { break };
+        let Some(step) = furthest.first().map(|(checkpoint, _)| checkpoint.step) else { break };
         if let Some(mut found) = observer.gather(furthest).await? {
-            let (done, steps) = (thousands(step), thousands(spec.network.steps));
+            let done = thousands(step);
+            let steps = thousands(spec.network.steps);
             note(sink, format!("this is the model after step {done} of {steps}"));
             return Ok(Model::assemble(spec, step, provenance, |shard| found.remove(&shard))?);
         }
         // Wait for a newly announced step: its checkpoints will last the longest.
-        let (known, until) = (latest_step(observer), observer.elapsed() + NEXT_STEP_TIMEOUT);
+        let known = latest_step(observer);
+        let until = observer.elapsed() + NEXT_STEP_TIMEOUT;
         while latest_step(observer) <= known && observer.elapsed() < until {
             if let Some(complete) = observer.step().await? {
                 return final_model(observer, spec, &complete);
@@ -103,12 +105,13 @@ async fn partial_model(
 
 /// The latest step for which every shard has a checkpoint.
 fn latest_step(observer: &Observer) -> Option<u64> {
-    observer.snapshot().furthest.first().map(|(it, _)| it.step)
+    observer.snapshot().furthest.first().map(|(checkpoint, _)| checkpoint.step)
 }
 
 /// The error message, if the run is unfinished.
 fn missing(spec: &Spec, snapshot: &Snapshot) -> Option<String> {
-    let (steps, shards) = (spec.network.steps, &snapshot.shards);
+    let steps = spec.network.steps;
+    let shards = &snapshot.shards;
     let is_open = shards.iter().any(|shard| shard.checkpoint.is_none_or(|(step, _)| step < steps));
     let done: Vec<u64> = shards.iter().map(|shard| shard.done).collect();
     is_open.then(|| format!("{}, and --wait waits for the end", unfinished_message(&done, steps)))

@@ -40,7 +40,8 @@ impl Observer {
         role: Role,
         mut network: ffp2p_net::Config,
     ) -> Result<Self, JoinError> {
-        let (store, name) = (Arc::new(BlobStore::default()), network.name.clone());
+        let store = Arc::new(BlobStore::default());
+        let name = network.name.clone();
         let blobs: Arc<dyn BlobSource> = Arc::clone(&store) as Arc<dyn BlobSource>;
         let info = run_info(spec, &network, None, None);
         let run = network.run.insert(info).id;
@@ -91,14 +92,14 @@ impl Observer {
         let wakeup = self.started + Duration::from_millis(self.state.next_wakeup().0);
         let input = tokio::select! {
             event = self.events.recv() => {
-                filter(event.ok_or(NodeError::Stopped("network"))?).and_then(|it| self.receive(it))
+                filter(event.ok_or(NodeError::Stopped("network"))?).and_then(|event| self.receive(event))
             }
             Some(answer) = self.requests.join_next() => {
                 let (peer, about, contribution) = answer.map_err(|error| {
                     JoinError::Peer(format!("a question to a peer failed: {error}"))
                 })?;
                 self.descriptions.extend(about.map(|about| (peer, about)));
-                self.contributions.extend(contribution.map(|it| (peer, it)));
+                self.contributions.extend(contribution.map(|contribution| (peer, contribution)));
                 None
             }
             () = tokio::time::sleep_until(wakeup) => Some(Input::Wakeup),
@@ -113,10 +114,15 @@ impl Observer {
         if let Event::Connected(peer) = event
             && self.role == Role::Onlooker
         {
-            let (net, run) = (self.net.clone(), self.run);
+            let net = self.net.clone();
+            let run = self.run;
             self.requests.spawn(async move {
                 let described = net.fetch_spec(peer, run).await.ok();
-                (peer, described.and_then(|it| it.about), net.fetch_contribution(peer).await)
+                (
+                    peer,
+                    described.and_then(|described| described.about),
+                    net.fetch_contribution(peer).await,
+                )
             });
         }
         match input_of(event, &self.store) {
@@ -152,7 +158,8 @@ impl Observer {
         &mut self,
         all: Vec<(Checkpoint, Vec<NodeId>)>,
     ) -> Result<Option<BTreeMap<ShardId, Bytes>>, JoinError> {
-        let (net, count) = (self.net.clone(), all.len());
+        let net = self.net.clone();
+        let count = all.len();
         let ask = |(checkpoint, mut holders): (Checkpoint, Vec<NodeId>)| {
             net.fetch(checkpoint.blob, holders.pop()?);
             Some((checkpoint.blob.hash, (checkpoint, holders)))

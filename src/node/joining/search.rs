@@ -44,17 +44,20 @@ impl Discovery {
             self.runs.retain(|run| !run.is_demonstration());
         }
         let is_training = self.runs.iter().any(FoundRun::is_unfinished);
-        self.preparing.retain(|it| it.name.is_some() || !is_training);
+        self.preparing.retain(|preparation| preparation.name.is_some() || !is_training);
         self
     }
 
     /// The preparation whose end decides which run is meant.
     fn awaited(&self, asked: Option<&str>) -> Result<Option<&Preparation>, JoinError> {
         if asked.is_some() {
-            return Ok(self.preparing.iter().find(|it| it.name.as_deref() == asked));
+            return Ok(self
+                .preparing
+                .iter()
+                .find(|preparation| preparation.name.as_deref() == asked));
         }
         let training = self.runs.iter().filter(|run| run.is_unfinished()).map(FoundRun::label);
-        let named = self.preparing.iter().filter_map(|it| it.name.clone());
+        let named = self.preparing.iter().filter_map(|preparation| preparation.name.clone());
         let all: Vec<String> = training.chain(named).collect();
         if self.preparing.is_empty() || all.len() < 2 {
             return Ok(self.preparing.first());
@@ -66,15 +69,18 @@ impl Discovery {
     /// The invitation that is meant. It comes before a run of its name, which is one of its trainings.
     pub(crate) fn invitation(&self, asked: Option<&str>) -> Result<Option<Invitation>, JoinError> {
         let is_other = |name: Option<String>| {
-            self.invitations.iter().all(|it| Some(&it.name) != name.as_ref())
+            self.invitations.iter().all(|invitation| Some(&invitation.name) != name.as_ref())
         };
-        let runs = self.runs.iter().filter(|it| !it.is_demonstration()).map(FoundRun::name);
+        let runs = self.runs.iter().filter(|run| !run.is_demonstration()).map(FoundRun::name);
         if asked.is_none()
-            && runs.chain(self.preparing.iter().map(|it| it.name.clone())).any(is_other)
+            && runs
+                .chain(self.preparing.iter().map(|preparation| preparation.name.clone()))
+                .any(is_other)
         {
             return Ok(None);
         }
-        let names = |it: &Invitation| (it.id.to_string(), Some(it.name.clone()));
+        let names =
+            |invitation: &Invitation| (invitation.id.to_string(), Some(invitation.name.clone()));
         match choose_run(self.invitations.clone(), names, asked) {
             Err(KeptError::NoRun(_)) => Ok(None),
             chosen => Ok(Some(chosen?)),
@@ -93,7 +99,8 @@ pub(crate) async fn await_preparations(
     asked: Option<&str>,
     sink: &mut dyn EventSink,
 ) -> Result<Discovery, JoinError> {
-    let (began, mut said) = (Instant::now(), None);
+    let began = Instant::now();
+    let mut said = None;
     loop {
         around = around.for_choice(asked);
         let left = MAX_WAIT.checked_sub(began.elapsed());

@@ -62,7 +62,8 @@ pub(crate) fn as_found(run: &KeptRun) -> FoundRun {
 
 /// The `--test-share` that was typed for a kept run, if any.
 pub(crate) fn kept_test_shares(run: &KeptRun) -> Vec<f64> {
-    let flags = run.stores.iter().flat_map(|store| Origin::all(store)).filter_map(|it| it.flags);
+    let flags =
+        run.stores.iter().flat_map(|store| Origin::all(store)).filter_map(|origin| origin.flags);
     let share = flags.flatten().skip_while(|flag| flag != "--test-share").nth(1);
     share.and_then(|share| share.parse().ok()).into_iter().collect()
 }
@@ -81,7 +82,8 @@ pub(crate) fn kept_data(
     let found = source.as_deref().and_then(|source| read(source).ok()).filter(matches);
     found.ok_or_else(|| {
         let source = source.map_or_else(String::new, |source| format!(", which was {source}"));
-        let (kind, id) = (kind_of(id), run.id().short());
+        let kind = kind_of(id);
+let id =  run.id().short();
         let kind = if kind == "private" { "folder" } else { kind };
         JoinError::Input(format!(
             "run {id} is kept here, but not its data set{source}: name that with --run {id} --data {kind}:PATH"

@@ -68,8 +68,10 @@ pub(crate) async fn wait_for_end(
 ) -> Result<(), StartError> {
     let network = Config { run: None, ..network.clone() };
     let (net, mut events) = ffp2p_net::spawn(network, Arc::new(NoBlobs)).await?;
-    let (began, mut polls) = (Instant::now(), interval(POLL_INTERVAL));
-    let (mut announcer, mut confirmed) = (None, began);
+    let began = Instant::now();
+    let mut polls = interval(POLL_INTERVAL);
+    let mut announcer = None;
+    let mut confirmed = began;
     while confirmed.elapsed() < SILENCE && began.elapsed() < longest {
         tokio::select! {
             event = events.recv() => match event {

@@ -58,7 +58,9 @@ impl Capacity {
         let unasked = self.peers.iter_mut().filter(|(_, state)| **state == Peer::Connected);
         for (&peer, state) in unasked.take(MAX_REQUESTS - self.requests) {
             (*state, self.requests) = (Peer::Asked, self.requests + 1);
-            let (net, run, started) = (net.clone(), self.run, self.started);
+            let net = net.clone();
+            let run = self.run;
+            let started = self.started;
             self.answers.spawn(async move {
                 let About { data, age_seconds, .. } = net.fetch_spec(peer, run).await.ok()?.about?;
                 (data.is_some() && age_seconds > started.elapsed().as_secs()).then_some(peer)

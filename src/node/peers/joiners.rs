@@ -37,7 +37,7 @@ impl Joiners {
 
     pub(crate) fn on_network(&mut self, event: &Event) {
         if let Event::Connected(peer) | Event::OtherRun { peer, .. } = event {
-            self.surveying.retain(|(it, _)| it != peer);
+            self.surveying.retain(|(surveyor, _)| surveyor != peer);
         } else if let (Event::Greeted { peer, .. }, None) = (event, self.waiting) {
             // Ignored during the delay, or repeated `ffp2p runs` would keep the node alive.
             self.surveying.push_front((*peer, Instant::now()));

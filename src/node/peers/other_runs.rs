@@ -58,7 +58,8 @@ pub(crate) struct OtherRuns {
 impl OtherRuns {
     /// `spec` and `about` describe this node's run.
     pub(crate) fn new(spec: Spec, about: AboutData, is_demonstration: bool) -> Self {
-        let (known, asked) = (BTreeSet::new(), JoinSet::new());
+        let known = BTreeSet::new();
+        let asked = JoinSet::new();
         Self { spec, about, is_demonstration, known, requests: 0, asked }
     }
 
@@ -205,7 +206,8 @@ mod tests {
 
     #[test]
     fn another_peer_is_asked_when_one_is_gone() {
-        let (mut others, peer) = (none(), NodeId([1; 32]));
+        let mut others = none();
+        let peer = NodeId([1; 32]);
         let answer = |described| Answer { peer, run: run(0), version: "9".to_owned(), described };
         assert!(others.is_new(run(0)));
         assert_eq!(others.describe(answer(Err(FetchError::Disconnected))), None);

@@ -30,7 +30,7 @@ impl Reporter {
             return;
         }
         // Scripts for 0.2.0 expect this event, and the nodes of one `up` may have checked nothing.
-        if let Some(own) = snapshot.peers.first().filter(|it| it.audits == Audits::default()) {
+        if let Some(own) = snapshot.peers.first().filter(|own| own.audits == Audits::default()) {
             let peer = own.id.to_string();
             self.sink.on_event(&Event::Audits { peer, checked: 0, unchecked: 0, probed: 0 });
         }

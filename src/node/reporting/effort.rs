@@ -67,9 +67,10 @@ impl Effort {
 
     pub(super) fn contribution(&self) -> Contribution {
         let speedup = self.first.and_then(|(before, since)| {
-            let time = self.latest.1.checked_sub(since).filter(|it| *it >= MIN_MEASURED)?;
+            let time = self.latest.1.checked_sub(since).filter(|time| *time >= MIN_MEASURED)?;
             let together = (self.latest.0 - before) / time.as_secs_f64();
-            Some(together * self.busy.as_secs_f64() / self.own).filter(|it| it.is_finite())
+            Some(together * self.busy.as_secs_f64() / self.own)
+                .filter(|speedup| speedup.is_finite())
         });
         let awaited = self.waits.iter().max_by_key(|(_, time)| **time).map(|(peer, _)| *peer);
         Contribution::new(self.own / self.work(std::iter::repeat(self.steps)), speedup)
@@ -79,7 +80,10 @@ impl Effort {
 
 /// The share of a node's time for each activity, by name.
 pub(crate) fn time_shares(contribution: Contribution) -> BTreeMap<String, f64> {
-    Activity::ALL.iter().map(|it| (it.name().to_owned(), contribution.time(*it))).collect()
+    Activity::ALL
+        .iter()
+        .map(|activity| (activity.name().to_owned(), contribution.time(*activity)))
+        .collect()
 }
 
 #[cfg(test)]

@@ -119,7 +119,8 @@ impl Reporter {
             let now = if listen.is_empty() { "nowhere".to_owned() } else { listen.join(", ") };
             return self.note(format!("the network has changed: this node listens on {now}"));
         }
-        let (peer, name) = (self.me.to_string(), self.names.of(self.me));
+        let peer = self.me.to_string();
+        let name = self.names.of(self.me);
         self.sink.on_event(&ready(&self.spec, peer, name, listen));
         if let Some(warning) = self.warning.take() {
             self.note(warning);
@@ -161,7 +162,8 @@ impl Reporter {
     }
 
     pub(super) fn fetched(&mut self, peer: NodeId, what: Fetched) {
-        let (by, what) = (self.names.of(peer), what.name().to_owned());
+        let by = self.names.of(peer);
+        let what = what.name().to_owned();
         self.sink.on_event(&Event::Fetched { by, what });
     }
 
@@ -175,7 +177,8 @@ impl Reporter {
         let all = self.spec.network.shards();
         let label_of = |shard: ShardId| {
             let shard = all.get(usize::from(shard.0));
-            shard.map_or_else(String::new, |it| shard_label(it.layer, it.index, is_sharded))
+            shard
+                .map_or_else(String::new, |shard| shard_label(shard.layer, shard.index, is_sharded))
         };
         for Takeover { shards, by, from } in self.takeovers.due(why) {
             self.sink.on_event(&Event::Takeover {
@@ -277,7 +280,8 @@ impl Reporter {
     }
 
     pub(super) fn saved(&mut self, file: &Path, model: Hash) {
-        let (file, model) = (file.display().to_string(), model.to_string());
+        let file = file.display().to_string();
+        let model = model.to_string();
         self.sink.on_event(&Event::Saved { file, model });
     }
 
@@ -286,9 +290,12 @@ impl Reporter {
         self.effort
             .progress(&vec![self.spec.network.steps; self.own_steps.len()], self.started.elapsed());
         if !std::mem::replace(&mut self.is_complete, true) && self.effort.is_shared {
-            let (name, own) = (self.names.of(self.me), self.contribution());
-            let (share, speedup) = (own.share(), own.speedup());
-            let (time, awaited) = (time_shares(own), own.awaited().map(|it| self.names.of(it)));
+            let name = self.names.of(self.me);
+            let own = self.contribution();
+            let share = own.share();
+            let speedup = own.speedup();
+            let time = time_shares(own);
+            let awaited = own.awaited().map(|peer| self.names.of(peer));
             self.sink.on_event(&Event::Contribution {
                 name,
                 own: true,
@@ -323,5 +330,5 @@ impl Reporter {
 
 /// Whether no other node trains, now or after a pause.
 pub(super) fn is_alone(snapshot: &Snapshot) -> bool {
-    !snapshot.peers.iter().skip(1).any(|it| matches!(it.role, Role::Worker | Role::Paused))
+    !snapshot.peers.iter().skip(1).any(|peer| matches!(peer.role, Role::Worker | Role::Paused))
 }

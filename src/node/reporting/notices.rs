@@ -67,8 +67,10 @@ impl Reporter {
     }
 
     fn owner_event(&mut self, lease: Lease) -> Event {
-        let (peer, term) = (lease.owner.to_string(), lease.term.0);
-        let (name, own) = (self.names.of(lease.owner), self.names.is_own(lease.owner));
+        let peer = lease.owner.to_string();
+        let term = lease.term.0;
+        let name = self.names.of(lease.owner);
+        let own = self.names.is_own(lease.owner);
         match lease.task {
             Task::Shard(shard) => {
                 self.takeovers.assign(shard, lease);

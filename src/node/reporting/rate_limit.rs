@@ -21,7 +21,8 @@ fn kind(event: &Event) -> Option<usize> {
 }
 
 pub(super) fn rate_limited(mut sink: Box<dyn EventSink>) -> Box<dyn EventSink> {
-    let (mut since, mut emitted) = (Instant::now(), [0_u32; 4]);
+    let mut since = Instant::now();
+    let mut emitted = [0_u32; 4];
     Box::new(move |event: &Event| {
         let Some(kind) = kind(event) else { return sink.on_event(event) };
         if since.elapsed() >= Duration::from_secs(60) {

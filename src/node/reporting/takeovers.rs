@@ -91,7 +91,10 @@ impl Takeovers {
                 self.waiting.insert(shard, waiting);
                 continue;
             }
-            match due.iter_mut().find(|it| (it.by, it.from) == (lease.owner, from)) {
+            match due
+                .iter_mut()
+                .find(|takeover| (takeover.by, takeover.from) == (lease.owner, from))
+            {
                 Some(same) => same.shards.push((shard, lease.term)),
                 None => {
                     due.push(Takeover { shards: vec![(shard, lease.term)], by: lease.owner, from })

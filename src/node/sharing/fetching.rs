@@ -129,18 +129,24 @@ impl Download {
         mut partial: Partial,
         sink: &mut dyn EventSink,
     ) -> Result<Data, SharingError> {
-        let (missing, len) = (partial.missing(), partial.len());
-        let size: BTreeMap<Hash, u64> =
-            missing.iter().map(|(hash, it)| (*hash, partial.piece_len(*it) as u64)).collect();
+        let missing = partial.missing();
+        let len = partial.len();
+        let size: BTreeMap<Hash, u64> = missing
+            .iter()
+            .map(|(hash, number)| (*hash, partial.piece_len(*number) as u64))
+            .collect();
         let mut places: BTreeMap<Hash, Vec<usize>> = BTreeMap::new();
-        missing.iter().for_each(|(hash, it)| places.entry(*hash).or_default().push(*it));
+        missing.iter().for_each(|(hash, number)| places.entry(*hash).or_default().push(*number));
         let lacking: usize = missing.iter().map(|(_, number)| partial.piece_len(*number)).sum();
-        let (mut done, started) = (len - lacking, Instant::now());
-        let (before, mut reported) = (done, started);
+        let mut done = len - lacking;
+        let started = Instant::now();
+        let before = done;
+        let mut reported = started;
         self.pieces.want(missing.iter().map(|(hash, _)| *hash));
         while !self.pieces.is_done() {
             self.ask(|hash| size.get(hash).copied().unwrap_or(0));
-            let (here, all) = (megabytes(done as u64), megabytes(len as u64));
+            let here = megabytes(done as u64);
+            let all = megabytes(len as u64);
             let kept = format!(" any more, {here} of {all} are here");
             let Some((hash, bytes)) = self.next(id, &kept).await? else { continue };
             for &number in places.get(&hash).into_iter().flatten() {
@@ -190,10 +196,11 @@ impl Download {
         match event {
             NetEvent::Connected(peer) if self.count < MAX_ASKED => {
                 self.count += 1;
-                let (net, run) = (self.net.clone(), self.run);
+                let net = self.net.clone();
+                let run = self.run;
                 self.asked.spawn(async move {
                     let described = net.fetch_spec(peer, run).await.ok();
-                    (peer, described.and_then(|it| it.about))
+                    (peer, described.and_then(|described| described.about))
                 });
             }
             NetEvent::Disconnected(peer) => self.pieces.gone(peer),

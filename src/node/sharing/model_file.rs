@@ -20,7 +20,8 @@ pub(crate) async fn fetch_model(
 ) -> Result<Bytes, SharingError> {
     let config = ffp2p_net::Config { run: Some(run), visits: true, ..network };
     let (net, mut events) = ffp2p_net::spawn(config, Arc::new(NoBlobs)).await?;
-    let (mut peers, mut asked) = (VecDeque::<NodeId>::new(), None);
+    let mut peers = VecDeque::<NodeId>::new();
+    let mut asked = None;
     let found = loop {
         if asked.is_none() {
             asked = peers.pop_front();

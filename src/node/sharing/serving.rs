@@ -65,14 +65,14 @@ impl Serving {
             data: run.data.clone(),
             hash: Hash::of(&manifest),
             manifest,
-            pieces: run
-                .data
-                .manifest()
-                .map_or_else(BTreeMap::new, |it| it.hashes().map(Hash).zip(0..).collect()),
+            pieces: run.data.manifest().map_or_else(BTreeMap::new, |manifest| {
+                manifest.hashes().map(Hash).zip(0..).collect()
+            }),
         });
-        let start = run.start.as_ref().map(|it| (Hash::of(&it.file), it.file.clone()));
+        let start = run.start.as_ref().map(|start| (Hash::of(&start.file), start.file.clone()));
         let backbone = run.spec.form.backbone().cloned();
-        let (demand, log) = (Arc::default(), Arc::default());
+        let demand = Arc::default();
+        let log = Arc::default();
         Self { store, set, start, backbone, backbone_file: OnceLock::new(), demand, log }
     }
 
@@ -91,7 +91,8 @@ impl Serving {
         let start = start.map(|(_, file)| file.clone());
         let own = start.or_else(|| self.set.as_ref().and_then(|set| set.get(hash)));
         let own = own.or_else(|| {
-            let backbone = self.backbone.as_ref().filter(|it| blob_of(it).hash == *hash)?;
+            let backbone =
+                self.backbone.as_ref().filter(|backbone| blob_of(backbone).hash == *hash)?;
             self.backbone_file.get_or_init(|| cached_file(backbone)).clone()
         });
         let asked = if own.is_some() { &self.demand.inputs } else { &self.demand.checkpoints };
@@ -128,7 +129,7 @@ impl BlobSource for Serving {
         self.store.on_served(hash, to);
         if self.set.as_ref().is_some_and(|set| set.hash == *hash || set.pieces.contains_key(hash)) {
             self.log.record(to, Fetched::Data);
-        } else if self.backbone.as_ref().is_none_or(|it| blob_of(it).hash != *hash) {
+        } else if self.backbone.as_ref().is_none_or(|backbone| blob_of(backbone).hash != *hash) {
             self.log.record(to, Fetched::Model);
         }
     }

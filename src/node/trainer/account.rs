@@ -37,7 +37,8 @@ mod tests {
 
     #[test]
     fn every_second_since_the_first_step_is_counted_once() {
-        let (mut account, start) = (Account::default(), Instant::now());
+        let mut account = Account::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         for (activity, second) in [
             (Activity::Merging, 0),

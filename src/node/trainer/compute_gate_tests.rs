@@ -21,7 +21,8 @@ fn score(gate: &ComputeGate, turns: u32, each: impl Fn()) {
 
 #[test]
 fn only_one_computes_at_a_time() {
-    let (gate, busy) = (ComputeGate::new(Pool::new(1)), AtomicBool::new(false));
+    let gate = ComputeGate::new(Pool::new(1));
+    let busy = AtomicBool::new(false);
     let alone = || {
         assert!(!busy.swap(true, SeqCst));
         thread::yield_now();
@@ -85,7 +86,8 @@ fn scoring_gets_a_small_part_unless_others_wait_for_it() {
 
 #[test]
 fn long_turns_of_an_audit_do_not_starve_a_score() {
-    let (mut turns, mut spent) = (Turns { scores: 1, audits: 1, ..Turns::default() }, [0.0; 2]);
+    let mut turns = Turns { scores: 1, audits: 1, ..Turns::default() };
+    let mut spent = [0.0; 2];
     let both = [(Activity::Checking, 0.25), (Activity::Scoring, 0.001)];
     while spent[1] < 10.0 {
         let (activity, seconds) = both.into_iter().find(|it| turns.is_next(it.0)).unwrap();

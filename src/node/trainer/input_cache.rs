@@ -52,7 +52,8 @@ impl InputCache {
         reads: StepInputs<'_>,
     ) -> Result<&FirstInput, UnreadableError> {
         let is_cached = |(at, bytes, _): &(u64, Option<Bytes>, FirstInput)| {
-            *at == step && bytes.as_ref().map(address) == reads.feedback.map(|(it, _)| address(it))
+            *at == step
+                && bytes.as_ref().map(address) == reads.feedback.map(|(table, _)| address(table))
         };
         let images = match self.images.take() {
             Some(cached) if is_cached(&cached) => cached,
@@ -64,7 +65,7 @@ impl InputCache {
                 };
                 (
                     step,
-                    reads.feedback.map(|(it, _)| it.clone()),
+                    reads.feedback.map(|(table, _)| table.clone()),
                     schedule.first_input(step, table, old),
                 )
             }
@@ -78,11 +79,13 @@ impl InputCache {
         bytes: &Bytes,
         step: u64,
     ) -> Result<&FeedbackTable, UnreadableError> {
-        let cached = self.table.take().filter(|(cached, it)| it.step() == step && cached == bytes);
+        let cached =
+            self.table.take().filter(|(cached, table)| table.step() == step && cached == bytes);
         let table = match cached {
             Some(cached) => cached,
             None => {
-                let (spec, samples) = (schedule.network(), schedule.samples());
+                let spec = schedule.network();
+                let samples = schedule.samples();
                 (bytes.clone(), checkpoint::decode_table(bytes, spec, samples, step)?)
             }
         };

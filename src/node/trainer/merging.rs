@@ -43,18 +43,19 @@ pub(super) fn merge<'a>(
         let steps = plan.chapter_start(chapter)..plan.chapter_start(chapter + 1);
         Cell { spec: schedule.network(), shard, steps }
     };
-    let (last, mut means) = (plan.chapter_ending(step), parts.changes.to_vec());
+    let last = plan.chapter_ending(step);
+    let mut means = parts.changes.to_vec();
     if !parts.are_means && means.len() > 1 {
         let ends = (0..).map(|branch| plan.branch_steps(last, branch).end);
-        let changes: Vec<_> = parts.changes.iter().map(|it| &it[..]).zip(ends).collect();
-        means = vec![cell(last).mean(&changes).map_err(|it| parts.blame(it, 0))?.into()];
+        let changes: Vec<_> = parts.changes.iter().map(|change| &change[..]).zip(ends).collect();
+        means = vec![cell(last).mean(&changes).map_err(|error| parts.blame(error, 0))?.into()];
     }
     let mut state = parts.start.cloned().unwrap_or_else(|| schedule.first_checkpoint(shard));
     for (chapter, (at, mean)) in (plan.chapter_of(parts.from)..).zip(means.iter().enumerate()) {
         let next = cell(chapter).apply(&state, mean, plan.branches_of(chapter));
         // Valid changes whose sum overflows are nobody's fault.
         let changes = if means.len() == parts.changes.len() { parts.changes } else { &[] };
-        state = next.map_err(|it| Parts { changes, ..parts }.blame(it, at))?.into();
+        state = next.map_err(|error| Parts { changes, ..parts }.blame(error, at))?.into();
     }
     let mean = means.pop().ok_or(MergeError::Fault(Fault::Weights))?;
     Ok((hashed(state), hashed(mean)))

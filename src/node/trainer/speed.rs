@@ -89,14 +89,16 @@ impl Speed {
         // Warm up: the first use of memory is slow.
         train();
         let mut round = || {
-            let (begin, mut work) = (Instant::now(), 0);
+            let begin = Instant::now();
+            let mut work = 0;
             while begin.elapsed() < ROUND {
                 train();
                 work += spec.step_macs(shard);
             }
             work as f64 / begin.elapsed().as_secs_f64()
         };
-        let (begin, mut best) = (Instant::now(), round());
+        let begin = Instant::now();
+        let mut best = round();
         for _ in 1..ROUNDS {
             if begin.elapsed() > LONG_BENCHMARK {
                 break;
@@ -175,7 +177,10 @@ mod tests {
             speed = Speed { steps: STEPS, work, seconds: 1.0, ..std::mem::take(&mut speed) };
             speed.report()
         };
-        assert_eq!([8, 9, 7, 7, 2].map(&mut report), [6, 7, 7, 7, 6].map(|it| Some(1000 * it)));
+        assert_eq!(
+            [8, 9, 7, 7, 2].map(&mut report),
+            [6, 7, 7, 7, 6].map(|thousands| Some(1000 * thousands))
+        );
     }
 
     #[test]

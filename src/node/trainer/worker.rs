@@ -77,15 +77,18 @@ impl Drop for Worker<'_> {
 
 impl<'a> Worker<'a> {
     pub(super) fn new(schedule: Schedule, gate: &'a ComputeGate) -> Self {
-        let (network, plan) = (schedule.network(), schedule.plan());
+        let network = schedule.network();
+        let plan = schedule.plan();
         let by_id = network.shards().into_iter().chain(network.feedback_shard()).collect();
-        let (shards, cache) = (BTreeMap::new(), InputCache::default());
+        let shards = BTreeMap::new();
+        let cache = InputCache::default();
         Self { schedule, plan, gate, by_id, shards, cache, speed: Speed::default() }
     }
 
     /// Executes commands until either channel closes.
     pub(super) fn run(mut self, queue: Receiver<Command>, answers: &mpsc::Sender<Vec<Reply>>) {
-        let (mut waiting, mut replies) = (VecDeque::new(), Vec::new());
+        let mut waiting = VecDeque::new();
+        let mut replies = Vec::new();
         loop {
             let idle_timeout = self.speed.idle_timeout();
             let next = waiting.pop_front().or_else(|| queue.try_recv().ok());
@@ -101,7 +104,8 @@ impl<'a> Worker<'a> {
             replies.extend(answer.into_iter().chain(speed.map(Reply::Speed)));
             waiting.extend(queue.try_iter().take(LOOKAHEAD - waiting.len()));
             // Waking the node's loop after each short step would cost 3 % of the time.
-            let steps = waiting.iter().filter(|it| matches!(it, Command::Train { .. })).count();
+            let steps =
+                waiting.iter().filter(|command| matches!(command, Command::Train { .. })).count();
             if can_wait && steps == LOOKAHEAD && replies.len() < MAX_HELD_REPLIES {
                 continue;
             }
@@ -219,9 +223,9 @@ impl<'a> Worker<'a> {
             Ok(StepResult { outputs, checkpoint }) => {
                 let spec = self.schedule.network();
                 self.gate.set_activity(Activity::Encoding);
-                let batch = outputs.and_then(|it| {
-                    let batch = emit.then(|| hashed(encode(&it, spec, shard)));
-                    self.gate.buffers().give(it.states);
+                let batch = outputs.and_then(|outputs| {
+                    let batch = emit.then(|| hashed(encode(&outputs, spec, shard)));
+                    self.gate.buffers().give(outputs.states);
                     batch
                 });
                 Reply::Trained { shard: id, load, step, batch, checkpoint, took: begin.elapsed() }

@@ -32,13 +32,17 @@ fn load(worker: &mut Worker<'_>, shard: ShardId, step: u64, checkpoint: Option<B
 fn train(worker: &mut Worker<'_>, shard: ShardId, step: u64, inputs: &[&Bytes]) -> Reply {
     let inputs = inputs.iter().copied().cloned().collect();
     let checkpoint = worker.plan.is_boundary(step + 1);
-    let (load, feedback, emit) = (1, None, true);
+    let load = 1;
+    let feedback = None;
+    let emit = true;
     let train = Command::Train { shard, load, step, inputs, feedback, emit, checkpoint };
     worker.answer(train).unwrap()
 }
 
 fn refresh(worker: &mut Worker<'_>, shard: ShardId, step: u64) -> Reply {
-    let (load, inputs, feedback) = (1, Vec::new(), None);
+    let load = 1;
+    let inputs = Vec::new();
+    let feedback = None;
     worker.answer(Command::Refresh { shard, load, step, inputs, feedback }).unwrap()
 }
 
@@ -100,7 +104,8 @@ fn an_invalid_batch_is_named() {
         let good = &batches[0];
         let mut nan = good.to_vec();
         nan[..4].copy_from_slice(&f32::NAN.to_le_bytes());
-        let (junk, nan) = (Bytes::from_static(b"junk"), Bytes::from(nan));
+        let junk = Bytes::from_static(b"junk");
+        let nan = Bytes::from(nan);
         let top = ShardId(2);
         assert!(load(worker, top, 0, None));
         for bad in [&junk, &nan] {
@@ -120,8 +125,12 @@ fn only_the_next_step_of_the_load_is_done() {
         for step in [0, 2, 7, u64::MAX - 1] {
             is_refused(&train(worker, LOWEST, step, &[]), step);
         }
-        let (inputs, feedback, emit, checkpoint) = (Vec::new(), None, true, false);
-        let (shard, load) = (LOWEST, 9);
+        let inputs = Vec::new();
+        let feedback = None;
+        let emit = true;
+        let checkpoint = false;
+        let shard = LOWEST;
+        let load = 9;
         let other = Command::Train { shard, load, step: 1, inputs, feedback, emit, checkpoint };
         is_refused(&worker.answer(other).unwrap(), 1);
         trained(train(worker, LOWEST, 1, &[]));
@@ -162,12 +171,17 @@ fn a_table_of_another_step_is_refused() {
     with_worker(&spec().negatives(Negatives::Adaptive).epochs(4), |worker| {
         assert!(load(worker, LOWEST, 0, None));
         (0..8).for_each(|step| drop(trained(train(worker, LOWEST, step, &[]))));
-        let (spec, samples) = (worker.schedule.network().clone(), worker.schedule.samples());
+        let spec = worker.schedule.network().clone();
+        let samples = worker.schedule.samples();
         let mut with_table = |of: u64| {
             let table = FeedbackTable::from_parts(&spec, vec![1; samples], of).unwrap();
             let feedback = Some(Bytes::from(checkpoint::encode_table(&table, &spec)));
-            let (shard, load, step, inputs) = (LOWEST, 1, 8, Vec::new());
-            let (emit, checkpoint) = (true, false);
+            let shard = LOWEST;
+            let load = 1;
+            let step = 8;
+            let inputs = Vec::new();
+            let emit = true;
+            let checkpoint = false;
             let train = Command::Train { shard, load, step, inputs, feedback, emit, checkpoint };
             worker.answer(train).unwrap()
         };

@@ -28,7 +28,7 @@ struct Candidate {
 
 /// The folders that may be in use without `--rendezvous`.
 pub(crate) fn default_folders() -> impl Iterator<Item = PathBuf> {
-    candidates().into_iter().map(|it| it.folder)
+    candidates().into_iter().map(|candidate| candidate.folder)
 }
 
 /// In order of preference.
@@ -127,7 +127,8 @@ mod tests {
     #[test]
     fn a_folder_of_another_user_is_skipped() {
         let temp = tempfile::tempdir().unwrap();
-        let (other, next) = (temp.path().join("other"), temp.path().join("next"));
+        let other = temp.path().join("other");
+        let next = temp.path().join("next");
         std::fs::create_dir(&other).unwrap();
         let stranger = rustix::process::geteuid().as_raw() + 1;
         if chown(&other, Some(stranger), None).is_ok() {
