@@ -12,16 +12,12 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    thread::JoinHandle,
-    time::Instant,
-};
+use std::{path::PathBuf, sync::Arc, thread::JoinHandle, time::Instant};
 
 use bytes::Bytes;
 use ffp2p_net::{BlobSource, cut};
 use ffp2p_proto::{Checkpoint, Hash, NodeId};
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use self::retention::Retention;
@@ -118,8 +114,8 @@ impl BlobStore {
     }
 
     fn put(&self, hash: Hash, bytes: Bytes, is_public: bool) {
-        self.retention().needed(hash, None);
-        let mut blobs = self.shared.blobs();
+        self.retention.lock().needed(hash, None);
+        let mut blobs = self.shared.blobs.lock();
         blobs.insert(hash, bytes, is_public);
         let fits = blobs.fits();
         drop(blobs);
@@ -135,14 +131,14 @@ impl BlobStore {
 
     /// Whether a blob is stored and not known to be lost.
     pub(super) fn has(&self, hash: &Hash) -> bool {
-        let blobs = self.shared.blobs();
+        let blobs = self.shared.blobs.lock();
         blobs.all.get(hash).is_some_and(|blob| !matches!(blob.location, Location::Lost(_)))
     }
 
     /// Simulates the loss of a blob after `put` insertions. Returns whether it did.
     #[cfg(test)]
     pub(super) fn lose_one(&self, put: u64, which: usize) -> bool {
-        let mut blobs = self.shared.blobs();
+        let mut blobs = self.shared.blobs.lock();
         let hash = blobs.all.keys().nth(which % blobs.all.len().max(1)).copied();
         let Some(hash) = hash.filter(|_| blobs.count >= put) else { return false };
         blobs.remove(&hash);
@@ -151,7 +147,7 @@ impl BlobStore {
     }
 
     fn find(&self, hash: &Hash, is_public: bool) -> Option<Bytes> {
-        let blobs = self.shared.blobs();
+        let blobs = self.shared.blobs.lock();
         let blob = blobs.all.get(hash).filter(|blob| blob.is_public || !is_public)?;
         let (extent, size) = match &blob.location {
             Location::Memory(_, bytes) => return Some(bytes.clone()),
@@ -167,7 +163,7 @@ impl BlobStore {
         }
         if let Some(extent) = extent {
             tracing::warn!(%hash, "a blob could not be read back");
-            self.shared.blobs().lose(hash, extent);
+            self.shared.blobs.lock().lose(hash, extent);
         }
         let folder = self.folder.as_ref();
         let saved = folder.and_then(|folder| read_blob(folder, *hash, size).ok().flatten());
@@ -183,8 +179,8 @@ impl BlobStore {
 
     /// Removes a blob, also from disk.
     pub(crate) fn remove(&self, hash: Hash) {
-        if !self.retention().retains(hash) {
-            self.shared.blobs().remove(&hash);
+        if !self.retention.lock().retains(hash) {
+            self.shared.blobs.lock().remove(&hash);
         }
         if let Some(disk) = &self.disk {
             disk.forget(hash);
@@ -193,7 +189,7 @@ impl BlobStore {
 
     /// Persists a checkpoint, if the store has a disk.
     pub(super) fn keep(&self, checkpoint: Checkpoint) {
-        self.retention().needed(checkpoint.blob.hash, Some(checkpoint.step));
+        self.retention.lock().needed(checkpoint.blob.hash, Some(checkpoint.step));
         if let (Some(disk), Some(bytes)) = (&self.disk, self.get(&checkpoint.blob.hash)) {
             disk.keep(checkpoint, bytes);
         }
@@ -201,22 +197,18 @@ impl BlobStore {
 
     /// Raises the memory budget for a run whose checkpoints of one step have this many bytes.
     pub(super) fn make_room_for(&self, checkpoints: u64) {
-        self.shared.blobs().make_room_for(checkpoints);
+        self.shared.blobs.lock().make_room_for(checkpoints);
     }
 
     /// The checkpoints that an observer is fetching stay, even if they are removed.
     pub(super) fn set_observer(&self, peer: NodeId, is_observer: bool) {
-        self.retention().set_observer(peer, is_observer);
+        self.retention.lock().set_observer(peer, is_observer);
     }
 
     /// Removes the checkpoints that stayed for an observer that is done.
     pub(super) fn expire(&self) {
-        let expired = self.retention().expired(Instant::now());
-        expired.iter().for_each(|hash| self.shared.blobs().remove(hash));
-    }
-
-    fn retention(&self) -> MutexGuard<'_, Retention> {
-        self.retention.lock().unwrap_or_else(PoisonError::into_inner)
+        let expired = self.retention.lock().expired(Instant::now());
+        expired.iter().for_each(|hash| self.shared.blobs.lock().remove(hash));
     }
 
     /// Waits until everything is on disk.
@@ -239,9 +231,9 @@ impl BlobStore {
     }
 
     fn end_spilling(&self) -> Result<(), StoreError> {
-        self.shared.blobs().closed = true;
+        self.shared.blobs.lock().closed = true;
         self.shared.wakeup.notify_one();
-        let thread = self.spilling.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.spilling.lock().take();
         let ended = thread.map_or(Ok(()), JoinHandle::join);
         ended.map_err(|_| StoreError::Panicked("thread that moves blobs to the temporary file"))
     }
@@ -261,11 +253,11 @@ impl BlobSource for BlobStore {
     }
 
     fn on_served(&self, hash: &Hash, to: NodeId) {
-        self.retention().served(hash, to, Instant::now());
+        self.retention.lock().served(hash, to, Instant::now());
     }
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
-        let blobs = self.shared.blobs();
+        let blobs = self.shared.blobs.lock();
         let read = match &blobs.all.get(hash).filter(|blob| blob.is_public)?.location {
             Location::Memory(_, bytes) => return cut(bytes, offset, len),
             Location::File(extent) => {

@@ -8,10 +8,10 @@ use std::{
     fs::File,
     io::{Read, Result, Seek, SeekFrom, Write},
     path::Path,
-    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 /// Bytes written at once.
 const PIECE: usize = 1 << 20;
@@ -70,7 +70,7 @@ impl Spill {
     pub(super) fn write(&self, extent: Extent, bytes: &[u8]) -> Result<()> {
         let mut at = extent.at;
         for piece in bytes.chunks(PIECE) {
-            let mut file = self.file();
+            let mut file = self.0.lock();
             file.seek(SeekFrom::Start(at))?;
             file.write_all(piece)?;
             at += piece.len() as u64;
@@ -80,7 +80,7 @@ impl Spill {
 
     pub(super) fn read(&self, extent: Extent) -> Result<Bytes> {
         let mut bytes = vec![0; extent.size as usize];
-        let mut file = self.file();
+        let mut file = self.0.lock();
         file.seek(SeekFrom::Start(extent.at))?;
         file.read_exact(&mut bytes)?;
         Ok(bytes.into())
@@ -89,12 +89,7 @@ impl Spill {
     /// Simulates a disk failure.
     #[cfg(test)]
     pub(super) fn corrupt(&self) {
-        self.file().set_len(0).unwrap();
-    }
-
-    fn file(&self) -> MutexGuard<'_, File> {
-        // Every use begins with a seek, so a poisoned lock still guards a good file.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().set_len(0).unwrap();
     }
 }
 

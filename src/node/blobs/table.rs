@@ -2,13 +2,11 @@
 //!
 //! Rule: the lock is never held during a disk write.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Condvar, Mutex, MutexGuard, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use ffp2p_proto::Hash;
+use parking_lot::{Condvar, Mutex};
 
 use super::spill::{Extent, FreeList, Spill};
 
@@ -134,25 +132,20 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn blobs(&self) -> MutexGuard<'_, Blobs> {
-        // The maps are never left half-changed, so a poisoned lock still guards a good one.
-        self.blobs.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The spill thread's loop, which runs until the store is closed.
     pub(super) fn spill(&self, spill: &Spill) {
-        let mut blobs = self.blobs();
+        let mut blobs = self.blobs.lock();
         let mut is_logged = false;
         loop {
             let is_idle = |blobs: &mut Blobs| blobs.fits() && !blobs.closed;
-            blobs = self.wakeup.wait_while(blobs, is_idle).unwrap_or_else(PoisonError::into_inner);
+            self.wakeup.wait_while(&mut blobs, is_idle);
             if blobs.closed {
                 return;
             }
             let Some((rank, hash, bytes, extent)) = blobs.next_to_spill() else { return };
             drop(blobs);
             let written = spill.write(extent, &bytes);
-            blobs = self.blobs();
+            blobs = self.blobs.lock();
             if let Err(error) = written {
                 if !std::mem::replace(&mut is_logged, true) {
                     tracing::warn!(%error, "the spill file cannot grow");
@@ -160,7 +153,7 @@ impl Shared {
                 blobs.free_list.release(extent);
                 // The disk may have space later: retry on the next insert.
                 if !blobs.closed {
-                    blobs = self.wakeup.wait(blobs).unwrap_or_else(PoisonError::into_inner);
+                    self.wakeup.wait(&mut blobs);
                 }
                 continue;
             }

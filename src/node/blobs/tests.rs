@@ -55,7 +55,7 @@ fn spilled_blobs_are_read_back() {
     }
     wait_for_room(&store, MEMORY_BUDGET);
     let out = |blob: &Blob| matches!(blob.location, Location::File(_));
-    assert_eq!(store.shared.blobs().all.values().filter(|blob| out(blob)).count(), 11);
+    assert_eq!(store.shared.blobs.lock().all.values().filter(|blob| out(blob)).count(), 11);
     for (number, hash) in (0..).zip(&hashes).filter(|(number, _)| *number != 1) {
         assert_eq!(store.get(hash), Some(blob(number)), "{number}");
         assert_eq!(store.part(hash, 5, 9), Some(blob(number).slice(5..14)), "{number}");
@@ -64,14 +64,14 @@ fn spilled_blobs_are_read_back() {
     assert_eq!(store.get(&hashes[1]), None);
     assert!(received.try_recv().is_err());
     hashes.iter().for_each(|hash| store.remove(*hash));
-    let blobs = store.shared.blobs();
+    let blobs = store.shared.blobs.lock();
     assert_eq!((blobs.bytes, blobs.all.len(), blobs.order.len()), (0, 0, 0));
 }
 
 /// Polls until at most `bytes` are in memory; the spill thread does not signal completion.
 fn wait_for_room(store: &BlobStore, bytes: u64) {
     let until = Instant::now() + TIMEOUT;
-    while store.shared.blobs().bytes > bytes {
+    while store.shared.blobs.lock().bytes > bytes {
         assert!(Instant::now() < until, "the thread moves no blobs");
         std::thread::yield_now();
     }
@@ -130,7 +130,7 @@ fn a_thread_that_panics_is_an_error_at_the_end() {
     let (sender, _told) = mpsc::channel(1);
     let store = BlobStore::with_spill(Spill::create(None).unwrap(), sender);
     let thread = std::thread::spawn(|| panic!("as in a test"));
-    let own = store.spilling.lock().unwrap().replace(thread);
+    let own = store.spilling.lock().replace(thread);
     assert!(matches!(store.close(), Err(StoreError::Panicked(_))));
     own.unwrap().join().unwrap();
 }

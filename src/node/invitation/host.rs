@@ -4,7 +4,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
@@ -12,6 +12,7 @@ use std::{
 use bytes::Bytes;
 use ffp2p_net::{BlobSource, Config, Event, Handle, MAX_BULLETIN, MachineId};
 use ffp2p_proto::{BlobRef, Hash, NodeId};
+use parking_lot::Mutex;
 use tokio::{
     sync::{mpsc, oneshot},
     task::JoinSet,
@@ -57,10 +58,6 @@ struct Peer {
 
 /// The peers of this invitation, which the limit on connections bounds. Each holds one delivery at most.
 type Peers = BTreeMap<NodeId, Peer>;
-
-fn locked(peers: &Mutex<Peers>) -> MutexGuard<'_, Peers> {
-    peers.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Serves the pretrained network, so that members need no internet.
 struct Weights(BackboneId, OnceLock<Bytes>);
@@ -117,7 +114,7 @@ impl Inviter {
     }
 
     pub(crate) fn post(&self, offer: Offer) {
-        let mut posted = self.offer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut posted = self.offer.lock();
         if *posted != offer {
             self.net.post(encoded(&offer));
             *posted = offer;
@@ -129,12 +126,12 @@ impl Inviter {
     }
 
     pub(crate) fn members(&self) -> Vec<ConnectedMember> {
-        locked(&self.peers).values().filter_map(|it| it.member.clone()).collect()
+        self.peers.lock().values().filter_map(|it| it.member.clone()).collect()
     }
 
     /// The delivery that has arrived from this contributor since the last call, if any.
     pub(crate) fn take_delivery(&self, id: &str) -> Option<(BlobRef, Bytes)> {
-        let mut peers = locked(&self.peers);
+        let mut peers = self.peers.lock();
         let mut own =
             peers.values_mut().filter(|it| it.member.as_ref().is_some_and(|it| it.id == id));
         own.find_map(|it| it.arrived.take())
@@ -143,7 +140,7 @@ impl Inviter {
 
 impl Drop for Inviter {
     fn drop(&mut self) {
-        let offer = self.offer.get_mut().unwrap_or_else(PoisonError::into_inner).clone();
+        let offer = self.offer.get_mut().clone();
         self.post(Offer { has_ended: true, ..offer });
         if let Some((stop, thread)) = self.thread.take() {
             drop(stop);
@@ -165,11 +162,11 @@ async fn serve(
         tokio::select! {
             _ = &mut stopped => break,
             event = events.recv() => match event {
-                Some(event) => on_event(&mut locked(peers), &mut greeted, event),
+                Some(event) => on_event(&mut peers.lock(), &mut greeted, event),
                 None => break,
             },
             _ = ticks.tick() => {
-                for (&node, peer) in locked(peers).iter_mut().filter(|it| !it.1.is_polled) {
+                for (&node, peer) in peers.lock().iter_mut().filter(|it| !it.1.is_polled) {
                     peer.is_polled = true;
                     let net = net.clone();
                     polls.spawn(async move {
@@ -179,12 +176,12 @@ async fn serve(
             }
             Some(Ok((node, bulletin))) = polls.join_next() => {
                 let entry = bulletin.and_then(|it| Entry::read(&it));
-                let wanted = locked(peers).get_mut(&node).and_then(|it| it.on_entry(node, entry));
+                let wanted = peers.lock().get_mut(&node).and_then(|it| it.on_entry(node, entry));
                 wanted.into_iter().for_each(|blob| net.fetch(blob, node));
             }
         }
     }
-    if !locked(peers).is_empty() {
+    if !peers.lock().is_empty() {
         tokio::select! {
             () = sleep(FAREWELL) => {}
             () = async { while events.recv().await.is_some() {} } => {}

@@ -2,13 +2,14 @@
 
 use std::{
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
 use ffp2p_net::BlobSource;
 use ffp2p_proto::{BlobRef, Hash};
+use parking_lot::Mutex;
 
 use super::bulletins::{Class, Offer};
 use crate::{
@@ -51,7 +52,7 @@ pub(super) struct DeliverySource(Mutex<Option<(Hash, Bytes)>>);
 
 impl BlobSource for DeliverySource {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
-        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = self.0.lock();
         kept.as_ref().filter(|it| it.0 == *hash).map(|it| it.1.clone())
     }
 }
@@ -134,7 +135,7 @@ impl Photos {
         (self.count, self.by_class) = (photos.len(), listed_names(&counts));
         let bytes = Bytes::from(delivery.to_bytes());
         let blob = BlobRef { hash: Hash::of(&bytes), size: bytes.len() as u64 };
-        *self.source.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((blob.hash, bytes));
+        *self.source.0.lock() = Some((blob.hash, bytes));
         Ok((blob, remarks))
     }
 }

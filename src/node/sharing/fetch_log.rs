@@ -1,11 +1,9 @@
 //! Who has fetched the data or the model from this node.
 
-use std::{
-    collections::{BTreeSet, VecDeque},
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::{BTreeSet, VecDeque};
 
 use ffp2p_proto::NodeId;
+use parking_lot::Mutex;
 
 /// Fetches that are remembered. After that the oldest is forgotten, and would be reported again.
 const MAX_FETCHES: usize = 4096;
@@ -42,12 +40,8 @@ struct Table {
 pub(crate) struct FetchLog(Mutex<Table>);
 
 impl FetchLog {
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn record(&self, peer: NodeId, what: Fetched) {
-        let mut table = self.table();
+        let mut table = self.0.lock();
         if !table.known.insert((peer, what)) {
             return;
         }
@@ -62,7 +56,7 @@ impl FetchLog {
 
     /// The fetches since the last call.
     pub(crate) fn take_new(&self) -> Vec<Fetch> {
-        let mut table = self.table();
+        let mut table = self.0.lock();
         let old = table.order.len() - std::mem::take(&mut table.new);
         table.order.range(old..).copied().collect()
     }
@@ -89,6 +83,6 @@ mod tests {
             log.record(peer(number), Fetched::Data);
             assert_eq!(log.take_new(), [(peer(number), Fetched::Data)]);
         }
-        assert_eq!(log.table().known.len(), MAX_FETCHES);
+        assert_eq!(log.0.lock().known.len(), MAX_FETCHES);
     }
 }

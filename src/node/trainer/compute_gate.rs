@@ -5,13 +5,14 @@
 
 use std::{
     sync::{
-        Condvar, Mutex, MutexGuard, PoisonError,
+        self, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
     time::{Duration, Instant},
 };
 
 use ffp2p_net::Activity;
+use parking_lot::{Condvar, Mutex};
 
 use super::account::Account;
 use crate::{
@@ -98,7 +99,7 @@ pub(crate) struct ComputeGate {
     turns: Mutex<Turns>,
     changed: Condvar,
     /// Training and audits never compute at once, so they share their scratch memory.
-    buffers: Mutex<Buffers>,
+    buffers: sync::Mutex<Buffers>,
     /// Suppresses idle benchmarks while the user needs the machine.
     paused: AtomicBool,
 }
@@ -110,7 +111,7 @@ impl ComputeGate {
             pool,
             turns,
             changed: Condvar::new(),
-            buffers: Mutex::default(),
+            buffers: sync::Mutex::default(),
             paused: AtomicBool::new(false),
         }
     }
@@ -121,12 +122,12 @@ impl ComputeGate {
 
     /// Whether the time is spare: the user does not need the machine, and no score or audit is under way.
     pub(crate) fn may_benchmark(&self) -> bool {
-        let turns = self.turns();
+        let turns = self.turns.lock();
         !self.paused.load(Ordering::Relaxed) && turns.scores + turns.audits == 0
     }
 
     /// Must not be held while waiting for a turn.
-    pub(crate) fn buffers(&self) -> MutexGuard<'_, Buffers> {
+    pub(crate) fn buffers(&self) -> sync::MutexGuard<'_, Buffers> {
         self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -141,15 +142,15 @@ impl ComputeGate {
 
     /// Runs training work, after any scoring turn that is active or due.
     pub(crate) fn train<T>(&self, work: impl FnOnce() -> T) -> T {
-        let mut turns = self.turns();
+        let mut turns = self.turns.lock();
         while turns.scoring_since.is_some() || (turns.is_waiting && turns.wait_now() <= 0.0) {
-            turns = self.changed.wait(turns).unwrap_or_else(PoisonError::into_inner);
+            self.changed.wait(&mut turns);
         }
         turns.is_training = true;
         drop(turns);
         let begin = Instant::now();
         let made = work();
-        let mut turns = self.turns();
+        let mut turns = self.turns.lock();
         turns.is_training = false;
         turns.account.switch(Activity::Waiting, Instant::now());
         turns.trained(begin.elapsed().as_secs_f64());
@@ -164,20 +165,20 @@ impl ComputeGate {
 
     /// Charges the trainer's time to `activity` from now on.
     pub(crate) fn set_activity(&self, activity: Activity) {
-        self.turns().account.switch(activity, Instant::now());
+        self.turns.lock().account.switch(activity, Instant::now());
     }
 
     /// The time of each of [`Activity::ALL`].
     pub(crate) fn spent(&self) -> Vec<Duration> {
-        self.turns().account.spent(Instant::now())
+        self.turns.lock().account.spent(Instant::now())
     }
 
     /// Runs `wait`, and credits the time to scoring.
     pub(crate) fn idle<T>(&self, wait: impl FnOnce() -> T) -> T {
-        self.turns().idle = Some(Instant::now());
+        self.turns.lock().idle = Some(Instant::now());
         self.changed.notify_all();
         let found = wait();
-        let mut turns = self.turns();
+        let mut turns = self.turns.lock();
         if let Some(since) = turns.idle.take() {
             turns.idled(since.elapsed().as_secs_f64());
         }
@@ -186,7 +187,7 @@ impl ComputeGate {
 
     /// Marks training as finished for good.
     pub(crate) fn leave(&self) {
-        let mut turns = self.turns();
+        let mut turns = self.turns.lock();
         // After a panic, too: scoring must not wait for a thread that is gone.
         (turns.is_training, turns.idle) = (false, Some(Instant::now()));
         drop(turns);
@@ -195,7 +196,7 @@ impl ComputeGate {
 
     /// Gives scoring equal priority, when many epochs await their scores.
     pub(crate) fn hurry(&self, is_urgent: bool) {
-        self.turns().is_urgent = is_urgent;
+        self.turns.lock().is_urgent = is_urgent;
     }
 
     /// Low-priority workers, for scoring and audits.
@@ -203,13 +204,9 @@ impl ComputeGate {
         Scorer { gate: self, activity, has_turn: AtomicBool::new(false) }
     }
 
-    fn turns(&self) -> MutexGuard<'_, Turns> {
-        self.turns.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits for a turn of scoring.
     fn begin_turn(&self, activity: Activity, is_first: bool) {
-        let mut turns = self.turns();
+        let mut turns = self.turns.lock();
         *turns.active(activity) += u32::from(is_first);
         loop {
             turns.is_waiting = true;
@@ -222,15 +219,14 @@ impl ComputeGate {
             let accrues = turns.idle.is_some() && turns.is_next(activity);
             let wait = if accrues { wait.max(MIN_WAIT) } else { NOTIFIED_WAIT };
             let wait = Duration::from_secs_f64(wait);
-            let waited = self.changed.wait_timeout(turns, wait);
-            turns = waited.unwrap_or_else(PoisonError::into_inner).0;
+            self.changed.wait_for(&mut turns, wait);
         }
         (turns.is_waiting, turns.scoring_since) = (false, Some(Instant::now()));
         turns.account.switch(activity, Instant::now());
     }
 
     fn end_turn(&self, activity: Activity, is_last: bool) {
-        let mut turns = self.turns();
+        let mut turns = self.turns.lock();
         *turns.active(activity) -= u32::from(is_last);
         if let Some(begun) = turns.scoring_since.take() {
             turns.scored(activity, begun.elapsed().as_secs_f64());
@@ -251,7 +247,7 @@ pub(crate) struct Scorer<'a> {
 
 impl Scorer<'_> {
     /// See [`ComputeGate::buffers`].
-    pub(crate) fn buffers(&self) -> MutexGuard<'_, Buffers> {
+    pub(crate) fn buffers(&self) -> sync::MutexGuard<'_, Buffers> {
         self.gate.buffers()
     }
 }
