@@ -19,7 +19,7 @@ use crate::{
     },
     data::{BackboneId, Hints, Reading, Source, counted, is_container, listed_names},
     events::{EventSink, notes::progress_notes},
-    node::JoinError,
+    node::{JoinError, trainer::hashed},
     text::shown_path,
     train::config::RunConfig,
 };
@@ -133,8 +133,7 @@ impl Photos {
         let counts: Vec<_> =
             counts.filter(|it| it.0 > 0).map(|(count, name)| of_class(count, name)).collect();
         (self.count, self.by_class) = (photos.len(), listed_names(&counts));
-        let bytes = Bytes::from(delivery.to_bytes());
-        let blob = BlobRef { hash: Hash::of(&bytes), size: bytes.len() as u64 };
+        let (blob, bytes) = hashed(delivery.to_bytes());
         *self.source.0.lock() = Some((blob.hash, bytes));
         Ok((blob, remarks))
     }
