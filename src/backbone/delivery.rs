@@ -1,4 +1,4 @@
-//! What a machine hands to the host of an invitation in place of its photos.
+//! A feature upload: what a machine hands to the host of an invitation in place of its photos.
 //!
 //! Its bytes are a line of JSON, and then one record for each photo: id, class, split and features.
 //!
@@ -19,11 +19,11 @@ use crate::{
 };
 
 /// The photos of one machine, at most.
-pub(crate) const MAX_DELIVERED: usize = 5_000;
+pub(crate) const MAX_UPLOAD_PHOTOS: usize = 5_000;
 /// Holds that many records, and a header with 256 classes.
-pub(crate) const MAX_DELIVERY_BYTES: u64 = 6 << 20;
-/// Files of other classes that a delivery names, at most.
-const MAX_WITHHELD: usize = 4 * MAX_DELIVERED;
+pub(crate) const MAX_UPLOAD_BYTES: u64 = 6 << 20;
+/// Files of other classes that an upload names, at most.
+const MAX_WITHHELD: usize = 4 * MAX_UPLOAD_PHOTOS;
 /// Earlier names of classes that a machine remembers.
 const MAX_ALIASES: usize = 2048;
 const ID_BYTES: usize = 6;
@@ -56,9 +56,9 @@ pub(crate) struct Delivery {
     records: Vec<u8>,
 }
 
-/// One photo of a delivery.
+/// One photo of an upload.
 #[derive(Debug)]
-pub(crate) struct Delivered<'a> {
+pub(crate) struct UploadedPhoto<'a> {
     /// Hexadecimal digits, which change with the photo's content, class or split.
     pub(crate) id: String,
     pub(crate) tag: Option<FileTag>,
@@ -147,7 +147,7 @@ impl Listing {
         let foreign: Vec<_> = self.foreign.keys().cloned().collect();
         let photos = counted(self.foreign.values().sum(), "photo");
         let (foreign, names) = (listed_names(&foreign), listed_names(names));
-        let surplus = self.photos.len().saturating_sub(MAX_DELIVERED);
+        let surplus = self.photos.len().saturating_sub(MAX_UPLOAD_PHOTOS);
         let remarks = [
             (!self.foreign.is_empty()).then(|| {
                 format!(
@@ -157,7 +157,10 @@ impl Listing {
             (self.unusable > 0)
                 .then(|| format!("{} left out as unreadable", counted(self.unusable, "image"))),
             (surplus > 0).then(|| {
-                format!("{} left out: a machine gives {MAX_DELIVERED}", counted(surplus, "photo"))
+                format!(
+                    "{} left out: a machine gives {MAX_UPLOAD_PHOTOS}",
+                    counted(surplus, "photo")
+                )
             }),
         ];
         remarks.into_iter().flatten().collect()
@@ -175,10 +178,10 @@ impl Delivery {
         let mut listing = Listing::of(folder, classes)?;
         let own_side = || feature_side(listing.sides.iter().copied().max().unwrap_or(PHOTO_SIDE));
         let backbone = backbone.clone().with_stages(backbone.side().unwrap_or_else(own_side));
-        let files: Vec<_> = listing.photos.keys().take(MAX_DELIVERED).copied().collect();
-        let mut visit = |offer: &mut dyn FnMut(&[u8])| {
+        let files: Vec<_> = listing.photos.keys().take(MAX_UPLOAD_PHOTOS).copied().collect();
+        let mut visit = |take_file: &mut dyn FnMut(&[u8])| {
             // A file that cannot be read again counts as unusable below.
-            let _ = images_below(folder, &mut |_, file| file.into_iter().for_each(&mut *offer));
+            let _ = images_below(folder, &mut |_, file| file.into_iter().for_each(&mut *take_file));
         };
         let computed = of_image_files(&files, &backbone, &mut visit, watch)?;
         let mut records = Vec::new();
@@ -201,18 +204,18 @@ impl Delivery {
         Ok((Self { header, records }, remarks))
     }
 
-    /// `None` unless untrusted bytes are a whole delivery within the limits.
+    /// `None` unless untrusted bytes are a whole upload within the limits.
     pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
         let end = bytes.iter().position(|byte| *byte == b'\n')?;
         let header: Header = serde_json::from_slice(&bytes[..end]).ok()?;
-        let delivery = Self { header, records: bytes[end + 1..].to_vec() };
-        let (count, backbone) = (delivery.photos().count(), delivery.backbone());
+        let upload = Self { header, records: bytes[end + 1..].to_vec() };
+        let (count, backbone) = (upload.photos().count(), upload.backbone());
         let is_sound = backbone.is_sound()
             && backbone.side().is_some()
-            && count <= MAX_DELIVERED
-            && delivery.header.withheld.len() <= MAX_WITHHELD
-            && count * delivery.record_len() == delivery.records.len();
-        is_sound.then_some(delivery)
+            && count <= MAX_UPLOAD_PHOTOS
+            && upload.header.withheld.len() <= MAX_WITHHELD
+            && count * upload.record_len() == upload.records.len();
+        is_sound.then_some(upload)
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
@@ -231,12 +234,12 @@ impl Delivery {
         ID_BYTES + 2 + feature_count(self.backbone())
     }
 
-    pub(crate) fn photos(&self) -> impl Iterator<Item = Delivered<'_>> {
+    pub(crate) fn photos(&self) -> impl Iterator<Item = UploadedPhoto<'_>> {
         self.records.chunks_exact(self.record_len()).enumerate().filter_map(|(at, record)| {
             let (id, [label, split, features @ ..]) = record.split_at(ID_BYTES) else {
                 return None;
             };
-            Some(Delivered {
+            Some(UploadedPhoto {
                 id: id.iter().map(|byte| format!("{byte:02x}")).collect(),
                 tag: self.header.tags.get(at).copied(),
                 class: self.header.classes.get(usize::from(*label))?,
@@ -246,7 +249,7 @@ impl Delivery {
         })
     }
 
-    /// A delivery of made-up features. Each photo is a number and the index of its class; 255 withholds it.
+    /// An upload of made-up features. Each photo is a number and the index of its class; 255 withholds it.
     #[cfg(test)]
     pub(crate) fn made_up(backbone: &BackboneId, classes: &[String], photos: &[(u8, u8)]) -> Self {
         let record = |&(number, label): &(u8, u8)| {
@@ -304,8 +307,8 @@ mod tests {
         assert_eq!(whole.map(|it| it.photos().count()).collect::<Vec<_>>(), [0, 1]);
         assert!(Delivery::read(&of(sized(), &[(1, 2)])).is_none(), "no such class");
         assert!(Delivery::read(&of(backbone.clone(), &[(1, 0)])).is_none(), "no side");
-        let most = of(sized(), &[(1, 0); MAX_DELIVERED]);
-        assert!(Delivery::read(&most).is_some() && most.len() as u64 <= MAX_DELIVERY_BYTES);
-        assert!(Delivery::read(&of(sized(), &[(1, 0); MAX_DELIVERED + 1])).is_none());
+        let most = of(sized(), &[(1, 0); MAX_UPLOAD_PHOTOS]);
+        assert!(Delivery::read(&most).is_some() && most.len() as u64 <= MAX_UPLOAD_BYTES);
+        assert!(Delivery::read(&of(sized(), &[(1, 0); MAX_UPLOAD_PHOTOS + 1])).is_none());
     }
 }

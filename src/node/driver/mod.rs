@@ -19,7 +19,7 @@ use super::{
     blobs::StoreEvent,
     error::NodeError,
     peers::capacity::Capacity,
-    peers::departure::{Departure, Freedom, JOIN_WINDOW, Stake},
+    peers::departure::{Departure, Freedom, JOIN_WINDOW, NodeStatus},
     peers::joiners::Joiners,
     peers::other_runs::{Answer, Reaction},
     reporting::is_alone,
@@ -72,7 +72,7 @@ pub struct Node {
     siblings: mpsc::Receiver<ffp2p_proto::NodeId>,
     started: Instant,
     finished: bool,
-    freedom: Freedom,
+    switch_policy: Freedom,
     departure: Option<Departure>,
 }
 
@@ -135,9 +135,9 @@ impl Node {
     pub(crate) async fn run_or_leave(
         mut self,
         controls: mpsc::Receiver<Control>,
-        freedom: Freedom,
+        switch_policy: Freedom,
     ) -> Result<ControlFlow<Ending, Departure>, NodeError> {
-        self.freedom = freedom;
+        self.switch_policy = switch_policy;
         self.work_and_close(controls).await?;
         match self.departure.take() {
             Some(departure) => Ok(ControlFlow::Continue(departure)),
@@ -213,7 +213,7 @@ impl Node {
                 if self.shell.completion.model().is_none() {
                     self.shell.reporter.note(note);
                 }
-                self.freedom = Freedom::default();
+                self.switch_policy = Freedom::default();
                 Input::Leave
             }
             Control::Pause => Input::Pause,
@@ -227,7 +227,7 @@ impl Node {
 
     fn on_other_run(&mut self, answer: Result<Answer, JoinError>) -> Result<(), NodeError> {
         let Shell { completion, other_runs, store, spec, out, .. } = &self.shell;
-        let stake = Stake {
+        let status = NodeStatus {
             age: self.started.elapsed(),
             is_alone: is_alone(&self.state.snapshot()),
             is_durable: store.is_durable(),
@@ -235,7 +235,8 @@ impl Node {
             is_training: completion.model().is_none() && !completion.is_assembling(),
             has_out: out.is_some(),
         };
-        match answer.as_ref().map(|answer| other_runs.reaction(answer, &self.freedom, stake)) {
+        match answer.as_ref().map(|answer| other_runs.reaction(answer, &self.switch_policy, status))
+        {
             Ok(Reaction::Leave(departure)) => {
                 self.shell.net.broadcast(Message::Goodbye);
                 (self.departure, self.finished) = (Some(departure), true);

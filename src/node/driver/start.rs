@@ -134,7 +134,7 @@ impl Node {
             started: Instant::now(),
             finished: false,
             siblings: mpsc::channel(1).1,
-            freedom: Freedom::default(),
+            switch_policy: Freedom::default(),
             departure: None,
         };
         Ok((node, restored))

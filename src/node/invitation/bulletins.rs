@@ -1,4 +1,4 @@
-//! What the host of an invitation and its members post, as JSON.
+//! The states that the host of an invitation and its members post, as JSON.
 //!
 //! Rule: it is untrusted. Reading checks every bound, and texts are escaped where they are shown.
 
@@ -9,7 +9,7 @@ use ffp2p_net::MachineId;
 use ffp2p_proto::BlobRef;
 use serde::{Deserialize, Serialize};
 
-use crate::{backbone::delivery::MAX_DELIVERY_BYTES, data::BackboneId, project::RoomScores};
+use crate::{backbone::delivery::MAX_UPLOAD_BYTES, data::BackboneId, project::RoomScores};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(600);
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,7 +24,7 @@ pub(crate) struct Class {
     pub(crate) folder: String,
 }
 
-/// What has become of a member's delivery.
+/// What has become of a member's upload.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Receipt {
     /// The latest one that the host has looked at.
@@ -52,7 +52,7 @@ pub(crate) struct Round {
     pub(crate) scores: Option<RoomScores>,
 }
 
-/// The host's bulletin.
+/// What the host posts.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Offer {
     pub(crate) classes: Vec<Class>,
@@ -64,9 +64,9 @@ pub(crate) struct Offer {
     pub(crate) has_ended: bool,
 }
 
-/// A member's bulletin.
+/// What a member posts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-pub(super) struct Entry {
+pub(super) struct MemberState {
     /// Shows which machine it runs on, so that nobody else can replace its photos.
     pub(super) certificate: Vec<u8>,
     /// Tells several members of one machine apart.
@@ -77,8 +77,8 @@ pub(super) struct Entry {
     pub(super) answered: Option<String>,
 }
 
-pub(super) fn encoded(bulletin: &impl Serialize) -> Bytes {
-    serde_json::to_vec(bulletin).unwrap_or_default().into()
+pub(super) fn encoded(state: &impl Serialize) -> Bytes {
+    serde_json::to_vec(state).unwrap_or_default().into()
 }
 
 /// The id under which a project knows a member.
@@ -88,25 +88,25 @@ pub(super) fn contributor_id(machine: MachineId, tag: u64) -> String {
 
 impl Offer {
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
-        let offer: Self = serde_json::from_slice(bytes).ok()?;
-        let names = offer.classes.iter().flat_map(|it| [&it.id, &it.name, &it.folder]);
-        let mut texts = names.chain(offer.receipts.values().filter_map(|it| it.refusal.as_ref()));
-        let is_sound = offer.backbone.is_sound()
-            && offer.classes.len() <= MAX_CLASSES
-            && offer
+        let state: Self = serde_json::from_slice(bytes).ok()?;
+        let names = state.classes.iter().flat_map(|it| [&it.id, &it.name, &it.folder]);
+        let mut texts = names.chain(state.receipts.values().filter_map(|it| it.refusal.as_ref()));
+        let is_sound = state.backbone.is_sound()
+            && state.classes.len() <= MAX_CLASSES
+            && state
                 .round
                 .as_ref()
                 .is_none_or(|it| it.at.len() <= MAX_ADDRESSES && it.key.len() <= MAX_TEXT)
             && texts.all(|it| it.len() <= MAX_TEXT);
         drop(texts);
-        is_sound.then_some(offer)
+        is_sound.then_some(state)
     }
 }
 
-impl Entry {
+impl MemberState {
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
-        let entry: Self = serde_json::from_slice(bytes).ok()?;
-        Some(entry).filter(|it| it.delivery.is_none_or(|it| it.size <= MAX_DELIVERY_BYTES))
+        let state: Self = serde_json::from_slice(bytes).ok()?;
+        Some(state).filter(|it| it.delivery.is_none_or(|it| it.size <= MAX_UPLOAD_BYTES))
     }
 }
 
@@ -119,25 +119,25 @@ mod tests {
     #[test]
     fn bulletins_beyond_the_bounds_are_not_read() {
         let class = |name: &str| Class { id: "/1".into(), name: name.into(), folder: "a".into() };
-        let offer = |classes| Offer {
+        let state = |classes| Offer {
             classes,
             backbone: BackboneId::torchvision(),
             receipts: BTreeMap::new(),
             round: None,
             has_ended: false,
         };
-        let is_read = |classes| Offer::read(&encoded(&offer(classes))).is_some();
+        let is_read = |classes| Offer::read(&encoded(&state(classes))).is_some();
         assert!(is_read(vec![class("ants"); MAX_CLASSES]));
         assert!(!is_read(vec![class("ants"); MAX_CLASSES + 1]));
         assert!(!is_read(vec![class(&"x".repeat(MAX_TEXT + 1))]));
-        let path = String::from_utf8(encoded(&offer(Vec::new())).to_vec()).unwrap();
+        let path = String::from_utf8(encoded(&state(Vec::new())).to_vec()).unwrap();
         let path = path.replace(BackboneId::torchvision().hash(), "../../identity");
         assert_eq!((Offer::read(path.as_bytes()), Offer::read(b"")), (None, None));
-        let entry = |size| Entry {
+        let state = |size| MemberState {
             delivery: Some(BlobRef { hash: Hash([1; 32]), size }),
-            ..Entry::default()
+            ..MemberState::default()
         };
-        assert!(Entry::read(&encoded(&entry(MAX_DELIVERY_BYTES))).is_some());
-        assert!(Entry::read(&encoded(&entry(MAX_DELIVERY_BYTES + 1))).is_none());
+        assert!(MemberState::read(&encoded(&state(MAX_UPLOAD_BYTES))).is_some());
+        assert!(MemberState::read(&encoded(&state(MAX_UPLOAD_BYTES + 1))).is_none());
     }
 }

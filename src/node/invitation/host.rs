@@ -1,4 +1,4 @@
-//! The node that announces an invitation, lists its members and fetches their deliveries.
+//! The node that announces an invitation, lists its members and fetches their uploads.
 //!
 //! Rule: it decides nothing about the project. Its owner takes what has arrived, and says what to post.
 
@@ -19,7 +19,7 @@ use tokio::{
     time::{interval, sleep, timeout},
 };
 
-use super::bulletins::{Entry, Offer, POLL_INTERVAL, POLL_TIMEOUT, contributor_id, encoded};
+use super::bulletins::{MemberState, Offer, POLL_INTERVAL, POLL_TIMEOUT, contributor_id, encoded};
 use crate::{
     backbone::{blob_of, cached_file},
     data::BackboneId,
@@ -50,13 +50,13 @@ struct Peer {
     name: String,
     is_polled: bool,
     member: Option<ConnectedMember>,
-    /// The latest delivery that was asked for, and when.
+    /// The latest upload that was asked for, and when.
     asked: Option<(Option<BlobRef>, Instant)>,
     is_fetching: bool,
     arrived: Option<(BlobRef, Bytes)>,
 }
 
-/// The peers of this invitation, which the limit on connections bounds. Each holds one delivery at most.
+/// The peers of this invitation, which the limit on connections bounds. Each holds one upload at most.
 type Peers = BTreeMap<NodeId, Peer>;
 
 /// Serves the pretrained network, so that members need no internet.
@@ -79,19 +79,19 @@ pub(crate) struct Inviter {
     net: Handle,
     peers: Arc<Mutex<Peers>>,
     /// The latest one that was posted.
-    offer: Mutex<Offer>,
+    state: Mutex<Offer>,
     thread: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
 }
 
 impl Inviter {
     /// Starts the node on a thread of its own.
-    pub(crate) fn start(network: Config, name: &str, offer: Offer) -> Result<Self, JoinError> {
-        if encoded(&offer).len() > MAX_BULLETIN / 2 {
+    pub(crate) fn start(network: Config, name: &str, state: Offer) -> Result<Self, JoinError> {
+        if encoded(&state).len() > MAX_BULLETIN / 2 {
             let text = "the names of the classes are too long for an invitation; shorten them";
             return Err(JoinError::Input(text.to_owned()));
         }
         let network = Config { run: Some(announcement(name)), visits: false, ..network };
-        let weights = Arc::new(Weights(offer.backbone.weights(), OnceLock::new()));
+        let weights = Arc::new(Weights(state.backbone.weights(), OnceLock::new()));
         let (peers, (stop, stopped)) = (Arc::<Mutex<Peers>>::default(), oneshot::channel());
         let (shared, (started, start)) = (Arc::clone(&peers), std::sync::mpsc::sync_channel(1));
         let thread = thread::spawn(move || {
@@ -109,15 +109,15 @@ impl Inviter {
             }
         });
         let net = start.recv().unwrap_or_else(|_| Err(NodeError::Stopped("network").into()))?;
-        net.post(encoded(&offer));
-        Ok(Self { net, peers, offer: Mutex::new(offer), thread: Some((stop, thread)) })
+        net.post(encoded(&state));
+        Ok(Self { net, peers, state: Mutex::new(state), thread: Some((stop, thread)) })
     }
 
-    pub(crate) fn post(&self, offer: Offer) {
-        let mut posted = self.offer.lock();
-        if *posted != offer {
-            self.net.post(encoded(&offer));
-            *posted = offer;
+    pub(crate) fn post(&self, state: Offer) {
+        let mut posted = self.state.lock();
+        if *posted != state {
+            self.net.post(encoded(&state));
+            *posted = state;
         }
     }
 
@@ -129,7 +129,7 @@ impl Inviter {
         self.peers.lock().values().filter_map(|it| it.member.clone()).collect()
     }
 
-    /// The delivery that has arrived from this contributor since the last call, if any.
+    /// The upload that has arrived from this contributor since the last call, if any.
     pub(crate) fn take_delivery(&self, id: &str) -> Option<(BlobRef, Bytes)> {
         let mut peers = self.peers.lock();
         let mut own =
@@ -140,8 +140,8 @@ impl Inviter {
 
 impl Drop for Inviter {
     fn drop(&mut self) {
-        let offer = self.offer.get_mut().clone();
-        self.post(Offer { has_ended: true, ..offer });
+        let state = self.state.get_mut().clone();
+        self.post(Offer { has_ended: true, ..state });
         if let Some((stop, thread)) = self.thread.take() {
             drop(stop);
             if thread.join().is_err() {
@@ -174,9 +174,9 @@ async fn serve(
                     });
                 }
             }
-            Some(Ok((node, bulletin))) = polls.join_next() => {
-                let entry = bulletin.and_then(|it| Entry::read(&it));
-                let wanted = peers.lock().get_mut(&node).and_then(|it| it.on_entry(node, entry));
+            Some(Ok((node, bytes))) = polls.join_next() => {
+                let state = bytes.and_then(|it| MemberState::read(&it));
+                let wanted = peers.lock().get_mut(&node).and_then(|it| it.on_state(node, state));
                 wanted.into_iter().for_each(|blob| net.fetch(blob, node));
             }
         }
@@ -226,10 +226,10 @@ impl Peer {
         self.is_fetching && self.asked.and_then(|it| it.0).is_some_and(|it| it.hash == hash)
     }
 
-    /// Returns the delivery to fetch, if there is a new one and its turn has come.
-    fn on_entry(&mut self, node: NodeId, entry: Option<Entry>) -> Option<BlobRef> {
+    /// Returns the upload to fetch, if there is a new one and its turn has come.
+    fn on_state(&mut self, node: NodeId, state: Option<MemberState>) -> Option<BlobRef> {
         self.is_polled = false;
-        let Entry { certificate, tag, has_photos, delivery, answered } = entry?;
+        let MemberState { certificate, tag, has_photos, delivery, answered } = state?;
         let id = contributor_id(MachineId::of_node(node, &certificate)?, tag);
         // One connection is one contributor.
         let id = self.member.take().map_or(id, |it| it.id);

@@ -18,8 +18,8 @@ use tokio::{
 };
 
 use super::{
-    bulletins::{Entry, Offer, POLL_INTERVAL, POLL_TIMEOUT, Round, contributor_id, encoded},
-    photos::{DeliverySource, Photos, RESCAN},
+    bulletins::{MemberState, Offer, POLL_INTERVAL, POLL_TIMEOUT, Round, contributor_id, encoded},
+    photos::{Photos, RESCAN, UploadSource},
 };
 use crate::{
     backbone::{blob_of, cached_file},
@@ -49,15 +49,15 @@ const MAX_HOLD: Duration = Duration::from_secs(240);
 
 /// The latest news of the host.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Heard {
-    offer: Option<Offer>,
+struct HostView {
+    state: Option<Offer>,
     is_silent: bool,
     has_ended: bool,
 }
 
-impl Heard {
+impl HostView {
     fn round(&self) -> Option<&Round> {
-        self.offer.as_ref()?.round.as_ref()
+        self.state.as_ref()?.round.as_ref()
     }
 
     /// Whether the host has stopped this round, or begun another. A host that leaves stops nothing.
@@ -84,10 +84,10 @@ pub(crate) struct Member {
     id: String,
     network: Config,
     net: Handle,
-    heard: watch::Receiver<Heard>,
+    host: watch::Receiver<HostView>,
     /// They end with the member.
     _tasks: JoinSet<()>,
-    entry: Entry,
+    state: MemberState,
     photos: Option<Photos>,
     may_download: fn(&str) -> bool,
     /// The latest sentences about the classes, its photos and the model, which are not repeated.
@@ -96,15 +96,20 @@ pub(crate) struct Member {
     trained: Option<String>,
 }
 
-async fn listen(net: Handle, host: NodeId, news: watch::Sender<Heard>) {
+async fn listen(net: Handle, host: NodeId, news: watch::Sender<HostView>) {
     let mut answered = Instant::now();
     while !news.borrow().has_ended {
-        let bulletin = timeout(POLL_TIMEOUT, net.fetch_bulletin(host)).await.ok().flatten();
-        let (offer, before) = (bulletin.and_then(|it| Offer::read(&it)), news.borrow().clone());
-        answered = if offer.is_some() { Instant::now() } else { answered };
-        let has_ended = offer.as_ref().map_or(answered.elapsed() > HOST_TIMEOUT, |it| it.has_ended);
-        let now = Heard { is_silent: offer.is_none(), offer: offer.or(before.offer), has_ended };
-        news.send_if_modified(|heard| std::mem::replace(heard, now.clone()) != now);
+        let bytes = timeout(POLL_TIMEOUT, net.fetch_bulletin(host)).await.ok().flatten();
+        let (host_state, before) = (bytes.and_then(|it| Offer::read(&it)), news.borrow().clone());
+        answered = if host_state.is_some() { Instant::now() } else { answered };
+        let has_ended =
+            host_state.as_ref().map_or(answered.elapsed() > HOST_TIMEOUT, |it| it.has_ended);
+        let now = HostView {
+            is_silent: host_state.is_none(),
+            state: host_state.or(before.state),
+            has_ended,
+        };
+        news.send_if_modified(|host| std::mem::replace(host, now.clone()) != now);
         sleep(POLL_INTERVAL).await;
     }
 }
@@ -121,10 +126,10 @@ impl Member {
             run: Some(invitation.as_member()),
             ..on_any_port(&as_visitor(network.clone()))
         };
-        let source = Arc::new(DeliverySource::default());
-        let spawned = ffp2p_net::spawn(config, Arc::<DeliverySource>::clone(&source)).await;
+        let source = Arc::new(UploadSource::default());
+        let spawned = ffp2p_net::spawn(config, Arc::<UploadSource>::clone(&source)).await;
         let (net, mut events) = spawned.map_err(NodeError::from)?;
-        let ((news, heard), mut tasks) = (watch::channel(Heard::default()), JoinSet::new());
+        let ((news, host), mut tasks) = (watch::channel(HostView::default()), JoinSet::new());
         tasks.spawn(async move { while events.recv().await.is_some() {} });
         tasks.spawn(listen(net.clone(), invitation.host, news));
         // Machines that were cloned from one image share an identity, but rarely a name.
@@ -134,7 +139,12 @@ impl Member {
         );
         let tag = tag.as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes);
         let certificate = network.machine.certificate(net.id());
-        let entry = Entry { certificate, tag, has_photos: folder.is_some(), ..Entry::default() };
+        let state = MemberState {
+            certificate,
+            tag,
+            has_photos: folder.is_some(),
+            ..MemberState::default()
+        };
         let (id, photos) =
             (contributor_id(network.machine.id(), tag), folder.map(|it| Photos::new(it, source)));
         let said = Default::default();
@@ -143,9 +153,9 @@ impl Member {
             id,
             network,
             net,
-            heard,
+            host,
             _tasks: tasks,
-            entry,
+            state,
             photos,
             may_download,
             said,
@@ -155,8 +165,8 @@ impl Member {
 
     /// The names of the host's classes; `None` if it does not answer.
     pub(crate) async fn classes(&mut self) -> Option<Vec<String>> {
-        let heard = self.heard.wait_for(|it| it.offer.is_some() || it.has_ended).await.ok()?;
-        Some(heard.offer.as_ref()?.classes.iter().map(|it| it.name.clone()).collect())
+        let host = self.host.wait_for(|it| it.state.is_some() || it.has_ended).await.ok()?;
+        Some(host.state.as_ref()?.classes.iter().map(|it| it.name.clone()).collect())
     }
 
     /// Keeps the host up to date until it starts a training for this machine. `None` if the invitation has ended.
@@ -164,19 +174,21 @@ impl Member {
         &mut self,
         sink: &mut dyn EventSink,
     ) -> Result<Option<Invited>, JoinError> {
-        self.net.post(encoded(&self.entry));
+        self.net.post(encoded(&self.state));
         loop {
-            let heard = self.heard.borrow_and_update().clone();
-            let round = heard.round().filter(|round| self.trained.as_ref() == Some(&round.key));
+            let host = self.host.borrow_and_update().clone();
+            let round = host.round().filter(|round| self.trained.as_ref() == Some(&round.key));
             let scores = round.and_then(|round| round.scores.as_ref());
             self.say(2, scores.map(|scores| scores.in_words(&self.id)), sink);
-            if heard.has_ended {
+            if host.has_ended {
                 return Ok(None);
             }
-            if let Some(offer) = &heard.offer {
-                self.greet(offer, sink);
-                let round =
-                    offer.round.as_ref().filter(|it| self.entry.answered.as_ref() != Some(&it.key));
+            if let Some(host_state) = &host.state {
+                self.greet(host_state, sink);
+                let round = host_state
+                    .round
+                    .as_ref()
+                    .filter(|it| self.state.answered.as_ref() != Some(&it.key));
                 if let Some(round) = round
                     && let Some(invited) = self.answer(round, sink).await
                 {
@@ -184,21 +196,20 @@ impl Member {
                     self.said[2].clear();
                     return Ok(Some(invited));
                 }
-                self.deliver(offer, sink).await?;
-                let words = self.standing(offer);
+                self.upload(host_state, sink).await?;
+                let words = self.upload_status(host_state);
                 self.say(1, words, sink);
             }
             // The files are looked at even if the host has no news.
-            drop(timeout(RESCAN, self.heard.changed()).await);
+            drop(timeout(RESCAN, self.host.changed()).await);
         }
     }
 
     /// Completes when the host stops the training that was returned last.
     pub(crate) fn withdrawal(&self) -> impl Future<Output = ()> + use<> {
-        let (mut heard, key) =
-            (self.heard.clone(), self.entry.answered.clone().unwrap_or_default());
+        let (mut host, key) = (self.host.clone(), self.state.answered.clone().unwrap_or_default());
         async move {
-            if heard.wait_for(|it| it.has_withdrawn(&key)).await.is_err() {
+            if host.wait_for(|it| it.has_withdrawn(&key)).await.is_err() {
                 std::future::pending::<()>().await;
             }
         }
@@ -215,10 +226,10 @@ impl Member {
         }
     }
 
-    fn greet(&mut self, offer: &Offer, sink: &mut dyn EventSink) {
+    fn greet(&mut self, host_state: &Offer, sink: &mut dyn EventSink) {
         let Invitation { name, host_name, .. } = &self.invitation;
         let classes =
-            listed_names(&offer.classes.iter().map(|it| it.name.clone()).collect::<Vec<_>>());
+            listed_names(&host_state.classes.iter().map(|it| it.name.clone()).collect::<Vec<_>>());
         let privacy = match self.photos {
             Some(_) => {
                 format!(". Your photos stay on this machine; {host_name} gets their features")
@@ -233,18 +244,19 @@ impl Member {
     }
 
     /// What has become of its photos; `None` while they are on their way.
-    fn standing(&self, offer: &Offer) -> Option<String> {
+    fn upload_status(&self, host_state: &Offer) -> Option<String> {
         let host = &self.invitation.host_name;
         let Some(photos) = &self.photos else {
             return Some(format!("this machine helps with the next training on {host}"));
         };
-        let receipt = offer.receipts.get(&self.id)?;
+        let receipt = host_state.receipts.get(&self.id)?;
         if let Some(why) = &receipt.refusal {
             return Some(format!("{host} has not taken this machine's photos: {}", shown(why)));
         }
-        receipt.delivery.filter(|it| Some(*it) == self.entry.delivery)?;
+        receipt.delivery.filter(|it| Some(*it) == self.state.delivery)?;
         let arrived = format!("{} arrived at {host}", photos.in_words());
-        let used = offer.round.as_ref().map(|it| it.photos.get(&self.id).copied().unwrap_or(0));
+        let used =
+            host_state.round.as_ref().map(|it| it.photos.get(&self.id).copied().unwrap_or(0));
         Some(match used {
             _ if photos.count() == 0 => {
                 "there are no photos to give yet; add some to a class".to_owned()
@@ -262,14 +274,18 @@ impl Member {
         })
     }
 
-    /// A folder that cannot be read is an error at first, and only a note once it has been delivered.
-    async fn deliver(&mut self, offer: &Offer, sink: &mut dyn EventSink) -> Result<(), JoinError> {
+    /// A folder that cannot be read is an error at first, and only a note once it has been uploaded.
+    async fn upload(
+        &mut self,
+        host_state: &Offer,
+        sink: &mut dyn EventSink,
+    ) -> Result<(), JoinError> {
         let Some(photos) = &mut self.photos else { return Ok(()) };
-        if !photos.take_change(offer) {
+        if !photos.take_change(host_state) {
             return Ok(());
         }
         let (weights, visitor) =
-            (offer.backbone.weights(), on_any_port(&as_visitor(self.network.clone())));
+            (host_state.backbone.weights(), on_any_port(&as_visitor(self.network.clone())));
         if cached_file(&weights).is_none() {
             note(sink, format!("asking {} for the pretrained network", self.invitation.host_name));
             let fetched =
@@ -278,14 +294,14 @@ impl Member {
             drop(fetched.map(|file| keep_model(blob_of(&weights), &file)));
         }
         match with_backbone(Supply::on(&visitor, self.may_download), sink, |sink| {
-            photos.deliver(offer, sink)
+            photos.upload(host_state, sink)
         }) {
             Ok((blob, remarks)) => {
                 remarks.into_iter().for_each(|it| note(sink, it));
-                self.entry.delivery = Some(blob);
-                self.net.post(encoded(&self.entry));
+                self.state.delivery = Some(blob);
+                self.net.post(encoded(&self.state));
             }
-            Err(error) if self.entry.delivery.is_none() => return Err(error),
+            Err(error) if self.state.delivery.is_none() => return Err(error),
             Err(error) => note(sink, format!("the latest changes were not handed over: {error}")),
         }
         Ok(())
@@ -298,20 +314,20 @@ impl Member {
             None => !round.is_federated,
         };
         let loaded = if belongs { Some(self.load(round, sink).await) } else { None };
-        self.entry.answered = Some(round.key.clone());
-        self.net.post(encoded(&self.entry));
+        self.state.answered = Some(round.key.clone());
+        self.net.post(encoded(&self.state));
         let failed = |error: &JoinError| {
             note(sink, format!("this machine cannot take part in this training: {error}"))
         };
         let invited = loaded?.inspect_err(failed).ok()?;
-        let is_decided = |it: &Heard| {
+        let is_decided = |it: &HostView| {
             it.is_silent
                 || it.has_ended
                 || it.round().is_none_or(|it| it.has_begun || it.key != round.key)
         };
-        drop(timeout(MAX_HOLD, self.heard.wait_for(is_decided)).await);
+        drop(timeout(MAX_HOLD, self.host.wait_for(is_decided)).await);
         self.said[1].clear();
-        (!self.heard.borrow().has_withdrawn(&round.key)).then_some(invited)
+        (!self.host.borrow().has_withdrawn(&round.key)).then_some(invited)
     }
 
     async fn load(&self, round: &Round, sink: &mut dyn EventSink) -> Result<Invited, JoinError> {

@@ -1,6 +1,6 @@
 //! The machines of an invitation: a host that collects features, and members that hand theirs over and train along.
 //!
-//! Each posts a bulletin, and the host and every member poll each other's. Features are fetched by their hash.
+//! Each posts its state, and the host and every member poll each other's. Features are fetched by their hash.
 //!
 //! Rule: only collecting has a host. A member that has a training's data finishes it without one.
 

@@ -48,9 +48,9 @@ pub(crate) fn folder_to_contribute(given: &RunConfig) -> Result<Option<PathBuf>,
 
 /// The one blob that a member serves.
 #[derive(Debug, Default)]
-pub(super) struct DeliverySource(Mutex<Option<(Hash, Bytes)>>);
+pub(super) struct UploadSource(Mutex<Option<(Hash, Bytes)>>);
 
-impl BlobSource for DeliverySource {
+impl BlobSource for UploadSource {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
         let kept = self.0.lock();
         kept.as_ref().filter(|it| it.0 == *hash).map(|it| it.1.clone())
@@ -65,22 +65,22 @@ fn of_class(count: usize, name: &str) -> String {
     }
 }
 
-/// What a delivery depends on.
+/// What an upload depends on.
 type Inputs = (Option<String>, Vec<Class>, BackboneId);
 
 #[derive(Debug)]
 pub(super) struct Photos {
     folder: PathBuf,
-    source: Arc<DeliverySource>,
+    source: Arc<UploadSource>,
     classes: HostClasses,
     read: Option<(Inputs, Instant)>,
-    /// The number of photos in the delivery, and that of each class in words.
+    /// The number of photos in the upload, and that of each class in words.
     count: usize,
     by_class: String,
 }
 
 impl Photos {
-    pub(super) fn new(folder: PathBuf, source: Arc<DeliverySource>) -> Self {
+    pub(super) fn new(folder: PathBuf, source: Arc<UploadSource>) -> Self {
         Self {
             folder,
             source,
@@ -104,19 +104,19 @@ impl Photos {
         format!("{} ({})", counted(self.count, "photo"), self.by_class)
     }
 
-    /// Whether [`Photos::deliver`] is due. It then counts as done, so that a failure is not repeated.
-    pub(super) fn take_change(&mut self, offer: &Offer) -> bool {
+    /// Whether [`Photos::upload`] is due. It then counts as done, so that a failure is not repeated.
+    pub(super) fn take_change(&mut self, host_state: &Offer) -> bool {
         if self.read.as_ref().is_some_and(|it| it.1.elapsed() < RESCAN) {
             return false;
         }
         let stamp = self.source().stamp(&Reading::TO_TEST, &Hints::default());
-        let inputs = (stamp, offer.classes.clone(), offer.backbone.clone());
+        let inputs = (stamp, host_state.classes.clone(), host_state.backbone.clone());
         let before = self.read.replace((inputs.clone(), Instant::now()));
         before.is_none_or(|it| it.0 != inputs)
     }
 
-    /// Serves a new delivery, and returns its name and remarks on the photos that it leaves out.
-    pub(super) fn deliver(
+    /// Serves a new upload, and returns its name and remarks on the photos that it leaves out.
+    pub(super) fn upload(
         &mut self,
         Offer { classes, backbone, .. }: &Offer,
         sink: &mut dyn EventSink,
@@ -125,15 +125,15 @@ impl Photos {
             classes.iter().map(|class| [&class.id, &class.name, &class.folder]).collect();
         self.classes.update(&offered);
         let mut watch = progress_notes(sink, "computing features");
-        let (delivery, remarks) =
+        let (upload, remarks) =
             Delivery::of_folder(&self.folder, &self.classes, backbone, &mut watch)?;
-        let photos: Vec<_> = delivery.photos().map(|it| it.class).collect();
+        let photos: Vec<_> = upload.photos().map(|it| it.class).collect();
         let counts =
             classes.iter().map(|it| (photos.iter().filter(|id| **id == it.id).count(), &it.name));
         let counts: Vec<_> =
             counts.filter(|it| it.0 > 0).map(|(count, name)| of_class(count, name)).collect();
         (self.count, self.by_class) = (photos.len(), listed_names(&counts));
-        let (blob, bytes) = hashed(delivery.to_bytes());
+        let (blob, bytes) = hashed(upload.to_bytes());
         *self.source.0.lock() = Some((blob.hash, bytes));
         Ok((blob, remarks))
     }

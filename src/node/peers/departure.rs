@@ -46,9 +46,9 @@ pub(crate) struct Freedom {
     pub(crate) gives_way: bool,
 }
 
-/// What a node would lose by leaving.
+/// The facts that decide what a node would lose by leaving.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Stake {
+pub(crate) struct NodeStatus {
     pub(crate) age: Duration,
     pub(crate) is_alone: bool,
     pub(crate) is_durable: bool,
@@ -58,7 +58,7 @@ pub(crate) struct Stake {
     pub(crate) has_out: bool,
 }
 
-impl Stake {
+impl NodeStatus {
     pub(crate) fn is_new(self) -> bool {
         self.age < JOIN_WINDOW
     }
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn a_demonstration_gives_way_unless_its_finished_model_would_be_lost() {
-        let stake = |is_training, is_durable, has_out| Stake {
+        let status = |is_training, is_durable, has_out| NodeStatus {
             age: 100 * JOIN_WINDOW,
             is_alone: false,
             is_durable,
@@ -91,10 +91,10 @@ mod tests {
             is_training,
             has_out,
         };
-        assert!(stake(true, false, true).allows_giving_way());
-        assert!(!stake(true, false, true).allows_move());
-        assert!(stake(false, true, false).allows_giving_way());
-        assert!(!stake(false, false, false).allows_giving_way(), "it is in memory only");
-        assert!(!stake(false, true, true).allows_giving_way(), "its file would be replaced");
+        assert!(status(true, false, true).allows_giving_way());
+        assert!(!status(true, false, true).allows_move());
+        assert!(status(false, true, false).allows_giving_way());
+        assert!(!status(false, false, false).allows_giving_way(), "it is in memory only");
+        assert!(!status(false, true, true).allows_giving_way(), "its file would be replaced");
     }
 }

@@ -9,7 +9,7 @@ use ffp2p_net::{AboutData, Described, FetchError, Handle};
 use ffp2p_proto::{Hash, NodeId};
 use tokio::task::{JoinError, JoinSet};
 
-use super::departure::{Departure, Fits, Freedom, Move, Stake};
+use super::departure::{Departure, Fits, Freedom, Move, NodeStatus};
 use crate::{
     data::PRIVATE,
     node::description::{
@@ -88,16 +88,26 @@ impl OtherRuns {
         self.asked.join_next().await
     }
 
-    pub(crate) fn reaction(&self, answer: &Answer, freedom: &Freedom, stake: Stake) -> Reaction {
-        let fits = freedom.fits.as_ref().filter(|_| stake.allows_move());
-        if let Some(to) = fits.and_then(|fits| self.better(answer, fits, stake.is_new())) {
+    pub(crate) fn reaction(
+        &self,
+        answer: &Answer,
+        switch_policy: &Freedom,
+        status: NodeStatus,
+    ) -> Reaction {
+        let fits = switch_policy.fits.as_ref().filter(|_| status.allows_move());
+        if let Some(to) = fits.and_then(|fits| self.better(answer, fits, status.is_new())) {
             return Reaction::Leave(Departure::Move(Box::new(to)));
         }
         if fits.is_some_and(|fits| self.will_join_us(answer, fits)) {
             return Reaction::ExpectPeer;
         }
-        match self.real_run(answer).filter(|_| freedom.gives_way && stake.allows_giving_way()) {
-            Some(to) => Reaction::Leave(Departure::GiveWay { to, is_complete: !stake.is_training }),
+        match self
+            .real_run(answer)
+            .filter(|_| switch_policy.gives_way && status.allows_giving_way())
+        {
+            Some(to) => {
+                Reaction::Leave(Departure::GiveWay { to, is_complete: !status.is_training })
+            }
             None => Reaction::Describe,
         }
     }
