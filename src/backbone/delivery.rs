@@ -101,10 +101,17 @@ impl HostClasses {
     }
 }
 
+#[derive(Debug)]
+struct ListedPhoto {
+    /// The index of its class among the host's.
+    label: usize,
+    is_test: bool,
+}
+
 /// The photos of a folder that belong to the host's classes, each once.
 #[derive(Debug, Default)]
 struct Listing {
-    photos: BTreeMap<FileHash, (usize, bool)>,
+    photos: BTreeMap<FileHash, ListedPhoto>,
     sides: Vec<usize>,
     /// The numbers of photos in other classes.
     foreign: BTreeMap<String, usize>,
@@ -124,7 +131,8 @@ impl Listing {
                 }
                 (_, Err(_)) => all.unusable += 1,
                 (Some(label), Ok(file)) => {
-                    all.photos.insert(*blake3::hash(file).as_bytes(), (label, found.is_test));
+                    let photo = ListedPhoto { label, is_test: found.is_test };
+                    all.photos.insert(*blake3::hash(file).as_bytes(), photo);
                     if all.sides.len() < MEASURED {
                         all.sides.extend(shorter_side(file));
                     }
@@ -135,7 +143,7 @@ impl Listing {
         let is_empty = || {
             let mut count = 0;
             let listed = images_below(folder, &mut |_, _| count += 1);
-            folder.is_dir() && listed.is_some_and(|it| it.is_ok()) && count == 0
+            folder.is_dir() && listed.is_some_and(|result| result.is_ok()) && count == 0
         };
         match visited {
             Err(error) if !is_empty() => Err(error.into()),
@@ -144,26 +152,24 @@ impl Listing {
     }
 
     fn remarks(&self, names: &[String]) -> Vec<String> {
-        let foreign: Vec<_> = self.foreign.keys().cloned().collect();
-        let photos = counted(self.foreign.values().sum(), "photo");
-        let (foreign, names) = (listed_names(&foreign), listed_names(names));
-        let surplus = self.photos.len().saturating_sub(MAX_UPLOAD_PHOTOS);
-        let remarks = [
-            (!self.foreign.is_empty()).then(|| {
-                format!(
-                    "{photos} in {foreign} left out: name the folders after the classes {names}"
-                )
-            }),
-            (self.unusable > 0)
-                .then(|| format!("{} left out as unreadable", counted(self.unusable, "image"))),
-            (surplus > 0).then(|| {
-                format!(
-                    "{} left out: a machine gives {MAX_UPLOAD_PHOTOS}",
-                    counted(surplus, "photo")
-                )
-            }),
-        ];
-        remarks.into_iter().flatten().collect()
+        let mut remarks = Vec::new();
+        if !self.foreign.is_empty() {
+            let photos = counted(self.foreign.values().sum(), "photo");
+            let foreign: Vec<_> = self.foreign.keys().cloned().collect();
+            let foreign = listed_names(&foreign);
+            let names = listed_names(names);
+            remarks.push(format!(
+                "{photos} in {foreign} left out: name the folders after the classes {names}"
+            ));
+        }
+        if self.unusable > 0 {
+            remarks.push(format!("{} left out as unreadable", counted(self.unusable, "image")));
+        }
+        if self.photos.len() > MAX_UPLOAD_PHOTOS {
+            let surplus = counted(self.photos.len() - MAX_UPLOAD_PHOTOS, "photo");
+            remarks.push(format!("{surplus} left out: a machine gives {MAX_UPLOAD_PHOTOS}"));
+        }
+        remarks
     }
 }
 
@@ -186,15 +192,16 @@ impl Delivery {
         let computed = of_image_files(&files, &backbone, &mut visit, watch)?;
         let mut records = Vec::new();
         let mut tags = Vec::new();
-        for ((file, (label, is_test)), features) in listing.photos.iter().zip(computed) {
-            let Some((class, features)) = classes.ids.get(*label).zip(features) else {
+        for ((file, photo), features) in listing.photos.iter().zip(computed) {
+            let Some((class, features)) = classes.ids.get(photo.label).zip(features) else {
                 listing.unusable += 1;
                 continue;
             };
-            let split = u8::from(*is_test);
+            let split = u8::from(photo.is_test);
             let id = blake3::keyed_hash(file, &[class.as_bytes(), &[split]].concat());
-            records
-                .extend([&id.as_bytes()[..ID_BYTES], &[*label as u8, split], &features].concat());
+            records.extend(&id.as_bytes()[..ID_BYTES]);
+            records.extend([photo.label as u8, split]);
+            records.extend(&features);
             tags.push(tag_of(file));
         }
         let remarks = listing.remarks(&classes.names);
@@ -209,7 +216,8 @@ impl Delivery {
         let end = bytes.iter().position(|byte| *byte == b'\n')?;
         let header: Header = serde_json::from_slice(&bytes[..end]).ok()?;
         let upload = Self { header, records: bytes[end + 1..].to_vec() };
-        let (count, backbone) = (upload.photos().count(), upload.backbone());
+        let count = upload.photos().count();
+        let backbone = upload.backbone();
         let is_sound = backbone.is_sound()
             && backbone.side().is_some()
             && count <= MAX_UPLOAD_PHOTOS
@@ -294,17 +302,18 @@ mod tests {
 
     #[test]
     fn only_a_whole_delivery_within_the_limits_is_read() {
-        let (backbone, classes) = (BackboneId::torchvision(), ["a", "b"].map(str::to_owned));
+        let backbone = BackboneId::torchvision();
+        let classes = ["a", "b"].map(str::to_owned);
         let of = |backbone: BackboneId, photos: &[(u8, u8)]| {
             Delivery::made_up(&backbone, &classes, photos).to_bytes()
         };
         let sized = || backbone.clone().with_stages(96);
         let bytes = of(sized(), &[(1, 0), (2, 1)]);
         let read = Delivery::read(&bytes).unwrap();
-        let photos: Vec<_> = read.photos().map(|it| (it.id, it.class)).collect();
+        let photos: Vec<_> = read.photos().map(|photo| (photo.id, photo.class)).collect();
         assert_eq!(photos, [("010000000000".to_owned(), "a"), ("020100000000".to_owned(), "b")]);
         let whole = (0..bytes.len()).filter_map(|end| Delivery::read(&bytes[..end]));
-        assert_eq!(whole.map(|it| it.photos().count()).collect::<Vec<_>>(), [0, 1]);
+        assert_eq!(whole.map(|upload| upload.photos().count()).collect::<Vec<_>>(), [0, 1]);
         assert!(Delivery::read(&of(sized(), &[(1, 2)])).is_none(), "no such class");
         assert!(Delivery::read(&of(backbone.clone(), &[(1, 0)])).is_none(), "no side");
         let most = of(sized(), &[(1, 0); MAX_UPLOAD_PHOTOS]);

@@ -24,19 +24,22 @@ pub(crate) fn file_progress(sink: &mut dyn EventSink) -> impl FnMut(usize, usize
 
 /// A progress callback. It reports after a second, then whenever the elapsed time has doubled.
 pub(crate) fn progress_notes(sink: &mut dyn EventSink, task: &str) -> impl FnMut(usize, usize) {
-    let start = || (Instant::now(), Duration::from_secs(1));
-    let (mut began, mut next) = start();
-    let mut before = 0;
+    const FIRST_REPORT: Duration = Duration::from_secs(1);
+    let mut began = Instant::now();
+    let mut next_report = FIRST_REPORT;
+    let mut done_before = 0;
     move |done, of| {
         // Photos are read a second time for their features.
-        if done < std::mem::replace(&mut before, done) {
-            (began, next) = start();
+        if done < done_before {
+            began = Instant::now();
+            next_report = FIRST_REPORT;
         }
+        done_before = done;
         let passed = began.elapsed();
-        if passed < next || done == 0 {
+        if passed < next_report || done == 0 {
             return;
         }
-        next = passed * 2;
+        next_report = passed * 2;
         let left = passed.as_secs_f64() / done as f64 * of.saturating_sub(done) as f64;
         let done = thousands(done as u64);
         let of = thousands(of as u64);

@@ -28,7 +28,8 @@ fn items<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Vec<Item> {
         } else {
             let line = line.trim_start_matches("pub(crate) ").trim_start_matches("pub ");
             let (name, kind) = line.split_once([':', '(', ' ']).unwrap();
-            (item.name, item.kind) = (name.to_owned(), kind.to_owned());
+            item.name = name.to_owned();
+            item.kind = kind.to_owned();
             item.fields = if line.ends_with('{') { items(lines) } else { Vec::new() };
             all.push(std::mem::take(&mut item));
         }

@@ -36,10 +36,8 @@ pub struct Mistake {
 
 /// The probabilities for one classifier's scores, calibrated if the spec has a temperature.
 pub(super) fn probabilities(spec: &Spec, scores: &Array2<f32>) -> Array2<f32> {
-    Answers::probabilities(
-        &spec.network,
-        &(scores / spec.form.conventions.divisor().unwrap_or(1.0)),
-    )
+    let temperature = spec.form.conventions.divisor().unwrap_or(1.0);
+    Answers::probabilities(&spec.network, &(scores / temperature))
 }
 
 impl Judgement {
@@ -58,9 +56,9 @@ impl Judgement {
             Classifier::Goodness => &answers.goodness,
         };
         let probabilities = probabilities(spec, scores);
-        let said = Answers::labels(scores);
+        let predicted = Answers::labels(scores);
         for (((&sample, &label), &taken_for), row) in
-            samples.iter().zip(&labels).zip(&said).zip(probabilities.rows())
+            samples.iter().zip(&labels).zip(&predicted).zip(probabilities.rows())
         {
             self.confusion[usize::from(label)][usize::from(taken_for)] += 1;
             let probability = row[usize::from(taken_for)];

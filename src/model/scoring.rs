@@ -176,7 +176,9 @@ pub(super) fn each_block<L: Layers>(
     mut done: impl FnMut(Vec<u32>, &Answers),
 ) -> Result<(), L::Error> {
     for mut samples in blocks(layers.spec(), all.len()) {
-        samples.iter_mut().for_each(|sample| *sample = all[*sample as usize]);
+        for sample in &mut samples {
+            *sample = all[*sample as usize];
+        }
         let answers = ff::answer(layers, &pixels(&samples), true, workers)?;
         done(samples, &answers);
     }

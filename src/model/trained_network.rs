@@ -221,11 +221,11 @@ impl Model {
     /// model is replaced.
     pub(crate) fn rescue(&self) -> Option<PathBuf> {
         let path = PathBuf::from(format!("ffp2p-{}.safetensors", self.hash().short()));
-        let saved = self.save(&path);
-        saved
-            .inspect_err(|error| tracing::warn!(%error, "the model is not saved"))
-            .ok()
-            .map(|()| path)
+        if let Err(error) = self.save(&path) {
+            tracing::warn!(%error, "the model is not saved");
+            return None;
+        }
+        Some(path)
     }
 
     /// The file's metadata. They are equal on all peers, so that equal models are equal files.
@@ -233,7 +233,7 @@ impl Model {
         let spec = String::from_utf8_lossy(&self.spec.canonical()).into_owned();
         let form = &self.spec.form;
         let names = form.names(self.spec.network.classes);
-        let entries = [
+        let mut entries = vec![
             ("format", "pt".to_owned()),
             ("ffp2p.spec", spec),
             ("ffp2p.run", self.spec.run_id().to_string()),
@@ -241,36 +241,34 @@ impl Model {
             ("ffp2p.image", format!("{}x{}x{}", form.channels, form.height, form.width)),
             ("ffp2p.classes", serde_json::to_string(&names).unwrap_or_default()),
         ];
-        let is_partial = self.step < self.spec.network.steps;
-        let step = is_partial.then(|| ("ffp2p.step", self.step.to_string()));
-        let fields = Column::fields(&form.table)
-            .map(|(input, _)| Column { name: input.name.trim_end().to_owned(), ..input.clone() });
-        let table = json!(fields.collect::<Vec<_>>()).to_string();
-        let table = (!form.table.is_empty()).then_some(("ffp2p.table", table));
-        let label = form.conventions.label().map(|name| ("ffp2p.label", name.to_owned()));
-        let background =
-            Some(self.spec.background()).filter(|background| *background != Background::Varied);
-        let background =
-            background.map(|background| ("ffp2p.background", json!(background).to_string()));
-        let frame = form.frame().map(|it| {
-            let mut frame = json!({"side": it.side(), "resized": it.resized()});
-            it.is_squeezed().then(|| frame["squeezed"] = true.into());
-            frame
-        });
-        entries
-            .into_iter()
-            .chain(
-                frame
-                    .filter(|_| form.frame() != Some(Frame::TIMM))
-                    .map(|it| ("ffp2p.photo", it.to_string())),
-            )
-            .chain(table)
-            .chain(label)
-            .chain(form.backbone().map(|backbone| ("ffp2p.backbone", backbone.hash().to_owned())))
-            .chain(background)
-            .chain(step)
-            .map(|(key, value)| (key.to_owned(), value))
-            .collect()
+        if let Some(frame) = form.frame().filter(|frame| *frame != Frame::TIMM) {
+            let mut photo = json!({"side": frame.side(), "resized": frame.resized()});
+            if frame.is_squeezed() {
+                photo["squeezed"] = true.into();
+            }
+            entries.push(("ffp2p.photo", photo.to_string()));
+        }
+        if !form.table.is_empty() {
+            let trimmed =
+                |input: &Column| Column { name: input.name.trim_end().to_owned(), ..input.clone() };
+            let fields: Vec<_> =
+                Column::fields(&form.table).map(|(input, _)| trimmed(input)).collect();
+            entries.push(("ffp2p.table", json!(fields).to_string()));
+        }
+        if let Some(label) = form.conventions.label() {
+            entries.push(("ffp2p.label", label.to_owned()));
+        }
+        if let Some(backbone) = form.backbone() {
+            entries.push(("ffp2p.backbone", backbone.hash().to_owned()));
+        }
+        let background = self.spec.background();
+        if background != Background::Varied {
+            entries.push(("ffp2p.background", json!(background).to_string()));
+        }
+        if self.step < self.spec.network.steps {
+            entries.push(("ffp2p.step", self.step.to_string()));
+        }
+        entries.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
     }
 
     /// Writes the record of trainers as JSON.

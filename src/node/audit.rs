@@ -19,8 +19,13 @@ const MODEL_BYTES: usize = 3 * size_of::<f32>();
 /// The result of a chapter, and the bytes of its final checkpoints.
 pub(super) type Outcome = (Recomputed, Vec<Bytes>);
 
-/// The checkpoints at a chapter's start, and the changes of the branches that need no training.
-type RunConfig<'a> = (&'a [(Checkpoint, Bytes)], &'a [(u16, Vec<Bytes>)]);
+/// What a chapter is recomputed from.
+pub(super) struct ChapterInputs<'a> {
+    /// The checkpoints at its start.
+    pub(super) starts: &'a [(Checkpoint, Bytes)],
+    /// The changes of the branches that need no training.
+    pub(super) known: &'a [(u16, Vec<Bytes>)],
+}
 
 /// How much of a chapter an audit recomputes.
 #[derive(Clone, Copy)]
@@ -35,7 +40,7 @@ pub(super) fn recompute(
     run: &Run,
     chapter: u64,
     scope: Scope,
-    (starts, known): RunConfig<'_>,
+    ChapterInputs { starts, known }: ChapterInputs<'_>,
     scorer: &Scorer<'_>,
     proceed: impl Fn() -> bool,
 ) -> Option<Outcome> {
@@ -121,8 +126,15 @@ mod tests {
                     .unwrap();
                 let scope = Scope::FirstLayer;
                 let scorer = gate.scorer(Activity::Checking);
-                let (made, _) =
-                    recompute(&run, chapter, scope, (&starts, &[]), &scorer, || true).unwrap();
+                let (made, _) = recompute(
+                    &run,
+                    chapter,
+                    scope,
+                    ChapterInputs { starts: &starts, known: &[] },
+                    &scorer,
+                    || true,
+                )
+                .unwrap();
                 starts = sequential.checkpoints()[..first].to_vec();
                 assert!(made.ends.iter().eq(starts.iter().map(|(start, _)| &start.blob)));
                 assert!(made.changes.iter().eq(changes.chunks(first).step_by(2).flatten()));
@@ -160,7 +172,7 @@ mod tests {
                     &run,
                     chapter,
                     Scope::AllLayers,
-                    (starts, &[]),
+                    ChapterInputs { starts, known: &[] },
                     &gate.scorer(Activity::Checking),
                     || proceed,
                 )
@@ -171,8 +183,14 @@ mod tests {
             // A branch that is given is used as it is.
             let given = [(0, vec![Bytes::new(); ends.len()])];
             let scorer = gate.scorer(Activity::Checking);
-            let outcome =
-                recompute(&run, chapter, Scope::AllLayers, (&starts, &given), &scorer, || true);
+            let outcome = recompute(
+                &run,
+                chapter,
+                Scope::AllLayers,
+                ChapterInputs { starts: &starts, known: &given },
+                &scorer,
+                || true,
+            );
             assert_eq!(
                 outcome.is_none(),
                 run.spec.network.is_merged() && is_smaller_by_layers(&run.spec)

@@ -16,7 +16,7 @@ use ffp2p_proto::{Checkpoint, Hash, Score, ShardId, Span};
 use tokio::task::{JoinError, JoinSet};
 
 use super::{
-    audit::{Outcome, Scope, recompute},
+    audit::{ChapterInputs, Outcome, Scope, recompute},
     blobs::BlobStore,
     trainer::ComputeGate,
 };
@@ -125,10 +125,10 @@ impl Completion {
             let scorer = gate.scorer(Activity::Scoring);
             let step = spec.plan().epoch_end(epoch);
             let score = || score(&mut Stored::at(&spec, step, get), &spec, &data, epoch, &scorer);
-            let none = Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 };
+            let empty = Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 };
             let scored = gate.pool().aside(score);
             match scored {
-                Ok(_) if data.check().is_err() => vec![TaskResult::Score(none, Vec::new())],
+                Ok(_) if data.check().is_err() => vec![TaskResult::Score(empty, Vec::new())],
                 Ok((score, _)) if part.is_some() => vec![TaskResult::Score(score, Vec::new())],
                 Ok((score, confusion)) => vec![TaskResult::Score(score, confusion)],
                 // The node is shutting down; no checkpoint was lost.
@@ -136,7 +136,7 @@ impl Completion {
                 Err(error) => {
                     tracing::warn!(%error, epoch, "an epoch could not be scored");
                     let culprit = culprit(&error, &checkpoints, step);
-                    culprit.into_iter().chain([TaskResult::Score(none, Vec::new())]).collect()
+                    culprit.into_iter().chain([TaskResult::Score(empty, Vec::new())]).collect()
                 }
             }
         });
@@ -186,16 +186,19 @@ impl Completion {
             let own: Vec<_> = own.into_iter().filter_map(read).collect();
             let scorer = gate.scorer(Activity::Checking);
             let proceed = || !cancelled.load(Ordering::Relaxed);
-            let train =
-                |starts: Vec<_>| recompute(&run, chapter, scope, (&starts, &own), &scorer, proceed);
-            let outcome = starts.and_then(|starts| gate.pool().aside(|| train(starts)));
+            let outcome = starts.and_then(|starts| {
+                let inputs = ChapterInputs { starts: &starts, known: &own };
+                gate.pool().aside(|| recompute(&run, chapter, scope, inputs, &scorer, proceed))
+            });
             vec![TaskResult::Audited(chapter, outcome)]
         });
     }
 
     /// Invalidates the model, including any that is being assembled.
     pub(super) fn retract(&mut self) {
-        (self.model, self.pending, self.outdated) = (None, None, self.assembling);
+        self.model = None;
+        self.pending = None;
+        self.outdated = self.assembling;
     }
 
     /// Gives scoring the same priority as training.
@@ -205,8 +208,9 @@ impl Completion {
 
     /// Called whenever all final checkpoints are available. Returns whether the model is already assembled.
     pub(super) fn complete(&mut self, checkpoints: Vec<Checkpoint>, provenance: Vec<Span>) -> bool {
-        let ends = checkpoints.iter().map(|checkpoint| checkpoint.blob.hash).collect();
-        if std::mem::replace(&mut self.ends, ends) != self.ends {
+        let ends: Vec<Hash> = checkpoints.iter().map(|checkpoint| checkpoint.blob.hash).collect();
+        if ends != self.ends {
+            self.ends = ends;
             // The two sides of a partition finished differently, and this result has won.
             self.retract();
         }
@@ -284,7 +288,8 @@ impl Completion {
             self.assemble_pending();
             return false;
         }
-        (self.assembling, self.model) = (false, Some(assembled.model));
+        self.assembling = false;
+        self.model = Some(assembled.model);
         self.unsaved = assembled.saved.err();
         if let Some(task) = self.confusion().filter(|_| !self.ends_by_itself) {
             self.tasks.spawn_blocking(task);
@@ -293,7 +298,8 @@ impl Completion {
     }
 
     fn assemble_pending(&mut self) {
-        (self.assembling, self.outdated) = (false, false);
+        self.assembling = false;
+        self.outdated = false;
         if let Some((checkpoints, provenance)) = self.pending.take() {
             self.assemble(checkpoints, provenance);
         }

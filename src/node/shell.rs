@@ -19,7 +19,7 @@ use super::{
     peers::other_runs::{Answer, OtherRuns},
     persistence::Persistence,
     reporting::{Reporter, is_alone},
-    trainer::{Command, Reply, Trainer},
+    trainer::{BranchEnd, Command, Merged, Reply, Trainer},
     types::Ending,
 };
 use crate::{model::how_to_export, node::sharing::FetchLog, spec::Spec, train::diverged::Diverged};
@@ -48,7 +48,9 @@ impl Shell {
         if restored.is_empty() {
             return;
         }
-        restored.iter().for_each(|checkpoint| self.persistence.record_saved(checkpoint));
+        for checkpoint in restored {
+            self.persistence.record_saved(checkpoint);
+        }
         self.reporter.restored(self.persistence.kept(), restored.len());
     }
 
@@ -145,7 +147,7 @@ impl Shell {
             }
             Reply::Merged { shard, step, outcome } => {
                 let outcome = match outcome {
-                    Ok(((checkpoint, bytes), (mean, mean_bytes))) => {
+                    Ok(Merged { checkpoint: (checkpoint, bytes), mean: (mean, mean_bytes) }) => {
                         self.store.insert(checkpoint.hash, bytes);
                         self.store.insert(mean.hash, mean_bytes);
                         Merge::Made { checkpoint, mean }
@@ -164,10 +166,10 @@ impl Shell {
                     self.put_batch(blob.hash, bytes);
                     blob
                 });
-                let checkpoint = checkpoint.map(|((blob, bytes), loss)| {
+                let checkpoint = checkpoint.map(|BranchEnd { blob: (blob, bytes), loss_micro }| {
                     self.store.insert(blob.hash, bytes);
                     self.reporter.chapter(shard);
-                    (blob, loss)
+                    (blob, loss_micro)
                 });
                 Input::Trained { shard, load, step, batch, checkpoint }
             }
@@ -245,8 +247,9 @@ impl Shell {
             TaskResult::Lost(hash) => self.on_lost(hash),
             TaskResult::Audited(chapter, made) => {
                 let made = made.map(|(made, bytes)| {
-                    let ends = made.ends.iter().zip(bytes);
-                    ends.for_each(|(blob, bytes)| self.store.insert(blob.hash, bytes));
+                    for (blob, bytes) in made.ends.iter().zip(bytes) {
+                        self.store.insert(blob.hash, bytes);
+                    }
                     made
                 });
                 Some(Input::Audited { chapter, made })
@@ -278,7 +281,9 @@ impl Shell {
             (None, Some(path)) => self.reporter.saved(path, model),
             (None, None) => {}
         }
-        self.rescued.iter().for_each(|path| self.reporter.saved(path, model));
+        if let Some(path) = &self.rescued {
+            self.reporter.saved(path, model);
+        }
         let folder = self.persistence.folder().filter(|_| self.store.is_durable());
         self.reporter.time(self.trainer.spent());
         self.reporter.done(model, self.net.traffic(), folder);

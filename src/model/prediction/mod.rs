@@ -123,9 +123,9 @@ impl Model {
         name: &str,
         file: &[u8],
     ) -> Result<Prediction, PredictError> {
-        let decoded =
-            reader.decode(file).map_err(|flaw| PredictError::Image(name.to_owned(), flaw));
-        self.predict_pixels(reader, &decoded?.0)
+        let (pixels, _) =
+            reader.decode(file).map_err(|flaw| PredictError::Image(name.to_owned(), flaw))?;
+        self.predict_pixels(reader, &pixels)
     }
 
     /// Classifies a row with one number for each numeric column and each category of `spec.form.table`: NaN for a
@@ -170,7 +170,7 @@ impl Model {
 
     /// The answer that one row of [`Model::probabilities`] gives.
     pub(crate) fn prediction(&self, probabilities: Vec<f32>) -> Prediction {
-        let best = probabilities.iter().enumerate().min_by(|a, b| b.1.total_cmp(a.1));
+        let best = probabilities.iter().enumerate().min_by(|(_, a), (_, b)| b.total_cmp(a));
         let label = best.map_or(0, |(label, _)| label);
         let class = self.spec.form.names(label + 1).swap_remove(label);
         Prediction { label, class, probabilities, is_out_of_distribution: false }

@@ -15,51 +15,75 @@ const NEAR: f64 = 0.1;
 /// A missed class is worth `--balance` if the largest has this many times its samples.
 const RARE: u64 = 2;
 
+/// How a model did on the test samples of one class.
+struct ClassResult<'a> {
+    name: &'a str,
+    found: u64,
+    size: u64,
+}
+
+impl ClassResult<'_> {
+    fn recall(&self) -> f64 {
+        self.found as f64 / self.size as f64
+    }
+
+    fn in_words(&self) -> String {
+        format!(
+            "{} ({} of {} found)",
+            shown(self.name),
+            thousands(self.found),
+            thousands(self.size)
+        )
+    }
+}
+
 /// Sentences about a confusion matrix, whose rows are the true classes.
 pub(crate) fn class_report(
     names: &[String],
     confusion: &[Vec<u32>],
     is_balanced: bool,
 ) -> Vec<String> {
-    let class = |(at, (name, row)): (usize, (_, &Vec<u32>))| {
+    let mut classes = Vec::new();
+    let mut untested = Vec::new();
+    for (label, (name, row)) in names.iter().zip(confusion).enumerate() {
+        let found = u64::from(row.get(label).copied().unwrap_or(0));
         let size: u64 = row.iter().copied().map(u64::from).sum();
-        (name, u64::from(row.get(at).copied().unwrap_or(0)), size)
-    };
-    let mut classes: Vec<(&String, u64, u64)> =
-        names.iter().zip(confusion).enumerate().map(class).collect();
-    let (right, all) = classes.iter().fold((0, 0), |sum, it| (sum.0 + it.1, sum.1 + it.2));
-    let Some(&(largest, _, most)) = classes.iter().rev().max_by_key(|it| it.2).filter(|_| all > 0)
-    else {
+        if size == 0 {
+            untested.push(name.clone());
+        } else {
+            classes.push(ClassResult { name, found, size });
+        }
+    }
+    // Reversed, so that the first of equal classes is the largest.
+    let Some(largest) = classes.iter().rev().max_by_key(|class| class.size) else {
         return Vec::new();
     };
-    let untested: Vec<String> =
-        classes.extract_if(.., |it| it.2 == 0).map(|it| it.0.clone()).collect();
-    let accuracy = right as f64 / all as f64;
-    let baseline = most as f64 / all as f64;
+    let correct: u64 = classes.iter().map(|class| class.found).sum();
+    let total: u64 = classes.iter().map(|class| class.size).sum();
+    let accuracy = correct as f64 / total as f64;
+    let baseline = largest.size as f64 / total as f64;
     let mut notes = Vec::new();
     if baseline * classes.len() as f64 > UNEQUAL || accuracy < baseline + NEAR {
-        let mean =
-            classes.iter().map(|it| it.1 as f64 / it.2 as f64).sum::<f64>() / classes.len() as f64;
+        let mean_recall =
+            classes.iter().map(ClassResult::recall).sum::<f64>() / classes.len() as f64;
         notes.push(format!(
             "always answering {} would score {:.1} %; with all classes weighed equally, this model scores {:.1} %",
-            shown(largest),
+            shown(largest.name),
             100.0 * baseline,
-            100.0 * mean
+            100.0 * mean_recall
         ));
     }
-    classes.retain(|(_, found, size)| 2 * found < *size);
-    classes.sort_by(|a, b| (a.1 * b.2).cmp(&(b.1 * a.2)));
-    if !classes.is_empty() {
-        let named = classes.iter().take(MAX_NAMED).map(|(name, found, size)| {
-            format!("{} ({} of {} found)", shown(name), thousands(*found), thousands(*size))
-        });
-        let more = classes.len().saturating_sub(MAX_NAMED);
+    let mut missed: Vec<_> = classes.iter().filter(|class| 2 * class.found < class.size).collect();
+    // By recall, compared exactly.
+    missed.sort_by(|a, b| (a.found * b.size).cmp(&(b.found * a.size)));
+    if !missed.is_empty() {
+        let named: Vec<_> = missed.iter().take(MAX_NAMED).map(|class| class.in_words()).collect();
+        let more = missed.len().saturating_sub(MAX_NAMED);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        let helps = !is_balanced && classes.iter().any(|it| RARE * it.2 <= most);
+        let helps = !is_balanced && missed.iter().any(|class| RARE * class.size <= largest.size);
         let advice =
             if helps { "; --balance finds more of them, and raises more false alarms" } else { "" };
-        notes
-            .push(format!("mostly missed: {}{more}{advice}", named.collect::<Vec<_>>().join(", ")));
+        notes.push(format!("mostly missed: {}{more}{advice}", named.join(", ")));
     }
     if !untested.is_empty() {
         notes.push(format!(

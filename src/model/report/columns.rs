@@ -31,26 +31,31 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
     }
     let count = rows.count().min(MAX_ROWS);
     let names = model.spec.form.names(model.spec.network.classes);
-    let sources =
-        Column::by_source(inputs).flat_map(|column| vec![Column::source(column); column.len()]);
-    let (sources, shuffled): (Vec<&str>, _) = (sources.collect(), epoch_order(0, 0, count as u32));
+    // The column that each input comes from.
+    let sources: Vec<&str> = Column::by_source(inputs)
+        .flat_map(|column| vec![Column::source(column); column.len()])
+        .collect();
+    let shuffled = epoch_order(0, 0, count as u32);
     let accuracy = |without: Option<&str>| {
-        let cells = (0..count).flat_map(|row| (0..inputs.len()).map(move |at| (row, at)));
-        let bytes = cells.map(|(row, at)| {
-            rows.row(if without == Some(sources[at]) { shuffled[row] as usize } else { row })[at]
+        let cells = (0..count).flat_map(|row| (0..inputs.len()).map(move |input| (row, input)));
+        let bytes = cells.map(|(row, input)| {
+            let is_shuffled = without == Some(sources[input]);
+            let row = if is_shuffled { shuffled[row] as usize } else { row };
+            rows.row(row)[input]
         });
-        let predicted = Answers::labels(
-            &model.probabilities(&Images::new(inputs.len(), bytes.collect()), pool),
-        );
-        let is_right = |(predicted, label): &(&u8, &u8)| {
-            position(&names, &data.names()[usize::from(**label)]) == Some(usize::from(**predicted))
+        let samples = Images::new(inputs.len(), bytes.collect());
+        let predicted = Answers::labels(&model.probabilities(&samples, pool));
+        let is_right = |&(&predicted, &label): &(&u8, &u8)| {
+            let class = &data.names()[usize::from(label)];
+            position(&names, class) == Some(usize::from(predicted))
         };
-        100.0 * predicted.iter().zip(labels).filter(is_right).count() as f64 / count as f64
+        let correct = predicted.iter().zip(labels).filter(is_right).count();
+        100.0 * correct as f64 / count as f64
     };
     let all = accuracy(None);
     let mut lost: Vec<_> =
         columns.into_iter().map(|name| (name, all - accuracy(Some(name)))).collect();
-    lost.sort_by(|a, b| b.1.total_cmp(&a.1));
+    lost.sort_by(|(_, a), (_, b)| b.total_cmp(a));
     let named: Vec<_> = lost
         .iter()
         .take(MAX_LISTED)
@@ -62,13 +67,14 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
 /// One line for each mistake, with the quantised values that the model saw.
 pub(crate) fn svg(data: &Data, mistakes: &[Mistake], names: &[String]) -> String {
     let line = |mistake: &Mistake| {
-        let mut bytes = data.test(1).0.row(mistake.sample as usize);
+        let (rows, _) = data.test(1);
+        let mut bytes = rows.row(mistake.sample as usize);
         let values = Column::grouped(data.table()).filter_map(|column| {
             let cell = Column::in_words(column, bytes.split_off(..column.len())?)?;
             Some(format!("{} {}", escaped(&column[0].name), escaped(&cell)))
         });
-        let [class, predicted] =
-            [mistake.label, mistake.taken_for].map(|label| escaped(&names[usize::from(label)]));
+        let class = escaped(&names[usize::from(mistake.label)]);
+        let predicted = escaped(&names[usize::from(mistake.taken_for)]);
         let values = values.take(MAX_LISTED).collect::<Vec<_>>().join(", ");
         format!("{class} taken for {predicted}, {:.0} %: {values}", 100.0 * mistake.probability)
     };

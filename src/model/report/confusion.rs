@@ -16,15 +16,15 @@ const LETTER: usize = 8;
 const MAX_LETTERS: usize = 18;
 
 /// The recall and the commonest confusion of each class, the worst class first.
-pub(crate) fn lines(found: &Judgement, names: &[String]) -> Vec<String> {
-    let known = (0..names.len()).filter_map(|class| Some((class, found.recognised(class)?)));
+pub(crate) fn lines(judgement: &Judgement, names: &[String]) -> Vec<String> {
+    let known = (0..names.len()).filter_map(|class| Some((class, judgement.recognised(class)?)));
     let mut known: Vec<(usize, f64)> = known.collect();
-    known.sort_by(|a, b| a.1.total_cmp(&b.1));
+    known.sort_by(|(_, a), (_, b)| a.total_cmp(b));
     let left = known.len().saturating_sub(MAX_LINES);
     let shown = known.iter().take(MAX_LINES);
     let width = shown.clone().map(|(class, _)| names[*class].chars().count()).max().unwrap_or(0);
     let line = |&(class, share): &(usize, f64)| {
-        let row = &found.confusion[class];
+        let row = &judgement.confusion[class];
         let others = row.iter().enumerate().filter(|(other, count)| *other != class && **count > 0);
         let all: u32 = row.iter().sum();
         let taken = others.max_by_key(|(other, count)| (**count, usize::MAX - other));
@@ -39,18 +39,18 @@ pub(crate) fn lines(found: &Judgement, names: &[String]) -> Vec<String> {
 }
 
 /// The counts, with the classes' names in the first row and column.
-pub(crate) fn csv(found: &Judgement, names: &[String]) -> Vec<u8> {
+pub(crate) fn csv(judgement: &Judgement, names: &[String]) -> Vec<u8> {
     let mut table = Spreadsheet::new(b',');
     let names = names.iter().map(|name| Spreadsheet::text(name));
     table.row(["class".into()].into_iter().chain(names.clone()));
-    for (name, row) in names.zip(&found.confusion) {
+    for (name, row) in names.zip(&judgement.confusion) {
         table.row([name.into_owned()].into_iter().chain(row.iter().map(u32::to_string)));
     }
     table.finish()
 }
 
 /// The counts as a picture: the darker a cell, the greater its share of the row.
-pub(crate) fn svg(found: &Judgement, names: &[String]) -> String {
+pub(crate) fn svg(judgement: &Judgement, names: &[String]) -> String {
     let names: Vec<String> = names.iter().map(|name| escaped(name)).collect();
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
     let left = LETTER * longest.min(MAX_LETTERS) + 24;
@@ -74,7 +74,7 @@ pub(crate) fn svg(found: &Judgement, names: &[String]) -> String {
             left - 8
         );
     }
-    for (row, counts) in found.confusion.iter().enumerate() {
+    for (row, counts) in judgement.confusion.iter().enumerate() {
         let all: u32 = counts.iter().sum();
         for (column, &count) in counts.iter().enumerate() {
             let share = f64::from(count) / f64::from(all.max(1));

@@ -146,9 +146,9 @@ impl BlobStore {
         true
     }
 
-    fn find(&self, hash: &Hash, is_public: bool) -> Option<Bytes> {
+    fn find(&self, hash: &Hash, only_public: bool) -> Option<Bytes> {
         let blobs = self.shared.blobs.lock();
-        let blob = blobs.all.get(hash).filter(|blob| blob.is_public || !is_public)?;
+        let blob = blobs.all.get(hash).filter(|blob| blob.is_public || !only_public)?;
         let (extent, size) = match &blob.location {
             Location::Memory(_, bytes) => return Some(bytes.clone()),
             Location::File(extent) => (Some(*extent), extent.size()),
@@ -171,7 +171,9 @@ impl BlobStore {
             Some(bytes) => self.put(*hash, bytes.clone(), is_public),
             // If the queue is full, the next read reports the loss.
             None => {
-                self.events.iter().for_each(|events| drop(events.try_send(StoreEvent::Lost(*hash))))
+                if let Some(events) = &self.events {
+                    drop(events.try_send(StoreEvent::Lost(*hash)));
+                }
             }
         }
         saved
@@ -208,7 +210,9 @@ impl BlobStore {
     /// Removes the checkpoints that stayed for an observer that is done.
     pub(super) fn expire(&self) {
         let expired = self.retention.lock().expired(Instant::now());
-        expired.iter().for_each(|hash| self.shared.blobs.lock().remove(hash));
+        for hash in &expired {
+            self.shared.blobs.lock().remove(hash);
+        }
     }
 
     /// Waits until everything is on disk.

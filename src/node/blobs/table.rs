@@ -28,8 +28,20 @@ pub(super) enum Location {
     Lost(u64),
 }
 
-/// The eviction order, as (is small, insertion number): large blobs first, then the oldest.
-pub(super) type Rank = (bool, u64);
+/// The eviction order: large blobs first, then the oldest. It follows from the order of the fields.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank {
+    is_small: bool,
+    insertion: u64,
+}
+
+/// A blob on its way from memory to the spill file.
+pub(super) struct Eviction {
+    rank: Rank,
+    hash: Hash,
+    pub(super) bytes: Bytes,
+    extent: Extent,
+}
 
 #[derive(Debug)]
 pub(super) struct Blob {
@@ -74,7 +86,7 @@ impl Blobs {
         }
         self.count += 1;
         self.bytes += bytes.len() as u64;
-        let rank = (bytes.len() < LARGE, self.count);
+        let rank = Rank { is_small: bytes.len() < LARGE, insertion: self.count };
         self.order.insert(rank, hash);
         self.all.insert(hash, Blob { location: Location::Memory(rank, bytes), is_public });
     }
@@ -100,7 +112,7 @@ impl Blobs {
     }
 
     /// If memory is over budget, picks the next blob to evict and allocates its extent.
-    pub(super) fn next_to_spill(&mut self) -> Option<(Rank, Hash, Bytes, Extent)> {
+    pub(super) fn next_to_spill(&mut self) -> Option<Eviction> {
         if self.fits() {
             return None;
         }
@@ -108,12 +120,13 @@ impl Blobs {
         let Location::Memory(_, bytes) = &self.all.get(&hash)?.location else { return None };
         let bytes = bytes.clone();
         let extent = self.free_list.allocate(bytes.len() as u64);
-        Some((rank, hash, bytes, extent))
+        Some(Eviction { rank, hash, bytes, extent })
     }
 
     /// Completes a spill, or frees the extent if the blob was removed meanwhile.
-    pub(super) fn mark_spilled(&mut self, rank: Rank, hash: &Hash, extent: Extent) {
-        match self.all.get_mut(hash).map(|blob| &mut blob.location) {
+    pub(super) fn mark_spilled(&mut self, eviction: Eviction) {
+        let Eviction { rank, hash, extent, .. } = eviction;
+        match self.all.get_mut(&hash).map(|blob| &mut blob.location) {
             Some(location @ Location::Memory(..)) if self.order.remove(&rank).is_some() => {
                 *location = Location::File(extent);
                 self.bytes -= extent.size();
@@ -142,22 +155,22 @@ impl Shared {
             if blobs.closed {
                 return;
             }
-            let Some((rank, hash, bytes, extent)) = blobs.next_to_spill() else { return };
+            let Some(eviction) = blobs.next_to_spill() else { return };
             drop(blobs);
-            let written = spill.write(extent, &bytes);
+            let written = spill.write(eviction.extent, &eviction.bytes);
             blobs = self.blobs.lock();
             if let Err(error) = written {
                 if !std::mem::replace(&mut is_logged, true) {
                     tracing::warn!(%error, "the spill file cannot grow");
                 }
-                blobs.free_list.release(extent);
+                blobs.free_list.release(eviction.extent);
                 // The disk may have space later: retry on the next insert.
                 if !blobs.closed {
                     self.wakeup.wait(&mut blobs);
                 }
                 continue;
             }
-            blobs.mark_spilled(rank, &hash, extent);
+            blobs.mark_spilled(eviction);
         }
     }
 }

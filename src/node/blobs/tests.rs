@@ -33,9 +33,9 @@ fn large_blobs_spill_first() {
     put(1, LARGE);
     put(2, MEMORY_BUDGET as usize);
     let mut order = Vec::new();
-    while let Some((rank, hash, bytes, extent)) = blobs.next_to_spill() {
-        order.push(bytes[0]);
-        blobs.mark_spilled(rank, &hash, extent);
+    while let Some(eviction) = blobs.next_to_spill() {
+        order.push(eviction.bytes[0]);
+        blobs.mark_spilled(eviction);
     }
     assert_eq!(order, [1, 2]);
 }
@@ -103,7 +103,7 @@ fn an_unreadable_blob_is_reported_until_it_is_replaced() {
         assert_eq!((store.read(&hash), store.part(&hash, 0, 9)), (None, None));
     }
     let mut events = std::iter::from_fn(|| received.try_recv().ok());
-    assert!(events.all(|found| matches!(found, StoreEvent::Lost(it) if it == hash)));
+    assert!(events.all(|found| matches!(found, StoreEvent::Lost(lost) if lost == hash)));
     assert!(!store.has(&hash) && store.read(&hash).is_none());
     assert!(received.try_recv().is_ok(), "asked for again, announced again");
     store.insert(hash, bytes.clone());

@@ -47,8 +47,10 @@ pub(crate) fn difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     let there = settings(theirs.spec, theirs.classes());
     let here = settings(ours.spec, ours.classes());
     let other_data = theirs.has_other_data(ours);
-    let both = there.iter().filter_map(|setting| Some((setting, named(&here, &setting.flag)?)));
-    let differing = both.filter(|(other, own)| other.value != own.value);
+    let differing = there.iter().filter_map(|setting| {
+        let own = named(&here, &setting.flag)?;
+        (setting.value != own.value).then_some((setting, own))
+    });
     let is_consequence = |(other, own): &(&Setting, &Setting)| {
         other.is_default && own.is_default
             || other_data && other.flag == "layers" && differ_only_in_input(other, own)
@@ -106,8 +108,9 @@ fn data_difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     let their_names = &theirs.spec.form.classes;
     let our_names = &ours.spec.form.classes;
     if same_kind && their_names != our_names {
-        let [there, here] = [theirs.spec, ours.spec]
-            .map(|spec| listed_names(&spec.form.names(spec.network.classes)));
+        let names = |spec: &Spec| listed_names(&spec.form.names(spec.network.classes));
+        let there = names(theirs.spec);
+        let here = names(ours.spec);
         return format!("the classes {there} there, {here} here");
     }
     let form = |data: &AboutData| (data.form.clone(), data.classes);
@@ -117,8 +120,10 @@ fn data_difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     let noun = noun(there);
     match (there.samples, here.samples) {
         (Some((train, test)), Some((our_train, our_test))) => {
-            let [train, test, our_train, our_test] =
-                [train, test, our_train, our_test].map(|n| thousands(n.into()));
+            let train = thousands(train.into());
+            let test = thousands(test.into());
+            let our_train = thousands(our_train.into());
+            let our_test = thousands(our_test.into());
             match (train == our_train, test == our_test) {
                 (true, true) => {
                     format!("{train} + {test} {noun} on both sides, but not the same ones")

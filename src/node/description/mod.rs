@@ -11,7 +11,6 @@ use ffp2p_proto::Hash;
 
 use crate::{
     data::{PRIVATE, kind_of},
-    ff::NetworkSpec,
     node::sharing::manifest,
     spec::{Run, Spec},
     text::thousands,
@@ -53,13 +52,13 @@ pub(crate) fn run_info(
 
 /// The description of a node's data.
 pub(crate) fn about_data(run: &Run) -> AboutData {
-    let Run { spec: Spec { data, network: NetworkSpec { classes, .. }, .. }, .. } = run;
+    let data = &run.spec.data;
     let shape = run.data.shape();
     let form = &run.spec.form;
     AboutData {
         kind: kind_of(data).to_owned(),
         form: form.to_string(),
-        classes: *classes as u32,
+        classes: run.spec.network.classes as u32,
         samples: (!data.starts_with(PRIVATE)).then_some((shape.train, shape.test)),
         manifest: manifest(run).map_or(0, |manifest| manifest.len() as u32),
     }

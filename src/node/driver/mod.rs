@@ -161,13 +161,13 @@ impl Node {
 
     async fn work(&mut self, mut controls: mpsc::Receiver<Control>) -> Result<(), NodeError> {
         let mut progress = ticks();
-        let mut asked = 0;
+        let mut stop_requests = 0;
         while !self.finished || self.shell.completion.is_assembling() {
             let wakeup = self.started + Duration::from_millis(self.state.next_wakeup().0);
             tokio::select! {
                 Some(control) = controls.recv() => {
-                    asked += u32::from(control == Control::Stop);
-                    if asked > 1 {
+                    stop_requests += u32::from(control == Control::Stop);
+                    if stop_requests > 1 {
                         break;
                     }
                     self.on_control(control)?;
@@ -239,7 +239,8 @@ impl Node {
         {
             Ok(Reaction::Leave(departure)) => {
                 self.shell.net.broadcast(Message::Goodbye);
-                (self.departure, self.finished) = (Some(departure), true);
+                self.departure = Some(departure);
+                self.finished = true;
             }
             Ok(Reaction::ExpectPeer) => self.shell.reporter.note(OTHER_TABLE),
             Ok(Reaction::Describe) | Err(_) => return self.shell.on_answer(answer),

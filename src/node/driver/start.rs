@@ -62,10 +62,9 @@ impl Node {
         run.spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(NodeError::Spec)?;
         let has_secret = network.secret.is_some();
         let has_list = network.allowed.is_some();
-        settings
-            .disk
-            .iter()
-            .try_for_each(|disk| Guard::enforce(disk, has_secret, has_list, false))?;
+        if let Some(disk) = &settings.disk {
+            Guard::enforce(disk, has_secret, has_list, false)?;
+        }
         let (mut node, restored) =
             Self::assemble(is_demonstration, run, network, settings, sink).await?;
         node.restore(restored)?;
@@ -123,6 +122,8 @@ impl Node {
             diverged: None,
             rescued: None,
         };
+        // Closed, until the caller asks for its sender.
+        let (_, siblings) = mpsc::channel(1);
         let node = Self {
             state,
             shell,
@@ -133,7 +134,7 @@ impl Node {
             store_events,
             started: Instant::now(),
             finished: false,
-            siblings: mpsc::channel(1).1,
+            siblings,
             switch_policy: Freedom::default(),
             departure: None,
         };

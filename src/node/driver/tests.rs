@@ -58,7 +58,8 @@ async fn model_of_a_lossy_node(run: Run) -> (Option<Hash>, usize) {
         let mut at = BETWEEN;
         while lost < LOSSES && !over.load(Ordering::Relaxed) {
             if store.lose_one(at, lost) {
-                (lost, at) = (lost + 1, at + BETWEEN);
+                lost += 1;
+                at += BETWEEN;
             }
             std::thread::yield_now();
         }

@@ -72,6 +72,7 @@ pub(super) struct MemberState {
     /// Tells several members of one machine apart.
     pub(super) tag: u64,
     pub(super) has_photos: bool,
+    /// Its latest feature upload.
     pub(super) delivery: Option<BlobRef>,
     /// The key of the latest round that it is ready for, or takes no part in.
     pub(super) answered: Option<String>,
@@ -88,25 +89,30 @@ pub(super) fn contributor_id(machine: MachineId, tag: u64) -> String {
 
 impl Offer {
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
-        let state: Self = serde_json::from_slice(bytes).ok()?;
-        let names = state.classes.iter().flat_map(|it| [&it.id, &it.name, &it.folder]);
-        let mut texts = names.chain(state.receipts.values().filter_map(|it| it.refusal.as_ref()));
-        let is_sound = state.backbone.is_sound()
-            && state.classes.len() <= MAX_CLASSES
-            && state
-                .round
-                .as_ref()
-                .is_none_or(|it| it.at.len() <= MAX_ADDRESSES && it.key.len() <= MAX_TEXT)
-            && texts.all(|it| it.len() <= MAX_TEXT);
-        drop(texts);
-        is_sound.then_some(state)
+        serde_json::from_slice(bytes).ok().filter(Self::is_within_bounds)
+    }
+
+    fn is_within_bounds(&self) -> bool {
+        let names = self.classes.iter().flat_map(|class| [&class.id, &class.name, &class.folder]);
+        let refusals = self.receipts.values().filter_map(|receipt| receipt.refusal.as_ref());
+        let is_bounded =
+            |round: &Round| round.at.len() <= MAX_ADDRESSES && round.key.len() <= MAX_TEXT;
+        self.backbone.is_sound()
+            && self.classes.len() <= MAX_CLASSES
+            && self.round.as_ref().is_none_or(is_bounded)
+            && names.chain(refusals).all(|text| text.len() <= MAX_TEXT)
+    }
+
+    pub(super) fn class_names(&self) -> Vec<String> {
+        self.classes.iter().map(|class| class.name.clone()).collect()
     }
 }
 
 impl MemberState {
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
         let state: Self = serde_json::from_slice(bytes).ok()?;
-        Some(state).filter(|it| it.delivery.is_none_or(|it| it.size <= MAX_UPLOAD_BYTES))
+        let is_bounded = state.delivery.is_none_or(|upload| upload.size <= MAX_UPLOAD_BYTES);
+        is_bounded.then_some(state)
     }
 }
 

@@ -45,13 +45,20 @@ pub(crate) struct ConnectedMember {
     pub(crate) answered: Option<String>,
 }
 
+/// A request for a member's upload.
+#[derive(Clone, Copy, Debug)]
+struct Fetch {
+    /// `None` if it has failed, so that the same upload is asked for again.
+    upload: Option<BlobRef>,
+    at: Instant,
+}
+
 #[derive(Debug, Default)]
 struct Peer {
     name: String,
     is_polled: bool,
     member: Option<ConnectedMember>,
-    /// The latest upload that was asked for, and when.
-    asked: Option<(Option<BlobRef>, Instant)>,
+    last_fetch: Option<Fetch>,
     is_fetching: bool,
     arrived: Option<(BlobRef, Bytes)>,
 }
@@ -60,16 +67,22 @@ struct Peer {
 type Peers = BTreeMap<NodeId, Peer>;
 
 /// Serves the pretrained network, so that members need no internet.
-struct Weights(BackboneId, OnceLock<Bytes>);
+struct Weights {
+    backbone: BackboneId,
+    file: OnceLock<Bytes>,
+}
 
 impl BlobSource for Weights {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
-        Some(hash).filter(|it| **it == blob_of(&self.0).hash)?;
-        // The host itself may get the file only later.
-        self.1
-            .get()
-            .cloned()
-            .or_else(|| cached_file(&self.0).inspect(|it| drop(self.1.set(it.clone()))))
+        if *hash != blob_of(&self.backbone).hash {
+            return None;
+        }
+        if let Some(file) = self.file.get() {
+            return Some(file.clone());
+        }
+        // A missing file is not remembered: the host itself may get it only later.
+        let file = cached_file(&self.backbone)?;
+        Some(self.file.get_or_init(|| file).clone())
     }
 }
 
@@ -91,9 +104,12 @@ impl Inviter {
             return Err(JoinError::Input(text.to_owned()));
         }
         let network = Config { run: Some(announcement(name)), visits: false, ..network };
-        let weights = Arc::new(Weights(state.backbone.weights(), OnceLock::new()));
-        let (peers, (stop, stopped)) = (Arc::<Mutex<Peers>>::default(), oneshot::channel());
-        let (shared, (started, start)) = (Arc::clone(&peers), std::sync::mpsc::sync_channel(1));
+        let weights =
+            Arc::new(Weights { backbone: state.backbone.weights(), file: OnceLock::new() });
+        let peers = Arc::<Mutex<Peers>>::default();
+        let shared = Arc::clone(&peers);
+        let (stop, stopped) = oneshot::channel();
+        let (started, start) = std::sync::mpsc::sync_channel(1);
         let thread = thread::spawn(move || {
             let spawned = runtime().and_then(|runtime| {
                 let node = runtime.block_on(ffp2p_net::spawn(network, weights));
@@ -126,15 +142,16 @@ impl Inviter {
     }
 
     pub(crate) fn members(&self) -> Vec<ConnectedMember> {
-        self.peers.lock().values().filter_map(|it| it.member.clone()).collect()
+        self.peers.lock().values().filter_map(|peer| peer.member.clone()).collect()
     }
 
     /// The upload that has arrived from this contributor since the last call, if any.
     pub(crate) fn take_delivery(&self, id: &str) -> Option<(BlobRef, Bytes)> {
         let mut peers = self.peers.lock();
-        let mut own =
-            peers.values_mut().filter(|it| it.member.as_ref().is_some_and(|it| it.id == id));
-        own.find_map(|it| it.arrived.take())
+        peers
+            .values_mut()
+            .filter(|peer| peer.is_contributor(id))
+            .find_map(|peer| peer.arrived.take())
     }
 }
 
@@ -157,7 +174,9 @@ async fn serve(
     peers: &Mutex<Peers>,
     mut stopped: oneshot::Receiver<()>,
 ) {
-    let (mut ticks, mut polls, mut greeted) = (interval(POLL_INTERVAL), JoinSet::new(), Vec::new());
+    let mut ticks = interval(POLL_INTERVAL);
+    let mut polls = JoinSet::new();
+    let mut greeted = Vec::new();
     loop {
         tokio::select! {
             _ = &mut stopped => break,
@@ -166,7 +185,7 @@ async fn serve(
                 None => break,
             },
             _ = ticks.tick() => {
-                for (&node, peer) in peers.lock().iter_mut().filter(|it| !it.1.is_polled) {
+                for (&node, peer) in peers.lock().iter_mut().filter(|(_, peer)| !peer.is_polled) {
                     peer.is_polled = true;
                     let net = net.clone();
                     polls.spawn(async move {
@@ -175,9 +194,11 @@ async fn serve(
                 }
             }
             Some(Ok((node, bytes))) = polls.join_next() => {
-                let state = bytes.and_then(|it| MemberState::read(&it));
-                let wanted = peers.lock().get_mut(&node).and_then(|it| it.on_state(node, state));
-                wanted.into_iter().for_each(|blob| net.fetch(blob, node));
+                let state = bytes.and_then(|bytes| MemberState::read(&bytes));
+                let wanted = peers.lock().get_mut(&node).and_then(|peer| peer.on_state(node, state));
+                if let Some(upload) = wanted {
+                    net.fetch(upload, node);
+                }
             }
         }
     }
@@ -200,21 +221,21 @@ fn on_event(peers: &mut Peers, greeted: &mut Vec<(NodeId, String)>, event: Event
             greeted.truncate(MAX_GREETED);
         }
         Event::Connected(node) => {
-            let name = greeted.iter().find(|it| it.0 == node).map(|it| it.1.clone());
-            peers.insert(
-                node,
-                Peer { name: name.unwrap_or_else(|| node.to_string()), ..Peer::default() },
-            );
+            let greeting = greeted.iter().find(|(peer, _)| *peer == node);
+            let name = greeting.map_or_else(|| node.to_string(), |(_, name)| name.clone());
+            peers.insert(node, Peer { name, ..Peer::default() });
         }
         Event::Disconnected(node) => drop(peers.remove(&node)),
         Event::Fetched { blob, bytes } => {
-            for peer in peers.values_mut().filter(|it| it.awaits(blob.hash)) {
-                (peer.is_fetching, peer.arrived) = (false, Some((blob, bytes.clone())));
+            for peer in peers.values_mut().filter(|peer| peer.awaits(blob.hash)) {
+                peer.is_fetching = false;
+                peer.arrived = Some((blob, bytes.clone()));
             }
         }
         Event::FetchFailed { hash, .. } => {
-            for peer in peers.values_mut().filter(|it| it.awaits(hash)) {
-                (peer.is_fetching, peer.asked) = (false, Some((None, Instant::now())));
+            for peer in peers.values_mut().filter(|peer| peer.awaits(hash)) {
+                peer.is_fetching = false;
+                peer.last_fetch = Some(Fetch { upload: None, at: Instant::now() });
             }
         }
         _ => {}
@@ -222,22 +243,31 @@ fn on_event(peers: &mut Peers, greeted: &mut Vec<(NodeId, String)>, event: Event
 }
 
 impl Peer {
+    fn is_contributor(&self, id: &str) -> bool {
+        self.member.as_ref().is_some_and(|member| member.id == id)
+    }
+
     fn awaits(&self, hash: Hash) -> bool {
-        self.is_fetching && self.asked.and_then(|it| it.0).is_some_and(|it| it.hash == hash)
+        let requested = self.last_fetch.and_then(|fetch| fetch.upload);
+        self.is_fetching && requested.is_some_and(|upload| upload.hash == hash)
     }
 
     /// Returns the upload to fetch, if there is a new one and its turn has come.
     fn on_state(&mut self, node: NodeId, state: Option<MemberState>) -> Option<BlobRef> {
         self.is_polled = false;
-        let MemberState { certificate, tag, has_photos, delivery, answered } = state?;
+        let MemberState { certificate, tag, has_photos, delivery: upload, answered } = state?;
         let id = contributor_id(MachineId::of_node(node, &certificate)?, tag);
         // One connection is one contributor.
-        let id = self.member.take().map_or(id, |it| it.id);
+        let id = self.member.take().map_or(id, |member| member.id);
         self.member = Some(ConnectedMember { id, name: self.name.clone(), has_photos, answered });
-        let is_due =
-            self.asked.is_none_or(|(it, at)| it != delivery && at.elapsed() >= FETCH_INTERVAL);
-        let wanted = delivery.filter(|_| is_due && !self.is_fetching)?;
-        (self.asked, self.is_fetching) = (Some((delivery, Instant::now())), true);
-        Some(wanted)
+        let is_due = self
+            .last_fetch
+            .is_none_or(|last| last.upload != upload && last.at.elapsed() >= FETCH_INTERVAL);
+        if upload.is_none() || !is_due || self.is_fetching {
+            return None;
+        }
+        self.last_fetch = Some(Fetch { upload, at: Instant::now() });
+        self.is_fetching = true;
+        upload
     }
 }

@@ -4,7 +4,7 @@
 
 use std::{
     net::SocketAddr,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -62,7 +62,7 @@ impl HostView {
 
     /// Whether the host has stopped this round, or begun another. A host that leaves stops nothing.
     fn has_withdrawn(&self, key: &str) -> bool {
-        !self.has_ended && self.round().is_none_or(|it| it.key != key)
+        !self.has_ended && self.round().is_none_or(|round| round.key != key)
     }
 }
 
@@ -75,6 +75,21 @@ pub(crate) struct Invited {
     pub(crate) network: Config,
     /// Names this machine's photos if the run is federated.
     pub(crate) given: RunConfig,
+}
+
+/// The latest note on each topic, which is not repeated.
+#[derive(Debug, Default)]
+struct LastNotes {
+    classes: String,
+    photos: String,
+    model: String,
+}
+
+fn note_if_new(sink: &mut dyn EventSink, last: &mut String, text: String) {
+    if text != *last {
+        note(sink, text.clone());
+        *last = text;
+    }
 }
 
 #[derive(Debug)]
@@ -90,28 +105,42 @@ pub(crate) struct Member {
     state: MemberState,
     photos: Option<Photos>,
     may_download: fn(&str) -> bool,
-    /// The latest sentences about the classes, its photos and the model, which are not repeated.
-    said: [String; 3],
+    last_notes: LastNotes,
     /// The key of the latest round that it took part in.
     trained: Option<String>,
 }
 
-async fn listen(net: Handle, host: NodeId, news: watch::Sender<HostView>) {
-    let mut answered = Instant::now();
-    while !news.borrow().has_ended {
+async fn poll_host(net: Handle, host: NodeId, view: watch::Sender<HostView>) {
+    let mut last_answer = Instant::now();
+    while !view.borrow().has_ended {
         let bytes = timeout(POLL_TIMEOUT, net.fetch_bulletin(host)).await.ok().flatten();
-        let (host_state, before) = (bytes.and_then(|it| Offer::read(&it)), news.borrow().clone());
-        answered = if host_state.is_some() { Instant::now() } else { answered };
-        let has_ended =
-            host_state.as_ref().map_or(answered.elapsed() > HOST_TIMEOUT, |it| it.has_ended);
-        let now = HostView {
-            is_silent: host_state.is_none(),
-            state: host_state.or(before.state),
-            has_ended,
-        };
-        news.send_if_modified(|host| std::mem::replace(host, now.clone()) != now);
+        let mut next = view.borrow().clone();
+        match bytes.and_then(|bytes| Offer::read(&bytes)) {
+            Some(state) => {
+                last_answer = Instant::now();
+                next.is_silent = false;
+                next.has_ended = state.has_ended;
+                next.state = Some(state);
+            }
+            None => {
+                next.is_silent = true;
+                next.has_ended = last_answer.elapsed() > HOST_TIMEOUT;
+            }
+        }
+        view.send_if_modified(|current| {
+            let has_changed = *current != next;
+            *current = next;
+            has_changed
+        });
         sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Tells the members of one identity apart. Machines that were cloned from one image share it, but rarely a name.
+fn member_tag(machine_name: &str, folder: Option<&Path>) -> u64 {
+    let path = folder.and_then(|folder| folder.canonicalize().ok()).unwrap_or_default();
+    let bytes = [machine_name.as_bytes(), b"/", path.as_os_str().as_encoded_bytes()].concat();
+    blake3::hash(&bytes).as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes)
 }
 
 impl Member {
@@ -129,44 +158,36 @@ impl Member {
         let source = Arc::new(UploadSource::default());
         let spawned = ffp2p_net::spawn(config, Arc::<UploadSource>::clone(&source)).await;
         let (net, mut events) = spawned.map_err(NodeError::from)?;
-        let ((news, host), mut tasks) = (watch::channel(HostView::default()), JoinSet::new());
+        let (view, host) = watch::channel(HostView::default());
+        let mut tasks = JoinSet::new();
         tasks.spawn(async move { while events.recv().await.is_some() {} });
-        tasks.spawn(listen(net.clone(), invitation.host, news));
-        // Machines that were cloned from one image share an identity, but rarely a name.
-        let path = folder.as_ref().and_then(|it| it.canonicalize().ok()).unwrap_or_default();
-        let tag = blake3::hash(
-            &[network.name.as_bytes(), b"/", path.as_os_str().as_encoded_bytes()].concat(),
-        );
-        let tag = tag.as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes);
-        let certificate = network.machine.certificate(net.id());
+        tasks.spawn(poll_host(net.clone(), invitation.host, view));
+        let tag = member_tag(&network.name, folder.as_deref());
         let state = MemberState {
-            certificate,
+            certificate: network.machine.certificate(net.id()),
             tag,
             has_photos: folder.is_some(),
             ..MemberState::default()
         };
-        let (id, photos) =
-            (contributor_id(network.machine.id(), tag), folder.map(|it| Photos::new(it, source)));
-        let said = Default::default();
         Ok(Self {
             invitation,
-            id,
+            id: contributor_id(network.machine.id(), tag),
             network,
             net,
             host,
             _tasks: tasks,
             state,
-            photos,
+            photos: folder.map(|folder| Photos::new(folder, source)),
             may_download,
-            said,
+            last_notes: LastNotes::default(),
             trained: None,
         })
     }
 
     /// The names of the host's classes; `None` if it does not answer.
     pub(crate) async fn classes(&mut self) -> Option<Vec<String>> {
-        let host = self.host.wait_for(|it| it.state.is_some() || it.has_ended).await.ok()?;
-        Some(host.state.as_ref()?.classes.iter().map(|it| it.name.clone()).collect())
+        let host = self.host.wait_for(|host| host.state.is_some() || host.has_ended).await.ok()?;
+        Some(host.state.as_ref()?.class_names())
     }
 
     /// Keeps the host up to date until it starts a training for this machine. `None` if the invitation has ended.
@@ -178,27 +199,26 @@ impl Member {
         loop {
             let host = self.host.borrow_and_update().clone();
             let round = host.round().filter(|round| self.trained.as_ref() == Some(&round.key));
-            let scores = round.and_then(|round| round.scores.as_ref());
-            self.say(2, scores.map(|scores| scores.in_words(&self.id)), sink);
+            if let Some(scores) = round.and_then(|round| round.scores.as_ref()) {
+                note_if_new(sink, &mut self.last_notes.model, scores.in_words(&self.id));
+            }
             if host.has_ended {
                 return Ok(None);
             }
             if let Some(host_state) = &host.state {
                 self.greet(host_state, sink);
-                let round = host_state
-                    .round
-                    .as_ref()
-                    .filter(|it| self.state.answered.as_ref() != Some(&it.key));
-                if let Some(round) = round
+                if let Some(round) = &host_state.round
+                    && self.state.answered.as_ref() != Some(&round.key)
                     && let Some(invited) = self.answer(round, sink).await
                 {
                     self.trained = Some(round.key.clone());
-                    self.said[2].clear();
+                    self.last_notes.model.clear();
                     return Ok(Some(invited));
                 }
                 self.upload(host_state, sink).await?;
-                let words = self.upload_status(host_state);
-                self.say(1, words, sink);
+                if let Some(text) = self.upload_status(host_state) {
+                    note_if_new(sink, &mut self.last_notes.photos, text);
+                }
             }
             // The files are looked at even if the host has no news.
             drop(timeout(RESCAN, self.host.changed()).await);
@@ -207,9 +227,10 @@ impl Member {
 
     /// Completes when the host stops the training that was returned last.
     pub(crate) fn withdrawal(&self) -> impl Future<Output = ()> + use<> {
-        let (mut host, key) = (self.host.clone(), self.state.answered.clone().unwrap_or_default());
+        let mut host = self.host.clone();
+        let key = self.state.answered.clone().unwrap_or_default();
         async move {
-            if host.wait_for(|it| it.has_withdrawn(&key)).await.is_err() {
+            if host.wait_for(|view| view.has_withdrawn(&key)).await.is_err() {
                 std::future::pending::<()>().await;
             }
         }
@@ -219,28 +240,17 @@ impl Member {
         self.net.shutdown().await;
     }
 
-    fn say(&mut self, topic: usize, words: Option<String>, sink: &mut dyn EventSink) {
-        if let Some(words) = words.filter(|it| *it != self.said[topic]) {
-            note(sink, words.clone());
-            self.said[topic] = words;
-        }
-    }
-
     fn greet(&mut self, host_state: &Offer, sink: &mut dyn EventSink) {
         let Invitation { name, host_name, .. } = &self.invitation;
-        let classes =
-            listed_names(&host_state.classes.iter().map(|it| it.name.clone()).collect::<Vec<_>>());
+        let classes = listed_names(&host_state.class_names());
         let privacy = match self.photos {
             Some(_) => {
                 format!(". Your photos stay on this machine; {host_name} gets their features")
             }
             None => String::new(),
         };
-        self.say(
-            0,
-            Some(format!("joined {name} on {host_name}, with the classes {classes}{privacy}")),
-            sink,
-        );
+        let text = format!("joined {name} on {host_name}, with the classes {classes}{privacy}");
+        note_if_new(sink, &mut self.last_notes.classes, text);
     }
 
     /// What has become of its photos; `None` while they are on their way.
@@ -253,10 +263,12 @@ impl Member {
         if let Some(why) = &receipt.refusal {
             return Some(format!("{host} has not taken this machine's photos: {}", shown(why)));
         }
-        receipt.delivery.filter(|it| Some(*it) == self.state.delivery)?;
+        if receipt.delivery.is_none() || receipt.delivery != self.state.delivery {
+            return None;
+        }
         let arrived = format!("{} arrived at {host}", photos.in_words());
         let used =
-            host_state.round.as_ref().map(|it| it.photos.get(&self.id).copied().unwrap_or(0));
+            host_state.round.as_ref().map(|round| round.photos.get(&self.id).copied().unwrap_or(0));
         Some(match used {
             _ if photos.count() == 0 => {
                 "there are no photos to give yet; add some to a class".to_owned()
@@ -284,8 +296,8 @@ impl Member {
         if !photos.take_change(host_state) {
             return Ok(());
         }
-        let (weights, visitor) =
-            (host_state.backbone.weights(), on_any_port(&as_visitor(self.network.clone())));
+        let weights = host_state.backbone.weights();
+        let visitor = on_any_port(&as_visitor(self.network.clone()));
         if cached_file(&weights).is_none() {
             note(sink, format!("asking {} for the pretrained network", self.invitation.host_name));
             let fetched =
@@ -293,11 +305,12 @@ impl Member {
             // Otherwise it is looked for elsewhere below.
             drop(fetched.map(|file| keep_model(blob_of(&weights), &file)));
         }
-        match with_backbone(Supply::on(&visitor, self.may_download), sink, |sink| {
-            photos.upload(host_state, sink)
-        }) {
+        let supply = Supply::on(&visitor, self.may_download);
+        match with_backbone(supply, sink, |sink| photos.upload(host_state, sink)) {
             Ok((blob, remarks)) => {
-                remarks.into_iter().for_each(|it| note(sink, it));
+                for remark in remarks {
+                    note(sink, remark);
+                }
                 self.state.delivery = Some(blob);
                 self.net.post(encoded(&self.state));
             }
@@ -320,13 +333,13 @@ impl Member {
             note(sink, format!("this machine cannot take part in this training: {error}"))
         };
         let invited = loaded?.inspect_err(failed).ok()?;
-        let is_decided = |it: &HostView| {
-            it.is_silent
-                || it.has_ended
-                || it.round().is_none_or(|it| it.has_begun || it.key != round.key)
+        let is_decided = |host: &HostView| {
+            host.is_silent
+                || host.has_ended
+                || host.round().is_none_or(|latest| latest.has_begun || latest.key != round.key)
         };
         drop(timeout(MAX_HOLD, self.host.wait_for(is_decided)).await);
-        self.said[1].clear();
+        self.last_notes.photos.clear();
         (!self.host.borrow().has_withdrawn(&round.key)).then_some(invited)
     }
 
@@ -340,11 +353,13 @@ impl Member {
         let found = await_run(&mut visitor, Some(&round.run), sink).await?;
         let is_federated = found.spec()?.plan().is_private();
         let own = self.photos.as_ref().filter(|_| is_federated && round.is_federated);
-        let given =
-            RunConfig { data: own.map(|it| it.source().to_string()), ..RunConfig::default() };
+        let given = RunConfig {
+            data: own.map(|photos| photos.source().to_string()),
+            ..RunConfig::default()
+        };
         let run = load_run(found, None, &given, &mut visitor, self.may_download, sink).await?;
-        let (name, network) =
-            (self.invitation.name.clone(), Config { run: visitor.run, ..network });
+        let name = self.invitation.name.clone();
+        let network = Config { run: visitor.run, ..network };
         Ok(Invited { run, name, network, given })
     }
 }

@@ -53,7 +53,8 @@ pub(super) struct UploadSource(Mutex<Option<(Hash, Bytes)>>);
 impl BlobSource for UploadSource {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
         let kept = self.0.lock();
-        kept.as_ref().filter(|it| it.0 == *hash).map(|it| it.1.clone())
+        let (kept_hash, bytes) = kept.as_ref()?;
+        (kept_hash == hash).then(|| bytes.clone())
     }
 }
 
@@ -66,14 +67,27 @@ fn of_class(count: usize, name: &str) -> String {
 }
 
 /// What an upload depends on.
-type Inputs = (Option<String>, Vec<Class>, BackboneId);
+#[derive(Debug, PartialEq)]
+struct Inputs {
+    /// Changes with the files.
+    stamp: Option<String>,
+    classes: Vec<Class>,
+    backbone: BackboneId,
+}
+
+/// A check of the files for changes.
+#[derive(Debug)]
+struct Scan {
+    inputs: Inputs,
+    at: Instant,
+}
 
 #[derive(Debug)]
 pub(super) struct Photos {
     folder: PathBuf,
     source: Arc<UploadSource>,
     classes: HostClasses,
-    read: Option<(Inputs, Instant)>,
+    last_scan: Option<Scan>,
     /// The number of photos in the upload, and that of each class in words.
     count: usize,
     by_class: String,
@@ -85,7 +99,7 @@ impl Photos {
             folder,
             source,
             classes: HostClasses::default(),
-            read: None,
+            last_scan: None,
             count: 0,
             by_class: String::new(),
         }
@@ -106,13 +120,17 @@ impl Photos {
 
     /// Whether [`Photos::upload`] is due. It then counts as done, so that a failure is not repeated.
     pub(super) fn take_change(&mut self, host_state: &Offer) -> bool {
-        if self.read.as_ref().is_some_and(|it| it.1.elapsed() < RESCAN) {
+        if self.last_scan.as_ref().is_some_and(|scan| scan.at.elapsed() < RESCAN) {
             return false;
         }
-        let stamp = self.source().stamp(&Reading::TO_TEST, &Hints::default());
-        let inputs = (stamp, host_state.classes.clone(), host_state.backbone.clone());
-        let before = self.read.replace((inputs.clone(), Instant::now()));
-        before.is_none_or(|it| it.0 != inputs)
+        let inputs = Inputs {
+            stamp: self.source().stamp(&Reading::TO_TEST, &Hints::default()),
+            classes: host_state.classes.clone(),
+            backbone: host_state.backbone.clone(),
+        };
+        let has_changed = self.last_scan.as_ref().is_none_or(|scan| scan.inputs != inputs);
+        self.last_scan = Some(Scan { inputs, at: Instant::now() });
+        has_changed
     }
 
     /// Serves a new upload, and returns its name and remarks on the photos that it leaves out.
@@ -127,12 +145,16 @@ impl Photos {
         let mut watch = progress_notes(sink, "computing features");
         let (upload, remarks) =
             Delivery::of_folder(&self.folder, &self.classes, backbone, &mut watch)?;
-        let photos: Vec<_> = upload.photos().map(|it| it.class).collect();
-        let counts =
-            classes.iter().map(|it| (photos.iter().filter(|id| **id == it.id).count(), &it.name));
-        let counts: Vec<_> =
-            counts.filter(|it| it.0 > 0).map(|(count, name)| of_class(count, name)).collect();
-        (self.count, self.by_class) = (photos.len(), listed_names(&counts));
+        let class_ids: Vec<_> = upload.photos().map(|photo| photo.class).collect();
+        let mut counts = Vec::new();
+        for class in classes {
+            let count = class_ids.iter().filter(|id| **id == class.id).count();
+            if count > 0 {
+                counts.push(of_class(count, &class.name));
+            }
+        }
+        self.count = class_ids.len();
+        self.by_class = listed_names(&counts);
         let (blob, bytes) = hashed(upload.to_bytes());
         *self.source.0.lock() = Some((blob.hash, bytes));
         Ok((blob, remarks))

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use ffp2p_net::{About, SurveyError};
+use ffp2p_net::{About, AboutData, SurveyError};
 use ffp2p_proto::{Hash, Role};
 use futures::future::join_all;
 
@@ -170,6 +170,10 @@ impl FoundRun {
         self.spec.as_ref().map_err(failed)
     }
 
+    fn data(&self) -> Option<&AboutData> {
+        self.about.as_ref()?.data.as_ref()
+    }
+
     pub(crate) fn is_demonstration(&self) -> bool {
         description::is_demonstration(self.about.as_ref())
     }
@@ -192,7 +196,7 @@ impl FoundRun {
 
     /// The likely values of its `--test-share`, from its numbers of samples.
     pub(crate) fn test_shares(&self) -> Vec<f64> {
-        let samples = self.about.as_ref().and_then(|about| about.data.as_ref()?.samples);
+        let samples = self.data().and_then(|data| data.samples);
         let Some((train, test)) = samples else { return Vec::new() };
         let share = f64::from(test) / (f64::from(train) + f64::from(test));
         let mut shares = [20.0, 100.0].map(|parts| (share * parts).round() / parts).to_vec();
@@ -223,12 +227,11 @@ impl FoundRun {
             Ok(spec) => spec,
             Err(why) => return format!("{}  {why}", self.label()),
         };
-        let about = self.about.as_ref();
-        let data = about.and_then(|about| about.data.as_ref());
-        let data = data.map_or_else(|| kind_of(&spec.data).to_owned(), description::in_words);
+        let data =
+            self.data().map_or_else(|| kind_of(&spec.data).to_owned(), description::in_words);
         let mut text = format!("{}  {data}; layers {}", self.label(), &spec.network.layers);
         text += &format!("; {}", self.summary.in_words(spec));
-        if let Some(about) = about {
+        if let Some(about) = &self.about {
             let progress = about.progress;
             let peers = match progress.workers {
                 1 => "1 peer".to_owned(),
@@ -254,14 +257,13 @@ impl FoundRun {
     /// The flags that differ from their defaults.
     pub(crate) fn flags(&self) -> String {
         let Ok(spec) = &self.spec else { return String::new() };
-        let classes = self.about.as_ref().and_then(|about| about.data.as_ref());
-        join_flags(&typed_settings(spec, classes.map(|data| data.classes as usize)))
+        join_flags(&typed_settings(spec, self.data().map(|data| data.classes as usize)))
     }
 
     pub(crate) fn as_json(&self) -> String {
         let spec = self.spec.as_ref().ok();
         let progress = self.about.as_ref().map(|about| about.progress);
-        let data = self.about.as_ref().and_then(|about| about.data.as_ref());
+        let data = self.data();
         let samples = data.and_then(|data| data.samples);
         let report = Report::Run {
             run: self.run_id().to_string(),
@@ -287,11 +289,12 @@ pub(crate) fn locked_as_json(at: &str) -> String {
     Report::Locked { run: (), at: at.to_owned(), locked: true }.to_json()
 }
 
-pub(crate) fn preparation_as_json(it: Preparation) -> String {
-    let Preparation { name, machine, activity, .. } = it;
+pub(crate) fn preparation_as_json(preparation: Preparation) -> String {
+    let Preparation { name, machine, activity, .. } = preparation;
     Report::Preparing { name, machine, activity }.to_json()
 }
 
-pub(crate) fn invitation_as_json(it: Invitation) -> String {
-    Report::Invitation { id: it.id.to_string(), name: it.name, machine: it.host_name }.to_json()
+pub(crate) fn invitation_as_json(invitation: Invitation) -> String {
+    let Invitation { id, name, host_name, .. } = invitation;
+    Report::Invitation { id: id.to_string(), name, machine: host_name }.to_json()
 }

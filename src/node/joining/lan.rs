@@ -196,7 +196,9 @@ impl Lan {
         let run = resume_across_upgrade(run, given, None, &mut sink);
         let run = find_federated_run(&run, given, &visitor).await?.map_or(run, |(_, run)| run);
         report_data(&mut sink, &run.data);
-        exposure_note(&run.spec, &self.network).into_iter().for_each(|text| note(&mut sink, text));
+        if let Some(text) = exposure_note(&run.spec, &self.network) {
+            note(&mut sink, text);
+        }
         self.node(run, self.run.clone(), Some(given), self.network.clone(), sink).await
     }
 
@@ -241,12 +243,15 @@ impl Lan {
             record_data_path(&run.spec, given.data.as_deref());
         }
         cache_start_model(&run);
-        name.iter().for_each(|name| sink.on_run_name(name));
+        if let Some(name) = &name {
+            sink.on_run_name(name);
+        }
         let mut settings = Settings { name, durability, ..Settings::default() };
         settings.threads = self.threads.unwrap_or(settings.threads);
-        (settings.config.audit_percent, settings.config.audit_seed) =
-            (AUDIT_PERCENT, private_seed());
-        (settings.config.on_disk, settings.disk) = (disk.is_some(), disk);
+        settings.config.audit_percent = AUDIT_PERCENT;
+        settings.config.audit_seed = private_seed();
+        settings.config.on_disk = disk.is_some();
+        settings.disk = disk;
         Ok(Node::start(run, network, settings, Box::new(sink)).await?)
     }
 }

@@ -48,13 +48,13 @@ pub(crate) async fn from_lan(
 ) -> Result<Model, JoinError> {
     note(sink, format!("found run {}", spec.run_id().short()));
     let mut observer = Observer::join(spec, Role::Observer, network).await?;
-    let now = if_unfinished == IfUnfinished::TakeLatest;
+    let takes_latest = if_unfinished == IfUnfinished::TakeLatest;
     let wait = if_unfinished == IfUnfinished::Wait;
     let model = loop {
         if let Some(complete) = observer.step().await? {
             break final_model(&observer, spec, &complete);
         }
-        if now && latest_step(&observer).is_some() && observer.elapsed() > LISTEN_TIME {
+        if takes_latest && latest_step(&observer).is_some() && observer.elapsed() > LISTEN_TIME {
             break partial_model(&mut observer, spec, sink).await;
         }
         let missing = missing(spec, &observer.snapshot()).filter(|_| !wait);

@@ -15,6 +15,14 @@ use crate::{
     spec::Spec,
 };
 
+/// What a peer has said about itself.
+#[derive(Debug)]
+struct PeerAnswer {
+    peer: NodeId,
+    about: Option<About>,
+    contribution: Option<Contribution>,
+}
+
 #[derive(Debug)]
 pub(crate) struct Observer {
     run: Hash,
@@ -26,7 +34,7 @@ pub(crate) struct Observer {
     started: Instant,
     names: Names,
     /// Pending requests for the peers' descriptions.
-    requests: JoinSet<(NodeId, Option<About>, Option<Contribution>)>,
+    requests: JoinSet<PeerAnswer>,
     descriptions: BTreeMap<NodeId, About>,
     contributions: BTreeMap<NodeId, Contribution>,
     /// The final checkpoints, until [`Self::step`] returns them.
@@ -92,10 +100,11 @@ impl Observer {
         let wakeup = self.started + Duration::from_millis(self.state.next_wakeup().0);
         let input = tokio::select! {
             event = self.events.recv() => {
-                filter(event.ok_or(NodeError::Stopped("network"))?).and_then(|event| self.receive(event))
+                let event = event.ok_or(NodeError::Stopped("network"))?;
+                filter(event).and_then(|event| self.receive(event))
             }
             Some(answer) = self.requests.join_next() => {
-                let (peer, about, contribution) = answer.map_err(|error| {
+                let PeerAnswer { peer, about, contribution } = answer.map_err(|error| {
                     JoinError::Peer(format!("a question to a peer failed: {error}"))
                 })?;
                 self.descriptions.extend(about.map(|about| (peer, about)));
@@ -118,11 +127,9 @@ impl Observer {
             let run = self.run;
             self.requests.spawn(async move {
                 let described = net.fetch_spec(peer, run).await.ok();
-                (
-                    peer,
-                    described.and_then(|described| described.about),
-                    net.fetch_contribution(peer).await,
-                )
+                let about = described.and_then(|described| described.about);
+                let contribution = net.fetch_contribution(peer).await;
+                PeerAnswer { peer, about, contribution }
             });
         }
         match input_of(event, &self.store) {

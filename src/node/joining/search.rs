@@ -92,39 +92,39 @@ impl Discovery {
     }
 }
 
-/// Waits for the run that `around` announces, if any, and returns what is there afterwards.
+/// Waits for the run that `discovery` announces, if any, and returns what is there afterwards.
 pub(crate) async fn await_preparations(
     network: &Config,
-    mut around: Discovery,
+    mut discovery: Discovery,
     asked: Option<&str>,
     sink: &mut dyn EventSink,
 ) -> Result<Discovery, JoinError> {
     let began = Instant::now();
-    let mut said = None;
+    let mut last_note = None;
     loop {
-        around = around.for_choice(asked);
+        discovery = discovery.for_choice(asked);
         let left = MAX_WAIT.checked_sub(began.elapsed());
-        let (Some(awaited), Some(left)) = (around.awaited(asked)?, left) else { break };
+        let (Some(awaited), Some(left)) = (discovery.awaited(asked)?, left) else { break };
         let text = awaited.to_string();
-        if said.as_ref() != Some(&text) {
+        if last_note.as_ref() != Some(&text) {
             note(sink, format!("{text}; waiting for it"));
         }
-        said = Some(text);
+        last_note = Some(text);
         wait_for_end(network, awaited, left).await.map_err(NodeError::from)?;
-        around = search(network).await.unwrap_or_default();
+        discovery = search(network).await.unwrap_or_default();
     }
-    if said.is_some() && around.runs.iter().all(FoundRun::is_demonstration) {
+    if last_note.is_some() && discovery.runs.iter().all(FoundRun::is_demonstration) {
         note(sink, "that machine has stopped before its run began");
     }
-    Ok(around)
+    Ok(discovery)
 }
 
 /// A demonstration is no reason to stop listening early: a real run may be just beginning.
 async fn search(network: &Config) -> Result<Discovery, SurveyError> {
-    let around = survey(network, SEARCH_TIMEOUT, GRACE_PERIOD).await?;
-    let is_all_demonstration = around.runs.iter().all(FoundRun::is_demonstration);
-    if around.runs.is_empty() || !around.preparing.is_empty() || !is_all_demonstration {
-        return Ok(around);
+    let discovery = survey(network, SEARCH_TIMEOUT, GRACE_PERIOD).await?;
+    let is_all_demonstration = discovery.runs.iter().all(FoundRun::is_demonstration);
+    if discovery.runs.is_empty() || !discovery.preparing.is_empty() || !is_all_demonstration {
+        return Ok(discovery);
     }
     survey(network, LISTEN_TIME, LISTEN_TIME).await
 }
@@ -134,10 +134,10 @@ pub(crate) async fn find_run(
     network: &mut Config,
     asked: Option<&str>,
 ) -> Result<FoundRun, JoinError> {
-    let around = search_open(network).await?.for_choice(asked);
-    match around.awaited(asked)? {
+    let discovery = search_open(network).await?.for_choice(asked);
+    match discovery.awaited(asked)? {
         Some(awaited) => Err(JoinError::Preparing(awaited.to_string())),
-        None => choose(network, around, asked),
+        None => choose(network, discovery, asked),
     }
 }
 
@@ -147,9 +147,9 @@ pub(crate) async fn await_run(
     asked: Option<&str>,
     sink: &mut dyn EventSink,
 ) -> Result<FoundRun, JoinError> {
-    let around = search_open(network).await?;
-    let around = await_preparations(network, around, asked, sink).await?;
-    choose(network, around, asked)
+    let discovery = search_open(network).await?;
+    let discovery = await_preparations(network, discovery, asked, sink).await?;
+    choose(network, discovery, asked)
 }
 
 /// What a machine can join.
@@ -165,12 +165,12 @@ pub(crate) async fn await_joinable(
     asked: Option<&str>,
     sink: &mut dyn EventSink,
 ) -> Result<Joinable, JoinError> {
-    let around = search_open(network).await?;
-    if let Some(invitation) = around.invitation(asked)? {
+    let discovery = search_open(network).await?;
+    if let Some(invitation) = discovery.invitation(asked)? {
         return Ok(Joinable::Invitation(invitation));
     }
-    let around = await_preparations(network, around, asked, sink).await?;
-    choose(network, around, asked).map(|run| Joinable::Run(Box::new(run)))
+    let discovery = await_preparations(network, discovery, asked, sink).await?;
+    choose(network, discovery, asked).map(|run| Joinable::Run(Box::new(run)))
 }
 
 /// Returns when somebody asks for a real run, to which the demonstrations will give way.
@@ -178,9 +178,9 @@ pub(crate) async fn until_real_run(network: &Config) {
     let network = on_any_port(network);
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let around = discover_runs(&network).await.unwrap_or_default();
+        let discovery = discover_runs(&network).await.unwrap_or_default();
         let is_real = |run: &FoundRun| run.is_joinable() && !run.is_demonstration();
-        if !around.preparing.is_empty() || around.runs.iter().any(is_real) {
+        if !discovery.preparing.is_empty() || discovery.runs.iter().any(is_real) {
             return;
         }
     }
@@ -188,15 +188,16 @@ pub(crate) async fn until_real_run(network: &Config) {
 
 async fn search_open(network: &Config) -> Result<Discovery, JoinError> {
     match search(network).await {
-        Ok(around)
-            if around.runs.len() + around.preparing.len() + around.invitations.len() == 0 =>
+        Ok(discovery)
+            if discovery.runs.len() + discovery.preparing.len() + discovery.invitations.len()
+                == 0 =>
         {
-            Err(match around.locked.is_empty() {
+            Err(match discovery.locked.is_empty() {
                 true => JoinError::NoRun(NO_HOST.to_owned()),
-                false => JoinError::locked(network, &around.locked),
+                false => JoinError::locked(network, &discovery.locked),
             })
         }
-        Ok(around) => Ok(around),
+        Ok(discovery) => Ok(discovery),
         Err(SurveyError::Start(error)) => Err(NodeError::from(error).into()),
         Err(error) => Err(JoinError::NoRun(format!(
             "{error}\nstart a node with `ffp2p join`, or name one with --peer HOST:PORT"

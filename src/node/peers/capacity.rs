@@ -57,7 +57,8 @@ impl Capacity {
         }
         let unasked = self.peers.iter_mut().filter(|(_, state)| **state == Peer::Connected);
         for (&peer, state) in unasked.take(MAX_REQUESTS - self.requests) {
-            (*state, self.requests) = (Peer::Asked, self.requests + 1);
+            *state = Peer::Asked;
+            self.requests += 1;
             let net = net.clone();
             let run = self.run;
             let started = self.started;

@@ -38,6 +38,12 @@ pub(crate) enum Departure {
 /// Tests whether a spec matches the node's flags.
 pub(crate) struct Fits(pub(crate) Box<dyn Fn(&Spec) -> bool + Send + Sync>);
 
+impl Fits {
+    pub(crate) fn accepts(&self, spec: &Spec) -> bool {
+        self.0(spec)
+    }
+}
+
 /// The departures that a node is allowed; by default none.
 #[derive(Default)]
 pub(crate) struct Freedom {

@@ -129,8 +129,8 @@ impl OtherRuns {
     fn better(&self, answer: &Answer, fits: &Fits, is_new: bool) -> Option<Move> {
         let Described { spec, about } = answer.described.as_ref().ok()?;
         let spec = Spec::from_canonical(spec).ok().filter(|spec| is_id_of(answer.run, spec))?;
-        let is_better =
-            spec == self.spec || is_new && spec.run_id() < self.spec.run_id() && fits.0(&spec);
+        let is_better = spec == self.spec
+            || is_new && spec.run_id() < self.spec.run_id() && fits.accepts(&spec);
         let name = about.as_ref().and_then(|about| about.run.clone());
         is_better.then_some(Move { spec, id: answer.run, name })
     }
@@ -138,7 +138,7 @@ impl OtherRuns {
     /// Whether the peer has just started a run that `fits`, and will leave it for this one.
     fn will_join_us(&self, answer: &Answer, fits: &Fits) -> bool {
         let Ok(Described { spec, about: Some(about) }) = &answer.described else { return false };
-        let gives_way = |spec: Spec| spec.run_id() > self.spec.run_id() && fits.0(&spec);
+        let gives_way = |spec: Spec| spec.run_id() > self.spec.run_id() && fits.accepts(&spec);
         about.age_seconds < JUST_STARTED_SECONDS && Spec::from_canonical(spec).is_ok_and(gives_way)
     }
 

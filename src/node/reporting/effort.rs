@@ -8,6 +8,13 @@ use ffp2p_proto::{MAX_MEMBERS, NodeId, Plan, ShardId};
 /// A shorter time says little about speeds.
 const MIN_MEASURED: Duration = Duration::from_secs(2);
 
+/// The run's work at some time.
+#[derive(Clone, Copy, Default)]
+struct Progress {
+    work: f64,
+    at: Duration,
+}
+
 /// Work is counted in the costs of the plan. Times are those since the node started.
 #[derive(Default)]
 pub(super) struct Effort {
@@ -20,9 +27,9 @@ pub(super) struct Effort {
     own: f64,
     busy: Duration,
     /// The run's work as last seen, and the time when it was first seen.
-    latest: (f64, Duration),
+    latest: Progress,
     /// The same before the first step here.
-    first: Option<(f64, Duration)>,
+    first: Option<Progress>,
     /// The time of each activity.
     pub(super) spent: Vec<Duration>,
     /// The peer that this node waits for, and since when.
@@ -48,7 +55,7 @@ impl Effort {
 
     /// Counts a step that has just ended here.
     pub(super) fn step(&mut self, shard: ShardId, took: Duration, now: Duration) {
-        self.first.get_or_insert((self.latest.0, now.saturating_sub(took)));
+        self.first.get_or_insert(Progress { work: self.latest.work, at: now.saturating_sub(took) });
         self.own += self.costs.get(usize::from(shard.0)).unwrap_or(&0.0);
         self.busy += took;
     }
@@ -56,8 +63,8 @@ impl Effort {
     /// Notes the steps that the run has done, per shard.
     pub(super) fn progress(&mut self, done: &[u64], now: Duration) {
         let work = self.work(done.iter().copied());
-        if work != self.latest.0 {
-            self.latest = (work, now);
+        if work != self.latest.work {
+            self.latest = Progress { work, at: now };
         }
     }
 
@@ -65,16 +72,19 @@ impl Effort {
         self.costs.iter().zip(done).map(|(cost, steps)| cost * steps as f64).sum()
     }
 
+    /// How many times as fast the run has advanced since the first step here as it would on this node alone.
+    fn speedup(&self) -> Option<f64> {
+        let first = self.first?;
+        let time = self.latest.at.checked_sub(first.at).filter(|time| *time >= MIN_MEASURED)?;
+        let speed_together = (self.latest.work - first.work) / time.as_secs_f64();
+        let speedup = speed_together * self.busy.as_secs_f64() / self.own;
+        speedup.is_finite().then_some(speedup)
+    }
+
     pub(super) fn contribution(&self) -> Contribution {
-        let speedup = self.first.and_then(|(before, since)| {
-            let time = self.latest.1.checked_sub(since).filter(|time| *time >= MIN_MEASURED)?;
-            let together = (self.latest.0 - before) / time.as_secs_f64();
-            Some(together * self.busy.as_secs_f64() / self.own)
-                .filter(|speedup| speedup.is_finite())
-        });
+        let share = self.own / self.work(std::iter::repeat(self.steps));
         let awaited = self.waits.iter().max_by_key(|(_, time)| **time).map(|(peer, _)| *peer);
-        Contribution::new(self.own / self.work(std::iter::repeat(self.steps)), speedup)
-            .with_time(&self.spent, awaited)
+        Contribution::new(share, self.speedup()).with_time(&self.spent, awaited)
     }
 }
 

@@ -74,7 +74,7 @@ impl Reporter {
     ) -> Self {
         let mut names = Names::new(me, name);
         names.came(me);
-        let none = vec![0; spec.plan().shard_count()];
+        let zeros = vec![0; spec.plan().shard_count()];
         Self {
             sink: rate_limit::rate_limited(sink),
             effort: Effort::new(&spec.plan()),
@@ -89,8 +89,8 @@ impl Reporter {
             warning,
             has_trained: false,
             loads: BTreeMap::new(),
-            own_steps: none.clone(),
-            chapters: none,
+            own_steps: zeros.clone(),
+            chapters: zeros,
             audits: BTreeMap::new(),
             had_peers: false,
             paused: BTreeSet::new(),
@@ -203,7 +203,9 @@ impl Reporter {
         let resumed = resumed.map(|peer| self.peer_event(peer.id, "resumed"));
         let paused = self.paused.difference(&before).map(|peer| self.peer_event(*peer, "paused"));
         let events: Vec<Event> = resumed.chain(paused).collect();
-        events.iter().for_each(|event| self.sink.on_event(event));
+        for event in &events {
+            self.sink.on_event(event);
+        }
     }
 
     /// Reports the run's progress, and returns it for peers.

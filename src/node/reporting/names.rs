@@ -65,10 +65,14 @@ impl Names {
 
     /// Returns the newcomers whose names did not arrive in time.
     pub(crate) fn overdue(&mut self) -> Vec<NodeId> {
-        self.nameless.values_mut().for_each(|polls| *polls += 1);
-        let due = self.nameless.iter().filter(|(_, polls)| **polls >= MAX_POLLS);
-        let due: Vec<NodeId> = due.map(|(&peer, _)| peer).collect();
-        due.iter().for_each(|peer| _ = self.nameless.remove(peer));
+        let mut due = Vec::new();
+        self.nameless.retain(|peer, polls| {
+            *polls += 1;
+            if *polls >= MAX_POLLS {
+                due.push(*peer);
+            }
+            *polls < MAX_POLLS
+        });
         due
     }
 

@@ -14,7 +14,8 @@ impl Reporter {
             | Notice::PeerLeft { role: Role::Observer | Role::Onlooker, .. }
             | Notice::Complete(_) => return,
             Notice::PeerJoined { peer, .. } => {
-                (self.had_peers, self.effort.is_shared) = (true, true);
+                self.had_peers = true;
+                self.effort.is_shared = true;
                 self.takeovers.joined(peer);
                 if !self.names.came(peer) {
                     return;

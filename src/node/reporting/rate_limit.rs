@@ -26,7 +26,8 @@ pub(super) fn rate_limited(mut sink: Box<dyn EventSink>) -> Box<dyn EventSink> {
     Box::new(move |event: &Event| {
         let Some(kind) = kind(event) else { return sink.on_event(event) };
         if since.elapsed() >= Duration::from_secs(60) {
-            (since, emitted) = (Instant::now(), [0; 4]);
+            since = Instant::now();
+            emitted = [0; 4];
         }
         emitted[kind] = emitted[kind].saturating_add(1);
         if emitted[kind] <= MAX_PER_MINUTE[kind] {

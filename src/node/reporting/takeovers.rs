@@ -91,10 +91,8 @@ impl Takeovers {
                 self.waiting.insert(shard, waiting);
                 continue;
             }
-            match due
-                .iter_mut()
-                .find(|takeover| (takeover.by, takeover.from) == (lease.owner, from))
-            {
+            let is_same = |takeover: &Takeover| takeover.by == lease.owner && takeover.from == from;
+            match due.iter_mut().find(|takeover| is_same(takeover)) {
                 Some(same) => same.shards.push((shard, lease.term)),
                 None => {
                     due.push(Takeover { shards: vec![(shard, lease.term)], by: lease.owner, from })

@@ -131,20 +131,23 @@ impl Download {
     ) -> Result<Data, SharingError> {
         let missing = partial.missing();
         let len = partial.len();
-        let size: BTreeMap<Hash, u64> = missing
-            .iter()
-            .map(|(hash, number)| (*hash, partial.piece_len(*number) as u64))
-            .collect();
+        let mut sizes: BTreeMap<Hash, u64> = BTreeMap::new();
+        // Equal pieces are fetched once.
         let mut places: BTreeMap<Hash, Vec<usize>> = BTreeMap::new();
-        missing.iter().for_each(|(hash, number)| places.entry(*hash).or_default().push(*number));
-        let lacking: usize = missing.iter().map(|(_, number)| partial.piece_len(*number)).sum();
+        let mut lacking = 0;
+        for &(hash, number) in &missing {
+            let size = partial.piece_len(number);
+            sizes.insert(hash, size as u64);
+            places.entry(hash).or_default().push(number);
+            lacking += size;
+        }
         let mut done = len - lacking;
         let started = Instant::now();
         let before = done;
         let mut reported = started;
         self.pieces.want(missing.iter().map(|(hash, _)| *hash));
         while !self.pieces.is_done() {
-            self.ask(|hash| size.get(hash).copied().unwrap_or(0));
+            self.ask(|hash| sizes.get(hash).copied().unwrap_or(0));
             let here = megabytes(done as u64);
             let all = megabytes(len as u64);
             let kept = format!(" any more, {here} of {all} are here");

@@ -25,7 +25,9 @@ pub(crate) async fn fetch_model(
     let found = loop {
         if asked.is_none() {
             asked = peers.pop_front();
-            asked.into_iter().for_each(|peer| net.fetch(blob, peer));
+            if let Some(peer) = asked {
+                net.fetch(blob, peer);
+            }
         }
         // A fetch in flight has its own timeouts.
         let patience = if asked.is_some() { Duration::MAX } else { IDLE_TIMEOUT };

@@ -51,10 +51,13 @@ impl Pieces {
     pub(super) fn next(&mut self) -> Vec<(Hash, NodeId)> {
         let mut next = Vec::new();
         let mut load: BTreeMap<NodeId, usize> = self.holders.keys().map(|id| (*id, 0)).collect();
-        self.asked.values().for_each(|id| *load.entry(*id).or_default() += 1);
+        for peer in self.asked.values() {
+            *load.entry(*peer).or_default() += 1;
+        }
         while let Some(&hash) = self.waiting.front() {
             let free = self.holders.keys().min_by_key(|id| load.get(id)).copied();
-            let Some(peer) = free.filter(|id| load.get(id).is_some_and(|n| *n < MAX_IN_FLIGHT))
+            let Some(peer) =
+                free.filter(|id| load.get(id).is_some_and(|in_flight| *in_flight < MAX_IN_FLIGHT))
             else {
                 break;
             };

@@ -26,7 +26,9 @@ impl Account {
 
     /// The time of each of [`Activity::ALL`].
     pub(crate) fn spent(&mut self, now: Instant) -> Vec<Duration> {
-        self.current.into_iter().for_each(|(activity, _)| self.switch(activity, now));
+        if let Some((activity, _)) = self.current {
+            self.switch(activity, now);
+        }
         self.spent.to_vec()
     }
 }

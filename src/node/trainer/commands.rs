@@ -54,6 +54,23 @@ pub(crate) enum Command {
 /// A new blob with its bytes.
 pub(crate) type Blob = (BlobRef, Bytes);
 
+/// What a shard's last step of a branch leaves.
+#[derive(Debug)]
+pub(crate) struct BranchEnd {
+    /// The encoded change if tasks are branches, otherwise the checkpoint from which the shard continues.
+    pub(crate) blob: Blob,
+    /// The mean loss in millionths.
+    pub(crate) loss_micro: u64,
+}
+
+/// The result of a merge.
+#[derive(Debug)]
+pub(crate) struct Merged {
+    pub(crate) checkpoint: Blob,
+    /// The mean change.
+    pub(crate) mean: Blob,
+}
+
 #[derive(Debug)]
 pub(crate) enum Reply {
     Loaded {
@@ -66,7 +83,7 @@ pub(crate) enum Reply {
         load: u64,
         step: u64,
         batch: Option<Blob>,
-        checkpoint: Option<(Blob, u64)>,
+        checkpoint: Option<BranchEnd>,
         took: Duration,
     },
     Refreshed {
@@ -75,11 +92,11 @@ pub(crate) enum Reply {
         step: u64,
         batch: Blob,
     },
-    /// The checkpoint and the mean change. The error is an invalid input's hash, or `None` on divergence.
+    /// The error is an invalid input's hash, or `None` on divergence.
     Merged {
         shard: ShardId,
         step: u64,
-        outcome: Result<(Blob, Blob), Option<Hash>>,
+        outcome: Result<Merged, Option<Hash>>,
     },
     /// The step is out of order, or an input does not belong to this run.
     Refused {

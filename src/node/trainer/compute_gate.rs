@@ -133,7 +133,9 @@ impl ComputeGate {
 
     /// Frees the scratch memory, unless it is in use.
     pub(crate) fn free_buffers(&self) {
-        self.buffers.try_lock().into_iter().for_each(|mut it| *it = Buffers::default());
+        if let Ok(mut buffers) = self.buffers.try_lock() {
+            *buffers = Buffers::default();
+        }
     }
 
     pub(crate) fn pool(&self) -> &Pool {
@@ -189,7 +191,8 @@ impl ComputeGate {
     pub(crate) fn leave(&self) {
         let mut turns = self.turns.lock();
         // After a panic, too: scoring must not wait for a thread that is gone.
-        (turns.is_training, turns.idle) = (false, Some(Instant::now()));
+        turns.is_training = false;
+        turns.idle = Some(Instant::now());
         drop(turns);
         self.changed.notify_all();
     }
@@ -221,7 +224,8 @@ impl ComputeGate {
             let wait = Duration::from_secs_f64(wait);
             self.changed.wait_for(&mut turns, wait);
         }
-        (turns.is_waiting, turns.scoring_since) = (false, Some(Instant::now()));
+        turns.is_waiting = false;
+        turns.scoring_since = Some(Instant::now());
         turns.account.switch(activity, Instant::now());
     }
 

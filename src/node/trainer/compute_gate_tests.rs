@@ -90,7 +90,8 @@ fn long_turns_of_an_audit_do_not_starve_a_score() {
     let mut spent = [0.0; 2];
     let both = [(Activity::Checking, 0.25), (Activity::Scoring, 0.001)];
     while spent[1] < 10.0 {
-        let (activity, seconds) = both.into_iter().find(|it| turns.is_next(it.0)).unwrap();
+        let (activity, seconds) =
+            both.into_iter().find(|(activity, _)| turns.is_next(*activity)).unwrap();
         turns.scored(activity, seconds);
         spent[usize::from(activity == Activity::Checking)] += seconds;
     }

@@ -34,13 +34,30 @@ pub(super) enum UnreadableError {
     Table(#[from] CheckpointError),
 }
 
+struct CachedTable {
+    bytes: Bytes,
+    table: FeedbackTable,
+}
+
+/// The input of the first layer.
+struct CachedImages {
+    step: u64,
+    /// The feedback table that it was made with.
+    table_bytes: Option<Bytes>,
+    input: FirstInput,
+}
+
+/// The batches of the layer below, and their concatenated activations.
+struct CachedBatches {
+    batches: Vec<Bytes>,
+    activations: Activations,
+}
+
 #[derive(Default)]
 pub(super) struct InputCache {
-    table: Option<(Bytes, FeedbackTable)>,
-    /// The step, the table's bytes, and the input of the first layer.
-    images: Option<(u64, Option<Bytes>, FirstInput)>,
-    /// The batches of the layer below, and their concatenated activations.
-    batch: Option<(Vec<Bytes>, Activations)>,
+    table: Option<CachedTable>,
+    images: Option<CachedImages>,
+    batches: Option<CachedBatches>,
 }
 
 impl InputCache {
@@ -51,26 +68,24 @@ impl InputCache {
         step: u64,
         reads: StepInputs<'_>,
     ) -> Result<&FirstInput, UnreadableError> {
-        let is_cached = |(at, bytes, _): &(u64, Option<Bytes>, FirstInput)| {
-            *at == step
-                && bytes.as_ref().map(address) == reads.feedback.map(|(table, _)| address(table))
+        let table_bytes = reads.feedback.map(|(bytes, _)| bytes);
+        let is_current = |cached: &CachedImages| {
+            cached.step == step
+                && cached.table_bytes.as_ref().map(address) == table_bytes.map(address)
         };
         let images = match self.images.take() {
-            Some(cached) if is_cached(&cached) => cached,
-            old => {
-                let old = old.map(|(_, _, input)| input.pixels).unwrap_or_default();
+            Some(cached) if is_current(&cached) => cached,
+            stale => {
+                let buffer = stale.map(|cached| cached.input.pixels).unwrap_or_default();
                 let table = match reads.feedback {
-                    Some((bytes, of)) => Some(self.table(schedule, bytes, of)?),
+                    Some((bytes, table_step)) => Some(self.table(schedule, bytes, table_step)?),
                     None => None,
                 };
-                (
-                    step,
-                    reads.feedback.map(|(table, _)| table.clone()),
-                    schedule.first_input(step, table, old),
-                )
+                let input = schedule.first_input(step, table, buffer);
+                CachedImages { step, table_bytes: table_bytes.cloned(), input }
             }
         };
-        Ok(&self.images.insert(images).2)
+        Ok(&self.images.insert(images).input)
     }
 
     fn table(
@@ -79,17 +94,18 @@ impl InputCache {
         bytes: &Bytes,
         step: u64,
     ) -> Result<&FeedbackTable, UnreadableError> {
-        let cached =
-            self.table.take().filter(|(cached, table)| table.step() == step && cached == bytes);
-        let table = match cached {
+        let is_current =
+            |cached: &CachedTable| cached.table.step() == step && cached.bytes == *bytes;
+        let current = self.table.take().filter(is_current);
+        let cached = match current {
             Some(cached) => cached,
             None => {
-                let spec = schedule.network();
-                let samples = schedule.samples();
-                (bytes.clone(), checkpoint::decode_table(bytes, spec, samples, step)?)
+                let table =
+                    checkpoint::decode_table(bytes, schedule.network(), schedule.samples(), step)?;
+                CachedTable { bytes: bytes.clone(), table }
             }
         };
-        Ok(&self.table.insert(table).1)
+        Ok(&self.table.insert(cached).table)
     }
 
     /// The input of a shard above the first layer.
@@ -99,18 +115,19 @@ impl InputCache {
         shard: Shard,
         reads: StepInputs<'_>,
     ) -> Result<&Activations, UnreadableError> {
-        let is_cached = |(bytes, _): &(Vec<Bytes>, Activations)| {
-            bytes.iter().map(address).eq(reads.inputs.iter().map(address))
+        let is_current = |cached: &CachedBatches| {
+            cached.batches.iter().map(address).eq(reads.inputs.iter().map(address))
         };
-        let batch = match self.batch.take() {
-            Some(cached) if is_cached(&cached) => cached,
-            old => {
+        let batches = match self.batches.take() {
+            Some(cached) if is_current(&cached) => cached,
+            stale => {
                 let below = Shard { layer: shard.layer - 1, index: 0 };
-                let old = old.map(|(_, activations)| activations);
-                (reads.inputs.to_vec(), decode_all(reads.inputs, spec, below, old)?)
+                let buffer = stale.map(|cached| cached.activations);
+                let activations = decode_all(reads.inputs, spec, below, buffer)?;
+                CachedBatches { batches: reads.inputs.to_vec(), activations }
             }
         };
-        Ok(&self.batch.insert(batch).1)
+        Ok(&self.batches.insert(batches).activations)
     }
 }
 

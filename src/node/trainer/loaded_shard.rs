@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, Plan};
 
-use super::commands::Blob;
+use super::commands::{Blob, BranchEnd};
 use crate::{
     ff::{Change, FeedbackTable, NetworkSpec, Shard, ShardState},
     spec::checkpoint,
@@ -55,18 +55,17 @@ impl Loaded {
         self.steps += 1;
     }
 
-    /// Ends a branch of `chapter`. Returns the encoded change if tasks are branches, otherwise the
-    /// checkpoint from which the shard continues; and the mean loss in millionths.
-    /// If [`is_last_use`] holds, the shard is left empty and must be dropped.
+    /// Ends a branch of `chapter`. If [`is_last_use`] holds, the shard is left empty and must be dropped.
     pub(super) fn finish(
         &mut self,
         spec: &NetworkSpec,
         shard: Shard,
         plan: &Plan,
         chapter: Range<u64>,
-    ) -> (Blob, u64) {
+    ) -> BranchEnd {
         let mean = self.loss / f64::from(self.steps.max(1));
-        (self.loss, self.steps) = (0.0, 0);
+        self.loss = 0.0;
+        self.steps = 0;
         let bytes = match (&mut self.state, &mut self.start) {
             (State::Shard(state), Some(start)) => {
                 let step = state.step;
@@ -88,7 +87,7 @@ impl Loaded {
             (State::Shard(state), None) => checkpoint::encode(state, spec, shard),
             (State::Feedback(table), _) => checkpoint::encode_table(table, spec),
         };
-        (hashed(bytes), (mean.max(0.0) * 1e6) as u64)
+        BranchEnd { blob: hashed(bytes), loss_micro: (mean.max(0.0) * 1e6) as u64 }
     }
 }
 

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use ffp2p_proto::Plan;
 
-use super::{commands::Blob, loaded_shard::hashed};
+use super::{commands::Merged, loaded_shard::hashed};
 use crate::{
     ff::{Fault, Shard},
     spec::checkpoint::{self, Cell},
@@ -38,7 +38,7 @@ pub(super) fn merge<'a>(
     shard: Shard,
     step: u64,
     parts: Parts<'a>,
-) -> Result<(Blob, Blob), MergeError<'a>> {
+) -> Result<Merged, MergeError<'a>> {
     let cell = |chapter: u64| {
         let steps = plan.chapter_start(chapter)..plan.chapter_start(chapter + 1);
         Cell { spec: schedule.network(), shard, steps }
@@ -58,7 +58,7 @@ pub(super) fn merge<'a>(
         state = next.map_err(|error| Parts { changes, ..parts }.blame(error, at))?.into();
     }
     let mean = means.pop().ok_or(MergeError::Fault(Fault::Weights))?;
-    Ok((hashed(state), hashed(mean)))
+    Ok(Merged { checkpoint: hashed(state), mean: hashed(mean) })
 }
 
 impl<'a> Parts<'a> {

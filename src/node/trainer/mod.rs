@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 
 use super::error::NodeError;
 use crate::train::schedule::Schedule;
-pub(super) use commands::{Command, Reply};
+pub(super) use commands::{BranchEnd, Command, Merged, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};
 pub(super) use loaded_shard::hashed;
 use worker::Worker;

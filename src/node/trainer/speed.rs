@@ -128,7 +128,8 @@ fn synthetic_step(spec: &NetworkSpec, shard: Shard) -> Step {
     let numbers = |rows, width| {
         Array2::from_shape_fn((rows, width), |(i, j): (usize, usize)| ((i + 7 * j) % 3) as f32)
     };
-    let (spec, batch) = (spec.clone(), spec.batch_size);
+    let spec = spec.clone();
+    let batch = spec.batch_size;
     let labels = vec![0; batch];
     if shard.layer == 0 {
         let images = numbers(batch, spec.layers.map(0).values());
@@ -179,7 +180,7 @@ mod tests {
         };
         assert_eq!(
             [8, 9, 7, 7, 2].map(&mut report),
-            [6, 7, 7, 7, 6].map(|thousands| Some(1000 * thousands))
+            [6, 7, 7, 7, 6].map(|billions| Some(1000 * billions))
         );
     }
 

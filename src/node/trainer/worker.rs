@@ -15,7 +15,7 @@ use ffp2p_proto::{Hash, Plan, ShardId};
 use tokio::sync::mpsc;
 
 use super::{
-    commands::{Blob, Command, Reply},
+    commands::{BranchEnd, Command, Reply},
     compute_gate::ComputeGate,
     input_cache::{InputCache, StepInputs, UnreadableError},
     loaded_shard::{Loaded, State, hashed, is_last_use},
@@ -35,8 +35,8 @@ const MAX_HELD_REPLIES: usize = 16;
 struct StepResult {
     /// The shard's outputs; the feedback shard has none.
     outputs: Option<Activations>,
-    /// At the end of a chapter, the checkpoint and the chapter's mean loss in millionths.
-    checkpoint: Option<(Blob, u64)>,
+    /// Only at the end of a branch.
+    checkpoint: Option<BranchEnd>,
 }
 
 /// A step of a shard under a load.

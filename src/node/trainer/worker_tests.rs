@@ -64,7 +64,7 @@ fn trained(done: Reply) -> (Bytes, Option<Bytes>) {
     let Reply::Trained { batch: Some((_, batch)), checkpoint, .. } = done else {
         panic!("{done:?}")
     };
-    (batch, checkpoint.map(|((_, bytes), _)| bytes))
+    (batch, checkpoint.map(|BranchEnd { blob: (_, bytes), .. }| bytes))
 }
 
 /// The batches of the lowest shard, and its checkpoints at 4 and 8 steps.

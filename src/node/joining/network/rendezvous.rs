@@ -114,10 +114,12 @@ mod tests {
         std::fs::write(at("file"), []).unwrap();
         std::fs::create_dir(at("real")).unwrap();
         symlink(at("real"), at("link")).unwrap();
-        let (missing, below) = (at("missing"), at("missing/ffp2p"));
+        let missing = at("missing");
+        let below = at("missing/ffp2p");
         let next = at("next");
-        for wrong in [(&at("file"), None), (&at("link"), None), (&below, Some(&missing))] {
-            let wrong = (wrong.0.as_path(), wrong.1.map(PathBuf::as_path));
+        for (folder, parent) in [(&at("file"), None), (&at("link"), None), (&below, Some(&missing))]
+        {
+            let wrong = (folder.as_path(), parent.map(PathBuf::as_path));
             assert_eq!(chosen(&[wrong, (&next, None)]), Some(next.clone()), "{wrong:?}");
             assert_eq!(chosen(&[wrong]), None);
         }
