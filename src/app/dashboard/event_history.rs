@@ -3,10 +3,11 @@
 //! Rule: memory is bounded. Transient events are thinned out first.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::Instant,
 };
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::log::{is_transient, timed};
@@ -44,10 +45,6 @@ pub(super) struct Line {
     is_transient: bool,
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl History {
     pub(super) fn new() -> Self {
         let (next, updates) = watch::channel(0);
@@ -67,7 +64,7 @@ impl History {
     pub(super) fn add_at(&self, event: &Event, at: u128) {
         let text: Arc<str> = timed(event, at, self.name.get().map(String::as_str)).into();
         let is_transient = is_transient(event);
-        let mut lines = locked(&self.lines);
+        let mut lines = self.lines.lock();
         lines.next += 1;
         let line = Line { number: lines.next, text, is_transient };
         lines.bytes += line.text.len();
@@ -75,14 +72,14 @@ impl History {
         if lines.all.len() > MAX_LINES || lines.bytes > MAX_BYTES {
             lines.thin();
         }
-        if let Some(next) = &*locked(&self.next) {
+        if let Some(next) = &*self.next.lock() {
             next.send_replace(lines.next);
         }
     }
 
     /// The next batch of lines after this number.
     pub(super) fn after(&self, number: u64) -> Vec<Line> {
-        let lines = locked(&self.lines);
+        let lines = self.lines.lock();
         let from = lines.all.partition_point(|line| line.number <= number);
         lines.all[from..].iter().take(MAX_BATCH).cloned().collect()
     }
@@ -93,7 +90,7 @@ impl History {
     }
 
     pub(super) fn close(&self) {
-        locked(&self.next).take();
+        self.next.lock().take();
     }
 }
 

@@ -19,7 +19,7 @@ use std::{
     io,
     net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
     path::{Path, PathBuf},
-    sync::{Arc, PoisonError},
+    sync::Arc,
 };
 
 use crate::{
@@ -187,7 +187,7 @@ impl EventSink for Dashboard {
             self.sink.on_event(&Event::Note { message });
         }
         self.state.history.add(event);
-        self.state.metrics.lock().unwrap_or_else(PoisonError::into_inner).add(event);
+        self.state.metrics.lock().add(event);
         self.sink.on_event(event);
     }
 }

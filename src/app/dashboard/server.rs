@@ -5,7 +5,7 @@
 use std::{
     convert::Infallible,
     net::{IpAddr, SocketAddr, TcpListener},
-    sync::{Arc, Mutex, PoisonError, mpsc},
+    sync::{Arc, mpsc},
     thread,
     time::Duration,
 };
@@ -20,6 +20,7 @@ use axum::{
     routing::get,
 };
 use futures::{StreamExt as _, stream};
+use parking_lot::Mutex;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch},
     time::timeout,
@@ -249,6 +250,6 @@ fn history_body(state: Arc<ServerState>, head: &'static str, render: fn(&str) ->
 }
 
 async fn metrics(State(state): State<Arc<ServerState>>) -> Response {
-    let text = state.metrics.lock().unwrap_or_else(PoisonError::into_inner).text();
+    let text = state.metrics.lock().text();
     typed("text/plain; version=0.0.4; charset=utf-8", text)
 }

@@ -5,12 +5,14 @@
 use std::{
     io::{self, IsTerminal, Write},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
         mpsc::{self, RecvTimeoutError, TrySendError},
     },
     time::Duration,
 };
+
+use parking_lot::Mutex;
 
 use super::sentences::sentence;
 use crate::events::Event;
@@ -72,13 +74,13 @@ pub struct Log;
 impl Log {
     /// `None` restores standard error.
     pub(super) fn redirect(queue: Option<Sender>) {
-        *LOG_QUEUE.lock().unwrap_or_else(PoisonError::into_inner) = queue;
+        *LOG_QUEUE.lock() = queue;
     }
 }
 
 impl Write for Log {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
-        let queue = LOG_QUEUE.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let queue = LOG_QUEUE.lock().clone();
         match queue.filter(|_| io::stderr().is_terminal()) {
             Some(queue) => queue.send(Item::Log(String::from_utf8_lossy(lines).into_owned())),
             None => io::stderr().write_all(lines)?,

@@ -8,19 +8,20 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
 
 use ffp2p_files::create_private_folder;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{
     Host, PageError,
     access::PASSWORD_LENGTH,
     sharing::Trainer,
     together::{helper::Helper, open_invitation::OpenInvitation},
-    training::{Phase, locked},
+    training::Phase,
     uploads::Upload,
 };
 use crate::{
@@ -97,7 +98,7 @@ impl Session {
 
     /// The invitation that is open.
     pub(super) fn invitation(&self) -> Option<Arc<OpenInvitation>> {
-        locked(&self.invitation).clone()
+        self.invitation.lock().clone()
     }
 
     pub(super) fn invitation_of(&self, project: &Project) -> Option<Arc<OpenInvitation>> {
@@ -105,7 +106,7 @@ impl Session {
     }
 
     pub(super) fn replace_invitation(&self, new: Option<OpenInvitation>) {
-        let old = std::mem::replace(&mut *locked(&self.invitation), new.map(Arc::new));
+        let old = std::mem::replace(&mut *self.invitation.lock(), new.map(Arc::new));
         old.iter().for_each(|it| it.end());
     }
 
@@ -116,11 +117,11 @@ impl Session {
     }
 
     pub(super) fn guest_address(&self) -> MutexGuard<'_, Option<SocketAddr>> {
-        locked(&self.guest_address)
+        self.guest_address.lock()
     }
 
     pub(super) fn helper(&self) -> MutexGuard<'_, Option<Helper>> {
-        locked(&self.helper)
+        self.helper.lock()
     }
 
     pub(super) fn is_training(&self, project: &Project) -> bool {
@@ -145,7 +146,7 @@ impl Session {
     }
 
     pub(crate) fn trainer(&self) -> MutexGuard<'_, Trainer> {
-        locked(&self.trainer)
+        self.trainer.lock()
     }
 
     pub(super) fn changes(&self) -> u64 {
@@ -154,7 +155,7 @@ impl Session {
 
     /// Makes a change while no other is made.
     pub(super) fn change<T>(&self, change: impl FnOnce() -> T) -> T {
-        let _changing = locked(&self.changing);
+        let _changing = self.changing.lock();
         let result = change();
         self.trainer().check_anew(&self.projects);
         self.changes.fetch_add(1, Ordering::Relaxed);
@@ -173,27 +174,27 @@ impl Session {
         let upload = Arc::new(Upload::begin(&self.scratch, files, bytes)?);
         let id =
             random_text(PASSWORD_LENGTH).map_err(|error| PageError::Failed(error.to_string()))?;
-        let mut uploads = locked(&self.uploads);
+        let mut uploads = self.uploads.lock();
         uploads.truncate(MAX_UPLOADS - 1);
         uploads.push_front((id.clone(), upload));
         Ok(id)
     }
 
     pub(super) fn upload(&self, id: &str) -> Result<Arc<Upload>, PageError> {
-        let found = locked(&self.uploads).iter().find(|it| it.0 == id).map(|it| Arc::clone(&it.1));
+        let found = self.uploads.lock().iter().find(|it| it.0 == id).map(|it| Arc::clone(&it.1));
         found.map_or_else(|| usage("the upload was cancelled; add the files again"), Ok)
     }
 
     pub(super) fn end_upload(&self, id: &str) -> Result<Arc<Upload>, PageError> {
         let upload = self.upload(id)?;
-        locked(&self.uploads).retain(|it| it.0 != id);
+        self.uploads.lock().retain(|it| it.0 != id);
         Ok(upload)
     }
 
     /// A project's model, with its backbone. A camera asks several times a second, so the latest stays loaded.
     pub(super) fn model(&self, project: &Project) -> Result<Arc<Model>, PageError> {
         let state = (project.stamp(), self.changes());
-        let mut loaded = locked(&self.model);
+        let mut loaded = self.model.lock();
         if let Some(loaded) = loaded.as_ref().filter(|it| it.state == state) {
             return Ok(Arc::clone(&loaded.model));
         }

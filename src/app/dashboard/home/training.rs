@@ -7,12 +7,13 @@ use std::{
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
     path::PathBuf,
     process::{Child, ChildStderr, ChildStdout, Command, Stdio},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    sync::{Arc, mpsc},
     thread,
     time::Duration,
 };
 
 use ffp2p_net::to_node_name;
+use parking_lot::Mutex;
 use serde::Serialize;
 
 use super::{Host, PageError, fetches::note_fetch};
@@ -78,10 +79,6 @@ pub(super) struct Training {
     ended: mpsc::Receiver<()>,
 }
 
-pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// This program with these arguments.
 pub(super) fn ffp2p(args: &[&str]) -> io::Result<Command> {
     let mut command = own_program::command()?;
@@ -136,7 +133,7 @@ fn follow(
         note_fetch(attempt.project(), &line);
         let Ok(event) = serde_json::from_str::<Event>(&line) else { continue };
         if let Event::Ready { peer, run, listen, .. } = event.clone() {
-            locked(status).node = Some(Announced { peer, run, listen });
+            status.lock().node = Some(Announced { peer, run, listen });
         }
         if let Event::Saved { file, .. } = &event {
             saved = Some(PathBuf::from(file));
@@ -146,14 +143,14 @@ fn follow(
             continue;
         }
         if let Err(error) = attempt.finish(saved.as_deref()) {
-            locked(status).phase = Phase::Failed(error.to_string());
+            status.lock().phase = Phase::Failed(error.to_string());
             continue;
         }
         let (project, status) = (attempt.project().clone(), Arc::clone(status));
         thread::spawn(move || {
             // The photos may be changed as soon as the phase does. The page asks again, and shows any error.
             drop(project.review());
-            locked(&status).phase = Phase::Serving;
+            status.lock().phase = Phase::Serving;
         });
     }
     log.is_none()
@@ -196,7 +193,7 @@ impl Training {
         thread::spawn(move || {
             let is_done = follow(stdout, followed, log, &shared);
             let complaint = complaints.join().unwrap_or_default();
-            let mut status = locked(&shared);
+            let mut status = shared.lock();
             status.is_running = false;
             if is_done {
                 status.complaint = Some(complaint);
@@ -225,20 +222,20 @@ impl Training {
     }
 
     pub(super) fn phase(&self) -> Phase {
-        locked(&self.status).phase.clone()
+        self.status.lock().phase.clone()
     }
 
     pub(super) fn is_shared(&self) -> bool {
-        self.audience != Audience::Nobody && locked(&self.status).is_running
+        self.audience != Audience::Nobody && self.status.lock().is_running
     }
 
     pub(super) fn is_listening(&self) -> bool {
-        locked(&self.status).node.is_some()
+        self.status.lock().node.is_some()
     }
 
     /// `None` unless it is shared and has read its data.
     pub(super) fn announced(&self) -> Option<Announced> {
-        self.is_shared().then(|| locked(&self.status).node.clone())?
+        self.is_shared().then(|| self.status.lock().node.clone())?
     }
 
     pub(super) fn attempt(&self) -> &Attempt {
@@ -259,7 +256,7 @@ impl Training {
 
     /// Why a node that had a finished run to serve has ended, once.
     pub(super) fn take_failure_to_serve(&self) -> Option<String> {
-        locked(&self.status).complaint.take().filter(|_| self.audience != Audience::Nobody)
+        self.status.lock().complaint.take().filter(|_| self.audience != Audience::Nobody)
     }
 }
 

@@ -9,13 +9,14 @@ mod system;
 
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     thread::JoinHandle,
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use self::{pause_file::PauseFile, system::Sources};
@@ -135,7 +136,7 @@ impl Signals {
                     request = sources.next() => request,
                     request = pauses.next() => Some(request),
                 } {
-                    let mut dispatcher = shared.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut dispatcher = shared.lock();
                     if !dispatcher.dispatch(request, Instant::now()) {
                         exit();
                     }
@@ -159,7 +160,7 @@ impl Signals {
 
     /// Whether the present listener was asked to stop.
     pub(crate) fn was_stopped(&self) -> bool {
-        self.dispatcher.lock().unwrap_or_else(PoisonError::into_inner).stops > 0
+        self.dispatcher.lock().stops > 0
     }
 
     /// Takes the end of standard input as a request to stop.
@@ -168,7 +169,7 @@ impl Signals {
         std::thread::spawn(move || {
             // An error also means that the other side has gone.
             let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
-            let mut dispatcher = dispatcher.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut dispatcher = dispatcher.lock();
             if !dispatcher.dispatch(Request::Hangup, Instant::now()) {
                 exit();
             }
@@ -188,7 +189,7 @@ impl Signals {
     }
 
     fn hand_to(&self, listener: Listener) {
-        let mut dispatcher = self.dispatcher.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut dispatcher = self.dispatcher.lock();
         *dispatcher = dispatcher.hand_to(listener);
     }
 }

@@ -7,21 +7,20 @@ use std::{
     io,
     net::{IpAddr, SocketAddr},
     pin::Pin,
-    sync::{Arc, Mutex},
+    sync::Arc,
     task::{Context, Poll, ready},
     time::{Duration, Instant},
 };
 
 use axum::serve::Listener;
 use ffp2p_net::is_nearby;
+use parking_lot::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::{TcpListener, TcpStream},
     sync::Semaphore,
     time::{Sleep, sleep},
 };
-
-use crate::app::dashboard::home::training::locked;
 
 /// A browser opens six.
 const MAX_CONNECTIONS: usize = 256;
@@ -74,7 +73,7 @@ pub(super) struct Devices(Mutex<BTreeMap<Device, Share>>);
 
 impl Devices {
     fn connect(&self, device: Device, now: Instant) -> bool {
-        let mut all = locked(&self.0);
+        let mut all = self.0.lock();
         all.retain(|_, share| share.connections > 0 || share.allowance(now) < BURST);
         let is_full = all.len() >= MAX_DEVICES && !all.contains_key(&device)
             || all.values().map(|share| share.connections).sum::<usize>() >= MAX_ALL_CONNECTIONS;
@@ -94,12 +93,12 @@ impl Devices {
     }
 
     fn disconnect(&self, device: Device) {
-        locked(&self.0).entry(device).and_modify(|share| share.connections -= 1);
+        self.0.lock().entry(device).and_modify(|share| share.connections -= 1);
     }
 
     /// Counts a request, unless the device has made too many.
     pub(super) fn allows_request(&self, device: Device, now: Instant) -> bool {
-        let mut all = locked(&self.0);
+        let mut all = self.0.lock();
         let Some(share) = all.get_mut(&device).filter(|share| share.allowance(now) >= 1.0) else {
             return false;
         };
@@ -109,7 +108,7 @@ impl Devices {
 
     /// The permits for the uploads of a connected device.
     pub(super) fn uploads(&self, device: Device) -> Option<Arc<Semaphore>> {
-        locked(&self.0).get(&device).map(|share| Arc::clone(&share.uploads))
+        self.0.lock().get(&device).map(|share| Arc::clone(&share.uploads))
     }
 }
 

@@ -4,7 +4,7 @@
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
-    sync::{Arc, Mutex},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -21,6 +21,7 @@ use axum::{
 };
 use ffp2p_net::Listen;
 use futures::future::OptionFuture;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::{sync::Semaphore, time::timeout};
@@ -37,7 +38,6 @@ use crate::{
             access::is_same,
             error::{Refusal, as_json, blocking, failed},
             session::Session,
-            training::locked,
         },
     },
     node::joining::network::runtime::runtime,
@@ -286,7 +286,7 @@ async fn add(
         (Arc::clone(&guests), guests.body(body, MAX_PHOTO_BYTES, &too_large).await?);
     let answer = blocking(move || {
         shared.guest(&token, &asked.key)?;
-        let decoding = locked(&shared.decoding);
+        let decoding = shared.decoding.lock();
         let photo = plainly(Project::check_photo(&file))?;
         drop(decoding);
         shared.session.change(|| {

@@ -6,11 +6,12 @@ use std::{
     ffi::OsString,
     io::{BufRead as _, BufReader},
     process::{Child, ChildStdout, Stdio},
-    sync::{Arc, Mutex, mpsc},
+    sync::{Arc, mpsc},
     thread,
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::{
@@ -20,7 +21,7 @@ use crate::{
             home::{
                 Host, PageError,
                 error::failed,
-                training::{complaint, ffp2p, locked},
+                training::{complaint, ffp2p},
             },
         },
         own_program::SECRET_VARIABLE,
@@ -147,7 +148,7 @@ fn follow(stdout: ChildStdout, target: &JoinTarget, status: &Mutex<Status>) {
         log.iter_mut().for_each(|log| log.on_event(&event));
         log.take_if(|_| matches!(event, Event::Done { .. } | Event::Stopped(_)));
         if let Some(words) = in_words(&event, &mut steps) {
-            locked(status).words = words;
+            status.lock().words = words;
         }
     }
 }
@@ -175,7 +176,7 @@ impl Helper {
         let complaints = thread::spawn(move || complaint(stderr));
         thread::spawn(move || {
             follow(stdout, &followed, &shared);
-            let (last, mut status) = (complaints.join().unwrap_or_default(), locked(&shared));
+            let (last, mut status) = (complaints.join().unwrap_or_default(), shared.lock());
             if let Some(failure) =
                 last.strip_prefix("ffp2p: ").filter(|it| !it.starts_with("note: "))
             {
@@ -189,12 +190,12 @@ impl Helper {
 
     /// A machine that helps with any run goes on to the next.
     pub(super) fn keep_going(&mut self) {
-        let is_due = locked(&self.status).ended.is_some_and(|at| at.elapsed() >= PAUSE);
+        let is_due = self.status.lock().ended.is_some_and(|at| at.elapsed() >= PAUSE);
         if is_due && matches!(self.target, JoinTarget::AnyRun) {
             match Self::start(JoinTarget::AnyRun, self.secret.clone(), &self.host) {
                 Ok(next) => *self = next,
                 Err(error) => {
-                    *locked(&self.status) =
+                    *self.status.lock() =
                         Status { words: error.to_string(), ended: Some(Instant::now()) }
                 }
             }
@@ -207,7 +208,7 @@ impl Helper {
 
     /// What the start page shows.
     pub(in crate::app::dashboard::home) fn overview(&self) -> Value {
-        let (status, is_any) = (locked(&self.status), matches!(self.target, JoinTarget::AnyRun));
+        let (status, is_any) = (self.status.lock(), matches!(self.target, JoinTarget::AnyRun));
         json!({
             "any": is_any, "project": self.target.project().map(Project::name), "words": status.words,
             "ended": status.ended.is_some() && !is_any,
@@ -217,7 +218,7 @@ impl Helper {
     /// What a project shows while it is being contributed.
     pub(in crate::app::dashboard::home) fn joined(&self, project: &Project) -> Option<Value> {
         let JoinTarget::Invitation { host, .. } = &self.target else { return None };
-        let status = locked(&self.status);
+        let status = self.status.lock();
         (self.uses(project) && status.ended.is_none())
             .then(|| json!({ "host": host, "words": status.words }))
     }

@@ -3,19 +3,19 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
-    sync::{Mutex, RwLock},
     time::{Duration, Instant},
 };
 
 use ffp2p_net::Config;
 use ffp2p_proto::NodeId;
+use parking_lot::{Mutex, RwLock};
 
 use crate::{
     app::{
         awake::Awake,
         dashboard::home::{
             PageError,
-            training::{Announced, Phase, Training, locked, run_name},
+            training::{Announced, Phase, Training, run_name},
         },
     },
     backbone::{Fallback, default_weights},
@@ -103,12 +103,12 @@ impl OpenInvitation {
 
     /// Tells its machines, and frees its port.
     pub(in crate::app::dashboard::home) fn end(&self) {
-        let inviter = self.inviter.write().ok().and_then(|mut it| it.take());
+        let inviter = self.inviter.write().take();
         drop(inviter);
     }
 
     fn with_inviter<T: Default>(&self, work: impl FnOnce(&Inviter) -> T) -> T {
-        self.inviter.read().ok().and_then(|it| it.as_ref().map(work)).unwrap_or_default()
+        self.inviter.read().as_ref().map(work).unwrap_or_default()
     }
 
     pub(in crate::app::dashboard::home) fn is_of(&self, project: &Project) -> bool {
@@ -141,22 +141,22 @@ impl OpenInvitation {
 
     /// Remembers for the host's page whether its disk has refused a contribution.
     pub(super) fn note<T>(&self, kept: Result<T, ProjectError>) -> Result<T, ProjectError> {
-        kept.inspect(|_| *locked(&self.problem) = None).inspect_err(|error| self.note_fault(error))
+        kept.inspect(|_| *self.problem.lock() = None).inspect_err(|error| self.note_fault(error))
     }
 
     pub(super) fn note_fault(&self, error: &ProjectError) {
         if matches!(error, ProjectError::Io { .. }) {
-            *locked(&self.problem) = Some(format!("a contribution could not be kept; {error}"));
+            *self.problem.lock() = Some(format!("a contribution could not be kept; {error}"));
         }
     }
 
     pub(in crate::app::dashboard::home) fn problem(&self) -> Option<String> {
-        locked(&self.problem).clone()
+        self.problem.lock().clone()
     }
 
     /// Counts a further name for a guest's address, unless it has had its share.
     pub(super) fn allows_name(&self, device: IpAddr) -> bool {
-        let mut names = locked(&self.names);
+        let mut names = self.names.lock();
         if names.len() >= MAX_ARRIVALS && !names.contains_key(&device) {
             return false;
         }
@@ -167,7 +167,7 @@ impl OpenInvitation {
 
     /// Enrols new machines and keeps their deliveries. `change` runs its argument while no other change is made.
     pub(super) fn collect(&self, project: &Project, change: &dyn Fn(&mut dyn FnMut())) {
-        let (mut state, members) = (locked(&self.state), self.members());
+        let (mut state, members) = (self.state.lock(), self.members());
         state.receipts.retain(|id, _| members.iter().any(|it| it.id == *id));
         for ConnectedMember { id, name, .. } in members {
             let mut receipt = state.receipts.get(&id).cloned().unwrap_or_default();
@@ -202,7 +202,7 @@ impl OpenInvitation {
 
     /// Tells the machines of the project's shared training, and lets that begin once they are ready.
     pub(super) fn announce(&self, project: &Project, training: Option<&mut Training>) {
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         let earlier = state.round.take();
         // The machines finish a run whose host has the model or has crashed, and leave one that was stopped.
         let has_crashed =
