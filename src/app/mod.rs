@@ -3,6 +3,7 @@
 //! Rule: nothing outside this folder uses it.
 
 mod awake;
+mod child_process;
 pub mod cli;
 pub mod commands;
 pub mod dashboard;

@@ -36,9 +36,9 @@ pub(crate) fn path() -> io::Result<PathBuf> {
     loader_arguments().pop().map_or_else(env::current_exe, std::fs::canonicalize)
 }
 
-/// A command that starts the program the way this process was started.
-pub(crate) fn command() -> io::Result<Command> {
+/// A command that starts the program with these arguments, the way this process was started.
+pub(crate) fn command(args: &[&str]) -> io::Result<Command> {
     let mut command = Command::new(env::current_exe()?);
-    command.args(loader_arguments());
+    command.args(loader_arguments()).args(args);
     Ok(command)
 }

@@ -150,7 +150,7 @@ async fn watch(
                 Some(Output::Line(line)) => merged.forward_stderr(line),
                 Some(Output::Ended(number)) => {
                     running -= 1;
-                    let end = nodes.end(number).await;
+                    let end = nodes.end(number);
                     if let Some(end) = end.filter(|_| stops == 0) {
                         let message = format!("node {number} of this host ended early ({end})");
                         merged.show(Event::Note { message });
@@ -160,10 +160,9 @@ async fn watch(
                         nodes.leave();
                     }
                 }
-                // A reader task failed; `close` reports it.
                 None => {
-                    nodes.kill();
-                    break;
+                    let text = "the output of a node was not read: its reader panicked";
+                    return Err(CommandError::Failed(text.to_owned()));
                 }
             },
             Some(control) = controls.recv() => match control {
@@ -178,7 +177,6 @@ async fn watch(
             },
         }
     }
-    nodes.close().await?;
     match (merged.finish()?, stops, failed.and_then(|end| end.code())) {
         (_, _, Some(WRONG_INPUT)) => {
             Err(CommandError::Usage("a node could not be started; see above".to_owned()))

@@ -1,19 +1,16 @@
 //! The child processes of `up`. Their output goes into one bounded queue.
 
 use std::{
+    io::{BufRead as _, BufReader, Read},
     path::Path,
-    process::{ExitStatus, Stdio},
+    process::{Command, ExitStatus},
 };
 
-use tokio::{
-    io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt as _, BufReader},
-    process::{Child, Command},
-    sync::mpsc,
-    task::JoinSet,
-};
+use tokio::sync::mpsc;
 
 use crate::{
     app::{
+        child_process::ChildProcess,
         cli::{NetworkArgs, NodeArgs},
         commands::{
             join::{HAS_SIBLINGS, SIBLING},
@@ -45,98 +42,64 @@ pub(super) struct Launch<'a> {
 }
 
 pub(super) struct Nodes {
-    children: Vec<Child>,
+    children: Vec<ChildProcess>,
     output: mpsc::Receiver<Output>,
-    readers: JoinSet<()>,
 }
 
 impl Nodes {
     pub(super) fn start(launch: &Launch<'_>, count: usize) -> Result<Self, CommandError> {
         let (sender, output) = mpsc::channel(QUEUE_CAPACITY);
-        let mut nodes = Self { children: Vec::new(), output, readers: JoinSet::new() };
+        let event = |line: String| serde_json::from_str(&line).ok().map(Output::Event);
+        let mut children = Vec::new();
         for number in 0..count {
-            let mut child = command(launch, number)?.spawn().map_err(cannot_start)?;
-            let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
-            nodes.children.push(child);
-            let sender = sender.clone();
-            nodes.readers.spawn(async move {
-                let event = |line: String| Some(Output::Event(serde_json::from_str(&line).ok()?));
-                let (events, lines) = (
-                    read(stdout, &sender, event),
-                    read(stderr, &sender, |line| Some(Output::Line(line))),
-                );
-                tokio::join!(events, lines);
-                // Fails only during shutdown.
-                let _ = sender.send(Output::Ended(number)).await;
-            });
+            let lines = sender.clone();
+            let events = sender.clone();
+            let child = ChildProcess::start(
+                command(launch, number)?,
+                move |stderr| forward(stderr, &lines, |line| Some(Output::Line(line))),
+                move |stdout, errors| {
+                    forward(stdout, &events, event);
+                    if errors.join().is_ok() {
+                        // Fails only during shutdown.
+                        let _ = events.blocking_send(Output::Ended(number));
+                    }
+                },
+            );
+            children.push(child.map_err(cannot_start)?);
         }
-        Ok(nodes)
+        Ok(Self { children, output })
     }
 
+    /// `None` before all nodes have ended means that a reader has panicked.
     pub(super) async fn next(&mut self) -> Option<Output> {
         loop {
             let output = self.output.recv().await?;
             if let Output::Line(line) = &output
                 && line.starts_with(SIBLING)
             {
-                self.introduce(line).await;
+                // Nodes need not verify one whose key they were given. All these lines together fit into a pipe.
+                self.children.iter_mut().for_each(|node| node.send_line(line.trim_end()));
             } else {
                 return Some(output);
             }
         }
     }
 
-    /// Passes a node's key on to all nodes, so that they need not verify it.
-    async fn introduce(&mut self, line: &str) {
-        let line = format!("{}\n", line.trim_end());
-        for input in self.children.iter_mut().filter_map(|node| node.stdin.as_mut()) {
-            // All lines together fit into a pipe. A node may have exited already.
-            let _ = input.write_all(line.as_bytes()).await;
-        }
-    }
-
-    /// Asks all nodes to leave: they do when their standard input closes.
     pub(super) fn leave(&mut self) {
-        self.children.iter_mut().for_each(|node| drop(node.stdin.take()));
+        self.children.iter_mut().for_each(ChildProcess::ask_to_leave);
     }
 
-    /// Pauses or resumes all nodes.
-    pub(super) fn pause(&self, paused: bool) {
-        #[cfg(unix)]
-        {
-            use rustix::process::{Pid, Signal, kill_process};
-            let signal = if paused { Signal::USR1 } else { Signal::USR2 };
-            let ids = self.children.iter().filter_map(Child::id);
-            let ids = ids.filter_map(|id| Pid::from_raw(i32::try_from(id).ok()?));
-            // A node may have exited already.
-            ids.for_each(|id| _ = kill_process(id, signal));
-        }
-        // There only `ffp2p pause` pauses, and each node notices that by itself.
-        #[cfg(not(unix))]
-        let _ = paused;
+    pub(super) fn pause(&mut self, paused: bool) {
+        self.children.iter_mut().for_each(|node| node.pause(paused));
     }
 
     pub(super) fn kill(&mut self) {
-        // A node may have exited already.
-        self.children.iter_mut().for_each(|node| drop(node.start_kill()));
+        self.children.iter_mut().for_each(ChildProcess::kill);
     }
 
     /// Waits for a node to exit. Returns its status if it failed.
-    pub(super) async fn end(&mut self, number: usize) -> Option<ExitStatus> {
-        self.children[number].wait().await.ok().filter(|status| !status.success())
-    }
-
-    /// Joins the reader tasks, once all nodes have exited.
-    ///
-    /// # Errors
-    /// If one of them panicked.
-    pub(super) async fn close(mut self) -> Result<(), CommandError> {
-        while let Some(ended) = self.readers.join_next().await {
-            ended.map_err(|error| {
-                CommandError::Failed(format!("the output of a node was not read: {error}"))
-            })?;
-        }
-        Ok(())
+    pub(super) fn end(&mut self, number: usize) -> Option<ExitStatus> {
+        self.children[number].wait().filter(|status| !status.success())
     }
 }
 
@@ -146,8 +109,8 @@ fn cannot_start(error: std::io::Error) -> CommandError {
 
 fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> {
     let Launch { args, spec, secret } = launch;
-    let mut command = Command::from(own_program::command().map_err(cannot_start)?);
-    command.args(["join", "--new", "--json", "--exit-when-done", "--leave-on-eof"]);
+    let mut command = own_program::command(&["join"]).map_err(cannot_start)?;
+    command.args(["--new", "--json", "--exit-when-done", "--leave-on-eof"]);
     command.env(HAS_SIBLINGS, "1");
     command.args(args.name.iter().flat_map(|name| ["--name", name]));
     command.args(spec);
@@ -174,22 +137,11 @@ fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> 
     for (flag, path) in [("--store", &store), ("--out", &args.output.out)] {
         command.args(path.iter().flat_map(|path| [Path::new(flag), path]));
     }
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     Ok(command)
 }
 
-/// Parses each line with `item` and queues it, until the stream or the queue closes.
-async fn read(
-    stream: Option<impl AsyncRead + Unpin>,
-    sender: &mpsc::Sender<Output>,
-    item: impl Fn(String) -> Option<Output>,
-) {
-    let Some(stream) = stream else { return };
-    let mut lines = BufReader::new(stream).lines();
-    while let Ok(Some(line)) = lines.next_line().await {
-        let Some(item) = item(line) else { continue };
-        if sender.send(item).await.is_err() {
-            return;
-        }
-    }
+/// Parses each line and queues it, until the stream or the queue closes.
+fn forward(stream: impl Read, queue: &mpsc::Sender<Output>, parse: fn(String) -> Option<Output>) {
+    let mut outputs = BufReader::new(stream).lines().map_while(Result::ok).filter_map(parse);
+    let _ = outputs.try_for_each(|output| queue.blocking_send(output));
 }

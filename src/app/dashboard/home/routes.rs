@@ -30,10 +30,13 @@ use super::{
     actions,
     error::{Refusal, as_json, blocking, failed},
     session::Session,
-    training::{ffp2p, last_line},
+    training::last_line,
 };
 use crate::{
-    app::dashboard::{HOME, asset},
+    app::{
+        dashboard::{HOME, asset},
+        own_program,
+    },
     data::{MAX_FILE, Questions},
     ff::Inline,
     model::{FileKind, Model, Prediction, UNLIKE},
@@ -192,7 +195,7 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
         session.model(&project)?.save(&path)?;
     } else if let Some(run) = &asked.run {
         let store = find_kept(&kept_runs(), run)?.folder.clone();
-        let mut command = ffp2p(&["export", "--store"]).map_err(failed)?;
+        let mut command = own_program::command(&["export", "--store"]).map_err(failed)?;
         let output = command
             .arg(store)
             .arg("--out")

@@ -1,13 +1,11 @@
 //! The process that trains a project: a private worker, or `ffp2p join` if it is shared.
 //! Its events go to the project's log, where the page reads them.
-//!
-//! Rule: the process leaves when its standard input closes, so it never outlives the page for long.
 
 use std::{
-    io::{self, BufRead as _, BufReader, Read as _, Write as _},
+    io::{self, BufRead as _, BufReader, Read as _},
     path::PathBuf,
-    process::{Child, ChildStderr, ChildStdout, Command, Stdio},
-    sync::{Arc, mpsc},
+    process::{ChildStderr, ChildStdout, Command},
+    sync::Arc,
     thread,
     time::Duration,
 };
@@ -19,6 +17,7 @@ use serde::Serialize;
 use super::{Host, PageError, fetches::note_fetch};
 use crate::{
     app::{
+        child_process::ChildProcess,
         dashboard::Logged,
         own_program::{self, GO, SECRET_VARIABLE},
     },
@@ -73,17 +72,8 @@ pub(super) struct Training {
     audience: Audience,
     /// Whether it takes no work until [`Training::release`].
     is_held: bool,
-    child: Child,
+    child: ChildProcess,
     status: Arc<Mutex<Status>>,
-    /// Disconnected when the process has ended.
-    ended: mpsc::Receiver<()>,
-}
-
-/// This program with these arguments.
-pub(super) fn ffp2p(args: &[&str]) -> io::Result<Command> {
-    let mut command = own_program::command()?;
-    command.args(args);
-    Ok(command)
 }
 
 /// The last line of a standard error, which has the reason for a failure.
@@ -99,9 +89,9 @@ pub(super) fn run_name(project: &Project) -> String {
 
 fn command(attempt: &Attempt, audience: &Audience) -> io::Result<Command> {
     let Audience::Network { secret } = audience else {
-        return ffp2p(&["open", &format!("--train={}", attempt.project().name())]);
+        return own_program::command(&["open", &format!("--train={}", attempt.project().name())]);
     };
-    let mut command = ffp2p(&["join", "--new", "--json", "--leave-on-eof"])?;
+    let mut command = own_program::command(&["join", "--new", "--json", "--leave-on-eof"])?;
     command.arg(format!("--name={}", run_name(attempt.project())));
     command.arg("--store").arg(attempt.store()).args(attempt.given().to_flags());
     if !attempt.is_finished() {
@@ -171,26 +161,13 @@ impl Training {
             .transpose()
             .map_err(|error| PageError::Usage(error.to_string()))?;
         log.iter_mut().for_each(|log| log.on_run_name(&run_name(project)));
-        let mut child = command(&attempt, &audience)
-            .map_err(failed)?
-            .args(&host.flags)
-            .args(is_held.then_some("--hold"))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .map_err(failed)?;
-        let (stdout, stderr) = child
-            .stdout
-            .take()
-            .zip(child.stderr.take())
-            .ok_or_else(|| failed(io::ErrorKind::BrokenPipe.into()))?;
-        let complaints = thread::spawn(move || complaint(stderr));
+        let mut command = command(&attempt, &audience).map_err(failed)?;
+        command.args(&host.flags).args(is_held.then_some("--hold"));
         let phase = if log.is_some() { Phase::Training } else { Phase::Serving };
         let status = Status { phase, is_running: true, node: None, complaint: None };
-        let (status, (end, ended)) = (Arc::new(Mutex::new(status)), mpsc::sync_channel(0));
+        let status = Arc::new(Mutex::new(status));
         let (shared, followed) = (Arc::clone(&status), attempt.clone());
-        thread::spawn(move || {
+        let child = ChildProcess::start(command, complaint, move |stdout, complaints| {
             let is_done = follow(stdout, followed, log, &shared);
             let complaint = complaints.join().unwrap_or_default();
             let mut status = shared.lock();
@@ -200,9 +177,9 @@ impl Training {
             } else {
                 status.phase = Phase::Failed(complaint);
             }
-            drop(end);
-        });
-        Ok(Self { project_id: project.id(), attempt, audience, is_held, child, status, ended })
+        })
+        .map_err(failed)?;
+        Ok(Self { project_id: project.id(), attempt, audience, is_held, child, status })
     }
 
     pub(super) fn project(&self) -> &Project {
@@ -247,9 +224,8 @@ impl Training {
     }
 
     pub(super) fn release(&mut self) {
-        if let Some(input) = self.child.stdin.as_mut().filter(|_| self.is_held) {
-            // The process may have ended.
-            let _ = writeln!(input, "{GO}");
+        if self.is_held {
+            self.child.send_line(GO);
         }
         self.is_held = false;
     }
@@ -262,17 +238,13 @@ impl Training {
 
 impl Drop for Training {
     fn drop(&mut self) {
-        drop(self.child.stdin.take());
         let patience = match self.audience {
             Audience::Nobody => LEAVE_TIMEOUT,
             Audience::Network { .. } if self.is_listening() => GOODBYE_TIMEOUT,
             Audience::Network { .. } => Duration::ZERO,
         };
-        // Each step fails if the process has ended already.
-        let _ = self.ended.recv_timeout(patience);
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.child.stop(patience);
         // Its last events may still be on their way, and may bring a model.
-        let _ = self.ended.recv_timeout(LEAVE_TIMEOUT);
+        self.child.wait_for_output(LEAVE_TIMEOUT);
     }
 }

@@ -1,13 +1,10 @@
 //! The process with which this machine joins the run or the invitation of another: an `ffp2p join`.
-//!
-//! Rule: it stops when its standard input closes, so it never outlives the page for long.
 
 use std::{
     ffi::OsString,
     io::{BufRead as _, BufReader},
-    process::{Child, ChildStdout, Stdio},
-    sync::{Arc, mpsc},
-    thread,
+    process::ChildStdout,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -16,15 +13,12 @@ use serde_json::{Value, json};
 
 use crate::{
     app::{
+        child_process::ChildProcess,
         dashboard::{
             Logged,
-            home::{
-                Host, PageError,
-                error::failed,
-                training::{complaint, ffp2p},
-            },
+            home::{Host, PageError, error::failed, training::complaint},
         },
-        own_program::SECRET_VARIABLE,
+        own_program::{self, SECRET_VARIABLE},
     },
     events::{Event, EventSink as _},
     project::{Project, ROOM_SCORES, Room},
@@ -62,10 +56,8 @@ pub(in crate::app::dashboard::home) struct Helper {
     target: JoinTarget,
     host: Host,
     secret: Option<String>,
-    child: Child,
+    child: ChildProcess,
     status: Arc<Mutex<Status>>,
-    /// Disconnected when the process has ended.
-    ended: mpsc::Receiver<()>,
 }
 
 impl JoinTarget {
@@ -159,22 +151,16 @@ impl Helper {
         secret: Option<String>,
         host: &Host,
     ) -> Result<Self, PageError> {
-        let mut command = ffp2p(&["join", "--json", "--stop-on-eof"]).map_err(failed)?;
+        let mut command =
+            own_program::command(&["join", "--json", "--stop-on-eof"]).map_err(failed)?;
         command
             .args(target.flags())
             .args(&host.flags)
             .envs(secret.iter().map(|it| (SECRET_VARIABLE, it)));
-        let spawned =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        let mut child = spawned.map_err(|error| failed(format!("cannot join: {error}")))?;
-        let (stdout, stderr) =
-            child.stdout.take().zip(child.stderr.take()).ok_or_else(|| failed("cannot join"))?;
         let status =
             Arc::new(Mutex::new(Status { words: "looking around".to_owned(), ended: None }));
-        let (shared, followed, (end, ended)) =
-            (Arc::clone(&status), target.clone(), mpsc::sync_channel(0));
-        let complaints = thread::spawn(move || complaint(stderr));
-        thread::spawn(move || {
+        let (shared, followed) = (Arc::clone(&status), target.clone());
+        let child = ChildProcess::start(command, complaint, move |stdout, complaints| {
             follow(stdout, &followed, &shared);
             let (last, mut status) = (complaints.join().unwrap_or_default(), shared.lock());
             if let Some(failure) =
@@ -183,9 +169,9 @@ impl Helper {
                 failure.clone_into(&mut status.words);
             }
             status.ended = Some(Instant::now());
-            drop(end);
-        });
-        Ok(Self { target, host: host.clone(), secret, child, status, ended })
+        })
+        .map_err(|error| failed(format!("cannot join: {error}")))?;
+        Ok(Self { target, host: host.clone(), secret, child, status })
     }
 
     /// A machine that helps with any run goes on to the next.
@@ -226,10 +212,6 @@ impl Helper {
 
 impl Drop for Helper {
     fn drop(&mut self) {
-        drop(self.child.stdin.take());
-        // Each step fails if the process has ended already.
-        let _ = self.ended.recv_timeout(LEAVE_TIMEOUT);
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.child.stop(LEAVE_TIMEOUT);
     }
 }
