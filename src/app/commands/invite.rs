@@ -3,7 +3,7 @@
 //! Rule: only the programs are served, and only to nearby addresses. For a locked run the address has a random part,
 //! and the secret itself is never sent.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use ffp2p_net::{Config, DEFAULT_PORT, lan_address};
 
@@ -11,7 +11,7 @@ use super::shared::{access::unlocking, error::CommandError, signals::Signals};
 use crate::{
     app::{
         cli::InviteArgs,
-        dashboard::http::serve,
+        dashboard::http::{or_loopback, serve},
         installer::{programs, server},
         view::line,
     },
@@ -35,20 +35,18 @@ fn failed(error: std::io::Error) -> CommandError {
 pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let signals = Signals::listen()?;
     let programs = programs::collect(&args.add).map_err(CommandError::Usage)?;
-    let listener = server::listen(args.port).map_err(|error| {
+    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, args.port)).map_err(|error| {
         CommandError::Usage(format!("--port {}: {error}; name another port", args.port))
     })?;
-    let mut at = lan_address(listener.local_addr().map_err(failed)?);
+    let at = lan_address(listener.local_addr().map_err(failed)?);
     let is_offline = at.ip().is_unspecified();
-    if is_offline {
-        at.set_ip(Ipv4Addr::LOCALHOST.into());
-    }
-    let (runtime, mut network) = (runtime()?, args.network.visitor()?);
+    let at = or_loopback(at);
+    let (searching, mut network) = (runtime()?, args.network.visitor()?);
     let mut notes = crate::app::view::for_stdout(false);
     let find = async |network: &mut Config| {
         await_joinable(network, args.run.as_deref(), &mut *notes).await
     };
-    let run = match runtime.block_on(unlocking(&mut network, find)) {
+    let run = match searching.block_on(unlocking(&mut network, find)) {
         Err(CommandError::NothingYet(_)) if args.run.is_none() => None,
         found => Some(found?),
     };
@@ -76,7 +74,7 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
         );
     }
     line("\nCtrl-C ends the invitation; the run goes on");
-    runtime.block_on(serve(listener, routes, signals.controls())).map_err(failed)
+    serve(runtime()?, listener, routes, signals.controls()).map_err(failed)
 }
 
 /// `peer` is for networks that block multicast.

@@ -20,6 +20,7 @@ use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use crate::{
@@ -27,13 +28,17 @@ use crate::{
     text::shown_path,
 };
 pub(crate) use assets::{GUEST, HOME, named as asset};
+use http::Server;
 pub use log::Logged;
-use server::{Server, ServerState};
+use server::ServerState;
 pub(crate) use server::{add_security_headers, has_local_host, query_value};
 
 /// The default port, one above that of nodes.
 const PORT: u16 = 4478;
 const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), PORT);
+
+/// Time for the last events to reach the browsers when the program ends.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The reason why a run cannot be watched.
 #[derive(Debug, thiserror::Error)]
@@ -112,7 +117,7 @@ impl Dashboard {
         }
         let token = query.strip_prefix("?token=").map(|token| blake3::hash(token.as_bytes()));
         self.state = Arc::new(ServerState::new(token));
-        self.server = Some(Server::start(listener, Arc::clone(&self.state)).map_err(failed)?);
+        self.server = Some(server::start(listener, Arc::clone(&self.state)).map_err(failed)?);
         self.url_note = Some(format!("watch it at http://{}/{query}", ffp2p_net::lan_address(at)));
         Ok(())
     }
@@ -195,7 +200,9 @@ impl EventSink for Dashboard {
 impl Drop for Dashboard {
     fn drop(&mut self) {
         self.state.history.close();
-        self.server = None;
+        if let Some(server) = self.server.take() {
+            server.finish(SHUTDOWN_TIMEOUT);
+        }
     }
 }
 

@@ -3,10 +3,10 @@
 //! Rule: it is read-only. Other machines need the token, and other websites get nothing.
 
 use std::{
-    convert::Infallible,
+    convert::{Infallible, identity},
+    io,
     net::{IpAddr, SocketAddr, TcpListener},
-    sync::{Arc, mpsc},
-    thread,
+    sync::Arc,
     time::Duration,
 };
 
@@ -22,21 +22,19 @@ use axum::{
 use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch},
+    sync::{OwnedSemaphorePermit, Semaphore, watch},
     time::timeout,
 };
 
 use super::{
     assets, curves_csv,
     event_history::{History, Line},
+    http::Server,
     prometheus::Metrics,
 };
 
 const MAX_VIEWERS: usize = 64;
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
-
-/// Time for the last events to reach the browsers when the program ends.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The content security policy: same origin only.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; \
@@ -65,46 +63,9 @@ impl ServerState {
     }
 }
 
-/// A server on a thread of its own.
-#[derive(Debug)]
-pub(super) struct Server {
-    stop: Option<oneshot::Sender<()>>,
-    /// Disconnected when it has ended.
-    ended: mpsc::Receiver<()>,
-}
-
-impl Server {
-    /// Serves on a listener.
-    ///
-    /// # Errors
-    /// If the system refuses.
-    pub(super) fn start(listener: TcpListener, state: Arc<ServerState>) -> std::io::Result<Self> {
-        listener.set_nonblocking(true)?;
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (stop, stopped) = oneshot::channel();
-        let (end, ended) = mpsc::sync_channel(0);
-        let serve = move || {
-            let served = runtime.block_on(async {
-                let listener = tokio::net::TcpListener::from_std(listener)?;
-                let stopped = async { drop(stopped.await) };
-                axum::serve(listener, routes(state)).with_graceful_shutdown(stopped).await
-            });
-            if let Err(error) = served {
-                tracing::warn!(%error, "the dashboard has ended");
-            }
-            drop(end);
-        };
-        thread::Builder::new().name("dashboard".to_owned()).spawn(serve)?;
-        Ok(Self { stop: Some(stop), ended })
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        drop(self.stop.take());
-        // A join with a timeout.
-        let _ = self.ended.recv_timeout(SHUTDOWN_TIMEOUT);
-    }
+pub(super) fn start(listener: TcpListener, state: Arc<ServerState>) -> io::Result<Server> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    Server::start(runtime, listener, identity, routes(state))
 }
 
 fn routes(state: Arc<ServerState>) -> Router {

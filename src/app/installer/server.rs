@@ -1,11 +1,6 @@
 //! Serves the programs, and prints the lines that fetch them.
 
-use std::{
-    collections::BTreeMap,
-    io,
-    net::{Ipv4Addr, SocketAddr, TcpListener},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 
 use axum::{
     Router,
@@ -24,10 +19,6 @@ use crate::app::view::line;
 
 /// The answers by the hash of their path, so that a lookup reveals nothing about the random part.
 type Files = BTreeMap<[u8; 32], (Option<System>, Bytes)>;
-
-pub(crate) fn listen(port: u16) -> io::Result<TcpListener> {
-    TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))
-}
 
 /// `token` is the random part of the address with its slash, if any, and `join` the arguments that join the run.
 pub(crate) fn routes(

@@ -66,11 +66,9 @@ pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
     show(&address, projects.path(), &args);
 
     let routes = routes::routes(Arc::clone(&session), Arc::new(access));
-    let runtime = runtime()?;
-    let served = runtime.block_on(serve(listener, routes, signals.controls()));
-    session.close();
     // Requests in progress may be cut off: each change to a project is atomic.
-    runtime.shutdown_background();
+    let served = serve(runtime()?, listener, routes, signals.controls());
+    session.close();
     served.map_err(|error| CommandError::Failed(format!("the page has ended: {error}")))
 }
 

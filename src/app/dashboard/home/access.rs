@@ -5,7 +5,7 @@
 
 use std::{
     fs, io,
-    net::{Ipv4Addr, SocketAddr},
+    net::SocketAddr,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -21,7 +21,7 @@ use ffp2p_files::atomic_file::replace_private;
 
 use super::PageError;
 use crate::{
-    app::dashboard::{add_security_headers, asset, has_local_host, query_value},
+    app::dashboard::{add_security_headers, asset, has_local_host, http::or_loopback, query_value},
     system::naming::random_text,
 };
 
@@ -64,9 +64,7 @@ impl Access {
 
     /// The address for this machine's browser, which allows cameras only on loopback.
     pub(crate) fn own_address(&self) -> String {
-        let ip =
-            if self.at.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { self.at.ip() };
-        format!("http://{}/?token={}", SocketAddr::new(ip, self.at.port()), self.token)
+        format!("http://{}/?token={}", or_loopback(self.at), self.token)
     }
 
     pub(crate) fn password(&self) -> Option<&str> {

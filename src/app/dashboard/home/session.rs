@@ -5,7 +5,6 @@
 use std::{
     collections::VecDeque,
     fs,
-    net::SocketAddr,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -25,6 +24,7 @@ use super::{
     uploads::Upload,
 };
 use crate::{
+    app::dashboard::http::Server,
     model::Model,
     node::joining::backbone::{Supply, load_backbone},
     project::{Project, Projects},
@@ -48,8 +48,8 @@ pub(crate) struct Session {
     uploads: Mutex<VecDeque<(String, Arc<Upload>)>>,
     model: Mutex<Option<LoadedModel>>,
     invitation: Mutex<Option<Arc<OpenInvitation>>>,
-    /// The address for guests, from the first invitation on.
-    guest_address: Mutex<Option<SocketAddr>>,
+    /// The server for guests, from the first invitation on.
+    guest_server: Mutex<Option<Server>>,
     helper: Mutex<Option<Helper>>,
 }
 
@@ -73,7 +73,7 @@ impl Session {
             .map_err(|error| PageError::Failed(format!("{}: {error}", shown_path(&scratch))))?;
         let (changing, changes, uploads, model) = Default::default();
         let trainer = Mutex::new(Trainer::new(host.clone()));
-        let (invitation, guest_address, helper) = Default::default();
+        let (invitation, guest_server, helper) = Default::default();
         Ok(Self {
             projects,
             host,
@@ -84,7 +84,7 @@ impl Session {
             uploads,
             model,
             invitation,
-            guest_address,
+            guest_server,
             helper,
         })
     }
@@ -116,8 +116,8 @@ impl Session {
         self.trainer().end_invited_sharing();
     }
 
-    pub(super) fn guest_address(&self) -> MutexGuard<'_, Option<SocketAddr>> {
-        self.guest_address.lock()
+    pub(super) fn guest_server(&self) -> MutexGuard<'_, Option<Server>> {
+        self.guest_server.lock()
     }
 
     pub(super) fn helper(&self) -> MutexGuard<'_, Option<Helper>> {

@@ -5,7 +5,6 @@
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
     sync::Arc,
-    thread,
     time::{Duration, Instant},
 };
 
@@ -17,7 +16,6 @@ use axum::{
     middleware::{Next, from_fn_with_state},
     response::{IntoResponse as _, Response},
     routing::{get, post},
-    serve::ListenerExt as _,
 };
 use ffp2p_net::Listen;
 use futures::future::OptionFuture;
@@ -39,6 +37,7 @@ use crate::{
             error::{Refusal, as_json, blocking, failed},
             session::Session,
         },
+        http::Server,
     },
     node::joining::network::runtime::runtime,
     project::{Contributor, Kind, Project, ProjectError},
@@ -83,9 +82,9 @@ type Shared = State<Arc<Guests>>;
 
 /// Starts the server unless it runs, and returns its address. It stays, so that an ended link gets an answer.
 pub(super) fn serve(session: &Arc<Session>) -> Result<SocketAddr, PageError> {
-    let mut address = session.guest_address();
-    if let Some(address) = *address {
-        return Ok(address);
+    let mut running = session.guest_server();
+    if let Some(server) = &*running {
+        return Ok(server.address);
     }
     let ip = listen_ip(&session.host().visitor.listen);
     let bind = |port| TcpListener::bind((ip, port));
@@ -93,23 +92,16 @@ pub(super) fn serve(session: &Arc<Session>) -> Result<SocketAddr, PageError> {
         failed(format!("guests cannot be served ({error}); check the network, and try again"))
     };
     let listener = bind(PORT).or_else(|_| bind(0)).map_err(cannot)?;
-    let at = listener.set_nonblocking(true).and_then(|()| listener.local_addr()).map_err(cannot)?;
-    let (devices, runtime) = (Arc::<Devices>::default(), runtime()?);
-    let (uploads, decoding) = (Semaphore::new(MAX_UPLOADS), Mutex::default());
-    let guests =
-        Guests { session: Arc::clone(session), devices: Arc::clone(&devices), uploads, decoding };
-    let service = routes(Arc::new(guests)).into_make_service_with_connect_info::<SocketAddr>();
-    thread::spawn(move || {
-        let served = runtime.block_on(async {
-            let listener = BoundedListener(tokio::net::TcpListener::from_std(listener)?, devices);
-            // Only a tapped listener of another type tells handlers the address.
-            axum::serve(listener.tap_io(|_| {}), service).await
-        });
-        drop(
-            served.inspect_err(|error| tracing::error!(%error, "the server for guests has ended")),
-        );
-    });
-    Ok(*address.insert(at))
+    let devices = Arc::<Devices>::default();
+    let guests = Guests {
+        session: Arc::clone(session),
+        devices: Arc::clone(&devices),
+        uploads: Semaphore::new(MAX_UPLOADS),
+        decoding: Mutex::default(),
+    };
+    let limit = |listener| BoundedListener(listener, devices);
+    let server = Server::start(runtime()?, listener, limit, routes(Arc::new(guests)));
+    Ok(running.insert(server.map_err(cannot)?).address)
 }
 
 /// Of the addresses that `--listen` names, the one that phones are most likely to reach.

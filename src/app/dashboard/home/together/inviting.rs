@@ -1,16 +1,16 @@
 //! The host's side of an invitation on the page: beginning it, training with its machines, and what is shown of it.
 
-use std::{
-    net::{Ipv4Addr, SocketAddr},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 use ffp2p_net::{Config, DEFAULT_PORT, Listen, lan_address};
 use serde_json::{Value, json};
 
 use super::{guests, open_invitation::OpenInvitation};
 use crate::{
-    app::dashboard::home::{PageError, access::PASSWORD_LENGTH, error::failed, session::Session},
+    app::dashboard::{
+        home::{PageError, access::PASSWORD_LENGTH, error::failed, session::Session},
+        http::or_loopback,
+    },
     node::{description::invitation::contributing_line, joining::network::defaults::on_any_port},
     project::{Beginning, Contributor, Project},
     system::naming::random_text,
@@ -32,12 +32,7 @@ pub(in crate::app::dashboard::home) fn invite(
         Listen::Everywhere(_) => Config { listen: Listen::Everywhere(DEFAULT_PORT), ..network },
         Listen::At(_) => on_any_port(&network),
     };
-    let at = lan_address(guests::serve(session)?);
-    let at = if at.ip().is_unspecified() {
-        SocketAddr::from((Ipv4Addr::LOCALHOST, at.port()))
-    } else {
-        at
-    };
+    let at = or_loopback(lan_address(guests::serve(session)?));
     let token = if let Some(open) = session.invitation_of(project) {
         // Its port is needed again. Guests go on with it until it is replaced.
         open.end();
