@@ -52,10 +52,10 @@ fn report(spec: &Spec, threads: usize, cost: &StepCost) -> Report {
         let seconds = spent(cost, layer, phase);
         PhaseCost { layer, phase: name, thread_seconds: seconds }
     });
-    let batches = cost.activation_batches.iter().map(|it| BatchCost {
-        bytes: it.bytes,
-        encode_seconds: it.encode,
-        decode_seconds: it.decode,
+    let batches = cost.activation_batches.iter().map(|batch| BatchCost {
+        bytes: batch.bytes,
+        encode_seconds: batch.encode,
+        decode_seconds: batch.decode,
     });
     let batches: Vec<_> = batches.collect();
     Report::Bench {
@@ -79,13 +79,15 @@ fn report(spec: &Spec, threads: usize, cost: &StepCost) -> Report {
 
 /// Thread-seconds spent in a phase of a layer.
 fn spent(cost: &StepCost, layer: usize, phase: Phase) -> f64 {
-    let at = cost.phases.iter().filter(|it| (it.layer, it.phase) == (layer, phase));
-    at.fold(0.0, |sum, it| sum + it.seconds)
+    let at = cost.phases.iter().filter(|timed| (timed.layer, timed.phase) == (layer, phase));
+    at.fold(0.0, |sum, timed| sum + timed.seconds)
 }
 
 fn table(spec: &Spec, threads: usize, cost: &StepCost) {
-    let (ms, gflops) = (1e3, |seconds: f64| cost.operations as f64 / seconds / 1e9);
-    let (layers, batch) = (&spec.network.layers, spec.network.batch_size);
+    let ms = 1e3;
+    let gflops = |seconds: f64| cost.operations as f64 / seconds / 1e9;
+    let layers = &spec.network.layers;
+    let batch = spec.network.batch_size;
     line(&format!("layers {layers}, {batch} samples a step, threads {threads}"));
     if layers.products() == Products::I8 {
         line(&format!("integer products, kernel {}", super::shared::kernel::describe()));
@@ -114,12 +116,12 @@ fn table(spec: &Spec, threads: usize, cost: &StepCost) {
         let cells: Vec<_> = PHASES.map(of).into();
         line(&format!("layer {layer:<12}{}", cells.concat()));
     }
-    for (layer, it) in cost.activation_batches.iter().enumerate() {
+    for (layer, batch) in cost.activation_batches.iter().enumerate() {
         line(&format!(
             "an activation batch of layer {layer} is {:.2} MB: {:.3} ms to encode, {:.3} ms to decode",
-            it.bytes as f64 / 1e6,
-            it.encode * ms,
-            it.decode * ms
+            batch.bytes as f64 / 1e6,
+            batch.encode * ms,
+            batch.decode * ms
         ));
     }
 }

@@ -42,7 +42,8 @@ fn describe(set: &CachedSet, is_removed: bool, json: bool) -> String {
     let CachedSet { name, folder, bytes, is_complete } = set;
     let folder = folder.display();
     if json {
-        let (name, folder) = (name.clone(), folder.to_string());
+        let name = name.clone();
+        let folder = folder.to_string();
         let set = CachedData { name, bytes: *bytes, complete: *is_complete, folder };
         return if is_removed { Report::Removed(set) } else { Report::Data(set) }.to_json();
     }

@@ -52,8 +52,8 @@ fn as_text(diagnosis: &Diagnosis, machine: &str) -> String {
     row("this machine", machine.to_owned());
     row("rounding", describe_rounding());
     row("kernel", super::shared::kernel::describe());
-    for it in &diagnosis.interfaces {
-        row("address", format!("{}/{} on {}", it.ip, it.prefix, it.name));
+    for interface in &diagnosis.interfaces {
+        row("address", format!("{}/{} on {}", interface.ip, interface.prefix, interface.name));
     }
     let listening: Vec<_> = diagnosis.report.listening.iter().map(ToString::to_string).collect();
     row("tested with", listening.join(", "));
@@ -77,7 +77,7 @@ fn as_text(diagnosis: &Diagnosis, machine: &str) -> String {
     if diagnosis.findings.iter().any(Finding::is_firewall) {
         lines.push("\nto open the ports:".to_owned());
         let own = std::env::current_exe().ok().filter(|_| cfg!(windows));
-        let program = own.map_or_else(|| PROGRAM.to_owned(), |it| it.display().to_string());
+        let program = own.map_or_else(|| PROGRAM.to_owned(), |path| path.display().to_string());
         lines.extend(
             FIREWALLS
                 .iter()
@@ -89,9 +89,9 @@ fn as_text(diagnosis: &Diagnosis, machine: &str) -> String {
 
 fn describe_rounding() -> String {
     match Rounding::measured() {
-        it if it.is_usual() => "as most processors: it can train with them".to_owned(),
-        it => format!(
-            "{it}, unlike most: this processor has no fused multiply-add; it can train with others like it, \
+        rounding if rounding.is_usual() => "as most processors: it can train with them".to_owned(),
+        rounding => format!(
+            "{rounding}, unlike most: this processor has no fused multiply-add; it can train with others like it, \
              and keeps copies for other machines"
         ),
     }
@@ -126,24 +126,25 @@ fn report(diagnosis: &Diagnosis, machine: String) -> Report {
         Echo::Silent => "silent".to_owned(),
         Echo::Failed(why) => why.clone(),
     };
-    let [ipv4, ipv6] = diagnosis.multicast.each_ref().map(|it| it.as_ref().map(echo));
-    let interfaces = diagnosis.interfaces.iter().map(|it| report_parts::Interface {
-        name: it.name.clone(),
-        address: it.ip.to_string(),
-        prefix: it.prefix,
+    let [ipv4, ipv6] = diagnosis.multicast.each_ref().map(|family| family.as_ref().map(echo));
+    let interfaces = diagnosis.interfaces.iter().map(|interface| report_parts::Interface {
+        name: interface.name.clone(),
+        address: interface.ip.to_string(),
+        prefix: interface.prefix,
     });
-    let met = diagnosis.neighbours.iter().map(|it| report_parts::Met {
-        name: it.met.name.clone(),
-        listens: it.met.listens.iter().map(ToString::to_string).collect(),
-        run: it.met.run.map(|run| run.to_string()),
-        came: it.met.came,
-        heard: it.met.heard,
-        port: it.port.clone().map(|port| port.err().unwrap_or_else(|| "open".to_owned())),
+    let met = diagnosis.neighbours.iter().map(|neighbour| report_parts::Met {
+        name: neighbour.met.name.clone(),
+        listens: neighbour.met.listens.iter().map(ToString::to_string).collect(),
+        run: neighbour.met.run.map(|run| run.to_string()),
+        came: neighbour.met.came,
+        heard: neighbour.met.heard,
+        port: neighbour.port.clone().map(|port| port.err().unwrap_or_else(|| "open".to_owned())),
     });
-    let unreached = diagnosis.report.unreached.iter().map(|it| {
-        it.tried.iter().cloned().map(|(at, why)| report_parts::Tried { at, why }).collect()
+    let unreached = diagnosis.report.unreached.iter().map(|peer| {
+        peer.tried.iter().cloned().map(|(at, why)| report_parts::Tried { at, why }).collect()
     });
-    let finding = |it: &Finding| report_parts::Finding { cause: it.code(), text: it.to_string() };
+    let finding =
+        |found: &Finding| report_parts::Finding { cause: found.code(), text: found.to_string() };
     Report::Doctor {
         machine,
         rounding: Rounding::measured().to_string(),

@@ -41,7 +41,8 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let at = lan_address(listener.local_addr().map_err(failed)?);
     let is_offline = at.ip().is_unspecified();
     let at = or_loopback(at);
-    let (searching, mut network) = (runtime()?, args.network.visitor()?);
+    let searching = runtime()?;
+    let mut network = args.network.visitor()?;
     let mut notes = crate::app::view::for_stdout(false);
     let find = async |network: &mut Config| {
         await_joinable(network, args.run.as_deref(), &mut *notes).await
@@ -52,7 +53,7 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     };
     let token =
         network.secret.as_ref().map(|_| random_text(TOKEN_LENGTH)).transpose().map_err(failed)?;
-    let token = token.map_or_else(String::new, |it| format!("/{it}"));
+    let token = token.map_or_else(String::new, |random| format!("/{random}"));
     let port = args.network.listen()?.first().map(SocketAddr::port).filter(|port| *port != 0);
     let port = port.unwrap_or(DEFAULT_PORT);
     let join = join_arguments(run.as_ref(), SocketAddr::new(at.ip(), port), &network);

@@ -87,8 +87,8 @@ fn list_live(args: &RunsArgs) -> Result<(), CommandError> {
     for run in preparing {
         line(&if args.json { preparation_as_json(run) } else { run.to_string() });
     }
-    for it in invitations {
-        line(&if args.json { invitation_as_json(it) } else { it.to_string() });
+    for invitation in invitations {
+        line(&if args.json { invitation_as_json(invitation) } else { invitation.to_string() });
     }
     for at in locked {
         let text = || match network.secret {

@@ -41,7 +41,7 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
             "with --joins there are 2 or more, of which the last comes later",
         ));
     }
-    if let Some(wrong) = args.gflops.iter().find(|it| !GFLOPS.contains(it)) {
+    if let Some(wrong) = args.gflops.iter().find(|gflops| !GFLOPS.contains(gflops)) {
         return Err(usage("gflops", wrong, "choose 0.01 to 1000000 for each machine"));
     }
     if !(0.0..=MAX_PER_HOUR).contains(&args.churn) {
@@ -74,9 +74,9 @@ fn simulation(args: &SimArgs, run: &Run) -> Result<Simulation, CommandError> {
 
 /// Simulates each setting that adds parallel work or saves traffic, with the first number of nodes above the limit.
 fn remedy(args: &SimArgs, run: &Run, found: &[Prediction], limit: usize) -> Option<Remedy> {
-    let nodes = found.iter().map(|it| it.nodes).find(|it| *it > limit)?;
+    let nodes = found.iter().map(|row| row.nodes).find(|nodes| *nodes > limit)?;
     let best =
-        found.iter().filter(|it| it.nodes <= nodes).map(Prediction::speed_up).fold(0.0, f64::max);
+        found.iter().filter(|row| row.nodes <= nodes).map(Prediction::speed_up).fold(0.0, f64::max);
     let gain = |changed: &Run| {
         let speed_up = simulation(args, changed).ok()?.predict(nodes).ok()?.speed_up();
         (speed_up >= best * (1.0 + MIN_GAIN_PERCENT / 100.0)).then_some(speed_up)
@@ -127,7 +127,7 @@ fn usage(flag: &str, value: impl Display, reason: impl Display) -> CommandError 
 
 /// The numbers of nodes, in rising order.
 fn checked_nodes(nodes: &[usize]) -> Result<Vec<usize>, CommandError> {
-    if let Some(wrong) = nodes.iter().find(|it| !(1..=MAX_NODES).contains(*it)) {
+    if let Some(wrong) = nodes.iter().find(|count| !(1..=MAX_NODES).contains(*count)) {
         return Err(usage("nodes", wrong, format!("choose 1 to {MAX_NODES}")));
     }
     let mut nodes = nodes.to_vec();
@@ -159,7 +159,7 @@ fn print_header(simulation: &Simulation, args: &SimArgs) {
     let spec = &simulation.spec;
     let layers = &spec.network.layers;
     let gflops =
-        simulation.gflops.iter().map(|it| format!("{it:.0}")).collect::<Vec<_>>().join(",");
+        simulation.gflops.iter().map(|speed| format!("{speed:.0}")).collect::<Vec<_>>().join(",");
     let shards = spec.network.shards_per_layer;
     let placement = serde_json::json!(spec.placement);
     let placement = placement.as_str().unwrap_or_default();
@@ -215,12 +215,12 @@ fn report(found: &Prediction) -> Report {
         trained_again: found.again,
         chapters_simulated: found.chapters_simulated,
         chapters: found.chapters,
-        newcomer: found.newcomer.map(|it| NewcomerSpeed {
-            joined_seconds: it.at,
-            lowest_before: it.lowest_before,
-            lowest_after: it.lowest_after,
-            slow_seconds: it.slow_seconds,
-            later: it.later,
+        newcomer: found.newcomer.map(|newcomer| NewcomerSpeed {
+            joined_seconds: newcomer.at,
+            lowest_before: newcomer.lowest_before,
+            lowest_after: newcomer.lowest_after,
+            slow_seconds: newcomer.slow_seconds,
+            later: newcomer.later,
         }),
     }
 }
@@ -229,7 +229,7 @@ fn print_conclusion(found: &[Prediction], stalled: bool, remedy: Option<&Remedy>
     if found.len() + usize::from(stalled) < 2 {
         return;
     }
-    let last = found.last().filter(|_| stalled).map(|it| it.nodes);
+    let last = found.last().filter(|_| stalled).map(|row| row.nodes);
     let stops = scaling_limit(found).or(last);
     let report = Report::Pays {
         until_nodes: stops,

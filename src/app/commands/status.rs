@@ -150,7 +150,7 @@ impl Status<'_> {
             share: contribution.map(Contribution::share),
             speedup: contribution.and_then(Contribution::speedup),
             time: contribution.map(time_shares),
-            awaited: contribution.and_then(|it| self.awaited(it)),
+            awaited: contribution.and_then(|done| self.awaited(done)),
             batch_bytes: peer.kept.batches,
             checkpoint_bytes: peer.kept.checkpoints,
             on_disk: peer.kept.on_disk,
@@ -166,7 +166,7 @@ impl Status<'_> {
     fn as_table(&self) -> String {
         let Self { spec, snapshot, .. } = self;
         let mut lines = self.header();
-        let width = self.workers().map(|it| self.observer.name(it.id).chars().count()).max();
+        let width = self.workers().map(|peer| self.observer.name(peer.id).chars().count()).max();
         let width = width.unwrap_or(0).max("nobody".len());
         for peer in self.workers() {
             let role = match peer.role {
@@ -174,7 +174,8 @@ impl Status<'_> {
                 Role::Paused => "paused",
                 Role::Worker | Role::Observer | Role::Onlooker => "worker",
             };
-            let (name, speed) = (self.observer.name(peer.id), peer.speed as f64 / 500.0);
+            let name = self.observer.name(peer.id);
+            let speed = peer.speed as f64 / 500.0;
             lines.push(format!(
                 "node {name:width$}  {role:7}  {speed:6.1} GFLOP/s{}",
                 storage(&peer.kept)
@@ -182,7 +183,7 @@ impl Status<'_> {
             if let Some(done) = self.observer.contribution(peer.id) {
                 let time = time_spent(&time_shares(done), self.awaited(done).as_deref());
                 let both = [trained(done.share(), done.speedup())].into_iter().chain(time);
-                lines.extend(both.map(|it| format!("     {:width$}  {it}", "")));
+                lines.extend(both.map(|text| format!("     {:width$}  {text}", "")));
             }
         }
         for shard in &snapshot.shards {
@@ -195,9 +196,11 @@ impl Status<'_> {
                     holders => format!("checkpoint at {step}, {holders} holders"),
                 },
             );
-            let (shard, done, steps) = (shard.shard, shard.done, spec.network.steps);
+            let number = shard.shard;
+            let done = shard.done;
+            let steps = spec.network.steps;
             lines.push(format!(
-                "shard {shard:3}  {owner:width$}  step {done:>6}/{steps}  {checkpoint}"
+                "shard {number:3}  {owner:width$}  step {done:>6}/{steps}  {checkpoint}"
             ));
         }
         let Audits { checked, unchecked, probed, .. } = self.audits();
@@ -234,7 +237,8 @@ impl Status<'_> {
 
 fn storage(kept: &Kept) -> String {
     let megabytes = |bytes: u64| bytes as f64 / 1e6;
-    let (batches, checkpoints) = (megabytes(kept.batches), megabytes(kept.checkpoints));
+    let batches = megabytes(kept.batches);
+    let checkpoints = megabytes(kept.checkpoints);
     let on_disk = if kept.on_disk { ", also in its store" } else { "" };
     let full = if kept.full { ", no room for more" } else { "" };
     format!("  keeps {batches:.1} MB of batches, {checkpoints:.1} MB of checkpoints{on_disk}{full}")

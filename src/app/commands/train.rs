@@ -45,7 +45,8 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     if args.output.has_page() {
         sink.replay(&args.output, &run.spec, store.is_none() && disk.is_some());
     }
-    let (out, stop) = (args.output.out, signals.flag());
+    let out = args.output.out;
+    let stop = signals.flag();
     let options = TrainOptions { threads, out, disk, durability, stop };
     let (_, failure) = train_and_store(&run, options, &mut sink)?;
     failure.map_or(Ok(()), |error| Err(error.into()))

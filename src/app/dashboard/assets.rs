@@ -107,7 +107,7 @@ mod tests {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/app/dashboard/page");
         for part in ["", "guest/", "home/"] {
             let files = fs::read_dir(folder.join(part)).unwrap().flatten();
-            for file in files.filter(|it| it.path().is_file()) {
+            for file in files.filter(|file| file.path().is_file()) {
                 let name = format!("{part}{}", file.file_name().display());
                 assert!(name.ends_with("index.html") || named(&name).is_some(), "{name}");
             }

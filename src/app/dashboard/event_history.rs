@@ -48,7 +48,8 @@ pub(super) struct Line {
 impl History {
     pub(super) fn new() -> Self {
         let (next, updates) = watch::channel(0);
-        let (lines, next) = (Mutex::default(), Mutex::new(Some(next)));
+        let lines = Mutex::default();
+        let next = Mutex::new(Some(next));
         Self { began: Instant::now(), name: OnceLock::new(), lines, next, updates }
     }
 
@@ -105,7 +106,8 @@ impl Lines {
         self.bytes = self.all.iter().map(|line| line.text.len()).sum();
         // The first lines describe the run, so they stay.
         let first = (self.all.len() / 64).max(1).min(self.all.len());
-        let (most, mut dropped) = (MAX_LINES / 4 * 3, 0);
+        let most = MAX_LINES / 4 * 3;
+        let mut dropped = 0;
         for line in &self.all[first..] {
             if self.all.len() - dropped <= most && self.bytes <= MAX_BYTES / 4 * 3 {
                 break;
@@ -135,7 +137,8 @@ mod tests {
                 && line.ends_with(",\"event\":\"note\",\"message\":\"1\"}")
         );
         history.add(&note(2));
-        let numbers = |after| history.after(after).iter().map(|it| it.number).collect::<Vec<_>>();
+        let numbers =
+            |after| history.after(after).iter().map(|line| line.number).collect::<Vec<_>>();
         assert_eq!((numbers(0), numbers(1), numbers(2)), (vec![1, 2], vec![2], vec![]));
         let updates = history.updates();
         assert!(updates.has_changed().is_ok());

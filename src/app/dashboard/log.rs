@@ -60,10 +60,12 @@ impl Logged {
 
     /// Only logs, after the events that `path` has already.
     pub(crate) fn appending(path: &Path) -> Result<Self, DashboardError> {
-        let file = open_private_file(path).and_then(|mut it| it.seek(SeekFrom::End(0)).map(|_| it));
+        let file =
+            open_private_file(path).and_then(|mut file| file.seek(SeekFrom::End(0)).map(|_| file));
         let file =
             Some(file.map_err(|source| DashboardError::Log { path: path.to_owned(), source })?);
-        let (sink, began) = (Box::new(|_: &Event| ()), Instant::now());
+        let sink = Box::new(|_: &Event| ());
+        let began = Instant::now();
         Ok(Self::unbounded(sink, began, file))
     }
 
@@ -83,7 +85,8 @@ impl Logged {
     /// Appends to the log in the run's folder, if that folder exists when the run starts.
     #[must_use]
     pub fn kept(sink: Box<dyn EventSink>, runs: StateDir) -> Self {
-        let (began, runs) = (Instant::now(), Some(runs));
+        let began = Instant::now();
+        let runs = Some(runs);
         Self {
             sink,
             began,
@@ -134,14 +137,17 @@ pub(super) fn timed(event: &Event, at: u128, name: Option<&str>) -> String {
     };
     let name = name.filter(|_| matches!(event, Event::Ready { .. }));
     let name = name.map_or_else(String::new, |name| format!(",\"run_name\":{}", json!(name)));
-    let fields = json.strip_prefix('{').and_then(|it| it.strip_suffix('}')).unwrap_or_default();
+    let fields = json.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or_default();
     format!("{{\"at\":{at},{fields}{name}}}")
 }
 
 fn without_token(text: &str) -> String {
     let mut parts = text.split("?token=");
     let first = parts.next();
-    first.into_iter().chain(parts.map(|it| it.trim_start_matches(char::is_alphanumeric))).collect()
+    first
+        .into_iter()
+        .chain(parts.map(|part| part.trim_start_matches(char::is_alphanumeric)))
+        .collect()
 }
 
 /// Whether later events of the same kind supersede this one.
@@ -190,7 +196,7 @@ fn open_for_append(path: &Path) -> io::Result<OpenLog> {
 
 /// Creates a log. An existing one is renamed first.
 fn new_log(path: &Path) -> io::Result<File> {
-    if fs::metadata(path).is_ok_and(|it| it.is_file() && it.len() > 0) {
+    if fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() > 0) {
         atomic_file::rename(path, output_file::backup_name(path)?)?;
     }
     File::create(path)

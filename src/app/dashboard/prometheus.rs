@@ -42,7 +42,8 @@ impl Metrics {
                     ("goodness", *goodness_accuracy),
                     ("last layer", *last_layer_accuracy),
                 ];
-                self.accuracies.extend(all.into_iter().filter_map(|(by, it)| Some((by, it?))));
+                self.accuracies
+                    .extend(all.into_iter().filter_map(|(by, share)| Some((by, share?))));
             }
             Event::Traffic { peer, bytes_in, bytes_out, .. } => {
                 self.traffic.insert(peer.clone(), [*bytes_in, *bytes_out]);
@@ -124,8 +125,8 @@ mod tests {
         }
         let text = metrics.text();
         for line in ["ffp2p_chapters_total 2", "ffp2p_loss{shard=\"1\"} 1.5", "ffp2p_complete 0"] {
-            assert!(text.lines().any(|it| it == line), "{line} in {text}");
+            assert!(text.lines().any(|own| own == line), "{line} in {text}");
         }
-        assert!(text.lines().all(|it| it.starts_with("# ") || it.starts_with("ffp2p_")));
+        assert!(text.lines().all(|line| line.starts_with("# ") || line.starts_with("ffp2p_")));
     }
 }

@@ -90,7 +90,8 @@ async fn guard(State(state): State<Arc<ServerState>>, request: Request, next: Ne
     let is_allowed = match state.token {
         // Static files reveal nothing about the run.
         Some(token) => {
-            is_asset || token_of(&request).is_some_and(|it| blake3::hash(it.as_bytes()) == token)
+            is_asset
+                || token_of(&request).is_some_and(|given| blake3::hash(given.as_bytes()) == token)
         }
         None => has_local_host(request.headers()),
     };
@@ -177,7 +178,7 @@ impl Viewer {
             let lines = self.state.history.after(self.after);
             if let Some(last) = lines.last() {
                 self.after = last.number;
-                let event = |it: &Line| format!("id: {}\ndata: {}\n\n", it.number, it.text);
+                let event = |line: &Line| format!("id: {}\ndata: {}\n\n", line.number, line.text);
                 let text: String = lines.iter().map(event).collect();
                 return Some((Ok(Bytes::from(text)), self));
             }

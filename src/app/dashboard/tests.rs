@@ -137,7 +137,8 @@ fn the_nodes_of_one_host_share_a_log() {
         log_file::read(&path, |_, at, _| times.push(at)).unwrap();
         times
     };
-    let (first, _second) = (kept(), kept());
+    let first = kept();
+    let _second = kept();
     assert_eq!(times().len(), 1);
     drop(first);
     let mut file = std::fs::File::options().append(true).open(&path).unwrap();
@@ -152,7 +153,8 @@ fn the_nodes_of_one_host_share_a_log() {
 #[test]
 fn a_kept_log_follows_no_link() {
     let folder = tempfile::tempdir().unwrap();
-    let (runs, other) = (StateDir::at(folder.path().to_owned()), folder.path().join("other"));
+    let runs = StateDir::at(folder.path().to_owned());
+    let other = folder.path().join("other");
     let path = runs.log("00");
     std::fs::write(&other, "mine").unwrap();
     std::fs::create_dir(path.parent().unwrap()).unwrap();

@@ -80,8 +80,8 @@ fn read(path: &Path) -> io::Result<(System, Program)> {
 
 fn released_in(folder: &Path) -> Vec<(System, Program)> {
     let files = fs::read_dir(folder).into_iter().flatten().flatten();
-    let named = files.filter(|it| it.file_name().to_string_lossy().starts_with(RELEASED));
-    let mut paths: Vec<_> = named.map(|it| it.path()).collect();
+    let named = files.filter(|file| file.file_name().to_string_lossy().starts_with(RELEASED));
+    let mut paths: Vec<_> = named.map(|file| file.path()).collect();
     paths.sort();
     paths.iter().filter_map(|path| read(path).ok()).collect()
 }
@@ -95,9 +95,9 @@ pub(crate) fn collect(added: &[PathBuf]) -> Result<BTreeMap<System, Program>, St
     for path in added {
         let found = match path.is_dir() {
             true => Some(released_in(path))
-                .filter(|it| !it.is_empty())
+                .filter(|found| !found.is_empty())
                 .ok_or_else(|| format!("it has no program named {RELEASED}...")),
-            false => read(path).map(|it| vec![it]).map_err(|error| error.to_string()),
+            false => read(path).map(|program| vec![program]).map_err(|error| error.to_string()),
         };
         programs.extend(found.map_err(|why| {
             format!("--add {}: {why}; name an unpacked ffp2p of this version", shown_path(path))

@@ -47,7 +47,8 @@ async fn answer(
 
 /// Prints the lines, and returns the files that they fetch.
 fn publish(programs: BTreeMap<System, Program>, at: SocketAddr, token: &str, join: &str) -> Files {
-    let (base, mut files) = (format!("http://{at}{token}"), Files::new());
+    let base = format!("http://{at}{token}");
+    let mut files = Files::new();
     let mut add = |path: &str, system, bytes| {
         files.insert(blake3::hash(format!("{token}/{path}").as_bytes()).into(), (system, bytes));
     };

@@ -101,8 +101,9 @@ impl Board {
                 _ => lines.push(part.to_owned()),
             }
         }
-        let accuracy =
-            |(epoch, it): (u64, f64)| format!("accuracy {:.2} % after epoch {epoch}", 100.0 * it);
+        let accuracy = |(epoch, share): (u64, f64)| {
+            format!("accuracy {:.2} % after epoch {epoch}", 100.0 * share)
+        };
         lines.extend(self.score.map(accuracy));
         lines.extend(self.machines.lines(columns));
         lines.extend(self.loss.map(|loss| format!("loss {loss:.3} in the last layer")));

@@ -125,8 +125,11 @@ impl Machines {
                 let gone = self.all.iter().position(|machine| machine.state.is_gone())?;
                 self.all.remove(gone);
             }
-            let (peer, name) = (peer.to_owned(), peer.to_owned());
-            self.all.push(Machine { peer, name, ..Machine::default() });
+            self.all.push(Machine {
+                peer: peer.to_owned(),
+                name: peer.to_owned(),
+                ..Machine::default()
+            });
             Some(self.all.len() - 1)
         })?;
         let machine = &mut self.all[at];
@@ -160,8 +163,9 @@ impl Machines {
             return Vec::new();
         }
         let machines = self.by_name();
-        let total: f64 = machines.iter().map(|it| it.trained).sum();
-        let width = machines.iter().map(|it| measure_text_width(&it.name)).max().unwrap_or(0);
+        let total: f64 = machines.iter().map(|machine| machine.trained).sum();
+        let width =
+            machines.iter().map(|machine| measure_text_width(&machine.name)).max().unwrap_or(0);
         let label = if columns < NARROW { "" } else { " of the work" };
         let line = |machine: &Machine| {
             let name = pad_str(&machine.name, width, Alignment::Left, None);
@@ -182,21 +186,22 @@ impl Machines {
     fn by_name(&self) -> Vec<Machine> {
         let mut all = self.all.clone();
         // The owner of an open chapter is here, even if its name has not arrived yet.
-        for machine in all.iter_mut().filter(|it| it.state == State::Earlier) {
+        for machine in all.iter_mut().filter(|machine| machine.state == State::Earlier) {
             if self.open_chapter(machine).is_some() {
                 machine.state = State::Here;
             }
         }
-        let (gone, mut all): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| it.state.is_gone());
+        let (gone, mut all): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|machine| machine.state.is_gone());
         for old in gone {
-            match all.iter_mut().rfind(|it| it.plain_name() == old.plain_name()) {
+            match all.iter_mut().rfind(|machine| machine.plain_name() == old.plain_name()) {
                 Some(machine) => machine.trained += old.trained,
                 None => all.push(old),
             }
         }
         let named = |machine: &Machine| {
             let plain = machine.plain_name();
-            let is_unique = all.iter().filter(|it| it.plain_name() == plain).count() == 1;
+            let is_unique = all.iter().filter(|other| other.plain_name() == plain).count() == 1;
             let name = if is_unique { plain } else { &machine.name };
             let name = if machine.peer == self.reporter { "this node" } else { name };
             Machine { name: shortened(&escaped(name)), ..machine.clone() }
@@ -227,7 +232,8 @@ fn shortened(name: &str) -> String {
         return name.to_owned();
     }
     let letters: Vec<char> = name.chars().collect();
-    let (ahead, behind) = (MAX_NAME / 2, MAX_NAME - MAX_NAME / 2 - 1);
+    let ahead = MAX_NAME / 2;
+    let behind = MAX_NAME - MAX_NAME / 2 - 1;
     let tail: String = letters[letters.len().saturating_sub(behind)..].iter().collect();
     let head: String = letters.iter().take(ahead).collect();
     truncate_str(&format!("{head}~{tail}"), MAX_NAME, "").into_owned()
@@ -246,7 +252,8 @@ mod tests {
     }
 
     fn took(chapter: u64, branch: u16, peer: &str) -> Event {
-        let (peer, name) = (peer.to_owned(), String::new());
+        let peer = peer.to_owned();
+        let name = String::new();
         let branch = Some(branch);
         Event::ChapterOwner { chapter, branch, peer, name, own: false, term: 1, from: None }
     }

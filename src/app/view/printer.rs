@@ -31,8 +31,10 @@ const SUMMARY_INTERVAL: f64 = 5.0;
 /// Prints until the queue is closed.
 pub(super) fn run(has_board: bool, queue: &Receiver) {
     let mut printer = Printer { has_board, ..Printer::default() };
-    let (mut terminal, started) = (Terminal::default(), Instant::now());
-    let (mut next_draw, mut is_open) = (started, true);
+    let mut terminal = Terminal::default();
+    let started = Instant::now();
+    let mut next_draw = started;
+    let mut is_open = true;
     while is_open {
         let waiting = Instant::now();
         let item = queue.receive(TICK);

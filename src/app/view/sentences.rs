@@ -49,17 +49,19 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
         }
         Event::Note { message } => message.clone(),
         Event::Fetching { data, bytes, of, bytes_per_second, peers } => {
-            let (percent, from) =
-                (bytes * 100 / of.max(&1), if *peers == 1 { "peer" } else { "peers" });
-            let (bytes, of, rate) =
-                (megabytes(*bytes), megabytes(*of), megabytes(*bytes_per_second));
+            let percent = bytes * 100 / of.max(&1);
+            let from = if *peers == 1 { "peer" } else { "peers" };
+            let bytes = megabytes(*bytes);
+            let of = megabytes(*of);
+            let rate = megabytes(*bytes_per_second);
             format!("fetching {data}: {percent} %, {bytes} of {of}, {rate}/s from {peers} {from}")
         }
         Event::Fetched { by, what } if what == "data" => format!("{by} fetches the data set"),
         Event::Contribution { name, own, share, speedup, time, awaited } => {
-            let (who, done) = (if *own { "this machine" } else { name }, trained(*share, *speedup));
+            let who = if *own { "this machine" } else { name };
+            let done = trained(*share, *speedup);
             let time = time_spent(time, awaited.as_deref()).filter(|_| *own);
-            format!("{who} {done}{}", time.map(|it| format!("\n{it}")).unwrap_or_default())
+            format!("{who} {done}{}", time.map(|time| format!("\n{time}")).unwrap_or_default())
         }
         Event::Saved { file, .. } => format!("model written to {file}"),
         Event::Restored { shards, checkpoints } => format!(
@@ -72,7 +74,8 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
                 (0, 0) => String::new(),
                 _ => format!(", {} in, {} out", megabytes(*bytes_in), megabytes(*bytes_out)),
             };
-            let kept = store.as_ref().map_or_else(String::new, |it| format!("\nkept in {it}"));
+            let kept =
+                store.as_ref().map_or_else(String::new, |store| format!("\nkept in {store}"));
             format!("done in {seconds:.1} s{traffic}\nmodel {model}{kept}")
         }
         _ => return None,
@@ -81,7 +84,8 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
 
 /// A node's contribution to a run.
 pub(crate) fn trained(share: f64, speedup: Option<f64>) -> String {
-    let together = speedup.map(|it| format!("; together about {it:.1} times as fast as alone"));
+    let together =
+        speedup.map(|times| format!("; together about {times:.1} times as fast as alone"));
     format!("trained {:.0} %{}", 100.0 * share, together.unwrap_or_default())
 }
 
@@ -90,7 +94,7 @@ pub(crate) fn time_spent(shares: &BTreeMap<String, f64>, awaited: Option<&str>) 
     let mut shares: Vec<_> = shares.iter().filter(|(_, share)| **share >= 0.005).collect();
     shares.sort_by(|a, b| b.1.total_cmp(a.1));
     let item = |(name, share): (&String, &f64)| {
-        let whom = awaited.filter(|_| name == "waiting").map(|it| format!(" (most for {it})"));
+        let whom = awaited.filter(|_| name == "waiting").map(|peer| format!(" (most for {peer})"));
         format!("{name} {:.0} %{}", 100.0 * share, whom.unwrap_or_default())
     };
     let items: Vec<String> = shares.into_iter().map(item).collect();
@@ -173,7 +177,9 @@ mod tests {
     #[test]
     fn the_user_who_stops_a_run_is_told_what_is_lost() {
         let wording = |shards: &[u64], kept: &[u64], alone, store: Option<&str>| {
-            let (shards, kept, store) = (shards.to_vec(), kept.to_vec(), store.map(str::to_owned));
+            let shards = shards.to_vec();
+            let kept = kept.to_vec();
+            let store = store.map(str::to_owned);
             stop_report(&Stopped { shards, kept, steps: 400, alone, store })
         };
         let text = wording(&[210, 205], &[200, 150], true, Some("DIR"));

@@ -42,7 +42,8 @@ impl EventSink for JsonLines {
 
 /// Repeats `shard` and `shards` as `row` and `rows`, for older scripts.
 fn with_legacy_names(event: &Event) -> String {
-    let (mut text, fields) = (event.to_json(), json!(event));
+    let mut text = event.to_json();
+    let fields = json!(event);
     for (now, before) in [("shard", "row"), ("shards", "rows")] {
         if let Some(value) = fields.get(now) {
             text.insert_str(text.len() - 1, &format!(",\"{before}\":{value}"));

@@ -53,7 +53,7 @@ pub(super) async fn select_real_run(
     if !around.runs.iter().any(|run| run.is_joinable() && !run.is_demonstration()) {
         around.runs.clear();
         around.preparing.truncate(1);
-        let name = around.preparing.first().and_then(|it| it.name.clone());
+        let name = around.preparing.first().and_then(|preparation| preparation.name.clone());
         around = await_preparations(network, around, name.as_deref(), sink).await?;
     }
     let real = around.runs.into_iter().filter(|run| run.is_joinable() && !run.is_demonstration());
@@ -172,7 +172,7 @@ async fn discover_or_resume(
     let mut around = discover_runs(network).await?;
     while around.runs.is_empty() && around.preparing.is_empty() && around.invitations.is_empty() {
         match unlock(network, &around.locked, "starts a run of your own")? {
-            Unlock::RunConfig => around = discover_runs(network).await?,
+            Unlock::Typed => around = discover_runs(network).await?,
             Unlock::Declined => return Ok(Target::Run(Choice::Flags)),
             Unlock::NotAsked => break,
         }

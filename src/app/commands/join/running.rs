@@ -47,7 +47,8 @@ pub(super) async fn run_node(
         });
     }
     let reading = leave_on_eof.then(|| {
-        let (control, siblings) = (control.clone(), node.siblings());
+        let control = control.clone();
+        let siblings = node.siblings();
         if std::env::var_os(HAS_SIBLINGS).is_some() {
             // Events have only the start of a key. If this fails, the others verify this node.
             let _ = writeln!(io::stderr(), "{SIBLING}{}", node.id().to_hex());
@@ -84,9 +85,10 @@ const MAX_LINE: u64 = 128;
 
 /// The program that started this node is gone when standard input ends.
 fn wait_for_eof(control: &mpsc::Sender<Control>, siblings: &mpsc::Sender<NodeId>) {
-    let (mut input, mut line) = (io::stdin().lock(), Vec::new());
+    let mut input = io::stdin().lock();
+    let mut line = Vec::new();
     while input.by_ref().take(MAX_LINE).read_until(b'\n', &mut line).is_ok_and(|read| read > 0) {
-        let key = str::from_utf8(&line).ok().and_then(|it| it.trim_end().strip_prefix(SIBLING));
+        let key = str::from_utf8(&line).ok().and_then(|text| text.trim_end().strip_prefix(SIBLING));
         if let Some(key) = key.and_then(ffp2p_proto::Hash::from_hex) {
             // Fails only once the node has ended.
             let _ = siblings.blocking_send(NodeId(key.0));

@@ -77,7 +77,8 @@ pub(super) async fn load(
     let announce = |name: &Option<String>, data: Option<&str>| {
         Announcement::start(&node, announcement(name.clone(), data))
     };
-    let (name, store) = (args.node.name.clone(), args.node.store.as_deref());
+    let name = args.node.name.clone();
+    let store = args.node.store.as_deref();
     if let Choice::Existing(candidate) = choice {
         let (found, kept) = *candidate;
         let name = name.or_else(|| found.name());

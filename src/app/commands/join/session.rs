@@ -83,13 +83,15 @@ impl Session {
         if stop_on_eof {
             signals.stop_on_eof();
         }
-        let (runtime, given) = (runtime()?, spec.read()?);
+        let runtime = runtime()?;
+        let given = spec.read()?;
         Ok(Self { args, given, network, config, threads, signals, runtime, moves: 0 })
     }
 
     /// Joins what the flags or the network offer, and stays until it ends.
     pub(super) fn run(mut self) -> Result<(), CommandError> {
-        let (mut sink, mut visitor) = (self.sink()?, as_visitor(self.network.clone()));
+        let mut sink = self.sink()?;
+        let mut visitor = as_visitor(self.network.clone());
         let Self { args, given, network, runtime, .. } = &self;
         let choice = match runtime.block_on(choose(args, given, &mut visitor, &mut *sink))? {
             Target::Run(choice) => choice,
@@ -123,9 +125,11 @@ impl Session {
         invitation: Invitation,
         mut sink: Box<dyn EventSink>,
     ) -> Result<(), CommandError> {
-        let (host, folder) = (invitation.host_name.clone(), folder_to_contribute(&self.given)?);
+        let host = invitation.host_name.clone();
+        let folder = folder_to_contribute(&self.given)?;
         let connecting = Member::connect(invitation, self.network.clone(), folder, may_download);
-        let (mut member, mut has_trained) = (self.runtime.block_on(connecting)?, false);
+        let mut member = self.runtime.block_on(connecting)?;
+        let mut has_trained = false;
         // Each node ends with its run, so that this machine is free for the next.
         let is_once = std::mem::replace(&mut self.args.exit_when_done, true);
         self.config.exit_when_done = true;
@@ -171,7 +175,8 @@ impl Session {
         visitor: Network,
         sink: &mut dyn EventSink,
     ) -> Result<(), CommandError> {
-        let (out, spec) = (self.args.node.output.out.as_deref(), &selected.run.spec);
+        let out = self.args.node.output.out.as_deref();
+        let spec = &selected.run.spec;
         spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
         if out.is_some_and(|out| FileKind::of(out).is_complete()) {
             require_backbone(spec, Some(&on_any_port(&visitor)))?;
@@ -230,8 +235,9 @@ impl Session {
     ) -> Result<Option<Departure>, CommandError> {
         let announcement = selected.announcement.take();
         let JoinArgs { ref node, exit_when_done, leave_on_eof, .. } = self.args;
-        let (run, name, is_default_store) =
-            (&selected.run, selected.name.clone(), node.store.is_none());
+        let run = &selected.run;
+        let name = selected.name.clone();
+        let is_default_store = node.store.is_none();
         let OpenStore { disk, durability } =
             open_store(node.store.as_deref(), &run.spec, StoreUser::Node, &mut *sink)?;
         disk.iter().try_for_each(|disk| {
@@ -250,13 +256,16 @@ impl Session {
         let untrained = disk.as_ref().and_then(Untrained::of);
         let freedom = self.freedom(selected, disk.is_none() || untrained.is_some());
         let config = Config { on_disk: disk.is_some(), ..self.config.clone() };
-        let (threads, nice, out) = (self.threads, node.nice, node.output.out.clone());
+        let threads = self.threads;
+        let nice = node.nice;
+        let out = node.output.out.clone();
         let settings = Settings { threads, nice, name, config, out, disk, durability };
         let departure = self.runtime.block_on(async {
             if let Some(announcement) = announcement {
                 announcement.end().await;
             }
-            let (run, network) = (run.clone(), self.network.clone());
+            let run = run.clone();
+            let network = self.network.clone();
             let mut started =
                 Node::start_as(selected.is_demonstration, run, network, settings, sink).await?;
             if node.output.has_page() && !exit_when_done {
@@ -277,7 +286,8 @@ impl Session {
 
     /// The runs that the node may switch to. Work that was stored before it started is never abandoned.
     fn freedom(&self, selected: &SelectedRun, is_untrained: bool) -> Freedom {
-        let (own, given) = (selected.run.clone(), self.given.clone());
+        let own = selected.run.clone();
+        let given = self.given.clone();
         let fits = Fits(Box::new(move |spec| {
             is_untrained && adopt_statistics(spec, &own, &given).is_some()
         }));
@@ -294,7 +304,8 @@ impl Session {
         selected: &SelectedRun,
         on_disk: bool,
     ) -> Box<dyn EventSink> {
-        let (NodeArgs { output, store, .. }, spec) = (&self.args.node, &selected.run.spec);
+        let NodeArgs { output, store, .. } = &self.args.node;
+        let spec = &selected.run.spec;
         let mut notes = RunNotes::new(sink, output);
         notes.cached_data(spec);
         notes.explain_score(&selected.run);

@@ -34,9 +34,10 @@ struct Location {
 }
 
 fn state(name: &str, path: &Path) -> Option<Kind> {
-    let is_host = |host: &str| host.chars().all(|it| it.is_ascii_alphanumeric() || it == '-');
+    let is_host =
+        |host: &str| host.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-');
     let is_identity = name.strip_prefix("identity-").is_some_and(is_host)
-        && path.metadata().is_ok_and(|it| it.len() == IDENTITY_BYTES);
+        && path.metadata().is_ok_and(|file| file.len() == IDENTITY_BYTES);
     match name {
         "runs" => Some(Kind::Folder(layouts::runs)),
         "identity" | "pause" => Some(Kind::File),
@@ -71,14 +72,16 @@ fn projects(name: &str, path: &Path) -> Option<Kind> {
 
 /// The files are named by peer id.
 fn addresses(name: &str, _: &Path) -> Option<Kind> {
-    let is_id = name.starts_with("12D3KooW") && name.chars().all(|it| it.is_ascii_alphanumeric());
+    let is_id =
+        name.starts_with("12D3KooW") && name.chars().all(|letter| letter.is_ascii_alphanumeric());
     is_id.then_some(Kind::File)
 }
 
 fn locations(with_projects: bool) -> Vec<Location> {
     // Anybody can make these names, so another user's folder is left alone.
     let if_own = |folder: PathBuf| check_own_folder(&folder).is_ok().then_some(folder);
-    let around_projects = Projects::usual_path().and_then(|it| Some(it.parent()?.to_owned()));
+    let around_projects =
+        Projects::usual_path().and_then(|folder| Some(folder.parent()?.to_owned()));
     let mut all: Vec<(_, Layout, _)> = vec![
         (folders::home_state().ok(), state, "runs with their models, and the identity"),
         (folders::home_cache().ok(), cache, "data sets, features and fetched networks"),
@@ -99,9 +102,10 @@ fn foreign(locations: &[Location], with_projects: bool) -> Vec<PathBuf> {
     // They get a line of their own.
     let projects = Projects::usual_path().filter(|_| !with_projects);
     let is_ours = |path: &PathBuf| {
-        Some(path) == projects.as_ref() || locations.iter().any(|it| it.traces.contains(path))
+        Some(path) == projects.as_ref()
+            || locations.iter().any(|location| location.traces.contains(path))
     };
-    let all = locations.iter().flat_map(|it| it.traces.foreign());
+    let all = locations.iter().flat_map(|location| location.traces.foreign());
     let mut foreign: Vec<_> = all.filter(|path| !is_ours(path)).cloned().collect();
     foreign.sort();
     foreign.dedup();
@@ -118,7 +122,8 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
     }
     let locations = locations(args.projects);
     for Location { folder, content, traces } in &locations {
-        let (folder, size) = (shown_path(folder), megabytes(traces.bytes()));
+        let folder = shown_path(folder);
+        let size = megabytes(traces.bytes());
         if args.all {
             traces.delete().map_err(|error| {
                 CommandError::Failed(format!("{folder}: {error}; delete it yourself"))
@@ -131,7 +136,7 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
             ));
         }
     }
-    if locations.iter().all(|it| it.traces.is_empty()) {
+    if locations.iter().all(|location| location.traces.is_empty()) {
         line("no runs and no data sets are kept on this machine");
     } else if !args.all {
         let flags = if args.projects { "--all --projects" } else { "--all" };
@@ -156,7 +161,8 @@ fn warn_of_projects(args: &ForgetArgs) {
         return;
     }
     if !args.projects {
-        let (folder, size) = (shown_path(&folder), megabytes(traces.bytes()));
+        let folder = shown_path(&folder);
+        let size = megabytes(traces.bytes());
         line(&format!(
             "your projects stay in {folder}, {size}; --projects deletes them too, and {WARNING}"
         ));

@@ -56,8 +56,8 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let found = &judged.evaluation;
     let names = model.spec.form.names(network.classes);
     let fraction = |correct: u32| f64::from(correct) / f64::from(found.samples.max(1));
-    let (softmax, other) =
-        (fraction(found.softmax_correct), fraction(other_correct(&model.spec, found)));
+    let softmax = fraction(found.softmax_correct);
+    let other = fraction(other_correct(&model.spec, found));
     let by_goodness = network.objective == Objective::Goodness;
     let name = if by_goodness { "goodness" } else { "last layer" };
     let hash = model.hash().to_string();
@@ -122,7 +122,7 @@ fn check_output(
 }
 
 fn has_extension(path: &Path, extension: &str) -> bool {
-    path.extension().is_some_and(|it| it.eq_ignore_ascii_case(extension))
+    path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension))
 }
 
 fn write_outputs(

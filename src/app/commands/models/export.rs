@@ -55,7 +55,8 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     }
     model.write(&args.out, format)?;
     args.trained_by.iter().try_for_each(|path| model.save_trained_by(path))?;
-    let (file, model) = (args.out.display().to_string(), model.hash().to_string());
+    let file = args.out.display().to_string();
+    let model = model.hash().to_string();
     sink.on_event(&Event::Saved { file, model: model.clone() });
     if !args.json {
         note(&mut *sink, format!("model {model}"));
@@ -125,7 +126,8 @@ fn from_anywhere(
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
 ) -> Result<Model, CommandError> {
-    let (runtime, began) = (runtime()?, SystemTime::now());
+    let runtime = runtime()?;
+    let began = SystemTime::now();
     let search_error = match runtime.block_on(from_network(args, network, sink))? {
         Ok(model) => return Ok(model),
         Err(reason) => reason,
@@ -156,7 +158,8 @@ fn from_anywhere(
 
 /// The reason not to export this kept run, if any. `began` is the command's start time.
 fn objection(run: &KeptRun, args: &ExportArgs, began: SystemTime) -> Option<String> {
-    let (id, network) = (run.id().short(), &args.network);
+    let id = run.id().short();
+    let network = &args.network;
     let means_live = !network.peer.is_empty()
         || network.swarm != ffp2p_net::Config::default().swarm
         || args.wait && run.changed < began;

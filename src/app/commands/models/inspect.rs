@@ -41,7 +41,8 @@ fn weights(model: &Model) -> u64 {
 }
 
 fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
-    let (spec, form) = (&model.spec, &model.spec.form);
+    let spec = &model.spec;
+    let form = &model.spec.form;
     let trainer =
         |(peer, chapters): &(NodeId, u64)| Trainer { peer: peer.to_hex(), chapters: *chapters };
     Report::Inspect {
@@ -52,18 +53,24 @@ fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
         classes: form.names(spec.network.classes),
         layers: spec.network.layers.to_string(),
         weights: weights(model),
-        settings: typed_settings(spec, None).into_iter().map(|it| (it.flag, it.value)).collect(),
+        settings: typed_settings(spec, None)
+            .into_iter()
+            .map(|setting| (setting.flag, setting.value))
+            .collect(),
         label: (!form.table.is_empty()).then(|| form.conventions.label().map(str::to_owned)),
-        inputs: Column::by_source(&form.table).map(|it| Column::source(it).to_owned()).collect(),
-        backbone: form.backbone().map(|it| it.hash().to_owned()),
+        inputs: Column::by_source(&form.table)
+            .map(|inputs| Column::source(inputs).to_owned())
+            .collect(),
+        backbone: form.backbone().map(|backbone| backbone.hash().to_owned()),
         drawn: spec.background().in_words().map(|[learnt, _]| learnt),
         trained_by: trained
-            .map(|all| all.iter().map(|it| it.iter().map(trainer).collect()).collect()),
+            .map(|all| all.iter().map(|layer| layer.iter().map(trainer).collect()).collect()),
     }
 }
 
 fn describe(model: &Model) {
-    let (spec, weights) = (&model.spec, weights(model));
+    let spec = &model.spec;
+    let weights = weights(model);
     let names = spec.form.names(spec.network.classes);
     let more = names.len().saturating_sub(MAX_CLASSES);
     let rest = if more > 0 { format!(" and {more} more") } else { String::new() };
@@ -75,7 +82,7 @@ fn describe(model: &Model) {
     line(&format!("tells     {} classes apart: {listed}{rest}", names.len()));
     line(&format!("sees      {}", spec.form));
     if let Some(backbone) = spec.form.backbone() {
-        let name = HubFile::of(backbone).map_or(backbone.hash(), |it| it.repository);
+        let name = HubFile::of(backbone).map_or(backbone.hash(), |file| file.repository);
         let side = backbone.frame().side();
         line(&format!(
             "backbone  ResNet-18 ({name}), which turns a photo of {side} x {side} into these features"
@@ -106,7 +113,8 @@ fn describe(model: &Model) {
         line(&format!("began     with the model in a file with the hash {}", start.file));
     }
     if model.step < spec.network.steps {
-        let (step, steps) = (thousands(model.step), thousands(spec.network.steps));
+        let step = thousands(model.step);
+        let steps = thousands(spec.network.steps);
         line(&format!("unfinished: taken out after step {step} of {steps}"));
     }
     line(&format!("settings  {}", typed.collect::<Vec<_>>().join(" ")));
@@ -114,16 +122,21 @@ fn describe(model: &Model) {
 
 /// The name of a column, with its categories if it has any.
 fn input(column: &[Column]) -> String {
-    let texts: Vec<String> =
-        column.iter().filter_map(|it| it.text.clone()).filter(|it| !it.is_empty()).collect();
+    let texts: Vec<String> = column
+        .iter()
+        .filter_map(|input| input.text.clone())
+        .filter(|text| !text.is_empty())
+        .collect();
     let name = shown(Column::source(column));
     if texts.is_empty() { name.into_owned() } else { format!("{name} ({})", listed_names(&texts)) }
 }
 
 /// Each trainer's share of the recorded chapters.
 fn trainers_as_text(layer: &Trainers) -> String {
-    let all: u64 =
-        layer.iter().map(|(_, chapters)| chapters).fold(0, |sum, it| sum.saturating_add(*it));
+    let all: u64 = layer
+        .iter()
+        .map(|(_, chapters)| chapters)
+        .fold(0, |sum, chapters| sum.saturating_add(*chapters));
     if all == 0 {
         return "no trainer is on record".to_owned();
     }

@@ -85,7 +85,8 @@ fn data_of(spec: &Spec, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<D
         return Ok(reading::read_for(spec, &source, reading, &mut file_progress(sink))?);
     }
     local_data(&spec.data)?.ok_or_else(|| {
-        let (model, kind) = (shown_path(&args.model), kind_of(&spec.data));
+        let model = shown_path(&args.model);
+        let kind = kind_of(&spec.data);
         CommandError::Usage(format!(
             "{model}: name the data that it was trained on with --data {kind}:PATH"
         ))
@@ -94,7 +95,8 @@ fn data_of(spec: &Spec, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<D
 
 /// The name of the first tensor in which two models of one run differ.
 fn difference(one: &Model, other: &Model) -> Option<String> {
-    let (one, other) = (one.network.tensors(), other.network.tensors());
+    let one = one.network.tensors();
+    let other = other.network.tensors();
     let mut pairs = one.iter().zip(&other);
     pairs.find(|(one, other)| one != other).map(|(tensor, _)| tensor.name.clone())
 }

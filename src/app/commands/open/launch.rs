@@ -19,7 +19,7 @@ pub fn is_started_by_a_person() -> bool {
         .is_ok_and(|pid| pid == std::process::id().to_string());
     let is_clicked = || {
         parent_name().is_some_and(|name| {
-            FILE_MANAGERS.split(' ').any(|it| it.eq_ignore_ascii_case(name.trim()))
+            FILE_MANAGERS.split(' ').any(|manager| manager.eq_ignore_ascii_case(name.trim()))
         })
     };
     io::stdin().is_terminal() && io::stdout().is_terminal() || is_launched || is_clicked()
@@ -34,7 +34,9 @@ fn parent_name() -> Option<String> {
 /// Other users can read a command line, so the browser gets a ticket that works once, instead of the token.
 pub(super) fn open_browser(address: &str, projects: &Path) -> Option<()> {
     let has_screen = !cfg!(target_os = "linux")
-        || ["DISPLAY", "WAYLAND_DISPLAY", "BROWSER"].iter().any(|it| env::var_os(it).is_some());
+        || ["DISPLAY", "WAYLAND_DISPLAY", "BROWSER"]
+            .iter()
+            .any(|variable| env::var_os(variable).is_some());
     let (origin, _) = address.split_once('?').filter(|_| has_screen)?;
     open::that_detached(format!("{origin}?ticket={}", issue_ticket(projects).ok()?)).ok()
 }

@@ -77,7 +77,9 @@ fn host(network: &NetworkArgs) -> Result<Host, CommandError> {
         let text = "--secret: each project has its own; lock the run on the page";
         return Err(CommandError::Usage(text.to_owned()));
     }
-    let (flags, secret, visitor) = (network.to_flags(), network.secret()?, network.visitor()?);
+    let flags = network.to_flags();
+    let secret = network.secret()?;
+    let visitor = network.visitor()?;
     Ok(Host { flags, secret, visitor, may_download })
 }
 

@@ -40,7 +40,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), CommandError> {
     let changed = || CommandError::Usage("the project has changed; train again".to_owned());
     let attempt = project.attempt().ok_or_else(changed)?;
-    let (stop, has_begun) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let has_begun = Arc::new(AtomicBool::new(false));
     let flags = [&stop, &has_begun].map(Arc::clone);
     thread::spawn(move || {
         let [stop, has_begun] = flags;

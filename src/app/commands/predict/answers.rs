@@ -54,7 +54,7 @@ impl Answers {
         let top = self.ranked(row).into_iter();
         if !self.json {
             if let Some(note) = note {
-                let in_line = number.map(|it| format!(" (line {it})")).unwrap_or_default();
+                let in_line = number.map(|number| format!(" (line {number})")).unwrap_or_default();
                 complain(&format!("note: {sample}{in_line}: {note}"));
             }
             if !self.is_quiet {

@@ -42,7 +42,8 @@ pub(super) fn answer(
     pool: &Pool,
     answers: &mut Answers,
 ) -> Option<Vec<u8>> {
-    let (names, pixels) = (Vec::new(), Vec::new());
+    let names = Vec::new();
+    let pixels = Vec::new();
     let mut queue =
         Queue { model, reader, pool, answers, names, pixels, has_inverted: false, table: None };
     for path in paths {

@@ -50,7 +50,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
 }
 
 fn check_out(out: &Path, files: &[PathBuf], is_table: bool) -> Result<(), String> {
-    let has_ending = |ending| out.extension().is_some_and(|it| it.eq_ignore_ascii_case(ending));
+    let has_ending = |ending| out.extension().is_some_and(|own| own.eq_ignore_ascii_case(ending));
     let reason = if !["csv", "tsv", "txt"].into_iter().any(has_ending) {
         "the answers are written as CSV; name a .csv file"
     } else if files.iter().any(|file| output_file::is_same(file, out)) {
@@ -77,7 +77,8 @@ fn rows(model: &Model, args: &PredictArgs, pool: &Pool, answers: &mut Answers) -
         questions.remarks().iter().for_each(|remark| complain(&format!("note: {name}: {remark}")));
         let found = model.probabilities(questions.samples(), pool);
         for (row, probabilities) in found.rows().into_iter().enumerate() {
-            let (sample, line) = (format!("{name} row {}", row + 1), questions.line(row));
+            let sample = format!("{name} row {}", row + 1);
+            let line = questions.line(row);
             answers.print(&sample, probabilities, Some(line), questions.note(row));
         }
         let best = found.rows().into_iter().map(|row| answers.ranked(row)[0]);

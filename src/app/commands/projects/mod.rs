@@ -72,14 +72,15 @@ fn steps(
     name: Option<&str>,
 ) -> Result<Vec<(Step, Option<Project>)>, CommandError> {
     let mut deleted = projects.steps();
-    deleted.retain(|it| name.is_none() || it.deleted_project() == name);
+    deleted.retain(|step| name.is_none() || step.deleted_project() == name);
     let present = match name.map(|name| projects.open(name)) {
         None => projects.list(),
         Some(Err(error)) if deleted.is_empty() => return Err(error.into()),
         Some(project) => project.into_iter().collect(),
     };
-    let own =
-        present.iter().flat_map(|it| it.steps().into_iter().map(|step| (step, Some(it.clone()))));
+    let own = present
+        .iter()
+        .flat_map(|project| project.steps().into_iter().map(|step| (step, Some(project.clone()))));
     Ok(own.chain(deleted.into_iter().map(|step| (step, None))).collect())
 }
 
@@ -100,15 +101,17 @@ fn purge(projects: &Projects, name: Option<&str>) -> Result<(), CommandError> {
         None => projects.purge()?,
         Some(_) => steps.iter().filter(|it| it.1.is_none()).try_for_each(|it| it.0.purge())?,
     }
-    let mut named =
-        projects.list().into_iter().filter(|it| name.is_none_or(|name| it.name() == name));
+    let mut named = projects
+        .list()
+        .into_iter()
+        .filter(|project| name.is_none_or(|name| project.name() == name));
     named.try_for_each(|project| project.purge())?;
     line(&format!("{} can no longer be undone", counted(steps.len(), "change")));
     Ok(())
 }
 
 fn is_changed(project: &Project) -> bool {
-    project.trained().is_ok_and(|it| it.is_changed())
+    project.trained().is_ok_and(|trained| trained.is_changed())
 }
 
 fn list(projects: &Projects) {
@@ -149,8 +152,8 @@ fn show(project: &Project) {
         Some(table) => {
             line(&format!("columns: {}\n{}", shown(&table.columns.join(", ")), table.found))
         }
-        None => project.classes().iter().for_each(|it| {
-            line(&format!("{}: {}", shown(&it.name), counted(it.photos.len(), "photo")))
+        None => project.classes().iter().for_each(|class| {
+            line(&format!("{}: {}", shown(&class.name), counted(class.photos.len(), "photo")))
         }),
     }
     if is_changed(project) {
@@ -162,7 +165,7 @@ fn show(project: &Project) {
     };
     let out = ["--out".to_owned(), project.model_path().display().to_string()];
     let flags: Vec<_> =
-        project.given(false).to_flags().iter().chain(&out).map(|it| quoted(it)).collect();
+        project.given(false).to_flags().iter().chain(&out).map(|flag| quoted(flag)).collect();
     let (secret, flag, audience) = match project.secret() {
         // Its shells have no way to set a variable for one command.
         Some(secret) if cfg!(windows) => {
@@ -185,13 +188,15 @@ fn show(project: &Project) {
 fn review(project: &Project) -> Result<(), CommandError> {
     let trained = project.trained()?;
     require_backbone(&trained.model().spec, None)?;
-    let (guesses, classes, ids) = (project.review()?, project.classes(), trained.class_ids());
+    let guesses = project.review()?;
+    let classes = project.classes();
+    let ids = trained.class_ids();
     let photos =
         classes.iter().flat_map(|class| class.photos.iter().map(move |photo| (class, photo)));
     // A photo that was moved or deleted since has been dealt with.
     let mut doubtful: Vec<_> = photos
         .filter_map(|(class, photo)| {
-            let guess = guesses.get(photo).filter(|it| it.label != it.truth)?;
+            let guess = guesses.get(photo).filter(|guess| guess.label != guess.truth)?;
             (ids.get(guess.truth) == Some(&class.id)).then_some((&class.name, photo, guess))
         })
         .collect();
@@ -203,10 +208,8 @@ fn review(project: &Project) -> Result<(), CommandError> {
             100.0 * guess.probability
         )));
     }
-    let (right, all) = (
-        guesses.values().filter(|it| it.label == it.truth).count(),
-        counted(guesses.len(), "photo"),
-    );
+    let right = guesses.values().filter(|guess| guess.label == guess.truth).count();
+    let all = counted(guesses.len(), "photo");
     if !trained.is_changed() {
         line(&format!("{right} of {all} agree with their class"));
         return Ok(());

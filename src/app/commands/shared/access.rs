@@ -84,7 +84,7 @@ impl NetworkArgs {
 /// The outcome of prompting for a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unlock {
-    RunConfig,
+    Typed,
     /// The user pressed Enter alone.
     Declined,
     /// Nothing is locked, there is no terminal, or the secret cannot be typed again.
@@ -113,7 +113,7 @@ pub(crate) fn unlock(
         Some(text) if text.is_empty() => Unlock::Declined,
         Some(text) => {
             network.secret = Some(derive(&text)?);
-            Unlock::RunConfig
+            Unlock::Typed
         }
     })
 }
@@ -141,7 +141,7 @@ pub(crate) async fn unlocking<T>(
         let found = find(network).await;
         match &found {
             Err(JoinError::Locked { at, .. })
-                if unlock(network, at, "cancels")? == Unlock::RunConfig => {}
+                if unlock(network, at, "cancels")? == Unlock::Typed => {}
             _ => return Ok(found?),
         }
     }

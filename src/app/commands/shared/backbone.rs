@@ -65,7 +65,8 @@ pub(crate) fn to_stderr(event: &Event) {
 }
 
 pub(crate) fn may_download(what: &str) -> bool {
-    let (terminal, mut answer) = (Term::stderr(), String::new());
+    let terminal = Term::stderr();
+    let mut answer = String::new();
     if !(terminal.is_term() && io::stdin().is_terminal()) {
         return true;
     }

@@ -7,11 +7,14 @@ const VARIABLE: &str = "FFP2P_KERNEL";
 
 /// Prefers the kernel that the variable names, if any.
 pub(crate) fn choose() -> Result<(), CommandError> {
-    let Some(name) = std::env::var_os(VARIABLE).filter(|it| !it.is_empty()) else { return Ok(()) };
-    let usable = || Kernel::ALL.iter().copied().filter(|it| it.works());
-    let asked = usable().find(|it| name == it.name()).ok_or_else(|| {
+    let Some(name) = std::env::var_os(VARIABLE).filter(|name| !name.is_empty()) else {
+        return Ok(());
+    };
+    let usable = || Kernel::ALL.iter().copied().filter(|kernel| kernel.works());
+    let asked = usable().find(|kernel| name == kernel.name()).ok_or_else(|| {
         let names: Vec<&str> = usable().map(Kernel::name).collect();
-        let (name, names) = (name.display(), names.join(", "));
+        let name = name.display();
+        let names = names.join(", ");
         CommandError::Usage(format!(
             "{VARIABLE}={name}: unset it, or choose one that runs here: {names}"
         ))
@@ -22,8 +25,8 @@ pub(crate) fn choose() -> Result<(), CommandError> {
 
 /// The kernel in use, and those that this processor has but computes wrongly.
 pub(crate) fn describe() -> String {
-    let faulty = Kernel::ALL.iter().filter(|it| it.is_available() && !it.works());
+    let faulty = Kernel::ALL.iter().filter(|kernel| kernel.is_available() && !kernel.works());
     let faulty: String =
-        faulty.map(|it| format!("; {} gives wrong sums here", it.name())).collect();
+        faulty.map(|kernel| format!("; {} gives wrong sums here", kernel.name())).collect();
     format!("{}{faulty}", Kernel::chosen().name())
 }

@@ -15,7 +15,8 @@ const MIB: u64 = 1 << 20;
 pub(crate) fn protocol_config(args: &KeepArgs) -> Result<Config, CommandError> {
     let default = Config::default();
     if !SILENCE.contains(&args.silence) {
-        let (min, max) = (SILENCE.start(), SILENCE.end());
+        let min = SILENCE.start();
+        let max = SILENCE.end();
         let text = format!("--silence {}: choose {min} to {max} seconds", args.silence);
         return Err(CommandError::Usage(text));
     }

@@ -73,7 +73,8 @@ impl RunNotes {
 
     /// Suggests `--tune` at the end, or compares its result with the quick model.
     pub(crate) fn judge_photos(&mut self, given: &RunConfig, run: &Run, threads: usize) {
-        self.verdict = Verdict::of(given, run, threads).map(|it| (it, run.spec.epochs, None));
+        self.verdict =
+            Verdict::of(given, run, threads).map(|verdict| (verdict, run.spec.epochs, None));
     }
 
     /// Says at the end what the accuracy hides.
@@ -112,7 +113,9 @@ impl RunNotes {
         let id = spec.data.replacen(':', "-", 1);
         let kind = if spec.form.conventions.has_photos() { "reduced" } else { "fetched" };
         for set in sets.iter().filter(|set| id.starts_with(&set.name)) {
-            let (size, folder, name) = (megabytes(set.bytes), shown_path(&set.folder), &set.name);
+            let size = megabytes(set.bytes);
+            let folder = shown_path(&set.folder);
+            let name = &set.name;
             self.last.push(format!(
                 "the {kind} data set ({size}) stays in {folder}; `ffp2p data rm {name}` removes it"
             ));
@@ -149,7 +152,7 @@ impl EventSink for RunNotes {
         self.has_unused_data &= !matches!(event, Event::Training { .. });
         if let Event::Confusion { epoch, counts } = event
             && let Some(Spec { form, network, .. }) =
-                self.unexplained.take_if(|it| it.epochs == *epoch)
+                self.unexplained.take_if(|spec| spec.epochs == *epoch)
         {
             let report = class_report(
                 &form.names(network.classes),
@@ -172,7 +175,9 @@ impl EventSink for RunNotes {
         // With the next regular event, so that they follow the node's own notes and are the last lines on the screen.
         if self.is_done && self.stays.is_some() && matches!(event, Event::Traffic { .. }) {
             notes.extend(
-                self.comparison.take_if(|it| it.is_finished()).and_then(|it| it.join().ok()),
+                self.comparison
+                    .take_if(|thread| thread.is_finished())
+                    .and_then(|thread| thread.join().ok()),
             );
             notes.extend(self.stays.take_if(|_| self.comparison.is_none()));
         }
@@ -184,7 +189,7 @@ impl Drop for RunNotes {
     /// A command that ends by itself waits for the comparison. A node that stays was told to stop.
     fn drop(&mut self) {
         let comparison = self.comparison.take().filter(|_| self.stays.is_none());
-        match comparison.and_then(|it| it.join().ok()) {
+        match comparison.and_then(|thread| thread.join().ok()) {
             Some(message) if self.is_json => complain(&format!("note: {message}")),
             message => self.emit(message),
         }

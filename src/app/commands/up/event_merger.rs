@@ -233,7 +233,8 @@ impl EventMerger {
         }
         let [bytes_in, bytes_out, gossip_in] = self.traffic;
         let seconds = self.started.elapsed().as_secs_f64();
-        let (trained, store) = (self.trained, self.store);
+        let trained = self.trained;
+        let store = self.store;
         let done = Event::Done { model, seconds, bytes_in, bytes_out, gossip_in, trained, store };
         self.sink.on_event(&done);
         if self.is_saved {
@@ -274,7 +275,8 @@ mod tests {
     fn a_takeover_that_several_nodes_report_is_shown_once() {
         let mut merged = EventMerger::new(Box::new(|_: &Event| ()), None);
         let mut reported = |shards: &[u16], term: u64| {
-            let (mut shards, mut terms) = (shards.to_vec(), vec![term; shards.len()]);
+            let mut shards = shards.to_vec();
+            let mut terms = vec![term; shards.len()];
             let mut places = shards.iter().map(ToString::to_string).collect();
             merged.keep_new(&mut shards, &mut places, &mut terms);
             assert_eq!(places, shards.iter().map(ToString::to_string).collect::<Vec<_>>());

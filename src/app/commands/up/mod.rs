@@ -113,7 +113,8 @@ fn announce(
     secret: Option<&str>,
     runtime: &Runtime,
 ) -> Result<Announcement, CommandError> {
-    let (network, _inside) = (args.network.node_with(secret)?, runtime.enter());
+    let network = args.network.node_with(secret)?;
+    let _inside = runtime.enter();
     Ok(Announcement::start(&network, announcement(args.name.clone(), given.data.as_deref())))
 }
 
@@ -142,7 +143,9 @@ async fn watch(
     let (control, mut controls) = mpsc::channel(CONTROL_CAPACITY);
     signals.watch(control);
     let mut merged = EventMerger::new(sink, launch.args.output.out.as_deref());
-    let (mut running, mut stops, mut failed) = (count, 0u32, None);
+    let mut running = count;
+    let mut stops = 0u32;
+    let mut failed = None;
     while running > 0 {
         tokio::select! {
             output = nodes.next() => match output {

@@ -83,8 +83,11 @@ impl Access {
     fn has_token(&self, request: &Request) -> bool {
         let in_query =
             || query_value(request.uri(), "token").filter(|_| request.method() == Method::GET);
-        let given =
-            request.headers().get(TOKEN_HEADER).and_then(|it| it.to_str().ok()).or_else(in_query);
+        let given = request
+            .headers()
+            .get(TOKEN_HEADER)
+            .and_then(|token| token.to_str().ok())
+            .or_else(in_query);
         given.is_some_and(|given| is_same(given.as_bytes(), &self.token))
     }
 
@@ -97,7 +100,8 @@ impl Access {
     /// The answer in place of the one that was asked for; `None` if the request may pass.
     fn objection(&self, peer: SocketAddr, request: &Request) -> Option<Response> {
         let refuse = |text: &'static str| Some((StatusCode::FORBIDDEN, text).into_response());
-        let (headers, path) = (request.headers(), request.uri().path());
+        let headers = request.headers();
+        let path = request.uri().path();
         if !has_local_host(headers) {
             return refuse(
                 "this page is served only as localhost or by IP address; open the address that ffp2p printed\n",
@@ -162,17 +166,19 @@ mod tests {
             let (method, uri) = line.split_once(' ').unwrap();
             let request = headers
                 .iter()
-                .fold(Request::builder().method(method).uri(uri), |it, (name, value)| {
-                    it.header(*name, *value)
+                .fold(Request::builder().method(method).uri(uri), |builder, (name, value)| {
+                    builder.header(*name, *value)
                 });
             let objection = access.objection(
                 format!("{peer}:1").parse().unwrap(),
                 &request.body(Body::empty()).unwrap(),
             );
-            objection.map_or(200, |it| it.status().as_u16())
+            objection.map_or(200, |response| response.status().as_u16())
         };
-        let (here, there) = ("127.0.0.1", "192.0.2.7");
-        let (host, token) = (("host", "127.0.0.1:4478"), ("x-ffp2p-token", &access.token[..]));
+        let here = "127.0.0.1";
+        let there = "192.0.2.7";
+        let host = ("host", "127.0.0.1:4478");
+        let token = ("x-ffp2p-token", &access.token[..]);
         assert_eq!(
             status(here, "POST /do", &[host, token, ("origin", "http://127.0.0.1:4478")]),
             200
@@ -192,7 +198,7 @@ mod tests {
         assert_eq!([(); 2].map(|()| status(here, &with_ticket, &[host])), [303, 403]);
 
         let [right, wrong] = [access.password().unwrap(), ""]
-            .map(|it| format!("Basic {}", STANDARD.encode(format!("me:{it}"))));
+            .map(|password| format!("Basic {}", STANDARD.encode(format!("me:{password}"))));
         assert_eq!(status(there, "POST /do", &[host, token]), 401);
         assert_eq!(status(there, "GET /", &[host, ("authorization", &wrong)]), 401);
         assert_eq!(status(there, "GET /", &[host, ("authorization", &right)]), 303);

@@ -85,12 +85,13 @@ fn outdated<T>() -> Result<T, PageError> {
 }
 
 fn deleted_project(session: &Session, id: u64) -> Result<Step, PageError> {
-    session.projects().steps().into_iter().find(|it| it.id() == id).map_or_else(outdated, Ok)
+    session.projects().steps().into_iter().find(|step| step.id() == id).map_or_else(outdated, Ok)
 }
 
 pub(super) fn answer(session: &Arc<Session>, request: Request) -> Result<Value, PageError> {
     let Request { project: name, id, class_id, within, action } = request;
-    let (projects, project) = (session.projects(), || session.project(&name, id.as_deref()));
+    let projects = session.projects();
+    let project = || session.project(&name, id.as_deref());
     Ok(match action {
         Action::Overview {} => listing::overview(session),
         Action::Runs { secret } => joining::runs(session, secret.as_deref())?,
@@ -117,7 +118,8 @@ pub(super) fn answer(session: &Arc<Session>, request: Request) -> Result<Value, 
             json!(project.review()?)
         }
         Action::Stop {} => {
-            let stop = |it: &Project| session.trainer().release(it, "the training was stopped");
+            let stop =
+                |project: &Project| session.trainer().release(project, "the training was stopped");
             json!(project().iter().for_each(stop))
         }
         Action::BeginUpload { files, bytes } => session.begin_upload(files, bytes)?.into(),
@@ -169,9 +171,10 @@ fn make_way(session: &Session, project: &Project, change: &Change) -> Result<(),
     }
     if matches!(change, Rename { .. } | Remove {}) {
         session.trainer().release(project, "the project was renamed or deleted");
-        session.helper().take_if(|it| it.uses(project));
+        session.helper().take_if(|helper| helper.uses(project));
     }
-    let is_joined = session.helper().as_ref().is_some_and(|it| it.joined(project).is_some());
+    let is_joined =
+        session.helper().as_ref().is_some_and(|helper| helper.joined(project).is_some());
     if is_joined && matches!(change, Train { .. } | Tune {} | Share { .. } | Invite {}) {
         let text =
             "these photos go to another machine's project, which trains them; leave that first";
@@ -210,7 +213,7 @@ fn apply(
             json!(inviting::train(session, project, |_| Ok(beginning))?)
         }
         Change::Tune {} => {
-            json!(inviting::train(session, project, |it| inviting::tuning(project, it))?)
+            json!(inviting::train(session, project, |company| inviting::tuning(project, company))?)
         }
         Change::Invite {} if session.invitation_of(project).is_some() => Value::Null,
         Change::Invite {} => json!(inviting::invite(session, project)?),

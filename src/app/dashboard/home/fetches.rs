@@ -36,9 +36,9 @@ pub(super) fn note_fetch(project: &Project, line: &str) {
         Fetched(Fetch),
     }
     let Ok(Line::Fetched(fetch)) = serde_json::from_str(line) else { return };
-    let at = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |it| it.as_secs());
+    let at = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs());
     let mut all = fetches(project);
-    all.retain(|it| (&it.by, &it.what) != (&fetch.by, &fetch.what));
+    all.retain(|earlier| (&earlier.by, &earlier.what) != (&fetch.by, &fetch.what));
     all.insert(0, Fetch { at, ..fetch });
     all.truncate(MAX_FETCHES);
     let json = serde_json::json!(all).to_string();
@@ -61,7 +61,7 @@ mod tests {
         {
             note_fetch(&project, &format!(r#"{{"event":"{event}","by":"attic","what":"{what}"}}"#));
         }
-        let kinds: Vec<_> = fetches(&project).into_iter().map(|it| it.what).collect();
+        let kinds: Vec<_> = fetches(&project).into_iter().map(|fetch| fetch.what).collect();
         assert_eq!(kinds, ["data", "model"]);
     }
 }

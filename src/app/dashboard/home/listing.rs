@@ -30,9 +30,9 @@ use crate::{
 
 /// A text that differs whenever the page must show these projects anew.
 pub(super) fn pulse(session: &Session, projects: &[Project]) -> String {
-    let project = |it: &Project| {
-        let state = session.trainer().state(it);
-        json!([it.stamp(), state, inviting::company(session, it)])
+    let project = |project: &Project| {
+        let state = session.trainer().state(project);
+        json!([project.stamp(), state, inviting::company(session, project)])
     };
     let helping = session.helper().as_ref().map(Helper::overview);
     let deleted: Vec<_> = session.projects().steps().iter().map(Step::id).collect();
@@ -51,10 +51,12 @@ fn step(step: &Step) -> Value {
 
 /// The projects, their models, and the models in other stored runs.
 pub(super) fn overview(session: &Session) -> Value {
-    let (projects, runs) = (session.projects().list(), kept_runs());
+    let projects = session.projects().list();
+    let runs = kept_runs();
     let pulse = pulse(session, &projects);
     let project = |project: &Project| {
-        let (classes, state) = (project.classes(), session.trainer().state(project));
+        let classes = project.classes();
+        let state = session.trainer().state(project);
         let photos: usize = classes.iter().map(|class| class.photos.len()).sum();
         json!({
             "name": project.name(), "id": project.id(), "classes": classes.len(), "photos": photos, "table": project.has_table(),
@@ -75,7 +77,7 @@ pub(super) fn overview(session: &Session) -> Value {
     };
     let helping = session.helper().as_ref().map(Helper::overview);
     let owned: Vec<_> =
-        projects.iter().flat_map(|it| it.own_runs(&runs)).map(KeptRun::id).collect();
+        projects.iter().flat_map(|project| project.own_runs(&runs)).map(KeptRun::id).collect();
     let others = runs.iter().filter(|run| run.is_complete() && !owned.contains(&run.id()));
     json!({
         "helping": helping, "pulse": pulse, "projects": projects.iter().map(project).collect::<Vec<_>>(),
@@ -85,7 +87,7 @@ pub(super) fn overview(session: &Session) -> Value {
 }
 
 fn model(project: &Project, trained: &Trained) -> Value {
-    let column = |inputs: &[Column]| json!({ "name": Column::source(inputs), "categories": inputs.iter().filter_map(|it| it.text.as_ref()).collect::<Vec<_>>() });
+    let column = |inputs: &[Column]| json!({ "name": Column::source(inputs), "categories": inputs.iter().filter_map(|input| input.text.as_ref()).collect::<Vec<_>>() });
     let form = &trained.model().spec.form;
     json!({
         "hash": trained.model().hash().to_string(), "inputs": Column::by_source(&form.table).map(column).collect::<Vec<_>>(),
@@ -99,7 +101,8 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     // It comes first, so that a change during the rest shows in the next one.
     let pulse = pulse(session, std::slice::from_ref(project));
     let trainer = session.trainer();
-    let (state, is_shareable) = (trainer.state(project), trainer.is_shareable(project));
+    let state = trainer.state(project);
+    let is_shareable = trainer.is_shareable(project);
     drop(trainer);
     let problem = project.read_secret().err().map(|error| error.to_string());
     let secret = project.read_secret().unwrap_or_default();
@@ -107,7 +110,8 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     // Each shell sets a variable in its own way, so `join` asks for the secret.
     let unlock = if secret.is_some() || inherits_secret { " --secret" } else { "" };
     let join = format!("ffp2p join --run={}{unlock}", run_name(project));
-    let (steps, attempt) = (project.steps(), project.attempt());
+    let steps = project.steps();
+    let attempt = project.attempt();
     let undo = steps.first().map(
         |latest| json!({ "latest": step(latest), "count": steps.len(), "most": MAX_UNDO_STEPS }),
     );
@@ -115,15 +119,15 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
         let problem = session.invitation_of(project).and_then(|invitation| invitation.problem());
         json!({ "qr": qr_code(&link), "link": link, "line": line + unlock, "problem": problem })
     });
-    let joined = session.helper().as_ref().and_then(|it| it.joined(project));
+    let joined = session.helper().as_ref().and_then(|helper| helper.joined(project));
     json!({
         "invitation": invitation, "contributors": inviting::contributors(session, project), "joined": joined,
         "name": project.name(), "id": project.id(), "pulse": pulse, "folder": project.path().display().to_string(),
         "classes": project.classes(), "table": project.table(), "model": project.trained().ok().map(|trained| model(project, &trained)),
         "process": state.process, "sharing": state, "shareable": is_shareable, "fetched": fetches(project),
         "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
-        "federated": attempt.as_ref().is_some_and(|it| it.federation().is_some()),
-        "quick": attempt.as_ref().and_then(Attempt::quick_accuracy), "tunes": attempt.is_some_and(|it| it.given().settings.tune.is_some()),
+        "federated": attempt.as_ref().is_some_and(|attempt| attempt.federation().is_some()),
+        "quick": attempt.as_ref().and_then(Attempt::quick_accuracy), "tunes": attempt.is_some_and(|attempt| attempt.given().settings.tune.is_some()),
         "undo": undo, "log": project.attempt_id(),
     })
 }
@@ -137,7 +141,8 @@ fn qr_code(text: &str) -> Vec<String> {
 
 /// The seconds that training will take, and the download that it needs first.
 pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
-    let (seconds, id) = (project.estimate()?, BackboneId::torchvision());
+    let seconds = project.estimate()?;
+    let id = BackboneId::torchvision();
     let is_missing = project.needs_backbone() && cached_file(&id).is_none();
     let download = HubFile::of(&id).filter(|_| is_missing).map(
         |HubFile { title, repository, licence, .. }| {
@@ -149,8 +154,10 @@ pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
 
 /// The words beside the button that tunes; `None` hides it.
 fn tuning(project: &Project) -> Option<String> {
-    let (model, accuracy) = (project.model().ok()?, project.quick_accuracy()?);
-    let (side, threads) = (project.photo_side().ok()?, Pool::default_threads(1));
+    let model = project.model().ok()?;
+    let accuracy = project.quick_accuracy()?;
+    let side = project.photo_side().ok()?;
+    let threads = Pool::default_threads(1);
     let words = offer(model.spec.form.backbone()?, accuracy, project.photo_count(), side, threads)?;
     let federated = " Photos that stayed on other machines are trained on there, so those machines must be present (a federated run).";
     Some(format!("Tuning {words}.{}", if project.has_remote_photos() { federated } else { "" }))
@@ -160,7 +167,8 @@ fn tuning(project: &Project) -> Option<String> {
 pub(super) fn events(session: &Session, project: &Project, from: u64) -> Value {
     /// Bytes in one answer. Each line is much shorter.
     const MAX_BYTES: u64 = 4 << 20;
-    let (process, mut bytes) = (session.trainer().state(project).process, Vec::new());
+    let process = session.trainer().state(project).process;
+    let mut bytes = Vec::new();
     // A project that was never trained here has no log.
     let _ = fs::File::open(project.log_path()).and_then(|mut file| {
         file.seek(SeekFrom::Start(from))?;

@@ -93,8 +93,8 @@ async fn upload(
     body: Body,
 ) -> Result<Response, Refusal> {
     let upload = session.upload(&asked.upload)?;
-    let (mut file, mut pieces) =
-        (block_in_place(|| upload.create(&asked.path))?, body.into_data_stream());
+    let mut file = block_in_place(|| upload.create(&asked.path))?;
+    let mut pieces = body.into_data_stream();
     while let Some(piece) = pieces.next().await {
         block_in_place(|| upload.append(&mut file, &piece.map_err(failed)?))?;
     }
@@ -106,8 +106,8 @@ async fn thumbnail(
     Query(asked): Query<Parameters>,
 ) -> Result<Response, Refusal> {
     let png = blocking(move || {
-        let (project, photo) =
-            (session.project(&asked.project, asked.id.as_deref())?, &asked.photo);
+        let project = session.project(&asked.project, asked.id.as_deref())?;
+        let photo = &asked.photo;
         Ok(if asked.large { project.large_thumbnail(photo) } else { project.thumbnail(photo) }?)
     })
     .await?;
@@ -126,7 +126,7 @@ async fn predict(
             true => {
                 let found = model
                     .predict_encoded("this file", &body)
-                    .map_err(|it| PageError::Usage(it.to_string()))?;
+                    .map_err(|error| PageError::Usage(error.to_string()))?;
                 let note = found.is_out_of_distribution.then(|| UNLIKE.to_owned());
                 (found, note)
             }
@@ -187,7 +187,7 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
     let stem = named.as_ref().map_or("model", Project::name);
     let path = folder.path().join(format!("{stem}.{}", asked.format));
     let has_run = |project: &Project| {
-        project.model().is_ok_and(|it| Some(it.spec.run_id().short()) == asked.run)
+        project.model().is_ok_and(|model| Some(model.spec.run_id().short()) == asked.run)
     };
     let owner =
         asked.run.as_ref().and_then(|_| session.projects().list().into_iter().find(has_run));
@@ -208,7 +208,7 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
         session.project(&asked.project, asked.id.as_deref())?.write_zip(&path)?;
     } else {
         let project = session.project(&asked.project, asked.id.as_deref())?;
-        let order: Vec<_> = project.classes().into_iter().map(|it| it.name).collect();
+        let order: Vec<_> = project.classes().into_iter().map(|class| class.name).collect();
         session.model(&project)?.write_ordered(&path, FileKind::of(&path), &order)?;
     }
     Ok((File::open(path).map_err(failed)?, folder))

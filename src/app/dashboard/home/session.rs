@@ -102,12 +102,12 @@ impl Session {
     }
 
     pub(super) fn invitation_of(&self, project: &Project) -> Option<Arc<OpenInvitation>> {
-        self.invitation().filter(|it| it.is_of(project))
+        self.invitation().filter(|invitation| invitation.is_of(project))
     }
 
     pub(super) fn replace_invitation(&self, new: Option<OpenInvitation>) {
         let old = std::mem::replace(&mut *self.invitation.lock(), new.map(Arc::new));
-        old.iter().for_each(|it| it.end());
+        old.iter().for_each(|invitation| invitation.end());
     }
 
     /// Ends the invitation, and the sharing that it began.
@@ -195,7 +195,7 @@ impl Session {
     pub(super) fn model(&self, project: &Project) -> Result<Arc<Model>, PageError> {
         let state = (project.stamp(), self.changes());
         let mut loaded = self.model.lock();
-        if let Some(loaded) = loaded.as_ref().filter(|it| it.state == state) {
+        if let Some(loaded) = loaded.as_ref().filter(|loaded| loaded.state == state) {
             return Ok(Arc::clone(&loaded.model));
         }
         let model = Arc::new(project.model()?);

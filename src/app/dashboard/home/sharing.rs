@@ -44,7 +44,7 @@ impl Trainer {
     }
 
     fn of(&self, project: &Project) -> Option<&Training> {
-        self.training.as_ref().filter(|it| it.project().name() == project.name())
+        self.training.as_ref().filter(|training| training.project().name() == project.name())
     }
 
     pub(super) fn state(&self, project: &Project) -> State {
@@ -52,7 +52,8 @@ impl Trainer {
         State {
             process: training.map(Training::phase),
             shared: training.is_some_and(Training::is_shared),
-            listening: training.is_some_and(|it| it.is_shared() && it.is_listening()),
+            listening: training
+                .is_some_and(|training| training.is_shared() && training.is_listening()),
             ended: self.ended.clone().filter(|it| it.0 == project.id()).map(|it| it.1),
         }
     }
@@ -65,7 +66,7 @@ impl Trainer {
     /// Ends the present process, unless it trains another project.
     fn make_way(&mut self, project: &Project, why: &str) -> Result<(), PageError> {
         let other = self.training.as_ref().filter(|_| self.of(project).is_none());
-        if let Some(other) = other.filter(|it| it.phase() == Phase::Training) {
+        if let Some(other) = other.filter(|other| other.phase() == Phase::Training) {
             let name = shown(other.project().name());
             return Err(PageError::Usage(format!(
                 "{name} is training; wait for the end, or stop it"
@@ -85,7 +86,8 @@ impl Trainer {
     ) -> Result<(), PageError> {
         let network = self.audience(project)?;
         self.make_way(project, "another training began")?;
-        let is_federated = |it: Attempt| !it.is_finished() && it.federation().is_some();
+        let is_federated =
+            |attempt: Attempt| !attempt.is_finished() && attempt.federation().is_some();
         // An interrupted federated run cannot go on without its machines.
         let is_stranded = beginning == Beginning::Continue
             && !has_company
@@ -105,7 +107,7 @@ impl Trainer {
     }
 
     pub(super) fn training(&mut self, project: &Project) -> Option<&mut Training> {
-        self.training.as_mut().filter(|it| it.project().name() == project.name())
+        self.training.as_mut().filter(|training| training.project().name() == project.name())
     }
 
     /// Serves the project's run, finished or not. Unless `may_train` is set, no training begins.
@@ -115,7 +117,10 @@ impl Trainer {
             let text = "the project has changed since it was trained; train it again to share it";
             return Err(PageError::Usage(text.to_owned()));
         }
-        if self.of(project).is_some_and(|it| it.is_shared() && *it.audience() == audience) {
+        if self
+            .of(project)
+            .is_some_and(|training| training.is_shared() && *training.audience() == audience)
+        {
             self.is_invited = false;
             return Ok(());
         }
@@ -150,16 +155,17 @@ impl Trainer {
 
     /// Whether there is a run on the present examples that is finished or in progress.
     pub(super) fn is_shareable(&self, project: &Project) -> bool {
-        self.of(project).is_some_and(|it| it.phase() == Phase::Training)
-            || project.attempt().is_some_and(|it| it.is_finished())
+        self.of(project).is_some_and(|training| training.phase() == Phase::Training)
+            || project.attempt().is_some_and(|attempt| attempt.is_finished())
     }
 
     /// A training that is in progress continues privately, unless it is federated.
     pub(super) fn unshare(&mut self, project: &Project) -> Result<(), PageError> {
         if self.state(project).shared {
             self.training = None;
-            if let Some(attempt) =
-                project.attempt().filter(|it| !it.is_finished() && it.federation().is_none())
+            if let Some(attempt) = project
+                .attempt()
+                .filter(|attempt| !attempt.is_finished() && attempt.federation().is_none())
             {
                 self.training =
                     Some(Training::start(attempt, Audience::Nobody, false, &self.host)?);
@@ -189,17 +195,19 @@ impl Trainer {
             self.ended = Some((training.project_id().to_owned(), why));
         }
         let project = projects.open(training.project().name()).ok();
-        let Some(project) = project.filter(|it| it.id() == training.project_id()) else {
+        let Some(project) = project.filter(|project| project.id() == training.project_id()) else {
             return self.end("the project was renamed or deleted");
         };
-        let Some(training) = self.training.as_ref().filter(|it| it.is_shared()) else { return };
+        let Some(training) = self.training.as_ref().filter(|training| training.is_shared()) else {
+            return;
+        };
         let stamp = project.stamp();
         if stamp == self.stamp {
             return;
         }
         if Examples::of(&project) != *training.examples() {
             self.end("the project was changed");
-        } else if !self.audience(&project).is_ok_and(|it| it == *training.audience()) {
+        } else if !self.audience(&project).is_ok_and(|audience| audience == *training.audience()) {
             self.end("the project's settings were changed");
         }
         self.stamp = stamp;

@@ -105,7 +105,8 @@ fn command(attempt: &Attempt, audience: &Audience) -> io::Result<Command> {
 }
 
 pub(super) fn complaint(stderr: ChildStderr) -> String {
-    let (mut stderr, mut kept) = (stderr.take(MAX_COMPLAINT_BYTES), Vec::new());
+    let mut stderr = stderr.take(MAX_COMPLAINT_BYTES);
+    let mut kept = Vec::new();
     // A broken pipe only shortens the message.
     let _ = stderr.read_to_end(&mut kept).and_then(|_| io::copy(stderr.get_mut(), &mut io::sink()));
     last_line(&kept)
@@ -136,7 +137,8 @@ fn follow(
             status.lock().phase = Phase::Failed(error.to_string());
             continue;
         }
-        let (project, status) = (attempt.project().clone(), Arc::clone(status));
+        let project = attempt.project().clone();
+        let status = Arc::clone(status);
         thread::spawn(move || {
             // The photos may be changed as soon as the phase does. The page asks again, and shows any error.
             drop(project.review());
@@ -166,7 +168,8 @@ impl Training {
         let phase = if log.is_some() { Phase::Training } else { Phase::Serving };
         let status = Status { phase, is_running: true, node: None, complaint: None };
         let status = Arc::new(Mutex::new(status));
-        let (shared, followed) = (Arc::clone(&status), attempt.clone());
+        let shared = Arc::clone(&status);
+        let followed = attempt.clone();
         let child = ChildProcess::start(command, complaint, move |stdout, complaints| {
             let is_done = follow(stdout, followed, log, &shared);
             let complaint = complaints.join().unwrap_or_default();

@@ -53,7 +53,8 @@ fn unwritable(error: io::Error) -> PageError {
 impl Upload {
     pub(super) fn begin(parent: &Path, files: u64, bytes: u64) -> Result<Self, PageError> {
         if files > MAX_PHOTOS as u64 || bytes > MAX_BYTES {
-            let (most, size) = (thousands(MAX_PHOTOS as u64), MAX_BYTES >> 30);
+            let most = thousands(MAX_PHOTOS as u64);
+            let size = MAX_BYTES >> 30;
             return Err(PageError::Usage(format!(
                 "a project takes at most {most} files and {size} GiB; add fewer, or train with --data folder:PATH"
             )));
@@ -65,7 +66,8 @@ impl Upload {
     /// Creates the file for a relative path with `/` between its parts. It never replaces an earlier one.
     pub(super) fn create(&self, path: &str) -> Result<File, PageError> {
         // A folder may name a class, which keeps every character.
-        let folder = |it: &str| if is_hidden(it) { file_name(it) } else { class_folder(it) };
+        let folder =
+            |name: &str| if is_hidden(name) { file_name(name) } else { class_folder(name) };
         let mut parts: Vec<&str> = path.split('/').collect();
         let name = parts.pop().map(file_name).unwrap_or_default();
         let parts: Vec<String> = parts.into_iter().map(folder).chain([name.clone()]).collect();
@@ -77,8 +79,8 @@ impl Upload {
             )));
         }
         let number = take(&self.files_left, 1)?.to_string();
-        let is_container =
-            parts.len() == 1 && CONTAINERS.iter().any(|it| path.to_lowercase().ends_with(it));
+        let is_container = parts.len() == 1
+            && CONTAINERS.iter().any(|ending| path.to_lowercase().ends_with(ending));
         let mut file = self.folder.path().join(if is_container { "single" } else { "files" });
         // A photo keeps its name in a folder of its own, so that the project knows it when it comes again.
         let second = match &parts[..parts.len() - 1] {
@@ -105,23 +107,24 @@ impl Upload {
     /// Each archive or table, and the folders of all other files. Loose photos count only for a class.
     /// A table that comes with other files moves to them, because it may list their labels.
     pub(super) fn sources(&self, has_class: bool) -> Vec<PathBuf> {
-        let files = Some(self.folder.path().join("files")).filter(|it| it.exists());
-        let stays = |it: &fs::DirEntry| {
-            let beside = files.as_ref().filter(|_| is_table(&it.path()));
+        let files = Some(self.folder.path().join("files")).filter(|folder| folder.exists());
+        let stays = |entry: &fs::DirEntry| {
+            let beside = files.as_ref().filter(|_| is_table(&entry.path()));
             beside.is_none_or(|files| {
-                atomic_file::rename(it.path(), files.join(it.file_name())).is_err()
+                atomic_file::rename(entry.path(), files.join(entry.file_name())).is_err()
             })
         };
         let single = fs::read_dir(self.folder.path().join("single")).into_iter().flatten();
         let single: Vec<_> = single.flatten().filter(stays).collect();
-        let same = Some(self.folder.path().join(SAME)).filter(|it| has_class && it.exists());
-        single.iter().map(|it| it.path()).chain(files).chain(same).collect()
+        let same =
+            Some(self.folder.path().join(SAME)).filter(|folder| has_class && folder.exists());
+        single.iter().map(|entry| entry.path()).chain(files).chain(same).collect()
     }
 
     /// A message without the temporary folder, which means nothing to the user.
     pub(super) fn without_folder(&self, message: &str) -> String {
         let [single, files] =
-            ["single/", "files"].map(|it| self.folder.path().join(it).display().to_string());
+            ["single/", "files"].map(|part| self.folder.path().join(part).display().to_string());
         message.replace(&single, "").replace(&files, "these files")
     }
 }
@@ -163,7 +166,7 @@ mod tests {
         }
         let project = projects.create("pets").unwrap();
         assert_eq!(project.add(&upload.sources(false), None).unwrap().photos, 4);
-        assert!(project.classes().into_iter().map(|it| it.name).eq(["cat", "dog"]));
+        assert!(project.classes().into_iter().map(|class| class.name).eq(["cat", "dog"]));
     }
 
     #[test]
@@ -182,7 +185,10 @@ mod tests {
             }
             let project = projects.create(names[0]).unwrap();
             assert_eq!(project.add(&upload.sources(class.is_some()), class).unwrap().photos, 4);
-            assert_eq!(project.classes().into_iter().map(|it| it.name).collect::<Vec<_>>(), names);
+            assert_eq!(
+                project.classes().into_iter().map(|class| class.name).collect::<Vec<_>>(),
+                names
+            );
         }
     }
 }

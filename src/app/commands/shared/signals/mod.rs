@@ -214,7 +214,8 @@ mod tests {
 
     /// Dispatches a stop at each of these times, in milliseconds.
     fn outcomes(listener: Listener, at: &[u64]) -> Vec<bool> {
-        let (mut dispatcher, start) = (Dispatcher::of(listener), Instant::now());
+        let mut dispatcher = Dispatcher::of(listener);
+        let start = Instant::now();
         let dispatch =
             |ms: &u64| dispatcher.dispatch(Request::Stop, start + Duration::from_millis(*ms));
         at.iter().map(dispatch).collect()
@@ -245,7 +246,8 @@ mod tests {
         assert_eq!(pressed, [true, true, true, true, false, true]);
         while stops.try_recv().is_ok() {}
         // Hangups before and after a stop.
-        let (mut dispatcher, start) = (Dispatcher::of(Listener::Node(stop)), Instant::now());
+        let mut dispatcher = Dispatcher::of(Listener::Node(stop));
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         assert!(
             dispatcher.dispatch(Request::Hangup, at(0))
@@ -261,7 +263,8 @@ mod tests {
     #[test]
     fn a_pause_is_remembered_until_the_node_starts() {
         let (control, mut controls) = mpsc::channel(CONTROL_CAPACITY);
-        let (mut dispatcher, now) = (Dispatcher::of(Listener::Nobody), Instant::now());
+        let mut dispatcher = Dispatcher::of(Listener::Nobody);
+        let now = Instant::now();
         assert!(
             dispatcher.dispatch(Request::Resume, now) && dispatcher.dispatch(Request::Pause, now)
         );

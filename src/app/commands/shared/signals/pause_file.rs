@@ -23,7 +23,8 @@ fn path() -> io::Result<PathBuf> {
 
 /// Asks the running nodes to pause or to resume.
 pub(crate) fn ask_nodes(paused: bool) -> io::Result<()> {
-    let (path, word) = (path()?, if paused { PAUSE } else { "resume" });
+    let path = path()?;
+    let word = if paused { PAUSE } else { "resume" };
     path.parent().map_or(Ok(()), create_private_folder)?;
     replace_private(&path, format!("{word} {:?}\n", SystemTime::now()).as_bytes())
 }
@@ -42,7 +43,7 @@ impl PauseFile {
     }
 
     fn read(&self) -> Option<Vec<u8>> {
-        fs::read(self.path.as_ref().filter(|it| it.is_file())?).ok()
+        fs::read(self.path.as_ref().filter(|path| path.is_file())?).ok()
     }
 
     pub(super) async fn next(&mut self) -> Request {

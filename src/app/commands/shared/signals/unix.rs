@@ -60,7 +60,7 @@ fn ignored(status: &str) -> Option<u64> {
 /// The fallback without `/proc`: a shell inherits ignored signals and cannot trap them.
 fn is_ignored_by_a_child(name: &str) -> bool {
     let script = format!("trap 'exit 7' {name}; kill -s {name} $$; exit 0");
-    Command::new("sh").args(["-c", &script]).output().is_ok_and(|it| it.status.success())
+    Command::new("sh").args(["-c", &script]).output().is_ok_and(|output| output.status.success())
 }
 
 #[cfg(test)]

@@ -131,7 +131,8 @@ impl Listener for BoundedListener {
             let (stream, at) = Listener::accept(&mut self.0).await;
             let device = Device::at(at.ip());
             if self.1.connect(device, Instant::now()) {
-                let (idle, devices) = (Box::pin(sleep(IDLE_TIMEOUT)), Arc::clone(&self.1));
+                let idle = Box::pin(sleep(IDLE_TIMEOUT));
+                let devices = Arc::clone(&self.1);
                 return (Connection { stream, idle, device, devices }, at);
             }
         }
@@ -199,8 +200,9 @@ mod tests {
 
     #[test]
     fn one_device_uses_up_only_its_own_share() {
-        let (devices, now) = (Devices::default(), Instant::now());
-        let [one, other] = [1, 2].map(|it| Device::at(IpAddr::from([100, 64, it, 7])));
+        let devices = Devices::default();
+        let now = Instant::now();
+        let [one, other] = [1, 2].map(|subnet| Device::at(IpAddr::from([100, 64, subnet, 7])));
         assert_eq!((0..1000).filter(|_| devices.connect(one, now)).count(), MAX_CONNECTIONS);
         assert_eq!(Device::at(IpAddr::from([100, 128, 0, 1])), Device::Outside);
         let requests = |ip, at| (0..1000).filter(|_| devices.allows_request(ip, at)).count() as f64;
@@ -213,8 +215,9 @@ mod tests {
             "a new connection earns nothing"
         );
         assert_eq!(requests(one, now + Duration::from_secs(1)), REQUESTS_A_SECOND);
-        let crowd = (0..2000_u32)
-            .filter(|it| devices.connect(Device::Nearby(IpAddr::from(it.to_be_bytes())), now));
+        let crowd = (0..2000_u32).filter(|number| {
+            devices.connect(Device::Nearby(IpAddr::from(number.to_be_bytes())), now)
+        });
         assert_eq!(crowd.count(), MAX_ALL_CONNECTIONS - 2);
     }
 }

@@ -167,7 +167,7 @@ fn id_of(key: &str) -> String {
 
 impl Guests {
     fn invitation(&self, token: &str) -> Result<Arc<OpenInvitation>, PageError> {
-        let open = self.session.invitation().filter(|it| is_same(token.as_bytes(), it.token()));
+        let open = self.session.invitation().filter(|open| is_same(token.as_bytes(), open.token()));
         open.ok_or_else(|| PageError::Gone(ENDED.to_owned()))
     }
 
@@ -219,8 +219,8 @@ async fn name(
     let name =
         guests.body(body, MAX_NAME_BYTES, "that name is too long; give a shorter one").await?.1;
     let answer = blocking(move || {
-        let (name, key) =
-            (String::from_utf8_lossy(&name), random_text(KEY_LENGTH).map_err(failed)?);
+        let name = String::from_utf8_lossy(&name);
+        let key = random_text(KEY_LENGTH).map_err(failed)?;
         plainly(Project::check_name(&name))?;
         if !invitation.allows_name(peer.ip()) {
             return refused(
@@ -249,11 +249,12 @@ async fn state(
         let classes = project
             .classes_without_photos()
             .into_iter()
-            .map(|it| json!({ "id": it.id, "name": it.name }));
+            .map(|class| json!({ "id": class.id, "name": class.name }));
         let own = project.contributor(&id_of(&asked.key)).map(|guest| {
-            let (photos, trained) = (project.photos_of(&guest), project.trained_photos());
+            let photos = project.photos_of(&guest);
+let trained =  project.trained_photos();
             let model = trained.map(|(hash, used)| {
-                json!({ "hash": hash, "used": photos.iter().filter(|it| used.contains(&it.name)).count() })
+                json!({ "hash": hash, "used": photos.iter().filter(|photo| used.contains(&photo.name)).count() })
             });
             json!({ "name": guest.name(), "photos": photos, "model": model })
         });
@@ -274,8 +275,8 @@ async fn add(
     let invitation = guests.invitation(&token)?;
     let too_large =
         format!("this photo has more than {} MB; send a smaller one", MAX_PHOTO_BYTES >> 20);
-    let (shared, (_permit, file)) =
-        (Arc::clone(&guests), guests.body(body, MAX_PHOTO_BYTES, &too_large).await?);
+    let shared = Arc::clone(&guests);
+    let (_permit, file) = guests.body(body, MAX_PHOTO_BYTES, &too_large).await?;
     let answer = blocking(move || {
         shared.guest(&token, &asked.key)?;
         let decoding = shared.decoding.lock();

@@ -91,7 +91,7 @@ fn in_words(event: &Event, steps: &mut Option<u64>) -> Option<String> {
     match event {
         Event::Note { message } if steps.is_none() => {
             let is_technical =
-                ["--", "`", "joining run", ROOM_SCORES].iter().any(|it| message.contains(it));
+                ["--", "`", "joining run", ROOM_SCORES].iter().any(|mark| message.contains(mark));
             (!is_technical).then(|| message.clone())
         }
         Event::Fetching { .. } => Some("fetching the examples".to_owned()),
@@ -126,7 +126,8 @@ fn note_room(target: &JoinTarget, event: &Event, room: &mut Option<Room>) {
 fn follow(stdout: ChildStdout, target: &JoinTarget, status: &Mutex<Status>) {
     let project = target.project();
     let mut room = None;
-    let (mut log, mut steps) = (None::<Logged>, None);
+    let mut log = None::<Logged>;
+    let mut steps = None;
     for line in BufReader::new(stdout).lines().map_while(Result::ok) {
         let Ok(event) = serde_json::from_str::<Event>(&line) else { continue };
         if let Some(project) = project.filter(|_| matches!(event, Event::Ready { .. })) {
@@ -156,15 +157,17 @@ impl Helper {
         command
             .args(target.flags())
             .args(&host.flags)
-            .envs(secret.iter().map(|it| (SECRET_VARIABLE, it)));
+            .envs(secret.iter().map(|secret| (SECRET_VARIABLE, secret)));
         let status =
             Arc::new(Mutex::new(Status { words: "looking around".to_owned(), ended: None }));
-        let (shared, followed) = (Arc::clone(&status), target.clone());
+        let shared = Arc::clone(&status);
+        let followed = target.clone();
         let child = ChildProcess::start(command, complaint, move |stdout, complaints| {
             follow(stdout, &followed, &shared);
-            let (last, mut status) = (complaints.join().unwrap_or_default(), shared.lock());
+            let last = complaints.join().unwrap_or_default();
+            let mut status = shared.lock();
             if let Some(failure) =
-                last.strip_prefix("ffp2p: ").filter(|it| !it.starts_with("note: "))
+                last.strip_prefix("ffp2p: ").filter(|text| !text.starts_with("note: "))
             {
                 failure.clone_into(&mut status.words);
             }
@@ -189,12 +192,13 @@ impl Helper {
     }
 
     pub(in crate::app::dashboard::home) fn uses(&self, project: &Project) -> bool {
-        self.target.project().is_some_and(|it| it.name() == project.name())
+        self.target.project().is_some_and(|own| own.name() == project.name())
     }
 
     /// What the start page shows.
     pub(in crate::app::dashboard::home) fn overview(&self) -> Value {
-        let (status, is_any) = (self.status.lock(), matches!(self.target, JoinTarget::AnyRun));
+        let status = self.status.lock();
+        let is_any = matches!(self.target, JoinTarget::AnyRun);
         json!({
             "any": is_any, "project": self.target.project().map(Project::name), "words": status.words,
             "ended": status.ended.is_some() && !is_any,

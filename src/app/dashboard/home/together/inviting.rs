@@ -52,8 +52,13 @@ pub(in crate::app::dashboard::home) fn company(
     session: &Session,
     project: &Project,
 ) -> Vec<String> {
-    let members = session.invitation_of(project).map(|it| it.members()).unwrap_or_default();
-    members.into_iter().map(|it| it.id).filter(|id| project.contributor(id).is_some()).collect()
+    let members =
+        session.invitation_of(project).map(|invitation| invitation.members()).unwrap_or_default();
+    members
+        .into_iter()
+        .map(|member| member.id)
+        .filter(|id| project.contributor(id).is_some())
+        .collect()
 }
 
 /// Trains on all that has arrived, together with the machines that are present.
@@ -82,18 +87,21 @@ pub(in crate::app::dashboard::home) fn ways_in(
     session: &Session,
     project: &Project,
 ) -> Option<(String, String)> {
-    session.invitation_of(project).map(|it| (it.link().to_owned(), contributing_line(it.name())))
+    session
+        .invitation_of(project)
+        .map(|invitation| (invitation.link().to_owned(), contributing_line(invitation.name())))
 }
 
 pub(in crate::app::dashboard::home) fn contributors(
     session: &Session,
     project: &Project,
 ) -> Vec<Value> {
-    let (mut photos, present) = (project.contributed(), company(session, project));
-    let shown = |it: &Contributor| {
+    let mut photos = project.contributed();
+    let present = company(session, project);
+    let shown = |contributor: &Contributor| {
         json!({
-            "id": it.id(), "name": it.name(), "kind": it.kind(), "photos": photos.remove(it.id()).unwrap_or_default(),
-            "waiting": project.waiting(it), "present": present.iter().any(|id| id == it.id()),
+            "id": contributor.id(), "name": contributor.name(), "kind": contributor.kind(), "photos": photos.remove(contributor.id()).unwrap_or_default(),
+            "waiting": project.waiting(contributor), "present": present.iter().any(|id| id == contributor.id()),
         })
     };
     project.contributors().iter().map(shown).collect()

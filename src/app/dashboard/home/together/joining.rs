@@ -29,7 +29,7 @@ fn on_network<T: Send>(
 }
 
 fn of_run(run: &FoundRun) -> Value {
-    let state = match run.about.as_ref().map(|it| it.progress.permille / 10) {
+    let state = match run.about.as_ref().map(|about| about.progress.permille / 10) {
         Some(100..) | None => "has been trained".to_owned(),
         Some(percent) => format!(
             "is being trained by {}: {percent} % done",
@@ -51,15 +51,16 @@ pub(in crate::app::dashboard::home) fn runs(
     let network = on_any_port(&session.host().with_secret(secret)?);
     let Discovery { runs, locked, invitations, .. } =
         on_network(async || discover_runs(&network).await)?;
-    let own = session.invitation().and_then(|it| it.node());
-    let invited = invitations.iter().filter(|it| Some(it.host) != own).map(|it| {
+    let own = session.invitation().and_then(|invitation| invitation.node());
+    let invited = invitations.iter().filter(|invitation| Some(invitation.host) != own).map(|invitation| {
         json!({
-            "about": it.to_string(), "join": contributing_line(&it.name), "kind": "invitation", "name": it.name,
-            "run": it.id.to_string(), "words": format!("{} invites you to add photos to {}", it.host_name, it.name), "finished": false,
+            "about": invitation.to_string(), "join": contributing_line(&invitation.name), "kind": "invitation", "name": invitation.name,
+            "run": invitation.id.to_string(), "words": format!("{} invites you to add photos to {}", invitation.host_name, invitation.name), "finished": false,
         })
     });
-    let is_apart =
-        |run: &&FoundRun| invitations.iter().all(|it| Some(&it.name) != run.name().as_ref());
+    let is_apart = |run: &&FoundRun| {
+        invitations.iter().all(|invitation| Some(&invitation.name) != run.name().as_ref())
+    };
     let locked = locked.iter().map(|at| {
         json!({
             "about": format!("a locked run at {at}"), "join": "ffp2p join --secret", "kind": "locked", "name": null,
@@ -109,13 +110,14 @@ pub(in crate::app::dashboard::home) fn join(
 ) -> Result<Option<String>, PageError> {
     check_id_prefix(&id)?;
     let network = on_any_port(&session.host().with_secret(secret.as_deref())?);
-    let (mut target, mut name) = (JoinTarget::Run { id: id.clone() }, None);
+    let mut target = JoinTarget::Run { id: id.clone() };
+    let mut name = None;
     if Hash::from_hex(&id).is_some_and(is_invitation) {
         let around = on_network(async || discover_runs(&network).await)?;
         let invitation = around.invitation(Some(&id))?.ok_or_else(gone)?;
         let project =
             with_photos.then(|| project_for(session, &invitation, &network)).transpose()?;
-        name = project.as_ref().map(|it| it.name().to_owned());
+        name = project.as_ref().map(|project| project.name().to_owned());
         target = JoinTarget::Invitation { id, host: invitation.host_name, project };
     }
     replace(session, Some(target), secret).map(|()| name)
@@ -135,6 +137,6 @@ fn replace(
 ) -> Result<(), PageError> {
     let mut helper = session.helper();
     *helper = None;
-    *helper = target.map(|it| Helper::start(it, secret, session.host())).transpose()?;
+    *helper = target.map(|target| Helper::start(target, secret, session.host())).transpose()?;
     Ok(())
 }

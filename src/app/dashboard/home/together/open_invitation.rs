@@ -63,7 +63,11 @@ pub(in crate::app::dashboard::home) struct OpenInvitation {
 }
 
 fn offer(project: &Project, weights: &BackboneId, state: &State) -> Offer {
-    let class = |it: crate::project::Class| Class { id: it.id, name: it.name, folder: it.folder };
+    let class = |class: crate::project::Class| Class {
+        id: class.id,
+        name: class.name,
+        folder: class.folder,
+    };
     Offer {
         classes: project.classes_without_photos().into_iter().map(class).collect(),
         backbone: project.contributors_backbone(weights),
@@ -81,11 +85,14 @@ impl OpenInvitation {
         link: String,
         token: String,
     ) -> Result<Self, PageError> {
-        let (weights, name) = (default_weights(Fallback::Allowed), run_name(project));
+        let weights = default_weights(Fallback::Allowed);
+        let name = run_name(project);
         project.choose_backbone(&weights)?;
         let inviter = Inviter::start(network, &name, offer(project, &weights, &State::default()))?;
-        let (project_id, project_name) = (project.id(), project.name().to_owned());
-        let (inviter, (state, names, problem)) = (RwLock::new(Some(inviter)), Default::default());
+        let project_id = project.id();
+        let project_name = project.name().to_owned();
+        let inviter = RwLock::new(Some(inviter));
+        let (state, names, problem) = Default::default();
         Ok(Self {
             project_id,
             project_name,
@@ -132,7 +139,7 @@ impl OpenInvitation {
     }
 
     pub(super) fn node(&self) -> Option<NodeId> {
-        self.with_inviter(|it| Some(it.node()))
+        self.with_inviter(|inviter| Some(inviter.node()))
     }
 
     pub(super) fn members(&self) -> Vec<ConnectedMember> {
@@ -167,8 +174,9 @@ impl OpenInvitation {
 
     /// Enrols new machines and keeps their deliveries. `change` runs its argument while no other change is made.
     pub(super) fn collect(&self, project: &Project, change: &dyn Fn(&mut dyn FnMut())) {
-        let (mut state, members) = (self.state.lock(), self.members());
-        state.receipts.retain(|id, _| members.iter().any(|it| it.id == *id));
+        let mut state = self.state.lock();
+        let members = self.members();
+        state.receipts.retain(|id, _| members.iter().any(|member| member.id == *id));
         for ConnectedMember { id, name, .. } in members {
             let mut receipt = state.receipts.get(&id).cloned().unwrap_or_default();
             if !state.receipts.contains_key(&id)
@@ -181,8 +189,9 @@ impl OpenInvitation {
                 });
             }
             if let Some(machine) = project.contributor(&id) {
-                receipt.refusal.take_if(|it| it == TAKEN_OUT);
-                if let Some((blob, bytes)) = self.with_inviter(|it| it.take_delivery(&id)) {
+                receipt.refusal.take_if(|refusal| refusal == TAKEN_OUT);
+                if let Some((blob, bytes)) = self.with_inviter(|inviter| inviter.take_delivery(&id))
+                {
                     change(&mut || {
                         let refusal = self
                             .note(project.receive_delivery(&machine, &bytes, &self.weights))
@@ -206,12 +215,12 @@ impl OpenInvitation {
         let earlier = state.round.take();
         // The machines finish a run whose host has the model or has crashed, and leave one that was stopped.
         let has_crashed =
-            training.as_ref().is_some_and(|it| matches!(it.phase(), Phase::Failed(_)));
-        state.round = match training.and_then(|it| Some((it.announced()?, it))) {
+            training.as_ref().is_some_and(|training| matches!(training.phase(), Phase::Failed(_)));
+        state.round = match training.and_then(|training| Some((training.announced()?, training))) {
             Some((node, training)) => Some(self.round(node, training, earlier)),
             None => earlier.filter(|it| has_crashed || project.has_model_of(&it.0.run)),
         };
-        self.with_inviter(|it| it.post(offer(project, &self.weights, &state)));
+        self.with_inviter(|inviter| inviter.post(offer(project, &self.weights, &state)));
     }
 
     fn round(
@@ -223,9 +232,15 @@ impl OpenInvitation {
         let (mut round, until) = earlier.filter(|it| it.0.key == node.peer).unwrap_or_else(|| {
             let attempt = training.attempt();
             let mut photos = attempt.examples().contributed();
-            photos.retain(|id, _| attempt.federation().is_none_or(|it| it.machines().contains(id)));
-            let at =
-                node.listen.iter().filter_map(|it| it.parse().ok()).take(MAX_ADDRESSES).collect();
+            photos.retain(|id, _| {
+                attempt.federation().is_none_or(|federation| federation.machines().contains(id))
+            });
+            let at = node
+                .listen
+                .iter()
+                .filter_map(|address| address.parse().ok())
+                .take(MAX_ADDRESSES)
+                .collect();
             let is_federated = attempt.federation().is_some();
             let round = Round {
                 key: node.peer,
@@ -238,9 +253,9 @@ impl OpenInvitation {
             };
             (round, Instant::now() + HOLDS[usize::from(attempt.given().settings.tune.is_some())])
         });
-        let is_awaited = |it: &ConnectedMember| {
-            it.answered.as_ref() != Some(&round.key)
-                && (round.photos.contains_key(&it.id) || !it.has_photos)
+        let is_awaited = |member: &ConnectedMember| {
+            member.answered.as_ref() != Some(&round.key)
+                && (round.photos.contains_key(&member.id) || !member.has_photos)
         };
         if Instant::now() >= until || !self.members().iter().any(is_awaited) {
             training.release();

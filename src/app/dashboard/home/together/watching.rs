@@ -13,7 +13,7 @@ pub(crate) fn watch(session: &Arc<Session>) {
         let mut invited = None;
         while let Some(session) = session.upgrade() {
             session.trainer().check(session.projects());
-            session.helper().iter_mut().for_each(|it| it.keep_going());
+            session.helper().iter_mut().for_each(|helper| helper.keep_going());
             invited = follow_invitation(&session).or(invited);
             invited.iter().for_each(|project| admit(&session, project));
             thread::sleep(INTERVAL);
@@ -26,7 +26,8 @@ fn follow_invitation(session: &Session) -> Option<Project> {
         session.trainer().release_hold();
         return None;
     };
-    let Some(project) = invitation.project(session.projects()).ok().filter(|it| !it.has_table())
+    let Some(project) =
+        invitation.project(session.projects()).ok().filter(|project| !project.has_table())
     else {
         session.change(|| session.end_invitation());
         return None;
