@@ -55,24 +55,21 @@ impl Logged {
     pub fn to_file(sink: Box<dyn EventSink>, path: &Path) -> Result<Self, DashboardError> {
         let failed = |source| DashboardError::Log { path: path.to_owned(), source };
         let file = Some(new_log(path).map_err(failed)?);
-        Ok(Self::unbounded(sink, Instant::now(), file))
+        Ok(Self::unbounded(sink, file))
     }
 
     /// Only logs, after the events that `path` has already.
     pub(crate) fn appending(path: &Path) -> Result<Self, DashboardError> {
-        let file =
-            open_private_file(path).and_then(|mut file| file.seek(SeekFrom::End(0)).map(|_| file));
-        let file =
-            Some(file.map_err(|source| DashboardError::Log { path: path.to_owned(), source })?);
-        let sink = Box::new(|_: &Event| ());
-        let began = Instant::now();
-        Ok(Self::unbounded(sink, began, file))
+        let failed = |source| DashboardError::Log { path: path.to_owned(), source };
+        let mut file = open_private_file(path).map_err(failed)?;
+        file.seek(SeekFrom::End(0)).map_err(failed)?;
+        Ok(Self::unbounded(Box::new(|_: &Event| ()), Some(file)))
     }
 
-    fn unbounded(sink: Box<dyn EventSink>, began: Instant, file: Option<File>) -> Self {
+    fn unbounded(sink: Box<dyn EventSink>, file: Option<File>) -> Self {
         Self {
             sink,
-            began,
+            began: Instant::now(),
             before: 0,
             runs: None,
             file,
@@ -85,18 +82,7 @@ impl Logged {
     /// Appends to the log in the run's folder, if that folder exists when the run starts.
     #[must_use]
     pub fn kept(sink: Box<dyn EventSink>, runs: StateDir) -> Self {
-        let began = Instant::now();
-        let runs = Some(runs);
-        Self {
-            sink,
-            began,
-            before: 0,
-            runs,
-            file: None,
-            _lock: None,
-            bytes_left: MAX_KEPT_BYTES,
-            name: None,
-        }
+        Self { runs: Some(runs), bytes_left: MAX_KEPT_BYTES, ..Self::unbounded(sink, None) }
     }
 }
 

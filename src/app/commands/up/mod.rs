@@ -6,7 +6,7 @@ mod nodes;
 use std::path::{Path, PathBuf};
 
 use ffp2p_files::output_file;
-use tokio::{runtime::Runtime, sync::mpsc};
+use tokio::runtime::Runtime;
 
 use super::shared::{
     backbone::check_given,
@@ -15,7 +15,7 @@ use super::shared::{
     event_sinks::event_sinks,
     protocol_config::protocol_config,
     run_notes::RunNotes,
-    signals::{CONTROL_CAPACITY, Signals},
+    signals::Signals,
 };
 use crate::{
     app::cli::{NodeArgs, UpArgs},
@@ -140,8 +140,7 @@ async fn watch(
     sink: Box<dyn EventSink>,
 ) -> Result<(), CommandError> {
     let mut nodes = Nodes::start(launch, count)?;
-    let (control, mut controls) = mpsc::channel(CONTROL_CAPACITY);
-    signals.watch(control);
+    let mut controls = signals.controls();
     let mut merged = EventMerger::new(sink, launch.args.output.out.as_deref());
     let mut running = count;
     let mut stops = 0u32;

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::{
     PageError,
     access::PASSWORD_LENGTH,
+    error::{failed, refused},
     listing,
     session::Session,
     together::{inviting, joining},
@@ -81,7 +82,7 @@ enum Change {
 }
 
 fn outdated<T>() -> Result<T, PageError> {
-    Err(PageError::Usage("the list of changes is out of date; look at it again".to_owned()))
+    refused("the list of changes is out of date; look at it again")
 }
 
 fn deleted_project(session: &Session, id: u64) -> Result<Step, PageError> {
@@ -155,7 +156,7 @@ fn lock(session: &Arc<Session>, project: &Project, is_locked: bool) -> Result<()
     }
     let secret = is_locked.then(|| random_text(PASSWORD_LENGTH)).transpose();
     let mut trainer = session.trainer();
-    project.set_secret(secret.map_err(|error| PageError::Failed(error.to_string()))?)?;
+    project.set_secret(secret.map_err(failed)?)?;
     if trainer.state(project).shared {
         trainer.share_anew(project)?;
     }
@@ -178,7 +179,7 @@ fn make_way(session: &Session, project: &Project, change: &Change) -> Result<(),
     if is_joined && matches!(change, Train { .. } | Tune {} | Share { .. } | Invite {}) {
         let text =
             "these photos go to another machine's project, which trains them; leave that first";
-        return Err(PageError::Usage(text.to_owned()));
+        return refused(text);
     }
     Ok(())
 }

@@ -87,6 +87,10 @@ pub(super) async fn blocking<T: Send + 'static>(
     Ok(spawn_blocking(work).await.map_err(failed)??)
 }
 
+pub(super) fn refused<T>(text: impl Into<String>) -> Result<T, PageError> {
+    Err(PageError::Usage(text.into()))
+}
+
 pub(super) fn failed(error: impl ToString) -> PageError {
     PageError::Failed(error.to_string())
 }

@@ -18,6 +18,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::{
     Host, PageError,
     access::PASSWORD_LENGTH,
+    error::{failed, refused},
     sharing::Trainer,
     together::{helper::Helper, open_invitation::OpenInvitation},
     training::Phase,
@@ -58,10 +59,6 @@ struct LoadedModel {
     /// The stamp of its project, and the number of changes, when it was read.
     state: (String, u64),
     model: Arc<Model>,
-}
-
-fn usage<T>(text: impl Into<String>) -> Result<T, PageError> {
-    Err(PageError::Usage(text.into()))
 }
 
 impl Session {
@@ -164,7 +161,7 @@ impl Session {
 
     pub(super) fn require_idle(&self, project: &Project) -> Result<(), PageError> {
         if self.is_training(project) {
-            return usage("this project is training; wait for the end, or stop it");
+            return refused("this project is training; wait for the end, or stop it");
         }
         Ok(())
     }
@@ -172,8 +169,7 @@ impl Session {
     /// Returns the id of a new upload.
     pub(super) fn begin_upload(&self, files: u64, bytes: u64) -> Result<String, PageError> {
         let upload = Arc::new(Upload::begin(&self.scratch, files, bytes)?);
-        let id =
-            random_text(PASSWORD_LENGTH).map_err(|error| PageError::Failed(error.to_string()))?;
+        let id = random_text(PASSWORD_LENGTH).map_err(failed)?;
         let mut uploads = self.uploads.lock();
         uploads.truncate(MAX_UPLOADS - 1);
         uploads.push_front((id.clone(), upload));
@@ -182,7 +178,7 @@ impl Session {
 
     pub(super) fn upload(&self, id: &str) -> Result<Arc<Upload>, PageError> {
         let found = self.uploads.lock().iter().find(|it| it.0 == id).map(|it| Arc::clone(&it.1));
-        found.map_or_else(|| usage("the upload was cancelled; add the files again"), Ok)
+        found.map_or_else(|| refused("the upload was cancelled; add the files again"), Ok)
     }
 
     pub(super) fn end_upload(&self, id: &str) -> Result<Arc<Upload>, PageError> {

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::{
     Host, PageError,
+    error::refused,
     training::{Audience, Phase, Training},
 };
 use crate::{
@@ -68,9 +69,7 @@ impl Trainer {
         let other = self.training.as_ref().filter(|_| self.of(project).is_none());
         if let Some(other) = other.filter(|other| other.phase() == Phase::Training) {
             let name = shown(other.project().name());
-            return Err(PageError::Usage(format!(
-                "{name} is training; wait for the end, or stop it"
-            )));
+            return refused(format!("{name} is training; wait for the end, or stop it"));
         }
         self.ended = None;
         self.end(why);
@@ -115,7 +114,7 @@ impl Trainer {
         let audience = self.audience(project)?;
         if !may_train && !self.is_shareable(project) {
             let text = "the project has changed since it was trained; train it again to share it";
-            return Err(PageError::Usage(text.to_owned()));
+            return refused(text);
         }
         if self
             .of(project)

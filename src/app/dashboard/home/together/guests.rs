@@ -34,7 +34,7 @@ use crate::{
         home::{
             PageError,
             access::is_same,
-            error::{Refusal, as_json, blocking, failed},
+            error::{Refusal, as_json, blocking, failed, refused},
             session::Session,
         },
         http::Server,
@@ -150,10 +150,6 @@ async fn guard(
     } else {
         (StatusCode::TOO_MANY_REQUESTS, "that is too much at once; wait a moment\n").into_response()
     })
-}
-
-fn refused<T>(text: impl Into<String>) -> Result<T, PageError> {
-    Err(PageError::Usage(text.into()))
 }
 
 fn plainly<T>(result: Result<T, ProjectError>) -> Result<T, PageError> {
