@@ -79,8 +79,8 @@ fn report(spec: &Spec, threads: usize, cost: &StepCost) -> Report {
 
 /// Thread-seconds spent in a phase of a layer.
 fn spent(cost: &StepCost, layer: usize, phase: Phase) -> f64 {
-    let at = cost.phases.iter().filter(|timed| (timed.layer, timed.phase) == (layer, phase));
-    at.fold(0.0, |sum, timed| sum + timed.seconds)
+    let timings = cost.phases.iter().filter(|timed| (timed.layer, timed.phase) == (layer, phase));
+    timings.fold(0.0, |sum, timed| sum + timed.seconds)
 }
 
 fn table(spec: &Spec, threads: usize, cost: &StepCost) {

@@ -61,10 +61,10 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
         Some(Joinable::Run(run)) => {
             format!("to join run {}, paste the line for each machine's system", run.label())
         }
-        Some(Joinable::Invitation(it)) => format!(
+        Some(Joinable::Invitation(invitation)) => format!(
             "to help with {}, paste the line for each machine's system; to give photos too, end it with Ctrl-C and type ./{}",
-            it.name,
-            contributing_line(&it.name)
+            invitation.name,
+            contributing_line(&invitation.name)
         ),
         None => "no run was found; machines that paste their line wait for the next one".to_owned(),
     });
@@ -82,7 +82,7 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
 fn join_arguments(run: Option<&Joinable>, peer: SocketAddr, network: &Config) -> String {
     let which = match run {
         Some(Joinable::Run(run)) => format!("--run {}", run.run_id().short()),
-        Some(Joinable::Invitation(it)) => format!("--run {}", it.id.short()),
+        Some(Joinable::Invitation(invitation)) => format!("--run {}", invitation.id.short()),
         None => "--wait".to_owned(),
     };
     let mut text = format!("join {which} --peer {peer}");

@@ -81,9 +81,9 @@ fn remedy(args: &SimArgs, run: &Run, found: &[Prediction], limit: usize) -> Opti
         let speed_up = simulation(args, changed).ok()?.predict(nodes).ok()?.speed_up();
         (speed_up >= best * (1.0 + MIN_GAIN_PERCENT / 100.0)).then_some(speed_up)
     };
-    let (_, flag, speed_up) =
-        helpful_changes(run, &Change::ALL, gain).max_by(|a, b| a.2.total_cmp(&b.2))?;
-    Some(Remedy { flag, nodes, speed_up })
+    helpful_changes(run, &Change::ALL, gain)
+        .map(|(_, flag, speed_up)| Remedy { flag, nodes, speed_up })
+        .max_by(|one, other| one.speed_up.total_cmp(&other.speed_up))
 }
 
 /// One line for each number of nodes, up to the first with which the run stalls.
@@ -254,10 +254,12 @@ fn print_conclusion(found: &[Prediction], stalled: bool, remedy: Option<&Remedy>
 
 /// The first node count at which doubling gains too little, judged by the next row.
 fn scaling_limit(found: &[Prediction]) -> Option<usize> {
-    let gains = found.windows(2).map(|two| {
-        let doublings = (two[1].nodes as f64 / two[0].nodes as f64).log2();
-        (two[0].nodes, (two[1].speed_up() / two[0].speed_up()).powf(1.0 / doublings))
-    });
-    let mut gains = gains.skip_while(|(_, gain)| *gain >= 1.0 + MIN_GAIN_PERCENT / 100.0);
-    gains.next().map(|(nodes, _)| nodes)
+    let gains_enough = |fewer: &Prediction, more: &Prediction| {
+        let doublings = (more.nodes as f64 / fewer.nodes as f64).log2();
+        let gain = (more.speed_up() / fewer.speed_up()).powf(1.0 / doublings);
+        gain >= 1.0 + MIN_GAIN_PERCENT / 100.0
+    };
+    let mut neighbours = found.iter().zip(found.iter().skip(1));
+    let (limit, _) = neighbours.find(|(fewer, more)| !gains_enough(fewer, more))?;
+    Some(limit.nodes)
 }

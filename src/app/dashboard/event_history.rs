@@ -48,9 +48,13 @@ pub(super) struct Line {
 impl History {
     pub(super) fn new() -> Self {
         let (next, updates) = watch::channel(0);
-        let lines = Mutex::default();
-        let next = Mutex::new(Some(next));
-        Self { began: Instant::now(), name: OnceLock::new(), lines, next, updates }
+        Self {
+            began: Instant::now(),
+            name: OnceLock::new(),
+            lines: Mutex::default(),
+            next: Mutex::new(Some(next)),
+            updates,
+        }
     }
 
     pub(super) fn set_name(&self, name: &str) {

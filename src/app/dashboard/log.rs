@@ -97,7 +97,9 @@ impl EventSink for Logged {
             && let Some(kept) =
                 self.runs.take().and_then(|runs| open_for_append(&runs.log(run)).ok())
         {
-            (self.file, self._lock, self.before) = (Some(kept.file), Some(kept.lock), kept.end);
+            self.file = Some(kept.file);
+            self._lock = Some(kept.lock);
+            self.before = kept.end;
             self.bytes_left = self.bytes_left.saturating_sub(kept.len);
         }
         // Leaves space for the end of a long run.

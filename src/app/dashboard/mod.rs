@@ -109,13 +109,11 @@ impl Dashboard {
         let listener = listen(address)?;
         let failed = |source| DashboardError::Listen { at: DEFAULT, source };
         let at = listener.local_addr().map_err(failed)?;
-        let mut query = String::new();
-        if !at.ip().is_loopback() {
-            // `RandomState` has random keys.
-            let random = [(); 2].map(|()| format!("{:016x}", RandomState::new().hash_one(())));
-            query = format!("?token={}", random.concat());
-        }
-        let token = query.strip_prefix("?token=").map(|token| blake3::hash(token.as_bytes()));
+        // `RandomState` has random keys.
+        let random = || RandomState::new().hash_one(());
+        let token = (!at.ip().is_loopback()).then(|| format!("{:016x}{:016x}", random(), random()));
+        let query = token.as_ref().map(|token| format!("?token={token}")).unwrap_or_default();
+        let token = token.map(|token| blake3::hash(token.as_bytes()));
         self.state = Arc::new(ServerState::new(token));
         self.server = Some(server::start(listener, Arc::clone(&self.state)).map_err(failed)?);
         self.url_note = Some(format!("watch it at http://{}/{query}", ffp2p_net::lan_address(at)));

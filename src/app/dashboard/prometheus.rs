@@ -16,8 +16,9 @@ pub(super) struct Metrics {
     takeovers: u64,
     losses: BTreeMap<u16, f64>,
     accuracies: BTreeMap<&'static str, f64>,
-    /// Bytes in and out of each machine, by its key.
-    traffic: BTreeMap<String, [u64; 2]>,
+    /// Bytes that each machine has received, by its key.
+    received: BTreeMap<String, u64>,
+    sent: BTreeMap<String, u64>,
     is_complete: bool,
 }
 
@@ -27,7 +28,9 @@ impl Metrics {
         match event {
             Event::Ready { steps, .. } => self.steps = *steps,
             Event::Progress { shards, peers, steps_per_second, .. } => {
-                (self.done, self.workers, self.speed) = (shards.clone(), *peers, *steps_per_second);
+                self.done = shards.clone();
+                self.workers = *peers;
+                self.speed = *steps_per_second;
             }
             Event::Chapter { shard, loss, .. } => {
                 self.chapters += 1;
@@ -46,7 +49,8 @@ impl Metrics {
                     .extend(all.into_iter().filter_map(|(by, share)| Some((by, share?))));
             }
             Event::Traffic { peer, bytes_in, bytes_out, .. } => {
-                self.traffic.insert(peer.clone(), [*bytes_in, *bytes_out]);
+                self.received.insert(peer.clone(), *bytes_in);
+                self.sent.insert(peer.clone(), *bytes_out);
             }
             Event::Done { .. } => {
                 self.is_complete = true;
@@ -73,11 +77,11 @@ impl Metrics {
         page.all("loss", "Mean loss of a sample in the last chapter.", "shard", losses);
         let found = self.accuracies.iter().map(|(by, share)| ((*by).to_owned(), *share));
         page.all("accuracy_ratio", "Test samples that are right, 0 to 1.", "by", found);
-        for (name, at, help) in [
-            ("received_bytes_total", 0, "Payload that a machine has received."),
-            ("sent_bytes_total", 1, "Payload that a machine has sent."),
+        for (name, machines, help) in [
+            ("received_bytes_total", &self.received, "Payload that a machine has received."),
+            ("sent_bytes_total", &self.sent, "Payload that a machine has sent."),
         ] {
-            let traffic = self.traffic.iter().map(|(peer, bytes)| (peer.clone(), bytes[at] as f64));
+            let traffic = machines.iter().map(|(peer, bytes)| (peer.clone(), *bytes as f64));
             page.all(name, help, "machine", traffic);
         }
         page.0

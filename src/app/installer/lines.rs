@@ -15,7 +15,7 @@ const PYTHON: &str = "no_proxy='*' python3 -c \
 
 /// `base` is the address of the server, and `join` the arguments of the program.
 pub(super) fn line(system: System, sum: &str, base: &str, join: &str) -> String {
-    let from = format!("{base}/{}", system.names().1);
+    let from = format!("{base}/{}", system.uname());
     let (checker, fetch) = match system {
         System::Windows => return powershell_line(sum, &from, join),
         // Ubuntu's desktop has wget and no curl.
@@ -61,7 +61,7 @@ pub(super) fn short_powershell_line(at: SocketAddr) -> String {
 pub(super) fn script(programs: &BTreeMap<System, Program>, base: &str, join: &str) -> String {
     let unix = programs.iter().filter(|(system, _)| **system != System::Windows);
     let cases = unix.map(|(system, program)| {
-        format!("{}) {} ;;\n", system.names().1, line(*system, &program.sha256, base, join))
+        format!("{}) {} ;;\n", system.uname(), line(*system, &program.sha256, base, join))
     });
     format!(
         "case $(uname -s)-$(uname -m) in\n{}*) echo 'there is no ffp2p for this system; add one with ffp2p invite --add' >&2; exit 1 ;;\nesac\n",

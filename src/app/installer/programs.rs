@@ -46,14 +46,25 @@ impl System {
         }
     }
 
-    /// Its name for people, and the output of `uname -sm` with a dash for the space.
-    pub(crate) fn names(self) -> (&'static str, &'static str) {
+    /// Its name for people.
+    pub(crate) fn title(self) -> &'static str {
         match self {
-            Self::Linux => ("Linux on x86-64", "Linux-x86_64"),
-            Self::LinuxArm => ("Linux on ARM64", "Linux-aarch64"),
-            Self::Windows => ("Windows, in PowerShell", "Windows-x86_64"),
-            Self::Mac => ("macOS on Intel", "Darwin-x86_64"),
-            Self::MacArm => ("macOS on Apple silicon", "Darwin-arm64"),
+            Self::Linux => "Linux on x86-64",
+            Self::LinuxArm => "Linux on ARM64",
+            Self::Windows => "Windows, in PowerShell",
+            Self::Mac => "macOS on Intel",
+            Self::MacArm => "macOS on Apple silicon",
+        }
+    }
+
+    /// The output of `uname -sm`, with a dash for the space.
+    pub(crate) fn uname(self) -> &'static str {
+        match self {
+            Self::Linux => "Linux-x86_64",
+            Self::LinuxArm => "Linux-aarch64",
+            Self::Windows => "Windows-x86_64",
+            Self::Mac => "Darwin-x86_64",
+            Self::MacArm => "Darwin-arm64",
         }
     }
 }

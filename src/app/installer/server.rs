@@ -40,7 +40,7 @@ async fn answer(
         (StatusCode::NOT_FOUND, "use a line that `ffp2p invite` printed, on its network\n");
     let (system, bytes) = found.filter(|_| is_nearby(peer.ip())).ok_or(refusal)?;
     if let Some(system) = system {
-        line(&format!("{} fetches the program for {}", peer.ip(), system.names().1));
+        line(&format!("{} fetches the program for {}", peer.ip(), system.uname()));
     }
     Ok(bytes.clone())
 }
@@ -60,8 +60,8 @@ fn publish(programs: BTreeMap<System, Program>, at: SocketAddr, token: &str, joi
     }
     for (system, Program { bytes, sha256 }) in programs {
         let text = lines::line(system, &sha256, &base, join);
-        line(&format!("\n{}:\n{text}", system.names().0));
-        add(system.names().1, Some(system), bytes);
+        line(&format!("\n{}:\n{text}", system.title()));
+        add(system.uname(), Some(system), bytes);
         if is_open && system == System::Windows {
             add("windows", None, text.into());
             short.push(lines::short_powershell_line(at));

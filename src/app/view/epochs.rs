@@ -32,7 +32,8 @@ impl Epochs {
         let is_due = self.is_over || self.printed_at.is_none_or(|at| now - at >= QUIET);
         let is_printed = is_round || (is_latest && is_due);
         if is_latest {
-            (self.latest, self.held) = (epoch, (!is_printed).then(|| line.clone()));
+            self.latest = epoch;
+            self.held = (!is_printed).then(|| line.clone());
         }
         is_printed.then(|| match self.printed_at.replace(now) {
             Some(_) => line,

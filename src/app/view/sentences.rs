@@ -92,13 +92,13 @@ pub(crate) fn trained(share: f64, speedup: Option<f64>) -> String {
 /// The activities of a node that took at least half a percent of its time, the longest first.
 pub(crate) fn time_spent(shares: &BTreeMap<String, f64>, awaited: Option<&str>) -> Option<String> {
     let mut shares: Vec<_> = shares.iter().filter(|(_, share)| **share >= 0.005).collect();
-    shares.sort_by(|a, b| b.1.total_cmp(a.1));
-    let item = |(name, share): (&String, &f64)| {
+    shares.sort_by(|(_, one), (_, other)| other.total_cmp(one));
+    let activity = |(name, share): (&String, &f64)| {
         let whom = awaited.filter(|_| name == "waiting").map(|peer| format!(" (most for {peer})"));
         format!("{name} {:.0} %{}", 100.0 * share, whom.unwrap_or_default())
     };
-    let items: Vec<String> = shares.into_iter().map(item).collect();
-    (!items.is_empty()).then(|| format!("its time: {}", items.join(", ")))
+    let activities: Vec<String> = shares.into_iter().map(activity).collect();
+    (!activities.is_empty()).then(|| format!("its time: {}", activities.join(", ")))
 }
 
 fn scores(softmax: f64, goodness: Option<f64>, last_layer: Option<f64>) -> String {
@@ -156,7 +156,7 @@ fn took(name: &str, own: bool, what: &str, from: Option<&Former>) -> String {
 pub(super) fn layers(shards: &[u16], names: &[String]) -> String {
     let named: Vec<_> = shards.iter().copied().zip(names).collect();
     let parts: Vec<String> = named
-        .chunk_by(|a, b| a.0.checked_add(1) == Some(b.0))
+        .chunk_by(|(shard, _), (next, _)| shard.checked_add(1) == Some(*next))
         .flat_map(|range| match range {
             [(_, first), _, .., (_, last)] => vec![format!("{first} to {last}")],
             few => few.iter().map(|(_, name)| (*name).clone()).collect(),

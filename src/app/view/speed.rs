@@ -62,7 +62,9 @@ impl SpeedEstimator {
             let kept = (-(taken / WINDOW).min(MAX_DECAY)).exp();
             let is_first = self.advances == 0.0;
             if std::mem::replace(&mut self.is_warm_up, is_first) {
-                (self.steps, self.seconds, self.advances) = (0.0, 0.0, 0.0);
+                self.steps = 0.0;
+                self.seconds = 0.0;
+                self.advances = 0.0;
             }
             self.steps = self.steps * kept + gained as f64 / shards.len() as f64;
             self.seconds = self.seconds * kept + taken;

@@ -24,7 +24,7 @@ use crate::{
         joining::{
             discovery::{Discovery, FoundRun, add_details, discover_runs},
             search::{Joinable, await_joinable, await_preparations},
-            unfinished_runs::{as_found, kept_by_id, resumable_runs, several_unfinished},
+            unfinished_runs::{kept_by_id, resumable_runs, several_unfinished},
         },
     },
     spec::SpecBuilder,
@@ -58,8 +58,8 @@ pub(super) async fn select_real_run(
     }
     let real = around.runs.into_iter().filter(|run| run.is_joinable() && !run.is_demonstration());
     let choice = match real.min_by_key(|run| (!run.needs_help(), run.workers())) {
-        Some(run) => (run, None).into(),
-        None if args.wait => (wait_for_run(network, sink).await?, None).into(),
+        Some(run) => Choice::on_network(run),
+        None if args.wait => Choice::on_network(wait_for_run(network, sink).await?),
         None => Choice::Demonstration,
     };
     load(choice, args, given, node, network, sink).await
@@ -91,7 +91,7 @@ pub(super) async fn choose(
             let text = "--wait: its settings come from the run; leave the other ones out";
             Err(CommandError::Usage(text.to_owned()))
         }
-        None if wait => Ok((wait_for_run(network, sink).await?, None).into()),
+        None if wait => Ok(Target::Run(Choice::on_network(wait_for_run(network, sink).await?))),
         None if new || !is_plain || given.data.is_some() => Ok(Target::Run(Choice::Flags)),
         None => discover_or_resume(network, node, sink).await,
     }
@@ -106,10 +106,10 @@ async fn find_named(
     match unlocking(network, async |network| await_joinable(network, Some(run), sink).await).await {
         Err(CommandError::NothingYet(nobody)) => {
             let kept = kept_by_id(run).ok_or(CommandError::NothingYet(nobody))?;
-            Ok((as_found(&kept), Some(kept)).into())
+            Ok(Target::Run(Choice::on_disk(kept)))
         }
         found => Ok(match found? {
-            Joinable::Run(run) => (*run, None).into(),
+            Joinable::Run(run) => Target::Run(Choice::on_network(*run)),
             Joinable::Invitation(invitation) => Target::Invitation(invitation),
         }),
     }
@@ -160,7 +160,7 @@ fn resume_unfinished(
         }
     };
     note(sink, text);
-    Ok(run.map_or(Choice::Demonstration, |run| (as_found(&run), Some(run)).into()))
+    Ok(run.map_or(Choice::Demonstration, Choice::on_disk))
 }
 
 /// For a plain `join`: an invitation or a run on the network, or else an unfinished run on disk.
@@ -196,17 +196,15 @@ async fn discover_or_resume(
         return resume_unfinished(kept, is_interactive, sink).map(Target::Run);
     }
     if found.len() > 1 && is_interactive {
-        return prompt(found, FoundRun::in_words).map(|run| (run, None).into());
+        return prompt(found, FoundRun::in_words).map(Choice::on_network).map(Target::Run);
     }
     if found.len() > 1 {
         let list: Vec<_> = found.iter().map(FoundRun::in_words).collect();
         let text = format!("there are several runs; choose one with --run:\n{}", list.join("\n"));
         return Err(CommandError::Usage(text));
     }
-    Ok(found
-        .into_iter()
-        .next()
-        .map_or(Target::Run(Choice::Demonstration), |run| (run, None).into()))
+    let only = found.into_iter().next();
+    Ok(Target::Run(only.map_or(Choice::Demonstration, Choice::on_network)))
 }
 
 fn prompt<T>(mut found: Vec<T>, in_words: impl Fn(&T) -> String) -> Result<T, CommandError> {

@@ -14,7 +14,7 @@ use crate::{
         description::{invitation::Invitation, preparation::announcement},
         joining::{
             discovery::FoundRun, federated_tables::find_federated_run, loading::load_run,
-            network::defaults::on_any_port,
+            network::defaults::on_any_port, unfinished_runs::as_found,
         },
     },
     spec::Run,
@@ -45,12 +45,6 @@ pub(super) enum Target {
     Invitation(Invitation),
 }
 
-impl From<Candidate> for Target {
-    fn from(candidate: Candidate) -> Self {
-        Self::Run(candidate.into())
-    }
-}
-
 /// Where the run comes from.
 pub(super) enum Choice {
     Flags,
@@ -58,9 +52,19 @@ pub(super) enum Choice {
     Existing(Box<Candidate>),
 }
 
-impl From<Candidate> for Choice {
-    fn from(candidate: Candidate) -> Self {
-        Self::Existing(Box::new(candidate))
+pub(super) struct Candidate {
+    found: FoundRun,
+    /// Its saved state, if it was found on disk and not on the network.
+    kept: Option<KeptRun>,
+}
+
+impl Choice {
+    pub(super) fn on_network(found: FoundRun) -> Self {
+        Self::Existing(Box::new(Candidate { found, kept: None }))
+    }
+
+    pub(super) fn on_disk(kept: KeptRun) -> Self {
+        Self::Existing(Box::new(Candidate { found: as_found(&kept), kept: Some(kept) }))
     }
 }
 
@@ -80,7 +84,7 @@ pub(super) async fn load(
     let name = args.node.name.clone();
     let store = args.node.store.as_deref();
     if let Choice::Existing(candidate) = choice {
-        let (found, kept) = *candidate;
+        let Candidate { found, kept } = *candidate;
         let name = name.or_else(|| found.name());
         let is_demonstration = found.is_demonstration() && args.run.is_none();
         // A stored run that lacks its lock will be refused, and must not be announced either.
@@ -118,6 +122,3 @@ pub(super) async fn load(
     };
     Ok(SelectedRun { run, name, is_new: true, is_demonstration, announcement })
 }
-
-/// A run, with its saved state if it was found on disk and not on the network.
-pub(super) type Candidate = (FoundRun, Option<KeptRun>);

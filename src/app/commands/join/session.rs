@@ -135,7 +135,8 @@ impl Session {
         self.config.exit_when_done = true;
         while let Some(invited) = self.runtime.block_on(member.next_training(&mut *sink))? {
             let Invited { run, name, network, given } = invited;
-            (self.network, self.given) = (network.clone(), given);
+            self.network = network.clone();
+            self.given = given;
             let mut selected = SelectedRun {
                 run,
                 name: Some(name),
@@ -181,7 +182,8 @@ impl Session {
         if out.is_some_and(|out| FileKind::of(out).is_complete()) {
             require_backbone(spec, Some(&on_any_port(&visitor)))?;
         }
-        (self.network.secret, self.network.run) = (visitor.secret, visitor.run);
+        self.network.secret = visitor.secret;
+        self.network.run = visitor.run;
         if let Some(name) = selected.name.as_ref().filter(|_| self.args.apart) {
             aim(&mut self.network, group_id(spec, name));
         }
@@ -256,10 +258,15 @@ impl Session {
         let untrained = disk.as_ref().and_then(Untrained::of);
         let freedom = self.freedom(selected, disk.is_none() || untrained.is_some());
         let config = Config { on_disk: disk.is_some(), ..self.config.clone() };
-        let threads = self.threads;
-        let nice = node.nice;
-        let out = node.output.out.clone();
-        let settings = Settings { threads, nice, name, config, out, disk, durability };
+        let settings = Settings {
+            threads: self.threads,
+            nice: node.nice,
+            name,
+            config,
+            out: node.output.out.clone(),
+            disk,
+            durability,
+        };
         let departure = self.runtime.block_on(async {
             if let Some(announcement) = announcement {
                 announcement.end().await;

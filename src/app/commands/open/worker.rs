@@ -42,17 +42,7 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
     let attempt = project.attempt().ok_or_else(changed)?;
     let stop = Arc::new(AtomicBool::new(false));
     let has_begun = Arc::new(AtomicBool::new(false));
-    let flags = [&stop, &has_begun].map(Arc::clone);
-    thread::spawn(move || {
-        let [stop, has_begun] = flags;
-        // An error also means that the page has gone.
-        let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-        stop.store(true, Ordering::Relaxed);
-        if has_begun.load(Ordering::Relaxed) {
-            thread::sleep(LEAVE_TIMEOUT);
-        }
-        std::process::exit(CommandError::Interrupted.exit_code().into());
-    });
+    exit_with_page(Arc::clone(&stop), Arc::clone(&has_begun));
     let given = attempt.given();
     let store = attempt.store();
     let mut sink = AwakeWhileTraining::new(view::for_stdout(true));
@@ -72,4 +62,17 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
     };
     has_begun.store(true, Ordering::Relaxed);
     Ok(train(&run, options, &mut sink).map(drop)?)
+}
+
+/// Sets `stop` when standard input closes, and ends the process soon after.
+fn exit_with_page(stop: Arc<AtomicBool>, has_begun: Arc<AtomicBool>) {
+    thread::spawn(move || {
+        // An error also means that the page has gone.
+        let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
+        stop.store(true, Ordering::Relaxed);
+        if has_begun.load(Ordering::Relaxed) {
+            thread::sleep(LEAVE_TIMEOUT);
+        }
+        std::process::exit(CommandError::Interrupted.exit_code().into());
+    });
 }

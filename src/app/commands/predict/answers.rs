@@ -38,7 +38,7 @@ impl Answers {
     pub(super) fn ranked(&self, row: ArrayView1<'_, f32>) -> Vec<(&str, f32)> {
         let mut classes: Vec<_> =
             self.names.iter().map(String::as_str).zip(row.iter().copied()).collect();
-        classes.sort_by(|a, b| b.1.total_cmp(&a.1));
+        classes.sort_by(|(_, one), (_, other)| other.total_cmp(one));
         classes.truncate(self.top);
         classes
     }

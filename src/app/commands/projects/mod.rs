@@ -85,7 +85,7 @@ fn steps(
 }
 
 fn undo(projects: &Projects, name: Option<&str>) -> Result<(), CommandError> {
-    let latest = steps(projects, name)?.into_iter().max_by_key(|it| it.0.id());
+    let latest = steps(projects, name)?.into_iter().max_by_key(|(step, _)| step.id());
     let nothing = || CommandError::Usage("there is nothing to undo".to_owned());
     let (step, project) = match latest.ok_or_else(nothing)? {
         (_, Some(project)) => (project.undo()?, project),
@@ -99,7 +99,10 @@ fn purge(projects: &Projects, name: Option<&str>) -> Result<(), CommandError> {
     let steps = steps(projects, name)?;
     match name {
         None => projects.purge()?,
-        Some(_) => steps.iter().filter(|it| it.1.is_none()).try_for_each(|it| it.0.purge())?,
+        Some(_) => {
+            let mut deletions = steps.iter().filter(|(_, project)| project.is_none());
+            deletions.try_for_each(|(step, _)| step.purge())?;
+        }
     }
     let mut named = projects
         .list()
@@ -200,7 +203,7 @@ fn review(project: &Project) -> Result<(), CommandError> {
             (ids.get(guess.truth) == Some(&class.id)).then_some((&class.name, photo, guess))
         })
         .collect();
-    doubtful.sort_by(|a, b| b.2.probability.total_cmp(&a.2.probability));
+    doubtful.sort_by(|(.., one), (.., other)| other.probability.total_cmp(&one.probability));
     for (class, photo, guess) in &doubtful {
         line(&shown(&format!(
             "{photo} is in {class}, but looks like {} ({:.0} %)",

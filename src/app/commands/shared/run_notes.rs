@@ -32,13 +32,20 @@ pub(crate) struct RunNotes {
     last: Vec<String>,
     stays: Option<String>,
     is_done: bool,
-    /// With the run's last epoch, and that epoch's accuracy once it is known.
-    verdict: Option<(Verdict, u64, Option<f64>)>,
+    verdict: Option<PendingVerdict>,
     comparison: Option<JoinHandle<String>>,
     /// The run whose last confusion matrix is still to be explained.
     unexplained: Option<Spec>,
     /// Whether the run is federated, and this machine has trained no step of it yet.
     has_unused_data: bool,
+}
+
+/// A verdict that waits for the end of the run.
+struct PendingVerdict {
+    verdict: Verdict,
+    last_epoch: u64,
+    /// That of the last epoch, once it is known.
+    accuracy: Option<f64>,
 }
 
 impl RunNotes {
@@ -73,8 +80,11 @@ impl RunNotes {
 
     /// Suggests `--tune` at the end, or compares its result with the quick model.
     pub(crate) fn judge_photos(&mut self, given: &RunConfig, run: &Run, threads: usize) {
-        self.verdict =
-            Verdict::of(given, run, threads).map(|verdict| (verdict, run.spec.epochs, None));
+        self.verdict = Verdict::of(given, run, threads).map(|verdict| PendingVerdict {
+            verdict,
+            last_epoch: run.spec.epochs,
+            accuracy: None,
+        });
     }
 
     /// Says at the end what the accuracy hides.
@@ -88,7 +98,10 @@ impl RunNotes {
     }
 
     fn begin_verdict(&mut self) {
-        let Some((verdict, _, Some(accuracy))) = self.verdict.take() else { return };
+        let Some(PendingVerdict { verdict, accuracy: Some(accuracy), .. }) = self.verdict.take()
+        else {
+            return;
+        };
         match verdict {
             Verdict::Offer(offer) => self.last.extend(offer(accuracy)),
             Verdict::Comparison(compare) => {
@@ -140,11 +153,11 @@ impl RunNotes {
 
 impl EventSink for RunNotes {
     fn on_event(&mut self, event: &Event) {
-        if let (Event::Eval { epoch, softmax_accuracy, .. }, Some((_, last, accuracy))) =
-            (event, &mut self.verdict)
-            && epoch == last
+        if let Event::Eval { epoch, softmax_accuracy, .. } = event
+            && let Some(pending) = &mut self.verdict
+            && *epoch == pending.last_epoch
         {
-            *accuracy = Some(*softmax_accuracy);
+            pending.accuracy = Some(*softmax_accuracy);
         } else if matches!(event, Event::Done { .. }) {
             self.begin_verdict();
             self.last.extend(self.has_unused_data.then(|| UNUSED.to_owned()));

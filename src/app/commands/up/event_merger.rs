@@ -22,7 +22,8 @@ fn clear_own(event: &mut Event) {
         *own = false;
     } else if let Event::Contribution { own, speedup, .. } = event {
         // The nodes share this machine, so none of them knows its speed alone.
-        (*own, *speedup) = (false, None);
+        *own = false;
+        *speedup = None;
     } else if let Event::ChapterOwner { own, from, .. } | Event::Takeover { own, from, .. } = event
     {
         *own = false;
@@ -67,8 +68,9 @@ pub(super) struct EventMerger {
     shards: Vec<u64>,
     rate: StepRate,
     models: BTreeSet<String>,
-    /// Bytes in, bytes out and gossip bytes in.
-    traffic: [u64; 3],
+    bytes_in: u64,
+    bytes_out: u64,
+    gossip_in: u64,
     /// Chapters trained, per shard.
     trained: Vec<u64>,
     /// A node's store with the model.
@@ -91,7 +93,9 @@ impl EventMerger {
             shards: Vec::new(),
             rate: StepRate::start(),
             models: BTreeSet::new(),
-            traffic: [0; 3],
+            bytes_in: 0,
+            bytes_out: 0,
+            gossip_in: 0,
             trained: Vec::new(),
             store: None,
             is_saved: false,
@@ -120,8 +124,9 @@ impl EventMerger {
                 self.trained.resize(trained.len(), 0);
                 self.trained.iter_mut().zip(trained).for_each(|(sum, more)| *sum += more);
                 self.models.insert(model.clone());
-                let more = [bytes_in, bytes_out, gossip_in];
-                self.traffic.iter_mut().zip(more).for_each(|(sum, more)| *sum += more);
+                self.bytes_in += bytes_in;
+                self.bytes_out += bytes_out;
+                self.gossip_in += gossip_in;
                 return;
             }
             // Each node does its own first step.
@@ -231,12 +236,15 @@ impl EventMerger {
             let text = format!("the nodes disagree on the model: {model} and {other}");
             return Err(CommandError::Failed(text));
         }
-        let [bytes_in, bytes_out, gossip_in] = self.traffic;
-        let seconds = self.started.elapsed().as_secs_f64();
-        let trained = self.trained;
-        let store = self.store;
-        let done = Event::Done { model, seconds, bytes_in, bytes_out, gossip_in, trained, store };
-        self.sink.on_event(&done);
+        self.sink.on_event(&Event::Done {
+            model,
+            seconds: self.started.elapsed().as_secs_f64(),
+            bytes_in: self.bytes_in,
+            bytes_out: self.bytes_out,
+            gossip_in: self.gossip_in,
+            trained: self.trained,
+            store: self.store,
+        });
         if self.is_saved {
             return Ok(true);
         }

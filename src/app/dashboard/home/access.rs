@@ -72,8 +72,8 @@ impl Access {
     }
 
     fn has_password(&self, request: &Request) -> bool {
-        let given = request.headers().get(header::AUTHORIZATION).and_then(|value| {
-            let pair = STANDARD.decode(value.as_bytes().strip_prefix(b"Basic ")?).ok()?;
+        let given = request.headers().get(header::AUTHORIZATION).and_then(|field| {
+            let pair = STANDARD.decode(field.as_bytes().strip_prefix(b"Basic ")?).ok()?;
             Some(pair.splitn(2, |byte| *byte == b':').nth(1)?.to_vec())
         });
         given.zip(self.password()).is_some_and(|(given, password)| is_same(&given, password))
@@ -197,8 +197,9 @@ mod tests {
         let with_ticket = format!("GET /?ticket={}", issue_ticket(folder.path()).unwrap());
         assert_eq!([(); 2].map(|()| status(here, &with_ticket, &[host])), [303, 403]);
 
-        let [right, wrong] = [access.password().unwrap(), ""]
-            .map(|password| format!("Basic {}", STANDARD.encode(format!("me:{password}"))));
+        let basic = |password: &str| format!("Basic {}", STANDARD.encode(format!("me:{password}")));
+        let right = basic(access.password().unwrap());
+        let wrong = basic("");
         assert_eq!(status(there, "POST /do", &[host, token]), 401);
         assert_eq!(status(there, "GET /", &[host, ("authorization", &wrong)]), 401);
         assert_eq!(status(there, "GET /", &[host, ("authorization", &right)]), 303);

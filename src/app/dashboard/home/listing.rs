@@ -87,7 +87,10 @@ pub(super) fn overview(session: &Session) -> Value {
 }
 
 fn model(project: &Project, trained: &Trained) -> Value {
-    let column = |inputs: &[Column]| json!({ "name": Column::source(inputs), "categories": inputs.iter().filter_map(|input| input.text.as_ref()).collect::<Vec<_>>() });
+    let column = |inputs: &[Column]| {
+        let categories: Vec<_> = inputs.iter().filter_map(|input| input.text.as_ref()).collect();
+        json!({ "name": Column::source(inputs), "categories": categories })
+    };
     let form = &trained.model().spec.form;
     json!({
         "hash": trained.model().hash().to_string(), "inputs": Column::by_source(&form.table).map(column).collect::<Vec<_>>(),

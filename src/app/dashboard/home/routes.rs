@@ -64,6 +64,12 @@ struct Parameters {
     run: Option<String>,
 }
 
+impl Parameters {
+    fn project(&self, session: &Session) -> Result<Project, PageError> {
+        session.project(&self.project, self.id.as_deref())
+    }
+}
+
 type Shared = State<Arc<Session>>;
 
 pub(crate) fn routes(session: Arc<Session>, access: Arc<Access>) -> Router {
@@ -106,7 +112,7 @@ async fn thumbnail(
     Query(asked): Query<Parameters>,
 ) -> Result<Response, Refusal> {
     let png = blocking(move || {
-        let project = session.project(&asked.project, asked.id.as_deref())?;
+        let project = asked.project(&session)?;
         let photo = &asked.photo;
         Ok(if asked.large { project.large_thumbnail(photo) } else { project.thumbnail(photo) }?)
     })
@@ -121,7 +127,7 @@ async fn predict(
     body: Bytes,
 ) -> Result<Response, Refusal> {
     let answer = blocking(move || {
-        let model = session.model(&session.project(&asked.project, asked.id.as_deref())?)?;
+        let model = session.model(&asked.project(&session)?)?;
         let (found, note) = match model.spec.form.table.is_empty() {
             true => {
                 let found = model
@@ -183,7 +189,7 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
     }
     let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
     // An exported page takes its title from the name of its file.
-    let named = session.project(&asked.project, asked.id.as_deref()).ok();
+    let named = asked.project(session).ok();
     let stem = named.as_ref().map_or("model", Project::name);
     let path = folder.path().join(format!("{stem}.{}", asked.format));
     let has_run = |project: &Project| {
@@ -203,11 +209,13 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
             .stdin(Stdio::null())
             .output()
             .map_err(failed)?;
-        output.status.success().then_some(()).ok_or_else(|| failed(last_line(&output.stderr)))?;
+        if !output.status.success() {
+            return Err(failed(last_line(&output.stderr)));
+        }
     } else if asked.format == "zip" {
-        session.project(&asked.project, asked.id.as_deref())?.write_zip(&path)?;
+        asked.project(session)?.write_zip(&path)?;
     } else {
-        let project = session.project(&asked.project, asked.id.as_deref())?;
+        let project = asked.project(session)?;
         let order: Vec<_> = project.classes().into_iter().map(|class| class.name).collect();
         session.model(&project)?.write_ordered(&path, FileKind::of(&path), &order)?;
     }

@@ -68,21 +68,18 @@ impl Session {
         let _ = fs::remove_dir_all(&scratch);
         create_private_folder(&scratch)
             .map_err(|error| PageError::Failed(format!("{}: {error}", shown_path(&scratch))))?;
-        let (changing, changes, uploads, model) = Default::default();
-        let trainer = Mutex::new(Trainer::new(host.clone()));
-        let (invitation, guest_server, helper) = Default::default();
         Ok(Self {
             projects,
+            trainer: Mutex::new(Trainer::new(host.clone())),
             host,
             scratch,
-            changing,
-            changes,
-            trainer,
-            uploads,
-            model,
-            invitation,
-            guest_server,
-            helper,
+            changing: Mutex::default(),
+            changes: AtomicU64::new(0),
+            uploads: Mutex::default(),
+            model: Mutex::default(),
+            invitation: Mutex::default(),
+            guest_server: Mutex::default(),
+            helper: Mutex::default(),
         })
     }
 
@@ -177,13 +174,15 @@ impl Session {
     }
 
     pub(super) fn upload(&self, id: &str) -> Result<Arc<Upload>, PageError> {
-        let found = self.uploads.lock().iter().find(|it| it.0 == id).map(|it| Arc::clone(&it.1));
-        found.map_or_else(|| refused("the upload was cancelled; add the files again"), Ok)
+        match self.uploads.lock().iter().find(|(known, _)| known == id) {
+            Some((_, upload)) => Ok(Arc::clone(upload)),
+            None => refused("the upload was cancelled; add the files again"),
+        }
     }
 
     pub(super) fn end_upload(&self, id: &str) -> Result<Arc<Upload>, PageError> {
         let upload = self.upload(id)?;
-        self.uploads.lock().retain(|it| it.0 != id);
+        self.uploads.lock().retain(|(known, _)| known != id);
         Ok(upload)
     }
 

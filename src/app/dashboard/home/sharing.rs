@@ -23,8 +23,14 @@ pub(crate) struct Trainer {
     is_invited: bool,
     /// The project's stamp when it was last compared with what is shared.
     stamp: String,
-    /// The id of a project whose sharing has ended by itself, and why.
-    ended: Option<(String, String)>,
+    ended: Option<EndedSharing>,
+}
+
+/// A sharing that has ended by itself.
+#[derive(Debug)]
+struct EndedSharing {
+    project_id: String,
+    why: String,
 }
 
 /// What the page says about a project's process.
@@ -50,12 +56,13 @@ impl Trainer {
 
     pub(super) fn state(&self, project: &Project) -> State {
         let training = self.of(project);
+        let ended = self.ended.as_ref().filter(|ended| ended.project_id == project.id());
         State {
             process: training.map(Training::phase),
             shared: training.is_some_and(Training::is_shared),
             listening: training
                 .is_some_and(|training| training.is_shared() && training.is_listening()),
-            ended: self.ended.clone().filter(|it| it.0 == project.id()).map(|it| it.1),
+            ended: ended.map(|ended| ended.why.clone()),
         }
     }
 
@@ -125,7 +132,7 @@ impl Trainer {
         }
         self.make_way(project, "another project was shared")?;
         self.is_invited = false;
-        self.ended.take_if(|it| it.0 == project.id());
+        self.ended.take_if(|ended| ended.project_id == project.id());
         let attempt =
             project.attempt().map_or_else(|| project.begin_attempt(Beginning::Continue), Ok)?;
         self.training = Some(Training::start(attempt, audience, false, &self.host)?);
@@ -149,7 +156,7 @@ impl Trainer {
             Ok(()) => "the invitation was ended".to_owned(),
             Err(error) => error.to_string(),
         };
-        self.ended = Some((project.id(), why));
+        self.ended = Some(EndedSharing { project_id: project.id(), why });
     }
 
     /// Whether there is a run on the present examples that is finished or in progress.
@@ -176,7 +183,10 @@ impl Trainer {
     /// Stops the process. If it was sharing, the page will say why that ended.
     pub(crate) fn end(&mut self, why: &str) {
         if let Some(training) = self.training.take().filter(Training::is_shared) {
-            self.ended = Some((training.project_id().to_owned(), why.to_owned()));
+            self.ended = Some(EndedSharing {
+                project_id: training.project_id().to_owned(),
+                why: why.to_owned(),
+            });
         }
     }
 
@@ -191,7 +201,7 @@ impl Trainer {
     pub(super) fn check(&mut self, projects: &Projects) {
         let Some(training) = &self.training else { return };
         if let Some(why) = training.take_failure_to_serve() {
-            self.ended = Some((training.project_id().to_owned(), why));
+            self.ended = Some(EndedSharing { project_id: training.project_id().to_owned(), why });
         }
         let project = projects.open(training.project().name()).ok();
         let Some(project) = project.filter(|project| project.id() == training.project_id()) else {

@@ -123,9 +123,8 @@ impl Upload {
 
     /// A message without the temporary folder, which means nothing to the user.
     pub(super) fn without_folder(&self, message: &str) -> String {
-        let [single, files] =
-            ["single/", "files"].map(|part| self.folder.path().join(part).display().to_string());
-        message.replace(&single, "").replace(&files, "these files")
+        let inside = |name: &str| self.folder.path().join(name).display().to_string();
+        message.replace(&inside("single/"), "").replace(&inside("files"), "these files")
     }
 }
 

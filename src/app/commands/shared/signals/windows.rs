@@ -7,20 +7,30 @@ use tokio::signal::windows::{
 use super::Request;
 
 #[derive(Debug)]
-pub(super) struct Sources(CtrlC, CtrlBreak, CtrlClose, CtrlShutdown);
+pub(super) struct Sources {
+    ctrl_c: CtrlC,
+    ctrl_break: CtrlBreak,
+    close: CtrlClose,
+    shutdown: CtrlShutdown,
+}
 
 impl Sources {
     /// Must be called inside a runtime.
     pub(super) fn new() -> std::io::Result<Self> {
-        Ok(Self(ctrl_c()?, ctrl_break()?, ctrl_close()?, ctrl_shutdown()?))
+        Ok(Self {
+            ctrl_c: ctrl_c()?,
+            ctrl_break: ctrl_break()?,
+            close: ctrl_close()?,
+            shutdown: ctrl_shutdown()?,
+        })
     }
 
     pub(super) async fn next(&mut self) -> Option<Request> {
         tokio::select! {
-            more = self.0.recv() => more.map(|()| Request::Stop),
-            more = self.1.recv() => more.map(|()| Request::Stop),
-            more = self.2.recv() => more.map(|()| Request::Hangup),
-            more = self.3.recv() => more.map(|()| Request::Hangup),
+            more = self.ctrl_c.recv() => more.map(|()| Request::Stop),
+            more = self.ctrl_break.recv() => more.map(|()| Request::Stop),
+            more = self.close.recv() => more.map(|()| Request::Hangup),
+            more = self.shutdown.recv() => more.map(|()| Request::Hangup),
         }
     }
 }

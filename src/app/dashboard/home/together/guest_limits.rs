@@ -57,14 +57,15 @@ impl Device {
 struct Share {
     connections: usize,
     uploads: Arc<Semaphore>,
-    /// The requests that it may still make, and when that was counted.
-    allowance: (f64, Instant),
+    /// The requests that it could still make at `counted_at`.
+    requests_left: f64,
+    counted_at: Instant,
 }
 
 impl Share {
     fn allowance(&self, now: Instant) -> f64 {
-        let (left, at) = self.allowance;
-        (left + REQUESTS_A_SECOND * now.duration_since(at).as_secs_f64()).min(BURST)
+        let earned = REQUESTS_A_SECOND * now.duration_since(self.counted_at).as_secs_f64();
+        (self.requests_left + earned).min(BURST)
     }
 }
 
@@ -83,7 +84,8 @@ impl Devices {
         let share = all.entry(device).or_insert_with(|| Share {
             connections: 0,
             uploads: Arc::new(Semaphore::new(MAX_UPLOADS)),
-            allowance: (BURST, now),
+            requests_left: BURST,
+            counted_at: now,
         });
         let most =
             if device == Device::Outside { MAX_OUTSIDE_CONNECTIONS } else { MAX_CONNECTIONS };
@@ -102,7 +104,8 @@ impl Devices {
         let Some(share) = all.get_mut(&device).filter(|share| share.allowance(now) >= 1.0) else {
             return false;
         };
-        share.allowance = (share.allowance(now) - 1.0, now);
+        share.requests_left = share.allowance(now) - 1.0;
+        share.counted_at = now;
         true
     }
 
@@ -113,7 +116,10 @@ impl Devices {
 }
 
 /// Accepts connections within the bounds.
-pub(super) struct BoundedListener(pub(super) TcpListener, pub(super) Arc<Devices>);
+pub(super) struct BoundedListener {
+    pub(super) listener: TcpListener,
+    pub(super) devices: Arc<Devices>,
+}
 
 pub(super) struct Connection {
     stream: TcpStream,
@@ -128,18 +134,18 @@ impl Listener for BoundedListener {
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
         loop {
-            let (stream, at) = Listener::accept(&mut self.0).await;
+            let (stream, at) = Listener::accept(&mut self.listener).await;
             let device = Device::at(at.ip());
-            if self.1.connect(device, Instant::now()) {
+            if self.devices.connect(device, Instant::now()) {
                 let idle = Box::pin(sleep(IDLE_TIMEOUT));
-                let devices = Arc::clone(&self.1);
+                let devices = Arc::clone(&self.devices);
                 return (Connection { stream, idle, device, devices }, at);
             }
         }
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.0.local_addr()
+        self.listener.local_addr()
     }
 }
 
@@ -202,7 +208,8 @@ mod tests {
     fn one_device_uses_up_only_its_own_share() {
         let devices = Devices::default();
         let now = Instant::now();
-        let [one, other] = [1, 2].map(|subnet| Device::at(IpAddr::from([100, 64, subnet, 7])));
+        let one = Device::at(IpAddr::from([100, 64, 1, 7]));
+        let other = Device::at(IpAddr::from([100, 64, 2, 7]));
         assert_eq!((0..1000).filter(|_| devices.connect(one, now)).count(), MAX_CONNECTIONS);
         assert_eq!(Device::at(IpAddr::from([100, 128, 0, 1])), Device::Outside);
         let requests = |ip, at| (0..1000).filter(|_| devices.allows_request(ip, at)).count() as f64;

@@ -99,7 +99,7 @@ pub(super) fn serve(session: &Arc<Session>) -> Result<SocketAddr, PageError> {
         uploads: Semaphore::new(MAX_UPLOADS),
         decoding: Mutex::default(),
     };
-    let limit = |listener| BoundedListener(listener, devices);
+    let limit = |listener| BoundedListener { listener, devices };
     let server = Server::start(runtime()?, listener, limit, routes(Arc::new(guests)));
     Ok(running.insert(server.map_err(cannot)?).address)
 }
@@ -212,8 +212,9 @@ async fn name(
     body: Body,
 ) -> Result<Response, Refusal> {
     let invitation = guests.invitation(&token)?;
-    let name =
-        guests.body(body, MAX_NAME_BYTES, "that name is too long; give a shorter one").await?.1;
+    let too_long = "that name is too long; give a shorter one";
+    let (permit, name) = guests.body(body, MAX_NAME_BYTES, too_long).await?;
+    drop(permit);
     let answer = blocking(move || {
         let name = String::from_utf8_lossy(&name);
         let key = random_text(KEY_LENGTH).map_err(failed)?;
@@ -224,11 +225,8 @@ async fn name(
             );
         }
         guests.session.change(|| {
-            plainly(invitation.note(guests.project(&token)?.enrol(
-                &id_of(&key),
-                &name,
-                Kind::Guest,
-            )))
+            let enrolled = guests.project(&token)?.enrol(&id_of(&key), &name, Kind::Guest);
+            plainly(invitation.note(enrolled))
         })?;
         Ok(json!({ "key": key }))
     });
@@ -248,7 +246,7 @@ async fn state(
             .map(|class| json!({ "id": class.id, "name": class.name }));
         let own = project.contributor(&id_of(&asked.key)).map(|guest| {
             let photos = project.photos_of(&guest);
-let trained =  project.trained_photos();
+            let trained = project.trained_photos();
             let model = trained.map(|(hash, used)| {
                 json!({ "hash": hash, "used": photos.iter().filter(|photo| used.contains(&photo.name)).count() })
             });

@@ -52,7 +52,8 @@ pub(in crate::app::dashboard::home) fn runs(
     let Discovery { runs, locked, invitations, .. } =
         on_network(async || discover_runs(&network).await)?;
     let own = session.invitation().and_then(|invitation| invitation.node());
-    let invited = invitations.iter().filter(|invitation| Some(invitation.host) != own).map(|invitation| {
+    let others = invitations.iter().filter(|invitation| Some(invitation.host) != own);
+    let invited = others.map(|invitation| {
         json!({
             "about": invitation.to_string(), "join": contributing_line(&invitation.name), "kind": "invitation", "name": invitation.name,
             "run": invitation.id.to_string(), "words": format!("{} invites you to add photos to {}", invitation.host_name, invitation.name), "finished": false,

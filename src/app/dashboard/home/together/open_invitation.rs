@@ -27,8 +27,10 @@ use crate::{
     project::{Kind, Project, ProjectError, Projects},
 };
 
-/// The longest wait for machines that fetch features, and for those that fetch or reduce photos.
-const HOLDS: [Duration; 2] = [Duration::from_secs(30), Duration::from_secs(180)];
+/// The longest wait for machines that fetch features.
+const FEATURES_HOLD: Duration = Duration::from_secs(30);
+/// The longest wait for machines that fetch or reduce photos.
+const PHOTOS_HOLD: Duration = Duration::from_secs(180);
 /// The names that one address may take during an invitation. Behind a router, a whole room has one.
 const MAX_NAMES: usize = 40;
 /// Devices that may take a name, and machines that are answered, during an invitation.
@@ -40,8 +42,14 @@ struct State {
     receipts: BTreeMap<String, Receipt>,
     /// The machines that were enrolled. One whose record has gone was taken out.
     enrolled: BTreeSet<String>,
-    /// With the time when its hold ends.
-    round: Option<(Round, Instant)>,
+    round: Option<HeldRound>,
+}
+
+/// A training, which waits a while for its machines.
+#[derive(Debug)]
+struct HeldRound {
+    round: Round,
+    hold_ends: Instant,
 }
 
 #[derive(Debug)]
@@ -72,7 +80,7 @@ fn offer(project: &Project, weights: &BackboneId, state: &State) -> Offer {
         classes: project.classes_without_photos().into_iter().map(class).collect(),
         backbone: project.contributors_backbone(weights),
         receipts: state.receipts.clone(),
-        round: state.round.as_ref().map(|it| it.0.clone()),
+        round: state.round.as_ref().map(|held| held.round.clone()),
         has_ended: false,
     }
 }
@@ -89,21 +97,17 @@ impl OpenInvitation {
         let name = run_name(project);
         project.choose_backbone(&weights)?;
         let inviter = Inviter::start(network, &name, offer(project, &weights, &State::default()))?;
-        let project_id = project.id();
-        let project_name = project.name().to_owned();
-        let inviter = RwLock::new(Some(inviter));
-        let (state, names, problem) = Default::default();
         Ok(Self {
-            project_id,
-            project_name,
+            project_id: project.id(),
+            project_name: project.name().to_owned(),
             name,
             token,
             link,
             weights,
-            inviter,
-            state,
-            names,
-            problem,
+            inviter: RwLock::new(Some(inviter)),
+            state: Mutex::default(),
+            names: Mutex::default(),
+            problem: Mutex::default(),
             _awake: Awake::new("hosting an invitation"),
         })
     }
@@ -218,7 +222,7 @@ impl OpenInvitation {
             training.as_ref().is_some_and(|training| matches!(training.phase(), Phase::Failed(_)));
         state.round = match training.and_then(|training| Some((training.announced()?, training))) {
             Some((node, training)) => Some(self.round(node, training, earlier)),
-            None => earlier.filter(|it| has_crashed || project.has_model_of(&it.0.run)),
+            None => earlier.filter(|held| has_crashed || project.has_model_of(&held.round.run)),
         };
         self.with_inviter(|inviter| inviter.post(offer(project, &self.weights, &state)));
     }
@@ -227,37 +231,15 @@ impl OpenInvitation {
         &self,
         node: Announced,
         training: &mut Training,
-        earlier: Option<(Round, Instant)>,
-    ) -> (Round, Instant) {
-        let (mut round, until) = earlier.filter(|it| it.0.key == node.peer).unwrap_or_else(|| {
-            let attempt = training.attempt();
-            let mut photos = attempt.examples().contributed();
-            photos.retain(|id, _| {
-                attempt.federation().is_none_or(|federation| federation.machines().contains(id))
-            });
-            let at = node
-                .listen
-                .iter()
-                .filter_map(|address| address.parse().ok())
-                .take(MAX_ADDRESSES)
-                .collect();
-            let is_federated = attempt.federation().is_some();
-            let round = Round {
-                key: node.peer,
-                run: node.run,
-                at,
-                is_federated,
-                photos,
-                has_begun: false,
-                scores: None,
-            };
-            (round, Instant::now() + HOLDS[usize::from(attempt.given().settings.tune.is_some())])
-        });
+        earlier: Option<HeldRound>,
+    ) -> HeldRound {
+        let same = earlier.filter(|held| held.round.key == node.peer);
+        let HeldRound { mut round, hold_ends } = same.unwrap_or_else(|| new_round(node, training));
         let is_awaited = |member: &ConnectedMember| {
             member.answered.as_ref() != Some(&round.key)
                 && (round.photos.contains_key(&member.id) || !member.has_photos)
         };
-        if Instant::now() >= until || !self.members().iter().any(is_awaited) {
+        if Instant::now() >= hold_ends || !self.members().iter().any(is_awaited) {
             training.release();
         }
         round.has_begun = !training.is_held();
@@ -267,8 +249,28 @@ impl OpenInvitation {
         if round.scores.is_none() && has_review() {
             round.scores = training.project().room_scores().ok();
         }
-        (round, until)
+        HeldRound { round, hold_ends }
     }
+}
+
+fn new_round(node: Announced, training: &Training) -> HeldRound {
+    let attempt = training.attempt();
+    let mut photos = attempt.examples().contributed();
+    if let Some(federation) = attempt.federation() {
+        photos.retain(|id, _| federation.machines().contains(id));
+    }
+    let addresses = node.listen.iter().filter_map(|address| address.parse().ok());
+    let round = Round {
+        key: node.peer,
+        run: node.run,
+        at: addresses.take(MAX_ADDRESSES).collect(),
+        is_federated: attempt.federation().is_some(),
+        photos,
+        has_begun: false,
+        scores: None,
+    };
+    let hold = if attempt.given().settings.tune.is_some() { PHOTOS_HOLD } else { FEATURES_HOLD };
+    HeldRound { round, hold_ends: Instant::now() + hold }
 }
 
 /// A refusal for a contributor, who is not told the host's paths.
