@@ -176,9 +176,9 @@ fn documents_link_to_what_exists() {
             let target = path.parent().unwrap().join(link);
             assert!(target.exists(), "{} links to {link}", path.display());
         }
-        let is_path = |it: &&str| {
-            ["src/", "net/", "tests/"].iter().any(|top| it.starts_with(top))
-                && !it.contains([' ', '{', '*'])
+        let is_path = |text: &&str| {
+            ["src/", "net/", "tests/"].iter().any(|top| text.starts_with(top))
+                && !text.contains([' ', '{', '*'])
         };
         for named in text.split('`').filter(is_path) {
             assert!(root.join(named).exists(), "{} names {named}", path.display());
@@ -215,8 +215,10 @@ fn the_tests_that_promises_name_exist() {
     let (_, promises) = include_str!("../docs/internals/TESTING.md")
         .split_once("## Promises and their tests")
         .unwrap();
-    let rows =
-        promises.lines().skip_while(|it| !it.starts_with('|')).take_while(|it| it.starts_with('|'));
+    let rows = promises
+        .lines()
+        .skip_while(|line| !line.starts_with('|'))
+        .take_while(|line| line.starts_with('|'));
     for name in rows.flat_map(|row| row.split('`').skip(1).step_by(2)) {
         assert!(all.contains(&format!("fn {name}()")), "there is no test {name}");
     }
@@ -227,12 +229,12 @@ fn the_tests_that_promises_name_exist() {
 fn links_lead_to_headings() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let anchor = |heading: &str| {
-        let kept = |it: &char| it.is_alphanumeric() || [' ', '-'].contains(it);
+        let kept = |sign: &char| sign.is_alphanumeric() || [' ', '-'].contains(sign);
         heading.trim().to_lowercase().chars().filter(kept).collect::<String>().replace(' ', "-")
     };
     for path in files("docs", ".md")
         .into_iter()
-        .chain(["README.md", "CHANGELOG.md"].map(|it| root.join(it)))
+        .chain(["README.md", "CHANGELOG.md"].map(|name| root.join(name)))
     {
         let text = fs::read_to_string(&path).unwrap();
         let links =
@@ -240,10 +242,12 @@ fn links_lead_to_headings() {
         for (file, fragment) in links.filter(|(file, _)| !file.contains("://")) {
             let target = if file.is_empty() { path.clone() } else { path.with_file_name(file) };
             let page = fs::read_to_string(target).unwrap();
-            let mut headings =
-                page.lines().filter(|it| it.starts_with('#')).map(|it| it.trim_start_matches('#'));
+            let mut headings = page
+                .lines()
+                .filter(|line| line.starts_with('#'))
+                .map(|line| line.trim_start_matches('#'));
             assert!(
-                headings.any(|it| anchor(it) == fragment),
+                headings.any(|heading| anchor(heading) == fragment),
                 "{} links to {file}#{fragment}",
                 path.display()
             );

@@ -30,7 +30,8 @@ pub(super) fn shorten(command: Command) -> Command {
     let examples = command.get_after_help().cloned().unwrap_or_default();
     let command = command.after_help(format!("{examples}\n\n{FOOTER}")).after_long_help(examples);
     command.mut_args(|flag| {
-        let is_common = flag.get_long().is_none_or(|name| common.split(' ').any(|it| it == name));
+        let is_common =
+            flag.get_long().is_none_or(|name| common.split(' ').any(|listed| listed == name));
         flag.hide_short_help(!is_common)
     })
 }
@@ -45,7 +46,9 @@ mod tests {
     /// A command and all below it, each with the words that call it.
     fn commands(command: &Command, above: &str) -> Vec<(String, Command)> {
         let call = format!("{above}{}", command.get_name());
-        let below = command.get_subcommands().flat_map(|it| commands(it, &format!("{call} ")));
+        let below = command
+            .get_subcommands()
+            .flat_map(|subcommand| commands(subcommand, &format!("{call} ")));
         below.chain([(call.clone(), command.clone())]).collect()
     }
 
@@ -55,18 +58,21 @@ mod tests {
             let [short, long] = ["-h", "--help"].map(|flag| {
                 Cli::try_parse_from(call.split(' ').chain([flag])).unwrap_err().to_string()
             });
-            let flags = || command.get_arguments().filter(|it| !it.is_hide_set());
+            let flags = || command.get_arguments().filter(|flag| !flag.is_hide_set());
             let shown: Vec<_> = flags()
-                .filter(|it| !it.is_hide_short_help_set())
-                .filter_map(|it| it.get_long())
+                .filter(|flag| !flag.is_hide_short_help_set())
+                .filter_map(|flag| flag.get_long())
                 .collect();
             assert!(shown.len() <= 12, "list the common flags of `{call}` in COMMON");
             assert_eq!(
                 short.contains(FOOTER),
-                flags().any(|it| it.is_hide_short_help_set()),
+                flags().any(|flag| flag.is_hide_short_help_set()),
                 "{short}"
             );
-            assert!(flags().filter_map(|it| it.get_long()).all(|it| long.contains(it)), "{long}");
+            assert!(
+                flags().filter_map(|flag| flag.get_long()).all(|name| long.contains(name)),
+                "{long}"
+            );
             for (_, common) in COMMON.iter().filter(|(name, _)| *name == command.get_name()) {
                 assert_eq!(shown.len(), common.split(' ').count(), "{call} shows {shown:?}");
             }
@@ -77,7 +83,9 @@ mod tests {
     fn every_command_has_an_example_that_parses() {
         let commands = commands(&Cli::command(), "");
         assert!(commands.len() > 15);
-        for (call, command) in commands.iter().filter(|(_, it)| !it.is_subcommand_required_set()) {
+        for (call, command) in
+            commands.iter().filter(|(_, command)| !command.is_subcommand_required_set())
+        {
             let help = command.get_after_help().unwrap().to_string();
             let examples: Vec<_> =
                 help.lines().filter_map(|line| line.strip_prefix("  ")).collect();

@@ -65,7 +65,7 @@ impl NetworkArgs {
         let texts = [("--listen", listen), ("--peer", peer), ("--swarm", &vec![swarm.clone()])];
         let texts = texts
             .iter()
-            .flat_map(|(flag, values)| values.iter().map(move |it| format!("{flag}={it}")));
+            .flat_map(|(flag, values)| values.iter().map(move |value| format!("{flag}={value}")));
         let texts = texts.chain(no_mdns.then(|| "--no-mdns".to_owned())).map(OsString::from);
         let paths = [("--rendezvous", rendezvous), ("--allow", allow)].into_iter();
         texts
