@@ -4,11 +4,12 @@
 //! fetch is still reported as failed.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, Message, NodeId};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
@@ -56,11 +57,11 @@ impl Shared {
 
     /// The fetches that were never started.
     pub(crate) fn take_lost(&self) -> VecDeque<(Hash, NodeId)> {
-        std::mem::take(&mut self.lost.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.lost.lock())
     }
 
     fn lose_fetch(&self, hash: Hash, from: NodeId) {
-        let mut lost = self.lost.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lost = self.lost.lock();
         if lost.len() < MAX_LOST_FETCHES {
             lost.push_back((hash, from));
         } else {

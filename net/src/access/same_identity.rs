@@ -1,9 +1,10 @@
 //! Peers that presented this machine's identity, passed from the handshake to the event loop.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use libp2p::PeerId;
+use parking_lot::Mutex;
 
 /// Maximum peers between their handshake and their connection event.
 const MAX_WAITING: usize = 256;
@@ -13,7 +14,7 @@ pub(crate) struct SameIdentity(Arc<Mutex<BTreeSet<PeerId>>>);
 
 impl SameIdentity {
     pub(super) fn note(&self, peer: PeerId) {
-        let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.0.lock();
         if waiting.len() >= MAX_WAITING {
             waiting.pop_first();
         }
@@ -22,7 +23,7 @@ impl SameIdentity {
 
     /// Removes a peer. Returns whether it presented our identity.
     pub(crate) fn take(&self, peer: &PeerId) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(peer)
+        self.0.lock().remove(peer)
     }
 }
 

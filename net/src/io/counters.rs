@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ffp2p_proto::NodeId;
+use parking_lot::Mutex;
 
 /// Payload bytes since the start, without transport overhead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -61,27 +61,23 @@ impl Counters {
         self.change(peer, |link| link.bytes_out += bytes as u64);
     }
 
-    fn locked(&self) -> MutexGuard<'_, BTreeMap<NodeId, Link>> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn change(&self, peer: NodeId, change: impl FnOnce(&mut Link)) {
-        self.locked().get_mut(&peer).map(change);
+        self.links.lock().get_mut(&peer).map(change);
     }
 
     /// Records a ping's round-trip time.
     pub(crate) fn answered(&self, peer: NodeId, after: Duration) {
-        let mut links = self.locked();
+        let mut links = self.links.lock();
         let link = links.entry(peer).or_insert(Link { round_trip: after, ..Link::default() });
         link.round_trip = (link.round_trip * 7 + after) / 8;
     }
 
     pub(crate) fn gone(&self, peer: NodeId) {
-        self.locked().remove(&peer);
+        self.links.lock().remove(&peer);
     }
 
     pub(crate) fn links(&self) -> Vec<(NodeId, Link)> {
-        self.locked().iter().map(|(peer, link)| (*peer, *link)).collect()
+        self.links.lock().iter().map(|(peer, link)| (*peer, *link)).collect()
     }
 
     pub(crate) fn add_gossip_in(&self, bytes: usize) {

@@ -5,13 +5,14 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures::{AsyncRead, AsyncWrite};
 use libp2p::StreamProtocol;
 use libp2p::request_response;
+use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::wire::frames::{
@@ -52,19 +53,19 @@ impl Bucket {
 
     /// Charges transferred bytes.
     fn count(&self, bytes: usize) {
-        let mut free_at = self.free_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut free_at = self.free_at.lock();
         let now = Instant::now();
         let least = now.checked_sub(CREDIT).unwrap_or(now);
         *free_at = (*free_at).max(least) + self.time_of(bytes as u64);
     }
 
     fn free_at(&self) -> Instant {
-        *self.free_at.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.free_at.lock()
     }
 
     /// Adds an answer to the backlog, unless it would time out.
     fn reserve(&self, bytes: usize) -> Option<Reservation<'_>> {
-        let mut backlog = self.backlog.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut backlog = self.backlog.lock();
         let with_it = *backlog + bytes as u64;
         if *backlog > 0 && self.time_of(with_it) > MAX_BACKLOG {
             return None;
@@ -82,7 +83,7 @@ struct Reservation<'a> {
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
-        *self.bucket.backlog.lock().unwrap_or_else(PoisonError::into_inner) -= self.bytes;
+        *self.bucket.backlog.lock() -= self.bytes;
     }
 }
 

@@ -22,13 +22,13 @@ impl AsyncRead for Pipe {
         _: &mut Context<'_>,
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
-        Poll::Ready(io::Read::read(&mut *self.0.lock().unwrap(), buffer))
+        Poll::Ready(io::Read::read(&mut *self.0.lock(), buffer))
     }
 }
 
 impl AsyncWrite for Pipe {
     fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, b: &[u8]) -> Poll<io::Result<usize>> {
-        Poll::Ready(io::Write::write(&mut *self.0.lock().unwrap(), b))
+        Poll::Ready(io::Write::write(&mut *self.0.lock(), b))
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
