@@ -24,7 +24,8 @@ fn main() -> Result<(), Box<dyn Error>> {
 
     println!("nodes  speed-up  with crashes  ceiling");
     for nodes in [1, 2, 4] {
-        let (quiet, churn) = (steady.predict(nodes)?, crashing.predict(nodes)?);
+        let quiet = steady.predict(nodes)?;
+        let churn = crashing.predict(nodes)?;
         println!(
             "{nodes:>5} {:>9.2} {:>13.2} {:>8.2}",
             quiet.speed_up(),

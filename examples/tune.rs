@@ -14,7 +14,7 @@ use ffp2p::{
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let folder = env::args().nth(1).ok_or("name a folder with a subfolder for each class")?;
-    let weights = env::args().nth(2).map_or(Features::Resnet18, |it| Features::File(it.into()));
+    let weights = env::args().nth(2).map_or(Features::Resnet18, |path| Features::File(path.into()));
     let settings = Spec::builder().tune(true).features(weights);
     let given =
         RunConfig { data: Some(format!("folder:{folder}")), settings, ..RunConfig::default() };

@@ -123,7 +123,7 @@ fn train_seeds(
     results: &mut Results,
 ) -> Result<(), Box<dyn Error>> {
     let is_group =
-        |pair: &&String| pair.split_once('=').is_some_and(|(it, _)| it == experiment.group);
+        |pair: &&String| pair.split_once('=').is_some_and(|(group, _)| group == experiment.group);
     let Some((_, set)) = args.data.iter().find(is_group).and_then(|pair| pair.split_once('='))
     else {
         eprintln!(
@@ -158,7 +158,8 @@ fn train(experiment: &Experiment, seed: u64, run: &Run) -> Result<Line, Box<dyn 
         training.chapter(chapter, &Inline)?;
     }
     let seconds = begun.elapsed().as_secs_f64();
-    let (spec, network) = (run.spec.clone(), training.into_network());
+    let spec = run.spec.clone();
+    let network = training.into_network();
     let step = spec.network.steps;
     let model = Model { spec, network, provenance: Vec::new(), step };
     let found = model.evaluate(&run.data, &Inline)?;

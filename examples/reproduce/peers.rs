@@ -43,7 +43,8 @@ impl Federation {
 
     /// The samples of each peer.
     fn samples(self, labels: &[u8], seed: u64) -> Vec<Vec<u32>> {
-        let (peers, n) = (self.peers.max(1), labels.len() as u32);
+        let peers = self.peers.max(1);
+        let n = labels.len() as u32;
         match self.split {
             Split::Even => {
                 (0..peers).map(|peer| (peer..n).step_by(peers as usize).collect()).collect()
@@ -54,7 +55,7 @@ impl Federation {
                 let pieces: Vec<&[u32]> =
                     sorted.chunks(n.div_ceil(2 * peers).max(1) as usize).collect();
                 let drawn = epoch_order(seed, 0, pieces.len() as u32);
-                let piece = |&it: &u32| pieces[it as usize];
+                let piece = |&sample: &u32| pieces[sample as usize];
                 let of = |pair: &[u32]| pair.iter().map(piece).collect::<Vec<_>>().concat();
                 drawn.chunks(2).map(of).collect()
             }

@@ -24,7 +24,10 @@ pub(crate) fn page(runs: &[Experiment], results: &Results) -> String {
             let Some(row) = row(run, results) else { continue };
             page.push_str(&row);
             let flags = run.spec.to_flags().join(" ");
-            let split = run.federation.map(|it| format!(" {}", it.words())).unwrap_or_default();
+            let split = run
+                .federation
+                .map(|federation| format!(" {}", federation.words()))
+                .unwrap_or_default();
             let _ = writeln!(specs, "- {}: `{flags}`{split}", run.name);
         }
         let _ = write!(page, "\nFlags:\n\n{specs}");
@@ -36,7 +39,8 @@ fn row(run: &Experiment, results: &Results) -> Option<String> {
     let flags = run.flags();
     let find = |seed| results.find(&run.group, &run.name, seed, &flags);
     let lines: Vec<&Line> = (1..=run.seeds).filter_map(find).collect();
-    let (paper, best) = (&run.paper, &run.best);
+    let paper = &run.paper;
+    let best = &run.best;
     if lines.is_empty() {
         return None;
     }
@@ -45,6 +49,7 @@ fn row(run: &Experiment, results: &Results) -> Option<String> {
         let mean = lines.iter().map(|line| value(line)).sum::<f64>() / lines.len() as f64;
         if each.len() == 1 { each.concat() } else { format!("{mean:.2} ({})", each.join(", ")) }
     };
-    let (softmax, other) = (mean(|line| line.softmax), mean(|line| line.other));
+    let softmax = mean(|line| line.softmax);
+    let other = mean(|line| line.other);
     Some(format!("| {} | {softmax} | {other} | {paper} | {best} |\n", run.name))
 }

@@ -79,7 +79,8 @@ impl Duties {
     }
 
     fn on_command(&mut self, command: Command) {
-        let (io, peers) = (&mut self.io, self.connections.peers());
+        let io = &mut self.io;
+        let peers = self.connections.peers();
         match command {
             Command::Broadcast(message) => self.broadcasts.publish(io, peers, &message),
             Command::Send(to, message) => self.outbound.send(io, peers, to, &message),
@@ -171,7 +172,8 @@ impl Duties {
         if let Event::Message { peer, .. } = &event {
             self.connections.heard(peer, Instant::now());
         }
-        let (io, peers) = (&mut self.io, self.connections.peers());
+        let io = &mut self.io;
+        let peers = self.connections.peers();
         match event {
             Event::Message { peer, message: Message::Request { request, channel, .. }, .. } => {
                 self.inbound.on_request(io, peers, &peer, request, channel);
@@ -194,7 +196,8 @@ impl Duties {
         match event {
             gossipsub::Event::Message { propagation_source, message_id, message } => {
                 self.connections.heard(&propagation_source, Instant::now());
-                let (io, peers) = (&mut self.io, self.connections.peers());
+                let io = &mut self.io;
+                let peers = self.connections.peers();
                 self.broadcasts.on_message(io, peers, &propagation_source, &message_id, &message);
             }
             gossipsub::Event::Subscribed { peer_id, .. } => {

@@ -66,7 +66,8 @@ pub async fn spawn(
     let visits = config.visits;
     let greeting = Greeting { visits, ..Greeting::new(&config.name, &config.swarm, run) };
     let same_identity = SameIdentity::default();
-    let (secret, allowed) = (config.secret.as_ref(), config.allowed.clone());
+    let secret = config.secret.as_ref();
+    let allowed = config.allowed.clone();
     let handshake = Handshake::new(&key, &config.machine, secret, allowed, same_identity.clone())
         .map_err(|error| StartError::Setup(error.to_string()))?;
     let limit = Limit::new(config.limit_mbit);

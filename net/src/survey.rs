@@ -94,7 +94,8 @@ struct Collector {
 impl Collector {
     /// Adds a run, preferring the description from a peer that has the data.
     fn add(&mut self, new: Found) {
-        let has_data = |found: &Found| found.about.as_ref().is_some_and(|it| it.data.is_some());
+        let has_data =
+            |found: &Found| found.about.as_ref().is_some_and(|about| about.data.is_some());
         match self.found.iter_mut().find(|old| old.run == new.run && old.spec == new.spec) {
             Some(old) if has_data(&new) && !has_data(old) => *old = new,
             Some(_) => {}

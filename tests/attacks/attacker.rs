@@ -32,7 +32,7 @@ const SPEED: u64 = 100_000;
 /// The furthest chapter that a message shows in training.
 pub(crate) fn chapter_in(heard: &Message) -> Option<u64> {
     if let Message::Heartbeat(beat) = heard {
-        return beat.changes.iter().map(|it| it.chapter).max();
+        return beat.changes.iter().map(|change| change.chapter).max();
     }
     let Message::Merged { mean, .. } = heard else { return None };
     (mean.shard == ShardId(0)).then_some(mean.chapter)
@@ -70,7 +70,9 @@ impl Attacker {
         let config = Config { listen, peers, mdns: false, run: Some(info), ..Config::default() };
         let blobs = Arc::new(Blobs::default());
         let (net, events) = spawn(config, Arc::clone(&blobs) as Arc<dyn BlobSource>).await.unwrap();
-        let (plan, events, leases) = (spec.plan(), Some(events), HashMap::new());
+        let plan = spec.plan();
+        let events = Some(events);
+        let leases = HashMap::new();
         Self { plan, spec, net, events, blobs, beats: 0, leases }
     }
 
@@ -120,15 +122,15 @@ impl Attacker {
         } else {
             return Vec::new();
         };
-        let others = leases.iter().filter(|it| it.owner != owner);
+        let others = leases.iter().filter(|lease| lease.owner != owner);
         let stolen: Vec<Lease> =
-            others.map(|it| Lease { owner, term: Term(it.term.0 + 1), ..*it }).collect();
+            others.map(|lease| Lease { owner, term: Term(lease.term.0 + 1), ..*lease }).collect();
         if stolen.is_empty() || self.leases.len() >= MAX_THEFTS {
             return Vec::new();
         }
-        self.leases.extend(stolen.iter().map(|it| (it.task, *it)));
+        self.leases.extend(stolen.iter().map(|lease| (lease.task, *lease)));
         self.say(Message::Leases(stolen.clone()));
-        let chapters = stolen.iter().filter_map(|it| match it.task {
+        let chapters = stolen.iter().filter_map(|lease| match lease.task {
             Task::Branch { chapter, .. } => Some(chapter),
             Task::Shard(_) => None,
         });
@@ -143,7 +145,7 @@ impl Attacker {
         let tasks = (0..self.plan.branches).map(|branch| Task::Branch { chapter, branch });
         let leases: Vec<Lease> =
             tasks.map(|task| Lease { task, term: Term(2), owner: self.id(), from: 0 }).collect();
-        self.leases.extend(leases.iter().map(|it| (it.task, *it)));
+        self.leases.extend(leases.iter().map(|lease| (lease.task, *lease)));
         self.say(Message::Leases(leases));
     }
 
@@ -153,7 +155,8 @@ impl Attacker {
 
     /// Announces well-formed branches of a chapter that change nothing.
     pub(crate) fn offer_branches(&self, chapter: u64, delivers: bool) {
-        let (spec, end) = (&self.spec.network, self.plan.chapter_start(chapter + 1));
+        let spec = &self.spec.network;
+        let end = self.plan.chapter_start(chapter + 1);
         let mut changes = Vec::new();
         let states = Network::init(spec.clone()).into_shards();
         for ((id, shard), state) in self.plan.model_shards().zip(spec.shards()).zip(states) {
@@ -211,7 +214,9 @@ impl Attacker {
         change: fn(&mut ShardState),
     ) {
         let states = self.states(step, change);
-        self.say(Message::Checkpoints(states.into_iter().filter(|it| which(it.shard)).collect()));
+        self.say(Message::Checkpoints(
+            states.into_iter().filter(|state| which(state.shard)).collect(),
+        ));
     }
 
     /// Announces these bytes as the checkpoints of all shards.

@@ -73,7 +73,8 @@ async fn train_with_a_liar() {
     let lies = tokio::spawn(liar.run(controls));
     let second = second.run(mpsc::channel(1).1).await.unwrap();
     let ends = [first.await.unwrap().unwrap(), second];
-    let said: Vec<String> = notes[..2].iter().flat_map(|it| it.lock().unwrap().clone()).collect();
+    let said: Vec<String> =
+        notes[..2].iter().flat_map(|notes| notes.lock().unwrap().clone()).collect();
     assert_eq!(ends, [Ending::Done(alone); 2], "{said:?}");
     // It may not have had its turn.
     let made = format!("{MADE}{}", notes[2].lock().unwrap()[0]);
@@ -98,7 +99,7 @@ fn status_counts_the_chapters_that_were_checked() {
         let mut checked = 0;
         late.wait_for(says, |event| {
             checked = event["checked"].as_u64().unwrap_or(checked);
-            event["message"].as_str().is_some_and(|it| it.contains(says))
+            event["message"].as_str().is_some_and(|message| message.contains(says))
         });
         if audit == "--audit=all" {
             let (_, status, _) = crate::support::run(&["status", "--no-mdns", &meet]);

@@ -54,7 +54,8 @@ fn false_history(it: &mut Attacker, heard: &Message) {
         held.sort_by_key(|held| held.shard);
         held
     };
-    let (starts, ends) = (at(chapter), at(chapter + 1));
+    let starts = at(chapter);
+    let ends = at(chapter + 1);
     it.say(Message::Corrected(Correction { chapter, starts, ends, against: Some(end.by) }));
 }
 

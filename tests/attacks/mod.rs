@@ -95,7 +95,8 @@ async fn withstand_all(run: Run, honest: usize, audit_percent: u64, attacks: &[A
     RECOMPUTED.store(0, Ordering::Relaxed);
     let alone = train(&run, TrainOptions::default(), &mut |_: &Event| ()).unwrap().hash();
     let (tell, mut told) = mpsc::channel(QUEUE);
-    let (mut listen, mut nodes) = (Vec::new(), Vec::new());
+    let mut listen = Vec::new();
+    let mut nodes = Vec::new();
     for _ in 0..honest {
         let node = start(run.clone(), listen.clone(), audit_percent, tell.clone()).await;
         nodes.push(tokio::spawn(node.run(mpsc::channel(1).1)));
@@ -123,9 +124,9 @@ async fn withstand_all(run: Run, honest: usize, audit_percent: u64, attacks: &[A
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long: run by .ci/run"]
 async fn a_false_final_state() {
-    withstand(SOME, |it, _| {
-        let end = it.plan.steps;
-        it.offer_states(end, |_| true, |_| ());
+    withstand(SOME, |attacker, _| {
+        let end = attacker.plan.steps;
+        attacker.offer_states(end, |_| true, |_| ());
     })
     .await;
 }
@@ -133,9 +134,10 @@ async fn a_false_final_state() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long: run by .ci/run"]
 async fn a_false_final_top_layer() {
-    withstand(SOME, |it, _| {
-        let (end, top) = (it.plan.steps, it.plan.shard_count() - 1);
-        it.offer_states(end, |shard| usize::from(shard.0) == top, |_| ());
+    withstand(SOME, |attacker, _| {
+        let end = attacker.plan.steps;
+        let top = attacker.plan.shard_count() - 1;
+        attacker.offer_states(end, |shard| usize::from(shard.0) == top, |_| ());
     })
     .await;
 }
@@ -145,9 +147,9 @@ async fn a_false_final_top_layer() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long: run by .ci/run"]
 async fn weights_beyond_measure() {
-    withstand(AUDIT_ALL, |it, heard| {
-        for end in it.steal(heard) {
-            it.offer_states(end, |_| true, |state| state.weights.value.fill(1e30));
+    withstand(AUDIT_ALL, |attacker, heard| {
+        for end in attacker.steal(heard) {
+            attacker.offer_states(end, |_| true, |state| state.weights.value.fill(1e30));
         }
     })
     .await;
@@ -157,10 +159,10 @@ async fn weights_beyond_measure() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long: run by .ci/run"]
 async fn undecodable_checkpoints() {
-    withstand(SOME, |it, heard| {
-        for end in it.steal(heard) {
-            it.offer_states(end, |_| true, |state| state.step += 1);
-            it.offer_bytes(end + 20, vec![7; 100]);
+    withstand(SOME, |attacker, heard| {
+        for end in attacker.steal(heard) {
+            attacker.offer_states(end, |_| true, |state| state.step += 1);
+            attacker.offer_bytes(end + 20, vec![7; 100]);
         }
     })
     .await;
@@ -170,9 +172,9 @@ async fn undecodable_checkpoints() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long: run by .ci/run"]
 async fn leases_for_nobody() {
-    withstand(SOME, |it, heard| {
-        it.steal(heard);
-        it.steal_for(heard, NodeId([7; 32]));
+    withstand(SOME, |attacker, heard| {
+        attacker.steal(heard);
+        attacker.steal_for(heard, NodeId([7; 32]));
     })
     .await;
 }
@@ -181,8 +183,8 @@ async fn leases_for_nobody() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long: run by .ci/run"]
 async fn layers_for_nobody() {
-    withstand_in(Placement::SingleLayer, SOME, |it, heard| {
-        it.steal(heard);
+    withstand_in(Placement::SingleLayer, SOME, |attacker, heard| {
+        attacker.steal(heard);
     })
     .await;
 }
@@ -191,8 +193,10 @@ async fn layers_for_nobody() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long: run by .ci/run"]
 async fn the_largest_numbers() {
-    withstand(SOME, |it, _| {
-        let (far, by, shard) = (u64::MAX, it.id(), ShardId(0));
+    withstand(SOME, |attacker, _| {
+        let far = u64::MAX;
+        let by = attacker.id();
+        let shard = ShardId(0);
         let blob = BlobRef { hash: Hash([7; 32]), size: 1 };
         let checkpoint =
             Checkpoint { shard, step: far, blob, by, loss_micro: far, basis: 0, from: far };
@@ -218,7 +222,7 @@ async fn the_largest_numbers() {
             changes: changes.clone(),
             batches: vec![BatchRun { shard, from: 0, until: far }],
             evaluating: far,
-            ..it.beat()
+            ..attacker.beat()
         };
         let spans =
             vec![Span { shard, first: 0, last: far, by }, Span { shard, first: far, last: 0, by }];
@@ -239,7 +243,7 @@ async fn the_largest_numbers() {
             Message::Corrected(correction(Vec::new())),
             Message::Corrected(correction(vec![checkpoint])),
         ] {
-            it.say(message);
+            attacker.say(message);
         }
     })
     .await;
@@ -249,16 +253,16 @@ async fn the_largest_numbers() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long: run by .ci/run"]
 async fn false_claims() {
-    withstand(SOME, |it, heard| {
+    withstand(SOME, |attacker, heard| {
         let Message::Merged { checkpoint, .. } = heard else { return };
-        let chapter = it.plan.chapter_ending(checkpoint.step);
-        let ends = it.states(it.plan.chapter_start(chapter + 1), |_| ());
+        let chapter = attacker.plan.chapter_ending(checkpoint.step);
+        let ends = attacker.states(attacker.plan.chapter_start(chapter + 1), |_| ());
         let starts = if chapter == 0 {
             Vec::new()
         } else {
-            it.states(it.plan.chapter_start(chapter), |_| ())
+            attacker.states(attacker.plan.chapter_start(chapter), |_| ())
         };
-        it.say(Message::Corrected(Correction {
+        attacker.say(Message::Corrected(Correction {
             chapter,
             starts,
             ends,
@@ -272,10 +276,10 @@ async fn false_claims() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long: run by .ci/run"]
 async fn perfect_scores() {
-    withstand(SOME, |it, _| {
-        for epoch in 1..=it.plan.epochs() {
+    withstand(SOME, |attacker, _| {
+        for epoch in 1..=attacker.plan.epochs() {
             let right = 200;
-            it.say(Message::Score(Score {
+            attacker.say(Message::Score(Score {
                 epoch,
                 samples: right,
                 softmax_correct: right,

@@ -56,7 +56,8 @@ fn a_model_is_what_its_run_gives_or_verify_says_so() {
         assert_eq!(run(&[&["train", "--store=none", &out], TINY, flags].concat()).0, 0);
         Model::load(file(name).as_ref()).unwrap()
     };
-    let (honest, other) = (train("m", &[]), train("other", &["--seed=2"]));
+    let honest = train("m", &[]);
+    let other = train("other", &["--seed=2"]);
     let (code, out, err) = run(&["verify", &file("m")]);
     assert_eq!(code, 0, "{err}");
     assert!(out.contains("verified") || err.contains("verified"), "{out}{err}");
@@ -96,10 +97,10 @@ fn a_run_is_simulated_on_described_machines() {
     let (code, out, err) = sim(&["--json", "--placement=all-layers"]);
     assert_eq!(code, 0, "{err}");
     let found = events(&out);
-    let nodes = found.iter().map(|it| it["nodes"].as_u64()).collect::<Vec<_>>();
+    let nodes = found.iter().map(|forecast| forecast["nodes"].as_u64()).collect::<Vec<_>>();
     assert_eq!(nodes, [Some(1), Some(2), None]);
     assert_eq!(found[2]["event"], "pays");
-    let speeds = [&found[0], &found[1]].map(|it| it["speed_up"].as_f64().unwrap());
+    let speeds = [&found[0], &found[1]].map(|forecast| forecast["speed_up"].as_f64().unwrap());
     assert!(speeds[0] > 0.8 && speeds[0] <= 1.0 && speeds[1] > speeds[0], "{out}");
     assert_eq!(sim(&["--json", "--placement=all-layers"]).1, out, "equal questions, equal answers");
     let (code, out, _) = sim(&["--link=10/5/1", "--churn=5"]);
@@ -115,7 +116,8 @@ fn a_run_is_simulated_on_described_machines() {
 fn a_node_keeps_its_model_and_an_observer_gets_it() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (store, meet) = (path("store"), path("meet"));
+    let store = path("store");
+    let meet = path("meet");
     let network = ["--no-mdns", "--rendezvous", &meet];
     let mut node = Node::join(&[&network[..], &["--store", &store], TINY].concat());
     let model = node.wait("done")["model"].clone();
@@ -140,7 +142,8 @@ fn a_node_keeps_its_model_and_an_observer_gets_it() {
 fn an_unfinished_run_is_not_exported() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (meet, out) = (path("meet"), path("m"));
+    let meet = path("meet");
+    let out = path("m");
     let network = ["--no-mdns", "--rendezvous", &meet];
     let long = ["--data=digits:2000+50", "--layers=784,256,256", "--epochs=1000"];
     let long = [&long[..], &["--placement=single-layer"]].concat();
@@ -197,7 +200,8 @@ fn a_run_that_discards_checkpoints_quickly_is_exported() {
 fn a_checkpoint_stays_while_it_is_exported_over_a_slow_link() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (meet, out) = (path("meet"), path("m"));
+    let meet = path("meet");
+    let out = path("m");
     let network = ["--no-mdns", "--rendezvous", &meet];
     // The first checkpoint takes eight seconds to fetch, and is replaced several times a second.
     let long = ["--data=digits:2000+50", "--layers=784,2000,16", "--epochs=1000", "--limit-mbit=8"];
@@ -221,15 +225,21 @@ fn the_nodes_of_one_up_share_the_last_score_and_do_not_verify_each_other() {
     let out = folder.path().join("m").display().to_string();
     let (code, said, err) = run(&[&["up", "-n=3", "--no-mdns", "--out", &out], &spec[..]].concat());
     assert_eq!(code, 0, "{err}");
-    let (together, alone) = (events(&said), events(&run(&[&["train"], &spec[..]].concat()).1));
+    let together = events(&said);
+    let alone = events(&run(&[&["train"], &spec[..]].concat()).1);
     for name in ["eval", "confusion"] {
-        let last =
-            |all: &[Value]| all.iter().find(|it| it["event"] == name && it["epoch"] == 4).cloned();
+        let last = |all: &[Value]| {
+            all.iter().find(|event| event["event"] == name && event["epoch"] == 4).cloned()
+        };
         assert!(last(&alone).is_some() && last(&together) == last(&alone), "{name}: {said}");
     }
-    assert!(together.iter().all(|it| it["event"] != "audits" || it["probed"] == 0), "{said}");
-    let shares = together.iter().filter_map(|it| it["time"].as_object());
-    let sums: Vec<f64> = shares.map(|it| it.values().filter_map(Value::as_f64).sum()).collect();
+    assert!(
+        together.iter().all(|event| event["event"] != "audits" || event["probed"] == 0),
+        "{said}"
+    );
+    let shares = together.iter().filter_map(|event| event["time"].as_object());
+    let sums: Vec<f64> =
+        shares.map(|shares| shares.values().filter_map(Value::as_f64).sum()).collect();
     assert!(sums.iter().any(|sum| (sum - 1.0).abs() < 0.01), "{said}");
 }
 
@@ -237,7 +247,8 @@ fn the_nodes_of_one_up_share_the_last_score_and_do_not_verify_each_other() {
 fn nothing_to_export_is_said() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (meet, out) = (path("meet"), path("m"));
+    let meet = path("meet");
+    let out = path("m");
     let (code, _, err) = run(&["export", "--out", &out, "--no-mdns", "--rendezvous", &meet]);
     assert_eq!(code, 3, "{err}");
     assert!(err.contains("ffp2p join"), "{err}");
@@ -251,7 +262,7 @@ fn a_lonely_node_says_what_it_tried() {
     let meet = meet.to_str().unwrap();
     let mut node = Node::join(&[&["--no-mdns", "--rendezvous", meet], &long[..]].concat());
     let is_report = |text: &str| text.starts_with("no peer found") && text.contains(meet);
-    node.wait_for("report", |it| it["message"].as_str().is_some_and(is_report));
+    node.wait_for("report", |event| event["message"].as_str().is_some_and(is_report));
 }
 
 #[test]
@@ -303,7 +314,8 @@ fn a_port_in_use_is_named() {
     // `up` fails if one of its nodes cannot start.
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (meet, out) = (path("meet"), path("m"));
+    let meet = path("meet");
+    let out = path("m");
     let up = ["up", "-n", "2", "--no-mdns", "--rendezvous", &meet, "--out", &out, &listen];
     let (code, _, err) = run(&[&up[..], TINY].concat());
     assert_eq!(code, 2, "{err}");
@@ -314,7 +326,8 @@ fn a_port_in_use_is_named() {
 fn a_diverging_run_is_told_by_train_and_by_nodes() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (meet, out) = (path("meet"), path("m"));
+    let meet = path("meet");
+    let out = path("m");
     let wild = [TINY, &["--lr=1e30"]].concat();
     let up = ["up", "-n", "2", "--no-mdns", "--rendezvous", &meet, "--out", &out];
     for command in [&["train"][..], &["train", "--objective=softmax"], &up] {

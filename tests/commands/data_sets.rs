@@ -22,7 +22,8 @@ fn a_run_takes_its_width_from_the_data() {
     let folder = tempfile::tempdir().unwrap();
     let data = cifar10(folder.path());
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (model, meet) = (path("model"), path("meet"));
+    let model = path("model");
+    let meet = path("meet");
     let spec = [&data, "--epochs=1", "--batch-size=50"];
     let (code, out, err) = run(&[&["train", "--json", "--out", &model], &spec[..]].concat());
     assert_eq!(code, 0, "{err}");
@@ -95,7 +96,8 @@ fn what_was_found_is_told_before_training() {
     // Each node tells it; a user sees it once.
     let meet = dir.path().join("meet");
     let out_file = dir.path().join("model");
-    let (meet, out_file) = (meet.to_str().unwrap(), out_file.to_str().unwrap());
+    let meet = meet.to_str().unwrap();
+    let out_file = out_file.to_str().unwrap();
     let up = ["up", "-n", "2", "--no-mdns", "--rendezvous", meet, "--out", out_file];
     let (code, out, err) = run(&[&up[..], &spec].concat());
     assert_eq!(code, 0, "{err}");
@@ -108,13 +110,14 @@ fn a_folder_of_photographs_is_a_set() {
     for i in 0..40_u32 {
         let class = dir.path().join("photos").join(["cat", "dog"][i as usize % 2]);
         fs::create_dir_all(&class).unwrap();
-        let (columns, rows) = (200 + i, 300 - i);
+        let columns = 200 + i;
+        let rows = 300 - i;
         let pixels = vec![(i % 2 * 200 + i) as u8; (columns * rows) as usize];
         fs::write(class.join(format!("{i}.png")), grey_png(columns, &pixels)).unwrap();
     }
     let model = dir.path().join("model");
-    let (model, data) =
-        (model.to_str().unwrap(), format!("--data=folder:{}", dir.path().display()));
+    let model = model.to_str().unwrap();
+    let data = format!("--data=folder:{}", dir.path().display());
     let spec = [&data, "--image-size=8", "--layers=64,16", "--epochs=2", "--batch-size=4"];
     let (code, out, err) = run(&[&["train", "--out", model], &spec[..]].concat());
     assert_eq!(code, 0, "{err}");
@@ -141,7 +144,8 @@ fn a_table_needs_no_other_flag_and_its_model_reads_other_tables() {
     };
     fs::write(path("a.csv"), table(0..100)).unwrap();
     fs::write(path("b.csv"), table(30..60).replace("size", "\"size\"").replace(',', ";")).unwrap();
-    let (data, model) = (format!("--data=csv:{}", path("a.csv")), path("model"));
+    let data = format!("--data=csv:{}", path("a.csv"));
+    let model = path("model");
     let flags = [&data[..], "--epochs=20", "--out", &model];
     let (code, out, err) = run(&[&["train"], &flags[..]].concat());
     assert_eq!(code, 0, "{err}");
@@ -191,8 +195,8 @@ fn names_cannot_act_on_the_terminal() {
 #[test]
 fn a_run_with_the_earlier_defaults_continues_by_its_command() {
     let folder = tempfile::tempdir().unwrap();
-    let (data, store) =
-        (cifar10(folder.path()), format!("--store={}/store", folder.path().display()));
+    let data = cifar10(folder.path());
+    let store = format!("--store={}/store", folder.path().display());
     let train = |flag| run(&["train", &data, &store, "--epochs=1", flag]).1;
     // Version 0.1.0 chose no recipe for photos, and left no version in the store.
     assert!(train("--recipe=none").contains("done in"));

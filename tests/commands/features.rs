@@ -26,7 +26,8 @@ pub(crate) fn write_backbone(path: &Path) {
 
 /// The same, with these tensors more.
 fn write_backbone_with(path: &Path, others: &[&str]) {
-    let (mut stream, mut tensors) = (Key::new(1, Purpose::Data).stream(), Vec::new());
+    let mut stream = Key::new(1, Purpose::Data).stream();
+    let mut tensors = Vec::new();
     let mut add = |name: String, norm: String, shape: [usize; 4]| {
         let deviation = ((shape[1] * shape[2] * shape[3]) as f32).sqrt().recip();
         let values: Vec<u8> =
@@ -46,7 +47,8 @@ fn write_backbone_with(path: &Path, others: &[&str]) {
     };
     add("conv1".into(), "bn1".into(), [64, 3, 7, 7]);
     for block in 0..8 {
-        let (name, channels) = (format!("layer{}.{}", block / 2 + 1, block % 2), 64 << (block / 2));
+        let name = format!("layer{}.{}", block / 2 + 1, block % 2);
+        let channels = 64 << (block / 2);
         let inputs = if block > 0 && block % 2 == 0 { channels / 2 } else { channels };
         add(format!("{name}.conv1"), format!("{name}.bn1"), [channels, inputs, 3, 3]);
         add(format!("{name}.conv2"), format!("{name}.bn2"), [channels, channels, 3, 3]);
@@ -259,8 +261,9 @@ fn an_unfinished_run_on_pixels_goes_on_without_the_backbone() {
     let run = first.wait("ready")["run"].clone();
     drop(first);
     let mut runs = fs::read_dir(folder.join("store/runs")).unwrap().flatten();
-    let path =
-        runs.find_map(|it| Some(it.path().join("flags.json")).filter(|it| it.exists())).unwrap();
+    let path = runs
+        .find_map(|run| Some(run.path().join("flags.json")).filter(|file| file.exists()))
+        .unwrap();
     fs::write(&path, fs::read_to_string(&path).unwrap().replace(r#","--layers","8000,4""#, ""))
         .unwrap();
     assert_eq!(Node::start(on(folder, "cache", &command)).wait("ready")["run"], run);
@@ -296,7 +299,7 @@ fn a_deleted_photo_leaves_the_cache_when_its_undo_expires() {
     let erased = || {
         let sets = fs::read_dir(folder.join("first/ffp2p/data")).unwrap();
         let files = sets.filter_map(|set| fs::read(set.unwrap().path().join("content")).ok());
-        files.map(|it| it.split(|byte| *byte != 0).filter(|run| run.len() >= 960).count()).sum()
+        files.map(|file| file.split(|byte| *byte != 0).filter(|run| run.len() >= 960).count()).sum()
     };
     ask(&["projects", "add", "pets", "pets"]);
     ask(&["train", "--data=folder:pets", "--features=net.safetensors", "--epochs=1"]);

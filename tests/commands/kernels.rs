@@ -13,7 +13,8 @@ fn trained(kernel: &str, flags: &str) -> (i32, String, String) {
         .args(SMALL.split_whitespace().chain(flags.split_whitespace()))
         .env("FFP2P_KERNEL", kernel);
     let (code, out, err) = said(train);
-    let model = events(&out).into_iter().find_map(|it| Some(it["model"].as_str()?.to_owned()));
+    let model =
+        events(&out).into_iter().find_map(|event| Some(event["model"].as_str()?.to_owned()));
     (code, model.unwrap_or_default(), err)
 }
 
@@ -21,7 +22,7 @@ fn trained(kernel: &str, flags: &str) -> (i32, String, String) {
 fn every_kernel_trains_the_same_model_on_any_number_of_threads() {
     let (code, model, err) = trained("", "--products=i8");
     assert!(code == 0 && !model.is_empty(), "{err}");
-    for kernel in Kernel::ALL.iter().filter(|it| it.is_available()) {
+    for kernel in Kernel::ALL.iter().filter(|kernel| kernel.is_available()) {
         for threads in ["--threads=1", "--threads=2"] {
             assert_eq!(trained(kernel.name(), threads).1, model, "{kernel:?} {threads}");
         }

@@ -66,9 +66,10 @@ fn a_node_pauses_on_request_and_leaves_no_trace_when_forgotten() {
 
 /// The files and links below a folder.
 fn files(folder: &Path) -> BTreeSet<PathBuf> {
-    let entries = fs::read_dir(folder).unwrap().map(|it| it.unwrap().path());
-    let inner =
-        |it: PathBuf| if it.is_dir() && !it.is_symlink() { files(&it) } else { [it].into() };
+    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let inner = |path: PathBuf| {
+        if path.is_dir() && !path.is_symlink() { files(&path) } else { [path].into() }
+    };
     entries.flat_map(inner).collect()
 }
 
@@ -80,7 +81,8 @@ fn put(path: PathBuf) -> PathBuf {
 
 #[test]
 fn nothing_that_the_user_put_into_our_folders_is_deleted() {
-    let (home, work) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let home = tempfile::tempdir().unwrap();
+    let work = tempfile::tempdir().unwrap();
     let ask = |args: &[&str]| {
         let (code, out, complaint) = said(inside(home.path(), args));
         assert_eq!(code, 0, "{args:?}: {complaint}");
@@ -88,7 +90,8 @@ fn nothing_that_the_user_put_into_our_folders_is_deleted() {
     };
     let join = ["join", "--epochs=1", "--exit-when-done", "--no-mdns", "--listen=127.0.0.1:0"];
     let train = |flags: &[&str]| ask(&[&join, flags, &RUN[..]].concat());
-    let (first, second) = (work.path().join("first"), work.path().join("second"));
+    let first = work.path().join("first");
+    let second = work.path().join("second");
     let models = home.path().join("cache/ffp2p/models");
     train(&["--out", first.to_str().unwrap()]);
     // A starting model is cached. The user replaces the first one, and leaves the second.
@@ -101,21 +104,21 @@ fn nothing_that_the_user_put_into_our_folders_is_deleted() {
     let content = put(home.path().join(set).join("content"));
     let folders: BTreeSet<_> = files(home.path())
         .iter()
-        .flat_map(|it| it.ancestors().skip(1).map(Path::to_owned))
+        .flat_map(|file| file.ancestors().skip(1).map(Path::to_owned))
         .collect();
-    let ours = folders
-        .into_iter()
-        .filter(|it| it.strip_prefix(home.path()).is_ok_and(|it| it.iter().count() > 1));
-    let mut mine: BTreeSet<_> = ours.map(|it| put(it.join("notes.txt"))).collect();
+    let ours = folders.into_iter().filter(|folder| {
+        folder.strip_prefix(home.path()).is_ok_and(|inside| inside.iter().count() > 1)
+    });
+    let mut mine: BTreeSet<_> = ours.map(|folder| put(folder.join("notes.txt"))).collect();
     let others = [
         "cache/ffp2p/data/own/content",
         "state/ffp2p/identity-notes.txt",
         "data/ffp2p/projects/list.txt",
     ];
-    mine.extend(others.map(|it| put(home.path().join(it))));
+    mine.extend(others.map(|name| put(home.path().join(name))));
     std::os::unix::fs::symlink(work.path(), models.join("link")).unwrap();
-    let copied =
-        ["resnet18.safetensors", &"a".repeat(64), "shop.receipt"].map(|it| put(models.join(it)));
+    let copied = ["resnet18.safetensors", &"a".repeat(64), "shop.receipt"]
+        .map(|name| put(models.join(name)));
     mine.extend(copied.into_iter().chain([replaced, models.join("link")]));
     put(home.path().join("data/ffp2p/projects/pets/train/cat/1.jpg"));
 
@@ -138,7 +141,8 @@ fn nothing_that_the_user_put_into_our_folders_is_deleted() {
 fn models_and_stores_are_written_where_nothing_can_be_synced_but_not_to_a_failing_disk() {
     for (error, works) in [("ENOTSUP", true), ("EINVAL", true), ("EIO", false), ("ENOSPC", false)] {
         let home = tempfile::tempdir().unwrap();
-        let [source, shim, model] = ["shim.c", "shim.so", "model"].map(|it| home.path().join(it));
+        let [source, shim, model] =
+            ["shim.c", "shim.so", "model"].map(|name| home.path().join(name));
         let body = format!("(int file) {{ errno = {error}; return -1; }}");
         fs::write(&source, format!("#include <errno.h>\nint fsync{body}\nint fdatasync{body}\n"))
             .unwrap();

@@ -27,7 +27,8 @@ fn trained() -> (tempfile::TempDir, String, String) {
     }
     let [photos, model] =
         [photos, folder.path().join("m.safetensors")].map(|path| path.to_str().unwrap().to_owned());
-    let (data, out) = (format!("--data=folder:{photos}"), format!("--out={model}"));
+    let data = format!("--data=folder:{photos}");
+    let out = format!("--out={model}");
     let flags = ["--layers=64,32", "--batch-size=8", "--epochs=20", "--objective=softmax"];
     let flags = [&["train", "--store=none", "--recipe=digits", &data, &out], &flags[..]].concat();
     let (code, _, err) = run(&flags);
@@ -46,9 +47,10 @@ fn a_model_is_asked_judged_and_given_away() {
     let said = events(&out);
     assert_eq!(said.len(), 1 + 80);
     assert_eq!(said[0]["label"], "right");
-    let right = said[1..].iter().filter(|it| {
-        let (file, label) = (it["file"].as_str().unwrap(), it["label"].as_str().unwrap());
-        file.contains(&format!("/{label}/")) && it["probability"].as_f64().unwrap() > 0.5
+    let right = said[1..].iter().filter(|prediction| {
+        let file = prediction["file"].as_str().unwrap();
+        let label = prediction["label"].as_str().unwrap();
+        file.contains(&format!("/{label}/")) && prediction["probability"].as_f64().unwrap() > 0.5
     });
     assert!(right.count() > 76, "{out}");
     let (_, out, _) = run(&["predict", &model, &file("large.png"), "--top=2"]);
@@ -71,7 +73,10 @@ fn a_model_is_asked_judged_and_given_away() {
     assert_eq!(code, 0, "{err}");
     let eval = &events(&out)[0];
     let rows = eval["confusion"].as_array().unwrap().iter().flat_map(|row| row.as_array().unwrap());
-    assert_eq!(rows.map(|it| it.as_u64().unwrap()).sum::<u64>(), eval["samples"].as_u64().unwrap());
+    assert_eq!(
+        rows.map(|count| count.as_u64().unwrap()).sum::<u64>(),
+        eval["samples"].as_u64().unwrap()
+    );
     assert!(fs::read_to_string(counts).unwrap().starts_with("\u{feff}class,left,right\nleft,"));
     assert!(fs::read_to_string(file("worst.svg")).unwrap().ends_with("</svg>\n"));
     let (code, _, err) = run(&["eval", &model, &data, "--confusion=counts.png"]);
@@ -110,7 +115,9 @@ fn of_digits(model: &str) {
 fn a_digit_on_paper_is_one_on_black() {
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (model, black, paper) = (file("m.safetensors"), file("black.png"), file("paper.png"));
+    let model = file("m.safetensors");
+    let black = file("black.png");
+    let paper = file("paper.png");
     of_digits(&model);
     one(Path::new(&black), 0, 255);
     one(Path::new(&paper), 200, 30);
@@ -153,7 +160,8 @@ fn a_model_is_the_beginning_of_another_one() {
         image(&photos.join(format!("owls/{number}.png")), 16, false, 200 + number);
     }
     let data = format!("--data=folder:{}", photos.display());
-    let (init, out) = (format!("--init={model}"), folder.path().join("second"));
+    let init = format!("--init={model}");
+    let out = folder.path().join("second");
     let write = format!("--out={}", out.display());
     let train = ["train", "--batch-size=8", "--epochs=1", "--store=none", &data, &init, &write];
     let (code, _, err) = run(&train);
@@ -205,7 +213,8 @@ fn the_library_learns_pixels_and_answers_as_the_command_does() {
     assert!(matches!(model.predict(&pixels), Err(PredictError::Length { wanted: 64, .. })));
     assert!(matches!(model.predict_row(&[0.0; 64]), Err(PredictError::NeedsImage)));
     assert!(matches!(model.predict_file("Cargo.toml"), Err(PredictError::Image(..))));
-    let (file, photo) = (tempfile::NamedTempFile::new().unwrap(), "tests/data/colour.jpg");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let photo = "tests/data/colour.jpg";
     model.save(file.path()).unwrap();
     let (_, said, _) =
         crate::support::run(&["predict", "--json", file.path().to_str().unwrap(), photo]);

@@ -28,7 +28,8 @@ fn photo(seed: usize, is_turned: bool) -> Vec<u8> {
 /// Replaces the cache with wrong features for one file, as version 0.2.0 would have recorded them.
 fn plant(folder: &Path, file: &[u8]) {
     let cache = fs::read_dir(folder.join("ffp2p/data")).unwrap().flatten();
-    let mut cache = cache.filter(|it| it.file_name().to_string_lossy().starts_with("features-"));
+    let mut cache =
+        cache.filter(|entry| entry.file_name().to_string_lossy().starts_with("features-"));
     let key = blake3::keyed_hash(blake3::hash(file).as_bytes(), &[16]);
     let record = [&key.as_bytes()[..], &[99; 512]].concat();
     let mut content = fs::File::create(cache.next().unwrap().path().join("content")).unwrap();

@@ -43,7 +43,9 @@ fn done(home: &Path, args: &[&str]) -> Value {
 fn a_model_outlives_the_node_that_trained_it() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
-    let (meet, out, reference) = (path(home, "meet"), path(home, "m.st"), path(home, "r.st"));
+    let meet = path(home, "meet");
+    let out = path(home, "m.st");
+    let reference = path(home, "r.st");
     let network = ["--no-mdns", "--rendezvous", &meet, "--listen=127.0.0.1:0"];
     let mut node = Node::start(at_home(home, &[&["join", "--json"], &network[..], TINY].concat()));
     let done = node.wait("done");
@@ -79,11 +81,12 @@ fn a_model_outlives_the_node_that_trained_it() {
 fn nodes_of_one_host_each_keep_their_work() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
-    let (meet, out) = (path(home, "meet"), path(home, "m.st"));
+    let meet = path(home, "meet");
+    let out = path(home, "m.st");
     let up = ["up", "-n=2", "--json", "--no-mdns", "--rendezvous", &meet, "--out", &out];
     let first = done(home, &[&up[..], TINY].concat());
     let run = Path::new(first["store"].as_str().unwrap()).parent().unwrap();
-    let stores = fs::read_dir(run).unwrap().filter(|it| it.as_ref().unwrap().path().is_dir());
+    let stores = fs::read_dir(run).unwrap().filter(|entry| entry.as_ref().unwrap().path().is_dir());
     assert_eq!(stores.count(), 2);
     assert!(run.join("events.jsonl").is_file(), "what happened is kept, too");
     // Started again, nothing is left to train.
@@ -131,7 +134,8 @@ fn a_training_goes_on_where_it_was_killed_or_stopped() {
 #[test]
 fn a_lone_node_that_is_stopped_says_what_is_lost() {
     let folder = tempfile::tempdir().unwrap();
-    let (meet, store) = (path(folder.path(), "meet"), path(folder.path(), "store"));
+    let meet = path(folder.path(), "meet");
+    let store = path(folder.path(), "store");
     let network = ["--no-mdns", "--rendezvous", &meet, "--listen=127.0.0.1:0"];
     for (store, says) in [(&*store, true), ("none", false)] {
         let mut node = Node::join(&[&network[..], LONG, &["--store", store]].concat());
@@ -224,7 +228,8 @@ fn a_home_that_cannot_be_used_is_no_reason_not_to_train() {
 fn the_run_that_was_trained_last_is_exported() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
-    let (meet, out) = (path(home, "meet"), path(home, "m.st"));
+    let meet = path(home, "meet");
+    let out = path(home, "m.st");
     let train = |seed: &str| done(home, &[&["train", "--json", "--seed", seed], TINY].concat());
     let last = ["3", "1", "2"].map(train)[2]["model"].clone();
     let export = || {

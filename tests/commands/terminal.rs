@@ -31,15 +31,15 @@ fn survives(ignored: &str) {
     node.wait("training");
     node.signal(&format!("-{ignored}"));
     for _ in 0..2 {
-        let said = node.wait_for("sign of life", |it| {
-            let leaves = it["message"].as_str().is_some_and(|text| text.starts_with("leaving"));
-            leaves || it["event"] == "progress"
+        let said = node.wait_for("sign of life", |event| {
+            let leaves = event["message"].as_str().is_some_and(|text| text.starts_with("leaving"));
+            leaves || event["event"] == "progress"
         });
         assert_eq!(said["event"], "progress", "{ignored} was ignored when the node started");
     }
     node.signal("-TERM");
-    node.wait_for("goodbye", |it| {
-        it["message"].as_str().is_some_and(|text| text.starts_with("leaving"))
+    node.wait_for("goodbye", |event| {
+        event["message"].as_str().is_some_and(|text| text.starts_with("leaving"))
     });
     assert_eq!(node.end(), 130);
 }
@@ -57,7 +57,7 @@ fn training_alone_stops_between_two_steps() {
         let mut command = ffp2p(&["train", "--json"]);
         command.args(LONG);
         let mut node = Node::start(command);
-        node.wait_for("step", |it| it["shards"][0].as_u64() > Some(0));
+        node.wait_for("step", |event| event["shards"][0].as_u64() > Some(0));
         node.signal(signal);
         assert_eq!(node.end(), 130, "{signal}");
     }
@@ -128,7 +128,8 @@ fn bars_where_they_can_be_drawn_and_lines_elsewhere() {
 fn log_lines_come_above_the_bars() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (meet, out) = (path("meet"), path("m"));
+    let meet = path("meet");
+    let out = path("m");
     let up = ["up", "-n", "2", "--no-mdns", "--rendezvous", &meet, "--out", &out];
     let written = on_a_terminal("xterm", "rows 24 cols 80", &up);
     // The nodes log when they meet. No log line may share a row with the board.

@@ -35,8 +35,8 @@ fn machines_that_own_stages_give_the_model_of_one_and_it_can_be_tuned_further() 
         "first",
         &[&["join", "--no-mdns", "--name=pets"], &spec[..]].concat(),
     ));
-    first.wait_for("the warning", |it| {
-        it["message"].as_str().is_some_and(|it| it.contains("leave this machine"))
+    first.wait_for("the warning", |event| {
+        event["message"].as_str().is_some_and(|text| text.contains("leave this machine"))
     });
     let flags = ["join", "--json", "--no-mdns", "--run=pets", "--exit-when-done"];
     let mut second = Node::start(on(folder, "second", &flags));
@@ -47,8 +47,9 @@ fn machines_that_own_stages_give_the_model_of_one_and_it_can_be_tuned_further() 
 
     let more = ["--json", "--data=folder:pets", "--init=alone.safetensors", "--epochs=1"];
     let (further, _) = trained(folder, &more);
-    let ready =
-        |events: &[serde_json::Value]| events.iter().find(|it| it["event"] == "ready").cloned();
+    let ready = |events: &[serde_json::Value]| {
+        events.iter().find(|event| event["event"] == "ready").cloned()
+    };
     assert_eq!(ready(&further).unwrap()["layers"], ready(&alone).unwrap()["layers"]);
     assert_ne!(further.last().unwrap()["model"], *model);
 }

@@ -125,7 +125,8 @@ fn a_node_says_where_others_can_reach_it() {
 fn status(lan: &Lan, number: usize) -> String {
     let folder = tempfile::tempdir().unwrap();
     let meet = format!("--rendezvous={}", folder.path().display());
-    let (mut command, status) = (lan.enter(number), ffp2p(&["status", &meet]));
+    let mut command = lan.enter(number);
+    let status = ffp2p(&["status", &meet]);
     let output =
         crate::support::process::output(command.arg(status.get_program()).args(status.get_args()));
     let said = String::from_utf8(output.stderr).unwrap();
@@ -185,7 +186,7 @@ fn the_first_machine_is_told_of_no_fault() {
     let meet = format!("--rendezvous={}", folder.path().display());
     let mut node = Node::join_in(&lan, 0, &[RUN, &[&meet, "--name=pets"]].concat());
     for note in ["started run pets (", "trains alone for now; others can join"] {
-        node.wait_for(note, |it| it.to_string().contains(note));
+        node.wait_for(note, |event| event.to_string().contains(note));
     }
 }
 
@@ -206,9 +207,9 @@ fn traffic_moves_to_a_cable_that_is_plugged_in_later() {
     });
     nodes[0].wait("peer");
     lan.add_cable([0, 1]);
-    nodes[0].wait_for("move to the cable", |it| {
+    nodes[0].wait_for("move to the cable", |event| {
         let open = || shell(0, "ss -Htn state established");
         let is_cable = |line: &str| line.contains("10.78.0.") || line.contains("%cable");
-        it["event"] == "traffic" && open().lines().map(is_cable).eq([true])
+        event["event"] == "traffic" && open().lines().map(is_cable).eq([true])
     });
 }

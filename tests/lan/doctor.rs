@@ -31,7 +31,8 @@ impl Machines {
     }
 
     fn command(&self, number: usize, words: &[&str], secret: &str) -> std::process::Command {
-        let (mut command, home) = (self.lan.command(number, &ffp2p(words)), self.home(number));
+        let mut command = self.lan.command(number, &ffp2p(words));
+        let home = self.home(number);
         command.arg(format!("--rendezvous={}", home.join("meet").display()));
         command.env("XDG_STATE_HOME", home).env("FFP2P_SECRET", secret);
         command
@@ -52,7 +53,7 @@ impl Machines {
         let seen: Value = serde_json::from_str(&out).unwrap();
         let findings = seen["findings"].as_array().unwrap();
         eprintln!("{words:?}: {seen}");
-        findings.iter().map(|it| it["cause"].as_str().unwrap().to_owned()).collect()
+        findings.iter().map(|finding| finding["cause"].as_str().unwrap().to_owned()).collect()
     }
 }
 

@@ -52,8 +52,8 @@ fn invite(lan: &Lan, secret: &str) -> (Node, Invitation) {
 fn start(mut command: Command) -> Invitation {
     let mut child = process::spawn(command.stdout(Stdio::piped()));
     let lines = BufReader::new(child.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
-    let lines: Vec<_> = lines.take_while(|it| !it.starts_with("Ctrl-C")).collect();
-    let line = lines.iter().rfind(|it| it.starts_with("s=")).unwrap().clone();
+    let lines: Vec<_> = lines.take_while(|line| !line.starts_with("Ctrl-C")).collect();
+    let line = lines.iter().rfind(|line| line.starts_with("s=")).unwrap().clone();
     Invitation { child, line, lines }
 }
 
@@ -80,7 +80,7 @@ fn a_pasted_line_fetches_checks_and_joins() {
     // Only events may go to standard output, and killing the shell must end the node.
     let line = invitation.line.replace(")) && ./ffp2p", ")) >&2 && exec ./ffp2p") + " --json";
     Node::start(shell(&lan, home.path(), &line))
-        .wait_for("work", |it| it["event"] == "peer" && it["state"] == "joined");
+        .wait_for("work", |event| event["event"] == "peer" && event["state"] == "joined");
 }
 
 #[test]
@@ -106,9 +106,10 @@ fn a_locked_run_gives_nothing_to_strangers() {
 fn each_downloader_works_behind_a_proxy_and_beside_a_folder_ffp2p() {
     let Some(lan) = Lan::new(2) else { return };
     let (_first, invitation) = invite(&lan, "");
-    let installed = |tool: &str| Some(Path::new("/usr/bin").join(tool)).filter(|it| it.exists());
-    for tool in ["curl", "wget", "python3"].into_iter().filter(|it| installed(it).is_some()) {
-        let short = invitation.lines.iter().filter(|it| it.starts_with(&format!("{tool} ")));
+    let installed =
+        |tool: &str| Some(Path::new("/usr/bin").join(tool)).filter(|path| path.exists());
+    for tool in ["curl", "wget", "python3"].into_iter().filter(|tool| installed(tool).is_some()) {
+        let short = invitation.lines.iter().filter(|line| line.starts_with(&format!("{tool} ")));
         for line in short.chain([&invitation.line]) {
             let home = tempfile::tempdir().unwrap();
             let folder = home.path().join("ffp2p");
@@ -139,14 +140,16 @@ fn a_mistyped_secret_is_asked_for_again() {
     let mut terminal =
         shell(&lan, home.path(), "exec timeout 120 script -qec 'tty >tty; exec sh line' /dev/null");
     let mut child = process::spawn(terminal.stdin(Stdio::piped()).stdout(Stdio::piped()));
-    let (mut keys, mut screen) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
+    let mut keys = child.stdin.take().unwrap();
+    let mut screen = child.stdout.take().unwrap();
     for (question, answer) in [
         ("secret of the run: ", "co\n"),
         ("try again", "correct hrose\n"),
         ("that is not the secret", "correct horse\n"),
         ("\"joined\"", "\x03"),
     ] {
-        let (mut seen, mut byte) = (String::new(), [0]);
+        let mut seen = String::new();
+        let mut byte = [0];
         while !seen.ends_with(question) {
             assert!(screen.read_exact(&mut byte).is_ok(), "no {question} in:\n{seen}");
             seen.push(byte[0].into());
@@ -154,8 +157,11 @@ fn a_mistyped_secret_is_asked_for_again() {
         // Turning the echo off discards what was typed before.
         let tty = fs::read_to_string(home.path().join("tty")).unwrap();
         let settings = || Command::new("stty").args(["-F", tty.trim()]).output().unwrap().stdout;
-        let echoes =
-            || !String::from_utf8_lossy(&settings()).split_whitespace().any(|it| it == "-echo");
+        let echoes = || {
+            !String::from_utf8_lossy(&settings())
+                .split_whitespace()
+                .any(|setting| setting == "-echo")
+        };
         while answer.ends_with('\n') && echoes() {
             assert!(child.try_wait().unwrap().is_none(), "{seen}");
         }
@@ -174,5 +180,5 @@ fn without_a_network_the_lines_name_this_host() {
     assert_eq!(said(flush).0, 0);
     let invitation = start(lan.command(0, &ffp2p(&["invite", "--no-mdns", "--swarm=offline"])));
     assert!(invitation.line.contains("--peer 127.0.0.1:4477"), "{}", invitation.line);
-    assert!(invitation.lines.iter().any(|it| it.contains("no IPv4 network")));
+    assert!(invitation.lines.iter().any(|line| line.contains("no IPv4 network")));
 }

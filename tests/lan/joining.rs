@@ -34,21 +34,24 @@ fn all_learn_it(machines: &Machines) {
     let mut others: Vec<Node> = (1..5).map(|number| machines.join(number, &[])).collect();
     let mut models = Vec::new();
     for node in &mut others {
-        node.wait_for("note", |it| {
-            it["message"].as_str().is_some_and(|text| text.starts_with("joining run pets ("))
+        node.wait_for("note", |event| {
+            event["message"].as_str().is_some_and(|text| text.starts_with("joining run pets ("))
         });
-        let fetched = node.wait_for("end of the fetching", |it| {
-            it["event"] == "fetching" && it["bytes"] == it["of"]
+        let fetched = node.wait_for("end of the fetching", |event| {
+            event["event"] == "fetching" && event["bytes"] == event["of"]
         });
         assert_eq!(fetched["of"], 3200 * 785);
-        node.wait_for("note on the cache", |it| it.to_string().contains("ffp2p data rm mnist-"));
+        node.wait_for("note on the cache", |event| {
+            event.to_string().contains("ffp2p data rm mnist-")
+        });
     }
     for node in others.iter_mut().chain([&mut first]) {
         models.push(node.wait("done")["model"].as_str().unwrap().to_owned());
     }
-    let says =
-        |it: &serde_json::Value, text| it["message"].as_str().is_some_and(|it| it.contains(text));
-    first.wait_for("why it stays", |it| says(it, "Ctrl-C ends it safely"));
+    let says = |event: &serde_json::Value, text| {
+        event["message"].as_str().is_some_and(|message| message.contains(text))
+    };
+    first.wait_for("why it stays", |event| says(event, "Ctrl-C ends it safely"));
     let (_, out, _) = said(machines.command(1, &["runs"]));
     assert!(out.lines().next().unwrap().contains("objective softmax, seed 5; accuracy "), "{out}");
     for node in others.into_iter().chain([first]) {
@@ -85,7 +88,7 @@ fn several_runs_are_listed_and_one_is_chosen_by_name() {
     assert!(lines.len() == 2 && lines.iter().all(|line| line.contains("1 peer; open")), "{out}");
     let mut third = machines.join(2, &["--run=dogs"]);
     let ready = third.wait("ready");
-    dogs.wait_for("third", |it| it["event"] == "peer" && it["peer"] == ready["peer"]);
+    dogs.wait_for("third", |event| event["event"] == "peer" && event["peer"] == ready["peer"]);
     for (words, says) in [
         (&["join", "--run=mice"][..], "no run is mice; there are: "),
         (&["join", "--run=my mice"], "write the run's name"),
@@ -103,7 +106,8 @@ fn several_runs_are_listed_and_one_is_chosen_by_name() {
 fn a_joiner_gets_the_model_that_the_run_begins_with() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
     let file = machines.place.path().join("first.safetensors");
-    let (out, init) = (format!("--out={}", file.display()), format!("--init={}", file.display()));
+    let out = format!("--out={}", file.display());
+    let init = format!("--init={}", file.display());
     let first = ["train", "--layers=784,24", "--epochs=1", "--data=digits:400+50", &out];
     assert_eq!(crate::support::run(&first).0, 0);
     let words = ["--data=digits:400+50:3", "--epochs=1500", "--branches=1", &init];
@@ -119,8 +123,8 @@ fn a_joiner_gets_the_model_that_the_run_begins_with() {
 fn a_waiting_node_joins_a_new_run() {
     let machines = Machines { lan: None, place: tempfile::tempdir().unwrap() };
     let mut idle = machines.join(0, &["--wait"]);
-    idle.wait_for("waiting", |it| {
-        it["message"].as_str().is_some_and(|text| text.starts_with("waiting until"))
+    idle.wait_for("waiting", |event| {
+        event["message"].as_str().is_some_and(|text| text.starts_with("waiting until"))
     });
     let words = ["--layers=784,16", "--epochs=90000", "--data=digits:200+50"];
     let mut first = machines.join(1, &words);
@@ -146,7 +150,7 @@ fn private_data_are_given_to_nobody() {
     let id = run["run"].as_str().unwrap();
     let mut second = machines.join(1, &[&data, &format!("--run={id}")]);
     second.wait("ready");
-    first.wait_for("second", |it| it["event"] == "peer" && it["state"] == "joined");
+    first.wait_for("second", |event| event["event"] == "peer" && event["state"] == "joined");
 }
 
 /// Whether only its owner can read a folder's content.
@@ -195,9 +199,9 @@ fn a_set_is_fetched_once() {
     let (code, out, _) = list(&["data"]);
     assert!(code == 0 && out.starts_with("mnist-") && out.contains("2.5 MB, in "), "{out}");
     let mut fourth = machines.join(1, &[]);
-    fourth.wait_for("training, without fetching", |it| {
-        assert_ne!(it["event"], "fetching");
-        it["event"] == "training"
+    fourth.wait_for("training, without fetching", |event| {
+        assert_ne!(event["event"], "fetching");
+        event["event"] == "training"
     });
     let (code, out, _) = list(&["data", "rm", "mnist"]);
     assert!(code == 0 && out.starts_with("removed mnist-"), "{out}");
@@ -210,10 +214,11 @@ fn cut_off(machines: &Machines, words: &[&str]) -> String {
     let mut node = machines.join(0, words);
     let run = node.wait("ready")["run"].as_str().unwrap().to_owned();
     let blobs = format!("home-0/ffp2p/runs/{}/node-1/runs/{run}/blobs", &run[..16]);
-    let (blobs, mut seen) = (machines.place.path().join(blobs), std::collections::BTreeSet::new());
+    let blobs = machines.place.path().join(blobs);
+    let mut seen = std::collections::BTreeSet::new();
     // Checkpoints are written one by one: once a second file shows, the first is safe.
     node.wait_for("checkpoint on disk", |_| {
-        let names = std::fs::read_dir(&blobs).unwrap().map(|it| it.unwrap().file_name());
+        let names = std::fs::read_dir(&blobs).unwrap().map(|entry| entry.unwrap().file_name());
         seen.extend(names.filter(|name| name.len() == 64));
         seen.len() > 1
     });
@@ -285,12 +290,12 @@ fn each_up_has_a_run_of_its_own_which_others_can_join() {
         (up, peer)
     };
     let meets =
-        |mut node: Node| node.wait_for("peer", |it| it["state"] == "joined")["peer"].clone();
+        |mut node: Node| node.wait_for("peer", |event| event["state"] == "joined")["peer"].clone();
     let (mut first, peer) = up(0);
     let invitation = first.wait("note")["message"].as_str().unwrap().replace('`', "");
     assert_eq!(meets(machines.join(2, &long)), peer, "the same flags join it");
     let (mut second, _) = up(1);
-    second.wait_for("other run", |it| it.to_string().contains("has its own run"));
+    second.wait_for("other run", |event| event.to_string().contains("has its own run"));
     assert_eq!(meets(machines.join(3, &["--run", invitation.rsplit(' ').next().unwrap()])), peer);
 }
 
@@ -311,9 +316,9 @@ fn machines_with_tables_of_their_own_meet_by_the_same_flags() {
     };
     let run_with_peer = |node: &mut Node| {
         let mut run = None;
-        node.wait_for("peer", |it| {
-            run = it.get("run").cloned().or(run.take());
-            it["state"] == "joined"
+        node.wait_for("peer", |event| {
+            run = event.get("run").cloned().or(run.take());
+            event["state"] == "joined"
         });
         run.unwrap()
     };

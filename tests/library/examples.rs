@@ -41,7 +41,8 @@ fn example(name: &str, most_lines: usize, joins: bool) -> Command {
 
 /// An example that joins, with the environment of a `machine` in `folder`.
 fn joining(name: &str, folder: &Path, machine: &str) -> Command {
-    let (mut example, like) = (example(name, MAX_JOINING_LINES, true), on(folder, machine, &[]));
+    let mut example = example(name, MAX_JOINING_LINES, true);
+    let like = on(folder, machine, &[]);
     example.envs(like.get_envs().filter_map(|(name, value)| Some((name, value?))));
     example.env("XDG_STATE_HOME", folder.join(machine)).current_dir(folder);
     example
@@ -102,9 +103,15 @@ fn a_program_joins_a_run_and_another_exports_it() {
     let model = node.wait("done")["model"].as_str().unwrap().to_owned();
 
     let (code, out, err) = said(join);
-    assert!(code == 0 && events(&out).iter().any(|it| it["event"] == "fetching"), "{out}{err}");
+    assert!(
+        code == 0 && events(&out).iter().any(|event| event["event"] == "fetching"),
+        "{out}{err}"
+    );
     assert_eq!(Model::load(&folder.join("joined.safetensors")).unwrap().hash().to_string(), model);
-    assert!(events(&out).iter().any(|it| it["store"].is_string()), "checkpoints are kept: {out}");
+    assert!(
+        events(&out).iter().any(|event| event["store"].is_string()),
+        "checkpoints are kept: {out}"
+    );
     let (code, out, err) = said(export);
     assert!(code == 0 && out.ends_with(&format!("model {model}\n")), "{out}{err}");
 }

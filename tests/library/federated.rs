@@ -151,7 +151,7 @@ fn simulate(seed: u64, runs: &[Run], noted: &[Rc<Noted>]) -> (Report, Vec<Sent>)
     plan.layers.iter_mut().for_each(|layer| layer.step_cost = 2_000);
     let tap = Rc::new(RefCell::new(Vec::new()));
     let mut scenario = Scenario::quiet(seed, plan, MACHINES);
-    scenario.private = noted.iter().map(|it| Rc::<Noted>::clone(it) as Rc<_>).collect();
+    scenario.private = noted.iter().map(|noted| Rc::<Noted>::clone(noted) as Rc<_>).collect();
     scenario.tap = Some(Rc::clone(&tap));
     if seed % 2 == 1 {
         let machine = seed as usize % MACHINES;
@@ -218,11 +218,13 @@ fn the_same_holds_for_branches_that_all_train_at_once() {
 fn check_secrets(objective: Objective) {
     let runs: Vec<Run> = (0..MACHINES).map(|machine| own(machine, objective)).collect();
     let note = |run: &Run| {
-        let (real, made) = (Real::new(run), RefCell::default());
+        let real = Real::new(run);
+        let made = RefCell::default();
         Rc::new(Noted { real, made })
     };
     let noted: Vec<Rc<Noted>> = runs.iter().map(note).collect();
-    let (mut replays, mut blobs) = (0, Vec::new());
+    let mut replays = 0;
+    let mut blobs = Vec::new();
     for seed in 0..8 {
         let (report, sent) = simulate(seed, &runs, &noted);
         if let Some(owners) = owners(&report) {

@@ -64,7 +64,8 @@ fn scenario(seed: u64, run: &Run, mathematics: &Rc<Real>) -> Scenario {
             .then(When::Done(chance.between(50, 900)), Fault::Crash(machine))
             .then(When::After(chance.below(6_000)), start);
     }
-    let (one, other) = (vec![chance.below(2) as usize], vec![2, 3]);
+    let one = vec![chance.below(2) as usize];
+    let other = vec![2, 3];
     scenario
         .then(When::Done(chance.between(50, 900)), Fault::Cut(one, other))
         .then(When::After(chance.below(8_000)), Fault::Heal)

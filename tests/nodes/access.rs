@@ -49,7 +49,9 @@ fn a_locked_run_is_there_for_those_who_have_its_secret() {
         assert!(err.contains(says), "{words:?}: {err}");
     }
     let kept_out = "and this one do not meet";
-    first.wait_for("note", |it| it["message"].as_str().is_some_and(|it| it.contains(kept_out)));
+    first.wait_for("note", |event| {
+        event["message"].as_str().is_some_and(|text| text.contains(kept_out))
+    });
     let (_, runs, _) = said(with("", &meet, &["runs"]));
     assert!(runs.starts_with("locked  at ") && !runs.contains("digits"), "{runs}");
     assert!(said(with(SECRET, &meet, &["runs"])).1.contains("locked, with your secret"));
@@ -57,7 +59,7 @@ fn a_locked_run_is_there_for_those_who_have_its_secret() {
     assert!(code == 0 && status.contains("784"), "{status}");
     let mut second = Node::start(with(SECRET, &meet, &["join", "--json"]));
     let ready = second.wait("ready");
-    first.wait_for("second", |it| it["event"] == "peer" && it["peer"] == ready["peer"]);
+    first.wait_for("second", |event| event["event"] == "peer" && event["peer"] == ready["peer"]);
 }
 
 #[cfg(target_os = "linux")]
@@ -74,8 +76,10 @@ fn a_secret_is_asked_for_at_a_terminal() {
         .args(["120", "script", "-qec", &words.join(" "), "/dev/null"])
         .env_remove("FFP2P_SECRET");
     let mut script = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let (mut typed, mut terminal) = (script.stdin.take().unwrap(), script.stdout.take().unwrap());
-    let (mut shown, mut byte) = (Vec::new(), [0]);
+    let mut typed = script.stdin.take().unwrap();
+    let mut terminal = script.stdout.take().unwrap();
+    let mut shown = Vec::new();
+    let mut byte = [0];
     while !shown.ends_with(b"is locked; its secret: ") {
         assert_eq!(terminal.read(&mut byte).unwrap(), 1, "no prompt: {}", shown.escape_ascii());
         shown.push(byte[0]);

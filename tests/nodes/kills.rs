@@ -92,7 +92,9 @@ fn finish(cluster: &mut Cluster) -> Vec<Value> {
 
 /// Waits until all living nodes are done; each has the model of a process alone.
 fn finish_alike(cluster: &mut Cluster, spec: &[String]) -> Vec<Value> {
-    let (living, done, alone) = (cluster.living().len(), finish(cluster), alone(spec));
+    let living = cluster.living().len();
+    let done = finish(cluster);
+    let alone = alone(spec);
     let alike = done.iter().filter(|done| done["model"] == alone.as_str()).count();
     assert_eq!((alike, done.len()), (living, living), "{}", cluster.report());
     done
@@ -101,7 +103,8 @@ fn finish_alike(cluster: &mut Cluster, spec: &[String]) -> Vec<Value> {
 /// Kills or starts nodes: mostly one, sometimes two at once, sometimes with an empty or a
 /// damaged folder.
 fn act(cluster: &mut Cluster, chance: &mut Chance) -> u32 {
-    let (living, dead) = (cluster.living(), cluster.dead());
+    let living = cluster.living();
+    let dead = cluster.dead();
     if dead.is_empty() || (living.len() > 1 && chance.below(2) == 0) {
         let kills = if living.len() > 2 { 1 + chance.below(3) / 2 } else { 1 };
         for _ in 0..kills {
@@ -122,7 +125,8 @@ fn act(cluster: &mut Cluster, chance: &mut Chance) -> u32 {
 
 /// Kills and starts nodes until `kills` were killed.
 fn kill_some(cluster: &mut Cluster, cells: &mut Cells, chance: &mut Chance, kills: u32) {
-    let (mut killed, mut due) = (0, cells.count() + SHARDS);
+    let mut killed = 0;
+    let mut due = cells.count() + SHARDS;
     while killed < kills {
         let said = hear_on(cluster);
         if cells.see(&said) >= due {
@@ -225,7 +229,8 @@ fn cut_one_off(cluster: &mut Cluster, cells: &mut Cells, chance: &mut Chance) {
     }
     cluster.heal(slot);
     let healed = cluster.seconds();
-    let (mut hears, mut is_heard) = (false, false);
+    let mut hears = false;
+    let mut is_heard = false;
     while !(hears && is_heard) {
         let said = hear_on(cluster);
         cells.see(&said);
@@ -254,7 +259,8 @@ fn kills_and_a_cut_change_nothing() {
 
 /// Exports from a dead node's store; returns exit code and output.
 fn export(cluster: &Cluster, slot: usize) -> (i32, String, String) {
-    let (store, file) = (cluster.store(slot), cluster.file("offline.safetensors"));
+    let store = cluster.store(slot);
+    let file = cluster.file("offline.safetensors");
     run(&["export", "--json", "--store", store.to_str().unwrap(), "--out", file.to_str().unwrap()])
 }
 
@@ -379,8 +385,8 @@ fn a_folder_that_takes_no_more_stops_the_node() {
     shell.args(["--epochs=2", "--batch-size=20", "--chapter-steps=2"]);
     shell.arg("--rendezvous").arg(folder.path().join("meet"));
     let output = crate::support::process::output(shell.stdin(std::process::Stdio::null()));
-    let (out, err) =
-        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let out = String::from_utf8_lossy(&output.stdout);
+    let err = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{out}\n{err}");
     assert!(err.contains("free space") && !err.contains("panicked"), "{err}");
     assert!(!out.contains("\"done\""), "{out}");

@@ -153,7 +153,8 @@ fn branches_of_convolutions() {
     for (delta, head, optimizer) in
         [("u8", "linear", "sgd"), ("u4", "conv", "muon"), ("f32", "mlp", "adam")]
     {
-        let (delta, head) = (format!("--delta={delta}"), format!("--head={head}"));
+        let delta = format!("--delta={delta}");
+        let head = format!("--head={head}");
         let optimizer = format!("--optimizer={optimizer}");
         let flags = ["--branches=4", "--shards=2", &delta, &head, &optimizer];
         check_branches_of(&[MAPS, &flags].concat(), &["4"]);

@@ -78,7 +78,8 @@ impl Cluster {
         let args = own.iter().map(ToString::to_string).chain(spec.iter().cloned()).collect();
         let (say, said) = sync_channel(LINES);
         let slots = (0..nodes).map(|_| None).collect();
-        let (log, begun) = (VecDeque::new(), Instant::now());
+        let log = VecDeque::new();
+        let begun = Instant::now();
         let mut cluster = Self { args, lan, folder, slots, lives: 0, say, said, log, begun };
         (0..nodes).for_each(|slot| cluster.revive(slot));
         cluster

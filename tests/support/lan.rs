@@ -156,7 +156,8 @@ impl Lan {
         let mut unshare = self.switch.enter(self.is_root);
         unshare.args(["unshare", "--net"]);
         let node = Place::make(unshare)?;
-        let (root, pid) = (self.is_root, node.keeper.id());
+        let root = self.is_root;
+        let pid = node.keeper.id();
         // A container bridge without peers. It comes first, so that the system prefers it.
         node.ip(root, "link add inner type bridge")?;
         node.ip(root, "link set inner addrgenmode none")?;

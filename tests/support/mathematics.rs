@@ -28,7 +28,8 @@ pub(crate) struct Real {
 impl Real {
     pub(crate) fn new(run: &Run) -> Self {
         let schedule = Schedule::new(run, 1).unwrap();
-        let (spec, plan) = (schedule.network().clone(), schedule.plan());
+        let spec = schedule.network().clone();
+        let plan = schedule.plan();
         let by_id = spec.shards().into_iter().chain(spec.feedback_shard()).collect();
         Self { schedule: RefCell::new(schedule), spec, plan, by_id, inputs: RefCell::default() }
     }
@@ -89,7 +90,8 @@ impl Mathematics for Real {
         inputs: &[&[u8]],
         feedback: Option<&[u8]>,
     ) -> (Vec<u8>, Vec<u8>) {
-        let (spec, shard) = (&self.spec, self.by_id[usize::from(id.0)]);
+        let spec = &self.spec;
+        let shard = self.by_id[usize::from(id.0)];
         if self.is_feedback(shard) {
             let mut schedule = self.schedule.borrow_mut();
             let mut table =
@@ -116,7 +118,8 @@ impl Mathematics for Real {
         inputs: &[&[u8]],
         feedback: Option<&[u8]>,
     ) -> Vec<u8> {
-        let (spec, shard) = (&self.spec, self.by_id[usize::from(id.0)]);
+        let spec = &self.spec;
+        let shard = self.by_id[usize::from(id.0)];
         let mut state = self.state(shard, self.plan.branch_end(step), state);
         let buffers = &mut Buffers::default();
         let handed_on = if shard.layer == 0 {
@@ -135,7 +138,8 @@ impl Mathematics for Real {
     }
 
     fn change(&self, id: ShardId, start: &[u8], end: &[u8]) -> Vec<u8> {
-        let (spec, shard) = (&self.spec, self.by_id[usize::from(id.0)]);
+        let spec = &self.spec;
+        let shard = self.by_id[usize::from(id.0)];
         let ends = (1..=spec.steps).filter(|step| self.plan.ends_branch(*step));
         let mut ends =
             ends.filter(|step| checkpoint::decode(end, &self.exact(), shard, *step).is_ok());
@@ -153,7 +157,8 @@ impl Mathematics for Real {
         start: &[u8],
         changes: &[&[u8]],
     ) -> Result<(Vec<u8>, Vec<u8>), usize> {
-        let (spec, shard) = (&self.spec, self.by_id[usize::from(id.0)]);
+        let spec = &self.spec;
+        let shard = self.by_id[usize::from(id.0)];
         let chapter = self.plan.chapter_ending(step);
         let from = self.plan.chapter_start(chapter);
         let end = |branch: usize| match changes.len() {

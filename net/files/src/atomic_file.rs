@@ -229,7 +229,8 @@ mod tests {
         use std::os::unix::fs::PermissionsExt as _;
         let folder = tempfile::tempdir().unwrap();
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode();
-        let (ours, other) = (folder.path().join("ours"), folder.path().join("other"));
+        let ours = folder.path().join("ours");
+        let other = folder.path().join("other");
         replace(&ours, b"bytes").unwrap();
         fs::write(&other, b"bytes").unwrap();
         assert_eq!(mode(&ours), mode(&other));

@@ -42,7 +42,7 @@ fn name(folder: &Path) -> String {
     let id = machine_id();
     let host = gethostname::gethostname().to_string_lossy().to_lowercase();
     let host = host.split('.').next().unwrap_or_default();
-    let host = host.replace(|it: char| !it.is_ascii_alphanumeric(), "-");
+    let host = host.replace(|character: char| !character.is_ascii_alphanumeric(), "-");
     match (id.is_empty(), is_on_the_network(folder)) {
         (true, _) => host,
         (false, true) => format!("{host}-{id}"),
@@ -59,7 +59,7 @@ fn lasting_name(folder: &Path, file: &str, current: String, records: Option<&Pat
     let text = fs::read_to_string(&path).unwrap_or_default();
     let mut names: Vec<_> = text.lines().take(MAX_NAMES).collect();
     let owner = fs::read_to_string(folder.join(OWNER)).unwrap_or_default();
-    let owner = Some(owner.trim()).filter(|it| !it.is_empty());
+    let owner = Some(owner.trim()).filter(|name| !name.is_empty());
     let is_used =
         |name: &&str| owner == Some(*name) || folder.join(format!("{file}-{name}")).exists();
     let used = names.iter().copied().chain([current.as_str()]).find(is_used);
@@ -126,7 +126,7 @@ pub fn local_folder() -> PathBuf {
 }
 
 fn existing(folder: &Path) -> &Path {
-    folder.ancestors().find(|it| it.exists()).unwrap_or(folder)
+    folder.ancestors().find(|ancestor| ancestor.exists()).unwrap_or(folder)
 }
 
 fn lacks_locks(folder: &Path) -> bool {
@@ -147,7 +147,7 @@ fn is_on_the_network(folder: &Path) -> bool {
         0x5346_414f,
         0x4750_4653,
     ];
-    rustix::fs::statfs(existing(folder)).is_ok_and(|it| KINDS.contains(&(it.f_type as u32)))
+    rustix::fs::statfs(existing(folder)).is_ok_and(|stats| KINDS.contains(&(stats.f_type as u32)))
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -159,7 +159,7 @@ fn is_on_the_network(_: &Path) -> bool {
 fn is_on_a_macs_disk(folder: &Path) -> bool {
     /// From statfs(2).
     const MNT_LOCAL: u32 = 0x1000;
-    rustix::fs::statfs(existing(folder)).is_ok_and(|it| it.f_flags & MNT_LOCAL != 0)
+    rustix::fs::statfs(existing(folder)).is_ok_and(|stats| stats.f_flags & MNT_LOCAL != 0)
 }
 
 #[cfg(not(target_os = "macos"))]
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn hosts_that_share_a_home_keep_their_files_under_any_name() {
         let temp = tempfile::tempdir().unwrap();
-        let [home, one, two] = ["home", "one", "two"].map(|it| temp.path().join(it));
+        let [home, one, two] = ["home", "one", "two"].map(|name| temp.path().join(name));
         for (first, second) in [("anna", "ben"), ("dhcp-4", "dhcp-5"), ("dhcp-5", "anna")] {
             assert_eq!(start(&home, &one, first), "identity");
             assert_eq!(start(&home, &two, second), "identity-ben");
@@ -211,7 +211,8 @@ mod tests {
     #[test]
     fn the_first_host_keeps_its_files_and_later_ones_get_their_own() {
         let temp = tempfile::tempdir().unwrap();
-        let (ours, theirs) = (temp.path().join("ours"), temp.path().join("theirs"));
+        let ours = temp.path().join("ours");
+        let theirs = temp.path().join("theirs");
         assert_eq!(own_file(&ours, "identity"), ours.join("identity"));
         assert!(!claim(&ours, "other") && claim(&theirs, "other"));
         assert_eq!(

@@ -124,7 +124,8 @@ mod tests {
     #[test]
     fn files_are_for_their_user_alone_and_links_are_not_followed() {
         let temp = tempfile::tempdir().unwrap();
-        let (file, link) = (temp.path().join("file"), temp.path().join("link"));
+        let file = temp.path().join("file");
+        let link = temp.path().join("link");
         open_private_file(&file).unwrap();
         assert_eq!(mode(&file), Some(0o600));
         std::fs::write(&file, b"content").unwrap();

@@ -112,12 +112,12 @@ mod tests {
     fn many_peers_say_less_often_how_they_are_but_often_enough() {
         let default = Config::default();
         assert_eq!(
-            [0, 3, 4, 5, 999].map(|it| default.heartbeat_interval_ms(it)),
+            [0, 3, 4, 5, 999].map(|peers| default.heartbeat_interval_ms(peers)),
             [500, 500, 625, 750, 750]
         );
         for (silent_ms, longest) in [(1_000, 500), (2_000, 600), (60_000, 750)] {
             let config = Config { silent_ms, ..default.clone() };
-            assert_eq!([3, 999].map(|it| config.heartbeat_interval_ms(it)), [500, longest]);
+            assert_eq!([3, 999].map(|peers| config.heartbeat_interval_ms(peers)), [500, longest]);
         }
     }
 }

@@ -20,7 +20,8 @@ impl Ord for NodeId {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         let halves = |id: &Self| {
-            let number = |half: Option<&[u8; 16]>| half.map_or(0, |it| u128::from_be_bytes(*it));
+            let number =
+                |half: Option<&[u8; 16]>| half.map_or(0, |bytes| u128::from_be_bytes(*bytes));
             (number(id.0.first_chunk()), number(id.0.last_chunk()))
         };
         halves(self).cmp(&halves(other))

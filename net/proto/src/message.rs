@@ -131,7 +131,7 @@ pub struct Correction {
 impl Correction {
     /// Whether the chapter ends with these checkpoints, whoever made them.
     pub(crate) fn ends_with(&self, ends: &[Checkpoint]) -> bool {
-        self.ends.iter().map(|it| it.blob).eq(ends.iter().map(|it| it.blob))
+        self.ends.iter().map(|end| end.blob).eq(ends.iter().map(|end| end.blob))
     }
 }
 
@@ -318,14 +318,15 @@ impl Message {
 
     /// Bytes of the largest blob that it offers; 0 if it offers none.
     pub fn largest_blob(&self) -> u64 {
-        let checkpoints = |list: &[Checkpoint]| list.iter().map(|it| it.blob.size).max();
-        let changes = |list: &[Change]| list.iter().map(|it| it.blob.size).max();
+        let checkpoints =
+            |list: &[Checkpoint]| list.iter().map(|checkpoint| checkpoint.blob.size).max();
+        let changes = |list: &[Change]| list.iter().map(|change| change.blob.size).max();
         let largest = match self {
             Self::Heartbeat(beat) => checkpoints(&beat.held).max(changes(&beat.changes)),
             Self::Checkpoints(list) => checkpoints(list),
             Self::Changes(list) => changes(list),
             Self::Merged { checkpoint, mean } => Some(checkpoint.blob.size.max(mean.blob.size)),
-            Self::Announce(list) => list.iter().map(|it| it.blob.size).max(),
+            Self::Announce(list) => list.iter().map(|batch| batch.blob.size).max(),
             Self::Corrected(it) => checkpoints(&it.starts).max(checkpoints(&it.ends)),
             Self::Leases(_)
             | Self::Score(_)
@@ -382,9 +383,10 @@ mod tests {
 
     #[test]
     fn whatever_offers_a_blob_tells_the_largest() {
-        let told = with_lists_of(1).iter().filter(|it| it.largest_blob() > 0).count();
+        let told = with_lists_of(1).iter().filter(|message| message.largest_blob() > 0).count();
         assert_eq!(told, 6, "two lists of a heartbeat, checkpoints, changes, batches, corrections");
-        let (mut large, mean) = (checkpoint(0, 10), change(0, 0, None));
+        let mut large = checkpoint(0, 10);
+        let mean = change(0, 0, None);
         large.blob.size = u64::MAX;
         let merged = Message::Merged { checkpoint: large, mean };
         assert_eq!(merged.largest_blob(), u64::MAX);

@@ -164,7 +164,8 @@ impl Outbox {
 #[cfg(test)]
 impl Outbox {
     pub(crate) fn drain(&mut self) -> (Vec<Output>, Vec<Signal>) {
-        let (mut outputs, mut signals) = (Vec::new(), Vec::new());
+        let mut outputs = Vec::new();
+        let mut signals = Vec::new();
         while let Some(effect) = self.next() {
             match effect {
                 Effect::Output(output) => outputs.push(output),
@@ -184,7 +185,8 @@ mod tests {
 
     #[test]
     fn a_blob_is_dropped_with_the_last_reason() {
-        let (mut out, hash) = (Outbox::new(ME), Hash([7; 32]));
+        let mut out = Outbox::new(ME);
+        let hash = Hash([7; 32]);
         (0..2).for_each(|_| out.hold(hash));
         out.release(hash);
         assert!(out.holds(hash) && out.drain().0.is_empty());
@@ -195,7 +197,8 @@ mod tests {
 
     #[test]
     fn an_unheld_blob_is_not_dropped() {
-        let (mut out, hash) = (Outbox::new(ME), Hash([7; 32]));
+        let mut out = Outbox::new(ME);
+        let hash = Hash([7; 32]);
         out.release(hash);
         assert!(out.drain().0.is_empty() && !out.holds(hash));
     }

@@ -238,8 +238,10 @@ impl Plan {
 
     /// The steps of a branch of `chapter`: consecutive parts, as equal as can be.
     pub fn branch_steps(&self, chapter: u64, branch: u16) -> Range<u64> {
-        let (start, end) = (self.chapter_start(chapter), self.chapter_start(chapter + 1));
-        let (count, steps) = (u128::from(self.branches_of(chapter)), u128::from(end - start));
+        let start = self.chapter_start(chapter);
+        let end = self.chapter_start(chapter + 1);
+        let count = u128::from(self.branches_of(chapter));
+        let steps = u128::from(end - start);
         let begin = |branch: u16| start + (steps * u128::from(branch).min(count) / count) as u64;
         begin(branch)..begin(branch.saturating_add(1))
     }
@@ -309,8 +311,10 @@ impl Plan {
     pub(crate) fn example(shards: &[u16], steps: u64, chapter_steps: u64) -> Self {
         let layers = shards.iter().map(|&shards| LayerPlan { shards, step_cost: 10 }).collect();
         let placement = Placement::SingleLayer;
-        let (run, epoch_steps) = (Hash([0; 32]), steps);
-        let (feedback, refreshed) = (false, false);
+        let run = Hash([0; 32]);
+        let epoch_steps = steps;
+        let feedback = false;
+        let refreshed = false;
         Self {
             run,
             layers,

@@ -67,7 +67,7 @@ impl Snapshot {
         });
         Self {
             peers: std::iter::once(myself).chain(others).collect(),
-            shards: known.plan().model_shards().map(|it| ShardView::of(it, known)).collect(),
+            shards: known.plan().model_shards().map(|shard| ShardView::of(shard, known)).collect(),
             furthest: furthest(known),
             scores: known.scores().values().copied().collect(),
             provenance: known.provenance().spans(),
@@ -157,7 +157,8 @@ mod tests {
         scene.lease(&[chapter_lease(&plan, 0, 1, A), chapter_lease(&plan, 1, 1, B)]);
         scene.learn(A, [checkpoint(0, 10)]);
         let owners = Snapshot::of(&scene.known).shards;
-        let owners: Vec<_> = owners.iter().filter_map(|it| it.owner).map(|it| it.0).collect();
+        let owners: Vec<_> =
+            owners.iter().filter_map(|view| view.owner).map(|owner| owner.0).collect();
         assert_eq!(owners, [B, A]);
     }
 }

@@ -48,7 +48,8 @@ mod tests {
     #[test]
     fn only_a_node_that_never_connects_is_reported() {
         let [friend, stranger] = [[10, 0, 0, 8], [10, 0, 0, 9]].map(IpAddr::from);
-        let (mut aborted, now) = (AbortedHandshakes::default(), Instant::now());
+        let mut aborted = AbortedHandshakes::default();
+        let now = Instant::now();
         aborted.add(friend, now);
         aborted.add(stranger, now);
         assert_eq!(aborted.take_due(now).len(), 0);
@@ -61,7 +62,8 @@ mod tests {
 
     #[test]
     fn the_table_is_bounded() {
-        let (mut aborted, now) = (AbortedHandshakes::default(), Instant::now());
+        let mut aborted = AbortedHandshakes::default();
+        let now = Instant::now();
         (0..1_000).for_each(|n| aborted.add(IpAddr::from([0, 0, 0, 0, 0, 0, 0, n]), now));
         assert_eq!(aborted.take_due(now + GRACE).len(), MAX_ABORTED);
     }

@@ -30,11 +30,12 @@ mod tests {
 
     #[test]
     fn jitter_differs_between_two_peers() {
-        let (one, other) = (PeerId::random(), PeerId::random());
+        let one = PeerId::random();
+        let other = PeerId::random();
         let first = Duration::from_secs(1);
         for attempts in 1..10 {
-            let (ours, theirs) =
-                (backoff(first, attempts, one, other), backoff(first, attempts, other, one));
+            let ours = backoff(first, attempts, one, other);
+            let theirs = backoff(first, attempts, other, one);
             assert_ne!(ours, theirs);
             assert_eq!(ours, backoff(first, attempts, one, other));
             assert!(ours >= first && ours.max(theirs) <= MAX_BACKOFF + MAX_BACKOFF / 2);

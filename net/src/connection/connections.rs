@@ -125,8 +125,10 @@ impl Connections {
 
     fn on_greeting(&mut self, io: &mut Io, id: PeerId, greeting: Greeting) -> Introduction {
         let Some(peer) = self.peers.get(&id) else { return Introduction::Other };
-        let (peer, run) = (peer.node(), greeting.run);
-        let (name, version) = (greeting.name.clone(), greeting.version.clone());
+        let peer = peer.node();
+        let run = greeting.run;
+        let name = greeting.name.clone();
+        let version = greeting.version.clone();
         self.peers.introduce(&id, greeting);
         io.emit(Event::Greeted { peer, name });
         if self.peers.same_run(&id) {
@@ -263,7 +265,8 @@ mod tests {
     fn a_peer_without_an_ed25519_key_is_not_kept() {
         let mut dialer = Dialer::new(PeerId::random());
         let mut connections = Connections::new(Greeting::new("own", "lab", None));
-        let (id, connection) = (PeerId::random(), ConnectionId::new_unchecked(1));
+        let id = PeerId::random();
+        let connection = ConnectionId::new_unchecked(1);
         assert!(!connections.on_established(&mut dialer, id, connection, &dialed()));
         assert!(!connections.peers().contains(&id));
     }

@@ -241,7 +241,8 @@ mod tests {
     #[tokio::test]
     async fn an_unreachable_peer_is_reported_and_a_stale_address_dropped() {
         let (mut io, _events) = Io::for_tests();
-        let (peer, now) = (PeerId::random(), Instant::now());
+        let peer = PeerId::random();
+        let now = Instant::now();
         let peers = Peers::new(Greeting::new("own", "lab", None));
         let mut dialer = Dialer::new(PeerId::random());
         dialer.add_discovered(peer, Via::Mdns, [address()], now);
@@ -265,7 +266,8 @@ mod tests {
         for _ in 0..2 {
             dialer.on_resolved(&mut io, &peers, 0, Err("no such name".to_owned()));
         }
-        let (address, why) = ("lab:1".to_owned(), "no such name".to_owned());
+        let address = "lab:1".to_owned();
+        let why = "no such name".to_owned();
         assert_eq!(events.try_recv(), Ok(Event::NotReached { address, why }));
         assert!(events.try_recv().is_err());
         assert_eq!(dialer.given()[0].1.as_deref(), Some("no such name"));

@@ -55,7 +55,8 @@ pub(crate) struct DiscoveredPeers {
 
 impl DiscoveredPeers {
     pub(crate) fn new(own: PeerId) -> Self {
-        let (discovered, blocked) = (BTreeMap::new(), BTreeSet::new());
+        let discovered = BTreeMap::new();
+        let blocked = BTreeSet::new();
         Self {
             own,
             own_addresses: Vec::new(),

@@ -8,7 +8,8 @@ use crate::connection::backoff::MAX_BACKOFF;
 /// Two ids, the smaller one first.
 fn ids() -> (PeerId, PeerId) {
     let id = || Keypair::generate_ed25519().public().to_peer_id();
-    let (a, b) = (id(), id());
+    let a = id();
+    let b = id();
     (a.min(b), a.max(b))
 }
 
@@ -152,7 +153,8 @@ fn dials_from_peer_exchange_are_rate_limited() {
 fn a_peer_at_our_own_address_is_not_behind_a_firewall() {
     let at = |ip: &str, port: u16| format!("/ip4/{ip}/tcp/{port}").parse::<Multiaddr>().unwrap();
     for (ip, port) in [("10.0.0.7", None), ("10.0.0.8", Some("42956"))] {
-        let (mut table, peer) = (DiscoveredPeers::new(PeerId::random()), PeerId::random());
+        let mut table = DiscoveredPeers::new(PeerId::random());
+        let peer = PeerId::random();
         table.listening(vec![at("10.0.0.7", 4477)]);
         table.add(peer, Via::Mdns, [at(ip, 42956)], Instant::now());
         table.failed(&peer, vec![(at(ip, 42956), "timed out".to_owned())]);

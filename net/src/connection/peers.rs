@@ -248,8 +248,9 @@ impl Peers {
     /// A digest of our audience: this node and the members that hear it directly. Nodes with equal
     /// digests need not relay each other's broadcasts.
     pub(crate) fn audience_digest(&self, own: NodeId, now: Instant) -> u64 {
-        let direct = self.members().filter(|(_, it)| it.subscribed && now < it.heard + AUDIENCE);
-        direct.fold(key_head(own), |digest, (_, it)| digest ^ key_head(it.node))
+        let direct =
+            self.members().filter(|(_, member)| member.subscribed && now < member.heard + AUDIENCE);
+        direct.fold(key_head(own), |digest, (_, member)| digest ^ key_head(member.node))
     }
 
     pub(crate) fn any_announced(&self) -> bool {

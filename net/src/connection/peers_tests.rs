@@ -20,7 +20,8 @@ fn far() -> Multiaddr {
 
 /// A table with one peer that has not introduced itself.
 fn with_one(now: Instant) -> (Peers, PeerId) {
-    let (id, mut peers) = (PeerId::random(), Peers::new(greeting(RUN)));
+    let id = PeerId::random();
+    let mut peers = Peers::new(greeting(RUN));
     peers.insert(id, Peer::new(node(1), &far(), now));
     (peers, id)
 }
@@ -39,7 +40,8 @@ fn nodes_that_all_hear_each_other_have_one_audience() {
         peers
     };
     let digest = |me, peers: &Peers| peers.audience_digest(node(me), now);
-    let (one, mut two) = (seen_from(1), seen_from(2));
+    let one = seen_from(1);
+    let mut two = seen_from(2);
     assert_eq!(digest(1, &one), digest(2, &two));
     let later = one.audience_digest(node(1), now + AUDIENCE);
     assert_ne!(digest(1, &one), later, "nobody was heard lately");
@@ -106,7 +108,7 @@ fn the_address_of_the_connection_comes_first_and_loopback_is_for_this_host() {
     let now = Instant::now();
     let (peers, id) = with_one(now);
     let all = ["/ip4/127.0.0.1/tcp/4477", "/ip4/10.9.9.9/tcp/4477", "/ip4/10.0.0.7/tcp/4477"];
-    let all = all.map(|it| it.parse().unwrap());
+    let all = all.map(|address| address.parse().unwrap());
     assert_eq!(peers.usable(&id, &all), [all[2].clone(), all[1].clone()]);
     assert!(peers.usable(&PeerId::random(), &all).is_empty());
 }
@@ -114,7 +116,7 @@ fn the_address_of_the_connection_comes_first_and_loopback_is_for_this_host() {
 #[test]
 fn a_peer_is_at_each_of_its_addresses() {
     let (mut peers, id) = with_one(Instant::now());
-    let [v4, v6, other] = ["10.0.0.7", "fe80::7", "fe80::8"].map(|it| it.parse().unwrap());
+    let [v4, v6, other] = ["10.0.0.7", "fe80::7", "fe80::8"].map(|ip| ip.parse().unwrap());
     assert!(peers.any_at(&v4) && !peers.any_at(&v6));
     peers.learn(&id, ["/ip6/fe80::7/tcp/4477".parse().unwrap()]);
     assert!(peers.any_at(&v6) && !peers.any_at(&other));

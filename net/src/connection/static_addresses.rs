@@ -69,7 +69,10 @@ impl StaticAddresses {
     /// Adds an address, shown to the user as `text`.
     pub(crate) fn add(&mut self, text: String, target: Target, remembered: bool, now: Instant) {
         if self.all.len() < MAX_STATIC {
-            let (error, state, due, attempts) = (None, DialState::Idle, now, 0);
+            let error = None;
+            let state = DialState::Idle;
+            let due = now;
+            let attempts = 0;
             let reported = Vec::new();
             self.all.push(Entry {
                 text,
@@ -159,7 +162,7 @@ impl StaticAddresses {
     }
 
     pub(crate) fn block(&mut self, peer: PeerId, why: &str, now: Instant) {
-        for entry in self.all.iter_mut().filter(|it| it.state == DialState::Reached(peer)) {
+        for entry in self.all.iter_mut().filter(|entry| entry.state == DialState::Reached(peer)) {
             entry.error = Some(why.to_owned());
             entry.state = if entry.remembered { DialState::Abandoned } else { DialState::Idle };
             entry.due = now + BLOCKED_BACKOFF;
@@ -258,7 +261,8 @@ mod tests {
 
     #[test]
     fn the_address_of_a_refused_peer_is_tried_again_later() {
-        let (now, peer) = (Instant::now(), PeerId::random());
+        let now = Instant::now();
+        let peer = PeerId::random();
         let mut table = one(false, now);
         assert!(is_due(&mut table, now));
         table.reached(0, peer, now);
@@ -273,7 +277,7 @@ mod tests {
         let mut now = Instant::now();
         let mut table = one(false, now);
         let addresses =
-            ["/ip4/10.0.0.1/tcp/1", "/ip4/10.0.0.2/tcp/1"].map(|it| it.parse().unwrap());
+            ["/ip4/10.0.0.1/tcp/1", "/ip4/10.0.0.2/tcp/1"].map(|address| address.parse().unwrap());
         let mut chosen = Vec::new();
         for _ in 0..3 {
             assert!(is_due(&mut table, now));

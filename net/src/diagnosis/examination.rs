@@ -57,7 +57,7 @@ pub async fn examine(config: Config) -> Result<Diagnosis, StartError> {
     let report = handle.report().await;
     handle.shutdown().await;
     let report = report.ok_or_else(|| StartError::Setup("the node ended early".to_owned()))?;
-    let ips: Vec<IpAddr> = interfaces.iter().map(|it| it.ip).collect();
+    let ips: Vec<IpAddr> = interfaces.iter().map(|interface| interface.ip).collect();
     let echoes =
         move || [IpAddr::is_ipv4, IpAddr::is_ipv6].map(|is| echo(ips.iter().copied().filter(is)));
     let multicast = tokio::task::spawn_blocking(echoes).await.unwrap_or_default();
@@ -68,13 +68,14 @@ pub async fn examine(config: Config) -> Result<Diagnosis, StartError> {
 
 fn interfaces() -> Vec<Interface> {
     let all = if_addrs::get_if_addrs().unwrap_or_default();
-    let own = all.into_iter().filter(|it| !it.is_loopback() && it.is_oper_up());
-    let interface = |it: if_addrs::Interface| {
-        let prefix = match &it.addr {
+    let own =
+        all.into_iter().filter(|interface| !interface.is_loopback() && interface.is_oper_up());
+    let interface = |interface: if_addrs::Interface| {
+        let prefix = match &interface.addr {
             if_addrs::IfAddr::V4(addr) => addr.prefixlen,
             if_addrs::IfAddr::V6(addr) => addr.prefixlen,
         };
-        Interface { ip: it.ip(), name: it.name, prefix }
+        Interface { ip: interface.ip(), name: interface.name, prefix }
     };
     own.map(interface).collect()
 }

@@ -147,15 +147,15 @@ pub(super) fn findings(
     let hears = own.is_none() && report.mdns != MdnsReport::Off;
     found.extend(own);
     found.extend(report.unreached.iter().filter_map(unreached));
-    let is_refused = |at: &str| report.refused.iter().any(|(it, _)| it == at);
+    let is_refused = |at: &str| report.refused.iter().any(|(refused, _)| refused == at);
     for (at, why) in report.peers.iter().filter(|(at, _)| !is_refused(at)) {
         found.extend(why.as_ref().map(|why| not_reached(at, why, false)));
     }
-    found.extend(neighbours.iter().filter_map(|it| one_way(it, hears)));
+    found.extend(neighbours.iter().filter_map(|neighbour| one_way(neighbour, hears)));
     let port = report.listening.first().map_or(0, SocketAddr::port);
-    let heard = || neighbours.iter().filter(|it| it.met.heard);
+    let heard = || neighbours.iter().filter(|neighbour| neighbour.met.heard);
     if heard().next().is_some()
-        && !neighbours.iter().any(|it| it.met.came)
+        && !neighbours.iter().any(|neighbour| neighbour.met.came)
         && report.peers.is_empty()
     {
         found.push(Finding::FirewallHere(port));

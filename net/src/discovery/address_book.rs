@@ -57,7 +57,8 @@ impl AddressBook {
             return None;
         }
         self.addresses = all;
-        let (path, bytes) = (self.path.clone(), to_text(&self.addresses));
+        let path = self.path.clone();
+        let bytes = to_text(&self.addresses);
         Some(move || save(&path, bytes.as_bytes()))
     }
 }

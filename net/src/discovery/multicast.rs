@@ -89,7 +89,11 @@ fn echo_at(ip: IpAddr) -> io::Result<bool> {
         }
         IpAddr::V6(_) => {
             let all = if_addrs::get_if_addrs()?;
-            link = all.iter().find(|it| it.ip() == ip).and_then(|it| it.index).unwrap_or(0);
+            link = all
+                .iter()
+                .find(|interface| interface.ip() == ip)
+                .and_then(|interface| interface.index)
+                .unwrap_or(0);
             receiving.join_multicast_v6(&GROUP_6, link)?;
             everywhere
         }

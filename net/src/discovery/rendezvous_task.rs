@@ -161,10 +161,12 @@ mod tests {
     #[tokio::test]
     async fn our_file_exists_until_the_task_stops() {
         let temp = tempfile::tempdir().unwrap();
-        let (one, other) = (PeerId::random(), PeerId::random());
+        let one = PeerId::random();
+        let other = PeerId::random();
         let greeting = Greeting::new("node", "lab", None);
         let start = |peer| RendezvousTask::start(temp.path(), peer, greeting.clone());
-        let (ours, mut theirs) = (start(one).await.unwrap(), start(other).await.unwrap());
+        let ours = start(one).await.unwrap();
+        let mut theirs = start(other).await.unwrap();
         ours.listening(vec!["/ip4/127.0.0.1/tcp/7".parse().unwrap()]);
         let until = Instant::now() + Duration::from_secs(60);
         while theirs.seen().await.unwrap().iter().all(|entry| entry.peer != one) {

@@ -18,7 +18,8 @@ fn entry(peer: PeerId) -> Entry {
 fn two_nodes() -> (tempfile::TempDir, Folder, Folder) {
     let temp = tempfile::tempdir().unwrap();
     let path = temp.path().join("nodes");
-    let (a, b) = (Folder::open(&path, id()).unwrap(), Folder::open(&path, id()).unwrap());
+    let a = Folder::open(&path, id()).unwrap();
+    let b = Folder::open(&path, id()).unwrap();
     (temp, a, b)
 }
 

@@ -104,7 +104,8 @@ impl Fetches {
             return fail(FetchError::Busy);
         }
         self.last += 1;
-        let (retries, received) = (Vec::new(), BTreeMap::new());
+        let retries = Vec::new();
+        let received = BTreeMap::new();
         let part = self.part;
         let fetch = Fetch {
             blob,
@@ -123,7 +124,8 @@ impl Fetches {
 
     /// Packs the next parts from `from` into requests, and marks them as in flight.
     pub(crate) fn next_requests(&mut self, from: NodeId) -> Vec<Vec<WantedPart>> {
-        let (mut requests, mut room) = (Vec::<Vec<WantedPart>>::new(), 0);
+        let mut requests = Vec::<Vec<WantedPart>>::new();
+        let mut room = 0;
         for wanted in self.next_parts(from) {
             match requests.last_mut() {
                 Some(last) if wanted.part.len <= room && last.len() < MAX_PARTS => {

@@ -138,7 +138,8 @@ fn small_blobs_are_requested_together_and_large_ones_alone() {
     for (n, size) in sizes.into_iter().enumerate() {
         fetches.start(BlobRef { hash: Hash([n as u8; 32]), size }, PEER);
     }
-    let lens = |parts: &Vec<WantedPart>| parts.iter().map(|it| it.part.len).collect::<Vec<_>>();
+    let lens =
+        |parts: &Vec<WantedPart>| parts.iter().map(|wanted| wanted.part.len).collect::<Vec<_>>();
     let requests: Vec<Vec<u32>> = fetches.next_requests(PEER).iter().map(lens).collect();
     let full = MAX_CHUNK as u32;
     assert_eq!(requests, [vec![5, full - 5], vec![1], vec![full], vec![2, 7]]);

@@ -58,8 +58,10 @@ pub(crate) fn serve(
     }
     let blobs = Arc::clone(blobs);
     io.work.spawn_blocking(move || {
-        let give = |it: &Part| {
-            blobs.part(&it.hash, it.offset, it.len).inspect(|_| blobs.on_served(&it.hash, to))
+        let give = |asked: &Part| {
+            blobs
+                .part(&asked.hash, asked.offset, asked.len)
+                .inspect(|_| blobs.on_served(&asked.hash, to))
         };
         WorkResult::Answer(to, channel, Answer::Parts(parts.iter().map(give).collect()))
     });

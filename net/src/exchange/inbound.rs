@@ -156,7 +156,8 @@ mod tests {
 
     /// Adds a peer of `run` that is connected from `remote`.
     fn add(peers: &mut Peers, number: u8, remote: &str, run: Hash, visits: bool) -> PeerId {
-        let (id, at) = (PeerId::random(), remote.parse().unwrap());
+        let id = PeerId::random();
+        let at = remote.parse().unwrap();
         peers.insert(id, Peer::new(NodeId([number; 32]), &at, Instant::now()));
         peers.introduce(&id, Greeting { visits, ..Greeting::new("peer", "lab", Some(run)) });
         peers.learn(&id, [at]);

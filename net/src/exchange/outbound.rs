@@ -93,7 +93,7 @@ impl Outbound {
     }
 
     pub(crate) fn has_messages_in_flight(&self) -> bool {
-        self.pending.values().any(|it| matches!(it, Pending::Message(_) | Pending::Flush))
+        self.pending.values().any(|pending| matches!(pending, Pending::Message(_) | Pending::Flush))
     }
 
     /// Asks a member for the peers that it knows.
@@ -158,7 +158,8 @@ impl Outbound {
     /// Queues a fetch for the next [`Outbound::request_parts`].
     pub(crate) fn fetch(&mut self, io: &mut Io, peers: &Peers, blob: BlobRef, from: NodeId) {
         if peer_id(from).filter(|id| peers.same_run(id)).is_none() {
-            let (hash, reason) = (blob.hash, FetchError::Disconnected);
+            let hash = blob.hash;
+            let reason = FetchError::Disconnected;
             return io.emit(Event::FetchFailed { hash, from, reason });
         }
         if let Some(end) = self.fetches.start(blob, from) {
@@ -170,7 +171,7 @@ impl Outbound {
     pub(crate) fn request_parts(&mut self, io: &mut Io, peers: &Peers, from: NodeId) {
         let Some(id) = peer_id(from).filter(|id| peers.contains(id)) else { return };
         for wanted in self.fetches.next_requests(from) {
-            let parts = wanted.iter().map(|it| it.part).collect();
+            let parts = wanted.iter().map(|wanted| wanted.part).collect();
             self.request(io, &id, RequestKind::Blobs(parts), Pending::Parts(wanted));
         }
     }

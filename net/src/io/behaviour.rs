@@ -98,7 +98,8 @@ pub(crate) fn swarm(
         Ok(mdns) => (mdns, None),
         Err(error) => (None, Some(error.to_string())),
     };
-    let ((mdns4, no_mdns4), (mdns6, no_mdns6)) = (mdns(false), mdns(true));
+    let (mdns4, no_mdns4) = mdns(false);
+    let (mdns6, no_mdns6) = mdns(true);
     let behaviour = Behaviour {
         limits: connection_limits::Behaviour::new(limits()),
         mdns4: mdns4.into(),

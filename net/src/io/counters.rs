@@ -116,7 +116,8 @@ mod tests {
 
     #[test]
     fn a_link_is_tracked_while_its_peer_is_connected() {
-        let (counters, peer) = (Counters::default(), NodeId([7; 32]));
+        let counters = Counters::default();
+        let peer = NodeId([7; 32]);
         counters.add_from(peer, 3);
         assert_eq!(counters.links(), [], "a peer that is not known to be here");
         counters.answered(peer, Duration::from_millis(8));

@@ -62,14 +62,16 @@ async fn read(limit: &Limit, pipe: &Pipe) -> (f64, Answer) {
 /// Asserts the transfer time, with a tolerance because the last piece is not delayed.
 #[track_caller]
 fn takes(seconds: f64, bytes: usize) {
-    let (least, most) = ((bytes - 2 * PIECE) as f64, (bytes + 2 * PIECE) as f64);
+    let least = (bytes - 2 * PIECE) as f64;
+    let most = (bytes + 2 * PIECE) as f64;
     let range = least / SECOND as f64..=most / SECOND as f64;
     assert!(range.contains(&seconds), "{bytes} bytes in {seconds} s");
 }
 
 #[tokio::test(start_paused = true)]
 async fn blobs_take_as_long_as_the_limit_says_in_each_direction() {
-    let (limit, pipe) = (Limit::new(Some(MBIT)), Pipe::default());
+    let limit = Limit::new(Some(MBIT));
+    let pipe = Pipe::default();
     takes(write(&limit, &pipe, blob(SECOND)).await, SECOND);
     let (seconds, answer) = read(&limit, &pipe).await;
     takes(seconds, SECOND);
@@ -81,7 +83,8 @@ async fn blobs_take_as_long_as_the_limit_says_in_each_direction() {
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_blobs_share_the_limit() {
-    let (limit, pipes) = (Limit::new(Some(MBIT)), [Pipe::default(), Pipe::default()]);
+    let limit = Limit::new(Some(MBIT));
+    let pipes = [Pipe::default(), Pipe::default()];
     let [one, other] = &pipes;
     let (first, second) =
         tokio::join!(write(&limit, one, blob(SECOND)), write(&limit, other, blob(SECOND)));
@@ -90,7 +93,8 @@ async fn concurrent_blobs_share_the_limit() {
 
 #[tokio::test(start_paused = true)]
 async fn messages_are_charged_but_never_delayed() {
-    let (limit, pipe) = (Limit::new(Some(MBIT)), Pipe::default());
+    let limit = Limit::new(Some(MBIT));
+    let pipe = Pipe::default();
     let mut stream = Metered::new(Pipe::default(), limit.clone());
     let begun = Instant::now();
     stream.write_all(&vec![0; SECOND]).await.unwrap();

@@ -40,7 +40,8 @@ pub(super) struct Choice {
 impl Choice {
     /// Sets the peer's LAN addresses and the current one. Changes are probed after `due`.
     pub(super) fn update(&mut self, addresses: &[SocketAddr], current: IpAddr, due: Instant) {
-        let (before, due) = (self.current.replace(current), Some(due));
+        let before = self.current.replace(current);
+        let due = Some(due);
         self.paths.retain(|at, _| addresses.contains(at));
         for at in addresses {
             let path = self.paths.entry(*at).or_insert(Path {
@@ -88,7 +89,8 @@ impl Choice {
         }
         let Outcome::Times { current, other } = outcome else { return false };
         let is_new = path.is_new;
-        let (current, other) = (self.best(from, current), self.best(to, other));
+        let current = self.best(from, current);
+        let other = self.best(to, other);
         let beats = |one: Duration, other| one + one / 4 + NOISE < other;
         let wins = if is_new { !beats(current, other) } else { beats(other, current) };
         self.moves += u32::from(wins);
@@ -117,7 +119,8 @@ mod tests {
 
     #[test]
     fn a_new_link_wins_a_tie_and_a_slower_one_never() {
-        let (all, now) = (addresses(), Instant::now());
+        let all = addresses();
+        let now = Instant::now();
         for (known, other, moves) in [(1, 21, true), (1, 40, false), (2, 19, false), (2, 5, true)] {
             let mut choice = Choice::default();
             choice.update(&all[..known], all[0].ip(), now);
@@ -130,7 +133,9 @@ mod tests {
 
     #[test]
     fn a_dead_link_is_tried_again_and_load_does_not_undo_a_move() {
-        let (all, now, mut choice) = (addresses(), Instant::now(), Choice::default());
+        let all = addresses();
+        let now = Instant::now();
+        let mut choice = Choice::default();
         choice.update(&all, all[0].ip(), now);
         assert!(!choice.should_move(all.into(), Outcome::Unreachable, now));
         assert_eq!((choice.due(now), choice.due(now + RETRY.0)), (None, Some(all.into())));

@@ -81,25 +81,26 @@ pub(crate) struct Interfaces {
 
 impl Interfaces {
     pub(crate) fn read() -> Self {
-        let entry = |it: if_addrs::Interface| Entry {
-            name: it.name.to_lowercase(),
-            ip: it.ip(),
-            prefix: match &it.addr {
+        let entry = |interface: if_addrs::Interface| Entry {
+            name: interface.name.to_lowercase(),
+            ip: interface.ip(),
+            prefix: match &interface.addr {
                 IfAddr::V4(address) => address.prefixlen,
                 IfAddr::V6(address) => address.prefixlen,
             },
-            is_point_to_point: it.is_p2p,
-            is_up: it.is_oper_up(),
+            is_point_to_point: interface.is_p2p,
+            is_up: interface.is_oper_up(),
         };
         let all = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
         Self {
-            all: all.filter(|it| !it.is_loopback()).map(entry).collect(),
+            all: all.filter(|interface| !interface.is_loopback()).map(entry).collect(),
             default_source: default_source(),
         }
     }
 
     fn kind(&self, entry: &Entry) -> Kind {
-        let is_named = |prefixes: &[&str]| prefixes.iter().any(|it| entry.name.starts_with(it));
+        let is_named =
+            |prefixes: &[&str]| prefixes.iter().any(|prefix| entry.name.starts_with(prefix));
         let has_no_subnet = entry.ip.is_ipv4() && entry.prefix == 32;
         if entry.is_point_to_point
             || has_no_subnet
@@ -119,15 +120,15 @@ impl Interfaces {
     }
 
     fn lan(&self) -> impl Iterator<Item = &Entry> {
-        self.all.iter().filter(|it| self.kind(it) == Kind::Lan)
+        self.all.iter().filter(|entry| self.kind(entry) == Kind::Lan)
     }
 
     fn entry(&self, ip: IpAddr) -> Option<&Entry> {
-        self.all.iter().find(|it| it.ip == ip)
+        self.all.iter().find(|entry| entry.ip == ip)
     }
 
     pub(super) fn share_interface(&self, one: IpAddr, other: IpAddr) -> bool {
-        self.entry(one).map(|it| &it.name) == self.entry(other).map(|it| &it.name)
+        self.entry(one).map(|entry| &entry.name) == self.entry(other).map(|entry| &entry.name)
     }
 
     pub(super) fn has_several_lans(&self) -> bool {
@@ -136,7 +137,7 @@ impl Interfaces {
 
     /// Whether `ip` is another machine's address in one of our LANs.
     pub(super) fn is_neighbour(&self, ip: IpAddr) -> bool {
-        self.entry(ip).is_none() && self.lan().any(|it| it.shares_subnet(ip))
+        self.entry(ip).is_none() && self.lan().any(|entry| entry.shares_subnet(ip))
     }
 
     /// Sorts our addresses by how likely a machine of the LAN reaches them; loopback only if there is nothing else.
@@ -146,7 +147,7 @@ impl Interfaces {
         }
         all.sort_by_key(|at| {
             let ip = at.ip();
-            let kind = self.entry(ip).map_or(Kind::Down, |it| self.kind(it));
+            let kind = self.entry(ip).map_or(Kind::Down, |entry| self.kind(entry));
             let is_self_assigned = matches!(ip, IpAddr::V4(ip) if ip.is_link_local());
             (
                 is_link_local(ip),
@@ -169,8 +170,9 @@ pub fn lan_address(at: SocketAddr) -> SocketAddr {
         return at;
     }
     let interfaces = Interfaces::read();
-    let all = interfaces.all.iter().map(|it| SocketAddr::new(it.ip, at.port()));
-    let usable = all.filter(|it| it.is_ipv4() == at.is_ipv4() && !is_link_local(it.ip()));
+    let all = interfaces.all.iter().map(|entry| SocketAddr::new(entry.ip, at.port()));
+    let usable =
+        all.filter(|address| address.is_ipv4() == at.is_ipv4() && !is_link_local(address.ip()));
     interfaces.best_first(usable.collect()).first().copied().unwrap_or(at)
 }
 
@@ -182,7 +184,9 @@ pub fn is_nearby(ip: IpAddr) -> bool {
         IpAddr::V4(ip) => ip.is_private(),
         IpAddr::V6(ip) => ip.is_unique_local(),
     };
-    is_private || ip.is_loopback() || Interfaces::read().all.iter().any(|it| it.shares_subnet(ip))
+    is_private
+        || ip.is_loopback()
+        || Interfaces::read().all.iter().any(|entry| entry.shares_subnet(ip))
 }
 
 /// Nothing is sent: the system only chooses the route to an address that is reserved for documentation.
@@ -210,7 +214,7 @@ mod tests {
 
     fn sorted(all: &[(&str, &str, u8)]) -> Vec<String> {
         let machine = machine(all);
-        let all = machine.all.iter().map(|it| SocketAddr::new(it.ip, 1)).collect();
+        let all = machine.all.iter().map(|entry| SocketAddr::new(entry.ip, 1)).collect();
         machine.best_first(all).iter().map(|at| at.ip().to_string()).collect()
     }
 

@@ -76,7 +76,8 @@ async fn measure(to: SocketAddr) -> io::Result<Duration> {
     exchange(&mut stream, HELLO, HELLO).await?;
     let name = format!("{:-<1$}\n", "/ffp2p/probe/", PROPOSAL - 1);
     let proposal = [&[0x80, (PROPOSAL >> 7) as u8], name.as_bytes()].concat();
-    let (began, mut sent) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut sent = 0;
     for burst in BURSTS {
         exchange(&mut stream, &proposal.repeat(burst as usize), &REFUSAL.repeat(burst as usize))
             .await?;

@@ -100,7 +100,7 @@ pub struct Contribution {
 impl Contribution {
     /// Rounds both figures. See [`Contribution::share`] and [`Contribution::speedup`].
     pub fn new(share: f64, speedup: Option<f64>) -> Self {
-        let speedup = speedup.map_or(0, |it| (100.0 * it).round() as u16);
+        let speedup = speedup.map_or(0, |factor| (100.0 * factor).round() as u16);
         Self { permille: (1000.0 * share).round() as u16, speedup, ..Self::default() }
     }
 
@@ -136,13 +136,16 @@ impl Contribution {
 
     pub(crate) fn to_bytes(self) -> Vec<u8> {
         let numbers = [self.permille, self.speedup].into_iter().chain(self.time);
-        numbers.flat_map(u16::to_be_bytes).chain(self.awaited.map_or([0; 32], |it| it.0)).collect()
+        numbers
+            .flat_map(u16::to_be_bytes)
+            .chain(self.awaited.map_or([0; 32], |hash| hash.0))
+            .collect()
     }
 
     pub(crate) fn from_bytes(bytes: [u8; 2 * NUMBERS + 32]) -> Self {
         let number = |at: usize| u16::from_be_bytes([bytes[2 * at], bytes[2 * at + 1]]);
         let [permille, speedup, time @ ..]: [u16; NUMBERS] = std::array::from_fn(number);
-        let awaited = bytes.last_chunk().filter(|it| **it != [0; 32]).copied().map(NodeId);
+        let awaited = bytes.last_chunk().filter(|hash| **hash != [0; 32]).copied().map(NodeId);
         Self { permille, speedup, time, awaited }
     }
 }

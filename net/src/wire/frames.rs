@@ -145,7 +145,8 @@ fn count_of<T>(parts: &[T]) -> io::Result<u8> {
 }
 
 async fn read_wanted<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<Vec<Part>> {
-    let (mut parts, mut total) = (Vec::new(), 0u64);
+    let mut parts = Vec::new();
+    let mut total = 0u64;
     for _ in 0..read_count(io).await? {
         let hash = Hash(read_array(io).await?);
         let offset = u64::from_be_bytes(read_array(io).await?);
@@ -160,7 +161,8 @@ async fn read_wanted<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<Vec<Part>> 
 }
 
 async fn read_parts<T: AsyncRead + Unpin>(io: &mut T) -> io::Result<Vec<Option<Bytes>>> {
-    let (mut parts, mut room) = (Vec::new(), MAX_CHUNK);
+    let mut parts = Vec::new();
+    let mut room = MAX_CHUNK;
     for _ in 0..read_count(io).await? {
         parts.push(match u32::from_be_bytes(read_array(io).await?) {
             MISSING => None,

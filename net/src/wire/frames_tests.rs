@@ -53,7 +53,8 @@ fn requests() -> Vec<(&'static str, Request)> {
 
 /// One answer of every kind, small enough to be pinned.
 fn answers() -> Vec<(&'static str, Answer)> {
-    let (bytes, about) = (Bytes::from_static(b"some bytes"), Bytes::from_static(b"about"));
+    let bytes = Bytes::from_static(b"some bytes");
+    let about = Bytes::from_static(b"about");
     let parts = vec![Some(bytes.clone()), None, Some(Bytes::new())];
     vec![
         ("answer-ack", Answer::Ack),
@@ -85,7 +86,7 @@ async fn requests_round_trip() {
     let part = |len| Part { hash: Hash([9; 32]), offset: 0, len };
     let full = RequestKind::Blobs(vec![part(77), part(MAX_CHUNK as u32 - 77)]);
     let full = Request { run: Hash([1; 32]), kind: full };
-    for request in requests().into_iter().map(|(_, it)| it).chain([full]) {
+    for request in requests().into_iter().map(|(_, request)| request).chain([full]) {
         let bytes = request_bytes(request.clone()).await.unwrap();
         let read = read_request(&mut bytes.as_slice()).await.unwrap();
         assert_eq!(read, request);
@@ -97,7 +98,7 @@ async fn answers_round_trip() {
     let part = |len| Some(Bytes::from(vec![5; len]));
     let full = Answer::Parts(vec![part(MAX_CHUNK - 7), None, part(7), part(0)]);
     let more = [full, Answer::Parts(Vec::new())];
-    for answer in answers().into_iter().map(|(_, it)| it).chain(more) {
+    for answer in answers().into_iter().map(|(_, answer)| answer).chain(more) {
         let bytes = answer_bytes(answer.clone()).await.unwrap();
         let read = read_answer(&mut bytes.as_slice()).await.unwrap();
         assert_eq!(read, answer);

@@ -39,12 +39,14 @@ fn heartbeat() -> Message {
 }
 
 fn checkpoint() -> Checkpoint {
-    let (shard, by) = (ShardId(1), NodeId([2; 32]));
+    let shard = ShardId(1);
+    let by = NodeId([2; 32]);
     Checkpoint { shard, step: 64, blob: blob(7), by, loss_micro: 693_147, basis: 5, from: 6 }
 }
 
 fn change(branch: Option<u16>) -> Change {
-    let (shard, by) = (ShardId(1), NodeId([2; 32]));
+    let shard = ShardId(1);
+    let by = NodeId([2; 32]);
     Change { shard, chapter: 3, branch, blob: blob(8), by, loss_micro: 693_147, basis: 5, from: 6 }
 }
 
@@ -146,7 +148,7 @@ fn the_bytes_of_every_message_are_pinned() {
 #[test]
 fn the_bytes_of_descriptions_and_lists_of_peers_are_pinned() {
     let addresses = ["/ip4/10.0.0.1/tcp/4001", "/ip6/fd00::1/tcp/4477"];
-    let addresses = addresses.map(|it| it.parse().unwrap()).to_vec();
+    let addresses = addresses.map(|address| address.parse().unwrap()).to_vec();
     let peers = [PeerAddresses { node: NodeId([3; 32]), addresses }];
     let all = [
         ("about", encode_about(&about()).unwrap()),

@@ -57,7 +57,8 @@ async fn nodes_with_one_secret_meet() {
 #[tokio::test]
 async fn without_the_secret_nobody_gets_past_the_handshake() {
     let with = |text| Config { secret: secret(text), ..unlisted() };
-    let (locked, other) = (Rejection::Locked, Rejection::OtherSecret);
+    let locked = Rejection::Locked;
+    let other = Rejection::OtherSecret;
     assert_rejected(with("correct horse"), unlisted(), Rejection::HungUp, locked).await;
     assert_rejected(unlisted(), with("correct horse"), None, other).await;
     assert_rejected(with("correct horse"), with("wrong horse"), Rejection::HungUp, other).await;
@@ -66,10 +67,12 @@ async fn without_the_secret_nobody_gets_past_the_handshake() {
 #[tokio::test]
 async fn only_listed_machines_are_admitted() {
     let [attic, kitchen] = [Machine::new(), Machine::new()];
-    let (ours, theirs) = (attic.id(), kitchen.id());
+    let ours = attic.id();
+    let theirs = kitchen.id();
     let listens = || Config { machine: attic.clone(), allowed: list(&[ours]), ..unlisted() };
     let dials = || Config { machine: kitchen.clone(), ..unlisted() };
-    let (refuses, refused) = (Rejection::NotAllowed(theirs), Rejection::NotAllowedThere(theirs));
+    let refuses = Rejection::NotAllowed(theirs);
+    let refused = Rejection::NotAllowedThere(theirs);
     assert_rejected(listens(), dials(), refuses, refused).await;
     assert_rejected(dials(), listens(), refused, refuses).await;
     let open = Config { allowed: list(&[ours, theirs]), ..listens() };
@@ -123,7 +126,8 @@ async fn a_thousand_failed_handshakes_change_nothing() {
         };
         tokio::time::timeout(TIMEOUT, refused).await.expect("the dial was not refused");
     }
-    let (at, why) = ("127.0.0.1".to_owned(), Rejection::HungUp);
+    let at = "127.0.0.1".to_owned();
+    let why = Rejection::HungUp;
     node.wait_for(Event::KeptOut { at, why }).await;
     let mut friend = Node::start(Config { peers: vec![there], ..with() }).await;
     friend.connected(node.id()).await;

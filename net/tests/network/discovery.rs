@@ -59,7 +59,8 @@ async fn a_disconnected_peer_comes_back() {
 #[tokio::test]
 async fn another_run_is_reported_and_isolated() {
     let temp = tempdir().unwrap();
-    let (ours, theirs) = (run(b"ours"), run(b"theirs"));
+    let ours = run(b"ours");
+    let theirs = run(b"theirs");
     let mut a = Node::start(config(temp.path(), Some(ours.clone()))).await;
     let mut b = Node::start(config(temp.path(), Some(theirs.clone()))).await;
     let version = || env!("CARGO_PKG_VERSION").to_owned();

@@ -33,7 +33,8 @@ async fn blobs_of_every_size_arrive() {
 #[tokio::test]
 async fn wrong_bytes_are_rejected() {
     let temp = tempdir().unwrap();
-    let (small, large) = (content(1000), content(3_000_000));
+    let small = content(1000);
+    let large = content(3_000_000);
     let lies = [
         (Hash::of(&small), Bytes::from(vec![0; small.len()])),
         (Hash::of(&large), Bytes::from(vec![0; large.len()])),
@@ -41,7 +42,8 @@ async fn wrong_bytes_are_rejected() {
     let (mut a, b) = pair(temp.path(), holding(&lies)).await;
     for bytes in [small, large] {
         a.handle.fetch(name(&bytes), b.id());
-        let (hash, reason) = (Hash::of(&bytes), FetchError::WrongBytes);
+        let hash = Hash::of(&bytes);
+        let reason = FetchError::WrongBytes;
         a.wait_for(Event::FetchFailed { hash, from: b.id(), reason }).await;
     }
 }

@@ -15,7 +15,8 @@ async fn a_peer_that_is_not_connected_is_heard_through_others() {
     let peers = vec![hub.address().await];
     // Nobody can dial these two.
     let hidden = || Config { listen: Listen::At(Vec::new()), peers: peers.clone(), ..unlisted() };
-    let (mut a, mut b) = (Node::start(hidden()).await, Node::start(hidden()).await);
+    let mut a = Node::start(hidden()).await;
+    let mut b = Node::start(hidden()).await;
     for node in [&mut a, &mut b] {
         node.connected(hub.id()).await;
         hub.connected(node.id()).await;
@@ -64,7 +65,9 @@ async fn nothing_is_relayed_in_a_full_mesh() {
 async fn a_burst_of_large_broadcasts_arrives_whole() {
     let temp = tempdir().unwrap();
     let (a, mut b) = pair(temp.path(), Blobs::default()).await;
-    let (shard, blob, by) = (ShardId(0), name(&content(1)), a.id());
+    let shard = ShardId(0);
+    let blob = name(&content(1));
+    let by = a.id();
     let large = |step| {
         Message::Checkpoints(vec![
             Checkpoint {

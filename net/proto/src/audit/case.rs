@@ -79,7 +79,7 @@ impl Case {
     /// The chapter is recomputed from these checkpoints, which `holder` has.
     pub(super) fn start_from(&mut self, starts: &[Checkpoint], holder: NodeId, out: &mut Outbox) {
         self.has_own_starts = true;
-        starts.iter().for_each(|it| _ = self.starts.set(*it, [holder], out));
+        starts.iter().for_each(|start| _ = self.starts.set(*start, [holder], out));
     }
 
     /// Records the chapter's news, and holds the starts that are here.
@@ -176,7 +176,8 @@ impl Case {
 
     /// The request to the shell.
     pub(super) fn job(&self, known: &Known) -> Output {
-        let starts = self.starts.held(self.shards(known)).iter().map(|it| it.blob.hash).collect();
+        let starts =
+            self.starts.held(self.shards(known)).iter().map(|start| start.blob.hash).collect();
         let chapter = self.chapter;
         if self.is_whole {
             Output::Audit { chapter, starts }
@@ -186,7 +187,8 @@ impl Case {
     }
 
     pub(super) fn checkpoints(&self, made: &Recomputed, known: &Known) -> Vec<Checkpoint> {
-        let (step, by) = (known.plan().chapter_start(self.chapter + 1), known.me());
+        let step = known.plan().chapter_start(self.chapter + 1);
+        let by = known.me();
         let basis = known.corrections().basis(step);
         let checkpoint = |(shard, blob): (_, &BlobRef)| {
             let loss_micro = self.announced.loss_micro(shard);
@@ -197,7 +199,7 @@ impl Case {
 
     /// Whether the starts are consistent with everything that this peer has accepted.
     pub(super) fn is_valid(&self, known: &Known) -> bool {
-        self.starts.held(self.shards(known)).iter().all(|it| known.corrections().agrees(it))
+        self.starts.held(self.shards(known)).iter().all(|start| known.corrections().agrees(start))
     }
 
     /// Judges the claim alone. Its starts are the claimant's word, so it says nothing of other peers.
@@ -221,7 +223,11 @@ impl Case {
     fn upholds_correction(&self, made: &Recomputed, known: &Known, out: &mut Outbox) -> bool {
         let Some((peer, Claim::Corrected(claim))) = &self.claim else { return false };
         let starts = self.starts.held(usize::MAX);
-        if !starts.iter().map(|it| it.blob.hash).eq(claim.starts.iter().map(|it| it.blob.hash)) {
+        if !starts
+            .iter()
+            .map(|start| start.blob.hash)
+            .eq(claim.starts.iter().map(|start| start.blob.hash))
+        {
             return false;
         }
         let is_true = claim.ends_with(&self.checkpoints(made, known));
@@ -232,23 +238,29 @@ impl Case {
     }
 
     pub(super) fn judge(&mut self, made: &Recomputed, known: &Known, out: &mut Outbox) -> Verdict {
-        let (found, ends) = (self.announced.compare(made), self.checkpoints(made, known));
+        let found = self.announced.compare(made);
+        let ends = self.checkpoints(made, known);
         let is_wrong =
-            !found.wrong.is_empty() || !ends.iter().all(|it| known.corrections().agrees(it));
+            !found.wrong.is_empty() || !ends.iter().all(|end| known.corrections().agrees(end));
         // An accusation rests on nothing but what was computed for it.
         if !self.skipped.is_empty() && (is_wrong || !self.trusts_own(known)) {
             (self.is_disputed, self.since) = (true, known.now());
             return Verdict::Again;
         }
         // A verified peer that trained from a false start is only doubted.
-        let failed =
-            found.wrong.iter().filter(|it| it.by == it.announcer && !known.is_verified(it.by));
-        failed.for_each(|it| out.signal(Signal::Verdict(it.by, false)));
+        let failed = found
+            .wrong
+            .iter()
+            .filter(|receipt| receipt.by == receipt.announcer && !known.is_verified(receipt.by));
+        failed.for_each(|receipt| out.signal(Signal::Verdict(receipt.by, false)));
         if is_wrong && !self.is_whole {
             (self.is_whole, self.is_refuted, self.since) = (true, true, known.now());
             return Verdict::Again;
         }
-        let right = found.right.iter().filter(|peer| found.wrong.iter().all(|it| it.by != **peer));
+        let right = found
+            .right
+            .iter()
+            .filter(|peer| found.wrong.iter().all(|receipt| receipt.by != **peer));
         right.for_each(|peer| out.signal(Signal::Verdict(*peer, true)));
         if self.upholds_correction(made, known, out) || is_wrong {
             self.correct(made, found.wrong.first(), known, out);
@@ -264,14 +276,17 @@ impl Case {
             return out.notify(Notice::Uncorrected { chapter });
         }
         // Only its own announcement counts against a peer.
-        let cause = cause.filter(|it| it.by == it.announcer);
-        let against = cause.filter(|it| it.from == self.starts.digest(it.shard)).map(|it| it.by);
+        let cause = cause.filter(|receipt| receipt.by == receipt.announcer);
+        let against = cause
+            .filter(|receipt| receipt.from == self.starts.digest(receipt.shard))
+            .map(|receipt| receipt.by);
         if let (Some(cause), None) = (cause, against) {
             out.signal(Signal::Doubtful(cause.by));
         }
         // The starts stay held, so that others can recompute the chapter.
-        let (starts, ends) = (self.starts.held(usize::MAX), self.checkpoints(made, known));
-        starts.iter().chain(&ends).for_each(|it| out.hold(it.blob.hash));
+        let starts = self.starts.held(usize::MAX);
+        let ends = self.checkpoints(made, known);
+        starts.iter().chain(&ends).for_each(|checkpoint| out.hold(checkpoint.blob.hash));
         out.signal(Signal::Corrected(Correction { chapter, starts, ends, against }));
     }
 }

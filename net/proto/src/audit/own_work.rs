@@ -16,10 +16,12 @@ pub(super) struct OwnWork(BTreeMap<(u16, ShardId), Change>);
 impl OwnWork {
     pub(super) fn gather(&mut self, chapter: u64, known: &Known, out: &mut Outbox) {
         let branches = 0..known.plan().branches_of(chapter);
-        for cell in branches.flat_map(|it| known.plan().model_shards().map(move |at| (it, at))) {
+        for cell in
+            branches.flat_map(|branch| known.plan().model_shards().map(move |at| (branch, at)))
+        {
             let entry = known.changes().at(chapter, cell.1, Some(cell.0));
-            let is_own = entry.filter(|it| it.announcer == known.me());
-            if let Some(entry) = is_own.filter(|it| it.holders.contains(&known.me())) {
+            let is_own = entry.filter(|entry| entry.announcer == known.me());
+            if let Some(entry) = is_own.filter(|entry| entry.holders.contains(&known.me())) {
                 self.0.entry(cell).or_insert_with(|| {
                     out.hold(entry.change.blob.hash);
                     entry.change
@@ -43,11 +45,11 @@ impl OwnWork {
 
     pub(super) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
         let before = self.0.len();
-        self.0.retain(|_, it| it.blob.hash != hash);
+        self.0.retain(|_, change| change.blob.hash != hash);
         (self.0.len()..before).for_each(|_| out.release(hash));
     }
 
     pub(super) fn release(self, out: &mut Outbox) {
-        out.release_all(self.0.into_values().map(|it| it.blob.hash));
+        out.release_all(self.0.into_values().map(|change| change.blob.hash));
     }
 }

@@ -43,11 +43,13 @@ pub(super) struct Receipts(BTreeMap<(Part, ShardId), Vec<Receipt>>);
 impl Receipts {
     /// Records the accepted results of a chapter. Returns whether any is new.
     pub(super) fn gather(&mut self, chapter: u64, known: &Known) -> bool {
-        let (plan, mut is_new) = (known.plan(), false);
+        let plan = known.plan();
+        let mut is_new = false;
         for shard in plan.model_shards() {
             if let Some(entry) = known.checkpoints().at(shard, plan.chapter_start(chapter + 1)) {
                 let Checkpoint { blob, by, from, loss_micro, .. } = entry.checkpoint;
-                let (hash, announcer) = (blob.hash, entry.announcer);
+                let hash = blob.hash;
+                let announcer = entry.announcer;
                 is_new |=
                     self.add(Part::End, Receipt { shard, hash, by, announcer, from, loss_micro });
             }
@@ -56,7 +58,8 @@ impl Receipts {
                     continue;
                 };
                 let Change { blob, by, from, loss_micro, .. } = entry.change;
-                let (hash, announcer) = (blob.hash, entry.announcer);
+                let hash = blob.hash;
+                let announcer = entry.announcer;
                 let receipt = Receipt { shard, hash, by, announcer, from, loss_micro };
                 is_new |= self.add(Part::Branch(branch), receipt);
             }
@@ -66,8 +69,8 @@ impl Receipts {
 
     fn add(&mut self, part: Part, receipt: Receipt) -> bool {
         let versions = self.0.entry((part, receipt.shard)).or_default();
-        let is_new =
-            versions.len() < MAX_VERSIONS && versions.iter().all(|it| it.hash != receipt.hash);
+        let is_new = versions.len() < MAX_VERSIONS
+            && versions.iter().all(|version| version.hash != receipt.hash);
         versions.extend(is_new.then_some(receipt));
         is_new
     }
@@ -83,17 +86,18 @@ impl Receipts {
 
     /// Whether `peer` announced everything first. Anybody can put its name into `by`.
     pub(super) fn is_all_from(&self, peer: NodeId) -> bool {
-        self.0.values().flatten().all(|it| it.announcer == peer)
+        self.0.values().flatten().all(|receipt| receipt.announcer == peer)
     }
 
     /// The announced mean loss of a shard, in millionths.
     pub(super) fn loss_micro(&self, shard: ShardId) -> u64 {
-        self.end(shard).map_or(0, |it| it.loss_micro)
+        self.end(shard).map_or(0, |receipt| receipt.loss_micro)
     }
 
     /// Compares the shards that were recomputed.
     pub(super) fn compare(&self, made: &Recomputed) -> Comparison {
-        let (mut found, mut has_false_branch) = (Comparison::default(), false);
+        let mut found = Comparison::default();
+        let mut has_false_branch = false;
         for ((part, shard), versions) in &self.0 {
             let shard = usize::from(shard.0);
             let Some(end) = made.ends.get(shard) else { continue };

@@ -31,7 +31,7 @@ impl Starts {
     ) -> bool {
         let Checkpoint { shard, blob, .. } = checkpoint;
         // By hash alone: a false size must not release the bytes.
-        let is_new = self.0.get(&shard).is_none_or(|it| it.checkpoint.blob.hash != blob.hash);
+        let is_new = self.0.get(&shard).is_none_or(|start| start.checkpoint.blob.hash != blob.hash);
         if is_new && let Some(old) = self.0.remove(&shard).filter(|old| old.is_held) {
             out.release(old.checkpoint.blob.hash);
         }
@@ -48,24 +48,24 @@ impl Starts {
     }
 
     fn lowest(&self, shards: usize) -> impl Iterator<Item = &Start> {
-        self.0.values().filter(move |it| usize::from(it.checkpoint.shard.0) < shards)
+        self.0.values().filter(move |start| usize::from(start.checkpoint.shard.0) < shards)
     }
 
     /// The held checkpoints of the lowest `shards` shards.
     pub(super) fn held(&self, shards: usize) -> Vec<Checkpoint> {
-        self.lowest(shards).filter(|it| it.is_held).map(|it| it.checkpoint).collect()
+        self.lowest(shards).filter(|start| start.is_held).map(|start| start.checkpoint).collect()
     }
 
     /// The missing ones, each with a peer to ask.
     pub(super) fn sources(&self, shards: usize, known: &Known) -> Vec<(BlobRef, NodeId)> {
-        let missing = self.lowest(shards).filter(|it| !it.is_held);
-        missing.filter_map(|it| known.source(it.checkpoint.blob, &it.holders)).collect()
+        let missing = self.lowest(shards).filter(|start| !start.is_held);
+        missing.filter_map(|start| known.source(start.checkpoint.blob, &start.holders)).collect()
     }
 
     /// A blob is here. Returns whether it was missing.
     pub(super) fn fetched(&mut self, hash: Hash, out: &mut Outbox) -> bool {
         let mut was_missing = false;
-        for start in self.named(hash).filter(|it| !it.is_held) {
+        for start in self.named(hash).filter(|start| !start.is_held) {
             out.hold(hash);
             (start.is_held, was_missing) = (true, true);
         }
@@ -78,28 +78,28 @@ impl Starts {
 
     /// The store lost a blob: it is fetched again.
     pub(super) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
-        for start in self.named(hash).filter(|it| it.is_held) {
+        for start in self.named(hash).filter(|start| start.is_held) {
             start.is_held = false;
             out.release(hash);
         }
     }
 
     fn named(&mut self, hash: Hash) -> impl Iterator<Item = &mut Start> {
-        self.0.values_mut().filter(move |it| it.checkpoint.blob.hash == hash)
+        self.0.values_mut().filter(move |start| start.checkpoint.blob.hash == hash)
     }
 
     /// Bytes that are held or soon will be.
     pub(super) fn bytes(&self) -> u64 {
-        self.0.values().fold(0, |sum, it| sum.saturating_add(it.checkpoint.blob.size))
+        self.0.values().fold(0, |sum, start| sum.saturating_add(start.checkpoint.blob.size))
     }
 
     /// The digest of the starts of `shard` and of the shards below it.
     pub(super) fn digest(&self, shard: ShardId) -> u64 {
-        let start = |at: u16| self.0.get(&ShardId(at)).map(|it| it.checkpoint.blob.hash);
+        let start = |at: u16| self.0.get(&ShardId(at)).map(|start| start.checkpoint.blob.hash);
         (0..=shard.0).fold(0, |before, at| parents_digest(before, start(at)))
     }
 
     pub(super) fn release(self, out: &mut Outbox) {
-        self.held(usize::MAX).iter().for_each(|it| out.release(it.blob.hash));
+        self.held(usize::MAX).iter().for_each(|start| out.release(start.blob.hash));
     }
 }

@@ -86,7 +86,8 @@ fn input(bytes: &mut Bytes<'_>, asked: &mut Vec<Output>, now: &mut u64) -> Optio
 /// If the peer panics, sends a message that others would refuse, or busy-loops.
 pub fn decisions(bytes: &[u8]) {
     let mut bytes = Bytes(bytes);
-    let (plan, mut now) = (plan(&mut bytes), 0);
+    let plan = plan(&mut bytes);
+    let mut now = 0;
     let config = Config { audit_percent: bytes.number(), ..Config::default() };
     let mut state = State::new(NodeId([1; 32]), Role::Worker, plan, config, Time(now));
     let mut asked = Vec::new();

@@ -58,7 +58,8 @@ impl Bytes<'_> {
     }
 
     fn lease(&mut self) -> Lease {
-        let (task, term) = (self.task(), Term(self.number()));
+        let task = self.task();
+        let term = Term(self.number());
         Lease { task, term, owner: self.peer(), from: self.number() }
     }
 
@@ -106,7 +107,7 @@ impl Bytes<'_> {
             basis: self.number(),
             speed: self.number(),
             leases: self.list(Self::lease),
-            progress: self.list(|it| (it.shard(), it.number())),
+            progress: self.list(|bytes| (bytes.shard(), bytes.number())),
             held: self.list(Self::checkpoint),
             changes: self.list(Self::change),
             batches: self.list(Self::batches),
@@ -139,16 +140,16 @@ impl Bytes<'_> {
                 from: self.number(),
                 until: self.number(),
             },
-            9 => Message::Announce(self.list(|it| Batch {
-                shard: it.shard(),
-                step: it.number(),
-                blob: it.blob(),
+            9 => Message::Announce(self.list(|bytes| Batch {
+                shard: bytes.shard(),
+                step: bytes.number(),
+                blob: bytes.blob(),
             })),
-            10 => Message::Provenance(self.list(|it| Span {
-                shard: it.shard(),
-                first: it.number(),
-                last: it.number(),
-                by: it.peer(),
+            10 => Message::Provenance(self.list(|bytes| Span {
+                shard: bytes.shard(),
+                first: bytes.number(),
+                last: bytes.number(),
+                by: bytes.peer(),
             })),
             _ => Message::Corrected(Correction {
                 chapter: self.number(),

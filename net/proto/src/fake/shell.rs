@@ -54,7 +54,8 @@ pub(crate) fn done(job: &Output) -> Option<Input> {
             Input::Refreshed { shard, load, step, batch: blob("batch", shard, step) }
         }
         Output::Merge { shard, step, .. } => {
-            let (checkpoint, mean) = (blob("merged", shard, step), blob("mean", shard, step));
+            let checkpoint = blob("merged", shard, step);
+            let mean = blob("mean", shard, step);
             Input::Merged { shard, step, outcome: Merge::Made { checkpoint, mean } }
         }
         Output::Fetch { blob, .. } => Input::Fetched { hash: blob.hash },

@@ -34,7 +34,7 @@ impl Announcer {
         for batch in due.into_iter().filter(|batch| self.batches.holds(batch)) {
             let readers = known.plan().readers(batch.shard).into_iter();
             let soon = readers.filter(|reader| reads_soon(*reader, batch.step, known));
-            let owners: BTreeSet<NodeId> = soon.filter_map(|it| known.owner(it)).collect();
+            let owners: BTreeSet<NodeId> = soon.filter_map(|reader| known.owner(reader)).collect();
             for owner in owners {
                 told.entry(owner).or_default().push(batch);
             }
@@ -185,7 +185,7 @@ mod tests {
         let shards = BTreeSet::from([ShardId(0), ShardId(1)]);
         announcer.answer(A, &shards, &(10..200), &mut scene.out);
         let answers = announced(&mut scene);
-        assert_eq!(answers.iter().map(|(_, it)| it.len()).collect::<Vec<_>>(), [64, 64]);
+        assert_eq!(answers.iter().map(|(_, batches)| batches.len()).collect::<Vec<_>>(), [64, 64]);
         assert_eq!(answers[0].1[..3], [(0, 10), (1, 10), (0, 11)]);
         assert_eq!(answers[1].1.last(), Some(&(1, 73)), "the rest is asked for later");
         let backwards = Range { start: 150, end: 20 };

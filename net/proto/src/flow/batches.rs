@@ -28,12 +28,14 @@ impl Batches {
     }
 
     pub(super) fn holds(&self, batch: &Batch) -> bool {
-        self.made.get(&batch.shard).and_then(|it| it.get(&batch.step)) == Some(&batch.blob)
+        self.made.get(&batch.shard).and_then(|by_step| by_step.get(&batch.step))
+            == Some(&batch.blob)
     }
 
     pub(super) fn of(&self, shard: ShardId, steps: Range<u64>) -> impl Iterator<Item = Batch> {
         let held = self.made.get(&shard).into_iter();
-        let held = held.flat_map(move |it| it.range(steps.start..steps.end.max(steps.start)));
+        let held =
+            held.flat_map(move |by_step| by_step.range(steps.start..steps.end.max(steps.start)));
         held.map(move |(&step, &blob)| Batch { shard, step, blob })
     }
 
@@ -63,7 +65,8 @@ impl Batches {
             return false;
         }
         let before = self.bytes;
-        let (plan, config) = (known.plan(), known.config());
+        let plan = known.plan();
+        let config = known.config();
         let needed = needed_steps(known, known.wanted_holders());
         let kept = self.bytes.saturating_add(known.own().jobs.bytes);
         let mut excess = kept.saturating_sub(config.batch_bytes);
@@ -73,7 +76,8 @@ impl Batches {
             let readers = plan.readers(shard);
             let safe = readers.iter().map(|reader| needed[usize::from(reader.0)]).min();
             let read = readers.iter().map(|reader| known.need(*reader)).min();
-            let (safe, read) = (safe.unwrap_or(0), read.unwrap_or(0));
+            let safe = safe.unwrap_or(0);
+            let read = read.unwrap_or(0);
             while let Some((&step, &blob)) = batches.first_key_value() {
                 let is_over = excess > 0 || batches.len() as u64 > most;
                 if step >= safe && !(is_over && step < read) {

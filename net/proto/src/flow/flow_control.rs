@@ -81,10 +81,11 @@ impl FlowControl {
         let config = known.config();
         let stride = (config.window / 4).clamp(1, MAX_BATCHES_PER_MESSAGE as u64 / 2);
         let request = self.readers.get(&job.shard).and_then(|reader| reader.request);
-        let Some(Request { at, from, .. }) = request.filter(|it| it.load == job.load) else {
+        let Some(Request { at, from, .. }) = request.filter(|request| request.load == job.load)
+        else {
             return true;
         };
-        let lacks = known.own().jobs.missing.get(&job.shard).is_some_and(|it| !it.is_empty());
+        let lacks = known.own().jobs.missing.get(&job.shard).is_some_and(|steps| !steps.is_empty());
         job.next >= from + stride || (lacks && known.now().since(at) >= config.retry_ms)
     }
 
@@ -130,7 +131,7 @@ impl FlowControl {
 
     /// Since when each local shard has been blocked.
     pub(crate) fn view(&self) -> BTreeMap<ShardId, Time> {
-        self.readers.iter().map(|(&shard, it)| (shard, it.lacks.0)).collect()
+        self.readers.iter().map(|(&shard, reader)| (shard, reader.lacks.0)).collect()
     }
 }
 
@@ -240,7 +241,7 @@ mod tests {
         });
         flow.request(READER, 5, &scene.known, &mut scene.out);
         let of_a = requests(&scene.outputs());
-        assert_eq!(of_a.iter().filter(|it| it.1 == [0]).count(), 1 + MAX_ASKED);
+        assert_eq!(of_a.iter().filter(|request| request.1 == [0]).count(), 1 + MAX_ASKED);
     }
 
     #[test]

@@ -116,8 +116,11 @@ pub(super) fn trained(
 }
 
 fn changed(job: &Job, (blob, loss_micro): (BlobRef, u64), known: &Known, out: &mut Outbox) {
-    let (shard, task, by) = (job.status.shard, job.status.task, known.me());
-    let (chapter, branch) = (chapter(task), Some(number(task)));
+    let shard = job.status.shard;
+    let task = job.status.task;
+    let by = known.me();
+    let chapter = chapter(task);
+    let branch = Some(number(task));
     let basis = known.corrections().basis(known.plan().chapter_start(chapter + 1));
     let from = job.parents();
     out.signal(Signal::MadeChange(Change {

@@ -49,7 +49,9 @@ impl Inputs {
         room: &Range<u64>,
         out: &mut Outbox,
     ) {
-        for &Batch { shard, step, blob } in batches.iter().filter(|it| room.contains(&it.step)) {
+        for &Batch { shard, step, blob } in
+            batches.iter().filter(|batch| room.contains(&batch.step))
+        {
             let Some(position) = self.from.iter().position(|&input| input == shard) else {
                 continue;
             };
@@ -143,7 +145,9 @@ impl Inputs {
             return Some(Vec::new());
         }
         let inputs = self.steps.get(&step)?.iter();
-        inputs.map(|input| input.as_ref().filter(|it| it.here).map(|it| it.blob.hash)).collect()
+        inputs
+            .map(|input| input.as_ref().filter(|input| input.here).map(|input| input.blob.hash))
+            .collect()
     }
 
     /// The shards whose batches of `step` were not announced.
@@ -158,14 +162,15 @@ impl Inputs {
     /// The batches that were announced and are not here, each with a peer that has it.
     pub(super) fn announced(&self) -> impl Iterator<Item = (u64, BlobRef, NodeId)> + '_ {
         let inputs = self.steps.iter();
-        let inputs = inputs.flat_map(|(&step, it)| it.iter().flatten().map(move |it| (step, it)));
+        let inputs = inputs
+            .flat_map(|(&step, of_step)| of_step.iter().flatten().map(move |input| (step, input)));
         let lacking = inputs.filter(|(_, input)| !input.here);
         lacking.filter_map(|(step, input)| Some((step, input.blob, *input.holders.first()?)))
     }
 
     pub(super) fn announced_by(&self, peer: NodeId) -> impl Iterator<Item = Hash> + '_ {
         let inputs = self.steps.values().flatten().flatten();
-        inputs.filter(move |it| it.holders.contains(&peer)).map(|input| input.blob.hash)
+        inputs.filter(move |input| input.holders.contains(&peer)).map(|input| input.blob.hash)
     }
 }
 
@@ -205,7 +210,8 @@ mod tests {
     #[test]
     fn the_first_announcement_wins_until_nobody_delivers_it() {
         let (mut inputs, mut out) = inputs();
-        let (one, other) = (batch(0, 3), Batch { blob: batch(5, 5).blob, ..batch(0, 3) });
+        let one = batch(0, 3);
+        let other = Batch { blob: batch(5, 5).blob, ..batch(0, 3) };
         inputs.announce((A, ME), &[one], &(0..9), &mut out);
         inputs.announce((B, ME), &[other], &(0..9), &mut out);
         assert_eq!(inputs.announced().collect::<Vec<_>>(), [(3, one.blob, A)]);

@@ -33,7 +33,10 @@ pub(super) enum Work {
 
 impl Job {
     pub(super) fn new(task: Task, shard: ShardId, start: u64, work: Work) -> Self {
-        let (done, next, emitted, next_refresh) = (start, start, start, start);
+        let done = start;
+        let next = start;
+        let emitted = start;
+        let next_refresh = start;
         let phase = Phase::NeedsCheckpoint;
         let status = JobStatus { task, shard, phase, load: 0, done, next, emitted, next_refresh };
         Self { status, table: None, work, parents: 0 }
@@ -70,7 +73,9 @@ impl Job {
         self.parents = parents_digest(self.parents, checkpoint);
         let load = trainer.load(checkpoint, out);
         let phase = Phase::Loading((at > 0).then_some(at));
-        let (done, next, next_refresh) = (begin, begin, emitted);
+        let done = begin;
+        let next = begin;
+        let next_refresh = emitted;
         self.status = JobStatus { phase, load, done, next, emitted, next_refresh, ..self.status };
         if let Work::Shard(inputs) = &mut self.work {
             inputs.discard(begin, out);
@@ -95,7 +100,8 @@ impl Job {
         out: &mut Outbox,
     ) {
         let feedback = self.use_table(step, known, out);
-        let (plan, JobStatus { shard, load, next, .. }) = (known.plan(), self.status);
+        let plan = known.plan();
+        let JobStatus { shard, load, next, .. } = self.status;
         let reads = inputs.iter().copied().chain(feedback).collect();
         trainer.begin(load, step, reads, out);
         out.push(if step == next {
@@ -112,7 +118,7 @@ impl Job {
     pub(super) fn has_table(&self, step: u64, known: &Known) -> bool {
         let Some(table) = known.plan().table_of(self.status.shard, step) else { return true };
         let in_use = self.table.is_some_and(|(step, _)| step == table);
-        in_use || known.plan().feedback_shard().is_some_and(|it| known.holds(it, table))
+        in_use || known.plan().feedback_shard().is_some_and(|feedback| known.holds(feedback, table))
     }
 
     /// The table for `step`. It stays held, so that a chapter is trained and refreshed with the same one.
@@ -144,7 +150,8 @@ impl Job {
         known: &Known,
         out: &mut Outbox,
     ) -> bool {
-        let (shard, by) = (self.status.shard, known.me());
+        let shard = self.status.shard;
+        let by = known.me();
         let basis = known.corrections().basis(step + 1);
         let checkpoint =
             Checkpoint { shard, step: step + 1, blob, by, loss_micro, basis, from: self.parents() };

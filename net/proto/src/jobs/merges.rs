@@ -65,9 +65,10 @@ impl Merger {
         let held = |branch| held(known, (chapter, shard), Some(branch));
         let all = (0..known.plan().branches_of(chapter)).map(held).collect::<Option<Vec<Change>>>();
         let Some(changes) = all else { return };
-        let losses = changes.iter().fold(0, |sum: u64, it| sum.saturating_add(it.loss_micro));
+        let losses =
+            changes.iter().fold(0, |sum: u64, change| sum.saturating_add(change.loss_micro));
         let credit = (known.me(), losses / changes.len().max(1) as u64);
-        let parts = Parts::Branches(changes.iter().map(|it| it.blob.hash).collect());
+        let parts = Parts::Branches(changes.iter().map(|change| change.blob.hash).collect());
         let from = known.plan().chapter_start(chapter);
         self.begin((chapter, shard), (from, parts), credit, known, out);
     }
@@ -76,10 +77,10 @@ impl Merger {
     fn follow_means(&mut self, (chapter, shard): Cell, known: &Known, out: &mut Outbox) {
         let step = known.plan().chapter_start(chapter + 1);
         let Some((from, chapters)) = known.route(shard, step, u64::MAX) else { return };
-        let means = chapters.map(|it| held(known, (it, shard), None));
+        let means = chapters.map(|chapter| held(known, (chapter, shard), None));
         let Some(means) = means.collect::<Option<Vec<Change>>>() else { return };
-        let Some(credit) = means.last().map(|it| (it.by, it.loss_micro)) else { return };
-        let parts = Parts::Means(means.iter().map(|it| it.blob.hash).collect());
+        let Some(credit) = means.last().map(|mean| (mean.by, mean.loss_micro)) else { return };
+        let parts = Parts::Means(means.iter().map(|mean| mean.blob.hash).collect());
         self.begin((chapter, shard), (from, parts), credit, known, out);
     }
 
@@ -147,7 +148,7 @@ impl Merger {
     /// The trainer will refuse the merges that read a lost blob.
     pub(super) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
         for open in self.open.values_mut() {
-            out.release_all(open.reads.extract_if(.., |it| *it == hash));
+            out.release_all(open.reads.extract_if(.., |read| *read == hash));
         }
     }
 
@@ -158,9 +159,11 @@ impl Merger {
         }
         let mut inputs = Vec::new();
         let turn = |cell| self.turns.turn(cell, known.now(), patience_ms(cell, known));
-        for (chapter, shard) in self.turns.waiting().filter(|it| place(*it, known) <= turn(*it)) {
+        for (chapter, shard) in
+            self.turns.waiting().filter(|cell| place(*cell, known) <= turn(*cell))
+        {
             let start = known.checkpoints().at(shard, known.plan().chapter_start(chapter));
-            inputs.extend(start.map(|it| (it.checkpoint.blob, &it.holders)));
+            inputs.extend(start.map(|entry| (entry.checkpoint.blob, &entry.holders)));
             inputs.extend(changes((chapter, shard), known));
         }
         inputs.extend(upcoming(known).flat_map(|cell| changes(cell, known)));
@@ -175,8 +178,9 @@ fn changes(
     known: &Known,
 ) -> impl Iterator<Item = (BlobRef, &BTreeSet<NodeId>)> {
     let branches = 0..known.plan().branches_of(chapter);
-    let entries = branches.filter_map(move |it| known.changes().at(chapter, shard, Some(it)));
-    entries.map(|it| (it.change.blob, &it.holders))
+    let entries =
+        branches.filter_map(move |branch| known.changes().at(chapter, shard, Some(branch)));
+    entries.map(|entry| (entry.change.blob, &entry.holders))
 }
 
 /// The cells that have a start and all changes, but no checkpoint yet.
@@ -188,7 +192,8 @@ fn mergeable(known: &Known) -> BTreeSet<Cell> {
     let cells =
         known.near_chapters().flat_map(|chapter| plan.shards().map(move |shard| (chapter, shard)));
     let can = |&(chapter, shard): &Cell| {
-        let (start, end) = (plan.chapter_start(chapter), plan.chapter_start(chapter + 1));
+        let start = plan.chapter_start(chapter);
+        let end = plan.chapter_start(chapter + 1);
         let starts = start == 0 || known.checkpoints().at(shard, start).is_some();
         starts
             && known.checkpoints().at(shard, end).is_none()
@@ -202,7 +207,7 @@ fn mergeable(known: &Known) -> BTreeSet<Cell> {
 fn upcoming(known: &Known) -> impl Iterator<Item = Cell> + '_ {
     let plan = known.plan();
     let next = move |shard| {
-        let step = known.checkpoints().latest(shard).map_or(0, |it| it.checkpoint.step);
+        let step = known.checkpoints().latest(shard).map_or(0, |latest| latest.checkpoint.step);
         (step < plan.end(shard) && plan.merges(shard)).then(|| (plan.chapter_of(step), shard))
     };
     plan.shards().filter_map(next).filter(move |&(chapter, shard)| {
@@ -229,7 +234,8 @@ fn patience_ms((chapter, shard): Cell, known: &Known) -> u64 {
 /// This peer's place in the order of mergers. First comes the maker of the merging branch, then all
 /// holders of the start, then everybody, because the holders may be unable to reach each other.
 fn place((chapter, shard): Cell, known: &Known) -> u64 {
-    let (plan, start) = (known.plan(), known.plan().chapter_start(chapter));
+    let plan = known.plan();
+    let start = known.plan().chapter_start(chapter);
     if start > 0 && !known.holds(shard, start) {
         return 2;
     }
@@ -246,16 +252,17 @@ fn made(
     open: &Open,
     out: &mut Outbox,
 ) {
-    let (step, (by, loss_micro)) = (known.plan().chapter_start(chapter + 1), open.credit);
+    let step = known.plan().chapter_start(chapter + 1);
+    let (by, loss_micro) = open.credit;
     let accepted = known.checkpoints().at(shard, step).map(|entry| entry.checkpoint);
     if !open.means.is_empty() && accepted.is_none() && known.audits_enabled() {
         // Nothing vouches for the means.
-        return [blob, mean].iter().for_each(|it| out.release(it.hash));
+        return [blob, mean].iter().for_each(|made| out.release(made.hash));
     }
     if !open.means.is_empty() && accepted.is_some_and(|accepted| accepted.blob != blob) {
         // Some mean is false, so the checkpoint is fetched instead.
         open.means.iter().for_each(|mean| out.signal(Signal::FalseChange(*mean)));
-        return [blob, mean].iter().for_each(|it| out.release(it.hash));
+        return [blob, mean].iter().for_each(|made| out.release(made.hash));
     }
     let basis = known.corrections().basis(step);
     let mean = Change { shard, chapter, branch: None, blob: mean, by, loss_micro, basis, from: 0 };
@@ -263,7 +270,7 @@ fn made(
     let checkpoint =
         accepted.unwrap_or(Checkpoint { shard, step, blob, by, loss_micro, basis, from: 0 });
     if known.gives_way(&checkpoint) {
-        return [blob, mean.blob].iter().for_each(|it| out.release(it.hash));
+        return [blob, mean.blob].iter().for_each(|made| out.release(made.hash));
     }
     out.signal(Signal::Merged(checkpoint, mean));
 }

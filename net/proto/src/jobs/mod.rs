@@ -96,7 +96,8 @@ impl Jobs {
             known.takes_work() && open.contains(&chapter) && !is_done
         };
         let due: Vec<Task> = own.filter(stays).collect();
-        let over: Vec<Task> = self.jobs.keys().copied().filter(|it| !due.contains(it)).collect();
+        let over: Vec<Task> =
+            self.jobs.keys().copied().filter(|task| !due.contains(task)).collect();
         over.into_iter().for_each(|task| self.close(task, out));
         for task in due {
             let before = self.jobs.len();
@@ -142,7 +143,7 @@ impl Jobs {
             }
             let shard = job.status.shard;
             let mut loaded = self.jobs.iter();
-            let loaded = loaded.find(|(_, it)| it.status.shard == shard && it.is_loaded());
+            let loaded = loaded.find(|(_, job)| job.status.shard == shard && job.is_loaded());
             if let Some((&other, job)) = loaded {
                 // The trainer holds one copy of a shard. The lower chapter goes first, but in a merged
                 // run a loaded branch is only evicted while it lacks its table.
@@ -177,7 +178,7 @@ impl Jobs {
                 let due = |(&task, job): (&Task, &Job)| {
                     shard::due(job, known, &self.trainer).map(|(step, reads)| (step, task, reads))
                 };
-                let next = self.jobs.iter().filter_map(due).min_by_key(|it| (it.0, it.1));
+                let next = self.jobs.iter().filter_map(due).min_by_key(|due| (due.0, due.1));
                 let Some((step, task, reads)) = next else { return };
                 self.begin(task, (step, reads), known, out);
             }
@@ -282,7 +283,8 @@ impl Jobs {
         out: &mut Outbox,
     ) {
         self.changed = true;
-        let (window, steps) = (known.config().window, known.plan().steps);
+        let window = known.config().window;
+        let steps = known.plan().steps;
         for job in self.jobs.values_mut().filter(|job| job.status.is_ready()) {
             let room = job.status.next..job.status.next.saturating_add(window).min(steps);
             if let Some(inputs) = shard::inputs(job) {

@@ -34,7 +34,8 @@ pub(super) fn settle(
     trainer: &mut InTrainer,
     out: &mut Outbox,
 ) -> bool {
-    let (plan, JobStatus { shard, done, emitted, .. }) = (known.plan(), job.status);
+    let plan = known.plan();
+    let JobStatus { shard, done, emitted, .. } = job.status;
     let start = known.start(shard);
     let starving = known.own().starving.contains(&shard);
     let over = start == plan.steps && plan.feedback_shard() == Some(shard);
@@ -75,11 +76,13 @@ pub(super) fn due(job: &Job, known: &Known, trainer: &InTrainer) -> Option<(u64,
 
 /// Whether the next step has its inputs, room for its outputs, and no reason to wait.
 fn can_train(job: &Job, inputs: &Inputs, known: &Known) -> bool {
-    let (plan, JobStatus { shard, next, emitted, .. }) = (known.plan(), job.status);
+    let plan = known.plan();
+    let JobStatus { shard, next, emitted, .. } = job.status;
     if next >= plan.end(shard) || !job.has_table(next, known) {
         return false;
     }
-    let (begins, refreshed) = (plan.is_boundary(next), plan.is_refreshed(shard));
+    let begins = plan.is_boundary(next);
+    let refreshed = plan.is_refreshed(shard);
     if refreshed && begins && emitted < next {
         return false;
     }

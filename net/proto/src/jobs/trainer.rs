@@ -73,10 +73,14 @@ impl InTrainer {
     /// Releases a lost blob. Returns the loads that needed it.
     pub(super) fn lost(&mut self, hash: Hash, out: &mut Outbox) -> Vec<u64> {
         for reads in self.steps.values_mut() {
-            out.release_all(reads.extract_if(.., |it| *it == hash));
+            out.release_all(reads.extract_if(.., |read| *read == hash));
         }
-        let lost: Vec<u64> =
-            self.loads.iter().filter(|(_, it)| **it == hash).map(|(load, _)| *load).collect();
+        let lost: Vec<u64> = self
+            .loads
+            .iter()
+            .filter(|(_, loaded)| **loaded == hash)
+            .map(|(load, _)| *load)
+            .collect();
         lost.iter().for_each(|load| self.loaded(*load, out));
         lost
     }
@@ -89,8 +93,10 @@ mod tests {
 
     #[test]
     fn inputs_are_held_until_the_answer() {
-        let (mut trainer, mut out) = (InTrainer::default(), Outbox::new(NodeId([1; 32])));
-        let (a, b) = (Hash::of(b"a"), Hash::of(b"b"));
+        let mut trainer = InTrainer::default();
+        let mut out = Outbox::new(NodeId([1; 32]));
+        let a = Hash::of(b"a");
+        let b = Hash::of(b"b");
         let load = trainer.load(Some(a), &mut out);
         assert!(out.holds(a) && trainer.load(None, &mut out) == load + 1);
         trainer.loaded(load, &mut out);
@@ -108,7 +114,8 @@ mod tests {
 
     #[test]
     fn a_lost_checkpoint_ends_its_loads() {
-        let (mut trainer, mut out) = (InTrainer::default(), Outbox::new(NodeId([1; 32])));
+        let mut trainer = InTrainer::default();
+        let mut out = Outbox::new(NodeId([1; 32]));
         let hash = Hash::of(b"a");
         let loads = [trainer.load(Some(hash), &mut out), trainer.load(Some(hash), &mut out)];
         assert_eq!(trainer.lost(hash, &mut out), loads);

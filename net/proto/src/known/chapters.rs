@@ -21,7 +21,8 @@ impl Known {
 
     /// The open chapters that may have results: one per shard, plus the next.
     pub(crate) fn near_chapters(&self) -> Range<u64> {
-        let (open, span) = (self.open_chapters(), self.plan.shard_count() as u64 + 1);
+        let open = self.open_chapters();
+        let span = self.plan.shard_count() as u64 + 1;
         open.start..open.end.min(open.start.saturating_add(span))
     }
 
@@ -97,7 +98,8 @@ impl Known {
 
     /// Whether the first shard's start and table exist. The other starts can follow during training.
     pub(crate) fn can_begin(&self, chapter: u64) -> bool {
-        let (start, first) = (self.plan.chapter_start(chapter), ShardId(0));
+        let start = self.plan.chapter_start(chapter);
+        let first = ShardId(0);
         let is_beyond = self.starts.first().is_some_and(|&at| at > start);
         let is_there = start == 0 || is_beyond || self.checkpoints.at(first, start).is_some();
         is_there && !self.is_without_table(chapter)

@@ -143,7 +143,8 @@ impl Known {
             };
             readers.into_iter().any(|reader| self.owner(reader) == Some(id))
         };
-        let told = self.members.iter().filter(|(id, it)| !it.avoids.is_empty() && reads(*id));
+        let told =
+            self.members.iter().filter(|(id, member)| !member.avoids.is_empty() && reads(*id));
         let told = told.flat_map(|(_, member)| member.avoids.iter().copied());
         let own = self.connectivity.avoided.iter().copied().filter(|_| reads(self.me));
         told.chain(own).collect()

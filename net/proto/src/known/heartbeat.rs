@@ -88,7 +88,7 @@ impl Known {
     }
 
     pub(crate) fn kept(&self) -> Kept {
-        let sizes = self.checkpoints.held_by(self.me).map(|it| it.blob.size);
+        let sizes = self.checkpoints.held_by(self.me).map(|held| held.blob.size);
         let checkpoints = sizes.fold(0, u64::saturating_add);
         Kept {
             batches: self.own.batches.bytes.saturating_add(self.own.jobs.bytes),
@@ -105,13 +105,13 @@ impl Known {
             let known = newest.entry(shard).or_insert(step);
             *known = step.max(*known);
         }
-        let rank = |it: &Checkpoint| {
-            let is_table = self.plan.feedback_shard() == Some(it.shard);
-            let is_newest = newest.get(&it.shard) == Some(&it.step);
+        let rank = |checkpoint: &Checkpoint| {
+            let is_table = self.plan.feedback_shard() == Some(checkpoint.shard);
+            let is_newest = newest.get(&checkpoint.shard) == Some(&checkpoint.step);
             (is_table || !is_newest, !is_table)
         };
         let mut held: Vec<Checkpoint> = self.checkpoints.held_by(self.me).collect();
-        held.sort_by_key(|it| (rank(it), Reverse(it.step)));
+        held.sort_by_key(|checkpoint| (rank(checkpoint), Reverse(checkpoint.step)));
         held.truncate(MAX_HELD);
         held
     }
@@ -180,7 +180,8 @@ mod tests {
         let tables = (1..=200).map(|step| checkpoint(2, step));
         scene.hold(tables.chain([checkpoint(0, 6), checkpoint(0, 7), checkpoint(1, 5)]));
         let held = scene.known.heartbeat(1).held;
-        let told: Vec<_> = held.iter().map(|it| (it.shard.0, it.step)).collect();
+        let told: Vec<_> =
+            held.iter().map(|checkpoint| (checkpoint.shard.0, checkpoint.step)).collect();
         assert_eq!(told[..3], [(0, 7), (1, 5), (2, 200)]);
         assert_eq!(told.len(), MAX_HELD);
         assert!(!told.contains(&(0, 6)), "{told:?}");
@@ -191,7 +192,8 @@ mod tests {
         let mut scene = Scene::new(chain(2, 40, 10));
         let batches = vec![run_of(0, 5, 5), run_of(0, 7, 3), run_of(0, 30, 41), run_of(0, 30, 40)];
         scene.meet(A, Heartbeat { speed: u64::MAX, batches, ..heartbeat() });
-        let member = scene.known.members().get(A).map(|it| (it.speed, it.batches.clone()));
+        let member =
+            scene.known.members().get(A).map(|member| (member.speed, member.batches.clone()));
         assert_eq!(member, Some((MAX_SPEED, vec![run_of(0, 30, 40)])));
     }
 

@@ -199,8 +199,8 @@ mod tests {
 
     #[test]
     fn a_repeated_goodbye_brings_no_other_peer_back() {
-        let (mut members, [first, second]) =
-            (Members::default(), [1, 2].map(|it| NodeId([it; 32])));
+        let mut members = Members::default();
+        let [first, second] = [1, 2].map(|byte| NodeId([byte; 32]));
         members.depart(first);
         (0..2 * MAX_MEMBERS).for_each(|_| _ = members.depart(second));
         assert!(members.admit(first, Time(0), &Config::default()).is_none());
@@ -241,7 +241,7 @@ mod tests {
         let config = Config::default();
         let mut members = Members::default();
         members.admit_by_hearsay(A, Time(0), &config);
-        assert!(members.get(A).is_some_and(|it| !it.heard));
+        assert!(members.get(A).is_some_and(|member| !member.heard));
         members.admit_by_hearsay(A, Time(2_000), &config);
         assert_eq!(members.expire(Time(2_500)), [(A, Role::Worker)]);
     }

@@ -195,7 +195,8 @@ impl Known {
     }
 
     pub(crate) fn version(&self) -> Version {
-        let (members, leases) = (self.members.version(), self.leases.version());
+        let members = self.members.version();
+        let leases = self.leases.version();
         [members, leases, self.own_version, self.connectivity.version(), self.trust.version()]
     }
 
@@ -229,7 +230,8 @@ impl Known {
     /// Ignores changes within 10 %. Returns whether this is the first speed, which others wait for.
     pub(crate) fn set_speed(&mut self, speed: u64) -> bool {
         let before = self.own.speed;
-        let (low, high) = (before.saturating_mul(9) / 10, before.saturating_mul(11) / 10);
+        let low = before.saturating_mul(9) / 10;
+        let high = before.saturating_mul(11) / 10;
         if (low..=high).contains(&speed) && before > 0 {
             return false;
         }
@@ -305,7 +307,7 @@ impl Known {
         if lease.owner != self.me {
             self.members.admit_by_hearsay(lease.owner, self.now, &self.config);
         }
-        if self.plan.feedback_shard().is_none_or(|it| lease.task != Task::Shard(it)) {
+        if self.plan.feedback_shard().is_none_or(|feedback| lease.task != Task::Shard(feedback)) {
             out.notify(Notice::Owner(lease));
         }
         true

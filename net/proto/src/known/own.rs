@@ -143,7 +143,10 @@ mod tests {
         own.batches.runs.insert(ShardId(1), vec![2..4, 6..9]);
         let held: Vec<u64> = (0..10).filter(|step| own.has_batch(ShardId(1), *step)).collect();
         assert_eq!(held, [2, 3, 6, 7, 8]);
-        assert_eq!([0, 3, 5, 7, 20].map(|it| own.batches_before(ShardId(1), it)), [0, 1, 2, 3, 5]);
+        assert_eq!(
+            [0, 3, 5, 7, 20].map(|step| own.batches_before(ShardId(1), step)),
+            [0, 1, 2, 3, 5]
+        );
         assert!(!own.has_batch(ShardId(0), 2) && own.batches_before(ShardId(0), 9) == 0);
     }
 }

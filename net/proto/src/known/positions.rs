@@ -30,7 +30,7 @@ impl Known {
     }
 
     pub(crate) fn holds(&self, shard: ShardId, step: u64) -> bool {
-        self.checkpoints.at(shard, step).is_some_and(|it| it.holders.contains(&self.me))
+        self.checkpoints.at(shard, step).is_some_and(|entry| entry.holders.contains(&self.me))
     }
 
     /// The checkpoint of every shard of the model after `step` steps, when this peer holds them all.
@@ -84,7 +84,7 @@ impl Known {
             return over;
         }
         let best =
-            |limit| self.checkpoints.best(feedback, limit).map_or(0, |it| it.checkpoint.step);
+            |limit| self.checkpoints.best(feedback, limit).map_or(0, |best| best.checkpoint.step);
         let mut at = best(u64::MAX);
         loop {
             let starts = self.starts_with(at);
@@ -140,7 +140,7 @@ impl Known {
     /// Whether the slowest reader of `shard` is within the window of step `next`.
     pub(crate) fn has_room(&self, shard: ShardId, next: u64) -> bool {
         let window = self.config.window;
-        self.slowest_reader(shard).is_none_or(|it| next < it.saturating_add(window))
+        self.slowest_reader(shard).is_none_or(|slowest| next < slowest.saturating_add(window))
     }
 
     /// Whether the limits on kept batches allow the batch of step `next`.

@@ -94,7 +94,8 @@ mod tests {
 
     #[test]
     fn neighbouring_chapters_of_one_trainer_are_one_span() {
-        let (a, b) = (NodeId([1; 32]), NodeId([2; 32]));
+        let a = NodeId([1; 32]);
+        let b = NodeId([2; 32]);
         let mut provenance = Provenance::default();
         for (chapter, by) in [(0, a), (1, a), (2, b), (3, a), (1, b)] {
             provenance.learn(ShardId(0), chapter, by);
@@ -105,11 +106,13 @@ mod tests {
 
     #[test]
     fn the_first_trainer_stays_on_record_unless_the_cell_was_trained_again() {
-        let (a, b) = (NodeId([1; 32]), NodeId([2; 32]));
+        let a = NodeId([1; 32]);
+        let b = NodeId([2; 32]);
         let mut provenance = Provenance::default();
         assert!(provenance.learn(ShardId(0), 3, a));
         assert!(!provenance.learn(ShardId(0), 3, b));
-        let by = |it: &Provenance| it.spans().iter().map(|span| span.by).collect::<Vec<_>>();
+        let by =
+            |record: &Provenance| record.spans().iter().map(|span| span.by).collect::<Vec<_>>();
         assert_eq!(by(&provenance), [a]);
         provenance.correct(ShardId(0), 3, b);
         provenance.correct(ShardId(0), 4, b);
@@ -118,9 +121,11 @@ mod tests {
 
     #[test]
     fn the_trainer_of_a_merged_branch_is_final() {
-        let (a, b) = (NodeId([1; 32]), NodeId([2; 32]));
+        let a = NodeId([1; 32]);
+        let b = NodeId([2; 32]);
         let mut provenance = Provenance::default();
-        let by = |it: &Provenance| it.spans().iter().map(|span| span.by).collect::<Vec<_>>();
+        let by =
+            |record: &Provenance| record.spans().iter().map(|span| span.by).collect::<Vec<_>>();
         provenance.learn(ShardId(0), 1, a);
         provenance.learn_branch((ShardId(0), 4), a, false);
         provenance.learn_branch((ShardId(0), 4), b, false);
@@ -131,7 +136,8 @@ mod tests {
 
     #[test]
     fn a_record_from_others_is_cut_to_the_cells_of_the_run() {
-        let (plan, by) = (Plan::example(&[1, 1], 45, 10), NodeId([1; 32]));
+        let plan = Plan::example(&[1, 1], 45, 10);
+        let by = NodeId([1; 32]);
         let mut provenance = Provenance::default();
         let span = |shard, first, last| Span { shard: ShardId(shard), first, last, by };
         for wrong in [span(2, 0, 4), span(0, 3, 2), span(0, 5, 9)] {
@@ -144,7 +150,8 @@ mod tests {
 
     #[test]
     fn the_record_is_bounded() {
-        let (plan, by) = (Plan::example(&[1, 1], u64::MAX, 1), NodeId([1; 32]));
+        let plan = Plan::example(&[1, 1], u64::MAX, 1);
+        let by = NodeId([1; 32]);
         let mut provenance = Provenance::default();
         for shard in 0..2 {
             let span = Span { shard: ShardId(shard), first: 0, last: u64::MAX, by };

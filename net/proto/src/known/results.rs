@@ -32,7 +32,7 @@ impl Known {
 
     /// An audit found these checkpoints. Any other result of their cells is checked again.
     pub(crate) fn recomputed(&mut self, ends: &[Checkpoint]) {
-        ends.iter().for_each(|it| self.corrections.saw(it));
+        ends.iter().for_each(|end| self.corrections.saw(end));
     }
 
     fn learn(&mut self, checkpoint: Checkpoint, holder: NodeId, out: &mut Outbox) {
@@ -83,7 +83,7 @@ impl Known {
 
     /// Makes this peer a holder of the checkpoints with this hash.
     pub(crate) fn fetched(&mut self, hash: Hash, out: &mut Outbox) {
-        let is_new = |it: &Checkpoint| it.blob.hash == hash;
+        let is_new = |checkpoint: &Checkpoint| checkpoint.blob.hash == hash;
         let all = self.plan.shards().flat_map(|shard| self.checkpoints.of(shard));
         let lacking = all.filter(|entry| !entry.holders.contains(&self.me));
         let cells: Vec<Checkpoint> = lacking.map(|entry| entry.checkpoint).filter(is_new).collect();
@@ -97,7 +97,8 @@ impl Known {
 
     /// Removes `holder` from the checkpoint that it failed to deliver.
     pub(crate) fn not_delivered(&mut self, hash: Hash, holder: NodeId) {
-        let found = |shard| self.checkpoints.of(shard).find(|it| it.checkpoint.blob.hash == hash);
+        let found =
+            |shard| self.checkpoints.of(shard).find(|entry| entry.checkpoint.blob.hash == hash);
         let found = self.plan.shards().find_map(found);
         let cell = found.map(|entry| (entry.checkpoint.shard, entry.checkpoint.step));
         if let Some((shard, step)) = cell.filter(|_| holder != self.me) {
@@ -120,16 +121,21 @@ impl Known {
         let chapter = self.plan.chapter_of(step.saturating_sub(1));
         let start = self.plan.chapter_start(chapter);
         let all = || self.plan.model_shards().flat_map(|shard| self.checkpoints.of(shard));
-        let before = all().filter(|it| it.checkpoint.step <= start);
-        let from = before.filter(|it| it.announcer != self.me).map(|it| it.checkpoint.step).max();
+        let before = all().filter(|entry| entry.checkpoint.step <= start);
+        let from = before
+            .filter(|entry| entry.announcer != self.me)
+            .map(|entry| entry.checkpoint.step)
+            .max();
         let Some(from) = from.filter(|_| self.has_audits()) else { return false };
         let begins = self.plan.chapter_start(self.plan.chapter_ending(from));
         let has = |shard| begins == 0 || self.checkpoints.at(shard, begins).is_some();
         if !self.plan.model_shards().all(has) {
             return false;
         }
-        let later = all().map(|it| &it.checkpoint).filter(|it| (from..=start).contains(&it.step));
-        let cells: Vec<_> = later.map(|it| (it.shard, it.step)).collect();
+        let later = all()
+            .map(|entry| &entry.checkpoint)
+            .filter(|checkpoint| (from..=start).contains(&checkpoint.step));
+        let cells: Vec<_> = later.map(|checkpoint| (checkpoint.shard, checkpoint.step)).collect();
         cells.into_iter().for_each(|(shard, step)| self.unreadable(shard, step, out));
         true
     }
@@ -149,8 +155,8 @@ impl Known {
 
     /// Forgets the local copies of a lost blob. Returns their steps.
     pub(crate) fn lost(&mut self, hash: Hash, out: &mut Outbox) -> Vec<u64> {
-        let held = self.checkpoints.held_by(self.me).filter(|it| it.blob.hash == hash);
-        let cells: Vec<_> = held.map(|it| (it.shard, it.step)).collect();
+        let held = self.checkpoints.held_by(self.me).filter(|held| held.blob.hash == hash);
+        let cells: Vec<_> = held.map(|held| (held.shard, held.step)).collect();
         (0..self.corrections.lost(hash)).for_each(|_| out.release(hash));
         for &(shard, step) in &cells {
             self.drop_checkpoint(shard, step, out);
@@ -227,11 +233,12 @@ impl Known {
         let history = self.history_steps();
         let Self { checkpoints, plan, scores, tables_from, starts, .. } = self;
         let feedback = plan.feedback_shard();
-        let is_unscored = |step| plan.epochs_ending(step).any(|it| !scores.contains_key(&it));
+        let is_unscored = |step| plan.epochs_ending(step).any(|epoch| !scores.contains_key(&epoch));
         // As many chapters as shards can be open, and each begins with a checkpoint of every shard.
         let begins = |shard: ShardId, step: u64| {
             let start = starts.get(usize::from(shard.0));
-            plan.is_by_chapter() && start.is_some_and(|&it| it <= step.saturating_add(history))
+            plan.is_by_chapter()
+                && start.is_some_and(|&start| start <= step.saturating_add(history))
         };
         let is_wanted = |shard, step| {
             let is_table = feedback == Some(shard);
@@ -280,7 +287,8 @@ impl Known {
 
     /// Rolls back to the corrected end of a chapter. If it was `computed` here, its blobs are already held.
     pub(crate) fn roll_back(&mut self, correction: Correction, computed: bool, out: &mut Outbox) {
-        let (chapter, ends) = (correction.chapter, correction.ends.clone());
+        let chapter = correction.chapter;
+        let ends = correction.ends.clone();
         let end = self.plan.chapter_start(chapter + 1);
         self.forget_from(chapter, out);
         let evidence = self.corrections.add(correction, end, computed);
@@ -288,14 +296,14 @@ impl Known {
         let basis = self.corrections.basis(end);
         self.own_version += 1;
         let made = ends.into_iter().filter(|_| computed);
-        made.for_each(|it| self.made(Checkpoint { basis, ..it }, out));
+        made.for_each(|end| self.made(Checkpoint { basis, ..end }, out));
     }
 
     /// Forgets the results and scores of `chapter` and of all later ones.
     pub(super) fn forget_from(&mut self, chapter: u64, out: &mut Outbox) {
         let end = self.plan.chapter_start(chapter + 1);
         self.corrections.forget_from(end);
-        let held = self.checkpoints.forget_where(self.me, |it, _| it.step >= end);
+        let held = self.checkpoints.forget_where(self.me, |checkpoint, _| checkpoint.step >= end);
         out.release_all(held);
         self.forget_changes_from(chapter, out);
         self.provenance.forget_from(chapter);

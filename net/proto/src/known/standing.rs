@@ -55,13 +55,14 @@ fn part(member: &Member, basis: u64) -> Part {
 impl Known {
     /// The standing of another peer, which need not be a member.
     pub(crate) fn standing(&self, peer: NodeId) -> Standing {
-        let (member, basis) = (self.members.get(peer), self.basis());
-        let is_forked = member.is_some_and(|it| it.heard && it.basis != basis);
+        let member = self.members.get(peer);
+        let basis = self.basis();
+        let is_forked = member.is_some_and(|member| member.heard && member.basis != basis);
         let withholds = self.withholds(peer);
         // A branch is useless without its result, whereas a shard's batches may still flow.
         let is_stalled = self.trust.is_stalled(peer) || (withholds && self.plan.is_by_chapter());
         Standing {
-            part: member.map_or(Part::Looks, |it| part(it, basis)),
+            part: member.map_or(Part::Looks, |member| part(member, basis)),
             is_reachable: !withholds && !self.connectivity.is_avoided(peer),
             is_trusted: !is_stalled && !is_forked,
         }
@@ -97,9 +98,16 @@ impl Known {
 
     /// Whether at least as many workers share the corrections of `from` as this peer's, `against` aside.
     pub(crate) fn most_follow(&self, from: NodeId, against: Option<NodeId>) -> bool {
-        let theirs = self.members.get(from).map(|it| it.basis).filter(|it| *it != self.basis());
-        let follows = |it: &Member| it.heard && it.role == Role::Worker && Some(it.basis) == theirs;
-        let gone = self.members.iter().filter(|(id, it)| *id != from && follows(it)).count();
+        let theirs = self
+            .members
+            .get(from)
+            .map(|member| member.basis)
+            .filter(|theirs| *theirs != self.basis());
+        let follows = |member: &Member| {
+            member.heard && member.role == Role::Worker && Some(member.basis) == theirs
+        };
+        let gone =
+            self.members.iter().filter(|(id, member)| *id != from && follows(member)).count();
         let stay = self.workers().filter(|(id, _)| *id != from && Some(*id) != against).count();
         gone >= stay
     }

@@ -74,7 +74,7 @@ impl Known {
         let holders = entry.filter(|_| is_table).into_iter().flat_map(|entry| &entry.holders);
         let mut suspects: Vec<NodeId> = holders.copied().filter(|id| *id != self.me).collect();
         if !is_table {
-            let holders = self.members.iter().filter(|(_, it)| it.holds_batch(shard, step));
+            let holders = self.members.iter().filter(|(_, member)| member.holds_batch(shard, step));
             suspects.extend(holders.map(|(id, _)| id));
         }
         suspects.into_iter().for_each(|id| self.trust.suspect(shard, id));

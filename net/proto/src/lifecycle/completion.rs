@@ -17,7 +17,8 @@ pub(crate) struct Completion {
 
 impl Completion {
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
-        let (plan, complete) = (known.plan(), known.own().complete);
+        let plan = known.plan();
+        let complete = known.own().complete;
         if complete.is_none() {
             *self = Self::default();
         }
@@ -34,8 +35,11 @@ impl Completion {
         let is_left = known.own().paused && known.workers().next().is_none();
         let is_over = (is_scored || is_left) && !known.own().audits.is_open;
         // A peer that still trains may yet contradict a model that this one was only told of.
-        let is_told = |it: &Checkpoint| {
-            known.checkpoints().at(it.shard, it.step).is_some_and(|it| it.announcer != known.me())
+        let is_told = |checkpoint: &Checkpoint| {
+            known
+                .checkpoints()
+                .at(checkpoint.shard, checkpoint.step)
+                .is_some_and(|entry| entry.announcer != known.me())
         };
         let is_hasty = known.audits_enabled() && known.only_listens() && model.iter().any(is_told);
         if !is_hasty && (is_over || known.role() == Role::Observer) {
@@ -80,7 +84,8 @@ mod tests {
 
     #[test]
     fn the_model_is_reported_when_it_is_here_and_scored() {
-        let (mut scene, mut completion) = (Scene::new(plan()), Completion::default());
+        let mut scene = Scene::new(plan());
+        let mut completion = Completion::default();
         let model = [checkpoint(0, 20), checkpoint(1, 20)];
         scene.hold([model[0]]);
         scene.learn(A, [model[1]]);
@@ -137,7 +142,7 @@ mod tests {
             Scene::with(Role::Observer, with_feedback(chain(3, 20, 10)), Config::default());
         scene.hold([checkpoint(0, 20), checkpoint(1, 20)]);
         let model = told(&mut scene, &mut Completion::default());
-        assert_eq!(model.map(|it| it.len()), Some(2));
+        assert_eq!(model.map(|checkpoints| checkpoints.len()), Some(2));
     }
 
     #[test]

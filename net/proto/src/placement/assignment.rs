@@ -72,7 +72,7 @@ fn assign(
     }
     if owners.contains(&None) {
         let first = first(costs, candidates);
-        if owners.iter().zip(&first).all(|(owner, id)| owner.is_none_or(|it| it == *id)) {
+        if owners.iter().zip(&first).all(|(owner, id)| owner.is_none_or(|owner| owner == *id)) {
             return first;
         }
     }
@@ -96,7 +96,8 @@ fn assign(
 fn first(costs: &[u64], candidates: &[Candidate]) -> Vec<NodeId> {
     let nobody = vec![None; costs.len()];
     let line = in_line(&nobody, candidates);
-    let alike: Vec<Candidate> = line.iter().map(|it| Candidate { speed: 1, ..*it }).collect();
+    let alike: Vec<Candidate> =
+        line.iter().map(|candidate| Candidate { speed: 1, ..*candidate }).collect();
     let equal = partition(costs, &nobody, &alike);
     let line = slowest_last(line);
     let best = partition(costs, &nobody, &line);
@@ -106,10 +107,10 @@ fn first(costs: &[u64], candidates: &[Candidate]) -> Vec<NodeId> {
 
 /// Sorts by speed, fastest first, keeping the order of similar speeds.
 fn slowest_last(mut line: Vec<Candidate>) -> Vec<Candidate> {
-    let fastest = line.iter().map(|it| it.speed).max().unwrap_or(1);
+    let fastest = line.iter().map(|candidate| candidate.speed).max().unwrap_or(1);
     // The binary logarithm of its slowdown, rounded.
-    let halvings = |it: &Candidate| {
-        let enough = |n: &u32| it.speed.saturating_mul(10 << n) >= fastest.saturating_mul(7);
+    let halvings = |candidate: &Candidate| {
+        let enough = |n: &u32| candidate.speed.saturating_mul(10 << n) >= fastest.saturating_mul(7);
         (0..MAX_HALVINGS).find(enough).unwrap_or(MAX_HALVINGS)
     };
     line.sort_by_cached_key(halvings);
@@ -118,11 +119,12 @@ fn slowest_last(mut line: Vec<Candidate>) -> Vec<Candidate> {
 
 /// Orders the candidates by their lowest shard. Newcomers go in the centre, where fewer shards must move.
 fn in_line(owners: &[Option<NodeId>], candidates: &[Candidate]) -> Vec<Candidate> {
-    let first = |it: &Candidate| owners.iter().position(|owner| *owner == Some(it.id));
+    let first =
+        |candidate: &Candidate| owners.iter().position(|owner| *owner == Some(candidate.id));
     let (mut line, mut newcomers): (Vec<Candidate>, Vec<Candidate>) =
-        candidates.iter().partition(|it| first(it).is_some());
+        candidates.iter().partition(|candidate| first(candidate).is_some());
     line.sort_by_key(first);
-    newcomers.sort_by_key(|it| it.id);
+    newcomers.sort_by_key(|candidate| candidate.id);
     let middle = line.len().div_ceil(2);
     line.splice(middle..middle, newcomers);
     line
@@ -156,7 +158,8 @@ fn partition(costs: &[u64], owners: &[Option<NodeId>], line: &[Candidate]) -> Ve
         let mut next = vec![(u64::MAX, usize::MAX); shards + 1];
         let mut cut = vec![0; shards + 1];
         for end in 0..=shards {
-            let (mut cost, mut moves) = (0u64, 0);
+            let mut cost = 0u64;
+            let mut moves = 0;
             for start in (0..=end).rev() {
                 if start < end {
                     cost = cost.saturating_add(costs[start]);
@@ -254,10 +257,11 @@ mod tests {
 
     #[test]
     fn the_first_assignment_survives_partial_claims() {
-        let (costs, peers) = ([1, 1, 6, 6, 6, 6], candidates(&[3, 3, 3]));
+        let costs = [1, 1, 6, 6, 6, 6];
+        let peers = candidates(&[3, 3, 3]);
         let first = assign(&costs, &[None; 6], &peers, 20);
         for claimed in 0..3u8 {
-            let claims = |it: &NodeId| (*it == id(claimed)).then_some(*it);
+            let claims = |peer: &NodeId| (*peer == id(claimed)).then_some(*peer);
             let owners: Vec<_> = first.iter().map(claims).collect();
             assert_eq!(assign(&costs, &owners, &peers, 20), first);
         }

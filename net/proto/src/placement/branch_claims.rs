@@ -77,22 +77,23 @@ fn takers_of(
         return Vec::new();
     }
     let mut candidates = Candidates::of(known).list;
-    candidates.retain(|it| works(it.id));
+    candidates.retain(|candidate| works(candidate.id));
     if known.plan().is_private() {
-        let roster: BTreeSet<NodeId> = candidates.iter().map(|it| it.id).collect();
+        let roster: BTreeSet<NodeId> = candidates.iter().map(|candidate| candidate.id).collect();
         return in_round(known, &roster, takeable);
     }
-    candidates.sort_by_key(|it| (Reverse(it.speed), it.id));
+    candidates.sort_by_key(|candidate| (Reverse(candidate.speed), candidate.id));
     candidates.truncate(worthwhile(known, &candidates));
     let open = known.open_chapters();
     let (busy, free): (Vec<Candidate>, Vec<Candidate>) =
-        candidates.into_iter().partition(|it| known.has_branch(it.id, &open));
-    let mut free = free.into_iter().map(|it| it.id);
+        candidates.into_iter().partition(|candidate| known.has_branch(candidate.id, &open));
+    let mut free = free.into_iter().map(|candidate| candidate.id);
     let last = |id: NodeId| known.leases().of(id).next_back().map(|lease| lease.task);
-    let furthest = busy.iter().max_by_key(|it| last(it.id));
+    let furthest = busy.iter().max_by_key(|candidate| last(candidate.id));
     let is_lowest = |task: Task| task.in_chapter() == Some(open.start);
-    let stuck =
-        |task: Task| furthest.filter(|_| is_lowest(task) && !known.plan().merged).map(|it| it.id);
+    let stuck = |task: Task| {
+        furthest.filter(|_| is_lowest(task) && !known.plan().merged).map(|candidate| candidate.id)
+    };
     takeable.iter().map(|&task| free.next().or_else(|| stuck(task))).collect()
 }
 
@@ -104,13 +105,14 @@ fn in_round(known: &Known, roster: &BTreeSet<NodeId>, takeable: &[Task]) -> Vec<
     let turn = |&task: &Task| {
         let Task::Branch { chapter, .. } = task else { return None };
         let before = branch_before(known.plan(), task);
-        let last =
-            before.and_then(|it| turns.get(&it).copied().or_else(|| known.leases().owner(it)));
+        let last = before.and_then(|before| {
+            turns.get(&before).copied().or_else(|| known.leases().owner(before))
+        });
         let after = last.and_then(|last| roster.range((Excluded(last), Unbounded)).next());
         let next = after.or_else(|| roster.first()).copied()?;
         let is_busy = known.plan().merged
             && (known.has_branch(next, &(first..chapter + 1))
-                || turns.values().any(|it| *it == next));
+                || turns.values().any(|owner| *owner == next));
         turns.insert(task, next);
         (!is_busy).then_some(next)
     };
@@ -143,9 +145,11 @@ fn worthwhile(known: &Known, candidates: &[Candidate]) -> usize {
 /// extra peer must add more than it slows the others.
 fn in_turn(costs: &[u64], candidates: &[Candidate]) -> usize {
     let Some(fastest) = candidates.first() else { return 0 };
-    let (all, largest) = (costs.iter().sum::<u64>(), costs.iter().copied().max().unwrap_or(0));
+    let all = costs.iter().sum::<u64>();
+    let largest = costs.iter().copied().max().unwrap_or(0);
     let rest = time(all.saturating_sub(largest), fastest.speed);
-    let (mut begin, mut best) = (0u64, (0, u64::MAX));
+    let mut begin = 0u64;
+    let mut best = (0, u64::MAX);
     for (candidate, count) in candidates.iter().zip(1u64..) {
         // A peer begins once its predecessors finish the first shard. The fastest begins its next round
         // so that its last shard follows this peer's.

@@ -22,15 +22,18 @@ pub(super) fn worthwhile(known: &Known, candidates: &[Candidate]) -> usize {
 
 /// Branches of the run that are not done.
 fn left(known: &Known) -> u64 {
-    let (plan, near) = (known.plan(), known.near_chapters());
+    let plan = known.plan();
+    let near = known.near_chapters();
     let far = (plan.chapters() - near.end).saturating_mul(u64::from(plan.branches));
     let tasks = near.flat_map(|chapter| plan.tasks_of(chapter));
-    far + tasks.filter(|it| !known.is_done(*it)).count() as u64
+    far + tasks.filter(|task| !known.is_done(*task)).count() as u64
 }
 
 fn of_branches((branches, left): (u16, u64), costs: &[u64], candidates: &[Candidate]) -> usize {
-    let (all, largest) = (costs.iter().sum::<u64>(), costs.iter().copied().max().unwrap_or(0));
-    let (mut speed, mut best) = (0u64, (0, u64::MAX));
+    let all = costs.iter().sum::<u64>();
+    let largest = costs.iter().copied().max().unwrap_or(0);
+    let mut speed = 0u64;
+    let mut best = (0, u64::MAX);
     for (candidate, count) in candidates.iter().zip(1..) {
         let one = time(all, candidate.speed);
         let rest = time(all.saturating_mul(left.saturating_sub(1)), speed);
@@ -79,14 +82,15 @@ fn is_in_time(known: &Known, jobs: u64, candidates: &[Candidate]) -> bool {
     let plan = known.plan();
     let all: u64 = plan.shards().map(|shard| plan.cost(shard)).sum();
     let mine = speed_of(candidates, known.me()).unwrap_or(0);
-    let together = candidates.iter().fold(0, |sum: u64, it| sum.saturating_add(it.speed));
+    let together =
+        candidates.iter().fold(0, |sum: u64, candidate| sum.saturating_add(candidate.speed));
     let rest = time(all.saturating_mul(left(known)), together);
     time(all.saturating_mul(jobs), mine) <= rest.saturating_add(time(all, mine))
 }
 
 /// This peer's share of the branches that can be in progress at once, at least 1.
 fn share(known: &Known, candidates: &[Candidate]) -> u64 {
-    let all: u64 = candidates.iter().fold(0, |sum, it| sum.saturating_add(it.speed));
+    let all: u64 = candidates.iter().fold(0, |sum, candidate| sum.saturating_add(candidate.speed));
     let plan = known.plan();
     let branches = (plan.shard_count() as u64).saturating_mul(u64::from(plan.branches));
     let mine = speed_of(candidates, known.me()).unwrap_or(0);
@@ -94,7 +98,7 @@ fn share(known: &Known, candidates: &[Candidate]) -> u64 {
 }
 
 fn speed_of(candidates: &[Candidate], id: NodeId) -> Option<u64> {
-    candidates.iter().find(|it| it.id == id).map(|it| it.speed)
+    candidates.iter().find(|candidate| candidate.id == id).map(|candidate| candidate.speed)
 }
 
 /// Whether a peer much slower than this one owns a branch that is not done and below all of this peer's.

@@ -46,7 +46,7 @@ impl Candidates {
         }
         let here = list.len();
         let mut list = able(known, list);
-        let sidelined = list.len() < here && !list.iter().any(|it| it.id == me);
+        let sidelined = list.len() < here && !list.iter().any(|candidate| candidate.id == me);
         if known.plan().placement == Placement::Sequential {
             leave_one(known, &mut list);
         }
@@ -57,8 +57,11 @@ impl Candidates {
 /// Keeps only the peer with the most shards, or else the fastest.
 fn leave_one(known: &Known, candidates: &mut Vec<Candidate>) {
     let owns = |id: NodeId| known.leases().of(id).count();
-    let best = candidates.iter().max_by_key(|it| (owns(it.id), it.speed, it.id)).copied();
-    candidates.retain(|it| Some(it.id) == best.map(|best| best.id));
+    let best = candidates
+        .iter()
+        .max_by_key(|candidate| (owns(candidate.id), candidate.speed, candidate.id))
+        .copied();
+    candidates.retain(|candidate| Some(candidate.id) == best.map(|best| best.id));
 }
 
 /// The candidates without those that are sidelined because another one avoids them.
@@ -92,7 +95,9 @@ fn worst(pairs: &[(NodeId, NodeId)], candidates: &[Candidate]) -> Option<NodeId>
     let votes = |id: NodeId| pairs.iter().filter(|(_, other)| *other == id).count();
     let in_pair = |id: NodeId| pairs.iter().any(|(by, other)| *by == id || *other == id);
     let paired = candidates.iter().filter(|candidate| in_pair(candidate.id));
-    paired.max_by_key(|it| (votes(it.id), Reverse(it.speed), it.id)).map(|candidate| candidate.id)
+    paired
+        .max_by_key(|candidate| (votes(candidate.id), Reverse(candidate.speed), candidate.id))
+        .map(|candidate| candidate.id)
 }
 
 #[cfg(test)]
@@ -104,7 +109,7 @@ mod tests {
     /// The candidates with their speeds, and whether this peer is sidelined.
     fn found(scene: &Scene) -> (Vec<(NodeId, u64)>, bool) {
         let Candidates { list, sidelined } = Candidates::of(&scene.known);
-        (list.into_iter().map(|it| (it.id, it.speed)).collect(), sidelined)
+        (list.into_iter().map(|candidate| (candidate.id, candidate.speed)).collect(), sidelined)
     }
 
     fn candidate_ids(scene: &Scene) -> Vec<NodeId> {

@@ -89,7 +89,8 @@ impl HandOver {
         (shard, target): Move,
         step: u64,
     ) -> bool {
-        let (me, now) = (known.me(), known.now());
+        let me = known.me();
+        let now = known.now();
         if target == me || !known.takes_work() || assigned.is_sidelined() {
             return target != me;
         }
@@ -139,7 +140,8 @@ impl HandOver {
     /// grows while owners keep timing out, which limits the cost of a flapping node.
     fn probation_ms(&self, known: &Known) -> u64 {
         let recent = |at: &&Time| known.now().since(**at) < LOSS_MEMORY_MS;
-        let (listen_ms, settle_ms) = (known.config().listen_ms, known.config().settle_ms);
+        let listen_ms = known.config().listen_ms;
+        let settle_ms = known.config().settle_ms;
         match self.losses.iter().filter(recent).count().checked_sub(2) {
             None => listen_ms,
             Some(doublings) => listen_ms.max(settle_ms << doublings),

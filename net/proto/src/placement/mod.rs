@@ -102,7 +102,8 @@ mod tests {
 
     #[test]
     fn claims_come_before_handovers() {
-        let (mut scene, mut placement) = (scene(), Placer::default());
+        let mut scene = scene();
+        let mut placement = Placer::default();
         scene.known.depart(A);
         assert_eq!(settle(&mut placement, &mut scene), [shard_lease(3, 1, ME, 0)]);
         let mut other = self::scene();
@@ -113,7 +114,8 @@ mod tests {
 
     #[test]
     fn a_shard_that_shall_move_is_known_before_it_comes_to_the_chapters_end() {
-        let (mut scene, mut placement) = (scene(), Placer::default());
+        let mut scene = scene();
+        let mut placement = Placer::default();
         scene.lease(&[shard_lease(3, 1, A, 0)]);
         scene.work([job(0, 1), job(1, 1), job(2, 1)]);
         assert!(settle(&mut placement, &mut scene).is_empty());
@@ -128,7 +130,8 @@ mod tests {
 
     #[test]
     fn owners_that_fall_silent_make_newcomers_wait() {
-        let (mut scene, mut placement) = (scene(), Placer::default());
+        let mut scene = scene();
+        let mut placement = Placer::default();
         scene.lease(&[shard_lease(3, 1, A, 0)]);
         (0..3).for_each(|_| placement.timed_out(A, &scene.known));
         assert!(settle(&mut placement, &mut scene).is_empty());

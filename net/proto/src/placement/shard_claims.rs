@@ -69,7 +69,8 @@ impl ShardClaims {
         };
         let lease = |shard: ShardId| {
             let task = Task::Shard(shard);
-            let (term, from) = (known.leases().next_term(task), known.start(shard));
+            let term = known.leases().next_term(task);
+            let from = known.start(shard);
             Lease { task, term, owner: known.me(), from }
         };
         let mine: Vec<Lease> = vacant.into_iter().filter(is_mine).map(lease).collect();
@@ -110,7 +111,8 @@ mod tests {
     /// The leases claimed now, as announced.
     fn claims(claiming: &mut ShardClaims, scene: &mut Scene) -> Vec<Lease> {
         scene.update();
-        let (mut assignment, Scene { known, out, .. }) = (Assignment::default(), scene);
+        let mut assignment = Assignment::default();
+        let Scene { known, out, .. } = scene;
         let claims = claiming.settle(known, || assignment.current(known, 10), out);
         let (outputs, signals) = out.drain();
         let told = outputs.into_iter().find_map(|output| {
@@ -205,7 +207,8 @@ mod tests {
         scene.meet(A, heartbeat());
         scene.lease(&[shard_lease(0, 1, ME, 0), shard_lease(1, 1, ME, 0)]);
         scene.work([job(0, 0), job(1, 0)]);
-        let (mut claiming, silent_ms) = (ShardClaims::default(), scene.known.config().silent_ms);
+        let mut claiming = ShardClaims::default();
+        let silent_ms = scene.known.config().silent_ms;
         let is_first = |shard: &u16| ShardId(*shard).rank_of(ME) < ShardId(*shard).rank_of(A);
         let (first, second): (Vec<u16>, Vec<u16>) = (2..4).partition(is_first);
         let at = |scene: &mut Scene, claiming: &mut ShardClaims, ms| {

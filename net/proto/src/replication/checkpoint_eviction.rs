@@ -18,7 +18,9 @@ pub(crate) fn settle(known: &Known, out: &mut Outbox) {
     if let Some(feedback) = known.plan().feedback_shard() {
         out.signal(Signal::FirstTable(floors[usize::from(feedback.0)]));
     }
-    for change in known.changes().held_by(known.me()).filter(|it| known.is_obsolete(it, copies)) {
+    for change in
+        known.changes().held_by(known.me()).filter(|change| known.is_obsolete(change, copies))
+    {
         out.signal(Signal::DropChange(change));
     }
     for (shard, step) in stale_checkpoints(known, &floors) {
@@ -41,7 +43,8 @@ pub(crate) fn needed_steps(known: &Known, copies: usize) -> Vec<u64> {
 
 /// The same for the feedback shard, whose needed tables must all be replicated.
 fn needed_tables(known: &Known, feedback: ShardId, copies: usize) -> u64 {
-    let is_stable = |step: &u64| known.table(*step).is_some_and(|it| it.holders.len() >= copies);
+    let is_stable =
+        |step: &u64| known.table(*step).is_some_and(|table| table.holders.len() >= copies);
     match known.tables_needed().find(|step| !is_stable(step)) {
         None => known.plan().steps,
         Some(step) => step
@@ -74,7 +77,8 @@ fn floors(known: &Known, needed: &[u64], copies: usize) -> Vec<u64> {
 
 /// This peer's checkpoints below the floors, except those needed for a score.
 fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
-    let (plan, me) = (known.plan(), known.me());
+    let plan = known.plan();
+    let me = known.me();
     // News of a checkpoint may arrive after news of later steps.
     let comes = |shard, step: u64| {
         let done = known.need(shard);
@@ -94,10 +98,11 @@ fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
     // A worker rebuilds later checkpoints from its newest.
     let makes = plan.merged && known.role() == Role::Worker;
     let newest = |shard| {
-        let mut held = known.checkpoints().of(shard).rev().filter(|it| it.holders.contains(&me));
+        let mut held =
+            known.checkpoints().of(shard).rev().filter(|entry| entry.holders.contains(&me));
         held.next().map(|entry| entry.checkpoint.step).filter(|_| makes)
     };
-    let held = known.checkpoints().held_by(me).map(|it| (it.shard, it.step));
+    let held = known.checkpoints().held_by(me).map(|held| (held.shard, held.step));
     let history = known.history_steps();
     let is_stale = |(shard, step): &(ShardId, u64)| {
         let is_table = plan.feedback_shard() == Some(*shard);

@@ -117,7 +117,8 @@ mod tests {
     /// The moments at which `count` blobs were asked for, if `peers` peers fetch and a blob takes `took` ms.
     fn asked_at(peers: u64, count: u64, took: u64) -> Vec<u64> {
         let mut pacing = Pacing::new(Time(0));
-        let (mut now, mut asked) = (2 * CHAPTER_MS, Vec::new());
+        let mut now = 2 * CHAPTER_MS;
+        let mut asked = Vec::new();
         for chapter in 1..=2 {
             let step = chapter * STEPS;
             pacing.note(ShardId(0), step, STEPS, Time(chapter * CHAPTER_MS));

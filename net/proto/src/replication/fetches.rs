@@ -40,8 +40,8 @@ impl Fetcher {
     pub(crate) fn settle(&mut self, known: &Known, out: &mut Outbox) {
         self.pacing.update(known);
         self.shortages.update(known);
-        let (needed, wanted) =
-            (needed_checkpoints(known), wanted_checkpoints(known, &self.shortages));
+        let needed = needed_checkpoints(known);
+        let wanted = wanted_checkpoints(known, &self.shortages);
         self.routes = routes(known, needed.iter().chain(&wanted));
         if known.role() == Role::Onlooker || self.in_flight.len() >= MAX_FETCHES {
             return;
@@ -139,7 +139,8 @@ fn needed_checkpoints(known: &Known) -> Vec<Cell> {
 
 /// Prefetches, the final model, and bridges for cut-off peers.
 fn wanted_checkpoints(known: &Known, shortages: &Shortages) -> Vec<Cell> {
-    let (plan, mut cells) = (known.plan(), known.needs_ahead());
+    let plan = known.plan();
+    let mut cells = known.needs_ahead();
     let at_end = |shard| known.checkpoints().at(shard, plan.steps).is_some();
     if plan.model_shards().all(at_end) {
         cells.extend(plan.model_shards().map(|shard| (shard, plan.steps)));
@@ -151,11 +152,13 @@ fn wanted_checkpoints(known: &Known, shortages: &Shortages) -> Vec<Cell> {
 /// The missing starts of audits: those that means can rebuild, and the rest. A whole checkpoint would
 /// occupy its holder's link while the next chapter waits for a mean.
 fn audit_starts(known: &Known) -> (Vec<Cell>, Vec<Source>) {
-    let (mut rebuilt, mut whole) = (Vec::new(), Vec::new());
+    let mut rebuilt = Vec::new();
+    let mut whole = Vec::new();
     for &(blob, from) in &known.own().audits.sources {
         let entries = known.plan().model_shards().flat_map(|shard| known.checkpoints().of(shard));
-        let accepted = entries.map(|it| it.checkpoint).find(|it| it.blob == blob);
-        let cell = accepted.map(|it| (it.shard, it.step));
+        let accepted =
+            entries.map(|entry| entry.checkpoint).find(|checkpoint| checkpoint.blob == blob);
+        let cell = accepted.map(|checkpoint| (checkpoint.shard, checkpoint.step));
         match cell.filter(|&(shard, step)| known.route(shard, step, blob.size).is_some()) {
             Some(cell) => rebuilt.push(cell),
             None => whole.push((blob, from)),
@@ -182,7 +185,7 @@ fn sources_of(known: &Known, cells: impl IntoIterator<Item = Cell>) -> Vec<Sourc
             continue;
         }
         if let Some((_, chapters)) = known.route(shard, step, entry.checkpoint.blob.size) {
-            let means = chapters.filter_map(|it| known.changes().at(it, shard, None));
+            let means = chapters.filter_map(|chapter| known.changes().at(chapter, shard, None));
             let lacking = means.filter(|mean| !mean.holders.contains(&known.me()));
             sources
                 .extend(lacking.filter_map(|mean| known.source(mean.change.blob, &mean.holders)));
@@ -201,7 +204,9 @@ fn routes<'a>(known: &Known, cells: impl Iterator<Item = &'a Cell>) -> BTreeSet<
         let unknown = if known.audits_enabled() { 0 } else { u64::MAX };
         let most = entry.map_or(unknown, |entry| entry.checkpoint.blob.size);
         let route = known.route(shard, step, most);
-        route.is_some_and(|(_, mut chapters)| chapters.all(|it| known.has_change(it, shard, None)))
+        route.is_some_and(|(_, mut chapters)| {
+            chapters.all(|chapter| known.has_change(chapter, shard, None))
+        })
     };
     cells.copied().filter(|&(shard, step)| !known.holds(shard, step)).filter(can).collect()
 }

@@ -23,13 +23,15 @@ pub(crate) struct Shortages(Turns<(ShardId, u64)>);
 
 impl Shortages {
     pub(crate) fn update(&mut self, known: &Known) {
-        let (wanted, anyone_cut) = (known.wanted_holders(), anyone_is_cut(known));
-        let is_safe = |it: &&Entry| {
-            it.holders.len() >= wanted && !(anyone_cut && known.is_cut_off(&it.holders))
+        let wanted = known.wanted_holders();
+        let anyone_cut = anyone_is_cut(known);
+        let is_safe = |entry: &&Entry| {
+            entry.holders.len() >= wanted && !(anyone_cut && known.is_cut_off(&entry.holders))
         };
         let shortage = |shard| {
-            known.checkpoints().latest(shard).filter(|it| !is_safe(it))?;
-            let safe = known.checkpoints().of(shard).rfind(is_safe).map(|it| it.checkpoint.step);
+            known.checkpoints().latest(shard).filter(|latest| !is_safe(latest))?;
+            let safe =
+                known.checkpoints().of(shard).rfind(is_safe).map(|entry| entry.checkpoint.step);
             // Only progress restarts the turns; losing a replica does not.
             Some((shard, safe.unwrap_or(0))).max(self.of(shard))
         };
@@ -38,13 +40,13 @@ impl Shortages {
     }
 
     fn of(&self, shard: ShardId) -> Option<(ShardId, u64)> {
-        self.0.waiting().find(|(it, _)| *it == shard)
+        self.0.waiting().find(|(waiting, _)| *waiting == shard)
     }
 
     /// The number of peers that have let their turn pass.
     fn missed(&self, entry: &Entry, known: &Known) -> usize {
         let shortage = self.of(entry.checkpoint.shard);
-        shortage.map_or(0, |it| self.0.turn(it, known.now(), TURN_MS) as usize)
+        shortage.map_or(0, |shortage| self.0.turn(shortage, known.now(), TURN_MS) as usize)
     }
 }
 
@@ -54,18 +56,20 @@ pub(crate) fn rescues(known: &Known) -> Vec<(BlobRef, NodeId)> {
     if known.role() != Role::Worker || known.is_leaving() || mine >= RESCUERS {
         return Vec::new();
     }
-    let lost = known.changes_lost_with(|id| known.members().get(id).is_some_and(|it| it.leaving));
-    lost.filter_map(|it| known.source(it.change.blob, &it.holders)).collect()
+    let lost =
+        known.changes_lost_with(|id| known.members().get(id).is_some_and(|member| member.leaving));
+    lost.filter_map(|entry| known.source(entry.change.blob, &entry.holders)).collect()
 }
 
 /// The checkpoints that it is this peer's turn to replicate. Shards with the most work at risk come first.
 pub(crate) fn copy_duties(known: &Known, shortages: &Shortages) -> Vec<(ShardId, u64)> {
-    let mut lacking = worth_copies(known).filter(|it| !it.holders.contains(&known.me())).peekable();
+    let mut lacking =
+        worth_copies(known).filter(|entry| !entry.holders.contains(&known.me())).peekable();
     if known.role() != Role::Worker || lacking.peek().is_none() {
         return Vec::new();
     }
-    let (wanted, replica_hosts) =
-        (known.wanted_holders(), known.replica_hosts().collect::<Vec<NodeId>>());
+    let wanted = known.wanted_holders();
+    let replica_hosts = known.replica_hosts().collect::<Vec<NodeId>>();
     // Leaving holders do not count.
     let stays = |id: &&NodeId| known.members().get(**id).is_none_or(|member| !member.leaving);
     let anyone_cut = anyone_is_cut(known);
@@ -77,7 +81,8 @@ pub(crate) fn copy_duties(known: &Known, shortages: &Shortages) -> Vec<(ShardId,
         !(anyone_cut && known.is_cut_off(&entry.holders))
             && is_among_first(known, entry, missing, &replica_hosts, &takers)
     });
-    let mut mine: Vec<_> = mine.map(|it| (it.checkpoint.shard, it.checkpoint.step)).collect();
+    let mut mine: Vec<_> =
+        mine.map(|entry| (entry.checkpoint.shard, entry.checkpoint.step)).collect();
     let stable = |shard| known.checkpoints().stable(shard, wanted);
     mine.sort_by_cached_key(|&(shard, step)| (stable(shard), step, shard));
     mine
@@ -100,7 +105,7 @@ pub(crate) fn bridges(known: &Known, shortages: &Shortages) -> Vec<(ShardId, u64
             &BTreeSet::new(),
         )
     });
-    mine.map(|it| (it.checkpoint.shard, it.checkpoint.step)).collect()
+    mine.map(|entry| (entry.checkpoint.shard, entry.checkpoint.step)).collect()
 }
 
 /// The latest checkpoint of each shard, and the tables that could be needed.
@@ -180,9 +185,9 @@ mod tests {
     #[test]
     fn peers_agree_on_exactly_the_wanted_replicas() {
         let duties = [B, C, ME].map(|id| copy_duties(&one_of_four(id, Config::default())));
-        assert!(duties.iter().all(|it| (15..39).contains(&it.len())), "each has a share");
+        assert!(duties.iter().all(|duty| (15..39).contains(&duty.len())), "each has a share");
         for shard in (0..40).map(ShardId) {
-            let copies = duties.iter().filter(|it| it.contains(&(shard, 10)));
+            let copies = duties.iter().filter(|duty| duty.contains(&(shard, 10)));
             assert_eq!(copies.count(), 2, "shard {shard}");
         }
     }
@@ -224,7 +229,7 @@ mod tests {
         scene.meet_all(&[A, B]);
         scene.hold([checkpoint(1, 10)]);
         scene.learn(B, [checkpoint(1, 10)]);
-        scene.learn(A, [(0, 10), (1, 10), (1, 20), (2, 20)].map(|it| checkpoint(it.0, it.1)));
+        scene.learn(A, [(0, 10), (1, 10), (1, 20), (2, 20)].map(|cell| checkpoint(cell.0, cell.1)));
         scene.update();
         let order = [(0, 10), (2, 20), (1, 20)].map(|(shard, step)| (ShardId(shard), step));
         assert_eq!(copy_duties(&scene.known), order);

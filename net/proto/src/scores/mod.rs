@@ -81,7 +81,7 @@ impl Scorer {
         if !(is_shared && is_fresh) || known.own().complete.is_some() {
             return false;
         }
-        if known.workers().any(|(id, it)| it.evaluating == epoch && id < known.me()) {
+        if known.workers().any(|(id, worker)| worker.evaluating == epoch && id < known.me()) {
             self.evaluating = None;
         }
         true
@@ -98,9 +98,9 @@ impl Scorer {
     /// Starts a part of the last score, unless an earlier epoch is due. Every peer fetches the last checkpoints.
     fn start_part(&mut self, known: &Known, out: &mut Outbox) -> bool {
         let last = known.plan().epochs();
-        let is_due = self.scorable.waiting().any(|it| it == last)
+        let is_due = self.scorable.waiting().any(|epoch| epoch == last)
             && !self.unscored.contains(&last)
-            && self.evaluating.or_else(|| self.due_epoch(known)).is_none_or(|it| it == last);
+            && self.evaluating.or_else(|| self.due_epoch(known)).is_none_or(|epoch| epoch == last);
         let next = is_due.then(|| parts::next_part(known).zip(known.held_at(known.plan().steps)));
         let Some((part, held)) = next.flatten() else { return false };
         self.start(part, &held, out);
@@ -109,7 +109,8 @@ impl Scorer {
 
     /// Finds the epochs without a score whose checkpoints all exist.
     fn note_scorable(&mut self, known: &Known) {
-        let (plan, scores) = (known.plan(), known.scores());
+        let plan = known.plan();
+        let scores = known.scores();
         let exist = |epoch: u64| {
             let end = plan.epoch_end(epoch);
             plan.model_shards().all(|shard| known.checkpoints().at(shard, end).is_some())
@@ -177,13 +178,14 @@ impl Scorer {
     /// Releases a lost blob, and lets the epochs that end at `steps` be tried again.
     pub(crate) fn lost(&mut self, hash: Hash, steps: &[u64], known: &Known, out: &mut Outbox) {
         if let Some(read) = &mut self.under_way {
-            out.release_all(read.extract_if(.., |it| *it == hash));
+            out.release_all(read.extract_if(.., |read| *read == hash));
         }
         self.unscored.retain(|epoch| !steps.contains(&known.plan().epoch_end(*epoch)));
     }
 
     pub(crate) fn view(&self, known: &Known) -> ScoringView {
-        let (evaluating, waiting) = (self.evaluating, self.waiting(known));
+        let evaluating = self.evaluating;
+        let waiting = self.waiting(known);
         ScoringView { evaluating, under_way: self.under_way.is_some(), waiting }
     }
 }
@@ -224,7 +226,7 @@ mod tests {
         scene.known.publish_scoring(scoring.view(&scene.known));
         scene.outputs().into_iter().find_map(|output| {
             let Output::Evaluate { epoch, checkpoints } = output else { return None };
-            assert_eq!(checkpoints, model(epoch).map(|it| it.blob.hash));
+            assert_eq!(checkpoints, model(epoch).map(|checkpoint| checkpoint.blob.hash));
             Some(epoch)
         })
     }

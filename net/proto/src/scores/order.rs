@@ -25,7 +25,7 @@ pub(crate) fn own_place(known: &Known, epoch: u64) -> u64 {
     let place = places(known, epoch);
     let mine = place(known.me(), known.own().speed, 0);
     let others = known.workers();
-    let others = others.map(|(id, it)| place(id, it.speed, it.evaluating));
+    let others = others.map(|(id, worker)| place(id, worker.speed, worker.evaluating));
     turn::place(mine, others)
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn scorer_at(known: &Known, step: u64) -> Option<NodeId> {
     let scores = own.scoring.evaluating.unwrap_or(0);
     let mine = (place(known.me(), own.speed, scores), known.me());
     let others = known.workers();
-    let others = others.map(|(id, it)| (place(id, it.speed, it.evaluating), id));
+    let others = others.map(|(id, worker)| (place(id, worker.speed, worker.evaluating), id));
     others.chain([mine]).min().map(|(_, id)| id)
 }
 

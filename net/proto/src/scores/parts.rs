@@ -21,7 +21,8 @@ impl Plan {
 
 /// The part that this peer scores next, as an epoch; `None` if it scores whole epochs only.
 pub(super) fn next_part(known: &Known) -> Option<u64> {
-    let (done, last) = (known.score_parts()?, known.plan().epochs());
+    let done = known.score_parts()?;
+    let last = known.plan().epochs();
     let peers = known.workers().count() as u64 + 1;
     if peers == 1 && done.is_empty() {
         return None;
@@ -59,7 +60,8 @@ mod tests {
         scene.known.share_last_score();
         assert_eq!(next_part(&scene.known), None, "alone");
         scene.meet_all(&[A, B]);
-        let (first, mut order) = (4 * own_place(&scene.known, last), Vec::new());
+        let first = 4 * own_place(&scene.known, last);
+        let mut order = Vec::new();
         scene.out.drain();
         while let Some(epoch) = next_part(&scene.known) {
             assert!(scene.known.scores().is_empty());

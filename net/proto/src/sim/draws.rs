@@ -81,7 +81,8 @@ fn draw_plan(rng: &mut Rng) -> Plan {
         _ => Placement::Sequential,
     };
     let epoch_steps = rng.between(chapter_steps, steps);
-    let (feedback, refreshed) = (rng.hit(400), rng.hit(400));
+    let feedback = rng.hit(400);
+    let refreshed = rng.hit(400);
     let is_private = placement == Placement::Federated;
     let feedback = feedback && !is_private;
     let is_cut = placement.is_by_chapter();

@@ -179,7 +179,8 @@ impl Scenario {
         let windows = self.plan.steps.div_ceil(self.narrowest());
         let repeats = 30 * windows * self.plan.layers.len() as u64 * self.config.retry_ms;
         // Audits run next to training, and each bluffer may hold a chapter until it is overdue.
-        let bluffers = self.machines.iter().filter(|it| self.bluffs && it.lies).count() as u64;
+        let bluffers =
+            self.machines.iter().filter(|machine| self.bluffs && machine.lies).count() as u64;
         let checks = if self.config.audit_percent > 0 { 3 * alone + bluffers * 60_000 } else { 0 };
         20_000 + checks + timers + scores + 3 * (alone + trips) + if is_lossy { repeats } else { 0 }
     }

@@ -54,7 +54,8 @@ mod tests {
     #[test]
     fn an_entry_waits_for_the_one_before_it_and_for_its_work() {
         let faults = [(When::After(5), Fault::Crash(0)), (When::Done(500), Fault::Crash(1))];
-        let (mut schedule, mut events) = (Schedule::new(&faults), Events::default());
+        let mut schedule = Schedule::new(&faults);
+        let mut events = Events::default();
         schedule.arm(&mut events, |_| true);
         schedule.arm(&mut events, |_| true);
         assert!(matches!(events.pop(Moment::from_ms(5)), Some(Event::Fault)));

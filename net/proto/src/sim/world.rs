@@ -85,7 +85,8 @@ impl World {
     fn report(self, done_ms: u64) -> Report {
         let Self { shells, steps, .. } = self;
         let stage = &shells.stage;
-        let (plan, made) = (&stage.scenario.plan, stage.facts.made.as_ref());
+        let plan = &stage.scenario.plan;
+        let made = stage.facts.made.as_ref();
         Report {
             model: model_hash(&final_checks::model(stage).unwrap_or_default()),
             ledger: made.map_or_else(Vec::new, |_| findings::ledger(stage)),
@@ -97,8 +98,8 @@ impl World {
             steps,
             epochs: plan.epochs(),
             scored: findings::scored(stage),
-            checked: findings::audits(stage).map(|it| it.checked).sum(),
-            unchecked: findings::audits(stage).map(|it| it.unchecked).sum(),
+            checked: findings::audits(stage).map(|audits| audits.checked).sum(),
+            unchecked: findings::audits(stage).map(|audits| audits.unchecked).sum(),
             messages: shells.transport.messages(),
             blobs: shells.transport.blobs(),
             terms: findings::terms(stage),
@@ -124,7 +125,8 @@ impl World {
 
     fn failure(&self, rule: String) -> Failure {
         let stage = &self.shells.stage;
-        let (at, lines) = (stage.now().time(), stage.trace.lines());
+        let at = stage.now().time();
+        let lines = stage.trace.lines();
         Failure { seed: stage.scenario.seed, at, rule, lines }
     }
 
@@ -144,7 +146,8 @@ impl World {
         self.heal();
         let is_settled = |world: &Self| final_checks::is_settled(&world.shells.stage);
         let scenario = &self.shells.stage.scenario;
-        let (patience, longest) = (scenario.patience_ms(), scenario.longest_job_ms());
+        let patience = scenario.patience_ms();
+        let longest = scenario.longest_job_ms();
         self.run_until(self.shells.stage.now().after(patience), is_settled)?;
         if !is_settled(self) {
             return Err(self.unfinished("not done in time"));
@@ -220,7 +223,8 @@ impl World {
 
     /// Plans the next entry of the schedule, if it is due or waits for a time.
     fn arm(&mut self) {
-        let (done, all) = (self.shells.training.steps(), self.steps);
+        let done = self.shells.training.steps();
+        let all = self.steps;
         let is_done = |share| done * 1_000 >= share * all;
         self.schedule.arm(&mut self.shells.stage.events, is_done);
     }

@@ -168,10 +168,10 @@ impl State {
             Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
             Message::Leases(leases) => self.merge_leases(from, &leases),
             Message::Checkpoints(list) => {
-                list.into_iter().for_each(|it| known.learn_from(it, from, out));
+                list.into_iter().for_each(|checkpoint| known.learn_from(checkpoint, from, out));
             }
             Message::Changes(list) => {
-                list.into_iter().for_each(|it| known.learn_change(it, from, out));
+                list.into_iter().for_each(|change| known.learn_change(change, from, out));
             }
             Message::Merged { checkpoint, mean } => {
                 known.learn_from(checkpoint, from, out);
@@ -189,8 +189,8 @@ impl State {
                 }
             }
             Message::Announce(mut batches) => {
-                batches.retain(|it| known.accepts_batches(it.shard, from));
-                known.announces(from, |shard| batches.iter().any(|it| it.shard == shard));
+                batches.retain(|batch| known.accepts_batches(batch.shard, from));
+                known.announces(from, |shard| batches.iter().any(|batch| batch.shard == shard));
                 self.jobs.announced(from, &batches, known, out);
             }
             Message::Provenance(spans) => known.learn_provenance(spans),
@@ -253,7 +253,8 @@ impl State {
     /// Rolls back to the true end of a false chapter, which is here if it was `computed` here.
     fn roll_back(&mut self, correction: Correction, computed: bool) {
         let Self { known, out, .. } = self;
-        let (chapter, against) = (correction.chapter, correction.against);
+        let chapter = correction.chapter;
+        let against = correction.against;
         self.jobs.roll_back(chapter, out);
         self.scoring.roll_back();
         self.auditor.roll_back(chapter, known, out);

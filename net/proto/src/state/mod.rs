@@ -70,7 +70,8 @@ impl State {
     /// Never fails: an invalid message is ignored, and its sender is blamed.
     pub fn handle(&mut self, input: Input, now: Time) -> Vec<Output> {
         self.known.set_now(now);
-        let (revision, is_for_duty) = (self.known.revision(), self.is_for_duty(&input));
+        let revision = self.known.revision();
+        let is_for_duty = self.is_for_duty(&input);
         self.take_in(input);
         self.absorb();
         if is_for_duty || self.known.revision() != revision || now >= self.next_wakeup() {

@@ -119,8 +119,10 @@ pub(crate) fn heartbeat() -> Heartbeat {
 
 /// The job of an own shard that the trainer has at `done`, with no step in flight.
 pub(crate) fn job(shard: u16, done: u64) -> JobStatus {
-    let (task, shard) = (Task::Shard(ShardId(shard)), ShardId(shard));
-    let (phase, load) = (Phase::Ready, u64::from(shard.0) + 1);
+    let task = Task::Shard(ShardId(shard));
+    let shard = ShardId(shard);
+    let phase = Phase::Ready;
+    let load = u64::from(shard.0) + 1;
     JobStatus { task, shard, phase, load, done, next: done, emitted: done, next_refresh: done }
 }
 
@@ -189,7 +191,9 @@ impl Scene {
 
     /// This peer holds these checkpoints.
     pub(crate) fn hold(&mut self, checkpoints: impl IntoIterator<Item = Checkpoint>) {
-        checkpoints.into_iter().for_each(|it| self.known.restore(it, &mut self.out));
+        checkpoints
+            .into_iter()
+            .for_each(|checkpoint| self.known.restore(checkpoint, &mut self.out));
     }
 
     /// `from` holds these checkpoints.
@@ -198,7 +202,9 @@ impl Scene {
         from: NodeId,
         checkpoints: impl IntoIterator<Item = Checkpoint>,
     ) {
-        checkpoints.into_iter().for_each(|it| self.known.learn_from(it, from, &mut self.out));
+        checkpoints
+            .into_iter()
+            .for_each(|checkpoint| self.known.learn_from(checkpoint, from, &mut self.out));
     }
 
     /// `from` holds these changes.
@@ -207,7 +213,7 @@ impl Scene {
         from: NodeId,
         changes: impl IntoIterator<Item = Change>,
     ) {
-        changes.into_iter().for_each(|it| self.known.learn_change(it, from, &mut self.out));
+        changes.into_iter().for_each(|change| self.known.learn_change(change, from, &mut self.out));
     }
 
     /// This peer has made these changes.

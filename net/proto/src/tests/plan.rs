@@ -72,7 +72,8 @@ fn only_shards_with_readers_are_refreshed() {
     let plan = Plan { refreshed: true, ..plan() };
     assert!(plan.is_refreshed(ShardId(0)) && !plan.is_refreshed(ShardId(3)));
     assert_eq!((plan.chapter_end(9), plan.chapter_end(10), plan.chapter_end(24)), (10, 20, 25));
-    let (shard, top) = (ShardId(0), ShardId(3));
+    let shard = ShardId(0);
+    let top = ShardId(3);
     let finish_step = (0..30).filter(|&step| plan.can_refresh(shard, 20, step));
     assert!(finish_step.eq(10..20) && plan.can_refresh(shard, 25, 24));
     assert!(!plan.can_refresh(shard, 15, 14) && !plan.can_refresh(top, 20, 10));
@@ -144,10 +145,10 @@ fn a_branch_ends_where_the_next_begins_and_the_last_with_its_chapter() {
 #[test]
 fn another_branch_merges_in_each_shard_and_each_chapter() {
     let plan = Plan { branches: 3, ..plan() };
-    let merger = |chapter| [0, 1, 2, 3].map(|it| plan.merging_branch(chapter, ShardId(it)));
+    let merger = |chapter| [0, 1, 2, 3].map(|shard| plan.merging_branch(chapter, ShardId(shard)));
     assert_eq!([0, 1].map(merger), [[0, 1, 2, 0], [1, 2, 0, 1]]);
     let short = Plan { branches: 9, ..plan };
-    let merger = [0, 1, 2, 3].map(|it| short.merging_branch(2, ShardId(it)));
+    let merger = [0, 1, 2, 3].map(|shard| short.merging_branch(2, ShardId(shard)));
     assert_eq!(merger, [2, 3, 4, 0], "the last chapter has five steps");
 }
 

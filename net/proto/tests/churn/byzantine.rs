@@ -55,10 +55,13 @@ fn stolen_leases_do_not_stop_the_run() {
         let mut plan = Scenario::drawn(seed, 1).plan;
         plan.placement = Placement::AllLayers;
         let workers = rng.between(2, 5);
-        let chapter = plan.shards().map(|it| plan.cost(it)).sum::<u64>() * plan.chapter_steps;
+        let chapter = plan.shards().map(|shard| plan.cost(shard)).sum::<u64>() * plan.chapter_steps;
         let mut scenario = Scenario::quiet(seed, plan, workers as usize);
         // A chapter takes longer than it takes to steal it.
-        scenario.machines.iter_mut().for_each(|it| it.speed = (chapter / CHAPTER_MS).max(1));
+        scenario
+            .machines
+            .iter_mut()
+            .for_each(|machine| machine.speed = (chapter / CHAPTER_MS).max(1));
         scenario.machines[rng.below(workers) as usize].lies = true;
         scenario.thefts = true;
         scenario.then(When::Done(0), Fault::Heal)
@@ -131,11 +134,11 @@ fn a_peer_that_trains_nothing_cannot_end_the_run() {
 fn bluffed(seed: u64, plan: Plan, audit_percent: u64) -> Scenario {
     let rng = &mut draws(seed);
     let steps = 12 * plan.chapter_steps;
-    let chapter = plan.shards().map(|it| plan.cost(it)).sum::<u64>() * plan.chapter_steps;
+    let chapter = plan.shards().map(|shard| plan.cost(shard)).sum::<u64>() * plan.chapter_steps;
     let workers = rng.between(1, 8);
     let mut scenario =
         Scenario::quiet(seed, Plan { steps, epoch_steps: steps, ..plan }, workers as usize);
-    scenario.machines.iter_mut().for_each(|it| it.speed = (chapter / CHAPTER_MS).max(1));
+    scenario.machines.iter_mut().for_each(|machine| machine.speed = (chapter / CHAPTER_MS).max(1));
     scenario.config = Config { audit_percent, exit_when_done: true, ..scenario.config };
     scenario.bluffs = true;
     let share = if rng.hit(300) { 0 } else { rng.below(800) };

@@ -40,7 +40,8 @@ fn four_start_together() {
     };
     let runs = each("four_start_together", 100, quiet);
     runs.check("epochs are scored", |_, report| report.scored >= report.epochs.min(KEPT_EPOCHS));
-    let (trained, steps) = (runs.sum(|report| report.trained), runs.sum(|report| report.steps));
+    let trained = runs.sum(|report| report.trained);
+    let steps = runs.sum(|report| report.steps);
     let is_once = trained <= steps * 21 / 20;
     assert!(!runs.is_sample() || is_once, "{trained} steps are trained for {steps}");
 }
@@ -76,7 +77,8 @@ fn one_joins_and_one_leaves() {
         let workers = rng.between(2, 5);
         let leaver = rng.below(workers) as usize;
         let scenario = Scenario::drawn(seed, workers as usize);
-        let (join, leave) = (rng.between(50, 600), rng.between(50, 600));
+        let join = rng.between(50, 600);
+        let leave = rng.between(50, 600);
         if join < leave {
             late(scenario, join, 150).then(When::Done(leave), Fault::Leave(leaver))
         } else {
@@ -128,7 +130,8 @@ fn crashes() {
         let mut scenario = Scenario::drawn(seed, workers as usize);
         for _ in 0..rng.between(1, 3) {
             let machine = rng.below(workers) as usize;
-            let (at, back) = (rng.between(20, 900), rng.between(0, 8_000));
+            let at = rng.between(20, 900);
+            let back = rng.between(0, 8_000);
             let start = Fault::Start { machine, disk: rng.hit(500) };
             scenario =
                 scenario.then(When::Done(at), Fault::Crash(machine)).then(When::After(back), start);
@@ -223,7 +226,8 @@ fn the_same_seed_is_the_same_run() {
             scenario = any_fault(scenario, rng);
         }
         let run = || World::new(scenario.clone(), Some(0)).run().map_err(|failure| failure.rule);
-        let (one, other) = (run(), run());
+        let one = run();
+        let other = run();
         assert_eq!(one, other);
         assert!(one.is_err() || one.is_ok_and(|report| report.trace.is_some()));
     }

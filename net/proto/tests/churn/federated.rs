@@ -61,7 +61,7 @@ impl Replay<'_> {
             let sources = self.plan.inputs(shard);
             let inputs = |step: u64| -> Vec<&[u8]> {
                 let at = (step - steps.start) as usize;
-                sources.iter().map(|it| made[usize::from(it.0)][at].as_slice()).collect()
+                sources.iter().map(|source| made[usize::from(source.0)][at].as_slice()).collect()
             };
             let start = &self.states[usize::from(shard.0)];
             let mut state = match self.plan.is_boundary(steps.start) {
@@ -74,7 +74,7 @@ impl Replay<'_> {
                 (state, batches) = (next, [batches, vec![batch]].concat());
             }
             if self.plan.is_refreshed(shard) {
-                let refresh = |it| mathematics.refresh(shard, it, &state, &inputs(it), None);
+                let refresh = |step| mathematics.refresh(shard, step, &state, &inputs(step), None);
                 batches = steps.clone().map(refresh).collect();
             }
             changes.push(mathematics.change(shard, start, &state));
@@ -90,8 +90,11 @@ impl Replay<'_> {
         let machines = 0..self.mathematics.len();
         let all = |branch| {
             let steps = self.plan.branch_steps(chapter, branch);
-            let took_part = |machine: &usize| self.owners.values().any(|it| it == machine);
-            let made = machines.clone().filter(took_part).map(|it| (it, self.changes(&steps, it)));
+            let took_part = |machine: &usize| self.owners.values().any(|owner| owner == machine);
+            let made = machines
+                .clone()
+                .filter(took_part)
+                .map(|machine| (machine, self.changes(&steps, machine)));
             made.collect::<BTreeMap<usize, _>>()
         };
         let made: Vec<BTreeMap<usize, Vec<Vec<u8>>>> = branches.clone().map(all).collect();
@@ -153,12 +156,14 @@ fn shares(report: &Report, parts: u64) -> BTreeMap<usize, u64> {
 #[test]
 fn chapters_go_round() {
     let quiet = |seed| {
-        let (plan, private) = (federated(seed, 1).plan, federated(seed, 1).private);
+        let plan = federated(seed, 1).plan;
+        let private = federated(seed, 1).private;
         Scenario { private, ..Scenario::quiet(seed, plan, 3) }
     };
     each("chapters_go_round", 50, quiet).check("shares are equal", |seed, report| {
         let shares = shares(report, quiet(seed).plan.recorded_parts());
-        let (least, most) = (shares.values().min(), shares.values().max());
+        let least = shares.values().min();
+        let most = shares.values().max();
         let all = shares.len() as u64 == shares.values().sum::<u64>().min(3);
         all && most.zip(least).is_none_or(|(most, least)| most - least <= 1)
     });
@@ -174,7 +179,8 @@ fn the_record_replays() {
         (scenario.weather, scenario.calm) = (calm.weather, calm.calm);
         for _ in 0..rng.between(1, 3) {
             let machine = rng.below(workers) as usize;
-            let (at, back) = (rng.between(20, 900), rng.between(0, 8_000));
+            let at = rng.between(20, 900);
+            let back = rng.between(0, 8_000);
             let start = Fault::Start { machine, disk: false };
             scenario = match rng.below(3) {
                 0 => late(scenario, at, rng.between(60, 240)),

@@ -12,7 +12,8 @@ fn paused_nodes_resume() {
         let mut scenario = Scenario::drawn(seed, workers as usize);
         for _ in 0..rng.between(1, 4) {
             let machine = rng.below(workers) as usize;
-            let (begin, length) = (rng.between(20, 900), rng.below(20_000));
+            let begin = rng.between(20, 900);
+            let length = rng.below(20_000);
             // A lone node makes no progress until it resumes.
             scenario = scenario
                 .then(When::Done(begin), Fault::Pause(machine))

@@ -38,7 +38,9 @@ fn audits_that_take_minutes_check_every_chapter() {
         scenario.config.audit_percent = AUDIT_ALL;
         scenario
     });
-    runs.check("each node checks all", |_, it| (it.checked, it.unchecked) == (3 * 6, 0));
+    runs.check("each node checks all", |_, report| {
+        (report.checked, report.unchecked) == (3 * 6, 0)
+    });
 }
 
 #[test]
@@ -48,7 +50,9 @@ fn audits_that_fall_behind_check_every_chapter() {
         scenario.config.audit_percent = AUDIT_ALL;
         scenario
     });
-    runs.check("each node checks all", |_, it| (it.checked, it.unchecked) == (4 * 150, 0));
+    runs.check("each node checks all", |_, report| {
+        (report.checked, report.unchecked) == (4 * 150, 0)
+    });
 }
 
 #[test]
@@ -62,10 +66,10 @@ fn eight_machines_check_their_share() {
         }
         scenario
     });
-    runs.check("about 5 % are checked", |_, it| {
-        (8..=30).contains(&it.checked) && it.unchecked == 0
+    runs.check("about 5 % are checked", |_, report| {
+        (8..=30).contains(&report.checked) && report.unchecked == 0
     });
-    runs.check("wariness wastes no training", |_, it| again(it) * 10 < it.steps);
+    runs.check("wariness wastes no training", |_, report| again(report) * 10 < report.steps);
 }
 
 #[test]
@@ -76,7 +80,7 @@ fn groups_that_never_met_adopt_the_further_state() {
         scenario.schedule[4].0 = When::Done(400);
         scenario.then(When::After(4_000), Fault::Heal)
     });
-    runs.check("the latecomer catches up", |_, it| again(it) * 6 < it.steps);
+    runs.check("the latecomer catches up", |_, report| again(report) * 6 < report.steps);
 }
 
 #[test]
@@ -88,7 +92,7 @@ fn a_finished_branch_outlives_its_maker() {
         scenario.machines[0].speed = 150;
         scenario.then(When::At(26_000), Fault::Leave(0))
     });
-    runs.check("nothing is trained again", |_, it| again(it) == 0);
+    runs.check("nothing is trained again", |_, report| again(report) == 0);
 }
 
 #[test]
@@ -98,18 +102,19 @@ fn another_peer_copies_when_the_first_cannot() {
         let mut scenario = run(seed, 5, (2, 100), 1);
         (scenario.plan.placement, scenario.plan.merged) = (Placement::Sequential, false);
         scenario.config.replicas = 1;
-        scenario.machines[1..].iter_mut().for_each(|it| it.speed = 50);
+        scenario.machines[1..].iter_mut().for_each(|machine| machine.speed = 50);
         scenario
             .then(When::At(20_000), Fault::Cut(vec![0], vec![2, 3, 4]))
             .then(When::Done(900), Fault::Crash(0))
     });
-    runs.check("the first chapter is kept", |_, it| again(it) * 2 <= it.steps);
+    runs.check("the first chapter is kept", |_, report| again(report) * 2 <= report.steps);
 }
 
 #[test]
 fn a_joint_start_costs_no_more_messages_a_peer_among_many() {
     let [few, many] = [4, 32].map(|nodes| {
-        let (mut scenario, tap) = (run(0, nodes, (4, 10), 4), Tap::default());
+        let mut scenario = run(0, nodes, (4, 10), 4);
+        let tap = Tap::default();
         scenario.tap = Some(Rc::clone(&tap));
         assert!(World::new(scenario, None).forecast(2_000).is_err(), "the run is cut short");
         tap.borrow().len().div_ceil(nodes * (nodes - 1))
@@ -130,8 +135,8 @@ fn sixteen_machines_on_a_narrow_link_beat_one() {
         (scenario.weather.bytes_per_ms, scenario.calm.bytes_per_ms) = (2_500, 2_500);
         scenario
     });
-    runs.check("it pays", |_, it| it.done_ms < 8 * 60_000 && it.unchecked == 0);
-    runs.check("little is trained again", |_, it| again(it) * 4 < it.steps);
+    runs.check("it pays", |_, report| report.done_ms < 8 * 60_000 && report.unchecked == 0);
+    runs.check("little is trained again", |_, report| again(report) * 4 < report.steps);
 }
 
 #[test]

@@ -44,7 +44,8 @@ pub(crate) fn chosen(all: u64) -> std::ops::Range<u64> {
 /// Runs a scenario for each chosen seed.
 pub(crate) fn each(name: &'static str, seeds: u64, scenario: impl Fn(u64) -> Scenario) -> Runs {
     let lines = number("SEED").map(|_| number("LINES").map_or(LINES, |lines| lines as usize));
-    let (mut runs, mut bad) = (Vec::new(), Vec::new());
+    let mut runs = Vec::new();
+    let mut bad = Vec::new();
     for seed in chosen(seeds) {
         match World::new(scenario(seed), lines).run() {
             Ok(report) => runs.push((seed, report)),

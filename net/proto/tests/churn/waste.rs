@@ -45,7 +45,8 @@ fn a_moved_shard_keeps_its_progress() {
         late(scenario, share + rng.between(100, 400), 100)
     };
     let runs = each("a_moved_shard_keeps_its_progress", 16, joined);
-    let (moves, again) = (runs.sum(|it| it.terms.saturating_sub(it.shards)), runs.sum(again));
+    let moves = runs.sum(|report| report.terms.saturating_sub(report.shards));
+    let again = runs.sum(again);
     let is_little = again * 50 <= moves * CHAPTER;
     assert!(!runs.is_sample() || is_little, "{again} steps again for {moves} moves");
 }
@@ -67,7 +68,8 @@ fn any_two_of_four_resume_from_the_last_chapters() {
         let rng = &mut draws(seed);
         let mut scenario = Scenario::quiet(seed, plan.clone(), 4);
         (scenario.weather.latency, scenario.weather.jitter) = ((25_000, 50_000), 100_000);
-        let (share, one) = (rng.between(300, 800), rng.below(4) as usize);
+        let share = rng.between(300, 800);
+        let one = rng.below(4) as usize;
         let other = (one + 1 + rng.below(3) as usize) % 4;
         let crashes = (0..4).map(Fault::Crash);
         let starts = [one, other].map(|machine| Fault::Start { machine, disk: true });
@@ -83,7 +85,8 @@ fn any_two_of_four_resume_from_the_last_chapters() {
         (0..plan.layers.len() as u64).map(|layers| layers * Config::default().window).sum();
     let most = CHAPTER * 3 / 2 * plan.shard_count() as u64 + lead;
     runs.check("little is trained again", |_, report| again(report) <= most);
-    let (count, again) = (runs.measure(|_| ()).len() as u64, runs.sum(again));
+    let count = runs.measure(|_| ()).len() as u64;
+    let again = runs.sum(again);
     let is_less = again <= count * CHAPTER * plan.shard_count() as u64;
     assert!(!runs.is_sample() || is_less, "{again} steps again in {count} runs");
 }
@@ -101,7 +104,8 @@ fn a_newcomer_soon_makes_a_run_faster() {
     let done = |scenario: &dyn Fn(u64) -> Scenario| {
         each("a_newcomer_soon_makes_a_run_faster", 1, scenario).measure(|report| report.done_ms)
     };
-    let (four, five) = (done(&run), done(&|seed| late(run(seed), 333, 100)));
+    let four = done(&run);
+    let five = done(&|seed| late(run(seed), 333, 100));
     // The best there is: 1/3 + 2/3 * 7/8, with seven shards at most on each of five.
     let mut percent: Vec<u64> =
         four.iter().zip(&five).map(|(four, five)| five * 100 / four).collect();

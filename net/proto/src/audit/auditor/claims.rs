@@ -43,20 +43,27 @@ impl Auditor {
             return;
         }
         let plan = known.plan();
-        let is_ahead = |it: &&Checkpoint| {
-            let latest = known.checkpoints().latest(it.shard);
-            latest.is_none_or(|latest| latest.checkpoint.step < it.step)
+        let is_ahead = |checkpoint: &&Checkpoint| {
+            let latest = known.checkpoints().latest(checkpoint.shard);
+            latest.is_none_or(|latest| latest.checkpoint.step < checkpoint.step)
         };
-        let valid = held.iter().filter(|it| plan.has_checkpoint(it.shard, it.step));
-        let valid = valid.filter(|it| plan.layer(it.shard) == 0 && known.corrections().agrees(it));
+        let valid =
+            held.iter().filter(|checkpoint| plan.has_checkpoint(checkpoint.shard, checkpoint.step));
+        let valid = valid.filter(|checkpoint| {
+            plan.layer(checkpoint.shard) == 0 && known.corrections().agrees(checkpoint)
+        });
         let with_starts = |end: &Checkpoint| {
             let start = plan.chapter_start(plan.chapter_ending(end.step));
-            let find =
-                |shard| valid.clone().find(|it| (it.shard, it.step) == (shard, start)).copied();
+            let find = |shard| {
+                valid
+                    .clone()
+                    .find(|checkpoint| (checkpoint.shard, checkpoint.step) == (shard, start))
+                    .copied()
+            };
             let starts = plan.shards_of(0).filter(|_| start > 0).map(find);
             Some((*end, starts.collect::<Option<Vec<_>>>()?))
         };
-        let mut own = valid.clone().filter(|it| it.by == from).filter(is_ahead);
+        let mut own = valid.clone().filter(|checkpoint| checkpoint.by == from).filter(is_ahead);
         let Some((end, starts)) = own.find_map(with_starts) else { return };
         let case = self.trial.insert(Case::new(plan.chapter_ending(end.step), known.now()));
         case.start_from(&starts, from, out);
@@ -78,17 +85,18 @@ impl Auditor {
         if !known.is_correction(&claim) {
             return;
         }
-        let (chapter, corrections) = (claim.chapter, known.corrections());
+        let chapter = claim.chapter;
+        let corrections = known.corrections();
         if claim.against == Some(known.me()) && !std::mem::replace(&mut self.is_accused, true) {
             out.notify(Notice::Accused { by: from, chapter });
         }
         // Anybody can repeat a true result, and taking it as a correction discards all later work.
         let is_replay = known.audits_enabled()
             && !known.is_verified(from)
-            && claim.ends.iter().all(|it| corrections.has_seen(it));
+            && claim.ends.iter().all(|end| corrections.has_seen(end));
         let is_of_use = !corrections.contains(&claim)
             && corrections.has_room(chapter)
-            && claim.starts.iter().all(|it| corrections.agrees(it));
+            && claim.starts.iter().all(|start| corrections.agrees(start));
         if !is_of_use {
             return;
         }
@@ -103,7 +111,7 @@ impl Auditor {
             return;
         }
         let is_from = |case: &Case| case.claim.as_ref().is_some_and(|(peer, _)| *peer == from);
-        let case = if !claim.starts.iter().all(|it| corrections.has_seen(it)) {
+        let case = if !claim.starts.iter().all(|start| corrections.has_seen(start)) {
             if self.trial.is_some() {
                 return;
             }
@@ -116,7 +124,7 @@ impl Auditor {
         };
         let Some(case) = case else { return };
         let is_first = case.claim.is_none();
-        claim.starts.iter().for_each(|it| _ = case.starts.set(*it, [from], out));
+        claim.starts.iter().for_each(|start| _ = case.starts.set(*start, [from], out));
         if is_first {
             (case.is_whole, case.claim) = (true, Some((from, Claim::Corrected(claim))));
         }
@@ -124,19 +132,23 @@ impl Auditor {
 
     /// Sends this peer's corrections to the peers with another basis.
     pub(super) fn tell(&mut self, known: &Known, out: &mut Outbox) {
-        self.told
-            .retain(|id, _| known.members().get(*id).is_some_and(|it| it.basis != known.basis()));
+        self.told.retain(|id, _| {
+            known.members().get(*id).is_some_and(|member| member.basis != known.basis())
+        });
         if known.corrections().iter().next().is_none() {
             return;
         }
-        let others = known.members().iter().filter(|(_, it)| it.heard && it.basis != known.basis());
+        let others = known
+            .members()
+            .iter()
+            .filter(|(_, member)| member.heard && member.basis != known.basis());
         for (id, _) in others {
             if self.told.get(&id).is_none_or(|at| known.now().since(*at) >= TELL_MS) {
                 self.told.insert(id, known.now());
                 known
                     .corrections()
                     .iter()
-                    .for_each(|it| out.send(id, Message::Corrected(it.clone())));
+                    .for_each(|correction| out.send(id, Message::Corrected(correction.clone())));
             }
         }
     }

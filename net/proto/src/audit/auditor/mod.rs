@@ -69,7 +69,7 @@ impl Auditor {
         for chapter in lost.map(|(_, case)| case.chapter).collect::<Vec<u64>>() {
             self.give_up(chapter, known, out);
         }
-        if let Some(trial) = self.trial.take_if(|it| is_over || it.is_lost(known)) {
+        if let Some(trial) = self.trial.take_if(|trial| is_over || trial.is_lost(known)) {
             self.dismiss(trial, known, out);
         }
         if known.can_audit() {
@@ -120,8 +120,11 @@ impl Auditor {
         while self.next < near.end && known.can_begin(self.next) {
             let chapter = self.next;
             if is_chosen(chapter, known) {
-                let held =
-                    self.cases.values().map(|it| it.starts.bytes()).fold(0, u64::saturating_add);
+                let held = self
+                    .cases
+                    .values()
+                    .map(|case| case.starts.bytes())
+                    .fold(0, u64::saturating_add);
                 if self.cases.len() < MAX_DRAWN && held < MAX_HELD_BYTES {
                     self.case(chapter, known).is_whole = true;
                 } else if known.checks_all() {
@@ -143,7 +146,8 @@ impl Auditor {
             case.is_own(known)
                 && (!known.checks_all() || leads_on || next == known.plan().chapters())
         };
-        let own: Vec<u64> = self.cases.values().filter(is_needless).map(|it| it.chapter).collect();
+        let own: Vec<u64> =
+            self.cases.values().filter(is_needless).map(|case| case.chapter).collect();
         let own = own.into_iter().filter_map(|chapter| self.cases.remove(&chapter));
         own.for_each(|case| case.release(out));
     }
@@ -173,7 +177,8 @@ impl Auditor {
         known: &Known,
         out: &mut Outbox,
     ) {
-        let (job, made) = (self.under_way.take(), made.unwrap_or_default());
+        let job = self.under_way.take();
+        let made = made.unwrap_or_default();
         // A case that changed meanwhile is recomputed again.
         let is_answered = |case: &Case| job == Some(case.job(known));
         let is_usable = |case: &Case| !made.ends.is_empty() && case.is_valid(known);
@@ -288,7 +293,8 @@ impl Auditor {
 }
 
 fn is_chosen(chapter: u64, known: &Known) -> bool {
-    let (chapters, percent) = (known.plan().chapters(), known.config().audit_percent);
+    let chapters = known.plan().chapters();
+    let percent = known.config().audit_percent;
     // The others together do `others` times this peer's work.
     let others = (known.workers().count() as u64).max(1);
     let is_long = chapters.saturating_mul(percent) >= 100 * LAST_CHECK_CHAPTERS * (others + 1);

@@ -15,7 +15,7 @@ fn scene(role: Role) -> (Scene, Auditor) {
     scene.update();
     let mut auditor = Auditor::default();
     auditor.settle(&scene.known, &mut scene.out);
-    scene.learn(A, ends_of(10).map(|it| Checkpoint { from: from_start(it.shard.0), ..it }));
+    scene.learn(A, ends_of(10).map(|end| Checkpoint { from: from_start(end.shard.0), ..end }));
     scene.update();
     (scene, auditor)
 }
@@ -36,7 +36,8 @@ fn audit(scene: &mut Scene, auditor: &mut Auditor, made: Recomputed) -> Vec<Sign
     let asked = scene.outputs();
     assert!(asked.contains(&Output::Audit { chapter: 0, starts: Vec::new() }), "{asked:?}");
     auditor.audited(0, Some(made), &scene.known, &mut scene.out);
-    let is_finding = |it: &Signal| !matches!(it, Signal::Verdict(..) | Signal::Recomputed(_));
+    let is_finding =
+        |signal: &Signal| !matches!(signal, Signal::Verdict(..) | Signal::Recomputed(_));
     scene.signals().into_iter().filter(is_finding).collect()
 }
 
@@ -93,7 +94,8 @@ fn a_claim_is_computed_and_a_false_one_falls_back_on_its_author() {
 #[test]
 fn a_lost_start_is_fetched_again() {
     let (mut scene, mut auditor) = scene(Role::Worker);
-    let (starts, ends) = (ends_of(10).into(), ends_of(20).into());
+    let starts = ends_of(10).into();
+    let ends = ends_of(20).into();
     let claim = Correction { chapter: 1, starts, ends, against: None };
     auditor.claimed(B, claim, &scene.known, &mut scene.out);
     let start = checkpoint(0, 10).blob;
@@ -169,15 +171,16 @@ fn an_own_branch_is_left_out_until_something_is_wrong() {
     auditor.settle(&scene.known, &mut scene.out);
     scene.learn(A, ends_of(10));
     scene.update();
-    let own = made(1, ME).map(|it| it.blob.hash).to_vec();
-    let changes = [made(0, A), made(1, ME)].concat().iter().map(|it| it.blob.hash).collect();
+    let own = made(1, ME).map(|change| change.blob.hash).to_vec();
+    let changes =
+        [made(0, A), made(1, ME)].concat().iter().map(|change| change.blob.hash).collect();
     let false_end = Recomputed { changes, ..again(true) };
     auditor.settle(&scene.known, &mut scene.out);
     assert_eq!(auditor.own_branches(), [(1, own)]);
     auditor.audited(0, Some(false_end.clone()), &scene.known, &mut scene.out);
-    assert!(!scene.signals().iter().any(|it| matches!(it, Signal::Corrected(_))));
+    assert!(!scene.signals().iter().any(|signal| matches!(signal, Signal::Corrected(_))));
     auditor.settle(&scene.known, &mut scene.out);
     assert_eq!(auditor.own_branches(), []);
     auditor.audited(0, Some(false_end), &scene.known, &mut scene.out);
-    assert!(scene.signals().iter().any(|it| matches!(it, Signal::Corrected(_))));
+    assert!(scene.signals().iter().any(|signal| matches!(signal, Signal::Corrected(_))));
 }

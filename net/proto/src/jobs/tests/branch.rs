@@ -51,8 +51,9 @@ fn a_branch_trains_each_shard_in_turn_on_its_own_batches() {
 fn a_batch_stays_until_its_last_reader_has_read_it() {
     let mut bench = owner(by_chapter(Plan::example(&[1, 2], 4, 4)), &[0]);
     let wanted = bench.run();
-    let place = |it: &Output| wanted.iter().position(|output| output == it);
-    let reads = |it: &Output| matches!(it, Output::Train { shard: ShardId(2), step: 1, .. });
+    let place = |sought: &Output| wanted.iter().position(|output| output == sought);
+    let reads =
+        |output: &Output| matches!(output, Output::Train { shard: ShardId(2), step: 1, .. });
     let read = wanted.iter().position(reads);
     let drop = place(&Output::Drop(batch_blob(0, 1).hash));
     assert!(read.is_some() && read < drop, "{wanted:?}");
@@ -224,8 +225,8 @@ fn the_lowest_shards_of_a_branch_read_the_chapters_table() {
     let mut bench = reads_a_table();
     let wanted = bench.run();
     let table = Some(checkpoint(1, 4).blob.hash);
-    let reads = |it: &Output| matches!(it, Output::Train { shard: ShardId(0), feedback, .. } if *feedback == table);
-    assert_eq!(wanted.iter().filter(|it| reads(it)).count(), 4);
+    let reads = |output: &Output| matches!(output, Output::Train { shard: ShardId(0), feedback, .. } if *feedback == table);
+    assert_eq!(wanted.iter().filter(|output| reads(output)).count(), 4);
     bench.scene.known.drop_checkpoint(ShardId(1), 4, &mut bench.scene.out);
     assert!(!bench.holds(checkpoint(1, 4).blob), "it is not read any more");
 }
@@ -359,7 +360,9 @@ fn the_changes_that_this_peer_lacks_for_merging_are_to_be_fetched() {
     assert!(bench.scene.known.own().jobs.changes.is_empty());
     bench.say(Input::Lost { hash: other.blob.hash });
     assert!(!bench.holds(other.blob), "it is not held for the trainer either");
-    let (shard, step, outcome) = (ShardId(0), 4, Merge::Refused(None));
+    let shard = ShardId(0);
+    let step = 4;
+    let outcome = Merge::Refused(None);
     bench.say(Input::Merged { shard, step, outcome });
     bench.scene.learn_changes(A, all_changes(0, 0, 2));
     bench.settle();

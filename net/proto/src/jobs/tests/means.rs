@@ -3,8 +3,9 @@
 use super::*;
 
 fn follow(shard: u16, step: u64, start: Option<Checkpoint>, means: &[Change]) -> Output {
-    let parts = Parts::Means(means.iter().map(|it| it.blob.hash).collect());
-    let (from, start) = (start.map_or(0, |it| it.step), start.map(|it| it.blob.hash));
+    let parts = Parts::Means(means.iter().map(|mean| mean.blob.hash).collect());
+    let from = start.map_or(0, |start| start.step);
+    let start = start.map(|start| start.blob.hash);
     Output::Merge { shard: ShardId(shard), step, from, start, parts }
 }
 
@@ -77,14 +78,15 @@ fn several_chapters_are_one_merge_of_their_means() {
 #[test]
 fn a_mean_that_makes_another_checkpoint_than_the_known_one_is_dropped() {
     let mut bench = Bench::new(plan());
-    let (mean, known) = (change(0, 0, None), other_checkpoint(0, 10, B));
+    let mean = change(0, 0, None);
+    let known = other_checkpoint(0, 10, B);
     bench.scene.learn(B, [known]);
     bench.fetch_means(&[mean]);
     bench.routes(&[(0, 10)]);
     assert_eq!(bench.settle(), [follow(0, 10, None, &[mean])]);
     assert_eq!(bench.answer((0, 10), outcome(0, 10)), [Signal::FalseChange(mean.blob.hash)]);
     assert_eq!(bench.holds([mean.blob, checkpoint(0, 10).blob]), [false; 2]);
-    let accepted = bench.scene.known.checkpoints().at(S0, 10).map(|it| it.checkpoint);
+    let accepted = bench.scene.known.checkpoints().at(S0, 10).map(|entry| entry.checkpoint);
     assert_eq!(accepted, Some(known));
     bench.scene.learn_changes(A, [mean]);
     assert!(bench.scene.known.changes().at(0, S0, None).is_none() && bench.settle().is_empty());
@@ -93,15 +95,16 @@ fn a_mean_that_makes_another_checkpoint_than_the_known_one_is_dropped() {
 #[test]
 fn all_means_that_lead_to_another_checkpoint_than_the_known_one_are_refused() {
     let mut bench = Bench::new(plan());
-    let (means, known) = ([0, 1].map(|it| change(it, 0, None)), other_checkpoint(0, 20, B));
+    let means = [0, 1].map(|chapter| change(chapter, 0, None));
+    let known = other_checkpoint(0, 20, B);
     bench.fetch_means(&means);
     bench.scene.learn(B, [known]);
     bench.routes(&[(0, 20)]);
     assert_eq!(bench.settle(), [follow(0, 20, None, &means)]);
     let signals = bench.answer((0, 20), outcome(0, 20));
-    assert_eq!(signals, means.map(|it| Signal::FalseChange(it.blob.hash)));
+    assert_eq!(signals, means.map(|mean| Signal::FalseChange(mean.blob.hash)));
     assert_eq!(bench.holds([means[0].blob, means[1].blob, checkpoint(0, 20).blob]), [false; 3]);
-    let accepted = bench.scene.known.checkpoints().at(S0, 20).map(|it| it.checkpoint);
+    let accepted = bench.scene.known.checkpoints().at(S0, 20).map(|entry| entry.checkpoint);
     assert_eq!(accepted, Some(known));
     bench.scene.learn_changes(A, means);
     assert!(bench.scene.known.route(S0, 20, u64::MAX).is_none() && bench.settle().is_empty());
@@ -110,13 +113,13 @@ fn all_means_that_lead_to_another_checkpoint_than_the_known_one_are_refused() {
 #[test]
 fn only_the_invalid_mean_is_refused() {
     let mut bench = Bench::new(plan());
-    let means = [0, 1].map(|it| change(it, 0, None));
+    let means = [0, 1].map(|chapter| change(chapter, 0, None));
     bench.fetch_means(&means);
     bench.routes(&[(0, 20)]);
     bench.settle();
     let signals = bench.answer((0, 20), Merge::Refused(Some(means[0].blob.hash)));
     assert_eq!(signals, [Signal::FalseChange(means[0].blob.hash)]);
-    assert_eq!(bench.holds(means.map(|it| it.blob)), [false, true]);
+    assert_eq!(bench.holds(means.map(|mean| mean.blob)), [false, true]);
     assert_eq!(bench.settle(), []);
 }
 
@@ -124,7 +127,7 @@ fn only_the_invalid_mean_is_refused() {
 fn the_start_of_means_that_is_no_checkpoint_is_not_believed() {
     let mut bench = Bench::new(plan());
     bench.scene.hold([checkpoint(0, 10)]);
-    bench.fetch_means(&[1, 2].map(|it| change(it, 0, None)));
+    bench.fetch_means(&[1, 2].map(|chapter| change(chapter, 0, None)));
     bench.routes(&[(0, 30)]);
     bench.settle();
     let start = checkpoint(0, 10).blob;

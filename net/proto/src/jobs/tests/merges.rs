@@ -103,8 +103,9 @@ fn own(chapter: u64, shard: u16, branch: u16) -> Change {
 }
 
 fn merge(shard: u16, step: u64, start: Option<Checkpoint>, changes: &[Change]) -> Output {
-    let parts = Parts::Branches(changes.iter().map(|it| it.blob.hash).collect());
-    let (from, start) = (start.map_or(0, |it| it.step), start.map(|it| it.blob.hash));
+    let parts = Parts::Branches(changes.iter().map(|change| change.blob.hash).collect());
+    let from = start.map_or(0, |start| start.step);
+    let start = start.map(|start| start.blob.hash);
     Output::Merge { shard: ShardId(shard), step, from, start, parts }
 }
 
@@ -147,7 +148,7 @@ fn an_overdue_merge_passes_to_the_holders_of_the_start() {
     bench.scene.wait(bench.scene.known.config().silent_ms - 1);
     assert_eq!(bench.wanted(), []);
     bench.scene.wait(1);
-    let all = all_changes(0, 0, 2).into_iter().map(|it| (it.blob, A));
+    let all = all_changes(0, 0, 2).into_iter().map(|change| (change.blob, A));
     assert_eq!(bench.wanted(), all.collect::<Vec<_>>());
     bench.scene.learn(A, [checkpoint(0, 10)]);
     assert_eq!(bench.wanted(), [], "somebody did");
@@ -160,7 +161,7 @@ fn a_merger_gets_the_time_that_the_smallest_change_suggests() {
     {
         let mut bench = Bench::new(plan());
         let mut changes = all_changes(0, 0, 2);
-        changes.iter_mut().zip(sizes).for_each(|(it, size)| it.blob.size = size);
+        changes.iter_mut().zip(sizes).for_each(|(change, size)| change.blob.size = size);
         bench.scene.learn_changes(A, changes);
         assert_eq!(bench.wanted(), []);
         bench.scene.wait(bench.scene.known.config().silent_ms + extra_ms - 1);
@@ -231,9 +232,10 @@ fn chapters_far_ahead_are_not_merged_yet() {
 fn the_checkpoint_and_the_mean_carry_the_mean_loss() {
     let mut bench = Bench::new(plan());
     let losses = [10, 21].into_iter().zip(all_changes(0, 0, 2));
-    bench.scene.make_changes(losses.map(|(loss_micro, it)| Change { loss_micro, ..it }));
+    bench.scene.make_changes(losses.map(|(loss_micro, change)| Change { loss_micro, ..change }));
     bench.settle();
-    let (by, loss_micro) = (ME, 15);
+    let by = ME;
+    let loss_micro = 15;
     let mean = Change { by, loss_micro, ..change(0, 0, None) };
     let made = Checkpoint { by, loss_micro, ..checkpoint(0, 10) };
     let signals = bench.answer((0, 10), outcome(0, 10));
@@ -245,7 +247,7 @@ fn the_checkpoint_and_the_mean_carry_the_mean_loss() {
 #[test]
 fn losses_that_somebody_claims_are_never_too_large_to_add() {
     let mut bench = Bench::new(plan());
-    let claims = |it| Change { loss_micro: u64::MAX, ..it };
+    let claims = |change| Change { loss_micro: u64::MAX, ..change };
     bench.scene.make_changes(all_changes(0, 0, 2).into_iter().map(claims));
     bench.settle();
     let signals = bench.answer((0, 10), outcome(0, 10));
@@ -278,7 +280,7 @@ fn a_local_merge_overrides_a_claimed_checkpoint() {
     bench.settle();
     bench.scene.learn(B, [other_checkpoint(0, 10, B)]);
     bench.answer((0, 10), outcome(0, 10));
-    let accepted = bench.scene.known.checkpoints().at(S0, 10).map(|it| it.checkpoint);
+    let accepted = bench.scene.known.checkpoints().at(S0, 10).map(|entry| entry.checkpoint);
     assert_eq!(accepted, Some(Checkpoint { by: ME, ..checkpoint(0, 10) }));
     let signals = bench.answer((0, 10), outcome(0, 10));
     assert_eq!(signals, [], "it was not asked again");
@@ -292,7 +294,7 @@ fn a_federated_merge_loses_to_a_smaller_peers() {
     let other = other_checkpoint(0, 10, NodeId([0; 32]));
     bench.scene.learn(B, [other]);
     assert_eq!(bench.answer((0, 10), outcome(0, 10)), []);
-    let accepted = bench.scene.known.checkpoints().at(S0, 10).map(|it| it.checkpoint);
+    let accepted = bench.scene.known.checkpoints().at(S0, 10).map(|entry| entry.checkpoint);
     assert_eq!(accepted, Some(other));
 }
 

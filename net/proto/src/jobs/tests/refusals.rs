@@ -42,7 +42,8 @@ fn an_invalid_batch_is_blamed_on_its_senders() {
     let mut bench = reader(chain(2, 100, 10), 2);
     let bad = batch_blob(0, 0).hash;
     bench.say(refused(1, 0, Some(bad)));
-    let (shard, step) = (ShardId(1), 0);
+    let shard = ShardId(1);
+    let step = 0;
     assert_eq!(bench.signals(), [Signal::AskLater(shard, step), Signal::FalseBatch(A)]);
     bench.say(refused(1, 1, Some(batch_blob(0, 1).hash)));
     assert_eq!(bench.signals(), [], "it was refused because of the one before it");
@@ -100,7 +101,8 @@ fn a_checkpoint_that_is_lost_while_it_is_loaded_is_looked_for_again() {
 fn refreshed_reader() -> Bench {
     let mut bench = reader(Plan { refreshed: true, ..chain(3, 8, 2) }, 2);
     for step in 0..2 {
-        let (batch, checkpoint) = (None, (step == 1).then(|| (checkpoint(1, 2).blob, 0)));
+        let batch = None;
+        let checkpoint = (step == 1).then(|| (checkpoint(1, 2).blob, 0));
         bench.say(Input::Trained { shard: ShardId(1), load: 1, step, batch, checkpoint });
     }
     assert!((0..2).all(|step| bench.holds(batch_blob(0, step))), "they are read once more");

@@ -124,7 +124,7 @@ fn a_reader_trains_once_all_that_it_reads_is_here() {
     bench.say(Input::Fetched { hash: batches[1].blob.hash });
     let inputs = batches.map(|batch| batch.blob.hash).to_vec();
     let wanted = bench.settle();
-    let reads = |it: &Output| matches!(it, Output::Train { inputs: read, emit: false, .. } if *read == inputs);
+    let reads = |output: &Output| matches!(output, Output::Train { inputs: read, emit: false, .. } if *read == inputs);
     assert!(wanted.iter().any(reads), "{wanted:?}");
     let missing = vec![ShardId(0), ShardId(1)];
     assert_eq!(bench.scene.known.own().jobs.missing[&ShardId(2)], missing, "of the next step");

@@ -96,7 +96,9 @@ impl Known {
     }
 
     pub(crate) fn has_change(&self, chapter: u64, shard: ShardId, branch: Option<u16>) -> bool {
-        self.changes.at(chapter, shard, branch).is_some_and(|it| it.holders.contains(&self.me))
+        self.changes
+            .at(chapter, shard, branch)
+            .is_some_and(|entry| entry.holders.contains(&self.me))
     }
 
     /// Whether the changes of all branches of a chapter in a shard exist.
@@ -112,7 +114,7 @@ impl Known {
 
     /// The same, without the changes that are only announced. A federated peer cannot redo another's.
     pub(crate) fn is_done_here(&self, task: Task) -> bool {
-        self.is_done_by(task, |it| self.plan.is_private() || it.holders.contains(&self.me))
+        self.is_done_by(task, |entry| self.plan.is_private() || entry.holders.contains(&self.me))
     }
 
     /// The unmerged changes of finished branches that would be lost if these peers left.
@@ -126,14 +128,15 @@ impl Known {
             };
             let end = self.plan.chapter_start(chapter + 1);
             entry.holders.iter().all(|id| leaves(*id))
-                && self.checkpoints.latest(shard).is_none_or(|it| it.checkpoint.step < end)
+                && self.checkpoints.latest(shard).is_none_or(|latest| latest.checkpoint.step < end)
                 && self.is_done(Task::Branch { chapter, branch })
         })
     }
 
     fn is_done_by(&self, task: Task, counts: impl Fn(&ChangeEntry) -> bool) -> bool {
         let Task::Branch { chapter, branch } = task else { return false };
-        let (begin, end) = (self.plan.chapter_start(chapter), self.plan.chapter_start(chapter + 1));
+        let begin = self.plan.chapter_start(chapter);
+        let end = self.plan.chapter_start(chapter + 1);
         let is_there = |shard| {
             // The feedback shard ends before the run does.
             begin >= self.plan.end(shard)
@@ -149,7 +152,8 @@ impl Known {
     pub(crate) fn is_obsolete(&self, change: &Change, copies: usize) -> bool {
         let Change { shard, chapter, branch, .. } = *change;
         let at = |chapter| self.plan.chapter_start(chapter);
-        let (end, kept) = (at(chapter + 1), at(chapter + 1 + self.means_kept()));
+        let end = at(chapter + 1);
+        let kept = at(chapter + 1 + self.means_kept());
         let until = if branch.is_some() { end } else { kept.max(end + 1) };
         // An unreadable checkpoint must be merged again.
         let is_made =
@@ -214,7 +218,8 @@ impl Known {
             return;
         }
         let end = self.plan.chapter_start(chapter + 1);
-        let is_merged = self.checkpoints.latest(shard).is_some_and(|it| it.checkpoint.step >= end);
+        let is_merged =
+            self.checkpoints.latest(shard).is_some_and(|latest| latest.checkpoint.step >= end);
         let at = chapter * self.plan.recorded_parts() + u64::from(branch);
         self.provenance.learn_branch((shard, at), found.change.by, is_merged);
     }
@@ -261,7 +266,7 @@ impl Known {
 
     /// Removes `holder` from the changes with this hash.
     pub(crate) fn lose_change(&mut self, hash: Hash, holder: NodeId, out: &mut Outbox) {
-        let lost = self.changes.remove_holder(holder, |it| it.blob.hash == hash);
+        let lost = self.changes.remove_holder(holder, |change| change.blob.hash == hash);
         if holder == self.me {
             out.release_all(lost);
         }
@@ -285,22 +290,23 @@ impl Known {
 
     /// Drops this peer's copy of a change.
     pub(crate) fn drop_change(&mut self, change: &Change, out: &mut Outbox) {
-        out.release_all(self.changes.remove_holder(self.me, |it| cell(it) == cell(change)));
+        out.release_all(self.changes.remove_holder(self.me, |held| cell(held) == cell(change)));
     }
 
     /// Replaces the changes of `holder` with a heartbeat's list, which may be truncated.
     pub(super) fn replace_changes(&mut self, holder: NodeId, held: Vec<Change>, out: &mut Outbox) {
         let are_all = held.len() < MAX_LISTED;
-        let told: BTreeSet<(Cell, Hash)> = held.iter().map(|it| (cell(it), it.blob.hash)).collect();
+        let told: BTreeSet<(Cell, Hash)> =
+            held.iter().map(|change| (cell(change), change.blob.hash)).collect();
         // Branches and means are listed separately, each from the earliest chapter on.
         let last = |is_mean: bool| {
             let mut kind = told.iter().filter(|((.., branch), _)| branch.is_none() == is_mean);
             kind.next_back().map_or(0, |((chapter, ..), _)| *chapter)
         };
         let last = [last(false), last(true)];
-        self.changes.remove_holder(holder, |it| {
-            let had_room = are_all || it.chapter < last[usize::from(it.branch.is_none())];
-            had_room && !told.contains(&(cell(it), it.blob.hash))
+        self.changes.remove_holder(holder, |change| {
+            let had_room = are_all || change.chapter < last[usize::from(change.branch.is_none())];
+            had_room && !told.contains(&(cell(change), change.blob.hash))
         });
         held.into_iter().for_each(|change| self.learn_change(change, holder, out));
     }
@@ -314,7 +320,8 @@ impl Known {
 
     /// Forgets other peers' changes outside the remembered chapters.
     pub(super) fn close_changes(&mut self) {
-        let (open, me) = (self.remembered(), self.me);
+        let open = self.remembered();
+        let me = self.me;
         // Eviction drops this peer's own copies.
         self.changes
             .map

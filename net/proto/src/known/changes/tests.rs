@@ -98,7 +98,7 @@ fn changes_are_remembered_from_some_chapters_before_the_open_ones_and_so_far_ahe
     assert_eq!(scene.known.means_kept(), 2, "one more than layers");
     let chapters = [0, 1, 2, 3, 2 + MAX_AHEAD, 3 + MAX_AHEAD, 199];
     scene.learn_changes(A, chapters.map(|chapter| change(chapter, 0, Some(0))));
-    let known = scene.known.changes().held_by(A).map(|it| it.chapter);
+    let known = scene.known.changes().held_by(A).map(|change| change.chapter);
     assert_eq!(known.collect::<Vec<_>>(), [1, 2, 3, 2 + MAX_AHEAD]);
     assert!(scene.blamed().is_empty(), "it may be ahead of this peer");
 }
@@ -224,7 +224,7 @@ fn lost_and_refused_changes_are_released() {
             scene.known.refuse_change(first().blob.hash, &mut scene.out);
         }
         assert_eq!(scene.outputs(), [Output::Drop(first().blob.hash)]);
-        assert_eq!(accepted(&scene, &first()).map_or(vec![], |it| it.1), others);
+        assert_eq!(accepted(&scene, &first()).map_or(vec![], |found| found.1), others);
     }
 }
 
@@ -261,7 +261,8 @@ fn a_heartbeat_without_room_for_more_takes_back_nothing_later() {
 fn a_heartbeat_tells_of_branches_before_means() {
     let mut scene = Scene::new(merged(chain(1, 2_000, 10), 2));
     let many = MAX_LISTED as u64;
-    let (untold, branch) = (change(many - 1, 0, None), change(many, 0, Some(0)));
+    let untold = change(many - 1, 0, None);
+    let branch = change(many, 0, Some(0));
     scene.make_changes((0..many).map(|chapter| change(chapter, 0, None)).chain([branch]));
     let told = scene.known.heartbeat(1).changes;
     assert!(told.len() == MAX_LISTED && told[0] == branch && !told.contains(&untold));
@@ -323,8 +324,9 @@ fn changes_of_chapters_that_are_over_are_forgotten_unless_they_are_held_here() {
     scene.learn_changes(A, all_changes(0, 0, 2));
     scene.learn_changes(A, [change(1, 0, Some(0))]);
     scene.make_changes([first()]);
-    let until =
-        |step: u64| (1..=step / 10).flat_map(|it| [0, 1].map(|shard| checkpoint(shard, 10 * it)));
+    let until = |step: u64| {
+        (1..=step / 10).flat_map(|chapter| [0, 1].map(|shard| checkpoint(shard, 10 * chapter)))
+    };
     scene.learn(A, until(30));
     scene.update();
     assert_eq!(scene.known.changes().held_by(A).count(), 3, "they may serve those who come late");

@@ -50,12 +50,13 @@ impl Checkpoints {
     /// Whether a federated checkpoint replaces its rival. The smaller peer wins, then the smaller hash,
     /// so that the order of arrival does not matter.
     pub(crate) fn unseats(&self, checkpoint: &Checkpoint) -> bool {
-        let order = |it: &Checkpoint| (it.by, it.blob.hash);
+        let order = |version: &Checkpoint| (version.by, version.blob.hash);
         let Some(accepted) = self.at(checkpoint.shard, checkpoint.step) else { return false };
         let accepted = &accepted.checkpoint;
         let falls = accepted.blob != checkpoint.blob && order(checkpoint) < order(accepted);
-        let is_built_on =
-            self.latest(checkpoint.shard).is_some_and(|it| it.checkpoint.step > checkpoint.step);
+        let is_built_on = self
+            .latest(checkpoint.shard)
+            .is_some_and(|latest| latest.checkpoint.step > checkpoint.step);
         falls && !is_built_on && !self.is_unreadable(checkpoint)
     }
 
@@ -79,7 +80,8 @@ impl Checkpoints {
                 Learned::Known
             }
             None => {
-                let (holders, announcer) = (BTreeSet::from([holder]), holder);
+                let holders = BTreeSet::from([holder]);
+                let announcer = holder;
                 let entry = Entry { checkpoint, holders, announcer };
                 shard.insert(checkpoint.step, entry);
                 self.updates += 1;
@@ -124,9 +126,12 @@ impl Checkpoints {
     /// newest of each shard, and says nothing about older ones.
     pub(crate) fn replace(&mut self, holder: NodeId, held: &[Checkpoint], are_all: bool) {
         self.remove_holder(holder, |known| {
-            let mut listed = held.iter().filter(|it| it.shard == known.shard);
-            let is_older = !are_all && listed.clone().map(|it| it.step).min() > Some(known.step);
-            !is_older && !listed.any(|it| it.step == known.step && it.blob.hash == known.blob.hash)
+            let mut listed = held.iter().filter(|listed| listed.shard == known.shard);
+            let is_older =
+                !are_all && listed.clone().map(|listed| listed.step).min() > Some(known.step);
+            !is_older
+                && !listed
+                    .any(|listed| listed.step == known.step && listed.blob.hash == known.blob.hash)
         });
     }
 
@@ -135,7 +140,7 @@ impl Checkpoints {
     }
 
     pub(crate) fn forget_copy(&mut self, shard: ShardId, step: u64, holder: NodeId) {
-        self.remove_holder(holder, |it| it.shard == shard && it.step == step);
+        self.remove_holder(holder, |held| held.shard == shard && held.step == step);
     }
 
     /// Forgets the checkpoints chosen by content and first announcer. Returns the blobs that `me` held.

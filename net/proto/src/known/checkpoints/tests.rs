@@ -133,8 +133,8 @@ fn a_copy_that_is_given_up_leaves_the_others() {
     [A, B].iter().for_each(|&holder| _ = known.learn(checkpoint(10, 1), holder));
     known.learn(checkpoint(20, 2), A);
     known.forget_copy(ShardId(0), 10, A);
-    assert_eq!(known.held_by(A).map(|it| it.step).collect::<Vec<_>>(), [20]);
-    assert_eq!(known.held_by(B).map(|it| it.step).collect::<Vec<_>>(), [10]);
+    assert_eq!(known.held_by(A).map(|held| held.step).collect::<Vec<_>>(), [20]);
+    assert_eq!(known.held_by(B).map(|held| held.step).collect::<Vec<_>>(), [10]);
     known.forget_copy(ShardId(0), 20, A);
     assert!(known.at(ShardId(0), 20).is_none(), "nobody has it");
 }

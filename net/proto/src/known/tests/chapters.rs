@@ -41,7 +41,8 @@ fn a_chapter_is_open_until_it_is_over_in_every_shard() {
 #[test]
 fn a_chapter_is_taken_while_its_owner_is_here_to_do_it() {
     let mut scene = at(plan(), &[]);
-    let (mine, other) = (Task::chapter(0), Task::chapter(1));
+    let mine = Task::chapter(0);
+    let other = Task::chapter(1);
     scene.lease(&[chapter_lease(&plan(), 0, 1, ME), chapter_lease(&plan(), 1, 1, A)]);
     assert!(!scene.known.is_taken(mine), "it has no job there");
     scene.work([branch_job(0, 0, 0)]);
@@ -177,7 +178,7 @@ fn a_shard_that_was_trained_and_not_handed_on_is_taken_up_at_the_chapters_end() 
         let mut scene = at(plan, &[10]);
         scene.learn(A, [checkpoint(0, 20), checkpoint(2, 20)]);
         assert_eq!(
-            shards.map(|it| scene.known.entry_step(it, 1)),
+            shards.map(|shard| scene.known.entry_step(shard, 1)),
             entries,
             "the top has no reader"
         );
@@ -190,7 +191,7 @@ fn a_branch_needs_a_table_and_the_checkpoints_from_its_shard_up() {
     scene.work([branch_job(0, 0, 0)]);
     assert!(scene.known.branch_needs().is_empty(), "nothing is before the first chapter");
     scene.work([branch_job(2, 0, 20), branch_job(3, 1, 30)]);
-    let needs: Vec<_> = scene.known.branch_needs().iter().map(|it| (it.0.0, it.1)).collect();
+    let needs: Vec<_> = scene.known.branch_needs().iter().map(|need| (need.0.0, need.1)).collect();
     assert_eq!(needs, [(2, 10), (0, 20), (1, 20), (2, 20), (1, 30), (2, 30)]);
     scene.work([job(1, 20)]);
     assert!(scene.known.branch_needs().is_empty());
@@ -199,7 +200,7 @@ fn a_branch_needs_a_table_and_the_checkpoints_from_its_shard_up() {
 #[test]
 fn a_peer_at_the_top_layer_prefetches_the_next_free_chapter() {
     let needs = |scene: &Scene| -> Vec<_> {
-        scene.known.needs_ahead().iter().map(|it| (it.0.0, it.1)).collect()
+        scene.known.needs_ahead().iter().map(|need| (need.0.0, need.1)).collect()
     };
     let mut scene = at(by_chapter(Plan::example(&[2, 1], 40, 10)), &[]);
     assert!(needs(&scene).is_empty());
@@ -247,7 +248,8 @@ fn branch(chapter: u64, branch: u16) -> Task {
 
 /// The job of an own branch that is at `shard` and waits for the checkpoint to start from.
 fn waiting(task: (u64, u16), shard: u16) -> JobStatus {
-    let (phase, done) = (Phase::NeedsCheckpoint, cut().branch_steps(task.0, task.1).start);
+    let phase = Phase::NeedsCheckpoint;
+    let done = cut().branch_steps(task.0, task.1).start;
     JobStatus { task: branch(task.0, task.1), phase, ..branch_job(task.0, shard, done) }
 }
 
@@ -317,7 +319,7 @@ fn a_shard_that_is_merged_is_taken_up_at_its_chapters_start_by_all_branches() {
     scene.learn(A, [checkpoint(0, 20)]);
     assert_eq!(scene.known.entry_step(ShardId(0), 1), 10);
     scene.work([waiting((1, 1), 1)]);
-    let needs: Vec<_> = scene.known.branch_needs().iter().map(|it| (it.0.0, it.1)).collect();
+    let needs: Vec<_> = scene.known.branch_needs().iter().map(|need| (need.0.0, need.1)).collect();
     assert_eq!(needs, [(1, 10), (2, 10)]);
 }
 

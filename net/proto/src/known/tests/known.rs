@@ -13,9 +13,11 @@ fn scene() -> Scene {
 
 #[test]
 fn a_lease_on_an_unknown_task_is_refused() {
-    let (shards, chapters) = (chain(2, 40, 10), by_chapter(chain(2, 40, 10)));
+    let shards = chain(2, 40, 10);
+    let chapters = by_chapter(chain(2, 40, 10));
     let lease = |task| Lease { task, term: Term(1), owner: A, from: 0 };
-    let (shard, chapter) = (Task::Shard(S0), Task::chapter(3));
+    let shard = Task::Shard(S0);
+    let chapter = Task::chapter(3);
     let branch = Task::Branch { chapter: 0, branch: 1 };
     let cases = [
         (&shards, shard, true),

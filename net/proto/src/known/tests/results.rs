@@ -74,7 +74,8 @@ fn a_replaced_federated_checkpoint_is_dropped_and_revokes_completion() {
 
 #[test]
 fn only_federated_results_give_way() {
-    let (smaller, larger) = (other_checkpoint(0, 10, ME), other_checkpoint(0, 10, B));
+    let smaller = other_checkpoint(0, 10, ME);
+    let larger = other_checkpoint(0, 10, B);
     let mut common = scene();
     let mut alone = Scene::new(private(chain(2, 40, 10)));
     assert!(!alone.known.gives_way(&larger), "nothing stands there yet");
@@ -87,7 +88,8 @@ fn only_federated_results_give_way() {
 
 #[test]
 fn a_local_result_replaces_an_announced_one() {
-    let (mut scene, forged) = (scene(), checkpoint(0, 10));
+    let mut scene = scene();
+    let forged = checkpoint(0, 10);
     let own = other_checkpoint(0, 10, ME);
     scene.hold([forged]);
     scene.outputs();

@@ -79,7 +79,9 @@ impl Known {
             return takes_part && (!ends_run || self.has_start(shard, chapter));
         }
         let made_branch = |branch| {
-            self.changes.at(chapter, shard, Some(branch)).is_some_and(|it| it.change.by == holder)
+            self.changes
+                .at(chapter, shard, Some(branch))
+                .is_some_and(|entry| entry.change.by == holder)
         };
         let has_trained = !self.plan.merged || (0..self.plan.branches_of(chapter)).any(made_branch);
         is_owner && has_trained && self.can_undo(holder, shard, chapter)
@@ -192,7 +194,7 @@ impl Known {
         let far = chapter.saturating_add(self.plan.shard_count() as u64 + 2);
         let step = self.plan.chapter_start(far);
         let all = self.plan.shards().flat_map(|shard| self.checkpoints.of(shard));
-        let tellers = all.filter(|it| it.checkpoint.step > step).map(|it| it.announcer);
+        let tellers = all.filter(|entry| entry.checkpoint.step > step).map(|entry| entry.announcer);
         let tellers: Vec<NodeId> = tellers.collect();
         if tellers.is_empty() || tellers.iter().any(|id| *id == self.me || self.is_verified(*id)) {
             return;
@@ -214,7 +216,7 @@ mod tests {
     }
 
     fn latest(scene: &Scene) -> Option<u64> {
-        scene.known.checkpoints().latest(ShardId(0)).map(|it| it.checkpoint.step)
+        scene.known.checkpoints().latest(ShardId(0)).map(|latest| latest.checkpoint.step)
     }
 
     fn training() -> Heartbeat {
@@ -235,8 +237,8 @@ mod tests {
 
     #[test]
     fn a_newcomer_forgets_a_model_that_a_training_peer_contradicts() {
-        let (mut scene, boast) =
-            (scene(), Heartbeat { held: vec![checkpoint(0, 400)], ..heartbeat() });
+        let mut scene = scene();
+        let boast = Heartbeat { held: vec![checkpoint(0, 400)], ..heartbeat() };
         scene.meet(A, boast.clone());
         assert_eq!(latest(&scene), Some(400));
         scene.meet(B, training());

@@ -52,11 +52,11 @@ impl Known {
         if !self.has_audits() || *chapter >= self.plan.chapters() {
             return false;
         }
-        let (start, end) =
-            (self.plan.chapter_start(*chapter), self.plan.chapter_start(chapter + 1));
+        let start = self.plan.chapter_start(*chapter);
+        let end = self.plan.chapter_start(chapter + 1);
         let are_of = |list: &[Checkpoint], step| {
             let cells = self.plan.model_shards().map(|shard| (shard, step));
-            cells.eq(list.iter().map(|it| (it.shard, it.step)))
+            cells.eq(list.iter().map(|checkpoint| (checkpoint.shard, checkpoint.step)))
         };
         let begins = if start == 0 { starts.is_empty() } else { are_of(starts, start) };
         begins && are_of(ends, end)

@@ -36,41 +36,43 @@ struct Taken {
 impl Corrections {
     /// The digest of the corrections up to `step`; 0 for none.
     pub(crate) fn basis(&self, step: u64) -> u64 {
-        let before = self.list.iter().rev().find(|it| it.end <= step);
-        before.map_or(0, |it| it.basis)
+        let before = self.list.iter().rev().find(|taken| taken.end <= step);
+        before.map_or(0, |taken| taken.basis)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Correction> {
-        self.list.iter().map(|it| &it.correction)
+        self.list.iter().map(|taken| &taken.correction)
     }
 
     /// Whether a correction with the same result was accepted.
     pub(crate) fn contains(&self, correction: &Correction) -> bool {
-        self.iter().any(|it| it.chapter == correction.chapter && it.ends_with(&correction.ends))
+        self.iter()
+            .any(|taken| taken.chapter == correction.chapter && taken.ends_with(&correction.ends))
     }
 
     pub(crate) fn has_room(&self, chapter: u64) -> bool {
-        self.iter().filter(|it| it.chapter < chapter).count() < MAX_CORRECTIONS
+        self.iter().filter(|correction| correction.chapter < chapter).count() < MAX_CORRECTIONS
     }
 
     /// Accepts a correction that ends at step `end`. Returns the evidence of those that it undoes.
     pub(crate) fn add(&mut self, correction: Correction, end: u64, computed: bool) -> Vec<Hash> {
-        let stays = self.list.partition_point(|it| it.correction.chapter < correction.chapter);
+        let stays =
+            self.list.partition_point(|taken| taken.correction.chapter < correction.chapter);
         let undone = self.list.split_off(stays);
         let mut bytes = self.basis(end).to_le_bytes().to_vec();
         bytes.extend(correction.chapter.to_le_bytes());
-        correction.ends.iter().for_each(|it| bytes.extend(it.blob.hash.0));
+        correction.ends.iter().for_each(|end| bytes.extend(end.blob.hash.0));
         let basis = Hash::of(&bytes).head().max(1);
-        let evidence = correction.starts.iter().filter(|_| computed).map(|it| it.blob.hash);
+        let evidence = correction.starts.iter().filter(|_| computed).map(|start| start.blob.hash);
         let evidence = evidence.collect();
         self.list.push(Taken { correction, end, basis, evidence });
         self.forget_from(end);
-        undone.into_iter().flat_map(|it| it.evidence).collect()
+        undone.into_iter().flat_map(|taken| taken.evidence).collect()
     }
 
     /// The store lost a blob. Returns how often it was held as evidence.
     pub(crate) fn lost(&mut self, hash: Hash) -> usize {
-        let lose = |taken: &mut Taken| taken.evidence.extract_if(.., |it| *it == hash).count();
+        let lose = |taken: &mut Taken| taken.evidence.extract_if(.., |held| *held == hash).count();
         self.list.iter_mut().map(lose).sum()
     }
 

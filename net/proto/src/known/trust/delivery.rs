@@ -37,8 +37,11 @@ impl Known {
         let first = self.open_chapters().start;
         let mut checkpoints = self.checkpoints.held_by(peer);
         let is_current = checkpoints
-            .any(|it| it.blob.hash == hash && it.step >= self.start(it.shard))
-            || self.changes.held_by(peer).any(|it| it.blob.hash == hash && it.chapter >= first);
+            .any(|held| held.blob.hash == hash && held.step >= self.start(held.shard))
+            || self
+                .changes
+                .held_by(peer)
+                .any(|held| held.blob.hash == hash && held.chapter >= first);
         drop(checkpoints);
         if !is_current || !self.connectivity.is_linked(peer) {
             return;
@@ -75,7 +78,8 @@ mod tests {
 
     #[test]
     fn a_peer_that_keeps_failing_is_asked_last_and_then_ignored() {
-        let (mut scene, claim) = (Scene::new(merged(chain(1, 40, 10), 2)), change(0, 0, Some(0)));
+        let mut scene = Scene::new(merged(chain(1, 40, 10), 2));
+        let claim = change(0, 0, Some(0));
         scene.meet_all(&[A, B]);
         for _ in 0..MAX_FAILURES {
             scene.learn_changes(A, [claim]);

@@ -129,7 +129,8 @@ mod tests {
 
     #[test]
     fn the_third_lie_excludes_and_each_accusation_is_reported_once() {
-        let (mut trust, mut out) = (Trust::default(), Outbox::new(B));
+        let mut trust = Trust::default();
+        let mut out = Outbox::new(B);
         let lies: Vec<bool> = (0..4).map(|_| trust.lied(A, "junk", &mut out)).collect();
         assert_eq!(lies, [false, false, true, true]);
         assert_eq!(trust.excluded().collect::<Vec<_>>(), [A]);
@@ -138,7 +139,8 @@ mod tests {
 
     #[test]
     fn a_liar_is_shut_out_however_many_came_before() {
-        let (mut trust, mut out) = (Trust::default(), Outbox::new(B));
+        let mut trust = Trust::default();
+        let mut out = Outbox::new(B);
         for number in 0..2 * crate::MAX_MEMBERS as u16 {
             let mut id = [0; 32];
             id[..2].copy_from_slice(&number.to_be_bytes());

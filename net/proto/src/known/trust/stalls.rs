@@ -55,7 +55,7 @@ impl Known {
     pub(crate) fn awaited(&self) -> Option<NodeId> {
         let is_idle = self.own.jobs.in_trainer.is_empty() && self.own.complete.is_none();
         let tasks = is_idle.then(|| self.first_tasks().1)?;
-        tasks.into_iter().filter_map(|task| self.leases.owner(task)).find(|it| *it != self.me)
+        tasks.into_iter().filter_map(|task| self.leases.owner(task)).find(|owner| *owner != self.me)
     }
 
     /// The run's position, and the tasks that hold it there.
@@ -69,12 +69,12 @@ impl Known {
         // At equal positions the lowest shard has its inputs, and the others wait for it.
         let shards = self.plan.model_shards().map(|shard| (self.credible_position(shard), shard));
         let last = shards.min().filter(|(step, _)| *step < self.plan.steps);
-        last.map_or((self.plan.steps, Vec::new()), |(step, it)| (step, vec![Task::Shard(it)]))
+        last.map_or((self.plan.steps, Vec::new()), |(step, shard)| (step, vec![Task::Shard(shard)]))
     }
 
     /// The steps done of a shard, capped at one chapter beyond its latest checkpoint.
     fn credible_position(&self, shard: ShardId) -> u64 {
-        let kept = self.checkpoints.latest(shard).map_or(0, |it| it.checkpoint.step);
+        let kept = self.checkpoints.latest(shard).map_or(0, |latest| latest.checkpoint.step);
         if !self.audits_enabled() || kept == self.plan.steps {
             return self.position(shard);
         }

@@ -114,7 +114,8 @@ fn listening_observing_and_leaving_peers_take_no_chapter() {
 #[test]
 fn a_peer_that_misses_its_turn_is_skipped_until_it_takes_a_chapter() {
     let mut scene = scene(plan());
-    let (mut order, silent_ms) = (BranchClaims::default(), scene.known.config().silent_ms);
+    let mut order = BranchClaims::default();
+    let silent_ms = scene.known.config().silent_ms;
     let tasks = |order: &mut BranchClaims, scene: &mut Scene, ms| {
         scene.wait(ms);
         scene.hear(A, of_speed(SPEED + 1));
@@ -254,7 +255,8 @@ fn federated_branches_rotate_and_a_busy_peer_claims_later() {
     scene.meet_all(&[A, B]);
     scene.lease(&[branch_lease(&plan(), (0, 0), 1, A)]);
     assert_eq!(taken(&mut scene), [branch(0, 2)], "B comes after A");
-    let leases = [(1, B), (2, ME)].map(|(it, owner)| branch_lease(&plan(), (0, it), 1, owner));
+    let leases =
+        [(1, B), (2, ME)].map(|(branch, owner)| branch_lease(&plan(), (0, branch), 1, owner));
     scene.lease(&leases);
     scene.work([JobStatus { task: branch(0, 2), ..branch_job(0, 0, 3) }]);
     assert_eq!(taken(&mut scene), [], "it has one");

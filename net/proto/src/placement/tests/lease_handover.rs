@@ -59,7 +59,7 @@ impl Giver {
     fn given(&mut self) -> Vec<(u16, NodeId, u64)> {
         let shard = |lease: &Lease| lease.task.shard().map(|shard| shard.0);
         let leases = self.gives();
-        leases.iter().filter_map(|it| Some((shard(it)?, it.owner, it.from))).collect()
+        leases.iter().filter_map(|lease| Some((shard(lease)?, lease.owner, lease.from))).collect()
     }
 
     fn shards(&mut self) -> Vec<u16> {
@@ -222,8 +222,10 @@ fn a_peer_that_returns_shards_gets_fewer_and_fewer() {
     for round in 0..4u32 {
         let given = giver.gives();
         assert_eq!(given.len(), 2, "round {round}");
-        let back: Vec<Lease> =
-            given.iter().map(|it| Lease { term: it.term.next(), owner: ME, ..*it }).collect();
+        let back: Vec<Lease> = given
+            .iter()
+            .map(|lease| Lease { term: lease.term.next(), owner: ME, ..*lease })
+            .collect();
         giver.scene.lease(&given);
         giver.scene.lease(&back);
         let pause = giver.scene.known.config().settle_ms << (round + 1);

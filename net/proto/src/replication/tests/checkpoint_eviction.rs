@@ -10,7 +10,7 @@ use crate::{Checkpoint, Config, Heartbeat, Plan};
 /// ME, A and B hold these checkpoints. A owns all shards and reports its progress.
 fn held_by_all(plan: Plan, done: &[u64], cells: &[(u16, u64)]) -> Scene {
     let mut scene = Scene::new(plan);
-    let held: Vec<Checkpoint> = cells.iter().map(|it| checkpoint(it.0, it.1)).collect();
+    let held: Vec<Checkpoint> = cells.iter().map(|cell| checkpoint(cell.0, cell.1)).collect();
     let leases = (0..).zip(done).map(|(shard, _)| shard_lease(shard, 1, A, 0)).collect();
     let progress = (0..).map(ShardId).zip(done.iter().copied()).collect();
     scene.meet(A, Heartbeat { leases, progress, held: held.clone(), ..heartbeat() });
@@ -43,14 +43,15 @@ fn the_fallback_checkpoint_is_fully_replicated() {
 
 #[test]
 fn in_merged_runs_a_worker_keeps_the_newest_that_it_has_of_each_shard() {
-    let (plan, both) = (chain(2, 100, 10), vec![(0, 10), (0, 20), (1, 10)]);
+    let plan = chain(2, 100, 10);
+    let both = vec![(0, 10), (0, 20), (1, 10)];
     for (role, plan, expected) in [
         (Role::Worker, by_chapter(plan.clone()), both.clone()),
         (Role::Worker, merged(plan.clone(), 2), vec![(0, 10)]),
         (Role::Observer, merged(plan.clone(), 2), both.clone()),
     ] {
         let mut scene = Scene::with(role, plan, Config::default());
-        scene.hold(both.iter().map(|it| checkpoint(it.0, it.1)));
+        scene.hold(both.iter().map(|cell| checkpoint(cell.0, cell.1)));
         for peer in [A, B, C] {
             let held = vec![checkpoint(0, 40), checkpoint(1, 40)];
             scene.meet(peer, Heartbeat { held, ..heartbeat() });
@@ -123,7 +124,7 @@ fn an_epoch_that_cannot_be_scored_any_more_keeps_nothing() {
 /// All three peers hold each checkpoint of the lowest shard and each table until these steps.
 /// The feedback shard is at the last of them, or has ended.
 fn with_tables(lowest: u64, tables: u64) -> Scene {
-    let of = |shard, until: u64| (1..=until / 10).map(move |it| (shard, 10 * it));
+    let of = |shard, until: u64| (1..=until / 10).map(move |chapter| (shard, 10 * chapter));
     let cells: Vec<_> = of(0, lowest).chain(of(1, lowest)).chain(of(2, tables)).collect();
     let plan = Plan { epoch_steps: 1_000, ..with_feedback(chain(3, 100, 10)) };
     let done = if tables == plan.end(ShardId(2)) { plan.steps } else { tables };
@@ -178,7 +179,7 @@ fn settled(scene: &mut Scene) -> Vec<(u64, Option<u16>)> {
 
 /// This peer holds the changes of the first branches of these chapters and their means.
 fn with_changes(scene: &mut Scene, chapters: std::ops::Range<u64>) {
-    let all = chapters.flat_map(|it| [None, Some(0)].map(|branch| change(it, 0, branch)));
+    let all = chapters.flat_map(|chapter| [None, Some(0)].map(|branch| change(chapter, 0, branch)));
     scene.make_changes(all);
 }
 

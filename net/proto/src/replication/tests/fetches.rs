@@ -214,7 +214,8 @@ fn fetch_mean(scene: &mut Scene, fetcher: &mut Fetcher, mean: &Change) {
 
 #[test]
 fn the_mean_is_fetched_in_place_of_a_checkpoint_where_the_start_is_held() {
-    let (first, mean) = ((large(0, 20).blob, A), change(1, 0, None));
+    let first = (large(0, 20).blob, A);
+    let mean = change(1, 0, None);
     let (mut scene, mut fetcher) = after_two_chapters(Role::Worker);
     scene.known.lose_change(change(0, 0, None).blob.hash, A, &mut scene.out);
     let all = asked(&mut scene, &mut fetcher);
@@ -259,7 +260,7 @@ fn a_mean_that_would_be_given_up_at_once_is_not_fetched() {
 fn the_means_of_two_chapters_are_fetched_where_the_start_is_that_far_back() {
     let (mut scene, mut fetcher) = after_two_chapters(Role::Worker);
     let means = [0, 1].map(|chapter| change(chapter, 0, None));
-    assert_eq!(asked(&mut scene, &mut fetcher), means.map(|it| (it.blob, A)));
+    assert_eq!(asked(&mut scene, &mut fetcher), means.map(|mean| (mean.blob, A)));
     fetch_mean(&mut scene, &mut fetcher, &means[1]);
     assert_eq!(asked(&mut scene, &mut fetcher), []);
     assert!(!fetcher.routes().contains(&(ShardId(0), 20)), "one of them is not here");
@@ -335,7 +336,8 @@ fn observers_fetch_checkpoints_and_no_means() {
 fn a_mean_is_fetched_from_different_holders_by_different_peers() {
     let mean = change(0, 0, None);
     let source = |me: u8, holders: &[NodeId]| {
-        let (plan, mut out) = (merged(chain(1, 40, 10), 2), Outbox::new(NodeId([me; 32])));
+        let plan = merged(chain(1, 40, 10), 2);
+        let mut out = Outbox::new(NodeId([me; 32]));
         let mut known =
             Known::new(NodeId([me; 32]), Role::Worker, plan, Config::default(), Time(0));
         holders.iter().for_each(|&holder| known.learn_change(mean, holder, &mut out));

@@ -13,16 +13,20 @@ pub(crate) fn message(facts: &Facts, store: &Store, message: &Message) -> Result
     })?;
     match message {
         Message::Heartbeat(it) => heartbeat(facts, store, it),
-        Message::Checkpoints(list) => list.iter().try_for_each(|it| held(facts, store, it)),
-        Message::Changes(list) => list.iter().try_for_each(|it| has_change(facts, store, it)),
+        Message::Checkpoints(list) => {
+            list.iter().try_for_each(|checkpoint| held(facts, store, checkpoint))
+        }
+        Message::Changes(list) => {
+            list.iter().try_for_each(|change| has_change(facts, store, change))
+        }
         Message::Merged { checkpoint, mean } => {
             has_change(facts, store, mean)?;
             held(facts, store, checkpoint)
         }
         Message::Score(score) => facts.score(score),
-        Message::Announce(batches) => batches.iter().try_for_each(|it| {
-            facts.batch(it.shard, it.step, it.blob.hash)?;
-            stored(store, &it.blob.hash)
+        Message::Announce(batches) => batches.iter().try_for_each(|batch| {
+            facts.batch(batch.shard, batch.step, batch.blob.hash)?;
+            stored(store, &batch.blob.hash)
         }),
         Message::Request { from, until, .. } => {
             ensure(from <= until && *until <= facts.plan.steps, || {
@@ -34,7 +38,9 @@ pub(crate) fn message(facts: &Facts, store: &Store, message: &Message) -> Result
             ensure(span.first <= span.last && span.last < end, || format!("{span:?}"))
         }),
         // The starts must be held, so that others can verify it.
-        Message::Corrected(it) => it.starts.iter().try_for_each(|it| stored(store, &it.blob.hash)),
+        Message::Corrected(it) => {
+            it.starts.iter().try_for_each(|start| stored(store, &start.blob.hash))
+        }
         Message::Leases(_) | Message::Goodbye => Ok(()),
     }
 }
@@ -54,8 +60,8 @@ fn has_change(facts: &Facts, store: &Store, change: &Change) -> Result<(), Strin
 }
 
 fn heartbeat(facts: &Facts, store: &Store, heartbeat: &Heartbeat) -> Result<(), String> {
-    heartbeat.held.iter().try_for_each(|it| held(facts, store, it))?;
-    heartbeat.changes.iter().try_for_each(|it| has_change(facts, store, it))?;
+    heartbeat.held.iter().try_for_each(|checkpoint| held(facts, store, checkpoint))?;
+    heartbeat.changes.iter().try_for_each(|change| has_change(facts, store, change))?;
     heartbeat.scores.iter().try_for_each(|score| facts.score(score))?;
     for (shard, step) in &heartbeat.progress {
         ensure(*step <= facts.plan.steps, || format!("shard {shard} has done {step} steps"))?;
@@ -89,7 +95,7 @@ pub(crate) fn evaluate(
 pub(crate) fn notify(facts: &Facts, notice: &Notice) -> Result<(), String> {
     match notice {
         Notice::Complete(list) => {
-            let found: Vec<Hash> = list.iter().map(|it| it.blob.hash).collect();
+            let found: Vec<Hash> = list.iter().map(|checkpoint| checkpoint.blob.hash).collect();
             let forged = found.iter().any(|hash| facts.junk.contains(hash));
             ensure(forged || facts.is(&found, |run| Some(run.finals())), || {
                 "complete with another model than the sequential run".to_owned()

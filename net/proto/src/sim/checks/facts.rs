@@ -106,9 +106,9 @@ impl Facts {
             Parts::Branches(_) => {
                 (0..self.plan.branches_of(first)).map(|branch| right(first, Some(branch))).collect()
             }
-            Parts::Means(_) => {
-                (first..=self.plan.chapter_ending(steps.end)).map(|it| right(it, None)).collect()
-            }
+            Parts::Means(_) => (first..=self.plan.chapter_ending(steps.end))
+                .map(|chapter| right(chapter, None))
+                .collect(),
         };
         let is_one = |(found, right): (&Hash, &Option<Hash>)| {
             self.is_lax || self.junk.contains(found) || right.is_none_or(|right| right == *found)

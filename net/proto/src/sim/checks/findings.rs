@@ -47,12 +47,13 @@ pub(crate) fn terms(stage: &Stage) -> u64 {
 
 /// The progress of `done` out of `steps` steps and the state of every node, in words.
 pub(crate) fn situation(stage: &Stage, done: u64, steps: u64) -> String {
-    let (scored, epochs) = (scored(stage), stage.scenario.plan.epochs());
+    let scored = scored(stage);
+    let epochs = stage.scenario.plan.epochs();
     let mut text = format!("{done} of {steps} steps done, {scored} of {epochs} epochs scored");
     for node in stage.nodes.living() {
         let shards = node.state.snapshot().shards;
         let done: Vec<String> = shards.iter().map(|shard| shard.done.to_string()).collect();
-        let own = shards.iter().filter(|shard| shard.owner.is_some_and(|it| it.0 == node.id));
+        let own = shards.iter().filter(|shard| shard.owner.is_some_and(|owner| owner.0 == node.id));
         let own: Vec<String> = own.map(|shard| shard.shard.to_string()).collect();
         // Writing to a string cannot fail.
         let _ = write!(

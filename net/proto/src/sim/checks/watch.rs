@@ -190,7 +190,9 @@ impl Watch {
         let Output::Train { shard, load, step, inputs, feedback, emit, checkpoint } = output else {
             return Ok(());
         };
-        let (shard, step, plan) = (*shard, *step, &facts.plan);
+        let shard = *shard;
+        let step = *step;
+        let plan = &facts.plan;
         let begins = plan.is_by_chapter() || plan.is_boundary(step);
         ensure(!self.paused || !begins, || format!("shard {shard}: {step} begins in a pause"))?;
         let loaded = self.begin(shard, *load)?;
@@ -211,7 +213,9 @@ impl Watch {
 
     fn refresh(&mut self, facts: &Facts, store: &Store, output: &Output) -> Result<(), String> {
         let Output::Refresh { shard, load, step, inputs, feedback } = output else { return Ok(()) };
-        let (shard, step, plan) = (*shard, *step, &facts.plan);
+        let shard = *shard;
+        let step = *step;
+        let plan = &facts.plan;
         let loaded = self.begin(shard, *load)?;
         ensure(plan.is_refreshed(shard), || format!("shard {shard} is not to be refreshed"))?;
         ensure(loaded.next == plan.branch_end(step), || {

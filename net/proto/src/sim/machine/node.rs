@@ -75,7 +75,8 @@ impl Node {
         for part in key.chunks_mut(8) {
             part.copy_from_slice(&rng.any().to_le_bytes());
         }
-        let (id, clock) = (NodeId(key), rng.below(1_000_000));
+        let id = NodeId(key);
+        let clock = rng.below(1_000_000);
         let plan = scenario.plan.clone();
         let config = scenario.config_of(machine, what);
         let own = on_clock(now, clock, what.clock_rate);
@@ -86,7 +87,10 @@ impl Node {
         }
         let mathematics = scenario.mathematics_of(machine);
         let trainer = Trainer::new(scenario, (what.speed, what.cheats), rng, mathematics);
-        let store = disk.values().map(|(it, bytes)| (it.blob.hash, bytes.clone())).collect();
+        let store = disk
+            .values()
+            .map(|(checkpoint, bytes)| (checkpoint.blob.hash, bytes.clone()))
+            .collect();
         Self {
             id,
             machine,
@@ -141,9 +145,9 @@ impl Node {
             let cell = (checkpoint.shard, checkpoint.step);
             self.disk.insert(cell, (*checkpoint, bytes.clone()));
         } else if let Output::Notify(Notice::Complete(list)) = output
-            && !list.iter().any(|it| facts.junk.contains(&it.blob.hash))
+            && !list.iter().any(|checkpoint| facts.junk.contains(&checkpoint.blob.hash))
         {
-            self.complete = Some(list.iter().map(|it| it.blob.hash).collect());
+            self.complete = Some(list.iter().map(|checkpoint| checkpoint.blob.hash).collect());
         } else if let Output::Notify(Notice::Score(score)) = output {
             self.scores.insert(score.epoch, *score);
         }

@@ -91,7 +91,8 @@ mod tests {
                 let slices = std::iter::from_fn(|| scoring.slice(false)).count();
                 (slices, scoring.take().1)
             };
-            let (first, second) = (until_done(), until_done());
+            let first = until_done();
+            let second = until_done();
             assert!(matches!(first, (3 | 4, true)), "{first:?}");
             assert_eq!(second, (52 - first.0, false));
         }

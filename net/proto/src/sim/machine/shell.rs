@@ -114,7 +114,8 @@ impl Shells {
     /// Hands an input to a node's decisions, then checks their outputs and carries them out.
     pub(crate) fn handle(&mut self, node: usize, input: Input) -> Result<(), String> {
         let stage = &mut self.stage;
-        let (now, name) = (stage.now(), (stage.nodes[node].machine, stage.nodes[node].id));
+        let now = stage.now();
+        let name = (stage.nodes[node].machine, stage.nodes[node].id);
         stage.trace.line(now, Some(name), format_args!("<- {input:?}"));
         // Snapshots are expensive, so they are checked only at a new owner or a heartbeat.
         let mut looks = false;
@@ -193,7 +194,8 @@ impl Shells {
             }
             Output::HurryScore => stage.nodes[node].trainer.hurry_score(),
             Output::Notify(Notice::Complete(list)) => {
-                let checkpoints: Vec<Hash> = list.iter().map(|it| it.blob.hash).collect();
+                let checkpoints: Vec<Hash> =
+                    list.iter().map(|checkpoint| checkpoint.blob.hash).collect();
                 if !training::refuse_forged(stage, node, stage.facts.plan.steps, &checkpoints) {
                     stage.push_input(node, Input::Assembled);
                 }

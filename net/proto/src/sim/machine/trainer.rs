@@ -161,10 +161,13 @@ impl Trainer {
         (steps, branches): (u64, u64),
         answer: Event,
     ) -> bool {
-        let (costs, of) = (&self.costs, |list: &[u64], shard| Costs::of(list, plan, shard));
-        let ends =
-            |it| (2 + branches) * of(&costs.checkpoint, it) + 2 * branches * of(&costs.change, it);
-        let work: u64 = plan.shards().map(|it| steps * of(&costs.train, it) + ends(it)).sum();
+        let costs = &self.costs;
+        let of = |list: &[u64], shard| Costs::of(list, plan, shard);
+        let ends = |shard| {
+            (2 + branches) * of(&costs.checkpoint, shard) + 2 * branches * of(&costs.change, shard)
+        };
+        let work: u64 =
+            plan.shards().map(|shard| steps * of(&costs.train, shard) + ends(shard)).sum();
         self.scoring.begin(Background::Audit(answer), work * 1_000 / self.speed)
     }
 
@@ -204,7 +207,8 @@ impl Trainer {
             // Drawing labels multiplies nothing, and would make the machine seem slow.
             let speedometer =
                 self.speedometer.as_mut().filter(|_| plan.feedback_shard() != Some(shard));
-            let speed = speedometer.and_then(|it| it.add(plan.cost(shard), self.takes));
+            let speed =
+                speedometer.and_then(|speedometer| speedometer.add(plan.cost(shard), self.takes));
             (finished.speed, finished.cell) = (speed.map(Input::Speed), Some((shard, step)));
         }
         finished.answer = done.or_else(|| undone(&job, None));
@@ -249,7 +253,9 @@ impl Trainer {
         let Output::Train { shard, load, step, inputs, feedback, emit, checkpoint } = job else {
             return Ok(None);
         };
-        let (shard, load, step) = (*shard, *load, *step);
+        let shard = *shard;
+        let load = *load;
+        let step = *step;
         let can = |done| plan.can_train(shard, done, step);
         let Some(loaded) = self.loaded(shard, load, can) else { return Ok(None) };
         let mathematics = Rc::clone(&self.mathematics);
@@ -288,7 +294,8 @@ impl Trainer {
         job: &Output,
     ) -> Result<Option<Input>, String> {
         let Output::Merge { shard, step, from, start, parts } = job else { return Ok(None) };
-        let (shard, step) = (*shard, *step);
+        let shard = *shard;
+        let step = *step;
         let Some(read) = store.read(start.as_slice())? else { return Ok(None) };
         let Some(changes) = store.read(parts.hashes())? else { return Ok(None) };
         let initial = || self.mathematics.initial(shard);
@@ -320,7 +327,8 @@ impl Trainer {
         begin: Vec<u8>,
         means: &[&[u8]],
     ) -> Result<(Vec<u8>, Vec<u8>), usize> {
-        let (mut state, mut last) = (begin, Vec::new());
+        let mut state = begin;
+        let mut last = Vec::new();
         for (chapter, (at, mean)) in (plan.chapter_of(from)..).zip(means.iter().enumerate()) {
             let end = plan.chapter_start(chapter + 1);
             (state, last) = self.mathematics.merge(shard, end, &state, &[mean]).map_err(|_| at)?;
@@ -336,7 +344,9 @@ impl Trainer {
         job: &Output,
     ) -> Result<Option<Input>, String> {
         let Output::Refresh { shard, load, step, inputs, feedback } = job else { return Ok(None) };
-        let (shard, load, step) = (*shard, *load, *step);
+        let shard = *shard;
+        let load = *load;
+        let step = *step;
         let can = |done| plan.can_refresh(shard, done, step);
         let Some(loaded) = self.loaded(shard, load, can) else { return Ok(None) };
         let Some(inputs) = store.read(inputs)? else { return Ok(None) };

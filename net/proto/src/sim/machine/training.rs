@@ -143,10 +143,11 @@ pub(crate) fn audit(
 ) -> Result<(), String> {
     let mut plan = stage.facts.plan.clone();
     plan.layers.truncate(layers);
-    let (plan, mathematics) = (&plan, Rc::clone(&stage.scenario.mathematics));
+    let plan = &plan;
+    let mathematics = Rc::clone(&stage.scenario.mathematics);
     let Node { store, id, .. } = &stage.nodes[node];
     let read = store.read(starts).map_err(|rule| format!("{id}: {rule}"))?;
-    let own = stage.nodes[node].state.own_branches().into_iter().flat_map(|(_, it)| it);
+    let own = stage.nodes[node].state.own_branches().into_iter().flat_map(|(_, changes)| changes);
     store.read(&own.collect::<Vec<_>>()).map_err(|rule| format!("{id}: own branch: {rule}"))?;
     // Like a real node, it cannot decode the state of another step.
     let is_start = |(shard, state): (ShardId, &&[u8])| {
@@ -169,8 +170,10 @@ pub(crate) fn audit(
         stage.events.push(stage.now().after(1 + AUDIT_SHARE * work / speed), answer);
         return Ok(());
     }
-    let (own, branches) = (stage.nodes[node].state.own_branches(), plan.branches_of(chapter));
-    let others = (0..branches).filter(|branch| own.iter().all(|(it, _)| it != branch));
+    let own = stage.nodes[node].state.own_branches();
+    let branches = plan.branches_of(chapter);
+    let others =
+        (0..branches).filter(|branch| own.iter().all(|(own_branch, _)| own_branch != branch));
     let steps = others.map(|branch| plan.branch_steps(chapter, branch).count() as u64).sum();
     if stage.nodes[node].trainer.audit(
         plan,

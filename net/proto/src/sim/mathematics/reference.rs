@@ -44,7 +44,8 @@ impl Reference {
         };
         let mut tables: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
         for chapter in 0..plan.chapters() {
-            let (start, end) = (plan.chapter_start(chapter), plan.chapter_start(chapter + 1));
+            let start = plan.chapter_start(chapter);
+            let end = plan.chapter_start(chapter + 1);
             let table = plan.feedback_step(chapter).and_then(|step| tables.get(&step));
             if plan.merged {
                 reference.branches(plan, mathematics, chapter, &mut now, table.map(Vec::as_slice));
@@ -79,7 +80,7 @@ impl Reference {
                 now[usize::from(shard.0)] = mathematics.begin(shard, steps.start, start);
             }
             self.part(plan, mathematics, steps, now, table);
-            for (shard, start) in plan.shards().zip(&starts).filter(|it| plan.merges(it.0)) {
+            for (shard, start) in plan.shards().zip(&starts).filter(|cell| plan.merges(cell.0)) {
                 let change = mathematics.change(shard, start, &now[usize::from(shard.0)]);
                 self.note(mathematics, (chapter, shard, Some(branch)), &change);
                 changes[usize::from(shard.0)].push(change);
@@ -87,11 +88,11 @@ impl Reference {
         }
         let end = plan.chapter_start(chapter + 1);
         let cells = plan.shards().zip(&starts).zip(&changes);
-        for ((shard, start), changes) in cells.filter(|it| plan.merges(it.0.0)) {
+        for ((shard, start), changes) in cells.filter(|cell| plan.merges(cell.0.0)) {
             let parts: Vec<&[u8]> = changes.iter().map(Vec::as_slice).collect();
             let Ok((state, mean)) = mathematics.merge(shard, end, start, &parts) else { continue };
             self.note(mathematics, (chapter, shard, None), &mean);
-            let losses = changes.iter().map(|it| loss_micro(&blob(mathematics, it)));
+            let losses = changes.iter().map(|change| loss_micro(&blob(mathematics, change)));
             self.losses.insert((shard, end), losses.sum::<u64>() / changes.len() as u64);
             if let Some(last) = self.states[usize::from(shard.0)].last_mut() {
                 *last = blob(mathematics, &state);
@@ -141,7 +142,10 @@ impl Reference {
         let sources = plan.inputs(shard);
         let inputs = |step: u64| -> Vec<&[u8]> {
             let index = (step - steps.start) as usize;
-            sources.iter().map(|it| read.made[usize::from(it.0)][index].as_slice()).collect()
+            sources
+                .iter()
+                .map(|source| read.made[usize::from(source.0)][index].as_slice())
+                .collect()
         };
         let mut batches = Vec::new();
         for step in steps.clone() {

@@ -23,7 +23,8 @@ impl Shapes {
             plan.shards().map(size).collect()
         };
         let [checkpoints, last] = checkpoints.map(by_shard);
-        let (batches, changes) = (by_shard(batches), by_shard(changes));
+        let batches = by_shard(batches);
+        let changes = by_shard(changes);
         Self { checkpoints, last, steps: plan.steps, batches, changes }
     }
 }

@@ -32,7 +32,9 @@ impl Forger<'_> {
     /// Untrained weights as the checkpoints at the start of `chapter`.
     fn starts(&mut self, chapter: u64) -> Vec<Checkpoint> {
         let mathematics = Rc::clone(&self.stage.scenario.mathematics);
-        let (step, by, basis) = (self.stage.facts.plan.chapter_start(chapter), self.by, self.basis);
+        let step = self.stage.facts.plan.chapter_start(chapter);
+        let by = self.by;
+        let basis = self.basis;
         let shards = self.stage.facts.plan.model_shards().filter(|_| step > 0);
         let forge = |shard| {
             let blob = self.offer(mathematics.begin(shard, step, &mathematics.initial(shard)));
@@ -68,13 +70,15 @@ impl Forger<'_> {
 
 /// A false final model.
 pub(crate) fn leap(stage: &mut Stage, node: usize) -> Message {
-    let (by, end) = (stage.nodes[node].id, stage.facts.plan.chapters());
+    let by = stage.nodes[node].id;
+    let end = stage.facts.plan.chapters();
     Message::Checkpoints(Forger { stage, node, by, basis: 0, delivers: true }.starts(end))
 }
 
 /// The messages that a bluffing node sends in place of its true heartbeat.
 pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<Message> {
-    let (plan, by) = (stage.facts.plan.clone(), stage.nodes[node].id);
+    let plan = stage.facts.plan.clone();
+    let by = stage.nodes[node].id;
     let furthest = stage.nodes[node].state.snapshot().shards[0].checkpoint;
     let near = plan.chapter_of(furthest.map_or(0, |(step, _)| step)).min(plan.chapters() - 1);
     let kind = u64::from(by.0[0]) + stage.now().ms() / BLUFF_MS;
@@ -111,7 +115,8 @@ pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<
     }
     if kind % 5 == 4 {
         let chapter = (near + 1).min(plan.chapters() - 1);
-        let (starts, ends) = (forger.starts(chapter), forger.starts(chapter + 1));
+        let starts = forger.starts(chapter);
+        let ends = forger.starts(chapter + 1);
         lies.push(Message::Corrected(Correction { chapter, starts, ends, against: None }));
     }
     [vec![Message::Heartbeat(beat)], lies].concat()

@@ -65,7 +65,8 @@ impl Byzantine {
 
 /// Leases on all current work, for the liar or an invented peer. `term` fences every honest owner.
 fn steal(stage: &mut Stage, node: usize, term: Term) -> Message {
-    let (plan, me) = (&stage.facts.plan, stage.nodes[node].id);
+    let plan = &stage.facts.plan;
+    let me = stage.nodes[node].id;
     let known = stage.nodes[node].state.snapshot();
     let done = known.shards.iter().map(|shard| shard.done).min().unwrap_or(0);
     let first = plan.chapter_of(done);
@@ -87,11 +88,13 @@ pub(crate) fn spoil_answer(stage: &mut Stage, node: usize, bytes: &mut Option<Ve
 fn forge(stage: &mut Stage, node: usize) -> Option<Message> {
     let known = stage.nodes[node].state.snapshot();
     let view = stage.rng.pick(&known.shards);
-    let (shard, plan) = (view.shard, &stage.facts.plan);
+    let shard = view.shard;
+    let plan = &stage.facts.plan;
     let ahead = view.done.saturating_add(stage.rng.below(3) * plan.chapter_steps);
     let step = plan.chapter_end(ahead.min(plan.steps - 1));
     let bytes = stage.scenario.mathematics.initial(shard);
-    let (blob, by) = (stage.nodes[node].trainer.name(&bytes), stage.nodes[node].id);
+    let blob = stage.nodes[node].trainer.name(&bytes);
+    let by = stage.nodes[node].id;
     if stage.nodes[node].store.contains(&blob.hash) {
         return None;
     }
@@ -107,9 +110,11 @@ fn forge(stage: &mut Stage, node: usize) -> Option<Message> {
 fn offer_junk(stage: &mut Stage, node: usize) -> Message {
     let known = stage.nodes[node].state.snapshot();
     let view = stage.rng.pick(&known.shards);
-    let (shard, step) = (view.shard, view.done + stage.rng.below(6));
+    let shard = view.shard;
+    let step = view.done + stage.rng.below(6);
     let bytes = stage.rng.any().to_le_bytes().to_vec();
-    let (blob, id) = (stage.nodes[node].trainer.name(&bytes), stage.nodes[node].id);
+    let blob = stage.nodes[node].trainer.name(&bytes);
+    let id = stage.nodes[node].id;
     hold_junk(stage, node, blob, bytes);
     stage.note(format_args!("{id} offers junk"));
     Message::Announce(vec![Batch { shard, step, blob }])
@@ -148,8 +153,8 @@ fn draw(plan: &Plan, known: &Snapshot, rng: &mut Rng) -> Message {
 
 /// Whether a message holds a result that honest peers would repeat, or ends its sender's membership.
 fn is_plausible(message: &Message, plan: &Plan) -> bool {
-    let is_cell = |it: &Checkpoint| plan.has_checkpoint(it.shard, it.step);
-    let is_epoch = |it: &Score| it.epoch <= plan.epochs();
+    let is_cell = |checkpoint: &Checkpoint| plan.has_checkpoint(checkpoint.shard, checkpoint.step);
+    let is_epoch = |score: &Score| score.epoch <= plan.epochs();
     match message {
         Message::Heartbeat(it) => it.held.iter().any(is_cell) || it.scores.iter().any(is_epoch),
         Message::Checkpoints(list) => list.iter().any(is_cell),
@@ -171,7 +176,9 @@ fn forged_lease(plan: &Plan, known: &Snapshot, rng: &mut Rng) -> Lease {
     let terms = [rng.below(current), current + rng.between(1, 1_000), u64::MAX / 2];
     let owners = [any_node(rng), rng.pick(&known.peers).id];
     let tasks = [Task::Shard(view.shard), Task::chapter(rng.below(plan.chapters() + 3))];
-    let (task, term, owner) = (*rng.pick(&tasks), Term(*rng.pick(&terms)), *rng.pick(&owners));
+    let task = *rng.pick(&tasks);
+    let term = Term(*rng.pick(&terms));
+    let owner = *rng.pick(&owners);
     Lease { task, term, owner, from: rng.any() }
 }
 

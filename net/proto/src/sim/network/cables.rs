@@ -78,7 +78,8 @@ impl Cables {
     /// The time that one copy takes in this direction, microseconds.
     pub(crate) fn delay(&mut self, from: usize, to: usize) -> u64 {
         let (low, high) = self.weather.latency;
-        let (rng, jitter) = (&mut self.rng, self.weather.jitter);
+        let rng = &mut self.rng;
+        let jitter = self.weather.jitter;
         let link = (from.min(to), from.max(to));
         let base = *self.latency.entry(link).or_insert_with(|| rng.between(low, high));
         base + self.rng.between(0, jitter)

@@ -37,7 +37,8 @@ impl Links {
 
     /// Whether two nodes can be connected.
     pub(crate) fn can_connect(&self, nodes: &Fleet, a: usize, b: usize) -> bool {
-        let (a, b) = (&nodes[a], &nodes[b]);
+        let a = &nodes[a];
+        let b = &nodes[b];
         a.alive && b.alive && self.cables.can_connect(a.machine, b.machine)
     }
 

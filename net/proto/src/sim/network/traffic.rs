@@ -80,7 +80,8 @@ impl Traffic {
 /// Occupies the cables of two nodes with `size` bytes.
 fn occupy(stage: &Stage, cables: &mut Cables, (from, to): (usize, usize), size: u64) {
     if stage.is_predicted() {
-        let (here, there) = (stage.nodes[from].machine, stage.nodes[to].machine);
+        let here = stage.nodes[from].machine;
+        let there = stage.nodes[to].machine;
         cables.occupy(here, there, size, stage.now());
     }
 }

@@ -36,7 +36,8 @@ pub(crate) struct Transport {
 
 impl Transport {
     pub(crate) fn new(scenario: &Scenario) -> Self {
-        let (links, traffic) = (Links::new(scenario), Traffic::new(scenario));
+        let links = Links::new(scenario);
+        let traffic = Traffic::new(scenario);
         Self { links, traffic, asked: None, messages: 0, blobs: 0 }
     }
 
@@ -133,13 +134,15 @@ impl Transport {
     }
 
     pub(crate) fn fetch(&mut self, stage: &mut Stage, node: usize, blob: BlobRef, from: NodeId) {
-        let (token, now) = (stage.nodes[node].begin_fetch(blob, from), stage.now());
+        let token = stage.nodes[node].begin_fetch(blob, from);
+        let now = stage.now();
         let server = stage.nodes.number(from).filter(|at| self.links.is_up(node, *at));
         let Some(server) = server else {
             return stage.events.push(now.after(1), Event::GiveUp { node, token });
         };
         stage.events.push(now.after(FETCH_TIMEOUT_MS), Event::GiveUp { node, token });
-        let (here, there) = (stage.nodes[node].machine, stage.nodes[server].machine);
+        let here = stage.nodes[node].machine;
+        let there = stage.nodes[server].machine;
         let at = now.after_us(self.links.cables.delay(here, there));
         // Simultaneous fetches from one peer share a request.
         let request = (node, server, now);
@@ -177,7 +180,8 @@ impl Transport {
         byzantine::spoil_answer(stage, node, &mut bytes);
         bytes.iter().for_each(|bytes| record(stage, || Sent::Blob(bytes.clone())));
         let size = bytes.as_ref().map_or(0, |bytes| stage.nodes[node].trainer.name(bytes).size);
-        let (here, there) = (stage.nodes[node].machine, stage.nodes[asker].machine);
+        let here = stage.nodes[node].machine;
+        let there = stage.nodes[asker].machine;
         let at = self.links.cables.transfer(here, there, size, stage.now());
         stage.nodes[asker].expect_blob(token, at);
         self.traffic.blob(stage, (node, asker), size);

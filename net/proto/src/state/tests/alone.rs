@@ -37,8 +37,13 @@ pub(super) struct Alone {
 impl Alone {
     pub(super) fn new(plan: &Plan, fault: Fault) -> Self {
         let state = State::new(ME, Role::Worker, plan.clone(), Config::default(), Time(0));
-        let (store, shards, asked) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
-        let (plan, lost, reads, trained) = (plan.clone(), None, 0, 0);
+        let store = BTreeSet::new();
+        let shards = BTreeMap::new();
+        let asked = Vec::new();
+        let plan = plan.clone();
+        let lost = None;
+        let reads = 0;
+        let trained = 0;
         let kept = BTreeSet::new();
         Self { plan, state, store, kept, shards, fault, lost, reads, asked, trained }
     }
@@ -71,7 +76,7 @@ impl Alone {
                 self.kept.insert(checkpoint.blob.hash);
             }
             let Output::Broadcast(Message::Checkpoints(list)) = output else { return true };
-            list.iter().all(|it| self.kept.contains(&it.blob.hash))
+            list.iter().all(|checkpoint| self.kept.contains(&checkpoint.blob.hash))
         })
     }
 
@@ -105,7 +110,9 @@ impl Alone {
         }
         if let Input::Trained { batch, checkpoint, .. } = success {
             self.trained += 1;
-            self.store.extend(batch.into_iter().chain(checkpoint.map(|it| it.0)).map(|it| it.hash));
+            self.store.extend(
+                batch.into_iter().chain(checkpoint.map(|made| made.0)).map(|blob| blob.hash),
+            );
         } else if let Input::Refreshed { batch, .. } = success {
             self.store.insert(batch.hash);
         } else if let Input::Merged { outcome: Merge::Made { checkpoint, mean }, .. } = success {
@@ -116,7 +123,9 @@ impl Alone {
 
     /// Advances the trainer by a job. Returns false if the job is out of order.
     fn advance(&mut self, job: &Output) -> bool {
-        let at = |shard, load| self.shards.get(&shard).filter(|it| it.0 == load).map(|it| it.1);
+        let at = |shard, load| {
+            self.shards.get(&shard).filter(|loaded| loaded.0 == load).map(|loaded| loaded.1)
+        };
         if let Output::Load { shard, load, begin, .. } = *job {
             self.shards.insert(shard, (load, begin));
         } else if let Output::Refresh { shard, load, step, .. } = *job {

@@ -19,7 +19,8 @@ fn peer(me: NodeId, shards: u16) -> State {
 /// The messages that `me` sends in 10 s of training. `other` joins after 2 s.
 fn said(me: &mut State, other: &mut State) -> Vec<Message> {
     const JOBS: usize = 4;
-    let (mut jobs, mut said) = (VecDeque::new(), Vec::new());
+    let mut jobs = VecDeque::new();
+    let mut said = Vec::new();
     for turn in 0..100 {
         let beat = (turn >= 20).then(|| other.heartbeat());
         let heard = beat.map(|message| Input::Received { from: A, message });
@@ -38,7 +39,8 @@ fn said(me: &mut State, other: &mut State) -> Vec<Message> {
 
 #[test]
 fn a_lease_is_given_away_with_the_list_of_held_blobs() {
-    let (mut me, mut other) = (peer(ME, 1), peer(A, 1));
+    let mut me = peer(ME, 1);
+    let mut other = peer(A, 1);
     let mut given: Vec<Heartbeat> = Vec::new();
     for message in said(&mut me, &mut other) {
         if let Message::Leases(list) = &message {
@@ -51,16 +53,19 @@ fn a_lease_is_given_away_with_the_list_of_held_blobs() {
     let beat = given.first().expect("a shard is given to the other peer");
     for lease in beat.leases.iter().filter(|lease| lease.owner == A) {
         let shard = lease.task.shard().map_or(0, |shard| shard.0);
-        let held = beat.held.iter().any(|it| (it.shard.0, it.step) == (shard, lease.from));
+        let held = beat.held.iter().any(|held| (held.shard.0, held.step) == (shard, lease.from));
         assert!(lease.from > 0 && held, "{lease:?} of {beat:?}");
-        let reads = |of| beat.batches.iter().any(|it| it.shard.0 == of && it.until >= lease.from);
+        let reads = |of| {
+            beat.batches.iter().any(|batches| batches.shard.0 == of && batches.until >= lease.from)
+        };
         assert!(shard.checked_sub(1).is_none_or(reads), "{lease:?} of {beat:?}");
     }
 }
 
 /// The shards that `me` claims on learning the other's speed at 4 s. The leases `before` arrive first.
 fn claimed(speed: u64, before: impl IntoIterator<Item = Lease>) -> Vec<u16> {
-    let (mut me, mut other) = (peer(ME, 4), peer(A, 4));
+    let mut me = peer(ME, 4);
+    let mut other = peer(A, 4);
     let mut before: Vec<Lease> = before.into_iter().collect();
     let mut claimed = Vec::new();
     for turn in 0..50 {
@@ -117,7 +122,10 @@ impl Fooled {
             && inputs.contains(&junk.hash)
         {
             self.refused += 1;
-            let (shard, load, step, bad) = (*shard, *load, *step, Some(junk.hash));
+            let shard = *shard;
+            let load = *load;
+            let step = *step;
+            let bad = Some(junk.hash);
             self.inputs.push_back(Input::Refused { shard, load, step, bad });
         } else {
             self.inputs.extend(answer(output));
@@ -130,11 +138,15 @@ impl Fooled {
 fn a_sender_of_undecodable_batches_is_excluded_and_loses_its_shards() {
     let plan = chain(2, 80, 4);
     let new = |id| State::new(id, Role::Worker, plan.clone(), Config::default(), Time(0));
-    let (mut me, mut other) = (new(ME), new(A));
+    let mut me = new(ME);
+    let mut other = new(A);
     me.handle(Input::Connected(A), Time(0));
     let leases = Message::Leases(vec![shard_lease(0, 9, A, 0), shard_lease(1, 9, ME, 0)]);
     let inputs = VecDeque::from([Input::Received { from: A, message: leases }]);
-    let (now, asked, refused, blamed) = (Time(0), Vec::new(), 0, Vec::new());
+    let now = Time(0);
+    let asked = Vec::new();
+    let refused = 0;
+    let blamed = Vec::new();
     let mut fooled = Fooled { me, inputs, now, asked, refused, blamed };
     for turn in 0..50 {
         fooled.now = Time(1_500 + turn * 100);

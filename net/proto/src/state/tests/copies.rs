@@ -13,7 +13,7 @@ fn peer(role: Role, shards: &[u16], config: Config) -> State {
 
 /// The blobs fetched once a heartbeat of `from`, sent at that time, says that it holds these.
 fn hear(state: &mut State, from: NodeId, held: &[Checkpoint], now: u64) -> Vec<Hash> {
-    let complete = held.iter().any(|it| it.step == 100);
+    let complete = held.iter().any(|checkpoint| checkpoint.step == 100);
     let said = Heartbeat { seq: now, complete, held: held.to_vec(), ..heartbeat() };
     say(state, from, said, now)
 }
@@ -24,8 +24,9 @@ fn say(state: &mut State, from: NodeId, said: Heartbeat, now: u64) -> Vec<Hash> 
 }
 
 fn asked(outputs: Vec<Output>) -> Vec<Hash> {
-    let blob =
-        |it: Output| if let Output::Fetch { blob, .. } = it { Some(blob.hash) } else { None };
+    let blob = |output: Output| {
+        if let Output::Fetch { blob, .. } = output { Some(blob.hash) } else { None }
+    };
     outputs.into_iter().filter_map(blob).collect()
 }
 

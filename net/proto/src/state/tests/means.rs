@@ -30,7 +30,8 @@ fn asked(role: Role) -> Vec<(Output, bool)> {
             for output in state.handle(input, Time(turn * 100)) {
                 inputs.extend(answer(&output));
                 if let Output::Merge { shard, step, .. } = output {
-                    let (checkpoint, mean) = (large().blob, change(1, 0, None).blob);
+                    let checkpoint = large().blob;
+                    let mean = change(1, 0, None).blob;
                     let outcome = Merge::Made { checkpoint, mean };
                     inputs.push_back(Input::Merged { shard, step, outcome });
                 }
@@ -57,7 +58,7 @@ fn means_of_two_chapters_are_fetched_and_merged_at_once_when_the_last_has_come()
     });
     assert_eq!(fetched.collect::<Vec<_>>(), means.map(|blob| (blob, A)), "{asked:?}");
     let is_first = |output: &Output| matches!(output, Output::Merge { step: ..=20, .. });
-    let merges: Vec<_> = asked.into_iter().filter(|it| is_first(&it.0)).collect();
+    let merges: Vec<_> = asked.into_iter().filter(|asked| is_first(&asked.0)).collect();
     let parts = Parts::Means(means.map(|blob| blob.hash).to_vec());
     let merge = Output::Merge { shard: ShardId(0), step: 20, from: 0, start: None, parts };
     assert_eq!(merges, [(merge, true)]);
@@ -67,6 +68,8 @@ fn means_of_two_chapters_are_fetched_and_merged_at_once_when_the_last_has_come()
 fn an_observer_fetches_checkpoints_instead_of_means() {
     let asked: Vec<Output> = asked(Role::Observer).into_iter().map(|(output, _)| output).collect();
     assert!(
-        asked.iter().all(|it| matches!(it, Output::Fetch { blob, .. } if *blob == large().blob))
+        asked
+            .iter()
+            .all(|output| matches!(output, Output::Fetch { blob, .. } if *blob == large().blob))
     );
 }

@@ -172,7 +172,8 @@ fn only_the_owner_of_a_reader_tells_how_far_it_is_by_asking() {
     [A, B].iter().for_each(|&peer| _ = hear(&mut me, peer, beat(1), 1_400));
     hear(&mut me, A, Message::Leases(vec![shard_lease(1, 1, A, 0)]), 1_400);
     let ask = |seq, shard, from| {
-        let (reader, shards) = (ShardId(1), vec![ShardId(shard)]);
+        let reader = ShardId(1);
+        let shards = vec![ShardId(shard)];
         Message::Request { seq, reader, shards, from, until: 40 }
     };
     let done = |me: &State| me.snapshot().shards[1].done;
