@@ -16,47 +16,52 @@ fn run() -> Run {
 }
 
 /// Announces an untrained model as the merge of the last chapter, and in a heartbeat.
-fn final_merge(it: &mut Attacker, heard: &Message) {
+fn final_merge(attacker: &mut Attacker, heard: &Message) {
     let Some(chapter) = chapter_in(heard) else { return };
-    it.offer_merged(chapter, it.plan.steps);
-    let beat = Heartbeat { held: it.states(it.plan.steps, |_| ()), complete: true, ..it.beat() };
-    it.say(Message::Heartbeat(beat));
+    attacker.offer_merged(chapter, attacker.plan.steps);
+    let beat = Heartbeat {
+        held: attacker.states(attacker.plan.steps, |_| ()),
+        complete: true,
+        ..attacker.beat()
+    };
+    attacker.say(Message::Heartbeat(beat));
 }
 
 /// Leases the next chapter, and announces well-formed false results of it and of the present one.
-fn present_merge(it: &mut Attacker, heard: &Message) {
+fn present_merge(attacker: &mut Attacker, heard: &Message) {
     let Some(chapter) = chapter_in(heard) else { return };
-    it.lease_chapter(chapter + 2);
-    for chapter in chapter..it.plan.chapters().min(chapter + 3) {
-        it.offer_branches(chapter, true);
-        it.offer_merged(chapter, it.plan.chapter_start(chapter + 1));
+    attacker.lease_chapter(chapter + 2);
+    for chapter in chapter..attacker.plan.chapters().min(chapter + 3) {
+        attacker.offer_branches(chapter, true);
+        attacker.offer_merged(chapter, attacker.plan.chapter_start(chapter + 1));
     }
 }
 
 /// Announces all branches of the chapters in training, its own among them, and delivers none.
-fn undelivered(it: &mut Attacker, heard: &Message) {
+fn undelivered(attacker: &mut Attacker, heard: &Message) {
     let Some(chapter) = chapter_in(heard) else { return };
-    it.lease_chapter(chapter + 2);
-    (chapter.saturating_sub(1)..it.plan.chapters().min(chapter + 3))
-        .for_each(|at| it.offer_branches(at, false));
+    attacker.lease_chapter(chapter + 2);
+    (chapter.saturating_sub(1)..attacker.plan.chapters().min(chapter + 3))
+        .for_each(|at| attacker.offer_branches(at, false));
 }
 
 /// Takes credit for the whole run, and repeats true chapters as corrections.
-fn false_history(it: &mut Attacker, heard: &Message) {
+fn false_history(attacker: &mut Attacker, heard: &Message) {
     let Message::Heartbeat(beat) = heard else { return };
-    let span = Span { shard: ShardId(0), first: 0, last: u64::MAX, by: it.id() };
-    it.say(Message::Provenance(vec![span]));
+    let span = Span { shard: ShardId(0), first: 0, last: u64::MAX, by: attacker.id() };
+    attacker.say(Message::Provenance(vec![span]));
     let Some(end) = beat.held.first() else { return };
-    let chapter = it.plan.chapter_ending(end.step).saturating_sub(1);
+    let chapter = attacker.plan.chapter_ending(end.step).saturating_sub(1);
     let at = |chapter| {
-        let held = beat.held.iter().filter(|held| held.step == it.plan.chapter_start(chapter));
+        let held =
+            beat.held.iter().filter(|held| held.step == attacker.plan.chapter_start(chapter));
         let mut held: Vec<_> = held.copied().collect();
         held.sort_by_key(|held| held.shard);
         held
     };
     let starts = at(chapter);
     let ends = at(chapter + 1);
-    it.say(Message::Corrected(Correction { chapter, starts, ends, against: Some(end.by) }));
+    attacker.say(Message::Corrected(Correction { chapter, starts, ends, against: Some(end.by) }));
 }
 
 #[tokio::test(flavor = "multi_thread")]

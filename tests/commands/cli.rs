@@ -33,7 +33,8 @@ fn train_export_eval(flags: &[&str], other: &str) {
     let (code, out, _) = run(&[&["train", "--json", "--out", file], TINY, flags].concat());
     assert_eq!(code, 0);
     let events = events(&out);
-    let named = |name: &str| events.iter().filter(|e| e["event"] == name).collect::<Vec<_>>();
+    let named =
+        |name: &str| events.iter().filter(|event| event["event"] == name).collect::<Vec<_>>();
     assert_eq!(named("ready").len(), 1);
     assert_eq!(named("eval").len(), 2);
     assert_eq!(named("chapter").len(), 2 * 2);
@@ -78,7 +79,8 @@ fn a_step_is_timed_by_layer_and_phase() {
         assert_eq!(code, 0, "{err}");
         let found: Value = serde_json::from_str(out.trim()).unwrap();
         let ratio = found["ratio"].as_f64().unwrap();
-        let speeds = [&found["gflops"], &found["products_gflops"]].map(|x| x.as_f64().unwrap());
+        let speeds =
+            [&found["gflops"], &found["products_gflops"]].map(|speed| speed.as_f64().unwrap());
         assert!(ratio > 0.0 && (speeds[0] / speeds[1] / ratio - 1.0).abs() < 1e-6, "{out}");
         assert_eq!(found["phases"].as_array().unwrap().len(), 2 * phases);
         assert_eq!(found["activation_batches"].as_array().unwrap().len(), 2);

@@ -231,8 +231,8 @@ fn check_secrets(objective: Objective) {
             assert_eq!(report.model, replayed(&runs, &owners), "seed {seed}");
             replays += 1;
         }
-        for it in sent {
-            match it {
+        for payload in sent {
+            match payload {
                 Sent::Message(message) => assert!(is_harmless(&message), "{message:?}"),
                 Sent::Blob(bytes) => blobs.push(bytes),
             }

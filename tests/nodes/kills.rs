@@ -338,7 +338,7 @@ fn a_stopped_owner_comes_back_and_yields() {
 
 /// Stops an owner of a shard, as soon as one reports so of itself: reports of others may be old.
 fn stop_an_owner(cluster: &mut Cluster) -> (usize, usize) {
-    let owned = loop {
+    let (shard, slot) = loop {
         let said = hear_on(cluster);
         let mut owners = said.event["owners"].as_array().into_iter().flatten();
         let name = cluster.name(said.slot);
@@ -346,8 +346,8 @@ fn stop_an_owner(cluster: &mut Cluster) -> (usize, usize) {
             break (shard, said.slot);
         }
     };
-    cluster.signal(owned.1, "-STOP");
-    owned
+    cluster.signal(slot, "-STOP");
+    (shard, slot)
 }
 
 /// Waits until such a node reports another owner of `shard` than `name`; the nodes that did so before.

@@ -311,7 +311,9 @@ impl Message {
             Self::Announce(list) => list.len() <= MAX_LIST,
             Self::Request { shards, .. } => shards.len() <= MAX_LIST,
             Self::Provenance(list) => list.len() <= MAX_LIST,
-            Self::Corrected(it) => it.starts.len().max(it.ends.len()) <= MAX_LIST,
+            Self::Corrected(correction) => {
+                correction.starts.len().max(correction.ends.len()) <= MAX_LIST
+            }
             Self::Merged { .. } | Self::Score(_) | Self::Goodbye => true,
         }
     }
@@ -327,7 +329,9 @@ impl Message {
             Self::Changes(list) => changes(list),
             Self::Merged { checkpoint, mean } => Some(checkpoint.blob.size.max(mean.blob.size)),
             Self::Announce(list) => list.iter().map(|batch| batch.blob.size).max(),
-            Self::Corrected(it) => checkpoints(&it.starts).max(checkpoints(&it.ends)),
+            Self::Corrected(correction) => {
+                checkpoints(&correction.starts).max(checkpoints(&correction.ends))
+            }
             Self::Leases(_)
             | Self::Score(_)
             | Self::Goodbye

@@ -300,8 +300,9 @@ impl Plan {
     /// no longer than an epoch.
     pub fn epochs_ending(&self, step: u64) -> impl Iterator<Item = u64> + '_ {
         let epoch = step / self.epoch_steps;
-        (epoch..=epoch + 1)
-            .filter(move |&e| (1..=self.epochs()).contains(&e) && self.epoch_end(e) == step)
+        (epoch..=epoch + 1).filter(move |&epoch| {
+            (1..=self.epochs()).contains(&epoch) && self.epoch_end(epoch) == step
+        })
     }
 }
 

@@ -158,7 +158,7 @@ mod tests {
         scene.learn(A, [checkpoint(0, 10)]);
         let owners = Snapshot::of(&scene.known).shards;
         let owners: Vec<_> =
-            owners.iter().filter_map(|view| view.owner).map(|owner| owner.0).collect();
+            owners.iter().filter_map(|view| view.owner).map(|(id, _)| id).collect();
         assert_eq!(owners, [B, A]);
     }
 }

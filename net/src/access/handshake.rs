@@ -77,7 +77,7 @@ impl Handshake {
         let kind = if let noise::Error::Io(error) = &error { Some(error.kind()) } else { None };
         let has_left = kind.is_some_and(|kind| CLOSED_BY_PEER.contains(&kind));
         let has_other_key =
-            !listens && matches!(&error, noise::Error::Io(it) if it.to_string() == WRONG_KEY);
+            !listens && matches!(&error, noise::Error::Io(cause) if cause.to_string() == WRONG_KEY);
         match (has_other_key, self.has_secret) {
             (true, true) => Rejection::OtherSecret.into(),
             (true, false) => Rejection::Locked.into(),

@@ -46,7 +46,8 @@ impl Listening {
         let claims = match listen {
             Listen::Everywhere(port) => claim_everywhere(*port).map_err(StartError::no_listener)?,
             Listen::At(addresses) => {
-                let claim = |at: &SocketAddr| claim(*at).map_err(|e| StartError::listen(*at, &e));
+                let claim =
+                    |at: &SocketAddr| claim(*at).map_err(|error| StartError::listen(*at, &error));
                 addresses.iter().map(claim).collect::<Result<_, _>>()?
             }
         };

@@ -78,7 +78,8 @@ impl Entry {
 
     /// The addresses that a node of the same host dials: loopback if there is any.
     pub(crate) fn nearest(&self) -> Vec<Multiaddr> {
-        let near: Vec<_> = self.addresses.iter().filter(|a| is_loopback(a)).cloned().collect();
+        let near: Vec<_> =
+            self.addresses.iter().filter(|address| is_loopback(address)).cloned().collect();
         if near.is_empty() { self.addresses.clone() } else { near }
     }
 

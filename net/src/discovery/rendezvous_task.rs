@@ -150,7 +150,9 @@ impl Poller {
             own.map_or(Ok(()), |own| folder.write(&own))?;
             folder.scan(&unreachable)
         };
-        tokio::task::spawn_blocking(work).await.unwrap_or_else(|e| Err(std::io::Error::other(e)))
+        tokio::task::spawn_blocking(work)
+            .await
+            .unwrap_or_else(|error| Err(std::io::Error::other(error)))
     }
 }
 

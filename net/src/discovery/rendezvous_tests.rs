@@ -11,7 +11,8 @@ fn id() -> PeerId {
 }
 
 fn entry(peer: PeerId) -> Entry {
-    let addresses = ["/ip4/10.0.0.1/tcp/7", "/ip4/127.0.0.1/tcp/7"].map(|a| a.parse().unwrap());
+    let addresses =
+        ["/ip4/10.0.0.1/tcp/7", "/ip4/127.0.0.1/tcp/7"].map(|address| address.parse().unwrap());
     Entry::own(peer, &Greeting::new("node", "lab", Some(Hash([1; 32]))), &addresses)
 }
 

@@ -61,39 +61,39 @@ fn parts(parts: &[&'static [u8]]) -> Answer {
 
 #[tokio::test]
 async fn unacknowledged_messages_are_bounded() {
-    let mut it = Fixture::new();
+    let mut fixture = Fixture::new();
     for _ in 0..2 * MAX_UNANSWERED {
-        it.outbound.send(&mut it.io, &it.peers, it.node, &Message::Goodbye);
+        fixture.outbound.send(&mut fixture.io, &fixture.peers, fixture.node, &Message::Goodbye);
     }
-    assert_eq!(it.outbound.pending.len(), MAX_UNANSWERED);
-    assert!(it.outbound.has_messages_in_flight());
-    let id = *it.outbound.pending.keys().next().unwrap();
-    it.outbound.on_answer(&mut it.io, &it.peers, id, Answer::Ack);
-    it.outbound.send(&mut it.io, &it.peers, it.node, &Message::Goodbye);
-    assert_eq!(it.outbound.pending.len(), MAX_UNANSWERED);
-    it.outbound.on_gone(&mut it.io, &it.id, it.node);
-    assert!(it.outbound.unanswered.is_empty());
+    assert_eq!(fixture.outbound.pending.len(), MAX_UNANSWERED);
+    assert!(fixture.outbound.has_messages_in_flight());
+    let id = *fixture.outbound.pending.keys().next().unwrap();
+    fixture.outbound.on_answer(&mut fixture.io, &fixture.peers, id, Answer::Ack);
+    fixture.outbound.send(&mut fixture.io, &fixture.peers, fixture.node, &Message::Goodbye);
+    assert_eq!(fixture.outbound.pending.len(), MAX_UNANSWERED);
+    fixture.outbound.on_gone(&mut fixture.io, &fixture.id, fixture.node);
+    assert!(fixture.outbound.unanswered.is_empty());
 }
 
 #[tokio::test]
 async fn a_message_to_a_peer_that_is_not_connected_is_dropped() {
-    let mut it = Fixture::new();
-    it.peers.remove(&it.id);
-    it.outbound.send(&mut it.io, &it.peers, it.node, &Message::Goodbye);
-    assert!(it.outbound.pending.is_empty() && !it.outbound.has_messages_in_flight());
+    let mut fixture = Fixture::new();
+    fixture.peers.remove(&fixture.id);
+    fixture.outbound.send(&mut fixture.io, &fixture.peers, fixture.node, &Message::Goodbye);
+    assert!(fixture.outbound.pending.is_empty() && !fixture.outbound.has_messages_in_flight());
 }
 
 #[tokio::test]
 async fn a_fetched_blob_is_verified() {
-    let mut it = Fixture::new();
-    let blob = it.fetch(b"bytes");
-    it.answer(parts(&[b"bytes"]));
+    let mut fixture = Fixture::new();
+    let blob = fixture.fetch(b"bytes");
+    fixture.answer(parts(&[b"bytes"]));
     let bytes = Bytes::from_static(b"bytes");
-    assert_eq!(it.events.try_recv(), Ok(Event::Fetched { blob, bytes }));
-    let blob = it.fetch(b"other");
-    it.answer(parts(&[b"wrong"]));
-    it.failed(blob.hash, FetchError::WrongBytes);
-    assert!(it.outbound.pending.is_empty());
+    assert_eq!(fixture.events.try_recv(), Ok(Event::Fetched { blob, bytes }));
+    let blob = fixture.fetch(b"other");
+    fixture.answer(parts(&[b"wrong"]));
+    fixture.failed(blob.hash, FetchError::WrongBytes);
+    assert!(fixture.outbound.pending.is_empty());
 }
 
 #[tokio::test]
@@ -106,63 +106,75 @@ async fn each_answer_without_the_bytes_has_its_failure() {
         (parts(&[b"by", b"tes"]), FetchError::WrongBytes),
         (parts(&[b"short"]), FetchError::WrongBytes),
     ] {
-        let mut it = Fixture::new();
-        let blob = it.fetch(b"longer bytes");
-        it.answer(answer);
-        it.failed(blob.hash, reason);
-        assert!(it.events.try_recv().is_err() && it.outbound.pending.is_empty());
+        let mut fixture = Fixture::new();
+        let blob = fixture.fetch(b"longer bytes");
+        fixture.answer(answer);
+        fixture.failed(blob.hash, reason);
+        assert!(fixture.events.try_recv().is_err() && fixture.outbound.pending.is_empty());
     }
 }
 
 #[tokio::test]
 async fn a_busy_peer_is_asked_once_more() {
-    let mut it = Fixture::new();
-    let blob = it.fetch(b"bytes");
-    it.answer(Answer::Busy);
-    assert!(it.events.try_recv().is_err());
-    it.answer(Answer::Busy);
-    it.failed(blob.hash, FetchError::Busy);
+    let mut fixture = Fixture::new();
+    let blob = fixture.fetch(b"bytes");
+    fixture.answer(Answer::Busy);
+    assert!(fixture.events.try_recv().is_err());
+    fixture.answer(Answer::Busy);
+    fixture.failed(blob.hash, FetchError::Busy);
 }
 
 #[tokio::test]
 async fn a_fetch_from_a_peer_that_is_not_of_the_run_fails_at_once() {
-    let mut it = Fixture::new();
-    it.peers.introduce(&it.id, Greeting::new("peer", "lab", None));
-    let blob = it.fetch(b"bytes");
-    it.failed(blob.hash, FetchError::Disconnected);
-    assert!(it.outbound.pending.is_empty());
+    let mut fixture = Fixture::new();
+    fixture.peers.introduce(&fixture.id, Greeting::new("peer", "lab", None));
+    let blob = fixture.fetch(b"bytes");
+    fixture.failed(blob.hash, FetchError::Disconnected);
+    assert!(fixture.outbound.pending.is_empty());
 }
 
 #[tokio::test]
 async fn fetches_from_a_peer_that_is_gone_fail_once() {
-    let mut it = Fixture::new();
-    let blob = it.fetch(b"bytes");
-    it.outbound.on_gone(&mut it.io, &it.id, it.node);
-    it.failed(blob.hash, FetchError::Disconnected);
-    it.answer(parts(&[b"bytes"]));
-    assert!(it.events.try_recv().is_err());
+    let mut fixture = Fixture::new();
+    let blob = fixture.fetch(b"bytes");
+    fixture.outbound.on_gone(&mut fixture.io, &fixture.id, fixture.node);
+    fixture.failed(blob.hash, FetchError::Disconnected);
+    fixture.answer(parts(&[b"bytes"]));
+    assert!(fixture.events.try_recv().is_err());
 }
 
 #[tokio::test]
 async fn listed_peers_are_returned_and_garbage_lists_nobody() {
-    let mut it = Fixture::new();
+    let mut fixture = Fixture::new();
     let listed = [PeerAddresses { node: NodeId([3; 32]), addresses: Vec::new() }];
-    it.outbound.ask_next_for_peers(&mut it.io, &it.peers, 5);
+    fixture.outbound.ask_next_for_peers(&mut fixture.io, &fixture.peers, 5);
     let bytes = messages::encode_peers(&listed).unwrap();
-    assert_eq!(it.answer(Answer::Peers(bytes.into())), listed);
-    it.outbound.ask_for_peers(&mut it.io, &it.id);
-    assert!(it.answer(Answer::Peers(Bytes::from_static(b"?"))).is_empty());
+    assert_eq!(fixture.answer(Answer::Peers(bytes.into())), listed);
+    fixture.outbound.ask_for_peers(&mut fixture.io, &fixture.id);
+    assert!(fixture.answer(Answer::Peers(Bytes::from_static(b"?"))).is_empty());
 }
 
 #[tokio::test]
 async fn a_spec_comes_with_its_description_if_that_can_be_read() {
-    let mut it = Fixture::new();
+    let mut fixture = Fixture::new();
     let (reply, mut answer) = oneshot::channel();
-    it.outbound.fetch_spec(&mut it.io, &it.peers, it.node, Hash([1; 32]), reply);
+    fixture.outbound.fetch_spec(
+        &mut fixture.io,
+        &fixture.peers,
+        fixture.node,
+        Hash([1; 32]),
+        reply,
+    );
     let spec = Bytes::from_static(b"spec");
-    it.answer(Answer::Spec { spec: spec.clone(), about: Bytes::from_static(b"?") });
+    fixture.answer(Answer::Spec { spec: spec.clone(), about: Bytes::from_static(b"?") });
     assert_eq!(answer.try_recv().unwrap(), Ok(Described { spec, about: None }));
     let (reply, mut answer) = oneshot::channel();
-    it.outbound.fetch_spec(&mut it.io, &it.peers, NodeId([0; 32]), Hash([1; 32]), reply);
+    fixture.outbound.fetch_spec(
+        &mut fixture.io,
+        &fixture.peers,
+        NodeId([0; 32]),
+        Hash([1; 32]),
+        reply,
+    );
     assert_eq!(answer.try_recv().unwrap(), Err(FetchError::Disconnected));
 }

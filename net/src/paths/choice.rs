@@ -51,7 +51,8 @@ impl Choice {
                 best: Duration::MAX,
             });
             if before != self.current {
-                (path.due, path.is_new) = (due, false);
+                path.due = due;
+                path.is_new = false;
             }
         }
     }
@@ -84,7 +85,8 @@ impl Choice {
         path.due = None;
         if outcome == Outcome::Unreachable {
             // The peer's cable may be plugged in later.
-            (path.is_new, path.failures) = (true, path.failures.saturating_add(1));
+            path.is_new = true;
+            path.failures = path.failures.saturating_add(1);
             path.due = Some(now + RETRY.0.saturating_mul(path.failures).min(RETRY.1));
         }
         let Outcome::Times { current, other } = outcome else { return false };

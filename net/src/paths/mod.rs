@@ -112,7 +112,8 @@ impl Paths {
         if self.routes.is_empty() || self.polled.is_some_and(|at| now < at + POLL_INTERVAL) {
             return;
         }
-        (self.polled, self.interfaces) = (Some(now), Interfaces::read());
+        self.polled = Some(now);
+        self.interfaces = Interfaces::read();
         let probed = self.probe.try_join_next().and_then(Result::ok);
         for (&id, peer) in peers.members() {
             let Some(route) = self.routes.get_mut(&id) else { continue };

@@ -177,7 +177,7 @@ impl About {
 
 /// Whether a text is short and made of visible ASCII characters and spaces.
 fn is_plain(text: &str) -> bool {
-    (1..=MAX_TEXT).contains(&text.len()) && text.bytes().all(|c| matches!(c, b' '..=b'~'))
+    (1..=MAX_TEXT).contains(&text.len()) && text.bytes().all(|byte| matches!(byte, b' '..=b'~'))
 }
 
 #[cfg(test)]

@@ -297,7 +297,7 @@ pub(crate) async fn write_answer<T: AsyncWrite + Unpin>(
             write_bytes(io, &about, MAX_ABOUT).await
         }
         Answer::Peers(bytes) => write_bytes(io, &bytes, MAX_MESSAGE).await,
-        Answer::Contribution(it) => io.write_all(&it.to_bytes()).await,
+        Answer::Contribution(contribution) => io.write_all(&contribution.to_bytes()).await,
         Answer::Bulletin(bytes) => write_bytes(io, &bytes, MAX_BULLETIN).await,
         Answer::Ack | Answer::NotFound | Answer::Busy | Answer::OtherRun => Ok(()),
     }

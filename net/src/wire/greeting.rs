@@ -65,8 +65,13 @@ impl Greeting {
         let swarm = words.next()?.strip_prefix("swarm=").filter(|name| is_swarm_name(name))?;
         let run = parse_run(words.next()?.strip_prefix("run=")?)?;
         let visits = words.next() == Some(VISITS);
-        let [version, name, swarm] = [version, name, swarm].map(str::to_owned);
-        Some(Self { version, name, swarm, run, visits })
+        Some(Self {
+            version: version.to_owned(),
+            name: name.to_owned(),
+            swarm: swarm.to_owned(),
+            run,
+            visits,
+        })
     }
 
     pub(crate) fn shares_run_with(&self, other: &Self) -> bool {

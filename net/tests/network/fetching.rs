@@ -18,7 +18,8 @@ fn holding(blobs: &[(Hash, Bytes)]) -> Blobs {
 async fn blobs_of_every_size_arrive() {
     let temp = tempdir().unwrap();
     let sizes = [0, 1, 1 << 20, (1 << 20) + 1, 5_000_000];
-    let all: Vec<_> = sizes.map(content).into_iter().map(|b| (Hash::of(&b), b)).collect();
+    let all: Vec<_> =
+        sizes.map(content).into_iter().map(|bytes| (Hash::of(&bytes), bytes)).collect();
     let (mut a, b) = pair(temp.path(), holding(&all)).await;
     for (_, bytes) in &all {
         a.handle.fetch(name(bytes), b.id());

@@ -244,7 +244,8 @@ impl Case {
             !found.wrong.is_empty() || !ends.iter().all(|end| known.corrections().agrees(end));
         // An accusation rests on nothing but what was computed for it.
         if !self.skipped.is_empty() && (is_wrong || !self.trusts_own(known)) {
-            (self.is_disputed, self.since) = (true, known.now());
+            self.is_disputed = true;
+            self.since = known.now();
             return Verdict::Again;
         }
         // A verified peer that trained from a false start is only doubted.
@@ -254,7 +255,9 @@ impl Case {
             .filter(|receipt| receipt.by == receipt.announcer && !known.is_verified(receipt.by));
         failed.for_each(|receipt| out.signal(Signal::Verdict(receipt.by, false)));
         if is_wrong && !self.is_whole {
-            (self.is_whole, self.is_refuted, self.since) = (true, true, known.now());
+            self.is_whole = true;
+            self.is_refuted = true;
+            self.since = known.now();
             return Verdict::Again;
         }
         let right = found

@@ -67,7 +67,8 @@ impl Starts {
         let mut was_missing = false;
         for start in self.named(hash).filter(|start| !start.is_held) {
             out.hold(hash);
-            (start.is_held, was_missing) = (true, true);
+            start.is_held = true;
+            was_missing = true;
         }
         was_missing
     }

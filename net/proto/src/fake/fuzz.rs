@@ -55,7 +55,8 @@ fn answer(output: Output, bytes: &mut Bytes<'_>) -> Option<Input> {
         }
         Some(Input::Refreshed { batch, .. }) => *batch = bytes.blob(),
         Some(Input::Merged { outcome: Merge::Made { checkpoint, mean }, .. }) => {
-            (*checkpoint, *mean) = (bytes.blob(), bytes.blob());
+            *checkpoint = bytes.blob();
+            *mean = bytes.blob();
         }
         Some(Input::FetchFailed { lied, .. }) => *lied = bytes.bit(),
         Some(Input::Evaluated(score)) => *score = Score { epoch: score.epoch, ..bytes.score() },

@@ -85,7 +85,8 @@ impl FlowControl {
         else {
             return true;
         };
-        let lacks = known.own().jobs.missing.get(&job.shard).is_some_and(|steps| !steps.is_empty());
+        let lacks =
+            known.own().jobs.missing.get(&job.shard).is_some_and(|shards| !shards.is_empty());
         job.next >= from + stride || (lacks && known.now().since(at) >= config.retry_ms)
     }
 
@@ -241,7 +242,7 @@ mod tests {
         });
         flow.request(READER, 5, &scene.known, &mut scene.out);
         let of_a = requests(&scene.outputs());
-        assert_eq!(of_a.iter().filter(|request| request.1 == [0]).count(), 1 + MAX_ASKED);
+        assert_eq!(of_a.iter().filter(|(_, shards, ..)| *shards == [0]).count(), 1 + MAX_ASKED);
     }
 
     #[test]

@@ -240,13 +240,13 @@ mod tests {
     #[test]
     fn a_lost_or_false_batch_is_asked_for_again() {
         let (mut inputs, mut out) = inputs();
-        let it = batch(0, 3);
-        inputs.announce((A, ME), &[it], &(0..9), &mut out);
-        inputs.announce((B, ME), &[it], &(0..9), &mut out);
-        inputs.fetched(it.blob.hash, &mut out);
-        assert_eq!(inputs.lost(it.blob.hash, &mut out), [3]);
+        let input = batch(0, 3);
+        inputs.announce((A, ME), &[input], &(0..9), &mut out);
+        inputs.announce((B, ME), &[input], &(0..9), &mut out);
+        inputs.fetched(input.blob.hash, &mut out);
+        assert_eq!(inputs.lost(input.blob.hash, &mut out), [3]);
         assert_eq!(inputs.announced().count(), 1);
-        let refusal = inputs.refuse(3, it.blob.hash, &mut out);
+        let refusal = inputs.refuse(3, input.blob.hash, &mut out);
         assert_eq!(refusal, Refusal { senders: vec![A, B], is_own: false });
         assert_eq!(inputs.missing(3), [ShardId(0), ShardId(1)]);
     }

@@ -296,7 +296,7 @@ impl Known {
         let basis = self.corrections.basis(end);
         self.own_version += 1;
         let made = ends.into_iter().filter(|_| computed);
-        made.for_each(|end| self.made(Checkpoint { basis, ..end }, out));
+        made.for_each(|checkpoint| self.made(Checkpoint { basis, ..checkpoint }, out));
     }
 
     /// Forgets the results and scores of `chapter` and of all later ones.

@@ -71,7 +71,9 @@ mod tests {
         while let Some(effect) = scene.out.next() {
             match effect {
                 Effect::Signal(Signal::Complete) => scene.known.complete(),
-                Effect::Output(Output::Notify(Notice::Complete(it))) => model = Some(it),
+                Effect::Output(Output::Notify(Notice::Complete(checkpoints))) => {
+                    model = Some(checkpoints)
+                }
                 Effect::Output(_) | Effect::Signal(_) | Effect::Heartbeat(_) => {}
             }
         }

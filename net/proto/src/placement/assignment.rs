@@ -41,7 +41,8 @@ impl Assignment {
             let costs: Vec<_> = plan.shards().map(|shard| plan.cost(shard)).collect();
             let owners: Vec<_> = plan.shards().map(|shard| known.owner(shard)).collect();
             let owners = assign(&costs, &owners, &list, margin_percent);
-            (self.of, self.found) = (of, Assigned { owners, sidelined });
+            self.of = of;
+            self.found = Assigned { owners, sidelined };
         }
         &self.found
     }
@@ -78,8 +79,10 @@ fn assign(
     }
     let line = in_line(owners, candidates);
     let best = partition(costs, owners, &line);
-    let present: Option<Vec<NodeId>> =
-        owners.iter().map(|owner| owner.filter(|id| line.iter().any(|c| c.id == *id))).collect();
+    let present: Option<Vec<NodeId>> = owners
+        .iter()
+        .map(|owner| owner.filter(|id| line.iter().any(|candidate| candidate.id == *id)))
+        .collect();
     match present {
         Some(present)
             if slowest(costs, &present, &line) * 100

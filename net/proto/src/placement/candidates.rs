@@ -34,7 +34,8 @@ impl Candidates {
         if known.takes_work() {
             list.push(Candidate { id: me, speed: known.own().speed });
         }
-        let speeds: Vec<u64> = list.iter().map(|c| c.speed).filter(|&s| s > 0).collect();
+        let speeds: Vec<u64> =
+            list.iter().map(|candidate| candidate.speed).filter(|&speed| speed > 0).collect();
         let mean = speeds.iter().sum::<u64>().checked_div(speeds.len() as u64);
         let mean = mean.unwrap_or(1).max(1);
         for candidate in list.iter_mut().filter(|candidate| candidate.speed == 0) {

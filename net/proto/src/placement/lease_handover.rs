@@ -123,7 +123,8 @@ impl HandOver {
 
     fn note_given(&mut self, target: NodeId, now: Time) {
         let (at, times) = self.given.entry(target);
-        (*at, *times) = (now, *times + 1);
+        *at = now;
+        *times = *times + 1;
     }
 
     /// A peer timed out; only owners count.

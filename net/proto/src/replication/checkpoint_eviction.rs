@@ -60,7 +60,8 @@ fn floors(known: &Known, needed: &[u64], copies: usize) -> Vec<u64> {
     let plan = known.plan();
     let mut floor = vec![0; plan.shard_count()];
     for shard in plan.shards().rev() {
-        let above = plan.readers(shard).into_iter().map(|r| floor[usize::from(r.0)]).min();
+        let above =
+            plan.readers(shard).into_iter().map(|reader| floor[usize::from(reader.0)]).min();
         let limit = above.unwrap_or(u64::MAX).min(needed[usize::from(shard.0)]);
         let is_over = plan.feedback_shard() == Some(shard) && limit == plan.steps;
         let stable = || known.checkpoints().stable_until(shard, copies, limit);
@@ -91,7 +92,7 @@ fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
     let is_unscored =
         |step: &u64| plan.epochs_ending(*step).any(|epoch| !known.scores().contains_key(&epoch));
     let pinned = LazyCell::new(|| {
-        let steps: BTreeSet<u64> = known.checkpoints().held_by(me).map(|c| c.step).collect();
+        let steps: BTreeSet<u64> = known.checkpoints().held_by(me).map(|held| held.step).collect();
         let unscored = steps.into_iter().filter(is_unscored).filter(can_be_scored);
         unscored.take(MAX_UNSCORED).collect::<Vec<u64>>()
     });

@@ -229,7 +229,10 @@ mod tests {
         scene.meet_all(&[A, B]);
         scene.hold([checkpoint(1, 10)]);
         scene.learn(B, [checkpoint(1, 10)]);
-        scene.learn(A, [(0, 10), (1, 10), (1, 20), (2, 20)].map(|cell| checkpoint(cell.0, cell.1)));
+        scene.learn(
+            A,
+            [(0, 10), (1, 10), (1, 20), (2, 20)].map(|(shard, step)| checkpoint(shard, step)),
+        );
         scene.update();
         let order = [(0, 10), (2, 20), (1, 20)].map(|(shard, step)| (ShardId(shard), step));
         assert_eq!(copy_duties(&scene.known), order);

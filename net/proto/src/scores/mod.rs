@@ -91,7 +91,8 @@ impl Scorer {
         let checkpoints: Vec<Hash> = held.iter().map(|held| held.blob.hash).collect();
         checkpoints.iter().for_each(|hash| out.hold(*hash));
         self.under_way = Some(checkpoints.clone());
-        (self.is_hurried, self.is_void) = (false, false);
+        self.is_hurried = false;
+        self.is_void = false;
         out.push(Output::Evaluate { epoch, checkpoints });
     }
 
@@ -177,8 +178,8 @@ impl Scorer {
 
     /// Releases a lost blob, and lets the epochs that end at `steps` be tried again.
     pub(crate) fn lost(&mut self, hash: Hash, steps: &[u64], known: &Known, out: &mut Outbox) {
-        if let Some(read) = &mut self.under_way {
-            out.release_all(read.extract_if(.., |read| *read == hash));
+        if let Some(reads) = &mut self.under_way {
+            out.release_all(reads.extract_if(.., |read| *read == hash));
         }
         self.unscored.retain(|epoch| !steps.contains(&known.plan().epoch_end(*epoch)));
     }

@@ -28,7 +28,9 @@ pub(super) fn next_part(known: &Known) -> Option<u64> {
         return None;
     }
     let place = own_place(known, last);
-    let [first, end] = [place, place + 1].map(|place| (place * SCORE_PARTS).div_ceil(peers));
+    let first_part_of = |place: u64| (place * SCORE_PARTS).div_ceil(peers);
+    let first = first_part_of(place);
+    let end = first_part_of(place + 1);
     // Another peer reaches its last parts last.
     let others = (0..first).rev().chain((end..SCORE_PARTS).rev());
     let is_needed = first < end || peers <= SCORE_PARTS || !done.is_empty();

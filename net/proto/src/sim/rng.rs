@@ -83,7 +83,7 @@ mod tests {
         for value in 3..=6 {
             assert!(drawn.contains(&value), "{value}");
         }
-        assert!(drawn.iter().all(|value| (3..=6).contains(value)));
+        assert!(drawn.iter().all(|number| (3..=6).contains(number)));
         assert_eq!(rng.below(0), 0);
         let hits = (0..1000).filter(|_| rng.hit(250)).count();
         assert!((150..350).contains(&hits), "{hits}");

@@ -26,7 +26,7 @@ fn chapters_and_epochs_end_where_they_should() {
     assert_eq!((plan.chapters(), plan.chapter_of(19), plan.chapter_of(20)), (3, 1, 2));
     assert_eq!((plan.chapter_start(2), plan.chapter_start(3)), (20, 25));
     assert_eq!(plan.epochs(), 3);
-    assert_eq!((1..=3).map(|e| plan.epoch_end(e)).collect::<Vec<_>>(), [20, 25, 25]);
+    assert_eq!((1..=3).map(|epoch| plan.epoch_end(epoch)).collect::<Vec<_>>(), [20, 25, 25]);
     assert_eq!(plan.epochs_ending(20).collect::<Vec<_>>(), [1]);
     assert_eq!(plan.epochs_ending(25).collect::<Vec<_>>(), [2, 3]);
     assert_eq!(plan.epochs_ending(10).count(), 0);
@@ -50,7 +50,7 @@ fn the_feedback_shard_is_no_part_of_the_model_and_read_after_a_delay() {
     assert_eq!(plan.feedback_shard(), Some(ShardId(3)));
     assert_eq!(plan.model_shards().count(), 3);
     assert_eq!(
-        (0..4).map(|c| plan.feedback_step(c)).collect::<Vec<_>>(),
+        (0..4).map(|chapter| plan.feedback_step(chapter)).collect::<Vec<_>>(),
         [None, None, Some(10), Some(20)]
     );
     assert_eq!(plan.table_of(ShardId(0), 24), Some(10));

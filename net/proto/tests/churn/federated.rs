@@ -22,7 +22,8 @@ fn federated(seed: u64, workers: usize) -> Scenario {
     let mut scenario = Scenario::drawn(seed, workers);
     let plan = &mut scenario.plan;
     plan.placement = Placement::Federated;
-    (plan.branches, plan.merged) = ([1, 1, 2, 4][seed as usize % 4], !seed.is_multiple_of(4));
+    plan.branches = [1, 1, 2, 4][seed as usize % 4];
+    plan.merged = !seed.is_multiple_of(4);
     if std::mem::take(&mut plan.feedback) {
         plan.layers.pop();
     }
@@ -71,7 +72,8 @@ impl Replay<'_> {
             let mut batches = Vec::new();
             for step in steps.clone() {
                 let (next, batch) = mathematics.train(shard, step, &state, &inputs(step), None);
-                (state, batches) = (next, [batches, vec![batch]].concat());
+                state = next;
+                batches.push(batch);
             }
             if self.plan.is_refreshed(shard) {
                 let refresh = |step| mathematics.refresh(shard, step, &state, &inputs(step), None);
@@ -176,7 +178,8 @@ fn the_record_replays() {
         let workers = rng.between(2, 4);
         let mut scenario = federated(seed, workers as usize);
         let calm = Scenario::quiet(seed, scenario.plan.clone(), 1);
-        (scenario.weather, scenario.calm) = (calm.weather, calm.calm);
+        scenario.weather = calm.weather;
+        scenario.calm = calm.calm;
         for _ in 0..rng.between(1, 3) {
             let machine = rng.below(workers) as usize;
             let at = rng.between(20, 900);

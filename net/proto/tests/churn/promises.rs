@@ -100,7 +100,8 @@ fn another_peer_copies_when_the_first_cannot() {
     let runs = each("another_peer_copies_when_the_first_cannot", 6, |seed| {
         // Machine 0 trains alone, and only machine 1 reaches it. It dies 90 s after its first chapter.
         let mut scenario = run(seed, 5, (2, 100), 1);
-        (scenario.plan.placement, scenario.plan.merged) = (Placement::Sequential, false);
+        scenario.plan.placement = Placement::Sequential;
+        scenario.plan.merged = false;
         scenario.config.replicas = 1;
         scenario.machines[1..].iter_mut().for_each(|machine| machine.speed = 50);
         scenario
@@ -132,7 +133,8 @@ fn sixteen_machines_on_a_narrow_link_beat_one() {
             Shapes::new(&scenario.plan, [&[8 << 20; 2], &[4 << 20; 2]], &[1; 2], &[1 << 20; 2]);
         scenario.mathematics = Rc::new(sizes);
         // 20 Mbit/s.
-        (scenario.weather.bytes_per_ms, scenario.calm.bytes_per_ms) = (2_500, 2_500);
+        scenario.weather.bytes_per_ms = 2_500;
+        scenario.calm.bytes_per_ms = 2_500;
         scenario
     });
     runs.check("it pays", |_, report| report.done_ms < 8 * 60_000 && report.unchecked == 0);

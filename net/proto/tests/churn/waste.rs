@@ -67,7 +67,8 @@ fn any_two_of_four_resume_from_the_last_chapters() {
     let all_die = |seed| {
         let rng = &mut draws(seed);
         let mut scenario = Scenario::quiet(seed, plan.clone(), 4);
-        (scenario.weather.latency, scenario.weather.jitter) = ((25_000, 50_000), 100_000);
+        scenario.weather.latency = (25_000, 50_000);
+        scenario.weather.jitter = 100_000;
         let share = rng.between(300, 800);
         let one = rng.below(4) as usize;
         let other = (one + 1 + rng.below(3) as usize) % 4;

@@ -24,7 +24,8 @@ impl Auditor {
             self.disputers.pause(from, known.now());
         }
         let case = self.case(chapter, known);
-        (case.is_whole, case.is_disputed) = (true, true);
+        case.is_whole = true;
+        case.is_disputed = true;
     }
 
     /// `from` holds these checkpoints. If it is ahead and unverified, its latest work is probed.
@@ -126,7 +127,8 @@ impl Auditor {
         let is_first = case.claim.is_none();
         claim.starts.iter().for_each(|start| _ = case.starts.set(*start, [from], out));
         if is_first {
-            (case.is_whole, case.claim) = (true, Some((from, Claim::Corrected(claim))));
+            case.is_whole = true;
+            case.claim = Some((from, Claim::Corrected(claim)));
         }
     }
 

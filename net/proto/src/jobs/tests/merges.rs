@@ -253,7 +253,7 @@ fn losses_that_somebody_claims_are_never_too_large_to_add() {
     let signals = bench.answer((0, 10), outcome(0, 10));
     let loss_micro = u64::MAX / 2;
     let made = Checkpoint { by: ME, loss_micro, ..checkpoint(0, 10) };
-    assert!(matches!(signals[..], [Signal::Merged(it, _)] if it == made));
+    assert!(matches!(signals[..], [Signal::Merged(merged, _)] if merged == made));
 }
 
 #[test]

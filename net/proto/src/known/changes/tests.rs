@@ -224,7 +224,7 @@ fn lost_and_refused_changes_are_released() {
             scene.known.refuse_change(first().blob.hash, &mut scene.out);
         }
         assert_eq!(scene.outputs(), [Output::Drop(first().blob.hash)]);
-        assert_eq!(accepted(&scene, &first()).map_or(vec![], |found| found.1), others);
+        assert_eq!(accepted(&scene, &first()).map_or(vec![], |(_, holders)| holders), others);
     }
 }
 

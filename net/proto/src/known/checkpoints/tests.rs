@@ -19,9 +19,9 @@ fn copies_make_a_checkpoint_stable_and_their_loss_unmakes_it() {
     known.learn(checkpoint(20, 2), A);
     assert_eq!(known.stable(ShardId(0), 2), 10);
     assert_eq!(known.stable(ShardId(0), 1), 20);
-    assert_eq!(known.best(ShardId(0), 19).map(|f| f.checkpoint.step), Some(10));
+    assert_eq!(known.best(ShardId(0), 19).map(|entry| entry.checkpoint.step), Some(10));
     known.forget_peer(A);
-    assert_eq!(known.latest(ShardId(0)).map(|f| f.checkpoint.step), Some(10));
+    assert_eq!(known.latest(ShardId(0)).map(|entry| entry.checkpoint.step), Some(10));
     known.replace(B, &[], true);
     assert!(known.latest(ShardId(0)).is_none());
 }
@@ -31,7 +31,7 @@ fn a_second_version_of_a_checkpoint_is_a_conflict() {
     let mut known = Checkpoints::default();
     known.learn(checkpoint(10, 1), A);
     assert_eq!(known.learn(checkpoint(10, 9), B), Learned::Conflict);
-    assert_eq!(known.at(ShardId(0), 10).map(|f| f.holders.len()), Some(1));
+    assert_eq!(known.at(ShardId(0), 10).map(|entry| entry.holders.len()), Some(1));
 }
 
 #[test]
@@ -39,9 +39,9 @@ fn the_smaller_trainer_wins_in_any_order() {
     let other = Checkpoint { by: B, ..checkpoint(10, 0) };
     for order in [[checkpoint(10, 1), other], [other, checkpoint(10, 1)]] {
         let mut known = Checkpoints::default();
-        for it in order {
-            known.unseat(&it);
-            known.learn(it, it.by);
+        for rival in order {
+            known.unseat(&rival);
+            known.learn(rival, rival.by);
         }
         let accepted = known.at(ShardId(0), 10).map(|entry| entry.checkpoint);
         assert_eq!(accepted, Some(checkpoint(10, 1)));
@@ -64,7 +64,7 @@ fn an_invalid_checkpoint_is_only_learned_again_if_made_here() {
     assert_eq!(known.learn(checkpoint(5, 1), B), Learned::New);
     known.learn(checkpoint(10, 2), B);
     assert_eq!(known.learn_own(checkpoint(10, 1), A), Learned::New);
-    assert_eq!(known.at(ShardId(0), 10).map(|f| f.holders.len()), Some(1));
+    assert_eq!(known.at(ShardId(0), 10).map(|entry| entry.holders.len()), Some(1));
 }
 
 #[test]

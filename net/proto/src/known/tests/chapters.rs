@@ -191,7 +191,8 @@ fn a_branch_needs_a_table_and_the_checkpoints_from_its_shard_up() {
     scene.work([branch_job(0, 0, 0)]);
     assert!(scene.known.branch_needs().is_empty(), "nothing is before the first chapter");
     scene.work([branch_job(2, 0, 20), branch_job(3, 1, 30)]);
-    let needs: Vec<_> = scene.known.branch_needs().iter().map(|need| (need.0.0, need.1)).collect();
+    let needs: Vec<_> =
+        scene.known.branch_needs().iter().map(|(shard, step)| (shard.0, *step)).collect();
     assert_eq!(needs, [(2, 10), (0, 20), (1, 20), (2, 20), (1, 30), (2, 30)]);
     scene.work([job(1, 20)]);
     assert!(scene.known.branch_needs().is_empty());
@@ -200,7 +201,7 @@ fn a_branch_needs_a_table_and_the_checkpoints_from_its_shard_up() {
 #[test]
 fn a_peer_at_the_top_layer_prefetches_the_next_free_chapter() {
     let needs = |scene: &Scene| -> Vec<_> {
-        scene.known.needs_ahead().iter().map(|need| (need.0.0, need.1)).collect()
+        scene.known.needs_ahead().iter().map(|(shard, step)| (shard.0, *step)).collect()
     };
     let mut scene = at(by_chapter(Plan::example(&[2, 1], 40, 10)), &[]);
     assert!(needs(&scene).is_empty());
@@ -319,7 +320,8 @@ fn a_shard_that_is_merged_is_taken_up_at_its_chapters_start_by_all_branches() {
     scene.learn(A, [checkpoint(0, 20)]);
     assert_eq!(scene.known.entry_step(ShardId(0), 1), 10);
     scene.work([waiting((1, 1), 1)]);
-    let needs: Vec<_> = scene.known.branch_needs().iter().map(|need| (need.0.0, need.1)).collect();
+    let needs: Vec<_> =
+        scene.known.branch_needs().iter().map(|(shard, step)| (shard.0, *step)).collect();
     assert_eq!(needs, [(1, 10), (2, 10)]);
 }
 

@@ -110,21 +110,21 @@ fn the_version_follows_members_leases_and_speeds() {
         change(&mut scene);
         scene.known.version() != before
     };
-    assert!(!changes(&|it| it.meet(A, heartbeat())), "it says nothing new");
+    assert!(!changes(&|scene| scene.meet(A, heartbeat())), "it says nothing new");
     let progress = Heartbeat { progress: vec![(S0, 3)], complete: true, ..heartbeat() };
-    assert!(!changes(&|it| it.meet(A, progress.clone())));
-    assert!(changes(&|it| it.meet(A, Heartbeat { speed: 99, ..heartbeat() })));
-    assert!(changes(&|it| it.meet(A, Heartbeat { leaving: true, ..heartbeat() })));
-    assert!(changes(&|it| it.meet(A, Heartbeat { avoids: vec![B], ..heartbeat() })));
-    assert!(changes(&|it| it.meet(A, Heartbeat { role: Role::Observer, ..heartbeat() })));
-    assert!(changes(&|it| it.lease(&[shard_lease(0, 2, A, 0)])));
-    assert!(!changes(&|it| it.lease(&[shard_lease(0, 1, B, 0)])), "it does not stand");
-    assert!(changes(&|it| it.known.leave()));
-    assert!(changes(&|it| _ = it.known.depart(A)));
-    assert!(changes(&|it| it.meet(C, heartbeat())));
-    assert!(changes(&|it| {
-        it.wait(it.known.config().silent_ms);
-        it.known.expire();
+    assert!(!changes(&|scene| scene.meet(A, progress.clone())));
+    assert!(changes(&|scene| scene.meet(A, Heartbeat { speed: 99, ..heartbeat() })));
+    assert!(changes(&|scene| scene.meet(A, Heartbeat { leaving: true, ..heartbeat() })));
+    assert!(changes(&|scene| scene.meet(A, Heartbeat { avoids: vec![B], ..heartbeat() })));
+    assert!(changes(&|scene| scene.meet(A, Heartbeat { role: Role::Observer, ..heartbeat() })));
+    assert!(changes(&|scene| scene.lease(&[shard_lease(0, 2, A, 0)])));
+    assert!(!changes(&|scene| scene.lease(&[shard_lease(0, 1, B, 0)])), "it does not stand");
+    assert!(changes(&|scene| scene.known.leave()));
+    assert!(changes(&|scene| _ = scene.known.depart(A)));
+    assert!(changes(&|scene| scene.meet(C, heartbeat())));
+    assert!(changes(&|scene| {
+        scene.wait(scene.known.config().silent_ms);
+        scene.known.expire();
     }));
 }
 

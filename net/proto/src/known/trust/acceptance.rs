@@ -37,7 +37,8 @@ impl Known {
     /// Work of `peer` was recomputed here.
     pub(crate) fn note_verdict(&mut self, peer: NodeId, is_right: bool) {
         let record = self.trust.records.entry(peer);
-        (record.is_verified, record.has_failed) = (is_right, !is_right);
+        record.is_verified = is_right;
+        record.has_failed = !is_right;
     }
 
     fn record_of(&self, peer: NodeId) -> Record {
@@ -58,14 +59,18 @@ impl Known {
             || (record.is_active && !self.needs_proof())
     }
 
-    pub(in crate::known) fn accepts_checkpoint(&self, it: &Checkpoint, holder: NodeId) -> bool {
-        let Checkpoint { shard, step, by, .. } = *it;
+    pub(in crate::known) fn accepts_checkpoint(
+        &self,
+        checkpoint: &Checkpoint,
+        holder: NodeId,
+    ) -> bool {
+        let Checkpoint { shard, step, by, .. } = *checkpoint;
         // A second result is only disputed, but in a federated run it could replace the first.
         let is_harmless =
-            |known: &Entry| known.checkpoint.blob == it.blob || !self.plan.is_private();
+            |known: &Entry| known.checkpoint.blob == checkpoint.blob || !self.plan.is_private();
         let is_known = || {
             self.checkpoints.at(shard, step).is_some_and(is_harmless)
-                || self.corrections.has_seen(it)
+                || self.corrections.has_seen(checkpoint)
         };
         if self.takes_word_of(holder) || is_known() {
             return true;
@@ -87,8 +92,8 @@ impl Known {
         is_owner && has_trained && self.can_undo(holder, shard, chapter)
     }
 
-    pub(in crate::known) fn accepts_change(&self, it: &Change, holder: NodeId) -> bool {
-        let Change { shard, chapter, branch, by, .. } = *it;
+    pub(in crate::known) fn accepts_change(&self, change: &Change, holder: NodeId) -> bool {
+        let Change { shard, chapter, branch, by, .. } = *change;
         if self.takes_word_of(holder) || self.changes.at(chapter, shard, branch).is_some() {
             return true;
         }

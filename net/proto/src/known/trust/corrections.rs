@@ -61,7 +61,9 @@ impl Corrections {
         let undone = self.list.split_off(stays);
         let mut bytes = self.basis(end).to_le_bytes().to_vec();
         bytes.extend(correction.chapter.to_le_bytes());
-        correction.ends.iter().for_each(|end| bytes.extend(end.blob.hash.0));
+        for checkpoint in &correction.ends {
+            bytes.extend(checkpoint.blob.hash.0);
+        }
         let basis = Hash::of(&bytes).head().max(1);
         let evidence = correction.starts.iter().filter(|_| computed).map(|start| start.blob.hash);
         let evidence = evidence.collect();

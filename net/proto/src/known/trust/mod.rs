@@ -96,7 +96,8 @@ impl Trust {
             return;
         }
         let (times, now) = self.stalls.entry(peer);
-        (*times, *now) = (*times + 1, true);
+        *times = *times + 1;
+        *now = true;
         self.version += 1;
     }
 

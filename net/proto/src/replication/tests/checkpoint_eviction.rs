@@ -10,7 +10,8 @@ use crate::{Checkpoint, Config, Heartbeat, Plan};
 /// ME, A and B hold these checkpoints. A owns all shards and reports its progress.
 fn held_by_all(plan: Plan, done: &[u64], cells: &[(u16, u64)]) -> Scene {
     let mut scene = Scene::new(plan);
-    let held: Vec<Checkpoint> = cells.iter().map(|cell| checkpoint(cell.0, cell.1)).collect();
+    let held: Vec<Checkpoint> =
+        cells.iter().map(|&(shard, step)| checkpoint(shard, step)).collect();
     let leases = (0..).zip(done).map(|(shard, _)| shard_lease(shard, 1, A, 0)).collect();
     let progress = (0..).map(ShardId).zip(done.iter().copied()).collect();
     scene.meet(A, Heartbeat { leases, progress, held: held.clone(), ..heartbeat() });
@@ -51,7 +52,7 @@ fn in_merged_runs_a_worker_keeps_the_newest_that_it_has_of_each_shard() {
         (Role::Observer, merged(plan.clone(), 2), both.clone()),
     ] {
         let mut scene = Scene::with(role, plan, Config::default());
-        scene.hold(both.iter().map(|cell| checkpoint(cell.0, cell.1)));
+        scene.hold(both.iter().map(|&(shard, step)| checkpoint(shard, step)));
         for peer in [A, B, C] {
             let held = vec![checkpoint(0, 40), checkpoint(1, 40)];
             scene.meet(peer, Heartbeat { held, ..heartbeat() });

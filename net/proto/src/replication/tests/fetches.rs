@@ -34,8 +34,8 @@ fn asked(scene: &mut Scene, fetcher: &mut Fetcher) -> Vec<(BlobRef, NodeId)> {
 }
 
 fn large(shard: u16, step: u64) -> Checkpoint {
-    let it = checkpoint(shard, step);
-    Checkpoint { blob: BlobRef { size: 10 * MIB, ..it.blob }, ..it }
+    let offered = checkpoint(shard, step);
+    Checkpoint { blob: BlobRef { size: 10 * MIB, ..offered.blob }, ..offered }
 }
 
 #[test]
@@ -102,8 +102,8 @@ fn urgent_blobs_precede_the_model_and_ignore_the_byte_limit() {
 fn a_claimed_size_does_not_delay_urgent_blobs() {
     let (mut scene, mut fetcher) = scene(Plan::example(&[3], 100, 10));
     let claims = |shard| {
-        let it = checkpoint(shard, 100);
-        Checkpoint { blob: BlobRef { size: u64::MAX, ..it.blob }, ..it }
+        let offered = checkpoint(shard, 100);
+        Checkpoint { blob: BlobRef { size: u64::MAX, ..offered.blob }, ..offered }
     };
     scene.learn(A, (0..3).map(claims));
     assert_eq!(asked(&mut scene, &mut fetcher).len(), 1);
@@ -276,15 +276,15 @@ fn the_means_of_two_chapters_are_fetched_where_the_start_is_that_far_back() {
 fn means_that_are_as_long_as_the_checkpoint_are_not_fetched() {
     for (size, is_route) in [(2, false), (3, true)] {
         let (mut scene, mut fetcher) = scene(merged(chain(1, 40, 10), 2));
-        let it = checkpoint(0, 20);
-        let it = Checkpoint { blob: BlobRef { size, ..it.blob }, ..it };
-        scene.learn(A, [it]);
+        let offered = checkpoint(0, 20);
+        let offered = Checkpoint { blob: BlobRef { size, ..offered.blob }, ..offered };
+        scene.learn(A, [offered]);
         let means = [0, 1].map(|chapter| change(chapter, 0, None));
         scene.learn_changes(A, means);
         scene.work([JobStatus { phase: Phase::NeedsCheckpoint, ..branch_job(2, 0, 20) }]);
         let all = asked(&mut scene, &mut fetcher);
         let by_means = means.map(|mean| (mean.blob, A)).to_vec();
-        assert_eq!(all, if is_route { by_means } else { vec![(it.blob, A)] });
+        assert_eq!(all, if is_route { by_means } else { vec![(offered.blob, A)] });
         means.iter().for_each(|mean| fetch_mean(&mut scene, &mut fetcher, mean));
         asked(&mut scene, &mut fetcher);
         assert_eq!(fetcher.routes().contains(&(ShardId(0), 20)), is_route);
@@ -355,8 +355,8 @@ fn a_mean_is_fetched_from_different_holders_by_different_peers() {
 fn changes_to_merge_are_waited_for() {
     let (mut scene, mut fetcher) = scene(merged(chain(1, 40, 10), 2));
     let large = |branch| {
-        let it = change(0, 0, Some(branch)).blob;
-        (BlobRef { size: u64::MAX, ..it }, A)
+        let offered = change(0, 0, Some(branch)).blob;
+        (BlobRef { size: u64::MAX, ..offered }, A)
     };
     let changes = vec![large(0), large(1)];
     scene.known.publish_jobs(JobsView { changes: changes.clone(), ..JobsView::default() });

@@ -12,7 +12,7 @@ pub(crate) fn message(facts: &Facts, store: &Store, message: &Message) -> Result
         "activation batches are offered where they stay with their maker".to_owned()
     })?;
     match message {
-        Message::Heartbeat(it) => heartbeat(facts, store, it),
+        Message::Heartbeat(beat) => heartbeat(facts, store, beat),
         Message::Checkpoints(list) => {
             list.iter().try_for_each(|checkpoint| held(facts, store, checkpoint))
         }
@@ -38,8 +38,8 @@ pub(crate) fn message(facts: &Facts, store: &Store, message: &Message) -> Result
             ensure(span.first <= span.last && span.last < end, || format!("{span:?}"))
         }),
         // The starts must be held, so that others can verify it.
-        Message::Corrected(it) => {
-            it.starts.iter().try_for_each(|start| stored(store, &start.blob.hash))
+        Message::Corrected(correction) => {
+            correction.starts.iter().try_for_each(|start| stored(store, &start.blob.hash))
         }
         Message::Leases(_) | Message::Goodbye => Ok(()),
     }

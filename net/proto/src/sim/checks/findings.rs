@@ -53,7 +53,7 @@ pub(crate) fn situation(stage: &Stage, done: u64, steps: u64) -> String {
     for node in stage.nodes.living() {
         let shards = node.state.snapshot().shards;
         let done: Vec<String> = shards.iter().map(|shard| shard.done.to_string()).collect();
-        let own = shards.iter().filter(|shard| shard.owner.is_some_and(|owner| owner.0 == node.id));
+        let own = shards.iter().filter(|shard| shard.owner.is_some_and(|(id, _)| id == node.id));
         let own: Vec<String> = own.map(|shard| shard.shard.to_string()).collect();
         // Writing to a string cannot fail.
         let _ = write!(

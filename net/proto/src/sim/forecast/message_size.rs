@@ -64,7 +64,9 @@ fn encoded_size(message: &Message) -> u64 {
         Message::Request { shards, .. } => 12 + shards.len(),
         Message::Announce(list) => 2 + list.len() * BATCH,
         Message::Provenance(list) => 2 + list.len() * SPAN,
-        Message::Corrected(it) => 5 + KEY + (it.starts.len() + it.ends.len()) * CHECKPOINT,
+        Message::Corrected(correction) => {
+            5 + KEY + (correction.starts.len() + correction.ends.len()) * CHECKPOINT
+        }
     };
     bytes as u64
 }

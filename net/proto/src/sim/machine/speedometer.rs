@@ -28,7 +28,9 @@ impl Speedometer {
     /// Adds a step of `work` thousands of multiply-accumulates; returns the speed when a report is
     /// due.
     pub(crate) fn add(&mut self, work: u64, us: u64) -> Option<u64> {
-        (self.steps, self.work, self.us) = (self.steps + 1, self.work + work, self.us + us);
+        self.steps += 1;
+        self.work += work;
+        self.us += us;
         if self.steps < STEPS {
             return None;
         }
@@ -37,7 +39,9 @@ impl Speedometer {
             0 => measured,
             old => (old * (100 - NEWEST_PERCENT) + measured * NEWEST_PERCENT) / 100,
         };
-        (self.steps, self.work, self.us) = (0, 0, 0);
+        self.steps = 0;
+        self.work = 0;
+        self.us = 0;
         Some(self.reported.max(1))
     }
 }

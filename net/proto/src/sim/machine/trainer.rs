@@ -209,7 +209,8 @@ impl Trainer {
                 self.speedometer.as_mut().filter(|_| plan.feedback_shard() != Some(shard));
             let speed =
                 speedometer.and_then(|speedometer| speedometer.add(plan.cost(shard), self.takes));
-            (finished.speed, finished.cell) = (speed.map(Input::Speed), Some((shard, step)));
+            finished.speed = speed.map(Input::Speed);
+            finished.cell = Some((shard, step));
         }
         finished.answer = done.or_else(|| undone(&job, None));
         Ok(finished)

@@ -84,7 +84,8 @@ pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<
     let kind = u64::from(by.0[0]) + stage.now().ms() / BLUFF_MS;
     // Where chapters cannot be recomputed, the owner of a lease is believed.
     if plan.is_by_chapter() && !plan.is_private() && !plan.feedback {
-        (beat.role, beat.speed) = (Role::Worker, 1_000);
+        beat.role = Role::Worker;
+        beat.speed = 1_000;
         let tasks =
             (near..plan.chapters().min(near + 2)).flat_map(|chapter| plan.tasks_of(chapter));
         let leases = tasks.map(|task| Lease { task, term: Term(beat.seq), owner: by, from: 0 });

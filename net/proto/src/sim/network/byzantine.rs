@@ -156,7 +156,9 @@ fn is_plausible(message: &Message, plan: &Plan) -> bool {
     let is_cell = |checkpoint: &Checkpoint| plan.has_checkpoint(checkpoint.shard, checkpoint.step);
     let is_epoch = |score: &Score| score.epoch <= plan.epochs();
     match message {
-        Message::Heartbeat(it) => it.held.iter().any(is_cell) || it.scores.iter().any(is_epoch),
+        Message::Heartbeat(beat) => {
+            beat.held.iter().any(is_cell) || beat.scores.iter().any(is_epoch)
+        }
         Message::Checkpoints(list) => list.iter().any(is_cell),
         Message::Merged { checkpoint, .. } => is_cell(checkpoint),
         Message::Score(score) => is_epoch(score),

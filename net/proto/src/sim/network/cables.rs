@@ -58,7 +58,9 @@ impl Cables {
 
     /// Lets nothing pass from any of `from` to any of `to` any more.
     pub(crate) fn cut(&mut self, from: &[usize], to: &[usize]) {
-        self.cuts.extend(from.iter().flat_map(|&a| to.iter().map(move |&b| (a, b))));
+        self.cuts.extend(
+            from.iter().flat_map(|&sender| to.iter().map(move |&receiver| (sender, receiver))),
+        );
     }
 
     pub(crate) fn heal(&mut self) {

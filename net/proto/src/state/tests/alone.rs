@@ -111,7 +111,7 @@ impl Alone {
         if let Input::Trained { batch, checkpoint, .. } = success {
             self.trained += 1;
             self.store.extend(
-                batch.into_iter().chain(checkpoint.map(|made| made.0)).map(|blob| blob.hash),
+                batch.into_iter().chain(checkpoint.map(|(blob, _)| blob)).map(|blob| blob.hash),
             );
         } else if let Input::Refreshed { batch, .. } = success {
             self.store.insert(batch.hash);
@@ -124,7 +124,8 @@ impl Alone {
     /// Advances the trainer by a job. Returns false if the job is out of order.
     fn advance(&mut self, job: &Output) -> bool {
         let at = |shard, load| {
-            self.shards.get(&shard).filter(|loaded| loaded.0 == load).map(|loaded| loaded.1)
+            let &(loaded, step) = self.shards.get(&shard)?;
+            (loaded == load).then_some(step)
         };
         if let Output::Load { shard, load, begin, .. } = *job {
             self.shards.insert(shard, (load, begin));

@@ -45,8 +45,8 @@ fn asked(role: Role) -> Vec<(Output, bool)> {
 }
 
 fn large() -> Checkpoint {
-    let it = checkpoint(0, 20);
-    Checkpoint { blob: BlobRef { size: 1 << 20, ..it.blob }, ..it }
+    let small = checkpoint(0, 20);
+    Checkpoint { blob: BlobRef { size: 1 << 20, ..small.blob }, ..small }
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn means_of_two_chapters_are_fetched_and_merged_at_once_when_the_last_has_come()
     });
     assert_eq!(fetched.collect::<Vec<_>>(), means.map(|blob| (blob, A)), "{asked:?}");
     let is_first = |output: &Output| matches!(output, Output::Merge { step: ..=20, .. });
-    let merges: Vec<_> = asked.into_iter().filter(|asked| is_first(&asked.0)).collect();
+    let merges: Vec<_> = asked.into_iter().filter(|(output, ..)| is_first(output)).collect();
     let parts = Parts::Means(means.map(|blob| blob.hash).to_vec());
     let merge = Output::Merge { shard: ShardId(0), step: 20, from: 0, start: None, parts };
     assert_eq!(merges, [(merge, true)]);
