@@ -311,22 +311,17 @@ impl Plan {
     /// A plan for tests: layers with these numbers of shards, all shards alike, and one epoch.
     pub(crate) fn example(shards: &[u16], steps: u64, chapter_steps: u64) -> Self {
         let layers = shards.iter().map(|&shards| LayerPlan { shards, step_cost: 10 }).collect();
-        let placement = Placement::SingleLayer;
-        let run = Hash([0; 32]);
-        let epoch_steps = steps;
-        let feedback = false;
-        let refreshed = false;
         Self {
-            run,
+            run: Hash([0; 32]),
             layers,
             steps,
-            epoch_steps,
+            epoch_steps: steps,
             chapter_steps,
             branches: 1,
             merged: false,
-            placement,
-            feedback,
-            refreshed,
+            placement: Placement::SingleLayer,
+            feedback: false,
+            refreshed: false,
             most_bytes: 1 << 20,
         }
     }

@@ -67,17 +67,24 @@ impl<K: Ord + Copy, V: Default> Recent<K, V> {
 
 /// A pause for each peer, which doubles each time.
 #[derive(Debug, Default)]
-pub(crate) struct Backoff(Recent<NodeId, (u32, Option<Time>)>);
+pub(crate) struct Backoff(Recent<NodeId, Pause>);
+
+#[derive(Debug, Default)]
+struct Pause {
+    /// How often the next pause is doubled.
+    doublings: u32,
+    until: Option<Time>,
+}
 
 impl Backoff {
     pub(crate) fn is_paused(&self, peer: NodeId, now: Time) -> bool {
-        self.0.get(&peer).is_some_and(|(_, until)| Some(now) < *until)
+        self.0.get(&peer).is_some_and(|pause| Some(now) < pause.until)
     }
 
     pub(crate) fn pause(&mut self, peer: NodeId, now: Time) {
-        let (doublings, until) = self.0.entry(peer);
-        *until = Some(now.after(FIRST_PAUSE_MS << *doublings));
-        *doublings = MAX_DOUBLINGS.min(*doublings + 1);
+        let pause = self.0.entry(peer);
+        pause.until = Some(now.after(FIRST_PAUSE_MS << pause.doublings));
+        pause.doublings = MAX_DOUBLINGS.min(pause.doublings + 1);
     }
 }
 

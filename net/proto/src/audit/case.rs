@@ -79,7 +79,9 @@ impl Case {
     /// The chapter is recomputed from these checkpoints, which `holder` has.
     pub(super) fn start_from(&mut self, starts: &[Checkpoint], holder: NodeId, out: &mut Outbox) {
         self.has_own_starts = true;
-        starts.iter().for_each(|start| _ = self.starts.set(*start, [holder], out));
+        for start in starts {
+            self.starts.set(*start, [holder], out);
+        }
     }
 
     /// Records the chapter's news, and holds the starts that are here.
@@ -223,11 +225,9 @@ impl Case {
     fn upholds_correction(&self, made: &Recomputed, known: &Known, out: &mut Outbox) -> bool {
         let Some((peer, Claim::Corrected(claim))) = &self.claim else { return false };
         let starts = self.starts.held(usize::MAX);
-        if !starts
-            .iter()
-            .map(|start| start.blob.hash)
-            .eq(claim.starts.iter().map(|start| start.blob.hash))
-        {
+        let held = starts.iter().map(|start| start.blob.hash);
+        let claimed = claim.starts.iter().map(|start| start.blob.hash);
+        if !held.eq(claimed) {
             return false;
         }
         let is_true = claim.ends_with(&self.checkpoints(made, known));
@@ -249,22 +249,22 @@ impl Case {
             return Verdict::Again;
         }
         // A verified peer that trained from a false start is only doubted.
-        let failed = found
-            .wrong
-            .iter()
-            .filter(|receipt| receipt.by == receipt.announcer && !known.is_verified(receipt.by));
-        failed.for_each(|receipt| out.signal(Signal::Verdict(receipt.by, false)));
+        for receipt in &found.wrong {
+            if receipt.by == receipt.announcer && !known.is_verified(receipt.by) {
+                out.signal(Signal::Verdict(receipt.by, false));
+            }
+        }
         if is_wrong && !self.is_whole {
             self.is_whole = true;
             self.is_refuted = true;
             self.since = known.now();
             return Verdict::Again;
         }
-        let right = found
-            .right
-            .iter()
-            .filter(|peer| found.wrong.iter().all(|receipt| receipt.by != **peer));
-        right.for_each(|peer| out.signal(Signal::Verdict(*peer, true)));
+        for &peer in &found.right {
+            if found.wrong.iter().all(|receipt| receipt.by != peer) {
+                out.signal(Signal::Verdict(peer, true));
+            }
+        }
         if self.upholds_correction(made, known, out) || is_wrong {
             self.correct(made, found.wrong.first(), known, out);
             return Verdict::Wrong;

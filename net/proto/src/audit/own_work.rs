@@ -15,17 +15,17 @@ pub(super) struct OwnWork(BTreeMap<(u16, ShardId), Change>);
 
 impl OwnWork {
     pub(super) fn gather(&mut self, chapter: u64, known: &Known, out: &mut Outbox) {
-        let branches = 0..known.plan().branches_of(chapter);
-        for cell in
-            branches.flat_map(|branch| known.plan().model_shards().map(move |at| (branch, at)))
-        {
-            let entry = known.changes().at(chapter, cell.1, Some(cell.0));
-            let is_own = entry.filter(|entry| entry.announcer == known.me());
-            if let Some(entry) = is_own.filter(|entry| entry.holders.contains(&known.me())) {
-                self.0.entry(cell).or_insert_with(|| {
-                    out.hold(entry.change.blob.hash);
-                    entry.change
-                });
+        for branch in 0..known.plan().branches_of(chapter) {
+            for shard in known.plan().model_shards() {
+                let Some(entry) = known.changes().at(chapter, shard, Some(branch)) else {
+                    continue;
+                };
+                if entry.announcer == known.me() && entry.holders.contains(&known.me()) {
+                    self.0.entry((branch, shard)).or_insert_with(|| {
+                        out.hold(entry.change.blob.hash);
+                        entry.change
+                    });
+                }
             }
         }
     }

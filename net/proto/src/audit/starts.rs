@@ -74,7 +74,9 @@ impl Starts {
     }
 
     pub(super) fn not_delivered(&mut self, hash: Hash, holder: NodeId) {
-        self.named(hash).for_each(|start| _ = start.holders.remove(&holder));
+        for start in self.named(hash) {
+            start.holders.remove(&holder);
+        }
     }
 
     /// The store lost a blob: it is fetched again.

@@ -29,8 +29,10 @@ struct Request {
 #[derive(Clone, Copy, Debug)]
 struct Reader {
     request: Option<Request>,
-    /// Since when, and at which step, it has lacked inputs or room for outputs.
-    lacks: (Time, u64),
+    /// Since when it has lacked inputs or room for outputs.
+    lacks_since: Time,
+    /// The step for which it lacks them.
+    lacks_at_step: u64,
 }
 
 #[derive(Debug, Default)]
@@ -67,11 +69,13 @@ impl FlowControl {
         let reads = !known.plan().inputs(job.shard).is_empty();
         let can_continue = reads && missing.is_empty() && known.has_room(job.shard, job.next);
         let reader = self.readers.entry(job.shard);
-        let reader = reader.or_insert(Reader { request: None, lacks: (now, job.next) });
-        if can_continue || reader.lacks.1 != job.next {
-            reader.lacks = (now, job.next);
+        let reader =
+            reader.or_insert(Reader { request: None, lacks_since: now, lacks_at_step: job.next });
+        if can_continue || reader.lacks_at_step != job.next {
+            reader.lacks_since = now;
+            reader.lacks_at_step = job.next;
         }
-        if now.since(reader.lacks.0) >= LONG_PATIENCE * known.config().retry_ms {
+        if now.since(reader.lacks_since) >= LONG_PATIENCE * known.config().retry_ms {
             missing.iter().for_each(|input| out.signal(Signal::Undelivered(*input, job.next)));
         }
     }
@@ -132,7 +136,7 @@ impl FlowControl {
 
     /// Since when each local shard has been blocked.
     pub(crate) fn view(&self) -> BTreeMap<ShardId, Time> {
-        self.readers.iter().map(|(&shard, reader)| (shard, reader.lacks.0)).collect()
+        self.readers.iter().map(|(&shard, reader)| (shard, reader.lacks_since)).collect()
     }
 }
 

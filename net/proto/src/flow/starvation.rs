@@ -16,10 +16,18 @@ const PATIENCE: u64 = 3;
 /// A shard, and a reader of it.
 type Edge = (ShardId, ShardId);
 
+/// A reader's wait for batches or tables.
+#[derive(Clone, Copy, Debug)]
+struct Wait {
+    since: Time,
+    /// The first step that it lacks.
+    step: u64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Starvation {
-    /// Since when, and from which step, a reader has lacked batches that this peer does not hold.
-    lacking: BTreeMap<Edge, (Time, u64)>,
+    /// The readers that lack batches that this peer does not hold.
+    lacking: BTreeMap<Edge, Wait>,
 }
 
 impl Starvation {
@@ -42,10 +50,10 @@ impl Starvation {
             return;
         };
         let now = known.now();
-        let (since, of) = *self.lacking.entry(edge).or_insert((now, step));
-        if of != step {
-            self.lacking.insert(edge, (now, step));
-        } else if now.since(since) >= LONG_PATIENCE * known.config().retry_ms {
+        let wait = self.lacking.entry(edge).or_insert(Wait { since: now, step });
+        if wait.step != step {
+            *wait = Wait { since: now, step };
+        } else if now.since(wait.since) >= LONG_PATIENCE * known.config().retry_ms {
             out.signal(Signal::Undelivered(feedback, step));
         }
     }
@@ -70,10 +78,10 @@ impl Starvation {
             return;
         }
         let now = known.now();
-        let (since, lacked) = *self.lacking.entry(edge).or_insert((now, from));
-        if is_covered && lacked != from {
-            self.lacking.insert(edge, (now, from));
-        } else if now.since(since) >= LONG_PATIENCE * known.config().retry_ms {
+        let wait = self.lacking.entry(edge).or_insert(Wait { since: now, step: from });
+        if is_covered && wait.step != from {
+            *wait = Wait { since: now, step: from };
+        } else if now.since(wait.since) >= LONG_PATIENCE * known.config().retry_ms {
             out.signal(Signal::Undelivered(shard, from));
         }
     }
@@ -87,7 +95,7 @@ impl Starvation {
     pub(crate) fn view(&self, known: &Known) -> BTreeSet<ShardId> {
         let patience = PATIENCE * known.config().retry_ms;
         let starving = self.lacking.iter();
-        let starving = starving.filter(|(_, (since, _))| known.now().since(*since) >= patience);
+        let starving = starving.filter(|(_, wait)| known.now().since(wait.since) >= patience);
         starving.map(|((shard, _), _)| *shard).collect()
     }
 }

@@ -5,8 +5,9 @@
 //! which preserves the work of other federated peers.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use super::job::{Job, Work};
+use super::job::{Job, LoadPoint, Work};
 use super::trainer::InTrainer;
 use crate::known::Known;
 use crate::known::own::{JobStatus, Phase};
@@ -34,11 +35,10 @@ pub(super) fn new(task: Task, known: &Known) -> Job {
     Job::new(task, ShardId(0), start, Work::Branch(BTreeMap::new()))
 }
 
-/// The first and the end step of a branch.
-fn steps(job: &Job, known: &Known) -> (u64, u64) {
+/// The steps of a job's branch.
+fn steps(job: &Job, known: &Known) -> Range<u64> {
     let task = job.status.task;
-    let steps = known.plan().branch_steps(chapter(task), number(task));
-    (steps.start, steps.end)
+    known.plan().branch_steps(chapter(task), number(task))
 }
 
 /// In a repeated chapter, skips the shards that are done and whose batches nobody needs. Returns
@@ -60,18 +60,18 @@ pub(super) fn can_load(job: &Job, known: &Known) -> bool {
 
 pub(super) fn load(job: &mut Job, known: &Known, trainer: &mut InTrainer, out: &mut Outbox) {
     let at = known.entry_step(job.status.shard, chapter(job.status.task));
-    let (start, _) = steps(job, known);
-    job.load((at, at.max(start), start), known, trainer, out);
+    let start = steps(job, known).start;
+    job.load(LoadPoint { at, begin: at.max(start), emitted: start }, known, trainer, out);
 }
 
 pub(super) fn lacks_table(job: &Job, known: &Known) -> bool {
-    !job.has_table(steps(job, known).0, known)
+    !job.has_table(steps(job, known).start, known)
 }
 
 /// The next step to train or refresh.
 pub(super) fn due(job: &Job, known: &Known) -> Option<u64> {
     let JobStatus { shard, done, next, next_refresh, .. } = job.status;
-    let (_, end) = steps(job, known);
+    let end = steps(job, known).end;
     if !job.status.is_ready() || lacks_table(job, known) {
         return None;
     }
@@ -102,7 +102,9 @@ pub(super) fn trained(
     if let Some(blob) = batch {
         put(job, step, blob, out);
     }
-    if let (Some(made), true) = (checkpoint, known.plan().merges(job.status.shard)) {
+    if let Some(made) = checkpoint
+        && known.plan().merges(job.status.shard)
+    {
         changed(job, made, known, out);
     } else if let Some(made) = checkpoint
         && !job.made(step, made, known, out)
@@ -152,7 +154,7 @@ fn put(job: &mut Job, step: u64, batch: BlobRef, out: &mut Outbox) {
 fn finish_step(job: &mut Job, step: u64, known: &Known, out: &mut Outbox) {
     job.status.emitted = step + 1;
     discard_read(job, step, known, out);
-    if step + 1 == steps(job, known).1 {
+    if step + 1 == steps(job, known).end {
         next_shard(job, known, out);
     }
 }
@@ -182,16 +184,16 @@ fn next_shard(job: &mut Job, known: &Known, out: &mut Outbox) {
 
 /// Only a table can be invalid, because the branch made its other inputs itself.
 pub(super) fn refused(job: &Job, bad: Option<Hash>, known: &Known, out: &mut Outbox) {
-    let table = job.table.filter(|(_, table)| bad == Some(*table));
-    if let (Some(feedback), Some((step, _))) = (known.plan().feedback_shard(), table) {
-        out.signal(Signal::Unreadable(feedback, step));
+    let table = job.table.filter(|table| bad == Some(table.hash));
+    if let (Some(feedback), Some(table)) = (known.plan().feedback_shard(), table) {
+        out.signal(Signal::Unreadable(feedback, table.step));
     }
 }
 
 /// Whether the job has yet to read a blob.
 pub(super) fn needs(job: &Job, hash: Hash) -> bool {
     let Work::Branch(made) = &job.work else { return false };
-    job.table.is_some_and(|(_, table)| table == hash) || made.values().any(|blob| blob.hash == hash)
+    job.table.is_some_and(|table| table.hash == hash) || made.values().any(|blob| blob.hash == hash)
 }
 
 /// Bytes of unread activation batches.

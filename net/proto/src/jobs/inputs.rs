@@ -44,7 +44,8 @@ impl Inputs {
     /// Records the announced batches whose steps are in `room`.
     pub(super) fn announce(
         &mut self,
-        (sender, me): (NodeId, NodeId),
+        sender: NodeId,
+        me: NodeId,
         batches: &[Batch],
         room: &Range<u64>,
         out: &mut Outbox,
@@ -102,8 +103,8 @@ impl Inputs {
         let mut lost = Vec::new();
         for (&step, inputs) in &mut self.steps {
             for entry in inputs {
-                let is_it = |input: &&mut Input| input.here && input.blob.hash == hash;
-                let Some(input) = entry.as_mut().filter(is_it) else { continue };
+                let is_lost = |input: &&mut Input| input.here && input.blob.hash == hash;
+                let Some(input) = entry.as_mut().filter(is_lost) else { continue };
                 lost.push(step);
                 input.here = false;
                 if input.holders.is_empty() {
@@ -144,10 +145,11 @@ impl Inputs {
         if self.from.is_empty() {
             return Some(Vec::new());
         }
-        let inputs = self.steps.get(&step)?.iter();
-        inputs
-            .map(|input| input.as_ref().filter(|input| input.here).map(|input| input.blob.hash))
-            .collect()
+        let hash_if_here = |announced: &Option<Input>| {
+            let input = announced.as_ref()?;
+            input.here.then_some(input.blob.hash)
+        };
+        self.steps.get(&step)?.iter().map(hash_if_here).collect()
     }
 
     /// The shards whose batches of `step` were not announced.
@@ -195,7 +197,7 @@ mod tests {
     fn a_step_can_be_read_when_all_of_it_is_here() {
         let (mut inputs, mut out) = inputs();
         let all = [batch(0, 3), batch(1, 3), batch(0, 9), batch(7, 3)];
-        inputs.announce((A, ME), &all, &(3..9), &mut out);
+        inputs.announce(A, ME, &all, &(3..9), &mut out);
         assert_eq!(inputs.announced().count(), 2, "one is too far ahead, one nobody reads");
         assert_eq!((inputs.missing(3).len(), inputs.missing(4).len()), (0, 2));
         inputs.fetched(all[0].blob.hash, &mut out);
@@ -212,13 +214,13 @@ mod tests {
         let (mut inputs, mut out) = inputs();
         let one = batch(0, 3);
         let other = Batch { blob: batch(5, 5).blob, ..batch(0, 3) };
-        inputs.announce((A, ME), &[one], &(0..9), &mut out);
-        inputs.announce((B, ME), &[other], &(0..9), &mut out);
+        inputs.announce(A, ME, &[one], &(0..9), &mut out);
+        inputs.announce(B, ME, &[other], &(0..9), &mut out);
         assert_eq!(inputs.announced().collect::<Vec<_>>(), [(3, one.blob, A)]);
         inputs.not_delivered(one.blob.hash, B);
         assert_eq!(inputs.announced_by(A).count(), 1);
         inputs.not_delivered(one.blob.hash, A);
-        inputs.announce((B, ME), &[other], &(0..9), &mut out);
+        inputs.announce(B, ME, &[other], &(0..9), &mut out);
         assert_eq!(inputs.announced().collect::<Vec<_>>(), [(3, other.blob, B)]);
     }
 
@@ -226,10 +228,10 @@ mod tests {
     fn local_batches_are_read_in_place() {
         let (mut inputs, mut out) = inputs();
         let own = batch(1, 3);
-        inputs.announce((ME, ME), &[own], &(0..9), &mut out);
+        inputs.announce(ME, ME, &[own], &(0..9), &mut out);
         assert_eq!(inputs.missing(3).len(), 2, "it is forgotten already");
         out.hold(own.blob.hash);
-        inputs.announce((ME, ME), &[own], &(0..9), &mut out);
+        inputs.announce(ME, ME, &[own], &(0..9), &mut out);
         out.release(own.blob.hash);
         assert!(out.holds(own.blob.hash), "the reader holds it, too");
         let refusal = inputs.refuse(3, own.blob.hash, &mut out);
@@ -241,8 +243,8 @@ mod tests {
     fn a_lost_or_false_batch_is_asked_for_again() {
         let (mut inputs, mut out) = inputs();
         let input = batch(0, 3);
-        inputs.announce((A, ME), &[input], &(0..9), &mut out);
-        inputs.announce((B, ME), &[input], &(0..9), &mut out);
+        inputs.announce(A, ME, &[input], &(0..9), &mut out);
+        inputs.announce(B, ME, &[input], &(0..9), &mut out);
         inputs.fetched(input.blob.hash, &mut out);
         assert_eq!(inputs.lost(input.blob.hash, &mut out), [3]);
         assert_eq!(inputs.announced().count(), 1);

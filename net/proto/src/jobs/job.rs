@@ -15,11 +15,29 @@ use crate::{BlobRef, Checkpoint, Hash, Output, ShardId, Task};
 #[derive(Clone, Debug)]
 pub(super) struct Job {
     pub(super) status: JobStatus,
-    /// The step and hash of the current chapter's table, which is held.
-    pub(super) table: Option<(u64, Hash)>,
+    /// The current chapter's table, which is held.
+    pub(super) table: Option<Table>,
     pub(super) work: Work,
     /// The digest of the checkpoints from which it has trained its shards so far.
     parents: u64,
+}
+
+/// A checkpoint of the feedback shard.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Table {
+    pub(super) step: u64,
+    pub(super) hash: Hash,
+}
+
+/// The steps at which a job takes up a shard.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LoadPoint {
+    /// The step of the checkpoint to load; 0 for the initial state.
+    pub(super) at: u64,
+    /// The first step to train.
+    pub(super) begin: u64,
+    /// The steps that have emitted their batches.
+    pub(super) emitted: u64,
 }
 
 /// The source of a job's batches.
@@ -33,12 +51,16 @@ pub(super) enum Work {
 
 impl Job {
     pub(super) fn new(task: Task, shard: ShardId, start: u64, work: Work) -> Self {
-        let done = start;
-        let next = start;
-        let emitted = start;
-        let next_refresh = start;
-        let phase = Phase::NeedsCheckpoint;
-        let status = JobStatus { task, shard, phase, load: 0, done, next, emitted, next_refresh };
+        let status = JobStatus {
+            task,
+            shard,
+            phase: Phase::NeedsCheckpoint,
+            load: 0,
+            done: start,
+            next: start,
+            emitted: start,
+            next_refresh: start,
+        };
         Self { status, table: None, work, parents: 0 }
     }
 
@@ -59,10 +81,10 @@ impl Job {
         self.status.phase = Phase::NeedsCheckpoint;
     }
 
-    /// Loads the checkpoint of step `at`, to train from `begin`. `emitted` steps have emitted their batches.
+    /// Asks the trainer to load the shard.
     pub(super) fn load(
         &mut self,
-        (at, begin, emitted): (u64, u64, u64),
+        LoadPoint { at, begin, emitted }: LoadPoint,
         known: &Known,
         trainer: &mut InTrainer,
         out: &mut Outbox,
@@ -73,10 +95,15 @@ impl Job {
         self.parents = parents_digest(self.parents, checkpoint);
         let load = trainer.load(checkpoint, out);
         let phase = Phase::Loading((at > 0).then_some(at));
-        let done = begin;
-        let next = begin;
-        let next_refresh = emitted;
-        self.status = JobStatus { phase, load, done, next, emitted, next_refresh, ..self.status };
+        self.status = JobStatus {
+            phase,
+            load,
+            done: begin,
+            next: begin,
+            emitted,
+            next_refresh: emitted,
+            ..self.status
+        };
         if let Work::Shard(inputs) = &mut self.work {
             inputs.discard(begin, out);
         }
@@ -86,7 +113,7 @@ impl Job {
     pub(super) fn loaded(&mut self, ok: bool, out: &mut Outbox) {
         let Phase::Loading(step) = self.status.phase else { return };
         self.status.phase = if ok { Phase::Ready } else { Phase::NeedsCheckpoint };
-        if let (false, Some(step)) = (ok, step) {
+        if !ok && let Some(step) = step {
             out.signal(Signal::Unreadable(self.status.shard, step));
         }
     }
@@ -94,7 +121,8 @@ impl Job {
     /// Asks the trainer to train or refresh `step`.
     pub(super) fn begin(
         &mut self,
-        (step, inputs): (u64, Vec<Hash>),
+        step: u64,
+        inputs: Vec<Hash>,
         known: &Known,
         trainer: &mut InTrainer,
         out: &mut Outbox,
@@ -117,28 +145,28 @@ impl Job {
 
     pub(super) fn has_table(&self, step: u64, known: &Known) -> bool {
         let Some(table) = known.plan().table_of(self.status.shard, step) else { return true };
-        let in_use = self.table.is_some_and(|(step, _)| step == table);
+        let in_use = self.table.is_some_and(|held| held.step == table);
         in_use || known.plan().feedback_shard().is_some_and(|feedback| known.holds(feedback, table))
     }
 
     /// The table for `step`. It stays held, so that a chapter is trained and refreshed with the same one.
     fn use_table(&mut self, step: u64, known: &Known, out: &mut Outbox) -> Option<Hash> {
         let table = known.plan().table_of(self.status.shard, step)?;
-        if let Some((_, hash)) = self.table.filter(|(step, _)| *step == table) {
-            return Some(hash);
+        if let Some(held) = self.table.filter(|held| held.step == table) {
+            return Some(held.hash);
         }
         // It is here, even if other peers cannot reach it.
         let feedback = known.plan().feedback_shard()?;
         let hash = known.checkpoints().at(feedback, table)?.checkpoint.blob.hash;
         out.hold(hash);
         self.drop_table(out);
-        self.table = Some((table, hash));
+        self.table = Some(Table { step: table, hash });
         Some(hash)
     }
 
     pub(super) fn drop_table(&mut self, out: &mut Outbox) {
-        if let Some((_, hash)) = self.table.take() {
-            out.release(hash);
+        if let Some(table) = self.table.take() {
+            out.release(table.hash);
         }
     }
 

@@ -18,6 +18,15 @@ const BYTES_PER_MS: u64 = 1_000;
 /// The longest that a merger's transfers may keep the others waiting.
 const MAX_TRANSFER_MS: u64 = 60_000;
 
+/// What a merged checkpoint is announced with.
+#[derive(Clone, Copy, Debug)]
+struct Credit {
+    /// The peer that merged first.
+    by: NodeId,
+    /// The mean loss, in millionths.
+    loss_micro: u64,
+}
+
 /// A merge that the trainer has not answered.
 #[derive(Debug)]
 struct Open {
@@ -27,8 +36,7 @@ struct Open {
     from: u64,
     /// Empty if branches are merged.
     means: Vec<Hash>,
-    /// The peer that merged first, and the mean loss, in millionths.
-    credit: (NodeId, u64),
+    credit: Credit,
     /// Whether a correction has invalidated its inputs.
     is_void: bool,
 }
@@ -67,10 +75,10 @@ impl Merger {
         let Some(changes) = all else { return };
         let losses =
             changes.iter().fold(0, |sum: u64, change| sum.saturating_add(change.loss_micro));
-        let credit = (known.me(), losses / changes.len().max(1) as u64);
+        let credit = Credit { by: known.me(), loss_micro: losses / changes.len().max(1) as u64 };
         let parts = Parts::Branches(changes.iter().map(|change| change.blob.hash).collect());
         let from = known.plan().chapter_start(chapter);
-        self.begin((chapter, shard), (from, parts), credit, known, out);
+        self.begin((chapter, shard), from, parts, credit, known, out);
     }
 
     /// Rebuilds a checkpoint from the last held one and the means since.
@@ -79,16 +87,18 @@ impl Merger {
         let Some((from, chapters)) = known.route(shard, step, u64::MAX) else { return };
         let means = chapters.map(|chapter| held(known, (chapter, shard), None));
         let Some(means) = means.collect::<Option<Vec<Change>>>() else { return };
-        let Some(credit) = means.last().map(|mean| (mean.by, mean.loss_micro)) else { return };
+        let Some(last) = means.last() else { return };
+        let credit = Credit { by: last.by, loss_micro: last.loss_micro };
         let parts = Parts::Means(means.iter().map(|mean| mean.blob.hash).collect());
-        self.begin((chapter, shard), (from, parts), credit, known, out);
+        self.begin((chapter, shard), from, parts, credit, known, out);
     }
 
     fn begin(
         &mut self,
         (chapter, shard): Cell,
-        (from, parts): (u64, Parts),
-        credit: (NodeId, u64),
+        from: u64,
+        parts: Parts,
+        credit: Credit,
         known: &Known,
         out: &mut Outbox,
     ) {
@@ -107,7 +117,8 @@ impl Merger {
 
     pub(super) fn merged(
         &mut self,
-        (shard, step): (ShardId, u64),
+        shard: ShardId,
+        step: u64,
         outcome: Merge,
         known: &Known,
         out: &mut Outbox,
@@ -125,7 +136,7 @@ impl Merger {
             Merge::Made { checkpoint, mean } => {
                 out.hold(checkpoint.hash);
                 out.hold(mean.hash);
-                made(known, (chapter, shard), (checkpoint, mean), &open, out);
+                made(known, (chapter, shard), checkpoint, mean, &open, out);
             }
             Merge::Refused(Some(bad)) => {
                 let start = known.checkpoints().at(shard, open.from);
@@ -248,21 +259,22 @@ fn place((chapter, shard): Cell, known: &Known) -> u64 {
 fn made(
     known: &Known,
     (chapter, shard): Cell,
-    (blob, mean): (BlobRef, BlobRef),
+    blob: BlobRef,
+    mean: BlobRef,
     open: &Open,
     out: &mut Outbox,
 ) {
     let step = known.plan().chapter_start(chapter + 1);
-    let (by, loss_micro) = open.credit;
+    let Credit { by, loss_micro } = open.credit;
     let accepted = known.checkpoints().at(shard, step).map(|entry| entry.checkpoint);
     if !open.means.is_empty() && accepted.is_none() && known.audits_enabled() {
         // Nothing vouches for the means.
-        return [blob, mean].iter().for_each(|made| out.release(made.hash));
+        return out.release_all([blob.hash, mean.hash]);
     }
     if !open.means.is_empty() && accepted.is_some_and(|accepted| accepted.blob != blob) {
         // Some mean is false, so the checkpoint is fetched instead.
         open.means.iter().for_each(|mean| out.signal(Signal::FalseChange(*mean)));
-        return [blob, mean].iter().for_each(|made| out.release(made.hash));
+        return out.release_all([blob.hash, mean.hash]);
     }
     let basis = known.corrections().basis(step);
     let mean = Change { shard, chapter, branch: None, blob: mean, by, loss_micro, basis, from: 0 };
@@ -270,7 +282,7 @@ fn made(
     let checkpoint =
         accepted.unwrap_or(Checkpoint { shard, step, blob, by, loss_micro, basis, from: 0 });
     if known.gives_way(&checkpoint) {
-        return [blob, mean.blob].iter().for_each(|made| out.release(made.hash));
+        return out.release_all([blob.hash, mean.blob.hash]);
     }
     out.signal(Signal::Merged(checkpoint, mean));
 }

@@ -98,7 +98,9 @@ impl Jobs {
         let due: Vec<Task> = own.filter(stays).collect();
         let over: Vec<Task> =
             self.jobs.keys().copied().filter(|task| !due.contains(task)).collect();
-        over.into_iter().for_each(|task| self.close(task, out));
+        for task in over {
+            self.close(task, out);
+        }
         for task in due {
             let before = self.jobs.len();
             self.jobs.entry(task).or_insert_with(|| branch::new(task, known));
@@ -119,12 +121,13 @@ impl Jobs {
 
     pub(crate) fn merged(
         &mut self,
-        cell: (ShardId, u64),
+        shard: ShardId,
+        step: u64,
         outcome: Merge,
         known: &Known,
         out: &mut Outbox,
     ) {
-        self.merger.merged(cell, outcome, known, out);
+        self.merger.merged(shard, step, outcome, known, out);
     }
 
     /// Loads each branch's current shard once its checkpoint is here.
@@ -173,21 +176,22 @@ impl Jobs {
                     self.restart(task, known, out);
                     continue;
                 };
-                self.begin(task, (step, reads), known, out);
+                self.begin(task, step, reads, known, out);
             } else {
                 let due = |(&task, job): (&Task, &Job)| {
                     shard::due(job, known, &self.trainer).map(|(step, reads)| (step, task, reads))
                 };
-                let next = self.jobs.iter().filter_map(due).min_by_key(|due| (due.0, due.1));
+                let next =
+                    self.jobs.iter().filter_map(due).min_by_key(|&(step, task, _)| (step, task));
                 let Some((step, task, reads)) = next else { return };
-                self.begin(task, (step, reads), known, out);
+                self.begin(task, step, reads, known, out);
             }
         }
     }
 
-    fn begin(&mut self, task: Task, step: (u64, Vec<Hash>), known: &Known, out: &mut Outbox) {
+    fn begin(&mut self, task: Task, step: u64, reads: Vec<Hash>, known: &Known, out: &mut Outbox) {
         if let Some(job) = self.jobs.get_mut(&task) {
-            job.begin(step, known, &mut self.trainer, out);
+            job.begin(step, reads, known, &mut self.trainer, out);
             self.changed = true;
         }
     }
@@ -288,7 +292,7 @@ impl Jobs {
         for job in self.jobs.values_mut().filter(|job| job.status.is_ready()) {
             let room = job.status.next..job.status.next.saturating_add(window).min(steps);
             if let Some(inputs) = shard::inputs(job) {
-                inputs.announce((sender, known.me()), batches, &room, out);
+                inputs.announce(sender, known.me(), batches, &room, out);
             }
         }
     }
@@ -334,7 +338,9 @@ impl Jobs {
     /// Restarts the work on `chapter` and later chapters.
     pub(crate) fn roll_back(&mut self, chapter: u64, out: &mut Outbox) {
         let later = self.jobs.keys().copied().filter(|task| branch::chapter(*task) >= chapter);
-        later.collect::<Vec<Task>>().into_iter().for_each(|task| self.close(task, out));
+        for task in later.collect::<Vec<Task>>() {
+            self.close(task, out);
+        }
         self.merger.roll_back(chapter);
     }
 

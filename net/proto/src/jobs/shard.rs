@@ -4,7 +4,7 @@
 //! the next. The chapter's inputs are held until then.
 
 use super::inputs::Inputs;
-use super::job::{Job, Work};
+use super::job::{Job, LoadPoint, Work};
 use super::trainer::InTrainer;
 use crate::known::Known;
 use crate::known::own::{JobStatus, Phase};
@@ -55,7 +55,7 @@ pub(super) fn settle(
     }
     // A missing checkpoint is being fetched.
     if start == 0 || known.holds(shard, start) {
-        job.load((start, start, start), known, trainer, out);
+        job.load(LoadPoint { at: start, begin: start, emitted: start }, known, trainer, out);
     }
     false
 }
@@ -169,7 +169,7 @@ pub(super) fn refused(
 /// Blames the senders of a bad input and requests it again after a pause. A local one is recomputed.
 fn refuse_input(job: &mut Job, step: u64, bad: Hash, known: &Known, out: &mut Outbox) {
     let shard = job.status.shard;
-    if job.table.is_some_and(|(_, table)| table == bad) {
+    if job.table.is_some_and(|table| table.hash == bad) {
         job.drop_table(out);
         let plan = known.plan();
         if let (Some(table), Some(feedback)) = (plan.table_of(shard, step), plan.feedback_shard()) {
@@ -195,7 +195,7 @@ pub(super) fn lost(job: &mut Job, hash: Hash, known: &Known, out: &mut Outbox) {
         out.signal(Signal::AskAgain(shard));
     }
     let mut again = refreshes && steps.into_iter().any(|step| step < done);
-    if job.table.is_some_and(|(_, table)| table == hash) {
+    if job.table.is_some_and(|table| table.hash == hash) {
         job.drop_table(out);
         again |= refreshes && emitted < done;
     }

@@ -86,7 +86,7 @@ impl Bench {
         } else if let Input::Refused { load, step, bad, .. } = input {
             jobs.refused(Answered { load, step }, bad, known, out);
         } else if let Input::Merged { shard, step, outcome } = input {
-            jobs.merged((shard, step), outcome, known, out);
+            jobs.merged(shard, step, outcome, known, out);
         } else if let Input::Fetched { hash } = input {
             jobs.fetched(hash, out);
             known.fetched(hash, out);

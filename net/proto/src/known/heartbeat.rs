@@ -24,6 +24,14 @@ const MAX_SCORES: usize = 8;
 /// Runs of batches per heartbeat and shard.
 const MAX_RUNS: usize = 3;
 
+/// The order in which a heartbeat lists checkpoints, since it may lack room for all.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Priority {
+    NewestOfShard,
+    Table,
+    Older,
+}
+
 impl Known {
     /// Updates the member `from`. Returns whether it is new; `None` if the heartbeat is stale.
     pub(crate) fn on_heartbeat(&mut self, from: NodeId, heartbeat: &mut Heartbeat) -> Option<bool> {
@@ -105,13 +113,19 @@ impl Known {
             let known = newest.entry(shard).or_insert(step);
             *known = step.max(*known);
         }
-        let rank = |checkpoint: &Checkpoint| {
+        let priority = |checkpoint: &Checkpoint| {
             let is_table = self.plan.feedback_shard() == Some(checkpoint.shard);
             let is_newest = newest.get(&checkpoint.shard) == Some(&checkpoint.step);
-            (is_table || !is_newest, !is_table)
+            if is_table {
+                Priority::Table
+            } else if is_newest {
+                Priority::NewestOfShard
+            } else {
+                Priority::Older
+            }
         };
         let mut held: Vec<Checkpoint> = self.checkpoints.held_by(self.me).collect();
-        held.sort_by_key(|checkpoint| (rank(checkpoint), Reverse(checkpoint.step)));
+        held.sort_by_key(|checkpoint| (priority(checkpoint), Reverse(checkpoint.step)));
         held.truncate(MAX_HELD);
         held
     }

@@ -61,7 +61,7 @@ pub(crate) struct Known {
     own: Own,
     /// Grows with every change of this peer that affects the assignment.
     own_version: u64,
-    first: Awaited,
+    awaited: Awaited,
     /// Whether this peer has seen no training since it started or was last away.
     is_newcomer: bool,
     /// The step from which each shard would resume, as of the last update.
@@ -97,7 +97,7 @@ impl Known {
             connectivity: Connectivity::default(),
             own: Own::default(),
             own_version: 0,
-            first: Awaited::new(now),
+            awaited: Awaited::new(now),
             is_newcomer: true,
             tables_from: 0,
         }

@@ -77,7 +77,8 @@ fn learn(record: &mut BTreeMap<(ShardId, u64), NodeId>, cell: (ShardId, u64), by
     }
     if record.len() >= MAX_CELLS {
         // The shard's earliest cell makes room, so that chapters are still reported.
-        let of_shard = record.range((cell.0, 0)..=(cell.0, u64::MAX)).next();
+        let (shard, _) = cell;
+        let of_shard = record.range((shard, 0)..=(shard, u64::MAX)).next();
         match of_shard.map(|(earliest, _)| *earliest) {
             Some(earliest) if earliest > cell => return false,
             Some(earliest) => _ = record.remove(&earliest),

@@ -204,7 +204,7 @@ impl Known {
                 }
                 self.corrections.saw(&checkpoint);
                 if !self.plan.merges(shard) {
-                    self.note_result((by, holder), (shard, chapter), out);
+                    self.note_result(by, holder, shard, chapter, out);
                 }
                 let is_model = self.plan.feedback_shard() != Some(shard);
                 if self.plan.is_private() {

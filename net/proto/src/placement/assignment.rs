@@ -79,10 +79,9 @@ fn assign(
     }
     let line = in_line(owners, candidates);
     let best = partition(costs, owners, &line);
-    let present: Option<Vec<NodeId>> = owners
-        .iter()
-        .map(|owner| owner.filter(|id| line.iter().any(|candidate| candidate.id == *id)))
-        .collect();
+    let is_in_line = |id: &NodeId| line.iter().any(|candidate| candidate.id == *id);
+    let present: Option<Vec<NodeId>> =
+        owners.iter().map(|owner| owner.filter(is_in_line)).collect();
     match present {
         Some(present)
             if slowest(costs, &present, &line) * 100
@@ -149,16 +148,29 @@ pub(crate) fn time(cost: u64, speed: u64) -> u64 {
     cost.saturating_mul(SCALE) / speed.max(1)
 }
 
+/// The rating of a partition; the smaller is the better, by the fields in their order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rating {
+    /// Predicted time per step of the slowest peer, scaled.
+    slowest: u64,
+    /// Shards that change their owner.
+    moves: usize,
+}
+
+impl Rating {
+    const IMPOSSIBLE: Self = Self { slowest: u64::MAX, moves: usize::MAX };
+}
+
 /// The best contiguous partition, by dynamic programming over (candidates, shards). Ties go to the
 /// partition that moves the fewest shards.
 fn partition(costs: &[u64], owners: &[Option<NodeId>], line: &[Candidate]) -> Vec<NodeId> {
     let shards = costs.len();
-    // best[r]: (slowest, moves) for the first r shards on the candidates so far.
-    let mut best = vec![(u64::MAX, usize::MAX); shards + 1];
-    best[0] = (0, 0);
+    // For each number of lowest shards, their best partition on the candidates so far.
+    let mut best = vec![Rating::IMPOSSIBLE; shards + 1];
+    best[0] = Rating { slowest: 0, moves: 0 };
     let mut cuts = Vec::with_capacity(line.len());
     for candidate in line {
-        let mut next = vec![(u64::MAX, usize::MAX); shards + 1];
+        let mut next = vec![Rating::IMPOSSIBLE; shards + 1];
         let mut cut = vec![0; shards + 1];
         for end in 0..=shards {
             let mut cost = 0u64;
@@ -168,11 +180,14 @@ fn partition(costs: &[u64], owners: &[Option<NodeId>], line: &[Candidate]) -> Ve
                     cost = cost.saturating_add(costs[start]);
                     moves += usize::from(owners[start] != Some(candidate.id));
                 }
-                let (before, moved) = best[start];
-                if before == u64::MAX {
+                let before = best[start];
+                if before.slowest == u64::MAX {
                     continue;
                 }
-                let option = (before.max(time(cost, candidate.speed)), moved + moves);
+                let option = Rating {
+                    slowest: before.slowest.max(time(cost, candidate.speed)),
+                    moves: before.moves + moves,
+                };
                 if option < next[end] {
                     next[end] = option;
                     cut[end] = start;

@@ -149,19 +149,21 @@ fn in_turn(costs: &[u64], candidates: &[Candidate]) -> usize {
     let largest = costs.iter().copied().max().unwrap_or(0);
     let rest = time(all.saturating_sub(largest), fastest.speed);
     let mut begin = 0u64;
-    let mut best = (0, u64::MAX);
+    let mut best_count = 0u64;
+    let mut best_round = u64::MAX;
     for (candidate, count) in candidates.iter().zip(1u64..) {
         // A peer begins once its predecessors finish the first shard. The fastest begins its next round
         // so that its last shard follows this peer's.
         let alone = time(all, candidate.speed);
         let round = alone.max(begin.saturating_add(alone).saturating_sub(rest));
         // Compares chapters per round by cross-multiplying.
-        if u128::from(count) * u128::from(best.1) > u128::from(best.0) * u128::from(round) {
-            best = (count, round);
+        if u128::from(count) * u128::from(best_round) > u128::from(best_count) * u128::from(round) {
+            best_count = count;
+            best_round = round;
         }
         begin = begin.saturating_add(time(largest, candidate.speed));
     }
-    best.0 as usize
+    best_count as usize
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ const EQUAL_QUARTERS: u64 = 3;
 pub(super) fn worthwhile(known: &Known, candidates: &[Candidate]) -> usize {
     let plan = known.plan();
     let costs: Vec<u64> = plan.shards().map(|shard| plan.cost(shard)).collect();
-    of_branches((plan.branches, left(known)), &costs, candidates)
+    of_branches(plan.branches, left(known), &costs, candidates)
 }
 
 /// Branches of the run that are not done.
@@ -29,11 +29,12 @@ fn left(known: &Known) -> u64 {
     far + tasks.filter(|task| !known.is_done(*task)).count() as u64
 }
 
-fn of_branches((branches, left): (u16, u64), costs: &[u64], candidates: &[Candidate]) -> usize {
+fn of_branches(branches: u16, left: u64, costs: &[u64], candidates: &[Candidate]) -> usize {
     let all = costs.iter().sum::<u64>();
     let largest = costs.iter().copied().max().unwrap_or(0);
     let mut speed = 0u64;
-    let mut best = (0, u64::MAX);
+    let mut best_count = 0;
+    let mut best_chapter = u64::MAX;
     for (candidate, count) in candidates.iter().zip(1..) {
         let one = time(all, candidate.speed);
         let rest = time(all.saturating_mul(left.saturating_sub(1)), speed);
@@ -43,11 +44,12 @@ fn of_branches((branches, left): (u16, u64), costs: &[u64], candidates: &[Candid
         speed = speed.saturating_add(candidate.speed.max(1));
         let together = time(all.saturating_mul(u64::from(branches)), speed);
         let chapter = together.max(time(largest, candidate.speed));
-        if chapter < best.1 {
-            best = (count, chapter);
+        if chapter < best_chapter {
+            best_count = count;
+            best_chapter = chapter;
         }
     }
-    best.0
+    best_count
 }
 
 /// An extra branch for a blocked peer: from the lowest chapter, or a later one if it waits for a slower
@@ -121,7 +123,7 @@ mod tests {
     fn count(branches: u16, left: u64, speeds: &[u64]) -> usize {
         let candidate = |(n, &speed)| Candidate { id: NodeId([n as u8; 32]), speed };
         let candidates: Vec<Candidate> = speeds.iter().enumerate().map(candidate).collect();
-        of_branches((branches, left), &[10; 4], &candidates)
+        of_branches(branches, left, &[10; 4], &candidates)
     }
 
     #[test]

@@ -27,12 +27,24 @@ const STUCK_RETRIES: u64 = 3;
 /// A shard, and the peer that may get it.
 pub(crate) type Move = (ShardId, NodeId);
 
+/// The last move for balance.
+#[derive(Clone, Copy, Debug)]
+struct LastMove {
+    at: Time,
+    step: u64,
+}
+
+/// The moves for balance to one peer.
+#[derive(Debug, Default)]
+struct Given {
+    last_at: Time,
+    times: u32,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct HandOver {
-    /// The time and step of the last move for balance.
-    last: Option<(Time, u64)>,
-    /// When shards were last given to a peer for balance, and how often.
-    given: Recent<NodeId, (Time, u32)>,
+    last: Option<LastMove>,
+    given: Recent<NodeId, Given>,
     /// When the last owners fell silent.
     losses: VecDeque<Time>,
 }
@@ -60,7 +72,7 @@ impl HandOver {
         }
         let owners: BTreeSet<NodeId> = given.iter().map(|lease| lease.owner).collect();
         if known.takes_work() {
-            self.last = given.last().map(|lease| (known.now(), lease.from));
+            self.last = given.last().map(|lease| LastMove { at: known.now(), step: lease.from });
             owners.iter().for_each(|owner| self.note_given(*owner, known.now()));
         }
         out.signal(Signal::Leases(given));
@@ -72,8 +84,8 @@ impl HandOver {
     /// Whether more shards have yet to reach the step of the last move. They follow without a margin:
     /// each move shrinks the remaining gain, which would strand them.
     pub(crate) fn is_balancing(&self, known: &Known) -> bool {
-        let Some((_, end)) = self.last else { return false };
-        known.own().jobs().any(|job| job.done <= end)
+        let Some(last) = self.last else { return false };
+        known.own().jobs().any(|job| job.done <= last.step)
     }
 
     /// Whether to give away a shard at `step` now:
@@ -109,7 +121,7 @@ impl HandOver {
         let is_same_end = |end| end == step && came < step;
         let settle_ms = known.config().settle_ms;
         let settled =
-            self.last.is_none_or(|(at, end)| is_same_end(end) || now.since(at) >= settle_ms);
+            self.last.is_none_or(|last| is_same_end(last.step) || now.since(last.at) >= settle_ms);
         (known.own().jobs().count() > 1 || is_faster)
             && (has_no_shards || settled)
             && !overloads(known, (shard, target), member.speed)
@@ -117,14 +129,15 @@ impl HandOver {
 
     /// Whether `target` recently got a shard. If it has none now, it could not use it.
     fn given_lately(&self, target: NodeId, known: &Known) -> bool {
-        let Some(&(at, times)) = self.given.get(&target) else { return false };
-        known.now().since(at) < known.config().settle_ms << times.min(MAX_DOUBLINGS)
+        let Some(given) = self.given.get(&target) else { return false };
+        known.now().since(given.last_at)
+            < known.config().settle_ms << given.times.min(MAX_DOUBLINGS)
     }
 
     fn note_given(&mut self, target: NodeId, now: Time) {
-        let (at, times) = self.given.entry(target);
-        *at = now;
-        *times = *times + 1;
+        let given = self.given.entry(target);
+        given.last_at = now;
+        given.times += 1;
     }
 
     /// A peer timed out; only owners count.
@@ -181,8 +194,8 @@ fn overloads(known: &Known, (shard, target): Move, speed: u64) -> bool {
     let times = others
         .chain([(known.me(), known.own().speed)])
         .map(|(id, speed)| time(known.work_of(id, &open), speed));
-    let with_it = known.work_of(target, &open).saturating_add(known.plan().cost(shard));
-    speed > 0 && times.max().is_some_and(|busiest| time(with_it, speed) > busiest)
+    let with_shard = known.work_of(target, &open).saturating_add(known.plan().cost(shard));
+    speed > 0 && times.max().is_some_and(|busiest| time(with_shard, speed) > busiest)
 }
 
 #[cfg(test)]

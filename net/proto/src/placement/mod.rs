@@ -34,10 +34,8 @@ impl Placer {
         if known.plan().is_by_chapter() {
             return self.chapters.settle(known, out);
         }
-        let margin = match self.hand_over.is_balancing(known) {
-            true => 0,
-            false => known.config().margin_percent,
-        };
+        let margin =
+            if self.hand_over.is_balancing(known) { 0 } else { known.config().margin_percent };
         let assigned = &mut self.assignment;
         let claims = self.claiming.settle(known, || assigned.current(known, margin), out);
         let gives =

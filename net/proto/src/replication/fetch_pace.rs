@@ -17,24 +17,44 @@ const MAX_PACE_MS: u64 = 12_000;
 /// A margin for chapters that end early, ms. Chapters under 2 s get no pauses.
 const ROOM_MS: u64 = 1_500;
 
+/// A background fetch that has not ended.
+#[derive(Clone, Copy, Debug)]
+struct Fetch {
+    hash: Hash,
+    since: Time,
+}
+
+/// The furthest known checkpoint of a shard.
+#[derive(Clone, Copy, Debug)]
+struct Furthest {
+    step: u64,
+    known_since: Time,
+}
+
 #[derive(Debug)]
 pub(crate) struct Pacing {
-    /// The blob on its way, and since when.
-    under_way: Option<(Hash, Time)>,
-    /// When the last one came or failed, and how long that took, ms.
-    last: (Time, u64),
+    under_way: Option<Fetch>,
+    /// When the last blob came or failed.
+    last_ended: Time,
+    /// How long that took.
+    last_took_ms: u64,
     /// The peak of the current backlog.
     most: u64,
-    /// The furthest checkpoint of each shard, and since when it is known.
-    furthest: BTreeMap<ShardId, (u64, Time)>,
+    furthest: BTreeMap<ShardId, Furthest>,
     /// The last observed chapter time; `u64::MAX` until there is one.
     chapter_ms: u64,
 }
 
 impl Pacing {
     pub(crate) fn new(now: Time) -> Self {
-        let furthest = BTreeMap::new();
-        Self { under_way: None, last: (now, 0), most: 0, furthest, chapter_ms: u64::MAX }
+        Self {
+            under_way: None,
+            last_ended: now,
+            last_took_ms: 0,
+            most: 0,
+            furthest: BTreeMap::new(),
+            chapter_ms: u64::MAX,
+        }
     }
 
     pub(crate) fn due(&mut self, count: usize) {
@@ -48,40 +68,39 @@ impl Pacing {
 
     /// Whether another blob may be asked for now, where `peers` peers fetch.
     fn is_due(&self, now: Time, peers: u64) -> bool {
-        let (ended, took) = self.last;
         let share = self.pace_ms() / self.most.max(1);
         match self.under_way {
             // A silent peer must not block the rest.
-            Some((_, since)) => now.since(since) >= share,
+            Some(fetch) => now.since(fetch.since) >= share,
             None => {
-                now.since(ended) >= {
-                    let pause = took.saturating_mul(PAUSE_PER_FETCH * peers);
-                    pause.min(share.saturating_sub(took))
-                }
+                let longest_pause = self.last_took_ms.saturating_mul(PAUSE_PER_FETCH * peers);
+                let rest_of_share = share.saturating_sub(self.last_took_ms);
+                now.since(self.last_ended) >= longest_pause.min(rest_of_share)
             }
         }
     }
 
     pub(crate) fn asked(&mut self, hash: Hash, now: Time) {
-        self.under_way = Some((hash, now));
+        self.under_way = Some(Fetch { hash, since: now });
     }
 
     /// A fetch succeeded or failed.
     pub(crate) fn ended(&mut self, hash: Hash, now: Time) {
-        if let Some((_, since)) = self.under_way.take_if(|(asked, _)| *asked == hash) {
-            self.last = (now, now.since(since));
+        if let Some(fetch) = self.under_way.take_if(|fetch| fetch.hash == hash) {
+            self.last_ended = now;
+            self.last_took_ms = now.since(fetch.since);
         }
     }
 
     /// The furthest known checkpoint of `shard` is that of `step`.
     fn note(&mut self, shard: ShardId, step: u64, chapter_steps: u64, now: Time) {
-        let before = self.furthest.get(&shard).copied().filter(|(before, _)| *before <= step);
-        if let Some((before, since)) = before.filter(|(before, _)| *before < step) {
-            let chapters = ((step - before) / chapter_steps.max(1)).max(1);
-            self.chapter_ms = now.since(since) / chapters;
+        let before = self.furthest.get(&shard).copied().filter(|before| before.step <= step);
+        if let Some(before) = before.filter(|before| before.step < step) {
+            let chapters = ((step - before.step) / chapter_steps.max(1)).max(1);
+            self.chapter_ms = now.since(before.known_since) / chapters;
         }
-        if before.is_none_or(|(before, _)| before < step) {
-            self.furthest.insert(shard, (step, now));
+        if before.is_none_or(|before| before.step < step) {
+            self.furthest.insert(shard, Furthest { step, known_since: now });
         }
     }
 

@@ -17,10 +17,16 @@ type Cell = (ShardId, u64);
 /// A blob, and a peer that has it.
 type Source = (BlobRef, NodeId);
 
+/// A request for a blob.
+#[derive(Debug)]
+struct Request {
+    from: NodeId,
+    size: u64,
+}
+
 #[derive(Debug)]
 pub(crate) struct Fetcher {
-    /// The holder and size of each requested blob.
-    in_flight: BTreeMap<Hash, (NodeId, u64)>,
+    in_flight: BTreeMap<Hash, Request>,
     pacing: Pacing,
     shortages: Shortages,
     routes: BTreeSet<Cell>,
@@ -66,10 +72,10 @@ impl Fetcher {
             let mut due = sources_of(known, cells);
             due.retain(|(blob, _)| !self.in_flight.contains_key(&blob.hash));
             self.pacing.due(due.len());
-            if let Some(&source) = due.first()
-                && self.ask(source, Some(MAX_FETCH_BYTES), out)
+            if let Some(&(blob, from)) = due.first()
+                && self.ask((blob, from), Some(MAX_FETCH_BYTES), out)
             {
-                self.pacing.asked(source.0.hash, known.now());
+                self.pacing.asked(blob.hash, known.now());
             }
         }
     }
@@ -82,7 +88,8 @@ impl Fetcher {
     /// Requests a blob unless it is here, in flight or over a limit. Returns whether it did.
     fn ask(&mut self, (blob, from): Source, most_bytes: Option<u64>, out: &mut Outbox) -> bool {
         // Peers can claim any size, so sizes never block urgent blobs.
-        let bytes = self.in_flight.values().map(|(_, size)| *size).fold(0, u64::saturating_add);
+        let bytes =
+            self.in_flight.values().map(|request| request.size).fold(0, u64::saturating_add);
         let is_full = self.in_flight.len() >= MAX_FETCHES
             || most_bytes.is_some_and(|most_bytes| bytes >= most_bytes);
         if is_full || self.in_flight.contains_key(&blob.hash) {
@@ -92,14 +99,14 @@ impl Fetcher {
             out.signal(Signal::Here(blob.hash));
             return false;
         }
-        self.in_flight.insert(blob.hash, (from, blob.size));
+        self.in_flight.insert(blob.hash, Request { from, size: blob.size });
         out.push(Output::Fetch { blob, from });
         true
     }
 
     /// The peer that was asked for a blob that is on its way.
     pub(crate) fn sender_of(&self, hash: Hash) -> Option<NodeId> {
-        self.in_flight.get(&hash).map(|(from, _)| *from)
+        self.in_flight.get(&hash).map(|request| request.from)
     }
 
     pub(crate) fn fetched(&mut self, hash: Hash, now: Time) {
@@ -108,14 +115,14 @@ impl Fetcher {
     }
 
     pub(crate) fn failed(&mut self, hash: Hash, from: NodeId, now: Time) {
-        if self.in_flight.get(&hash).is_some_and(|(asked, _)| *asked == from) {
+        if self.sender_of(hash) == Some(from) {
             self.fetched(hash, now);
         }
     }
 
     /// The blobs that `peer` was asked for and did not deliver yet.
     pub(crate) fn asked_of(&self, peer: NodeId) -> Vec<Hash> {
-        let asked = self.in_flight.iter().filter(|(_, (from, _))| *from == peer);
+        let asked = self.in_flight.iter().filter(|(_, request)| request.from == peer);
         asked.map(|(hash, _)| *hash).collect()
     }
 }

@@ -185,9 +185,11 @@ impl Scorer {
     }
 
     pub(crate) fn view(&self, known: &Known) -> ScoringView {
-        let evaluating = self.evaluating;
-        let waiting = self.waiting(known);
-        ScoringView { evaluating, under_way: self.under_way.is_some(), waiting }
+        ScoringView {
+            evaluating: self.evaluating,
+            under_way: self.under_way.is_some(),
+            waiting: self.waiting(known),
+        }
     }
 }
 

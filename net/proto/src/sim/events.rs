@@ -86,10 +86,13 @@ impl Events {
 
     /// Advances the clock to the next event and takes it, if it is due by `end`.
     pub(crate) fn pop(&mut self, end: Moment) -> Option<Event> {
-        let first = self.queue.first_entry().filter(|first| first.key().0 <= end)?;
-        let ((now, _), event) = first.remove_entry();
-        self.now = now;
-        Some(event)
+        let first = self.queue.first_entry()?;
+        let &(due, _) = first.key();
+        if due > end {
+            return None;
+        }
+        self.now = due;
+        Some(first.remove())
     }
 }
 

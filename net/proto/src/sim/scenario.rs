@@ -171,7 +171,8 @@ impl Scenario {
     /// moment at which the last fault is over.
     pub fn patience_ms(&self) -> u64 {
         let alone = self.step_cost().saturating_mul(self.plan.steps) / self.slowest();
-        let trips = self.plan.steps * 4 * (self.calm.latency.1 + self.calm.jitter) / 1_000;
+        let (_, highest_latency) = self.calm.latency;
+        let trips = self.plan.steps * 4 * (highest_latency + self.calm.jitter) / 1_000;
         let scores = self.plan.epochs() * self.config.score_ms;
         let timers =
             4 * (2 * self.config.silent_ms + self.config.settle_ms) + self.config.listen_ms;

@@ -184,7 +184,7 @@ impl World {
             Event::Notice { node, peer } => return self.shells.notice(node, peer),
             Event::JobDone { node } => return self.job_done(node),
             Event::Serve { node, asker, token, hash } => {
-                return transport.serve(stage, (node, asker), token, hash);
+                return transport.serve(stage, node, asker, token, hash);
             }
             Event::LeaveDeadline { node } => {
                 let id = stage.nodes[node].id;
@@ -192,10 +192,10 @@ impl World {
             }
             Event::Input { node, input } => (node, Some(*input)),
             Event::Deliver { from, via, to, message } => {
-                (to, transport.deliver(stage, (from, via, to), &message))
+                (to, transport.deliver(stage, from, via, to, &message))
             }
             Event::Answer { node, from, token, bytes } => {
-                (node, transport.answer(stage, (from, node), token, bytes))
+                (node, transport.answer(stage, from, node, token, bytes))
             }
             Event::GiveUp { node, token } => (node, transport.give_up(stage, node, token)),
             Event::Audited { node, chapter, made } => {

@@ -41,7 +41,7 @@ impl State {
             }
             Input::Diverged { step } => self.on_diverged(step),
             Input::Merged { shard, step, outcome } => {
-                jobs.merged((shard, step), outcome, known, out);
+                jobs.merged(shard, step, outcome, known, out);
             }
             Input::Fetched { hash } => self.on_fetched(hash),
             Input::FetchFailed { hash, from, lied } => {
@@ -119,7 +119,7 @@ impl State {
             Signal::FalseBatch(peer) => self.on_lie(peer, FALSE_BATCH),
             Signal::Disputed(chapter, peer) => self.auditor.dispute(chapter, peer, known),
             Signal::Unverified(peer, shard, chapter) => {
-                self.auditor.unverified(peer, (shard, chapter), known, out);
+                self.auditor.unverified(peer, shard, chapter, known, out);
             }
             Signal::Verdict(peer, is_right) => known.note_verdict(peer, is_right),
             Signal::Recomputed(ends) => known.recomputed(&ends),
@@ -185,7 +185,7 @@ impl State {
             }
             Message::Request { seq, reader, shards, from: step, until } => {
                 if known.is_new_request(from, seq) {
-                    self.on_request(from, (reader, &shards), (step, until));
+                    self.on_request(from, reader, &shards, step, until);
                 }
             }
             Message::Announce(mut batches) => {
@@ -225,8 +225,10 @@ impl State {
     fn on_request(
         &mut self,
         from: NodeId,
-        (reader, shards): (ShardId, &[ShardId]),
-        (step, until): (u64, u64),
+        reader: ShardId,
+        shards: &[ShardId],
+        step: u64,
+        until: u64,
     ) {
         let Self { known, starvation, out, .. } = self;
         let inputs = known.plan().inputs(reader);

@@ -125,7 +125,9 @@ impl Auditor {
         };
         let Some(case) = case else { return };
         let is_first = case.claim.is_none();
-        claim.starts.iter().for_each(|start| _ = case.starts.set(*start, [from], out));
+        for start in &claim.starts {
+            case.starts.set(*start, [from], out);
+        }
         if is_first {
             case.is_whole = true;
             case.claim = Some((from, Claim::Corrected(claim)));
@@ -147,10 +149,9 @@ impl Auditor {
         for (id, _) in others {
             if self.told.get(&id).is_none_or(|at| known.now().since(*at) >= TELL_MS) {
                 self.told.insert(id, known.now());
-                known
-                    .corrections()
-                    .iter()
-                    .for_each(|correction| out.send(id, Message::Corrected(correction.clone())));
+                for correction in known.corrections().iter() {
+                    out.send(id, Message::Corrected(correction.clone()));
+                }
             }
         }
     }

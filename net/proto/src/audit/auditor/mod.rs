@@ -91,7 +91,8 @@ impl Auditor {
     pub(crate) fn unverified(
         &mut self,
         peer: NodeId,
-        (shard, chapter): (ShardId, u64),
+        shard: ShardId,
+        chapter: u64,
         known: &Known,
         out: &mut Outbox,
     ) {
@@ -120,11 +121,8 @@ impl Auditor {
         while self.next < near.end && known.can_begin(self.next) {
             let chapter = self.next;
             if is_chosen(chapter, known) {
-                let held = self
-                    .cases
-                    .values()
-                    .map(|case| case.starts.bytes())
-                    .fold(0, u64::saturating_add);
+                let sizes = self.cases.values().map(|case| case.starts.bytes());
+                let held = sizes.fold(0, u64::saturating_add);
                 if self.cases.len() < MAX_DRAWN && held < MAX_HELD_BYTES {
                     self.case(chapter, known).is_whole = true;
                 } else if known.checks_all() {

@@ -63,7 +63,7 @@ impl Bench {
     /// Answers the merge of this cell, and returns the signals.
     fn answer(&mut self, (shard, step): (u16, u64), outcome: Merge) -> Vec<Signal> {
         let Self { scene: Scene { known, out, .. }, merger } = self;
-        merger.merged((ShardId(shard), step), outcome, known, out);
+        merger.merged(ShardId(shard), step, outcome, known, out);
         let (_, signals) = out.drain();
         for signal in &signals {
             if let Signal::Merged(checkpoint, mean) = *signal {

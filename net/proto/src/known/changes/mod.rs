@@ -205,7 +205,7 @@ impl Known {
         let is_new = self.changes.at(chapter, shard, branch).is_none();
         self.changes.learn(change, holder);
         if is_new && branch.is_some() && self.changes.at(chapter, shard, branch).is_some() {
-            self.note_result((change.by, holder), (shard, chapter), out);
+            self.note_result(change.by, holder, shard, chapter, out);
         }
         self.record(&change);
     }
@@ -303,9 +303,12 @@ impl Known {
             let mut kind = told.iter().filter(|((.., branch), _)| branch.is_none() == is_mean);
             kind.next_back().map_or(0, |((chapter, ..), _)| *chapter)
         };
-        let last = [last(false), last(true)];
+        let last_of_branches = last(false);
+        let last_of_means = last(true);
         self.changes.remove_holder(holder, |change| {
-            let had_room = are_all || change.chapter < last[usize::from(change.branch.is_none())];
+            let last_listed =
+                if change.branch.is_some() { last_of_branches } else { last_of_means };
+            let had_room = are_all || change.chapter < last_listed;
             had_room && !told.contains(&(cell(change), change.blob.hash))
         });
         held.into_iter().for_each(|change| self.learn_change(change, holder, out));

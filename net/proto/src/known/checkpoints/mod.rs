@@ -28,11 +28,19 @@ pub(crate) enum Learned {
     Unreadable,
 }
 
+/// A checkpoint whose blob did not decode.
+#[derive(Debug, PartialEq, Eq)]
+struct Unreadable {
+    shard: ShardId,
+    step: u64,
+    hash: Hash,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Checkpoints {
     shards: BTreeMap<ShardId, BTreeMap<u64, Entry>>,
     /// Blobs that did not decode. They are not learned from others again.
-    unreadable: VecDeque<(ShardId, u64, Hash)>,
+    unreadable: VecDeque<Unreadable>,
     /// Counts the times that a holder was added or removed.
     updates: u64,
 }
@@ -43,8 +51,8 @@ impl Checkpoints {
     }
 
     fn is_unreadable(&self, checkpoint: &Checkpoint) -> bool {
-        let Checkpoint { shard, step, blob, .. } = checkpoint;
-        self.unreadable.contains(&(*shard, *step, blob.hash))
+        let Checkpoint { shard, step, blob, .. } = *checkpoint;
+        self.unreadable.contains(&Unreadable { shard, step, hash: blob.hash })
     }
 
     /// Whether a federated checkpoint replaces its rival. The smaller peer wins, then the smaller hash,
@@ -81,8 +89,7 @@ impl Checkpoints {
             }
             None => {
                 let holders = BTreeSet::from([holder]);
-                let announcer = holder;
-                let entry = Entry { checkpoint, holders, announcer };
+                let entry = Entry { checkpoint, holders, announcer: holder };
                 shard.insert(checkpoint.step, entry);
                 self.updates += 1;
                 Learned::New
@@ -92,7 +99,7 @@ impl Checkpoints {
 
     /// A checkpoint computed here overrides any announced one.
     pub(crate) fn learn_own(&mut self, checkpoint: Checkpoint, me: NodeId) -> Learned {
-        self.unreadable.retain(|(_, _, hash)| *hash != checkpoint.blob.hash);
+        self.unreadable.retain(|unreadable| unreadable.hash != checkpoint.blob.hash);
         let shard = self.shards.entry(checkpoint.shard).or_default();
         if shard.get(&checkpoint.step).is_some_and(|entry| entry.checkpoint.blob != checkpoint.blob)
         {
@@ -108,30 +115,31 @@ impl Checkpoints {
             if self.unreadable.len() >= MAX_UNREADABLE {
                 self.unreadable.pop_front();
             }
-            self.unreadable.push_back((shard, step, entry.checkpoint.blob.hash));
+            self.unreadable.push_back(Unreadable { shard, step, hash: entry.checkpoint.blob.hash });
         }
     }
 
     /// Whether any checkpoint from `step` on failed to decode.
     pub(crate) fn has_unreadable_from(&self, step: u64) -> bool {
-        self.unreadable.iter().any(|(_, at, _)| *at >= step)
+        self.unreadable.iter().any(|unreadable| unreadable.step >= step)
     }
 
     /// Lets unreadable checkpoints of `shard` be tried again.
     pub(crate) fn forgive(&mut self, shard: ShardId) {
-        self.unreadable.retain(|(of, _, _)| *of != shard);
+        self.unreadable.retain(|unreadable| unreadable.shard != shard);
     }
 
     /// Removes `holder` from the checkpoints that its heartbeat omits. A truncated list names the
     /// newest of each shard, and says nothing about older ones.
     pub(crate) fn replace(&mut self, holder: NodeId, held: &[Checkpoint], are_all: bool) {
         self.remove_holder(holder, |known| {
-            let mut listed = held.iter().filter(|listed| listed.shard == known.shard);
-            let is_older =
-                !are_all && listed.clone().map(|listed| listed.step).min() > Some(known.step);
-            !is_older
-                && !listed
-                    .any(|listed| listed.step == known.step && listed.blob.hash == known.blob.hash)
+            let mut of_shard = held.iter().filter(|listed| listed.shard == known.shard);
+            let oldest_listed = of_shard.clone().map(|listed| listed.step).min();
+            let is_older = !are_all && oldest_listed > Some(known.step);
+            let is_same = |listed: &Checkpoint| {
+                listed.step == known.step && listed.blob.hash == known.blob.hash
+            };
+            !is_older && !of_shard.any(is_same)
         });
     }
 

@@ -148,8 +148,10 @@ impl Known {
     /// A result that `maker` trained was accepted from `holder`.
     pub(in crate::known) fn note_result(
         &mut self,
-        (maker, holder): (NodeId, NodeId),
-        (shard, chapter): (ShardId, u64),
+        maker: NodeId,
+        holder: NodeId,
+        shard: ShardId,
+        chapter: u64,
         out: &mut Outbox,
     ) {
         if maker == holder {

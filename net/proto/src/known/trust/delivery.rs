@@ -15,10 +15,17 @@ const MAX_FAILURES: u32 = 5;
 /// The least time that they must span, ms: parallel fetches fail together.
 const FAILING_MS: u64 = 2_000;
 
+/// The failed fetches since a peer's last delivery.
+#[derive(Debug, Default)]
+struct Failures {
+    count: u32,
+    /// The time of the first.
+    since: Option<Time>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Deliveries {
-    /// Failures since a peer's last delivery, and the time of the first.
-    failures: Recent<NodeId, (u32, Option<Time>)>,
+    failures: Recent<NodeId, Failures>,
     ignored: Backoff,
 }
 
@@ -35,20 +42,22 @@ impl Known {
     /// A fetch from `peer` failed. Only current work counts: older blobs may just have been dropped.
     pub(crate) fn note_failed_fetch(&mut self, hash: Hash, peer: NodeId) {
         let first = self.open_chapters().start;
-        let mut checkpoints = self.checkpoints.held_by(peer);
-        let is_current = checkpoints
-            .any(|held| held.blob.hash == hash && held.step >= self.start(held.shard))
+        let is_current_checkpoint = self
+            .checkpoints
+            .held_by(peer)
+            .any(|held| held.blob.hash == hash && held.step >= self.start(held.shard));
+        let is_current = is_current_checkpoint
             || self
                 .changes
                 .held_by(peer)
                 .any(|held| held.blob.hash == hash && held.chapter >= first);
-        drop(checkpoints);
         if !is_current || !self.connectivity.is_linked(peer) {
             return;
         }
-        let (count, since) = self.trust.deliveries.failures.entry(peer);
-        *count = count.saturating_add(1);
-        if self.now.since(*since.get_or_insert(self.now)) >= FAILING_MS && *count >= MAX_FAILURES {
+        let failures = self.trust.deliveries.failures.entry(peer);
+        failures.count = failures.count.saturating_add(1);
+        let since = *failures.since.get_or_insert(self.now);
+        if self.now.since(since) >= FAILING_MS && failures.count >= MAX_FAILURES {
             self.trust.deliveries.ignored.pause(peer, self.now);
             self.checkpoints.forget_peer(peer);
             self.changes.forget_peer(peer);
@@ -61,7 +70,8 @@ impl Known {
         blob: BlobRef,
         holders: &BTreeSet<NodeId>,
     ) -> Option<(BlobRef, NodeId)> {
-        let failures = |id| self.trust.deliveries.failures.get(id).map_or(0, |(count, _)| *count);
+        let failures =
+            |id| self.trust.deliveries.failures.get(id).map_or(0, |failures| failures.count);
         let turn = usize::from(self.me.0[0] ^ blob.hash.0[0]).checked_rem(holders.len())?;
         let in_turn = holders.iter().cycle().skip(turn).take(holders.len());
         let others = in_turn.filter(|id| **id != self.me);

@@ -21,6 +21,14 @@ const MAX_FALSE_BLOBS: u32 = 2;
 /// After this many stalls a peer is no longer forgiven.
 const MAX_STALLS: u32 = 2;
 
+/// The times that a peer held work without doing it.
+#[derive(Debug, Default)]
+struct Stalls {
+    count: u32,
+    /// Whether the peer counts as stalled at present.
+    is_stalled: bool,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Trust {
     /// Each accusation is reported once.
@@ -29,8 +37,7 @@ pub(crate) struct Trust {
     lies: Recent<NodeId, u32>,
     /// Peers that offered a shard's batches and did not deliver.
     suspects: Recent<(ShardId, NodeId)>,
-    /// How often each peer has stalled, and whether it counts as stalled now.
-    stalls: Recent<NodeId, (u32, bool)>,
+    stalls: Recent<NodeId, Stalls>,
     /// Grows when a peer stalls or is forgiven.
     version: u64,
     records: Recent<NodeId, Record>,
@@ -83,7 +90,7 @@ impl Trust {
 
     /// Whether `peer` holds work without doing it.
     pub(crate) fn is_stalled(&self, peer: NodeId) -> bool {
-        self.stalls.get(&peer).is_some_and(|(_, now)| *now)
+        self.stalls.get(&peer).is_some_and(|stalls| stalls.is_stalled)
     }
 
     pub(crate) fn version(&self) -> u64 {
@@ -95,17 +102,17 @@ impl Trust {
         if self.is_stalled(peer) {
             return;
         }
-        let (times, now) = self.stalls.entry(peer);
-        *times = *times + 1;
-        *now = true;
+        let stalls = self.stalls.entry(peer);
+        stalls.count += 1;
+        stalls.is_stalled = true;
         self.version += 1;
     }
 
     /// A new result of `peer` ends its stall.
     pub(crate) fn note_work(&mut self, peer: NodeId) {
         if self.is_stalled(peer) {
-            let (times, now) = self.stalls.entry(peer);
-            *now = *times >= MAX_STALLS;
+            let stalls = self.stalls.entry(peer);
+            stalls.is_stalled = stalls.count >= MAX_STALLS;
             self.version += 1;
         }
     }

@@ -35,17 +35,17 @@ impl Known {
     pub(in crate::known) fn detect_stalls(&mut self) {
         let (at, tasks) = self.first_tasks();
         let has_begun = self.leases.iter().next().is_some();
-        if at != self.first.at || !has_begun || !self.takes_work() || self.only_listens() {
-            self.first = Awaited { at, ..Awaited::new(self.now) };
+        if at != self.awaited.at || !has_begun || !self.takes_work() || self.only_listens() {
+            self.awaited = Awaited { at, ..Awaited::new(self.now) };
         }
         // Taking a chapter late gains no time.
-        let begins = if self.plan.is_by_chapter() { self.first.since } else { self.now };
+        let begins = if self.plan.is_by_chapter() { self.awaited.since } else { self.now };
         let owners = tasks.into_iter().filter_map(|task| self.leases.owner(task));
         for owner in owners.filter(|owner| *owner != self.me).collect::<Vec<_>>() {
-            if self.first.owners.len() < MAX_MEMBERS {
-                self.first.owners.entry(owner).or_insert(begins);
+            if self.awaited.owners.len() < MAX_MEMBERS {
+                self.awaited.owners.entry(owner).or_insert(begins);
             }
-            if self.first.owners.get(&owner).is_some_and(|&since| self.is_too_long(since)) {
+            if self.awaited.owners.get(&owner).is_some_and(|&since| self.is_too_long(since)) {
                 self.trust.note_stall(owner);
             }
         }
@@ -54,7 +54,10 @@ impl Known {
     /// If this peer has nothing to train: the owner of the work that holds the run back.
     pub(crate) fn awaited(&self) -> Option<NodeId> {
         let is_idle = self.own.jobs.in_trainer.is_empty() && self.own.complete.is_none();
-        let tasks = is_idle.then(|| self.first_tasks().1)?;
+        if !is_idle {
+            return None;
+        }
+        let (_, tasks) = self.first_tasks();
         tasks.into_iter().filter_map(|task| self.leases.owner(task)).find(|owner| *owner != self.me)
     }
 
@@ -83,7 +86,7 @@ impl Known {
 
     /// Whether the awaited work should have been done long ago.
     pub(in crate::known) fn is_overdue(&self) -> bool {
-        self.is_too_long(self.first.since)
+        self.is_too_long(self.awaited.since)
     }
 
     /// Whether a chapter that was begun at `since` should have been done long ago.

@@ -187,15 +187,14 @@ impl Watch {
     }
 
     fn train(&mut self, facts: &Facts, store: &Store, output: &Output) -> Result<(), String> {
-        let Output::Train { shard, load, step, inputs, feedback, emit, checkpoint } = output else {
+        let Output::Train { shard, load, step, ref inputs, feedback, emit, checkpoint } = *output
+        else {
             return Ok(());
         };
-        let shard = *shard;
-        let step = *step;
         let plan = &facts.plan;
         let begins = plan.is_by_chapter() || plan.is_boundary(step);
         ensure(!self.paused || !begins, || format!("shard {shard}: {step} begins in a pause"))?;
-        let loaded = self.begin(shard, *load)?;
+        let loaded = self.begin(shard, load)?;
         ensure(loaded.next == step, || format!("shard {shard}: {step} does not follow"))?;
         loaded.next += 1;
         let refreshed = plan.is_refreshed(shard);
@@ -203,20 +202,20 @@ impl Watch {
         ensure(begins, || format!("shard {shard}: the chapter before {step} is not handed on"))?;
         ensure(step < plan.end(shard), || format!("step {step} is beyond the end"))?;
         let due = plan.ends_branch(step + 1);
-        ensure(due == *checkpoint, || {
+        ensure(due == checkpoint, || {
             format!("shard {shard} step {step}: checkpoint {checkpoint}")
         })?;
         let emits = !refreshed && !plan.readers(shard).is_empty();
-        ensure(emits == *emit, || format!("shard {shard} step {step}: emit {emit}"))?;
-        reads(facts, store, (shard, step), inputs, *feedback)
+        ensure(emits == emit, || format!("shard {shard} step {step}: emit {emit}"))?;
+        reads(facts, store, shard, step, inputs, feedback)
     }
 
     fn refresh(&mut self, facts: &Facts, store: &Store, output: &Output) -> Result<(), String> {
-        let Output::Refresh { shard, load, step, inputs, feedback } = output else { return Ok(()) };
-        let shard = *shard;
-        let step = *step;
+        let Output::Refresh { shard, load, step, ref inputs, feedback } = *output else {
+            return Ok(());
+        };
         let plan = &facts.plan;
-        let loaded = self.begin(shard, *load)?;
+        let loaded = self.begin(shard, load)?;
         ensure(plan.is_refreshed(shard), || format!("shard {shard} is not to be refreshed"))?;
         ensure(loaded.next == plan.branch_end(step), || {
             format!("shard {shard}: {step} is refreshed at {}", loaded.next)
@@ -227,7 +226,7 @@ impl Watch {
         let follows = begins || loaded.refreshing == step;
         ensure(follows, || format!("shard {shard}: refreshing {step} does not follow"))?;
         loaded.refreshing = step + 1;
-        reads(facts, store, (shard, step), inputs, *feedback)
+        reads(facts, store, shard, step, inputs, feedback)
     }
 
     /// Checks the state after everything was carried out.
@@ -258,7 +257,8 @@ impl Watch {
 fn reads(
     facts: &Facts,
     store: &Store,
-    (shard, step): (ShardId, u64),
+    shard: ShardId,
+    step: u64,
     inputs: &[Hash],
     feedback: Option<Hash>,
 ) -> Result<(), String> {

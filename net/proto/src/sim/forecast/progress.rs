@@ -11,16 +11,18 @@ const PARTS: u64 = 1_000;
 pub(crate) struct Progress {
     /// The moment of the first step.
     began: Option<Moment>,
-    /// The work of the steps done, and of all steps.
-    work: (u64, u64),
+    /// The work of the steps done.
+    work_done: u64,
+    /// The work of all steps.
+    all_work: u64,
     /// The moment at which each part was done, and the bytes of each machine until then.
     parts: Vec<(Moment, Vec<u64>)>,
 }
 
 impl Progress {
     pub(crate) fn new(plan: &Plan) -> Self {
-        let all = plan.shards().map(|shard| plan.cost(shard) * plan.end(shard)).sum();
-        Self { began: None, work: (0, all), parts: Vec::new() }
+        let all_work = plan.shards().map(|shard| plan.cost(shard) * plan.end(shard)).sum();
+        Self { began: None, work_done: 0, all_work, parts: Vec::new() }
     }
 
     pub(crate) fn began(&self) -> Option<Moment> {
@@ -30,8 +32,8 @@ impl Progress {
     /// Adds a step that costs `work`; `bytes` is the traffic of each machine so far.
     pub(crate) fn add(&mut self, work: u64, now: Moment, bytes: &[u64]) {
         self.began.get_or_insert(now);
-        self.work.0 += work;
-        while self.work.0 * PARTS >= (self.parts.len() as u64 + 1) * self.work.1 {
+        self.work_done += work;
+        while self.work_done * PARTS >= (self.parts.len() as u64 + 1) * self.all_work {
             self.parts.push((now, bytes.to_vec()));
         }
     }

@@ -65,7 +65,8 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) fn new(
         scenario: &Scenario,
-        (number, machine): (usize, usize),
+        number: usize,
+        machine: usize,
         what: &Machine,
         disk: Disk,
         now: Moment,
@@ -86,7 +87,7 @@ impl Node {
             state.queue_short_steps();
         }
         let mathematics = scenario.mathematics_of(machine);
-        let trainer = Trainer::new(scenario, (what.speed, what.cheats), rng, mathematics);
+        let trainer = Trainer::new(scenario, what.speed, what.cheats, rng, mathematics);
         let store = disk
             .values()
             .map(|(checkpoint, bytes)| (checkpoint.blob.hash, bytes.clone()))

@@ -6,8 +6,11 @@ use crate::sim::events::Event;
 /// The time that scoring gets at once, microseconds.
 const SLICE_US: u64 = 20_000;
 
-/// Training time per unit of scoring time: normal, and hurried.
-const TRAINING_PARTS: (u64, u64) = (8, 1);
+/// Training time per unit of scoring time.
+const TRAINING_PARTS: u64 = 8;
+
+/// The same while other epochs wait.
+const HURRIED_TRAINING_PARTS: u64 = 1;
 
 #[derive(Debug)]
 pub(crate) enum Background {
@@ -16,11 +19,18 @@ pub(crate) enum Background {
     Audit(Event),
 }
 
+#[derive(Debug)]
+struct Job {
+    work: Background,
+    /// The time that it still takes alone, microseconds.
+    left_us: u64,
+}
+
 /// The work beside training.
 #[derive(Debug, Default)]
 pub(crate) struct Scorer {
-    /// Each job, and the time that it still takes alone, microseconds. The last one had the latest slice.
-    jobs: Vec<(Background, u64)>,
+    /// The last one had the latest slice.
+    jobs: Vec<Job>,
     /// Whether other epochs wait for it.
     hurries: bool,
     /// The time by which it has delayed the current training job, microseconds.
@@ -30,7 +40,7 @@ pub(crate) struct Scorer {
 impl Scorer {
     /// Begins a job, which takes `us` microseconds alone. Returns whether it is the only one.
     pub(crate) fn begin(&mut self, job: Background, us: u64) -> bool {
-        self.jobs.push((job, us));
+        self.jobs.push(Job { work: job, left_us: us });
         self.hurries = false;
         self.jobs.len() == 1
     }
@@ -42,19 +52,19 @@ impl Scorer {
     /// Gives the next job a slice; returns the time until the next one, microseconds, or `None` if a job
     /// is done.
     pub(crate) fn slice(&mut self, trains: bool) -> Option<u64> {
-        if self.jobs.last()?.1 > 0 {
+        if self.jobs.last()?.left_us > 0 {
             self.jobs.rotate_left(1);
         }
-        let (_, left) = self.jobs.last_mut()?;
-        let slice = (*left).min(SLICE_US);
-        *left -= slice;
-        let parts = if self.hurries { TRAINING_PARTS.1 } else { TRAINING_PARTS.0 };
+        let job = self.jobs.last_mut()?;
+        let slice = job.left_us.min(SLICE_US);
+        job.left_us -= slice;
+        let parts = if self.hurries { HURRIED_TRAINING_PARTS } else { TRAINING_PARTS };
         self.delay += if trains { slice } else { 0 };
         (slice > 0).then_some(if trains { (1 + parts) * slice } else { slice })
     }
 
     pub(crate) fn take(&mut self) -> (Option<Background>, bool) {
-        (self.jobs.pop().map(|(job, _)| job), !self.jobs.is_empty())
+        (self.jobs.pop().map(|job| job.work), !self.jobs.is_empty())
     }
 
     /// Takes the time by which training was delayed since it was last asked for, microseconds.

@@ -6,6 +6,7 @@ use crate::sim::checks::final_checks;
 use crate::sim::clock::Moment;
 use crate::sim::events::Event;
 use crate::sim::machine::boot::boot;
+use crate::sim::machine::node::Node;
 use crate::sim::machine::training::{self, Training};
 use crate::sim::network::bluffs::bluff;
 use crate::sim::network::byzantine::Byzantine;
@@ -115,8 +116,8 @@ impl Shells {
     pub(crate) fn handle(&mut self, node: usize, input: Input) -> Result<(), String> {
         let stage = &mut self.stage;
         let now = stage.now();
-        let name = (stage.nodes[node].machine, stage.nodes[node].id);
-        stage.trace.line(now, Some(name), format_args!("<- {input:?}"));
+        let Node { machine, id, .. } = stage.nodes[node];
+        stage.trace.line(now, Some((machine, id)), format_args!("<- {input:?}"));
         // Snapshots are expensive, so they are checked only at a new owner or a heartbeat.
         let mut looks = false;
         for output in stage.nodes[node].handle(input, now) {
@@ -128,7 +129,7 @@ impl Shells {
             self.carry_out(node, output)?;
         }
         let Stage { nodes, facts, .. } = &mut self.stage;
-        nodes[node].after(facts, looks).map_err(|rule| format!("{}: {rule}", name.1))?;
+        nodes[node].after(facts, looks).map_err(|rule| format!("{id}: {rule}"))?;
         self.plan_wake(node);
         Ok(())
     }
@@ -187,10 +188,10 @@ impl Shells {
                 return self.handle_any(node, score);
             }
             Output::Audit { chapter, starts } => {
-                training::audit(stage, node, (chapter, usize::MAX), &starts)?;
+                training::audit(stage, node, chapter, usize::MAX, &starts)?;
             }
             Output::Probe { chapter, starts } => {
-                training::audit(stage, node, (chapter, 1), &starts)?;
+                training::audit(stage, node, chapter, 1, &starts)?;
             }
             Output::HurryScore => stage.nodes[node].trainer.hurry_score(),
             Output::Notify(Notice::Complete(list)) => {

@@ -66,7 +66,8 @@ impl Trainer {
     /// A trainer of `speed` millions of multiply-accumulates a second.
     pub(crate) fn new(
         scenario: &Scenario,
-        (speed, cheats): (u64, u64),
+        speed: u64,
+        cheats: u64,
         rng: Rng,
         mathematics: Rc<dyn Mathematics>,
     ) -> Self {
@@ -155,12 +156,7 @@ impl Trainer {
 
     /// Adds an audit that trains the shards of `plan` for these steps, and then gives `answer`. Returns as
     /// [`Trainer::score`].
-    pub(crate) fn audit(
-        &mut self,
-        plan: &Plan,
-        (steps, branches): (u64, u64),
-        answer: Event,
-    ) -> bool {
+    pub(crate) fn audit(&mut self, plan: &Plan, steps: u64, branches: u64, answer: Event) -> bool {
         let costs = &self.costs;
         let of = |list: &[u64], shard| Costs::of(list, plan, shard);
         let ends = |shard| {
@@ -251,12 +247,10 @@ impl Trainer {
         plan: &Plan,
         job: &Output,
     ) -> Result<Option<Input>, String> {
-        let Output::Train { shard, load, step, inputs, feedback, emit, checkpoint } = job else {
+        let Output::Train { shard, load, step, ref inputs, feedback, emit, checkpoint } = *job
+        else {
             return Ok(None);
         };
-        let shard = *shard;
-        let load = *load;
-        let step = *step;
         let can = |done| plan.can_train(shard, done, step);
         let Some(loaded) = self.loaded(shard, load, can) else { return Ok(None) };
         let mathematics = Rc::clone(&self.mathematics);
@@ -278,7 +272,9 @@ impl Trainer {
             // Honest machines draw nothing here, which keeps their seeds stable.
             if is_free && self.cheats > 0 && self.rng.hit(self.cheats) {
                 // Well-formed, and wrong.
-                told.iter_mut().last().into_iter().for_each(|byte| *byte ^= 1);
+                if let Some(byte) = told.last_mut() {
+                    *byte ^= 1;
+                }
             }
             let blob = keep(&*mathematics, store, told);
             (blob, loss_micro(&blob))
@@ -294,19 +290,17 @@ impl Trainer {
         plan: &Plan,
         job: &Output,
     ) -> Result<Option<Input>, String> {
-        let Output::Merge { shard, step, from, start, parts } = job else { return Ok(None) };
-        let shard = *shard;
-        let step = *step;
+        let Output::Merge { shard, step, from, start, ref parts } = *job else { return Ok(None) };
         let Some(read) = store.read(start.as_slice())? else { return Ok(None) };
         let Some(changes) = store.read(parts.hashes())? else { return Ok(None) };
         let initial = || self.mathematics.initial(shard);
         let begin = read.first().map_or_else(initial, |bytes| bytes.to_vec());
-        if !self.mathematics.is_state(shard, *from, &begin) {
-            return Ok(Some(Input::Merged { shard, step, outcome: Merge::Refused(*start) }));
+        if !self.mathematics.is_state(shard, from, &begin) {
+            return Ok(Some(Input::Merged { shard, step, outcome: Merge::Refused(start) }));
         }
         let made = match parts {
             Parts::Branches(_) => self.mathematics.merge(shard, step, &begin, &changes),
-            Parts::Means(_) => self.follow(plan, shard, *from, begin, &changes),
+            Parts::Means(_) => self.follow(plan, shard, from, begin, &changes),
         };
         let mathematics = Rc::clone(&self.mathematics);
         let outcome = match made {
@@ -344,10 +338,9 @@ impl Trainer {
         plan: &Plan,
         job: &Output,
     ) -> Result<Option<Input>, String> {
-        let Output::Refresh { shard, load, step, inputs, feedback } = job else { return Ok(None) };
-        let shard = *shard;
-        let load = *load;
-        let step = *step;
+        let Output::Refresh { shard, load, step, ref inputs, feedback } = *job else {
+            return Ok(None);
+        };
         let can = |done| plan.can_refresh(shard, done, step);
         let Some(loaded) = self.loaded(shard, load, can) else { return Ok(None) };
         let Some(inputs) = store.read(inputs)? else { return Ok(None) };

@@ -67,10 +67,10 @@ impl Training {
             record.note(answer);
         }
         let mut progress = None;
-        if let Some(cell) = finished.cell {
+        if let Some((shard, step)) = finished.cell {
             self.trained += 1;
             self.busy.insert(stage.nodes[node].machine);
-            progress = self.cells.insert(cell).then_some(cell.0);
+            progress = self.cells.insert((shard, step)).then_some(shard);
         }
         let inputs = finished.answer.into_iter().chain(finished.speed).collect();
         Ok(Some(JobDone { inputs, progress }))
@@ -138,7 +138,8 @@ pub(crate) fn score_on(stage: &mut Stage, node: usize) -> Result<Option<Input>, 
 pub(crate) fn audit(
     stage: &mut Stage,
     node: usize,
-    (chapter, layers): (u64, usize),
+    chapter: u64,
+    layers: usize,
     starts: &[Hash],
 ) -> Result<(), String> {
     let mut plan = stage.facts.plan.clone();
@@ -175,11 +176,8 @@ pub(crate) fn audit(
     let others =
         (0..branches).filter(|branch| own.iter().all(|(own_branch, _)| own_branch != branch));
     let steps = others.map(|branch| plan.branch_steps(chapter, branch).count() as u64).sum();
-    if stage.nodes[node].trainer.audit(
-        plan,
-        (steps, u64::from(branches) - own.len() as u64),
-        answer,
-    ) {
+    let other_branches = u64::from(branches) - own.len() as u64;
+    if stage.nodes[node].trainer.audit(plan, steps, other_branches, answer) {
         stage.events.push(stage.now(), Event::ScoringSlice { node });
     }
     Ok(())
@@ -210,7 +208,7 @@ pub(crate) fn refuse_forged(
     checkpoints: &[Hash],
 ) -> bool {
     let shards = stage.facts.plan.model_shards().zip(checkpoints);
-    let is_forged = |found: &(ShardId, &Hash)| stage.facts.junk.contains(found.1);
+    let is_forged = |&(_, hash): &(ShardId, &Hash)| stage.facts.junk.contains(hash);
     let forged: Vec<ShardId> = shards.filter(is_forged).map(|(shard, _)| shard).collect();
     for &shard in &forged {
         stage.push_input(node, Input::Unusable { shard, step });

@@ -31,8 +31,8 @@ impl Mathematics for FakeTraining {
         inputs: &[&[u8]],
         feedback: Option<&[u8]>,
     ) -> (Vec<u8>, Vec<u8>) {
-        let next = forward(self.data, "step", (shard, step), state, inputs, feedback);
-        let batch = forward(self.data, "batch", (shard, step), state, inputs, feedback);
+        let next = forward(self.data, "step", shard, step, state, inputs, feedback);
+        let batch = forward(self.data, "batch", shard, step, state, inputs, feedback);
         (encode(shard, step + 1, &next), pad(&batch))
     }
 
@@ -44,7 +44,7 @@ impl Mathematics for FakeTraining {
         inputs: &[&[u8]],
         feedback: Option<&[u8]>,
     ) -> Vec<u8> {
-        pad(&forward(self.data, "refresh", (shard, step), state, inputs, feedback))
+        pad(&forward(self.data, "refresh", shard, step, state, inputs, feedback))
     }
 
     fn begin(&self, shard: ShardId, step: u64, start: &[u8]) -> Vec<u8> {
@@ -90,7 +90,8 @@ impl Mathematics for FakeTraining {
 fn forward(
     data: u64,
     purpose: &str,
-    (shard, step): (ShardId, u64),
+    shard: ShardId,
+    step: u64,
     state: &[u8],
     inputs: &[&[u8]],
     feedback: Option<&[u8]>,

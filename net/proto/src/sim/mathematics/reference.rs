@@ -80,7 +80,9 @@ impl Reference {
                 now[usize::from(shard.0)] = mathematics.begin(shard, steps.start, start);
             }
             self.part(plan, mathematics, steps, now, table);
-            for (shard, start) in plan.shards().zip(&starts).filter(|cell| plan.merges(cell.0)) {
+            for (shard, start) in
+                plan.shards().zip(&starts).filter(|(shard, _)| plan.merges(*shard))
+            {
                 let change = mathematics.change(shard, start, &now[usize::from(shard.0)]);
                 self.note(mathematics, (chapter, shard, Some(branch)), &change);
                 changes[usize::from(shard.0)].push(change);
@@ -88,7 +90,7 @@ impl Reference {
         }
         let end = plan.chapter_start(chapter + 1);
         let cells = plan.shards().zip(&starts).zip(&changes);
-        for ((shard, start), changes) in cells.filter(|cell| plan.merges(cell.0.0)) {
+        for ((shard, start), changes) in cells.filter(|((shard, _), _)| plan.merges(*shard)) {
             let parts: Vec<&[u8]> = changes.iter().map(Vec::as_slice).collect();
             let Ok((state, mean)) = mathematics.merge(shard, end, start, &parts) else { continue };
             self.note(mathematics, (chapter, shard, None), &mean);
@@ -149,10 +151,10 @@ impl Reference {
         };
         let mut batches = Vec::new();
         for step in steps.clone() {
-            let made = mathematics.train(shard, step, state, &inputs(step), read.table);
-            self.states[at].push(blob(mathematics, &made.0));
-            *state = made.0;
-            batches.push(made.1);
+            let (next, batch) = mathematics.train(shard, step, state, &inputs(step), read.table);
+            self.states[at].push(blob(mathematics, &next));
+            *state = next;
+            batches.push(batch);
         }
         if plan.is_refreshed(shard) {
             let refresh = |step| mathematics.refresh(shard, step, state, &inputs(step), read.table);

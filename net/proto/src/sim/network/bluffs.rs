@@ -81,7 +81,9 @@ pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<
     let by = stage.nodes[node].id;
     let furthest = stage.nodes[node].state.snapshot().shards[0].checkpoint;
     let near = plan.chapter_of(furthest.map_or(0, |(step, _)| step)).min(plan.chapters() - 1);
-    let kind = u64::from(by.0[0]) + stage.now().ms() / BLUFF_MS;
+    // The bytes of its key choose how a node bluffs.
+    let NodeId([first_kind, leasing, delivering, ..]) = by;
+    let kind = u64::from(first_kind) + stage.now().ms() / BLUFF_MS;
     // Where chapters cannot be recomputed, the owner of a lease is believed.
     if plan.is_by_chapter() && !plan.is_private() && !plan.feedback {
         beat.role = Role::Worker;
@@ -89,9 +91,9 @@ pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<
         let tasks =
             (near..plan.chapters().min(near + 2)).flat_map(|chapter| plan.tasks_of(chapter));
         let leases = tasks.map(|task| Lease { task, term: Term(beat.seq), owner: by, from: 0 });
-        beat.leases = leases.filter(|_| by.0[1] % 4 > 0).collect();
+        beat.leases = leases.filter(|_| leasing % 4 > 0).collect();
     }
-    let mut forger = Forger { stage, node, by, basis: beat.basis, delivers: by.0[2] % 3 > 0 };
+    let mut forger = Forger { stage, node, by, basis: beat.basis, delivers: delivering % 3 > 0 };
     let chapter = if kind.is_multiple_of(5) { plan.chapters() - 1 } else { near };
     let mut lies = Vec::new();
     if let 1 | 2 = kind % 5 {

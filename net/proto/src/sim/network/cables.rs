@@ -28,6 +28,13 @@ pub(crate) enum Cause {
     Dead,
 }
 
+/// The moments until which a machine's cable is busy with blobs.
+#[derive(Debug, Default)]
+struct BusyUntil {
+    outward: Moment,
+    inward: Moment,
+}
+
 #[derive(Debug)]
 pub(crate) struct Cables {
     weather: Weather,
@@ -36,8 +43,8 @@ pub(crate) struct Cables {
     latency: BTreeMap<(usize, usize), u64>,
     /// Directions in which nothing passes.
     cuts: BTreeSet<(usize, usize)>,
-    /// The moments until which machines are busy with blobs, outward and inward.
-    busy: BTreeMap<usize, (Moment, Moment)>,
+    /// By machine.
+    busy: BTreeMap<usize, BusyUntil>,
 }
 
 impl Cables {
@@ -129,11 +136,11 @@ impl Cables {
             return now;
         }
         let takes = size * 1_000 / self.weather.bytes_per_ms;
-        let out = &mut self.busy.entry(from).or_default().0;
+        let out = &mut self.busy.entry(from).or_default().outward;
         let begin = (*out).max(now);
         *out = begin.after_us(takes);
         // The first byte comes in as soon as it went out.
-        let inward = &mut self.busy.entry(to).or_default().1;
+        let inward = &mut self.busy.entry(to).or_default().inward;
         *inward = (*inward).max(begin).after_us(takes);
         *inward
     }

@@ -34,14 +34,15 @@ impl Traffic {
         &mut self,
         stage: &mut Stage,
         cables: &mut Cables,
-        (from, to): (usize, usize),
+        from: usize,
+        to: usize,
         size: u64,
         copies: u64,
     ) {
         let more = copies.saturating_sub(1);
-        occupy(stage, cables, (from, to), size * (1 + more));
-        self.charge(stage, from, size, (0, 1));
-        self.charge(stage, to, size * (1 + 2 * more), (1, 2 * more));
+        occupy(stage, cables, from, to, size * (1 + more));
+        self.charge(stage, from, size, 0, 1);
+        self.charge(stage, to, size * (1 + 2 * more), 1, 2 * more);
     }
 
     /// Counts `size` bytes that reach the one node to which they were sent.
@@ -49,26 +50,25 @@ impl Traffic {
         &mut self,
         stage: &mut Stage,
         cables: &mut Cables,
-        (from, to): (usize, usize),
+        from: usize,
+        to: usize,
         size: u64,
     ) {
-        occupy(stage, cables, (from, to), size);
-        [from, to].into_iter().for_each(|end| self.charge(stage, end, size, (1, 0)));
+        occupy(stage, cables, from, to, size);
+        for end in [from, to] {
+            self.charge(stage, end, size, 1, 0);
+        }
     }
 
     /// Counts a blob of `size` bytes, whose time on the cables was counted before.
-    pub(crate) fn blob(&mut self, stage: &mut Stage, (from, to): (usize, usize), size: u64) {
-        [from, to].into_iter().for_each(|end| self.charge(stage, end, size, (0, 0)));
+    pub(crate) fn blob(&mut self, stage: &mut Stage, from: usize, to: usize, size: u64) {
+        for end in [from, to] {
+            self.charge(stage, end, size, 0, 0);
+        }
     }
 
     /// A node sends or receives `size` bytes, in these messages and copies of messages.
-    fn charge(
-        &mut self,
-        stage: &mut Stage,
-        node: usize,
-        size: u64,
-        (messages, copies): (u64, u64),
-    ) {
+    fn charge(&mut self, stage: &mut Stage, node: usize, size: u64, messages: u64, copies: u64) {
         if stage.is_predicted() {
             let node = &mut stage.nodes[node];
             self.bytes[node.machine] += size;
@@ -78,7 +78,7 @@ impl Traffic {
 }
 
 /// Occupies the cables of two nodes with `size` bytes.
-fn occupy(stage: &Stage, cables: &mut Cables, (from, to): (usize, usize), size: u64) {
+fn occupy(stage: &Stage, cables: &mut Cables, from: usize, to: usize, size: u64) {
     if stage.is_predicted() {
         let here = stage.nodes[from].machine;
         let there = stage.nodes[to].machine;

@@ -91,8 +91,8 @@ impl Transport {
         let copies = if is_direct { 1 } else { paths.len().min(GOSSIP_MESH) as u64 };
         let size = message_size::gossip(&message);
         for path in paths {
-            let ends = (node, path[path.len() - 1]);
-            self.traffic.gossip(stage, &mut self.links.cables, ends, size, copies);
+            let to = path[path.len() - 1];
+            self.traffic.gossip(stage, &mut self.links.cables, node, to, size, copies);
             self.transmit(stage, &path, &message);
         }
     }
@@ -103,7 +103,7 @@ impl Transport {
             return;
         };
         let size = message_size::direct(&message);
-        self.traffic.direct(stage, &mut self.links.cables, (node, to), size);
+        self.traffic.direct(stage, &mut self.links.cables, node, to, size);
         self.transmit(stage, &[node, to], &Rc::new(message));
     }
 
@@ -125,7 +125,9 @@ impl Transport {
     pub(crate) fn deliver(
         &self,
         stage: &Stage,
-        (from, via, to): (usize, usize, usize),
+        from: usize,
+        via: usize,
+        to: usize,
         message: &Message,
     ) -> Option<Input> {
         let from = stage.nodes[from].id;
@@ -148,7 +150,7 @@ impl Transport {
         let request = (node, server, now);
         if self.asked.replace(request) != Some(request) {
             let size = message_size::REQUEST;
-            self.traffic.direct(stage, &mut self.links.cables, (node, server), size);
+            self.traffic.direct(stage, &mut self.links.cables, node, server, size);
         }
         if !self.links.cables.loses() {
             let hash = blob.hash;
@@ -162,7 +164,8 @@ impl Transport {
     pub(crate) fn serve(
         &mut self,
         stage: &mut Stage,
-        (node, asker): (usize, usize),
+        node: usize,
+        asker: usize,
         token: u64,
         hash: Hash,
     ) -> Result<(), String> {
@@ -184,7 +187,7 @@ impl Transport {
         let there = stage.nodes[asker].machine;
         let at = self.links.cables.transfer(here, there, size, stage.now());
         stage.nodes[asker].expect_blob(token, at);
-        self.traffic.blob(stage, (node, asker), size);
+        self.traffic.blob(stage, node, asker, size);
         stage.events.push(at, Event::Answer { node: asker, from: node, token, bytes });
         Ok(())
     }
@@ -205,7 +208,8 @@ impl Transport {
     pub(crate) fn answer(
         &mut self,
         stage: &mut Stage,
-        (from, node): (usize, usize),
+        from: usize,
+        node: usize,
         token: u64,
         bytes: Option<Vec<u8>>,
     ) -> Option<Input> {

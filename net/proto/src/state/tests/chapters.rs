@@ -134,7 +134,7 @@ fn a_change_or_a_start_that_cannot_be_merged_is_made_again() {
         |output: &Output| matches!(output, Output::Merge { shard: ShardId(0), step: 8, .. });
     for refuses in [first, second] {
         let all = merges(&asked_of_branches(Fault::Refused(refuses)));
-        let again = all.iter().filter(|(shard, step, ..)| *shard == 0 && *step == 4).count();
+        let again = all.iter().filter(|&&(shard, step)| shard == 0 && step == 4).count();
         assert!(again >= 1 && all.contains(&(1, 8)), "{all:?}");
     }
 }
