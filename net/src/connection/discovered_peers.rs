@@ -49,21 +49,22 @@ pub(crate) struct DiscoveredPeers {
     blocked: BTreeSet<PeerId>,
     /// No dial starts before this time.
     begin: Option<Instant>,
-    /// Start of the current one-second window, and the indirect dials in it.
-    indirect: (Option<Instant>, usize),
+    /// Start of the current one-second window.
+    window_start: Option<Instant>,
+    /// The indirect dials in that window.
+    indirect_dials: usize,
 }
 
 impl DiscoveredPeers {
     pub(crate) fn new(own: PeerId) -> Self {
-        let discovered = BTreeMap::new();
-        let blocked = BTreeSet::new();
         Self {
             own,
             own_addresses: Vec::new(),
-            discovered,
-            blocked,
+            discovered: BTreeMap::new(),
+            blocked: BTreeSet::new(),
             begin: None,
-            indirect: (None, 0),
+            window_start: None,
+            indirect_dials: 0,
         }
     }
 
@@ -122,8 +123,9 @@ impl DiscoveredPeers {
         }
         let mut due = Vec::new();
         self.discovered.retain(|_, entry| entry.attempts < MAX_ATTEMPTS);
-        if self.indirect.0.is_none_or(|since| now >= since + Duration::from_secs(1)) {
-            self.indirect = (Some(now), 0);
+        if self.window_start.is_none_or(|since| now >= since + Duration::from_secs(1)) {
+            self.window_start = Some(now);
+            self.indirect_dials = 0;
         }
         // Fewest attempts first, so that a long list cannot starve other peers.
         let mut all: Vec<_> = self.discovered.iter_mut().collect();
@@ -133,10 +135,10 @@ impl DiscoveredPeers {
             let elsewhere: Vec<_> = elsewhere.cloned().collect();
             if now >= entry.due && !connected(peer) && !elsewhere.is_empty() {
                 if entry.via == Via::Peer {
-                    if self.indirect.1 + elsewhere.len() > MAX_INDIRECT_DIALS {
+                    if self.indirect_dials + elsewhere.len() > MAX_INDIRECT_DIALS {
                         continue;
                     }
-                    self.indirect.1 += elsewhere.len();
+                    self.indirect_dials += elsewhere.len();
                 }
                 entry.attempts += 1;
                 entry.due = now + backoff(FIRST_BACKOFF, entry.attempts, self.own, peer);

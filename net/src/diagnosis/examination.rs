@@ -70,14 +70,14 @@ fn interfaces() -> Vec<Interface> {
     let all = if_addrs::get_if_addrs().unwrap_or_default();
     let own =
         all.into_iter().filter(|interface| !interface.is_loopback() && interface.is_oper_up());
-    let interface = |interface: if_addrs::Interface| {
+    let describe = |interface: if_addrs::Interface| {
         let prefix = match &interface.addr {
             if_addrs::IfAddr::V4(addr) => addr.prefixlen,
             if_addrs::IfAddr::V6(addr) => addr.prefixlen,
         };
         Interface { ip: interface.ip(), name: interface.name, prefix }
     };
-    own.map(interface).collect()
+    own.map(describe).collect()
 }
 
 /// Tests outbound connectivity to each connected node.

@@ -66,11 +66,11 @@ impl Bucket {
     /// Adds an answer to the backlog, unless it would time out.
     fn reserve(&self, bytes: usize) -> Option<Reservation<'_>> {
         let mut backlog = self.backlog.lock();
-        let with_it = *backlog + bytes as u64;
-        if *backlog > 0 && self.time_of(with_it) > MAX_BACKLOG {
+        let with_answer = *backlog + bytes as u64;
+        if *backlog > 0 && self.time_of(with_answer) > MAX_BACKLOG {
             return None;
         }
-        *backlog = with_it;
+        *backlog = with_answer;
         Some(Reservation { bucket: self, bytes: bytes as u64 })
     }
 }
@@ -89,21 +89,27 @@ impl Drop for Reservation<'_> {
 
 /// A node's bandwidth limit; unlimited by default.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Limit(Option<Arc<(Bucket, Bucket)>>);
+pub(crate) struct Limit(Option<Arc<Buckets>>);
+
+#[derive(Debug)]
+struct Buckets {
+    inbound: Bucket,
+    outbound: Bucket,
+}
 
 impl Limit {
     /// `mbit` is in Mbit/s, per direction.
     pub(crate) fn new(mbit: Option<u32>) -> Self {
         let bucket = |mbit: u32| Bucket::new(u64::from(mbit.max(1)) * 125_000);
-        Self(mbit.map(|mbit| Arc::new((bucket(mbit), bucket(mbit)))))
+        Self(mbit.map(|mbit| Arc::new(Buckets { inbound: bucket(mbit), outbound: bucket(mbit) })))
     }
 
     fn inbound(&self) -> Option<&Bucket> {
-        self.0.as_deref().map(|(inbound, _)| inbound)
+        self.0.as_deref().map(|buckets| &buckets.inbound)
     }
 
     fn outbound(&self) -> Option<&Bucket> {
-        self.0.as_deref().map(|(_, outbound)| outbound)
+        self.0.as_deref().map(|buckets| &buckets.outbound)
     }
 
     /// Blob bytes per request: a quarter second's worth, so that concurrent requests do not time out.

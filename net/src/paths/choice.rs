@@ -13,8 +13,11 @@ use super::probe::Outcome;
 /// Maximum migrations per peer.
 const MAX_MOVES: u32 = 8;
 
-/// First and longest pause before an unreachable address is tried again.
-const RETRY: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(60));
+/// The first pause before an unreachable address is tried again.
+const FIRST_RETRY: Duration = Duration::from_secs(4);
+
+/// The longest such pause.
+const LONGEST_RETRY: Duration = Duration::from_secs(60);
 
 /// Times that differ by less than this, plus a quarter, count as equal.
 const NOISE: Duration = Duration::from_millis(2);
@@ -87,7 +90,7 @@ impl Choice {
             // The peer's cable may be plugged in later.
             path.is_new = true;
             path.failures = path.failures.saturating_add(1);
-            path.due = Some(now + RETRY.0.saturating_mul(path.failures).min(RETRY.1));
+            path.due = Some(now + FIRST_RETRY.saturating_mul(path.failures).min(LONGEST_RETRY));
         }
         let Outcome::Times { current, other } = outcome else { return false };
         let is_new = path.is_new;
@@ -129,7 +132,7 @@ mod tests {
             choice.update(&all, all[0].ip(), now);
             let pair = choice.due(now).unwrap();
             assert_eq!(choice.should_move(pair, times(20, other), now), moves, "{known} {other}");
-            assert_eq!(choice.due(now + RETRY.1), None);
+            assert_eq!(choice.due(now + LONGEST_RETRY), None);
         }
     }
 
@@ -140,7 +143,7 @@ mod tests {
         let mut choice = Choice::default();
         choice.update(&all, all[0].ip(), now);
         assert!(!choice.should_move(all.into(), Outcome::Unreachable, now));
-        assert_eq!((choice.due(now), choice.due(now + RETRY.0)), (None, Some(all.into())));
+        assert_eq!((choice.due(now), choice.due(now + FIRST_RETRY)), (None, Some(all.into())));
         assert!(choice.should_move(all.into(), times(20, 5), now));
         choice.update(&all, all[1].ip(), now);
         assert!(!choice.should_move(choice.due(now).unwrap(), times(90, 20), now));

@@ -28,8 +28,11 @@ use probe::{Outcome, compare};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Delay of a measurement for the peer with the smaller id and for the other one: both must not move at once.
-const DELAY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(9));
+/// Delay of a measurement for the peer with the smaller id.
+const FIRST_DELAY: Duration = Duration::from_secs(2);
+
+/// The same for the other peer: both must not move at once.
+const SECOND_DELAY: Duration = Duration::from_secs(9);
 
 /// The stage of a move.
 #[derive(Clone, Copy, Debug)]
@@ -39,11 +42,27 @@ enum Move {
     Dialed(ConnectionId, Instant),
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Connection {
+    id: ConnectionId,
+    remote: IpAddr,
+}
+
+/// A finished comparison of two addresses of a peer.
+#[derive(Clone, Copy, Debug)]
+struct Probed {
+    peer: PeerId,
+    /// The address in use.
+    from: SocketAddr,
+    to: SocketAddr,
+    outcome: Outcome,
+}
+
 /// The connections with one peer.
 #[derive(Debug, Default)]
 struct Route {
     /// The newest last.
-    open: Vec<(ConnectionId, IpAddr)>,
+    open: Vec<Connection>,
     choice: Choice,
     moving: Option<Move>,
 }
@@ -53,7 +72,7 @@ impl Route {
     fn advance(&mut self, io: &mut Io, peer: PeerId, now: Instant) {
         match self.moving {
             // A third connection would be refused.
-            Some(Move::Decided(_)) if self.open.len() > 1 => self.keep_only(io, self.open[0].0),
+            Some(Move::Decided(_)) if self.open.len() > 1 => self.keep_only(io, self.open[0].id),
             Some(Move::Decided(to)) => {
                 let dial = DialOpts::peer_id(peer)
                     .condition(PeerCondition::Always)
@@ -72,9 +91,9 @@ impl Route {
 
     /// Closes the other connections, if this one is open.
     fn keep_only(&self, io: &mut Io, kept: ConnectionId) {
-        if self.open.iter().any(|(id, _)| *id == kept) {
-            for (id, _) in self.open.iter().filter(|(id, _)| *id != kept) {
-                io.swarm.close_connection(*id);
+        if self.open.iter().any(|open| open.id == kept) {
+            for other in self.open.iter().filter(|open| open.id != kept) {
+                io.swarm.close_connection(other.id);
             }
         }
     }
@@ -87,7 +106,7 @@ pub(crate) struct Paths {
     interfaces: Interfaces,
     polled: Option<Instant>,
     /// One at a time, or they would measure each other.
-    probe: JoinSet<(PeerId, (SocketAddr, SocketAddr), Outcome)>,
+    probe: JoinSet<Probed>,
 }
 
 impl Paths {
@@ -96,13 +115,13 @@ impl Paths {
         let ip = address::socket(at.get_remote_address()).map(|at| at.ip());
         let Some(ip) = ip.filter(|ip| !ip.is_loopback()) else { return false };
         let route = self.routes.entry(peer).or_default();
-        route.open.push((id, ip));
+        route.open.push(Connection { id, remote: ip });
         self.interfaces.has_several_lans() || route.choice.has_second_adapter()
     }
 
     pub(crate) fn closed(&mut self, id: ConnectionId) {
         self.routes.retain(|_, route| {
-            route.open.retain(|(open, _)| *open != id);
+            route.open.retain(|open| open.id != id);
             !route.open.is_empty()
         });
     }
@@ -117,15 +136,18 @@ impl Paths {
         let probed = self.probe.try_join_next().and_then(Result::ok);
         for (&id, peer) in peers.members() {
             let Some(route) = self.routes.get_mut(&id) else { continue };
-            let Some(&(_, current)) = route.open.last() else { continue };
+            let Some(current) = route.open.last().map(|open| open.remote) else { continue };
             let all = peer.addresses().iter().filter_map(address::socket);
             let near: Vec<_> = all.filter(|at| self.interfaces.is_neighbour(at.ip())).collect();
-            let delay = if *io.swarm.local_peer_id() < id { DELAY.0 } else { DELAY.1 };
+            let delay = if *io.swarm.local_peer_id() < id { FIRST_DELAY } else { SECOND_DELAY };
             route.choice.update(&near, current, now + delay);
-            if let Some((_, pair, outcome)) = probed.filter(|(probed, ..)| *probed == id) {
+            if let Some(Probed { from, to, outcome, .. }) =
+                probed.filter(|probed| probed.peer == id)
+            {
+                let pair = (from, to);
                 let moves = route.choice.should_move(pair, outcome, now);
                 tracing::info!(peer = %peer.node(), ?pair, ?outcome, moves, "links compared");
-                route.moving = moves.then_some(Move::Decided(pair.1));
+                route.moving = moves.then_some(Move::Decided(to));
             }
             route.advance(io, id, now);
             let has_second = route.choice.has_second_adapter();
@@ -140,7 +162,7 @@ impl Paths {
                 let interfaces = self.interfaces.clone();
                 self.probe.spawn(async move {
                     let outcome = compare(from, to, &interfaces, has_second && to.is_ipv4()).await;
-                    (id, (from, to), outcome.unwrap_or(Outcome::Unreachable))
+                    Probed { peer: id, from, to, outcome: outcome.unwrap_or(Outcome::Unreachable) }
                 });
             }
         }

@@ -73,15 +73,21 @@ async fn a_blob_that_a_peer_does_not_have_fails() {
 
 /// A source that blocks each request until it is released.
 #[derive(Clone, Default)]
-struct Slow(Arc<(Mutex<(bool, bool)>, Condvar)>);
+struct Slow(Arc<(Mutex<Gate>, Condvar)>);
+
+#[derive(Default)]
+struct Gate {
+    was_asked: bool,
+    is_released: bool,
+}
 
 impl BlobSource for Slow {
     fn get(&self, _: &Hash) -> Option<Bytes> {
         let (state, changed) = &*self.0;
         let mut state = state.lock().unwrap();
-        state.0 = true;
+        state.was_asked = true;
         changed.notify_all();
-        drop(changed.wait_timeout_while(state, TIMEOUT, |(_, go)| !*go).unwrap());
+        drop(changed.wait_timeout_while(state, TIMEOUT, |gate| !gate.is_released).unwrap());
         None
     }
 }
@@ -89,13 +95,15 @@ impl BlobSource for Slow {
 impl Slow {
     fn wait_until_asked(&self) {
         let (state, changed) = &*self.0;
-        let wait = changed.wait_timeout_while(state.lock().unwrap(), TIMEOUT, |(asked, _)| !*asked);
-        assert!(!wait.unwrap().1.timed_out(), "the blob was not requested");
+        let wait =
+            changed.wait_timeout_while(state.lock().unwrap(), TIMEOUT, |gate| !gate.was_asked);
+        let (_state, wait) = wait.unwrap();
+        assert!(!wait.timed_out(), "the blob was not requested");
     }
 
     fn release(&self) {
         let (state, changed) = &*self.0;
-        state.lock().unwrap().1 = true;
+        state.lock().unwrap().is_released = true;
         changed.notify_all();
     }
 }
