@@ -104,6 +104,11 @@ impl fmt::Display for ShardId {
 }
 
 impl ShardId {
+    /// Its place in a list that has one entry for each shard.
+    pub(crate) fn index(self) -> usize {
+        usize::from(self.0)
+    }
+
     /// A peer's rank for this shard. It does not change when other peers come or go (rendezvous
     /// hashing, Thaler and Ravishankar 1998).
     pub(crate) fn rank_of(self, peer: NodeId) -> Hash {

@@ -82,7 +82,7 @@ impl Plan {
 
     /// Whether the run has this shard.
     pub fn has(&self, shard: ShardId) -> bool {
-        usize::from(shard.0) < self.shard_count()
+        shard.index() < self.shard_count()
     }
 
     /// Whether the run has a checkpoint of `shard` after `step` steps.

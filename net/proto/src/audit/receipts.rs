@@ -99,7 +99,7 @@ impl Receipts {
         let mut found = Comparison::default();
         let mut has_false_branch = false;
         for ((part, shard), versions) in &self.0 {
-            let shard = usize::from(shard.0);
+            let shard = shard.index();
             let Some(end) = made.ends.get(shard) else { continue };
             let right = match part {
                 Part::Branch(at) => made.changes.get(usize::from(*at) * made.ends.len() + shard),

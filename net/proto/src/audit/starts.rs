@@ -48,7 +48,7 @@ impl Starts {
     }
 
     fn lowest(&self, shards: usize) -> impl Iterator<Item = &Start> {
-        self.0.values().filter(move |start| usize::from(start.checkpoint.shard.0) < shards)
+        self.0.values().filter(move |start| start.checkpoint.shard.index() < shards)
     }
 
     /// The held checkpoints of the lowest `shards` shards.

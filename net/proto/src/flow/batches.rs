@@ -74,7 +74,7 @@ impl Batches {
         let most = config.window.saturating_add(3 * plan.chapter_steps);
         for (&shard, batches) in &mut self.made {
             let readers = plan.readers(shard);
-            let safe = readers.iter().map(|reader| needed[usize::from(reader.0)]).min();
+            let safe = readers.iter().map(|reader| needed[reader.index()]).min();
             let read = readers.iter().map(|reader| known.need(*reader)).min();
             let safe = safe.unwrap_or(0);
             let read = read.unwrap_or(0);

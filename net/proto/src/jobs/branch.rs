@@ -46,7 +46,7 @@ fn steps(job: &Job, known: &Known) -> Range<u64> {
 pub(super) fn skip(job: &mut Job, known: &Known) -> bool {
     let start = known.plan().chapter_start(chapter(job.status.task));
     let beyond = |shard: &ShardId| start >= known.plan().end(*shard) || known.start(*shard) > start;
-    let from = usize::from(job.status.shard.0);
+    let from = job.status.shard.index();
     let next = known.plan().shards().skip(from).find(|shard| !beyond(shard));
     job.status.shard = next.unwrap_or(job.status.shard);
     next.is_some()

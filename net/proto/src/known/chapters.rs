@@ -138,7 +138,7 @@ impl Known {
         let branches =
             || self.own.jobs().filter_map(|job| Some((job.task.in_chapter()?, job.shard)));
         let needs = branches().flat_map(|(chapter, shard)| {
-            let shards = self.plan.shards().skip(usize::from(shard.0));
+            let shards = self.plan.shards().skip(shard.index());
             shards.map(move |shard| (shard, self.entry_step(shard, chapter)))
         });
         let lowest = branches().filter(|(_, shard)| self.plan.layer(*shard) == 0);

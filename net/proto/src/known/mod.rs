@@ -163,7 +163,7 @@ impl Known {
 
     /// The step from which `shard` would resume.
     pub(crate) fn start(&self, shard: ShardId) -> u64 {
-        self.starts.get(usize::from(shard.0)).copied().unwrap_or(0)
+        self.starts.get(shard.index()).copied().unwrap_or(0)
     }
 
     /// The first table that any shard could need.

@@ -51,7 +51,7 @@ impl Known {
         if self.own.complete.is_some() {
             return self.plan.steps;
         }
-        let start = starts.get(usize::from(reader.0)).copied().unwrap_or(0);
+        let start = starts.get(reader.index()).copied().unwrap_or(0);
         match self.owner(reader) {
             Some(owner) if owner == self.me => match self.own.job(reader) {
                 Some(job) if job.is_ready() => job.done,
@@ -99,7 +99,7 @@ impl Known {
     fn starts_with(&self, feedback: u64) -> Vec<u64> {
         let mut starts = vec![0; self.plan.shard_count()];
         for shard in self.plan.shards().rev() {
-            starts[usize::from(shard.0)] = if self.plan.feedback_shard() == Some(shard) {
+            starts[shard.index()] = if self.plan.feedback_shard() == Some(shard) {
                 feedback
             } else {
                 let limit = self.limit(shard, &starts);

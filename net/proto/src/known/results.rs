@@ -236,7 +236,7 @@ impl Known {
         let is_unscored = |step| plan.epochs_ending(step).any(|epoch| !scores.contains_key(&epoch));
         // As many chapters as shards can be open, and each begins with a checkpoint of every shard.
         let begins = |shard: ShardId, step: u64| {
-            let start = starts.get(usize::from(shard.0));
+            let start = starts.get(shard.index());
             plan.is_by_chapter()
                 && start.is_some_and(|&start| start <= step.saturating_add(history))
         };

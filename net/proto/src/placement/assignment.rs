@@ -23,7 +23,7 @@ pub(crate) struct Assigned {
 impl Assigned {
     /// `None` if no peer can take work.
     pub(crate) fn owner(&self, shard: ShardId) -> Option<NodeId> {
-        self.owners.get(usize::from(shard.0)).copied()
+        self.owners.get(shard.index()).copied()
     }
 
     /// Whether this peer is left without work because another one avoids it.

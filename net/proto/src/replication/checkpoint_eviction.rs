@@ -16,7 +16,7 @@ pub(crate) fn settle(known: &Known, out: &mut Outbox) {
     let copies = known.wanted_holders();
     let floors = floors(known, &needed_steps(known, copies), copies);
     if let Some(feedback) = known.plan().feedback_shard() {
-        out.signal(Signal::FirstTable(floors[usize::from(feedback.0)]));
+        out.signal(Signal::FirstTable(floors[feedback.index()]));
     }
     for change in
         known.changes().held_by(known.me()).filter(|change| known.is_obsolete(change, copies))
@@ -60,18 +60,17 @@ fn floors(known: &Known, needed: &[u64], copies: usize) -> Vec<u64> {
     let plan = known.plan();
     let mut floor = vec![0; plan.shard_count()];
     for shard in plan.shards().rev() {
-        let above =
-            plan.readers(shard).into_iter().map(|reader| floor[usize::from(reader.0)]).min();
-        let limit = above.unwrap_or(u64::MAX).min(needed[usize::from(shard.0)]);
+        let above = plan.readers(shard).into_iter().map(|reader| floor[reader.index()]).min();
+        let limit = above.unwrap_or(u64::MAX).min(needed[shard.index()]);
         let is_over = plan.feedback_shard() == Some(shard) && limit == plan.steps;
         let stable = || known.checkpoints().stable_until(shard, copies, limit);
-        floor[usize::from(shard.0)] = if is_over { limit } else { stable() };
+        floor[shard.index()] = if is_over { limit } else { stable() };
     }
     if let Some(feedback) = plan.feedback_shard() {
-        let lowest = plan.shards_of(0).map(|shard| floor[usize::from(shard.0)]);
+        let lowest = plan.shards_of(0).map(|shard| floor[shard.index()]);
         let first = lowest.min().and_then(|step| plan.tables_from(step).next());
-        let own = floor[usize::from(feedback.0)];
-        floor[usize::from(feedback.0)] = first.map_or(own, |first| first.min(own));
+        let own = floor[feedback.index()];
+        floor[feedback.index()] = first.map_or(own, |first| first.min(own));
     }
     floor
 }
@@ -107,7 +106,7 @@ fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
     let history = known.history_steps();
     let is_stale = |(shard, step): &(ShardId, u64)| {
         let is_table = plan.feedback_shard() == Some(*shard);
-        step.saturating_add(history) < floor[usize::from(shard.0)]
+        step.saturating_add(history) < floor[shard.index()]
             && newest(*shard) != Some(*step)
             && (is_table || !pinned.contains(step))
     };

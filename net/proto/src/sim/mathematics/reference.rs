@@ -53,7 +53,7 @@ impl Reference {
                 reference.part(plan, mathematics, start..end, &mut now, table.map(Vec::as_slice));
             }
             if let Some(shard) = plan.feedback_shard() {
-                tables.insert(end, now[usize::from(shard.0)].clone());
+                tables.insert(end, now[shard.index()].clone());
             }
             let states: Vec<&[u8]> = now.iter().map(Vec::as_slice).take(reference.model).collect();
             for epoch in plan.epochs_ending(end) {
@@ -77,15 +77,15 @@ impl Reference {
         for branch in 0..plan.branches_of(chapter) {
             let steps = plan.branch_steps(chapter, branch);
             for (shard, start) in plan.shards().zip(&starts) {
-                now[usize::from(shard.0)] = mathematics.begin(shard, steps.start, start);
+                now[shard.index()] = mathematics.begin(shard, steps.start, start);
             }
             self.part(plan, mathematics, steps, now, table);
             for (shard, start) in
                 plan.shards().zip(&starts).filter(|(shard, _)| plan.merges(*shard))
             {
-                let change = mathematics.change(shard, start, &now[usize::from(shard.0)]);
+                let change = mathematics.change(shard, start, &now[shard.index()]);
                 self.note(mathematics, (chapter, shard, Some(branch)), &change);
-                changes[usize::from(shard.0)].push(change);
+                changes[shard.index()].push(change);
             }
         }
         let end = plan.chapter_start(chapter + 1);
@@ -96,10 +96,10 @@ impl Reference {
             self.note(mathematics, (chapter, shard, None), &mean);
             let losses = changes.iter().map(|change| loss_micro(&blob(mathematics, change)));
             self.losses.insert((shard, end), losses.sum::<u64>() / changes.len() as u64);
-            if let Some(last) = self.states[usize::from(shard.0)].last_mut() {
+            if let Some(last) = self.states[shard.index()].last_mut() {
                 *last = blob(mathematics, &state);
             }
-            now[usize::from(shard.0)] = state;
+            now[shard.index()] = state;
         }
     }
 
@@ -125,7 +125,7 @@ impl Reference {
         for shard in plan.shards() {
             let table = table.filter(|_| plan.table_of(shard, steps.start).is_some());
             let read = Inputs { made: &made, table };
-            let state = &mut now[usize::from(shard.0)];
+            let state = &mut now[shard.index()];
             made.push(self.steps(plan, mathematics, shard, steps.clone(), state, &read));
         }
     }
@@ -140,14 +140,11 @@ impl Reference {
         state: &mut Vec<u8>,
         read: &Inputs<'_>,
     ) -> Vec<Vec<u8>> {
-        let at = usize::from(shard.0);
+        let at = shard.index();
         let sources = plan.inputs(shard);
         let inputs = |step: u64| -> Vec<&[u8]> {
             let index = (step - steps.start) as usize;
-            sources
-                .iter()
-                .map(|source| read.made[usize::from(source.0)][index].as_slice())
-                .collect()
+            sources.iter().map(|source| read.made[source.index()][index].as_slice()).collect()
         };
         let mut batches = Vec::new();
         for step in steps.clone() {
@@ -178,14 +175,14 @@ impl Reference {
 
     /// The checkpoint of `shard` after `step` steps, and its loss.
     pub(crate) fn checkpoint(&self, shard: ShardId, step: u64) -> Option<(BlobRef, u64)> {
-        let states = self.states.get(usize::from(shard.0))?;
+        let states = self.states.get(shard.index())?;
         let state = states.get(usize::try_from(step).ok()?)?;
         let merged = self.losses.get(&(shard, step)).copied();
         Some((*state, merged.unwrap_or_else(|| loss_micro(state))))
     }
 
     pub(crate) fn batch(&self, shard: ShardId, step: u64) -> Option<BlobRef> {
-        self.batches.get(usize::from(shard.0))?.get(usize::try_from(step).ok()?).copied()
+        self.batches.get(shard.index())?.get(usize::try_from(step).ok()?).copied()
     }
 
     /// The score of an epoch, from 1.
