@@ -69,20 +69,15 @@ impl StaticAddresses {
     /// Adds an address, shown to the user as `text`.
     pub(crate) fn add(&mut self, text: String, target: Target, remembered: bool, now: Instant) {
         if self.all.len() < MAX_STATIC {
-            let error = None;
-            let state = DialState::Idle;
-            let due = now;
-            let attempts = 0;
-            let reported = Vec::new();
             self.all.push(Entry {
                 text,
                 target,
                 remembered,
-                error,
-                reported,
-                state,
-                due,
-                attempts,
+                error: None,
+                reported: Vec::new(),
+                state: DialState::Idle,
+                due: now,
+                attempts: 0,
             });
         }
     }

@@ -104,18 +104,15 @@ impl Fetches {
             return fail(FetchError::Busy);
         }
         self.last += 1;
-        let retries = Vec::new();
-        let received = BTreeMap::new();
-        let part = self.part;
         let fetch = Fetch {
             blob,
             from,
-            part,
+            part: self.part,
             next: 0,
-            retries,
+            retries: Vec::new(),
             retried: false,
             in_flight: 0,
-            received,
+            received: BTreeMap::new(),
             size: 0,
         };
         self.running.insert(self.last, fetch);
