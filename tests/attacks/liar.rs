@@ -102,7 +102,7 @@ fn status_counts_the_chapters_that_were_checked() {
             event["message"].as_str().is_some_and(|message| message.contains(says))
         });
         if audit == "--audit=all" {
-            let (_, status, _) = crate::support::run(&["status", "--no-mdns", &meet]);
+            let status = crate::support::run(&["status", "--no-mdns", &meet]).out;
             assert!(
                 checked >= 2 && status.contains(&format!("{checked} checked, 0 due")),
                 "{status}"

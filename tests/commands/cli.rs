@@ -3,7 +3,7 @@
 use ffp2p::model::Model;
 use serde_json::Value;
 
-use crate::support::{Node, events, run};
+use crate::support::{Node, Outcome, events, run};
 
 const TINY: &[&str] =
     &["--data=digits:200+50", "--layers=784,32,32", "--epochs=2", "--batch-size=20"];
@@ -11,7 +11,7 @@ const TINY: &[&str] =
 /// One line, no panic, code 2.
 #[track_caller]
 fn refused(args: &[&str], says: &[&str]) {
-    let (code, out, err) = run(args);
+    let Outcome { code, out, err } = run(args);
     assert_eq!((code, out.as_str()), (2, ""), "{args:?}: {err}");
     assert!(!err.contains("panicked"), "{err}");
     for word in says {
@@ -30,7 +30,8 @@ fn train_export_eval(flags: &[&str], other: &str) {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("m.safetensors");
     let file = file.to_str().unwrap();
-    let (code, out, _) = run(&[&["train", "--json", "--out", file], TINY, flags].concat());
+    let Outcome { code, out, .. } =
+        run(&[&["train", "--json", "--out", file], TINY, flags].concat());
     assert_eq!(code, 0);
     let events = events(&out);
     let named =
@@ -39,7 +40,7 @@ fn train_export_eval(flags: &[&str], other: &str) {
     assert_eq!(named("eval").len(), 2);
     assert_eq!(named("chapter").len(), 2 * 2);
     let done = named("done")[0];
-    let (code, out, _) = run(&["eval", file, "--data=digits:200+50", "--json"]);
+    let Outcome { code, out, .. } = run(&["eval", file, "--data=digits:200+50", "--json"]);
     assert_eq!(code, 0);
     let eval: Value = serde_json::from_str(out.trim()).unwrap();
     assert_eq!(eval["model"], done["model"]);
@@ -54,16 +55,16 @@ fn a_model_is_what_its_run_gives_or_verify_says_so() {
     let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     let train = |name: &str, flags: &[&str]| {
         let out = format!("--out={}", file(name));
-        assert_eq!(run(&[&["train", "--store=none", &out], TINY, flags].concat()).0, 0);
+        assert_eq!(run(&[&["train", "--store=none", &out], TINY, flags].concat()).code, 0);
         Model::load(file(name).as_ref()).unwrap()
     };
     let honest = train("m", &[]);
     let other = train("other", &["--seed=2"]);
-    let (code, out, err) = run(&["verify", &file("m")]);
+    let Outcome { code, out, err } = run(&["verify", &file("m")]);
     assert_eq!(code, 0, "{err}");
     assert!(out.contains("verified") || err.contains("verified"), "{out}{err}");
     Model { network: other.network, ..honest }.save(file("false").as_ref()).unwrap();
-    let (code, _, err) = run(&["verify", &file("false")]);
+    let Outcome { code, err, .. } = run(&["verify", &file("false")]);
     assert_eq!(code, 1, "{err}");
     assert!(err.contains("not what its run gives: "), "{err}");
     train("private", &["--placement=federated", "--epoch-steps=10"]);
@@ -75,7 +76,7 @@ fn a_model_is_what_its_run_gives_or_verify_says_so() {
 fn a_step_is_timed_by_layer_and_phase() {
     let bench = |flags: &[&str]| run(&[&["bench", "step", "--rounds=1"], TINY, flags].concat());
     for (flags, phases) in [(&["--threads=1"][..], 7), (&["--threads=3", "--wire=f32"], 7)] {
-        let (code, out, err) = bench(&[flags, &["--json"]].concat());
+        let Outcome { code, out, err } = bench(&[flags, &["--json"]].concat());
         assert_eq!(code, 0, "{err}");
         let found: Value = serde_json::from_str(out.trim()).unwrap();
         let ratio = found["ratio"].as_f64().unwrap();
@@ -85,7 +86,7 @@ fn a_step_is_timed_by_layer_and_phase() {
         assert_eq!(found["phases"].as_array().unwrap().len(), 2 * phases);
         assert_eq!(found["activation_batches"].as_array().unwrap().len(), 2);
     }
-    let (code, out, _) = bench(&["--objective=softmax"]);
+    let Outcome { code, out, .. } = bench(&["--objective=softmax"]);
     assert_eq!((code, out.lines().filter(|line| line.starts_with("layer ")).count()), (0, 2));
     refused(&["bench", "step", "--layers=7,8"], &["--layers", "784"]);
     refused(&["bench", "step", "--rounds=0"], &["--rounds"]);
@@ -96,7 +97,7 @@ fn a_run_is_simulated_on_described_machines() {
     let spec = &["--layers=784,400,400", "--data=digits:2000+50", "--epochs=20"];
     let sim =
         |flags: &[&str]| run(&[&["sim", "--nodes=2,1", "--gflops=50"], &spec[..], flags].concat());
-    let (code, out, err) = sim(&["--json", "--placement=all-layers"]);
+    let Outcome { code, out, err } = sim(&["--json", "--placement=all-layers"]);
     assert_eq!(code, 0, "{err}");
     let found = events(&out);
     let nodes = found.iter().map(|forecast| forecast["nodes"].as_u64()).collect::<Vec<_>>();
@@ -104,8 +105,12 @@ fn a_run_is_simulated_on_described_machines() {
     assert_eq!(found[2]["event"], "pays");
     let speeds = [&found[0], &found[1]].map(|forecast| forecast["speed_up"].as_f64().unwrap());
     assert!(speeds[0] > 0.8 && speeds[0] <= 1.0 && speeds[1] > speeds[0], "{out}");
-    assert_eq!(sim(&["--json", "--placement=all-layers"]).1, out, "equal questions, equal answers");
-    let (code, out, _) = sim(&["--link=10/5/1", "--churn=5"]);
+    assert_eq!(
+        sim(&["--json", "--placement=all-layers"]).out,
+        out,
+        "equal questions, equal answers"
+    );
+    let Outcome { code, out, .. } = sim(&["--link=10/5/1", "--churn=5"]);
     assert_eq!((code, out.lines().count()), (0, 6), "{out}");
     refused(&["sim", "--link=fast", "--gflops=1"], &["--link", "MBIT/MS"]);
     refused(&["sim", "--nodes=0", "--gflops=1"], &["--nodes", "1024"]);
@@ -125,7 +130,8 @@ fn a_node_keeps_its_model_and_an_observer_gets_it() {
     let model = node.wait("done")["model"].clone();
     // From the network, while the node stays.
     let lan = path("lan.safetensors");
-    let (code, out, err) = run(&[&["export", "--json", "--out", &lan], &network[..]].concat());
+    let Outcome { code, out, err } =
+        run(&[&["export", "--json", "--out", &lan], &network[..]].concat());
     assert_eq!(code, 0, "{out}{err}");
     assert!(out.contains(model.as_str().unwrap()));
     // A second node on the same store is told so.
@@ -134,7 +140,7 @@ fn a_node_keeps_its_model_and_an_observer_gets_it() {
     node.signal("-INT");
     assert_eq!(node.end(), 0);
     let disk = path("disk.safetensors");
-    let (code, out, err) = run(&["export", "--json", "--out", &disk, "--store", &store]);
+    let Outcome { code, out, err } = run(&["export", "--json", "--out", &disk, "--store", &store]);
     assert_eq!(code, 0, "{out}{err}");
     assert!(out.contains(model.as_str().unwrap()));
 }
@@ -154,7 +160,7 @@ fn an_unfinished_run_is_not_exported() {
     let mut node = Node::join(&[&network[..], &long, &keep].concat());
     // A later observer now hears of the checkpoints.
     node.wait("chapter");
-    let (code, status, err) = run(&[&["status", "--json"], &network[..]].concat());
+    let Outcome { code, out: status, err } = run(&[&["status", "--json"], &network[..]].concat());
     assert_eq!(code, 0, "{err}");
     let status: Value = serde_json::from_str(&status).unwrap();
     assert_eq!(status["shards"].as_array().unwrap().len(), 2);
@@ -163,15 +169,16 @@ fn an_unfinished_run_is_not_exported() {
     assert!(peer["checkpoint_bytes"].as_u64().unwrap() > 0, "{status}");
     assert!(peer["batch_bytes"].as_u64().unwrap() < 2 << 20, "{status}");
     assert_eq!((&peer["on_disk"], &peer["full"]), (&true.into(), &true.into()));
-    let (code, _, err) = run(&[&["export", "--out", &out], &network[..]].concat());
+    let Outcome { code, err, .. } = run(&[&["export", "--out", &out], &network[..]].concat());
     assert_eq!(code, 3, "{err}");
     assert!(err.contains("% done; --now") && err.contains("--wait"), "{err}");
     assert!(!std::path::Path::new(&out).exists());
     // A partial export works once every layer has a checkpoint.
     while node.wait("chapter")["shard"] != 1 {}
-    let (code, said, err) = run(&[&["export", "--now", "--out", &out], &network[..]].concat());
+    let Outcome { code, out: said, err } =
+        run(&[&["export", "--now", "--out", &out], &network[..]].concat());
     assert_eq!(code, 0, "{said}{err}");
-    let (_, model, _) = run(&["inspect", &out]);
+    let model = run(&["inspect", &out]).out;
     assert!(model.contains("unfinished: taken out after step"), "{model}");
 }
 
@@ -190,7 +197,7 @@ fn a_run_that_discards_checkpoints_quickly_is_exported() {
         for out in ["a", "b", "c", "d"].map(path) {
             scope.spawn(move || {
                 let export = ["export", "--now", "--out", &out];
-                let (code, said, err) = run(&[&export[..], &network].concat());
+                let Outcome { code, out: said, err } = run(&[&export[..], &network].concat());
                 assert_eq!(code, 0, "{said}{err}");
             });
         }
@@ -209,7 +216,8 @@ fn a_checkpoint_stays_while_it_is_exported_over_a_slow_link() {
     let long = ["--data=digits:2000+50", "--layers=784,2000,16", "--epochs=1000", "--limit-mbit=8"];
     let mut node = Node::join(&[&network[..], &long, &["--store=none", "--threads=1"]].concat());
     while node.wait("chapter")["shard"] != 1 {}
-    let (code, said, err) = run(&[&["export", "--now", "--out", &out], &network[..]].concat());
+    let Outcome { code, out: said, err } =
+        run(&[&["export", "--now", "--out", &out], &network[..]].concat());
     assert!(code == 0 && format!("{said}{err}").contains("the model after step"), "{said}{err}");
 }
 
@@ -225,10 +233,11 @@ fn the_nodes_of_one_up_share_the_last_score_and_do_not_verify_each_other() {
         "--epochs=4",
     ];
     let out = folder.path().join("m").display().to_string();
-    let (code, said, err) = run(&[&["up", "-n=3", "--no-mdns", "--out", &out], &spec[..]].concat());
+    let Outcome { code, out: said, err } =
+        run(&[&["up", "-n=3", "--no-mdns", "--out", &out], &spec[..]].concat());
     assert_eq!(code, 0, "{err}");
     let together = events(&said);
-    let alone = events(&run(&[&["train"], &spec[..]].concat()).1);
+    let alone = events(&run(&[&["train"], &spec[..]].concat()).out);
     for name in ["eval", "confusion"] {
         let last = |all: &[Value]| {
             all.iter().find(|event| event["event"] == name && event["epoch"] == 4).cloned()
@@ -251,7 +260,8 @@ fn nothing_to_export_is_said() {
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     let meet = path("meet");
     let out = path("m");
-    let (code, _, err) = run(&["export", "--out", &out, "--no-mdns", "--rendezvous", &meet]);
+    let Outcome { code, err, .. } =
+        run(&["export", "--out", &out, "--no-mdns", "--rendezvous", &meet]);
     assert_eq!(code, 3, "{err}");
     assert!(err.contains("ffp2p join"), "{err}");
 }
@@ -319,7 +329,7 @@ fn a_port_in_use_is_named() {
     let meet = path("meet");
     let out = path("m");
     let up = ["up", "-n", "2", "--no-mdns", "--rendezvous", &meet, "--out", &out, &listen];
-    let (code, _, err) = run(&[&up[..], TINY].concat());
+    let Outcome { code, err, .. } = run(&[&up[..], TINY].concat());
     assert_eq!(code, 2, "{err}");
     assert!(err.contains(&port), "{err}");
 }
@@ -333,7 +343,7 @@ fn a_diverging_run_is_told_by_train_and_by_nodes() {
     let wild = [TINY, &["--lr=1e30"]].concat();
     let up = ["up", "-n", "2", "--no-mdns", "--rendezvous", &meet, "--out", &out];
     for command in [&["train"][..], &["train", "--objective=softmax"], &up] {
-        let (code, _, err) = run(&[command, &wild[..]].concat());
+        let Outcome { code, err, .. } = run(&[command, &wild[..]].concat());
         assert_eq!(code, 1, "{err}");
         assert!(err.contains("lower --lr (1e30)") && !err.contains("ERROR"), "{err}");
     }
@@ -345,7 +355,8 @@ fn a_file_that_is_no_model_is_refused() {
     let file = folder.path().join("m");
     for bytes in [&b""[..], b"hello", &[255; 64]] {
         std::fs::write(&file, bytes).unwrap();
-        let (code, _, err) = run(&["eval", file.to_str().unwrap(), "--data=digits:200+50"]);
+        let Outcome { code, err, .. } =
+            run(&["eval", file.to_str().unwrap(), "--data=digits:200+50"]);
         assert_eq!(code, 2, "{err}");
         assert!(err.contains("not a model") && !err.contains("panicked"), "{err}");
     }

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use serde_json::Value;
 
-use crate::support::{grey_png, run};
+use crate::support::{Outcome, grey_png, run};
 
 /// The six files of CIFAR-10 with few samples, each of one colour by its label.
 fn cifar10(dir: &Path) -> String {
@@ -25,19 +25,20 @@ fn a_run_takes_its_width_from_the_data() {
     let model = path("model");
     let meet = path("meet");
     let spec = [&data, "--epochs=1", "--batch-size=50"];
-    let (code, out, err) = run(&[&["train", "--json", "--out", &model], &spec[..]].concat());
+    let Outcome { code, out, err } =
+        run(&[&["train", "--json", "--out", &model], &spec[..]].concat());
     assert_eq!(code, 0, "{err}");
     let done = out.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()).next_back();
     let hash = done.unwrap()["model"].as_str().unwrap().to_owned();
     // Two nodes get the same model, and the set that it is judged by must suit it.
     let up = ["up", "-n", "2", "--no-mdns", "--rendezvous", &meet, "--out", &model];
-    let (code, out, err) = run(&[&up[..], &spec].concat());
+    let Outcome { code, out, err } = run(&[&up[..], &spec].concat());
     assert_eq!(code, 0, "{err}");
     assert!(out.contains(&hash), "{out}");
-    let (code, out, err) = run(&["eval", &model, &data]);
+    let Outcome { code, out, err } = run(&["eval", &model, &data]);
     assert_eq!(code, 0, "{err}");
     assert!(out.contains(&hash) && out.contains("10 test samples of cifar10:"), "{out}");
-    let (code, _, err) = run(&["eval", &model, "--data=digits:10+10"]);
+    let Outcome { code, err, .. } = run(&["eval", &model, "--data=digits:10+10"]);
     assert_eq!(code, 2, "{err}");
     assert!(err.contains("28 x 28 grey") && err.contains("32 x 32 RGB"), "{err}");
 }
@@ -57,7 +58,7 @@ fn sets_that_cannot_be_used_are_told_in_one_line() {
         (format!("npz:{file}"), "numpy.savez_compressed"),
         ("npz:/no/such/file".to_owned(), "/no/such/file"),
     ] {
-        let (code, out, err) = run(&["train", "--data", &data]);
+        let Outcome { code, out, err } = run(&["train", "--data", &data]);
         assert_eq!((code, out.as_str()), (2, ""), "{data}: {err}");
         assert!(err.contains(says) && !err.contains("panicked"), "{data}: {err}");
         assert_eq!(err.trim().lines().count(), 1, "{err}");
@@ -86,10 +87,10 @@ fn what_was_found_is_told_before_training() {
     let says = "found 4 images to train on and 4 to test on, 4 x 4 grey, 2 classes: cat, dog; 1 \
                 file left out: 1 .heic; export HEIC and AVIF photos as JPEG, for example with `heif-convert` or \
                 `magick mogrify -format jpg`; an iPhone takes JPEGs with Settings > Camera > Formats > Most Compatible";
-    let (code, out, err) = run(&[&["train"], &spec[..]].concat());
+    let Outcome { code, out, err } = run(&[&["train"], &spec[..]].concat());
     assert_eq!(code, 0, "{err}");
     assert_eq!(out.lines().next().unwrap(), says);
-    let (code, out, err) = run(&[&["train", "--json"], &spec[..]].concat());
+    let Outcome { code, out, err } = run(&[&["train", "--json"], &spec[..]].concat());
     assert_eq!(code, 0, "{err}");
     let first: Value = serde_json::from_str(out.lines().next().unwrap()).unwrap();
     assert_eq!((first["event"].as_str(), first["message"].as_str()), (Some("note"), Some(says)));
@@ -99,7 +100,7 @@ fn what_was_found_is_told_before_training() {
     let meet = meet.to_str().unwrap();
     let out_file = out_file.to_str().unwrap();
     let up = ["up", "-n", "2", "--no-mdns", "--rendezvous", meet, "--out", out_file];
-    let (code, out, err) = run(&[&up[..], &spec].concat());
+    let Outcome { code, out, err } = run(&[&up[..], &spec].concat());
     assert_eq!(code, 0, "{err}");
     assert_eq!(out.matches(says).count(), 1, "{out}");
 }
@@ -119,17 +120,17 @@ fn a_folder_of_photographs_is_a_set() {
     let model = model.to_str().unwrap();
     let data = format!("--data=folder:{}", dir.path().display());
     let spec = [&data, "--image-size=8", "--layers=64,16", "--epochs=2", "--batch-size=4"];
-    let (code, out, err) = run(&[&["train", "--out", model], &spec[..]].concat());
+    let Outcome { code, out, err } = run(&[&["train", "--out", model], &spec[..]].concat());
     assert_eq!(code, 0, "{err}");
     assert!(out.contains("36 images to train on and 4 to test on, 8 x 8 grey"), "{out}");
     // The model says how large the images are.
-    let (code, out, err) = run(&["eval", model, &data]);
+    let Outcome { code, out, err } = run(&["eval", model, &data]);
     assert_eq!(code, 0, "{err}");
     assert!(out.contains("on 4 test samples of folder:"), "{out}");
-    let (code, out, err) = run(&["eval", model, &data, "--test-share=1"]);
+    let Outcome { code, out, err } = run(&["eval", model, &data, "--test-share=1"]);
     assert_eq!(code, 0, "{err}");
     assert!(out.contains("on 40 test samples"), "{out}");
-    let (code, _, err) = run(&["train", "--image-size=8"]);
+    let Outcome { code, err, .. } = run(&["train", "--image-size=8"]);
     assert!(code == 2 && err.contains("--image-size is for images in files"), "{err}");
 }
 
@@ -147,17 +148,17 @@ fn a_table_needs_no_other_flag_and_its_model_reads_other_tables() {
     let data = format!("--data=csv:{}", path("a.csv"));
     let model = path("model");
     let flags = [&data[..], "--epochs=20", "--out", &model];
-    let (code, out, err) = run(&[&["train"], &flags[..]].concat());
+    let Outcome { code, out, err } = run(&[&["train"], &flags[..]].concat());
     assert_eq!(code, 0, "{err}");
     assert!(out.contains("4 inputs each, 2 classes: high, low"), "{out}");
     assert!(out.contains("the recipe chose ") && out.contains("--objective softmax"), "{out}");
     let hash = out.lines().next_back().unwrap().to_owned();
     let up = ["up", "-n", "2", "--no-mdns", "--rendezvous", &path("meet")];
-    let (code, out, err) = run(&[&up[..], &flags].concat());
+    let Outcome { code, out, err } = run(&[&up[..], &flags].concat());
     assert_eq!(code, 0, "{err}");
     assert!(out.contains(&hash), "{out}");
     let other = format!("--data=csv:{}:kind", path("b.csv"));
-    let (code, out, err) = run(&["eval", &model, &other, "--test-share=1"]);
+    let Outcome { code, out, err } = run(&["eval", &model, &other, "--test-share=1"]);
     assert_eq!(code, 0, "{err}");
     assert!(out.contains("100.00 %") && out.contains("on 30 test samples"), "{out}");
 }
@@ -172,10 +173,10 @@ fn a_model_is_verified_with_the_share_that_was_held_out() {
     let data = format!("--data=csv:{}:kind", path("t.csv"));
     let share = "--test-share=0.3";
     let train = ["train", &data, share, "--epochs=2", "--store=none", "--out", &path("m")];
-    assert_eq!(run(&train).0, 0);
-    let (code, out, err) = run(&["verify", &path("m"), &data, share]);
+    assert_eq!(run(&train).code, 0);
+    let Outcome { code, out, err } = run(&["verify", &path("m"), &data, share]);
     assert!(code == 0 && out.contains("byte by byte"), "{out}{err}");
-    let (code, _, err) = run(&["verify", &path("m"), &data]);
+    let Outcome { code, err, .. } = run(&["verify", &path("m"), &data]);
     assert!(code == 2 && err.contains("another data set"), "{err}");
 }
 
@@ -184,10 +185,11 @@ fn names_cannot_act_on_the_terminal() {
     let dir = tempfile::tempdir().unwrap();
     let data = folder(dir.path());
     fs::write(dir.path().join("train/dog/\x1b]0;x\x07\n\u{202e}.png"), b"?").unwrap();
-    let (code, out, err) = run(&["train", &data, "--layers=16,8", "--epochs=1", "--batch-size=2"]);
+    let Outcome { code, out, err } =
+        run(&["train", &data, "--layers=16,8", "--epochs=1", "--batch-size=2"]);
     assert_eq!(code, 0, "{err}");
     assert!(out.contains(r"train/dog/\u{1b}]0;x\u{7}\n\u{202e}.png is of another kind"), "{out}");
-    let (code, _, err) = run(&["train", "--spec", "no\x1b[31m\nfile"]);
+    let Outcome { code, err, .. } = run(&["train", "--spec", "no\x1b[31m\nfile"]);
     assert_eq!(code, 2, "{err}");
     assert!(err.contains(r"no\u{1b}[31m\nfile") && err.trim().lines().count() == 1, "{err}");
 }
@@ -197,7 +199,7 @@ fn a_run_with_the_earlier_defaults_continues_by_its_command() {
     let folder = tempfile::tempdir().unwrap();
     let data = cifar10(folder.path());
     let store = format!("--store={}/store", folder.path().display());
-    let train = |flag| run(&["train", &data, &store, "--epochs=1", flag]).1;
+    let train = |flag| run(&["train", &data, &store, "--epochs=1", flag]).out;
     // Version 0.1.0 chose no recipe for photos, and left no version in the store.
     assert!(train("--recipe=none").contains("done in"));
     let kept = fs::read_dir(folder.path().join("store/runs")).unwrap().next().unwrap().unwrap();
@@ -217,7 +219,7 @@ fn a_run_with_the_earlier_defaults_continues_by_its_command() {
 
 #[test]
 fn a_model_too_large_for_onnx_is_refused_before_training() {
-    let (code, _, err) =
+    let Outcome { code, err, .. } =
         run(&["train", "--data=digits:100+10", "--layers=784,24000,24000", "--out=large.onnx"]);
     assert!(code == 2 && err.contains("at most 2 GiB"), "{err}");
 }
@@ -254,7 +256,8 @@ fn input_past_a_limit_is_refused_by_the_name_of_the_limit() {
         ("csv", "cells.csv", "more than 268,435,456 cells"),
         ("csv", "wide.csv", "more than 65,536 columns"),
     ] {
-        let (code, _, err) = run(&["train", &format!("--data={kind}:{}", path(name).display())]);
+        let Outcome { code, err, .. } =
+            run(&["train", &format!("--data={kind}:{}", path(name).display())]);
         assert!(code == 2 && err.contains(says) && err.lines().count() == 1, "{name}: {err}");
     }
 }

@@ -3,7 +3,7 @@
 
 use std::thread;
 
-use crate::support::run;
+use crate::support::{Outcome, run};
 
 /// A run of 100 steps in chapters of 10 with two layers.
 const SMALL: &[&str] = &["--data=digits:2000+100", "--layers=784,24,24", "--epochs=5"];
@@ -30,7 +30,7 @@ fn training_alone_names_the_layer_and_the_flags() {
         (&["--objective=softmax", "--lr=1e30"], "lower --lr (1e30)"),
         (&["--objective=softmax", "--head-lr=1e30", "--wire=u8"], "lower --head-lr (1e30)"),
     ] {
-        let (code, _, err) = run(&[&["train", &out], SMALL, flags].concat());
+        let Outcome { code, err, .. } = run(&[&["train", &out], SMALL, flags].concat());
         assert_eq!((code, err.lines().count()), (1, 1), "{flags:?}: {err}");
         assert!(err.contains("layer ") && err.contains(" diverged at step "), "{flags:?}: {err}");
         assert!(err.contains(says), "{flags:?} should say {says}: {err}");
@@ -46,7 +46,7 @@ fn all_end(nodes: usize, flags: &[&str]) -> Vec<String> {
     let write = format!("--out={}", out.display());
     let join = ["join", "--no-mdns", "--listen=127.0.0.1:0", "--threads=1", &meet, &write];
     let node = || {
-        let (code, _, err) = run(&[&join, SMALL, flags].concat());
+        let Outcome { code, err, .. } = run(&[&join, SMALL, flags].concat());
         assert_eq!(code, 1, "{flags:?}: {err}");
         err
     };

@@ -17,7 +17,7 @@ use ffp2p::{
 };
 use safetensors::{Dtype, tensor::TensorView};
 
-use crate::support::{Node, events, ffp2p, grey_png, said};
+use crate::support::{Node, Outcome, events, ffp2p, grey_png, said};
 
 /// Writes a ResNet-18 with timm's names.
 pub(crate) fn write_backbone(path: &Path) {
@@ -122,7 +122,7 @@ fn peers_get_features_to_train_and_the_backbone_only_to_predict() {
         "--epochs=30",
         "--test-share=0.3",
     ];
-    let (code, out, err) =
+    let Outcome { code, out, err } =
         said(on(folder, "first", &[&["train", "--out=alone.safetensors"], &spec[..]].concat()));
     assert_eq!(code, 0, "{err}");
     let alone = events(&out).into_iter().rfind(|event| event["event"] == "done").unwrap();
@@ -154,21 +154,22 @@ fn peers_get_features_to_train_and_the_backbone_only_to_predict() {
     let predict = |machine, model| {
         said(on(folder, machine, &["predict", model, "pets/cat/0.png", "pets/dog/1.png"]))
     };
-    let (code, out, err) = predict("second", "second.safetensors");
+    let Outcome { code, out, err } = predict("second", "second.safetensors");
     assert!(code == 0 && err.contains("from a peer"), "{err}");
     assert!(out.contains("0.png: cat") && out.contains("1.png: dog"), "{out}");
-    assert_eq!(predict("first", "alone.safetensors").1, out);
+    assert_eq!(predict("first", "alone.safetensors").out, out);
     drop(first);
 
     for command in [["verify", "--test-share=0.3"], ["eval", "--worst=worst.svg"]] {
-        let (code, _, err) = said(on(
+        let Outcome { code, err, .. } = said(on(
             folder,
             "second",
             &[&command[..], &["alone.safetensors", "--data=folder:pets"]].concat(),
         ));
         assert_eq!(code, 0, "{err}");
     }
-    let (code, _, err) = said(on(folder, "first", &[&["train", "--flip"], &spec[..]].concat()));
+    let Outcome { code, err, .. } =
+        said(on(folder, "first", &[&["train", "--flip"], &spec[..]].concat()));
     assert!(code == 2 && err.contains("--flip: this setting is for training on pixels"), "{err}");
 }
 
@@ -195,7 +196,7 @@ fn photos_without_a_backbone_get_one_message_and_no_other_training() {
         let mut train =
             on(folder.path(), "cache", &["train", "--data=folder:pets", "--optimizer=adam"]);
         train.env("HF_ENDPOINT", &endpoint).env("HF_HUB_OFFLINE", offline);
-        let (code, out, err) = said(train);
+        let Outcome { code, out, err } = said(train);
         assert!(code == 1 && err.lines().count() == 1 && !out.contains("epoch"), "{out}{err}");
         for part in [why, "cache/ffp2p/models/resnet18.safetensors", "--features none"] {
             assert!(err.contains(part), "{err}");
@@ -217,7 +218,7 @@ fn a_file_that_is_no_backbone_is_refused() {
         ("--features=pets/cat/0.png", "not a ResNet-18"),
         ("--features=resnet50", "write resnet18, none"),
     ] {
-        let (code, _, err) =
+        let Outcome { code, err, .. } =
             said(on(folder.path(), "cache", &["train", "--data=folder:pets", flag]));
         assert!(code == 2 && err.contains(message), "{err}");
     }
@@ -244,7 +245,7 @@ fn pixels_come_with_their_cause_and_the_way_to_features() {
     ] {
         let mut train = on(folder, "cache", &["train", "--data=folder:pets", "--epochs=1"]);
         train.args(flags.split(' '));
-        let (code, out, err) = said(train);
+        let Outcome { code, out, err } = said(train);
         assert!(code == 0 && out.contains(cause) && out.contains(way), "{out}{err}");
     }
 }
@@ -273,7 +274,7 @@ fn an_unfinished_run_on_pixels_goes_on_without_the_backbone() {
 fn nodes_refuse_a_checkpoint_that_no_peer_can_fetch() {
     for command in ["join", "up"] {
         let spec = ["--no-mdns", "--data=digits:200+10", "--layers=784,16384,16384"];
-        let (code, _, err) = said(ffp2p(&[&[command], &spec[..]].concat()));
+        let Outcome { code, err, .. } = said(ffp2p(&[&[command], &spec[..]].concat()));
         assert!(code == 2 && err.contains("split the layers with --shards"), "{err}");
     }
     let run =
@@ -292,7 +293,7 @@ fn a_deleted_photo_leaves_the_cache_when_its_undo_expires() {
     let ask = |args: &[&str]| {
         let mut command = on(folder, "first", args);
         command.env("XDG_DATA_HOME", folder);
-        let (code, _, err) = said(command);
+        let Outcome { code, err, .. } = said(command);
         assert_eq!(code, 0, "{args:?}: {err}");
     };
     // The cache overwrites a photo's record with zeros.

@@ -2,39 +2,41 @@
 
 use ffp2p::ff::Kernel;
 
-use crate::support::{events, ffp2p, said};
+use crate::support::{Outcome, events, ffp2p, said};
 
 const SMALL: &str = "train --json --store=none --data=digits:64+16 --recipe=images \
                      --layers=1x28x28,20c3p2+80c3,8c3p2 --epochs=1 --batch-size=9";
 
-fn trained(kernel: &str, flags: &str) -> (i32, String, String) {
+/// The outcome of a training, with the hash of its model in place of the output.
+fn trained(kernel: &str, flags: &str) -> Outcome {
     let mut train = ffp2p(&[]);
     train
         .args(SMALL.split_whitespace().chain(flags.split_whitespace()))
         .env("FFP2P_KERNEL", kernel);
-    let (code, out, err) = said(train);
+    let Outcome { code, out, err } = said(train);
     let model =
         events(&out).into_iter().find_map(|event| Some(event["model"].as_str()?.to_owned()));
-    (code, model.unwrap_or_default(), err)
+    Outcome { code, out: model.unwrap_or_default(), err }
 }
 
 #[test]
 fn every_kernel_trains_the_same_model_on_any_number_of_threads() {
-    let (code, model, err) = trained("", "--products=i8");
+    let Outcome { code, out: model, err } = trained("", "--products=i8");
     assert!(code == 0 && !model.is_empty(), "{err}");
     for kernel in Kernel::ALL.iter().filter(|kernel| kernel.is_available()) {
         for threads in ["--threads=1", "--threads=2"] {
-            assert_eq!(trained(kernel.name(), threads).1, model, "{kernel:?} {threads}");
+            assert_eq!(trained(kernel.name(), threads).out, model, "{kernel:?} {threads}");
         }
     }
-    let floats = trained("", "--products=f32").1;
-    assert!(floats != model && floats == trained("plain", "--products=f32").1);
+    let floats = trained("", "--products=f32").out;
+    assert!(floats != model && floats == trained("plain", "--products=f32").out);
 }
 
 #[test]
 fn what_cannot_use_integers_is_refused_with_the_way_out() {
-    let (code, _, err) = trained("sse", "");
+    let Outcome { code, err, .. } = trained("sse", "");
     assert!(code == 2 && err.contains("FFP2P_KERNEL=sse") && err.contains("plain"), "{err}");
-    let (code, _, err) = said(ffp2p(&["train", "--data=digits:200+10", "--products=i8"]));
+    let Outcome { code, err, .. } =
+        said(ffp2p(&["train", "--data=digits:200+10", "--products=i8"]));
     assert!(code == 2 && err.contains("--products i8") && err.contains("leave it out"), "{err}");
 }

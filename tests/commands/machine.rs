@@ -9,7 +9,7 @@ use std::{
     process::Command,
 };
 
-use crate::support::{Node, at_home, said};
+use crate::support::{Node, Outcome, at_home, said};
 
 const RUN: [&str; 3] = ["--data=digits:200+50", "--layers=784,16", "--threads=1"];
 
@@ -32,17 +32,17 @@ fn a_node_pauses_on_request_and_leaves_no_trace_when_forgotten() {
     let home = tempfile::tempdir().unwrap();
     let ask = |args: &[&str]| said(inside(home.path(), args));
     // An earlier pause does not hold up a new node.
-    assert_eq!(ask(&["pause"]).0, 0);
+    assert_eq!(ask(&["pause"]).code, 0);
     let join =
         [&["join", "--json", "--no-mdns", "--listen=127.0.0.1:0", "--epochs=90000"], &RUN[..]]
             .concat();
     let mut node = Node::start(inside(home.path(), &join));
     node.wait("chapter");
     for (command, state) in [("pause", "paused"), ("resume", "resumed")] {
-        assert_eq!(ask(&[command]).0, 0);
+        assert_eq!(ask(&[command]).code, 0);
         node.wait_for(state, |event| event["state"] == state);
     }
-    let (code, _, complaint) = ask(&["forget", "--all"]);
+    let Outcome { code, err: complaint, .. } = ask(&["forget", "--all"]);
     assert!(code == 2 && complaint.contains("in use"), "{complaint}");
     drop(node);
 
@@ -52,15 +52,15 @@ fn a_node_pauses_on_request_and_leaves_no_trace_when_forgotten() {
     {
         fs::create_dir_all(home.path().join(folder)).unwrap();
     }
-    assert!(ask(&["forget"]).1.contains("identity") && exists("state/ffp2p/identity"));
-    assert!(ask(&["forget", "--all"]).1.contains("your projects stay"));
+    assert!(ask(&["forget"]).out.contains("identity") && exists("state/ffp2p/identity"));
+    assert!(ask(&["forget", "--all"]).out.contains("your projects stay"));
     assert!(
         !exists("state/ffp2p")
             && !exists("cache/ffp2p")
             && !exists("ffp2p")
             && exists("data/ffp2p/projects/pets")
     );
-    assert_eq!(ask(&["forget", "--all", "--projects"]).0, 0);
+    assert_eq!(ask(&["forget", "--all", "--projects"]).code, 0);
     assert!(!exists("data/ffp2p/projects") && exists("data/ffp2p/foreign"));
 }
 
@@ -84,7 +84,7 @@ fn nothing_that_the_user_put_into_our_folders_is_deleted() {
     let home = tempfile::tempdir().unwrap();
     let work = tempfile::tempdir().unwrap();
     let ask = |args: &[&str]| {
-        let (code, out, complaint) = said(inside(home.path(), args));
+        let Outcome { code, out, err: complaint } = said(inside(home.path(), args));
         assert_eq!(code, 0, "{args:?}: {complaint}");
         out
     };
@@ -148,13 +148,13 @@ fn models_and_stores_are_written_where_nothing_can_be_synced_but_not_to_a_failin
             .unwrap();
         let mut compile = Command::new("cc");
         compile.args(["-shared", "-fPIC", "-o"]).args([&shim, &source]);
-        assert_eq!(said(compile).0, 0);
+        assert_eq!(said(compile).code, 0);
         let args = ["train", "--epochs=1", "--out", model.to_str().unwrap()];
         let mut train = inside(home.path(), &[&args[..], &RUN[..]].concat());
         train.env("LD_PRELOAD", shim);
-        let (code, _, complaint) = said(train);
+        let Outcome { code, err: complaint, .. } = said(train);
         assert_eq!((code == 0, model.exists()), (works, works), "{error}: {complaint}");
-        let runs = said(inside(home.path(), &["runs", "--kept"])).1;
+        let runs = said(inside(home.path(), &["runs", "--kept"])).out;
         assert_eq!(runs.contains("complete"), works, "{error}: {runs}");
     }
 }
@@ -169,7 +169,7 @@ fn the_program_and_its_nodes_start_through_the_loader() {
     loader.arg("--inhibit-cache").arg(plain.get_program()).args(plain.get_args());
     loader.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
     loader.current_dir(home.path());
-    let (code, out, complaint) = said(loader);
+    let Outcome { code, out, err: complaint } = said(loader);
     assert!(code == 0 && out.contains("done in"), "{out}{complaint}");
 }
 
@@ -178,7 +178,7 @@ fn the_signals_for_nodes_do_not_end_other_commands() {
     let home = tempfile::tempdir().unwrap();
     let log = home.path().join("log");
     let events =
-        said(inside(home.path(), &[&["train", "--json", "--epochs=1"], &RUN[..]].concat())).1;
+        said(inside(home.path(), &[&["train", "--json", "--epochs=1"], &RUN[..]].concat())).out;
     fs::write(&log, events).unwrap();
     let mut replay =
         inside(home.path(), &["replay", log.to_str().unwrap(), "--dashboard=127.0.0.1:0"]);

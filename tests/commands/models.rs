@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use serde_json::Value;
 
-use crate::support::{events, grey_png, run};
+use crate::support::{Outcome, events, grey_png, run};
 
 /// An image of which the left or the right half is bright, with some noise.
 fn image(path: &Path, side: u32, is_left: bool, number: u32) {
@@ -31,7 +31,7 @@ fn trained() -> (tempfile::TempDir, String, String) {
     let out = format!("--out={model}");
     let flags = ["--layers=64,32", "--batch-size=8", "--epochs=20", "--objective=softmax"];
     let flags = [&["train", "--store=none", "--recipe=digits", &data, &out], &flags[..]].concat();
-    let (code, _, err) = run(&flags);
+    let Outcome { code, err, .. } = run(&flags);
     assert_eq!(code, 0, "{err}");
     (folder, photos, model)
 }
@@ -42,7 +42,8 @@ fn a_model_is_asked_judged_and_given_away() {
     let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     image(Path::new(&file("large.png")), 100, false, 3);
 
-    let (code, out, err) = run(&["predict", &model, &file("large.png"), &photos, "--json"]);
+    let Outcome { code, out, err } =
+        run(&["predict", &model, &file("large.png"), &photos, "--json"]);
     assert_eq!(code, 0, "{err}");
     let said = events(&out);
     assert_eq!(said.len(), 1 + 80);
@@ -53,15 +54,16 @@ fn a_model_is_asked_judged_and_given_away() {
         file.contains(&format!("/{label}/")) && prediction["probability"].as_f64().unwrap() > 0.5
     });
     assert!(right.count() > 76, "{out}");
-    let (_, out, _) = run(&["predict", &model, &file("large.png"), "--top=2"]);
+    let out = run(&["predict", &model, &file("large.png"), "--top=2"]).out;
     assert!(out.contains("large.png: right ") && out.contains(", left "), "{out}");
 
-    let (code, out, err) = run(&["predict", &model, &file("none.png"), &file("large.png")]);
+    let Outcome { code, out, err } =
+        run(&["predict", &model, &file("none.png"), &file("large.png")]);
     assert!(code == 2 && out.contains("right") && err.contains("none.png"), "{out}{err}");
-    let (code, _, err) = run(&["predict", &file("large.png"), &photos]);
+    let Outcome { code, err, .. } = run(&["predict", &file("large.png"), &photos]);
     assert!(code == 2 && err.contains("not a model"), "{err}");
 
-    let (code, out, _) = run(&["inspect", &model, "--json"]);
+    let Outcome { code, out, .. } = run(&["inspect", &model, "--json"]);
     let found = &events(&out)[0];
     assert_eq!((code, found["classes"].as_array().unwrap().len()), (0, 2));
     assert_eq!(found["settings"]["layers"], "64,32");
@@ -69,7 +71,7 @@ fn a_model_is_asked_judged_and_given_away() {
     let data = format!("--data=folder:{photos}");
     let counts = file("counts.csv");
     let files = [format!("--confusion={counts}"), format!("--worst={}", file("worst.svg"))];
-    let (code, out, err) = run(&["eval", &model, &data, &files[0], &files[1], "--json"]);
+    let Outcome { code, out, err } = run(&["eval", &model, &data, &files[0], &files[1], "--json"]);
     assert_eq!(code, 0, "{err}");
     let eval = &events(&out)[0];
     let rows = eval["confusion"].as_array().unwrap().iter().flat_map(|row| row.as_array().unwrap());
@@ -79,20 +81,20 @@ fn a_model_is_asked_judged_and_given_away() {
     );
     assert!(fs::read_to_string(counts).unwrap().starts_with("\u{feff}class,left,right\nleft,"));
     assert!(fs::read_to_string(file("worst.svg")).unwrap().ends_with("</svg>\n"));
-    let (code, _, err) = run(&["eval", &model, &data, "--confusion=counts.png"]);
+    let Outcome { code, err, .. } = run(&["eval", &model, &data, "--confusion=counts.png"]);
     assert!(code == 2 && err.contains(".svg"), "{err}");
 
     for (name, begins) in [("m.onnx", &b"\x08\x08\x12\x05ffp2p"[..]), ("m.npz", b"PK\x03\x04")] {
         let out = format!("--out={}", file(name));
-        assert_eq!(run(&["export", &model, &out]).0, 0);
+        assert_eq!(run(&["export", &model, &out]).code, 0);
         assert!(fs::read(file(name)).unwrap().starts_with(begins), "{name}");
-        let (code, _, err) = run(&["predict", &file(name), &photos]);
+        let Outcome { code, err, .. } = run(&["predict", &file(name), &photos]);
         assert!(code == 2 && err.contains("--out model.safetensors"), "{err}");
     }
     let copy = format!("--out={}", file("copy"));
-    assert_eq!(run(&["export", &model, &copy, "--format=safetensors"]).0, 0);
+    assert_eq!(run(&["export", &model, &copy, "--format=safetensors"]).code, 0);
     assert_eq!(fs::read(file("copy")).unwrap(), fs::read(&model).unwrap());
-    let (code, _, err) = run(&["export", &model, &copy, "--format=timm"]);
+    let Outcome { code, err, .. } = run(&["export", &model, &copy, "--format=timm"]);
     assert!(code == 2 && err.contains("--tune"), "{err}");
 }
 
@@ -107,7 +109,7 @@ fn one(path: &Path, paper: u8, ink: u8) {
 fn of_digits(model: &str) {
     let out = format!("--out={model}");
     let flags = ["train", "--data=digits:400+50", "--layers=784,32", "--epochs=1", "--store=none"];
-    let (code, _, err) = run(&[&flags[..], &[&out]].concat());
+    let Outcome { code, err, .. } = run(&[&flags[..], &[&out]].concat());
     assert_eq!(code, 0, "{err}");
 }
 
@@ -121,9 +123,9 @@ fn a_digit_on_paper_is_one_on_black() {
     of_digits(&model);
     one(Path::new(&black), 0, 255);
     one(Path::new(&paper), 200, 30);
-    let (_, expected, err) = run(&["predict", &model, &black, "--top=10"]);
+    let Outcome { out: expected, err, .. } = run(&["predict", &model, &black, "--top=10"]);
     assert_eq!(err, "");
-    let (code, said, err) = run(&["predict", &model, &paper, &paper, "--top=10"]);
+    let Outcome { code, out: said, err } = run(&["predict", &model, &paper, &paper, "--top=10"]);
     assert_eq!((code, said), (0, expected.replace("black.png", "paper.png").repeat(2)));
     assert_eq!(err.matches("dark on light").count(), 1, "{err}");
 }
@@ -140,12 +142,12 @@ fn a_record_tells_who_trained_a_model() {
     };
     let trained_by = format!("--trained-by={}", file("who.json"));
     fs::write(file("who.json"), record(0)).unwrap();
-    let (code, out, _) = run(&["inspect", &model, &trained_by]);
+    let Outcome { code, out, .. } = run(&["inspect", &model, &trained_by]);
     assert!(code == 0 && out.contains("layer 0   trained by abababab 100 %"), "{out}");
-    let (_, out, _) = run(&["inspect", &model, &trained_by, "--json"]);
+    let out = run(&["inspect", &model, &trained_by, "--json"]).out;
     assert_eq!(events(&out)[0]["trained_by"][0][0]["chapters"], 1);
     fs::write(file("who.json"), record(200)).unwrap();
-    let (code, _, err) = run(&["inspect", &model, &trained_by]);
+    let Outcome { code, err, .. } = run(&["inspect", &model, &trained_by]);
     assert!(code == 2 && err.contains("of another one"), "{err}");
 }
 
@@ -164,29 +166,29 @@ fn a_model_is_the_beginning_of_another_one() {
     let out = folder.path().join("second");
     let write = format!("--out={}", out.display());
     let train = ["train", "--batch-size=8", "--epochs=1", "--store=none", &data, &init, &write];
-    let (code, _, err) = run(&train);
+    let Outcome { code, err, .. } = run(&train);
     assert_eq!(code, 0, "{err}");
-    let (_, said, _) = run(&["inspect", out.to_str().unwrap(), "--json"]);
+    let said = run(&["inspect", out.to_str().unwrap(), "--json"]).out;
     let found = &events(&said)[0];
     assert_eq!(
         (found["classes"][0].as_str(), found["layers"].as_str()),
         (Some("cats"), Some("64,32"))
     );
-    let (code, _, err) = run(&[&train[..], &["--layers=64,99"]].concat());
+    let Outcome { code, err, .. } = run(&[&train[..], &["--layers=64,99"]].concat());
     assert!(code == 2 && err.contains("64,32") && err.contains("64,99"), "{err}");
 }
 
 #[test]
 fn every_command_has_a_page_and_shells_complete_it() {
     let folder = tempfile::tempdir().unwrap();
-    assert_eq!(run(&["man", folder.path().to_str().unwrap()]).0, 0);
-    let (_, help, _) = run(&["help"]);
+    assert_eq!(run(&["man", folder.path().to_str().unwrap()]).code, 0);
+    let help = run(&["help"]).out;
     let commands = help.lines().skip_while(|line| !line.starts_with("Commands:")).skip(1);
     let commands = commands.take_while(|line| !line.is_empty());
     let names: Vec<&str> = commands.map(|line| line.split_whitespace().next().unwrap()).collect();
     assert!(names.len() > 12, "{help}");
     for shell in ["bash", "zsh", "fish", "powershell", "elvish"] {
-        let (code, script, _) = run(&["completions", shell]);
+        let Outcome { code, out: script, .. } = run(&["completions", shell]);
         assert!(code == 0 && names.iter().all(|name| script.contains(name)), "{shell}");
     }
     for name in names.into_iter().filter(|name| *name != "help") {
@@ -216,8 +218,8 @@ fn the_library_learns_pixels_and_answers_as_the_command_does() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let photo = "tests/data/colour.jpg";
     model.save(file.path()).unwrap();
-    let (_, said, _) =
-        crate::support::run(&["predict", "--json", file.path().to_str().unwrap(), photo]);
+    let said =
+        crate::support::run(&["predict", "--json", file.path().to_str().unwrap(), photo]).out;
     let said: Value = serde_json::from_str(&said).unwrap();
     let found = model.predict_file(photo).unwrap();
     assert_eq!(said["label"], found.class, "{said}");

@@ -4,7 +4,7 @@ use std::{fs, io::Write as _, path::Path};
 
 use crate::{
     commands::features::write_backbone,
-    support::{events, ffp2p, said},
+    support::{Outcome, events, ffp2p, said},
 };
 
 const SIDE: usize = 20;
@@ -56,7 +56,7 @@ fn turned_photos_get_the_features_of_upright_ones_whatever_is_cached() {
         ];
         let mut train = ffp2p(&[&["train", "--json"], &flags[..]].concat());
         train.current_dir(folder).env("XDG_CACHE_HOME", folder);
-        let (code, out, err) = said(train);
+        let Outcome { code, out, err } = said(train);
         assert_eq!(code, 0, "{err}");
         let ready = events(&out).into_iter().find(|event| event["event"] == "ready").unwrap();
         ready["run"].as_str().unwrap().to_owned()

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use serde_json::Value;
 
-use crate::support::{Node, at_home, events, ffp2p, run, said};
+use crate::support::{Node, Outcome, at_home, events, ffp2p, run, said};
 
 const TINY: &[&str] =
     &["--data=digits:200+50", "--layers=784,32,32", "--epochs=2", "--batch-size=20"];
@@ -34,7 +34,7 @@ fn path(folder: &Path, name: &str) -> String {
 /// The `done` event of a run that must succeed.
 #[track_caller]
 fn done(home: &Path, args: &[&str]) -> Value {
-    let (code, out, err) = said(at_home(home, args));
+    let Outcome { code, out, err } = said(at_home(home, args));
     assert_eq!(code, 0, "{args:?}\n{out}{err}");
     events(&out).into_iter().find(|event| event["event"] == "done").unwrap()
 }
@@ -52,13 +52,13 @@ fn a_model_outlives_the_node_that_trained_it() {
     let kept = done["store"].as_str().unwrap();
     assert!(Path::new(kept).starts_with(home) && Path::new(kept).is_dir(), "{kept}");
     // A process that works in a store is no obstacle, and is named.
-    let (code, listed, _) = said(at_home(home, &["runs", "--kept", "--json"]));
+    let Outcome { code, out: listed, .. } = said(at_home(home, &["runs", "--kept", "--json"]));
     assert_eq!((code, &events(&listed)[0]["in_use"]), (0, &true.into()));
     node.signal("-INT");
     assert_eq!(node.end(), 0);
     // Nobody is on the network any more.
     let export = ["export", "--json", "--out", &out];
-    let (code, said_, err) = said(at_home(home, &[&export[..], &network].concat()));
+    let Outcome { code, out: said_, err } = said(at_home(home, &[&export[..], &network].concat()));
     assert_eq!(code, 0, "{said_}{err}");
     assert!(said_.contains(done["model"].as_str().unwrap()), "{said_}");
     // The reference trains it again, and makes the same file.
@@ -66,14 +66,14 @@ fn a_model_outlives_the_node_that_trained_it() {
     let trained = self::done(home, &[&alone[..], TINY].concat());
     assert_eq!(trained["trained"], serde_json::json!([2, 2]));
     assert_eq!(fs::read(&out).unwrap(), fs::read(&reference).unwrap());
-    let (_, listed, _) = said(at_home(home, &["runs", "--kept", "--json"]));
+    let listed = said(at_home(home, &["runs", "--kept", "--json"])).out;
     let listed = events(&listed);
     assert_eq!((listed.len(), &listed[0]["complete"]), (1, &true.into()));
     let id = listed[0]["run"].as_str().unwrap();
-    let (code, _, err) = said(at_home(home, &["runs", "rm", &id[..8]]));
+    let Outcome { code, err, .. } = said(at_home(home, &["runs", "rm", &id[..8]]));
     assert_eq!(code, 0, "{err}");
     assert!(!Path::new(kept).exists());
-    let (code, text, _) = said(at_home(home, &["runs", "--kept"]));
+    let Outcome { code, out: text, .. } = said(at_home(home, &["runs", "--kept"]));
     assert!(code == 0 && text.contains("no run is kept"), "{text}");
 }
 
@@ -100,7 +100,7 @@ fn a_training_goes_on_where_it_was_killed_or_stopped() {
     let folder = tempfile::tempdir().unwrap();
     let store = path(folder.path(), "store");
     let train = [&["train", "--json", "--threads=1"], LONG].concat();
-    let (code, out, err) = run(&train);
+    let Outcome { code, out, err } = run(&train);
     assert_eq!(code, 0, "{err}");
     let whole = events(&out).pop().unwrap();
     let stored = [&train[..], &["--store", &store]].concat();
@@ -122,7 +122,7 @@ fn a_training_goes_on_where_it_was_killed_or_stopped() {
     };
     chapters_until("-KILL", -1);
     chapters_until("-INT", 130);
-    let (code, out, err) = run(&stored);
+    let Outcome { code, out, err } = run(&stored);
     assert_eq!(code, 0, "{err}");
     let events = events(&out);
     assert!(events.iter().any(|event| event["event"] == "restored"), "{out}");
@@ -154,7 +154,7 @@ fn a_lone_node_that_is_stopped_says_what_is_lost() {
 #[track_caller]
 fn refused(folder: &Path, command: &[&str], out: &str, code: i32, says: &str) {
     let before = fs::read_dir(folder).unwrap().count();
-    let (found, said, err) = run(&[command, &["--out", out]].concat());
+    let Outcome { code: found, out: said, err } = run(&[command, &["--out", out]].concat());
     assert_eq!((found, said.as_str()), (code, ""), "{out}: {err}");
     assert!(err.contains(says) && err.contains("--out"), "{err}");
     assert_eq!(fs::read_dir(folder).unwrap().count(), before);
@@ -197,7 +197,7 @@ fn a_folder_that_cannot_be_written_ends_up() {
     let meet = path(folder.path(), "meet");
     let mut up = ffp2p(&[&["up", "-n=2", "--no-mdns", "--rendezvous", &meet], TINY].concat());
     up.current_dir("/proc");
-    let (code, out, err) = said(up);
+    let Outcome { code, out, err } = said(up);
     assert_eq!((code, out.as_str()), (1, ""), "{err}");
     assert!(err.contains("model.safetensors") && err.contains("--out"), "{err}");
     refused(folder.path(), &[&["train"], TINY].concat(), "/proc/m.safetensors", 2, "/proc");
@@ -211,16 +211,17 @@ fn a_home_that_cannot_be_used_is_no_reason_not_to_train() {
     for command in [&["train", "--json"][..], JOIN] {
         let mut command = at_home(&home, &[command, TINY].concat());
         command.current_dir(folder.path());
-        let (code, out, err) = said(command);
+        let Outcome { code, out, err } = said(command);
         assert!(code == 0 && out.contains("nothing is kept on disk"), "{code}: {out}{err}");
         fs::remove_file(folder.path().join(saved(&out))).unwrap();
     }
     let out = path(folder.path(), "m.st");
-    let (code, _, err) = said(at_home(&home, &[&["train", "--out", &out], TINY].concat()));
+    let Outcome { code, err, .. } =
+        said(at_home(&home, &[&["train", "--out", &out], TINY].concat()));
     assert!(code == 0 && Path::new(&out).is_file(), "{err}");
     // A folder that was named has to be used.
     let store = path(&home, "store");
-    let (code, _, err) = run(&[&["train", "--store", &store], TINY].concat());
+    let Outcome { code, err, .. } = run(&[&["train", "--store", &store], TINY].concat());
     assert!(code == 2 && err.contains(&store), "{code}: {err}");
 }
 
@@ -235,21 +236,21 @@ fn the_run_that_was_trained_last_is_exported() {
     let export = || {
         let network = ["--no-mdns", "--rendezvous", &meet, "--listen=127.0.0.1:0"];
         let args = [&["export", "--json", "--out", &out], &network[..]].concat();
-        let (code, said, err) = said(at_home(home, &args));
+        let Outcome { code, out: said, err } = said(at_home(home, &args));
         assert_eq!(code, 0, "{said}{err}");
         events(&said).into_iter().find(|event| event["event"] == "saved").unwrap()
     };
     assert_eq!(export()["model"], last);
     // Listing runs does not change their age.
-    let (_, listed, _) = said(at_home(home, &["runs", "--kept", "--json"]));
+    let listed = said(at_home(home, &["runs", "--kept", "--json"])).out;
     assert_eq!(export()["model"], last);
     // No id, or too little of one, names no run.
     for id in ["", "0", "zzzz", &"0".repeat(65)] {
-        let (code, out, err) = said(at_home(home, &["runs", "rm", id]));
+        let Outcome { code, out, err } = said(at_home(home, &["runs", "rm", id]));
         assert_eq!((code, out.as_str()), (2, ""), "{id}: {err}");
     }
     assert_eq!(
-        said(at_home(home, &["runs", "--kept", "--json"])).1.lines().count(),
+        said(at_home(home, &["runs", "--kept", "--json"])).out.lines().count(),
         listed.lines().count()
     );
 }
@@ -258,7 +259,7 @@ fn the_run_that_was_trained_last_is_exported() {
 fn kept_runs_are_told_apart_and_removed_together() {
     let folder = tempfile::tempdir().unwrap();
     let out = |args: &[&str]| {
-        let (code, out, err) = said(at_home(folder.path(), args));
+        let Outcome { code, out, err } = said(at_home(folder.path(), args));
         assert_eq!(code, 0, "{args:?}: {err}");
         out
     };
@@ -283,7 +284,7 @@ fn up_keeps_the_model_of_another_run() {
         let flags = "up -n 1 --no-mdns --rendezvous=meet --dashboard=none --data=digits:100+10 --layers=784,8 --epochs=1";
         let mut command = ffp2p(&flags.split(' ').chain([seed]).collect::<Vec<_>>());
         command.current_dir(folder.path());
-        assert_eq!(said(command).0, 0);
+        assert_eq!(said(command).code, 0);
         read("model.safetensors")
     };
     let first = up("--seed=1");
@@ -303,7 +304,7 @@ fn a_run_in_another_format_is_listed_with_its_version() {
         (store.join("format"), "ffp2p store 9", "ffp2p 9.1.0 (store format 9)"),
     ] {
         fs::write(file, text).unwrap();
-        let (_, out, _) = said(at_home(home.path(), &["runs", "--kept"]));
+        let out = said(at_home(home.path(), &["runs", "--kept"])).out;
         assert!(out.contains(says) && !out.contains("damaged"), "{out}");
     }
 }
@@ -340,11 +341,11 @@ fn export_takes_no_earlier_run_in_place_of_the_one_that_is_meant() {
     let export = |more: &[&str]| {
         said(here(&[&["export", "--out=m", "--no-mdns", "--rendezvous=meet"], more]))
     };
-    assert_eq!(said(here(&[JOIN, TINY, &["--name=cats"]])).0, 0);
-    assert_eq!(export(&["--wait"]).0, 3);
+    assert_eq!(said(here(&[JOIN, TINY, &["--name=cats"]])).code, 0);
+    assert_eq!(export(&["--wait"]).code, 3);
     Node::start(here(&[&["train", "--json", "--epochs=90000"], &TINY[..2]])).wait("ready");
-    let (code, _, err) = export(&[]);
+    let Outcome { code, err, .. } = export(&[]);
     assert!(code == 3 && err.contains("is not complete here"), "{err}");
-    let (code, out, err) = export(&["--run=cats"]);
+    let Outcome { code, out, err } = export(&["--run=cats"]);
     assert!(code == 0 && out.contains("cats"), "{out}{err}");
 }

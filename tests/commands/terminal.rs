@@ -7,7 +7,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use crate::support::{Node, ffp2p};
+use crate::support::{Node, Outcome, ffp2p};
 
 const TINY: &[&str] = &["--data=digits:200+50", "--layers=784,32,32", "--epochs=2"];
 
@@ -84,7 +84,7 @@ fn a_pipe_whose_reader_went_away_stops_nothing() {
 
 #[test]
 fn a_pipe_gets_lines_about_the_whole_run() {
-    let (code, out, _) = crate::support::run(&[&["train"], TINY].concat());
+    let Outcome { code, out, .. } = crate::support::run(&[&["train"], TINY].concat());
     let lines: Vec<&str> = out.lines().collect();
     assert_eq!(code, 0);
     let last = lines.iter().position(|line| line.starts_with("done in")).unwrap();

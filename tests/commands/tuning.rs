@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::features::{backbone_and_photos, on};
-use crate::support::{Node, events, said};
+use crate::support::{Node, Outcome, events, said};
 
 const SMALL: [&str; 7] = [
     "--json",
@@ -16,7 +16,8 @@ const SMALL: [&str; 7] = [
 ];
 
 fn trained(folder: &Path, flags: &[&str]) -> (Vec<serde_json::Value>, String) {
-    let (code, out, err) = said(on(folder, "first", &[&["train", "--store=none"], flags].concat()));
+    let Outcome { code, out, err } =
+        said(on(folder, "first", &[&["train", "--store=none"], flags].concat()));
     assert_eq!(code, 0, "{err}");
     (events(&out), err)
 }
@@ -58,7 +59,7 @@ fn machines_that_own_stages_give_the_model_of_one_and_it_can_be_tuned_further() 
 fn a_federated_machine_tunes_on_photos_that_it_does_not_serve() {
     let folder = backbone_and_photos();
     let own = ["join", "--no-mdns", "--placement=federated", "--epoch-steps=2", "--exit-when-done"];
-    let (code, out, err) = said(on(folder.path(), "first", &[&own[..], &SMALL].concat()));
+    let Outcome { code, out, err } = said(on(folder.path(), "first", &[&own[..], &SMALL].concat()));
     assert!(code == 0 && out.contains(r#""done""#) && !out.contains("leave this"), "{out}{err}");
 }
 
@@ -83,7 +84,7 @@ fn what_cannot_be_tuned_is_refused_with_the_way_out() {
     ] {
         let mut train = on(folder.path(), "first", &["train"]);
         train.args(flags.split(' '));
-        let (code, _, err) = said(train);
+        let Outcome { code, err, .. } = said(train);
         assert!(code == 2 && err.contains(message), "{flags}: {err}");
     }
 }

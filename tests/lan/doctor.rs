@@ -8,7 +8,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::support::{
-    Node, ffp2p,
+    Node, Outcome, ffp2p,
     lan::{Lan, Wall},
     said,
 };
@@ -48,7 +48,7 @@ impl Machines {
     /// The findings of `doctor` on a machine.
     fn finds(&self, number: usize, words: &[&str], secret: &str) -> Vec<String> {
         let words = [&["doctor", "--json"], words].concat();
-        let (code, out, err) = said(self.command(number, &words, secret));
+        let Outcome { code, out, err } = said(self.command(number, &words, secret));
         assert_eq!(code, 0, "{err}");
         let seen: Value = serde_json::from_str(&out).unwrap();
         let findings = seen["findings"].as_array().unwrap();

@@ -9,7 +9,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use crate::support::{Node, ffp2p, lan::Lan, process, said};
+use crate::support::{Node, Outcome, ffp2p, lan::Lan, process, said};
 
 /// Its chapters are slow, because nobody reads the first node's events.
 const RUN: [&str; 6] = [
@@ -71,10 +71,10 @@ fn shell(lan: &Lan, home: &Path, line: &str) -> Command {
 fn a_pasted_line_fetches_checks_and_joins() {
     let (Some(lan), home) = (Lan::new(2), tempfile::tempdir().unwrap()) else { return };
     let (_first, invitation) = invite(&lan, "");
-    let (code, _, complaint) =
+    let Outcome { code, err: complaint, .. } =
         said(shell(&lan, home.path(), &format!("s={}{}", "0".repeat(64), &invitation.line[66..])));
     assert!(code != 0 && !home.path().join("ffp2p").exists(), "{complaint}");
-    let (_, script, _) = said(shell(&lan, home.path(), "curl -fsS 10.77.0.1:4479"));
+    let script = said(shell(&lan, home.path(), "curl -fsS 10.77.0.1:4479")).out;
     assert!(script.contains(&invitation.line), "{script}");
 
     // Only events may go to standard output, and killing the shell must end the node.
@@ -90,11 +90,11 @@ fn a_locked_run_gives_nothing_to_strangers() {
     let (_first, invitation) = invite(&lan, "correct horse");
     for path in ["", "Linux-x86_64", "Linux-aarch64", "windows"] {
         assert_ne!(
-            said(shell(&lan, home.path(), &format!("curl -fsS -o got 10.77.0.1:4479/{path}"))).0,
+            said(shell(&lan, home.path(), &format!("curl -fsS -o got 10.77.0.1:4479/{path}"))).code,
             0
         );
     }
-    let (code, _, complaint) = said(shell(&lan, home.path(), &invitation.line));
+    let Outcome { code, err: complaint, .. } = said(shell(&lan, home.path(), &invitation.line));
     assert!(
         !invitation.line.contains("horse") && code == 2 && complaint.contains("--secret"),
         "{complaint}"
@@ -120,7 +120,7 @@ fn each_downloader_works_behind_a_proxy_and_beside_a_folder_ffp2p() {
             let line = line.replace("| sh", "| sed 's/ join / --version /' | sh");
             let line = line.replace("$x join ", "$x --version ");
             let line = format!("PATH=$HOME/ffp2p; export http_proxy=http://127.0.0.1:9; {line}");
-            let (code, out, complaint) = said(shell(&lan, home.path(), &line));
+            let Outcome { code, out, err: complaint } = said(shell(&lan, home.path(), &line));
             assert!(code == 0 && out.contains(env!("CARGO_PKG_VERSION")), "{tool}: {complaint}");
             assert_eq!(fs::read_dir(home.path()).unwrap().count(), 2);
         }
@@ -177,7 +177,7 @@ fn without_a_network_the_lines_name_this_host() {
     let Some(lan) = Lan::new(1) else { return };
     let mut flush = lan.enter(0);
     flush.args(["ip", "-4", "address", "flush", "scope", "global"]);
-    assert_eq!(said(flush).0, 0);
+    assert_eq!(said(flush).code, 0);
     let invitation = start(lan.command(0, &ffp2p(&["invite", "--no-mdns", "--swarm=offline"])));
     assert!(invitation.line.contains("--peer 127.0.0.1:4477"), "{}", invitation.line);
     assert!(invitation.lines.iter().any(|line| line.contains("no IPv4 network")));

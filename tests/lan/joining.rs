@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::Command};
 
-use crate::support::{Node, lan::Lan, machines::Machines, model_of, said};
+use crate::support::{Node, Outcome, lan::Lan, machines::Machines, model_of, said};
 
 /// Files in MNIST's form, of which the images need several pieces.
 fn files(folder: &Path) -> String {
@@ -52,7 +52,7 @@ fn all_learn_it(machines: &Machines) {
         event["message"].as_str().is_some_and(|message| message.contains(text))
     };
     first.wait_for("why it stays", |event| says(event, "Ctrl-C ends it safely"));
-    let (_, out, _) = said(machines.command(1, &["runs"]));
+    let out = said(machines.command(1, &["runs"])).out;
     assert!(out.lines().next().unwrap().contains("objective softmax, seed 5; accuracy "), "{out}");
     for node in others.into_iter().chain([first]) {
         node.signal("-INT");
@@ -79,10 +79,10 @@ fn several_runs_are_listed_and_one_is_chosen_by_name() {
     let mut dogs = machines.join(1, &named("--name=dogs", "--seed=2"));
     cats.wait("training");
     dogs.wait("training");
-    let (code, _, err) = said(machines.command(2, &["join"]));
+    let Outcome { code, err, .. } = said(machines.command(2, &["join"]));
     assert_eq!(code, 2, "{err}");
     assert!(err.contains("choose one with --run") && err.contains("cats") && err.contains("dogs"));
-    let (code, out, _) = said(machines.command(2, &["runs"]));
+    let Outcome { code, out, .. } = said(machines.command(2, &["runs"]));
     assert_eq!(code, 0);
     let lines: Vec<&str> = out.lines().filter(|line| line.contains("digits")).collect();
     assert!(lines.len() == 2 && lines.iter().all(|line| line.contains("1 peer; open")), "{out}");
@@ -96,7 +96,7 @@ fn several_runs_are_listed_and_one_is_chosen_by_name() {
         (&["join", "--run=cats", "--data=digits:200+60"], "trains on another data set"),
         (&["join", "--run=cats", "--new"], "cannot be used with"),
     ] {
-        let (code, _, err) = said(machines.command(3, words));
+        let Outcome { code, err, .. } = said(machines.command(3, words));
         assert!([2, 3].contains(&code) && err.contains(says), "{words:?} {code} {err}");
     }
 }
@@ -109,7 +109,7 @@ fn a_joiner_gets_the_model_that_the_run_begins_with() {
     let out = format!("--out={}", file.display());
     let init = format!("--init={}", file.display());
     let first = ["train", "--layers=784,24", "--epochs=1", "--data=digits:400+50", &out];
-    assert_eq!(crate::support::run(&first).0, 0);
+    assert_eq!(crate::support::run(&first).code, 0);
     let words = ["--data=digits:400+50:3", "--epochs=1500", "--branches=1", &init];
     let mut knows = machines.join(0, &words);
     knows.wait("training");
@@ -129,7 +129,7 @@ fn a_waiting_node_joins_a_new_run() {
     let words = ["--layers=784,16", "--epochs=90000", "--data=digits:200+50"];
     let mut first = machines.join(1, &words);
     assert_eq!(idle.wait("ready")["run"], first.wait("ready")["run"]);
-    let (code, _, err) = said(machines.command(2, &["join", "--wait", "--epochs=3"]));
+    let Outcome { code, err, .. } = said(machines.command(2, &["join", "--wait", "--epochs=3"]));
     assert!(code == 2 && err.contains("its settings come from the run"), "{err}");
 }
 
@@ -142,10 +142,10 @@ fn private_data_are_given_to_nobody() {
     let words = [&data[..], "--layers=784,16", "--epochs=90000", "--placement=federated"];
     let mut first = machines.join(0, &words);
     first.wait("training");
-    let (code, _, err) = said(machines.command(1, &["join"]));
+    let Outcome { code, err, .. } = said(machines.command(1, &["join"]));
     assert_eq!(code, 2, "{err}");
     assert!(err.contains("on data of its own"), "{err}");
-    let (_, out, _) = said(machines.command(1, &["runs", "--json"]));
+    let out = said(machines.command(1, &["runs", "--json"])).out;
     let run: serde_json::Value = serde_json::from_str(out.lines().next().unwrap()).unwrap();
     let id = run["run"].as_str().unwrap();
     let mut second = machines.join(1, &[&data, &format!("--run={id}")]);
@@ -196,16 +196,16 @@ fn a_set_is_fetched_once() {
         command.args(words).env("XDG_CACHE_HOME", machines.folder("home-1/cache"));
         said(command)
     };
-    let (code, out, _) = list(&["data"]);
+    let Outcome { code, out, .. } = list(&["data"]);
     assert!(code == 0 && out.starts_with("mnist-") && out.contains("2.5 MB, in "), "{out}");
     let mut fourth = machines.join(1, &[]);
     fourth.wait_for("training, without fetching", |event| {
         assert_ne!(event["event"], "fetching");
         event["event"] == "training"
     });
-    let (code, out, _) = list(&["data", "rm", "mnist"]);
+    let Outcome { code, out, .. } = list(&["data", "rm", "mnist"]);
     assert!(code == 0 && out.starts_with("removed mnist-"), "{out}");
-    let (code, _, err) = list(&["data", "rm", "mnist"]);
+    let Outcome { code, err, .. } = list(&["data", "rm", "mnist"]);
     assert!(code == 2 && err.contains("no single cached set"), "{err}");
 }
 
@@ -243,12 +243,12 @@ fn the_kept_run_goes_on_after_a_power_cut() {
     // Its data set may be elsewhere by then.
     let moved = machines.place.path().join("moved");
     std::fs::rename(&place, &moved).unwrap();
-    let (code, _, err) = said(machines.command(0, &["join"]));
+    let Outcome { code, err, .. } = said(machines.command(0, &["join"]));
     assert!(code == 2 && err.contains("--data mnist:PATH"), "{code} {err}");
     std::fs::rename(&moved, &place).unwrap();
     // Of several, one is named.
     let other = cut_off(&machines, &[&["--data=digits:3000+50"], &long[..]].concat());
-    let (code, _, err) = said(machines.command(0, &["join"]));
+    let Outcome { code, err, .. } = said(machines.command(0, &["join"]));
     let lists = [&run, &other].iter().all(|run| err.contains(&run[..8]));
     assert!(code == 2 && lists && err.contains("--run ID"), "{code} {err}");
     goes_on(&[&format!("--run={}", &run[..8])]);
@@ -269,7 +269,7 @@ fn a_machine_that_fetches_while_the_run_completes_gets_the_model() {
     // It is paused while it reads its empty spec file, and so before its first step.
     let mut pause = Command::new("sh");
     pause.args(["-c", "kill -USR1 $0 >\"$1\"", &first.child.id().to_string(), &pipe]);
-    assert_eq!(said(pause).0, 0);
+    assert_eq!(said(pause).code, 0);
     first.wait("ready");
     let mut late = machines.join(1, &["--wait", "--limit-mbit=2", "--exit-when-done"]);
     late.wait("fetching");
@@ -341,7 +341,7 @@ fn the_test_share_of_a_run_need_not_be_typed_again() {
     let mut first = machines.join(0, &[&data, "--test-share=0.3", "--epochs=90000", "--name=a"]);
     let run = first.wait("ready")["run"].clone();
     assert_eq!(machines.join(1, &[&data, "--run=a"]).wait("ready")["run"], run);
-    assert_eq!(said(machines.command(2, &["join", "--image-size=8"])).0, 2, "it is not ignored");
+    assert_eq!(said(machines.command(2, &["join", "--image-size=8"])).code, 2, "it is not ignored");
     drop(first);
     assert_eq!(machines.join(0, &[]).wait("ready")["run"], run);
 }

@@ -8,7 +8,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::support::{Node, lan::Lan, machines::Machines, said};
+use crate::support::{Node, Outcome, lan::Lan, machines::Machines, said};
 
 fn says(text: &str) -> impl Fn(&Value) -> bool {
     move |event| event["message"].as_str().is_some_and(|message| message.contains(text))
@@ -44,7 +44,7 @@ fn others_wait_for_a_machine_that_still_reads_its_data() {
     for other in &mut others {
         other.wait_for("announcement", says("pets: reading a table on pc-0; waiting"));
     }
-    let (code, _, err) = said(machines.command(3, &["export", &out]));
+    let Outcome { code, err, .. } = said(machines.command(3, &["export", &out]));
     assert!(code == 3 && err.contains("pets: reading a table"), "{code} {err}");
     send_table(&pipe);
     let ready = first.wait("ready");
@@ -83,7 +83,7 @@ fn a_demonstration_gives_way_unless_it_was_asked_for() {
     for node in [&mut starter, &mut follower] {
         assert_eq!(node.wait("ready")["run"], pets);
     }
-    let (_, kept, _) = said(machines.command(1, &["runs", "--kept"]));
+    let kept = said(machines.command(1, &["runs", "--kept"])).out;
     assert!(!kept.contains("digits"), "{kept}");
     let mut asked = machines.join(3, &["--new", "--nice"]);
     asked.wait_for("a note on the other run", says("trains another run"));

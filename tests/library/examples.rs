@@ -6,7 +6,7 @@ use ffp2p::model::Model;
 
 use crate::{
     commands::features::{backbone_and_photos, on},
-    support::{Node, events, grey_png, said},
+    support::{Node, Outcome, events, grey_png, said},
 };
 
 /// Lines of an example, at most.
@@ -52,7 +52,7 @@ fn joining(name: &str, folder: &Path, machine: &str) -> Command {
 fn run(name: &str, files: &[&Path]) -> String {
     let mut example = example(name, MAX_LINES, false);
     example.args(files);
-    let (code, out, err) = said(example);
+    let Outcome { code, out, err } = said(example);
     assert_eq!(code, 0, "{name}: {out}\n{err}");
     out
 }
@@ -102,7 +102,7 @@ fn a_program_joins_a_run_and_another_exports_it() {
         Node::start(on(folder, "first", &["join", "--json", "--data=rows.csv", "--epochs=2"]));
     let model = node.wait("done")["model"].as_str().unwrap().to_owned();
 
-    let (code, out, err) = said(join);
+    let Outcome { code, out, err } = said(join);
     assert!(
         code == 0 && events(&out).iter().any(|event| event["event"] == "fetching"),
         "{out}{err}"
@@ -112,7 +112,7 @@ fn a_program_joins_a_run_and_another_exports_it() {
         events(&out).iter().any(|event| event["store"].is_string()),
         "checkpoints are kept: {out}"
     );
-    let (code, out, err) = said(export);
+    let Outcome { code, out, err } = said(export);
     assert!(code == 0 && out.ends_with(&format!("model {model}\n")), "{out}{err}");
 }
 

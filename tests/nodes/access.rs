@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use crate::support::{Node, ffp2p, said};
+use crate::support::{Node, Outcome, ffp2p, said};
 
 const SECRET: &str = "correct horse";
 
@@ -44,7 +44,7 @@ fn a_locked_run_is_there_for_those_who_have_its_secret() {
         ("", &["join", "--secret=/nowhere"], "--secret /nowhere: "),
         ("", &["join", "--allow=/nowhere"], "--allow /nowhere: "),
     ] {
-        let (code, out, err) = said(with(secret, &meet, words));
+        let Outcome { code, out, err } = said(with(secret, &meet, words));
         assert_eq!((code, out.as_str(), err.lines().count()), (2, "", 1), "{words:?}: {err}");
         assert!(err.contains(says), "{words:?}: {err}");
     }
@@ -52,10 +52,10 @@ fn a_locked_run_is_there_for_those_who_have_its_secret() {
     first.wait_for("note", |event| {
         event["message"].as_str().is_some_and(|text| text.contains(kept_out))
     });
-    let (_, runs, _) = said(with("", &meet, &["runs"]));
+    let runs = said(with("", &meet, &["runs"])).out;
     assert!(runs.starts_with("locked  at ") && !runs.contains("digits"), "{runs}");
-    assert!(said(with(SECRET, &meet, &["runs"])).1.contains("locked, with your secret"));
-    let (code, status, _) = said(with(SECRET, &meet, &["status"]));
+    assert!(said(with(SECRET, &meet, &["runs"])).out.contains("locked, with your secret"));
+    let Outcome { code, out: status, .. } = said(with(SECRET, &meet, &["status"]));
     assert!(code == 0 && status.contains("784"), "{status}");
     let mut second = Node::start(with(SECRET, &meet, &["join", "--json"]));
     let ready = second.wait("ready");
@@ -111,7 +111,7 @@ fn nodes_of_one_host_share_a_secret() {
     let out = format!("--out={}", temp.path().join("m").display());
     let tiny =
         ["up", "-n2", "--json", &out, "--data=digits:200+50", "--layers=784,16", "--epochs=1000"];
-    let (code, events, err) = said(with(SECRET, &temp.path().join("meet"), &tiny));
+    let Outcome { code, out: events, err } = said(with(SECRET, &temp.path().join("meet"), &tiny));
     assert!(code == 0 && events.contains("\"joined\""), "{events}\n{err}");
     assert!(!events.contains("this run is open"), "{events}");
 }
@@ -134,7 +134,7 @@ fn a_locked_run_stays_locked_after_a_power_cut() {
         ["--data=digits:60000+50", "--layers=784,900", "--batch-size=2", "--chapter-steps=30000"];
     let run = Node::start(join(SECRET, &slow)).wait("ready")["run"].clone();
     for flags in [&[], &slow[..]] {
-        let (code, _, err) = said(join("", flags));
+        let Outcome { code, err, .. } = said(join("", flags));
         assert!(code == 2 && err.contains("was locked with --secret"), "{err}");
     }
     assert_eq!(Node::start(join(SECRET, &[])).wait("ready")["run"], run);

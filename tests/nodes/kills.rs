@@ -9,6 +9,7 @@
 use serde_json::Value;
 
 use crate::support::{
+    Outcome,
     cluster::{Cells, Cluster, NodeEvent},
     ffp2p,
     lan::Lan,
@@ -258,7 +259,7 @@ fn kills_and_a_cut_change_nothing() {
 }
 
 /// Exports from a dead node's store; returns exit code and output.
-fn export(cluster: &Cluster, slot: usize) -> (i32, String, String) {
+fn export(cluster: &Cluster, slot: usize) -> Outcome {
     let store = cluster.store(slot);
     let file = cluster.file("offline.safetensors");
     run(&["export", "--json", "--store", store.to_str().unwrap(), "--out", file.to_str().unwrap()])
@@ -281,7 +282,7 @@ fn all_are_killed_and_two_go_on() {
         cells.see(&said);
         ended += u32::from(said.event["event"] == "ended");
     }
-    let (code, _, err) = export(&cluster, 0);
+    let Outcome { code, err, .. } = export(&cluster, 0);
     // The store may lack a step that all shards have reached.
     assert!(code == 3 && (err.contains("% done; --now") || err.contains("shard")), "{code}: {err}");
     // Each checkpoint has two holders besides its maker, so any two have all but the newest.
@@ -308,7 +309,7 @@ fn a_dead_nodes_folder_has_the_model() {
         }
     };
     cluster.kill(slot);
-    let (code, out, err) = export(&cluster, slot);
+    let Outcome { code, out, err } = export(&cluster, slot);
     assert_eq!(code, 0, "{err}");
     let saved: Value = serde_json::from_str(out.trim()).unwrap();
     assert_eq!(saved["model"], model);
@@ -398,7 +399,7 @@ fn a_folder_that_cannot_be_made_is_refused() {
     let file = folder.path().join("file");
     std::fs::write(&file, "in the way").unwrap();
     let store = format!("--store={}", file.join("store").display());
-    let (code, _, err) = run(&["join", "--no-mdns", "--data=digits:400+50", &store]);
+    let Outcome { code, err, .. } = run(&["join", "--no-mdns", "--data=digits:400+50", &store]);
     assert_eq!(code, 2, "{err}");
     assert!(err.contains("permissions") && !err.contains("panicked"), "{err}");
 }

@@ -6,7 +6,7 @@ use std::{fs, path::Path};
 
 use serde_json::Value;
 
-use crate::support::{Node, model_of, run};
+use crate::support::{Node, Outcome, model_of, run};
 
 const RUN: [&str; 7] = [
     "--threads=1",
@@ -50,7 +50,7 @@ fn all_pause_and_go_on_and_the_model_is_the_same() {
             now.is_some() && std::mem::replace(&mut last, now) == now
         });
     }
-    let (code, status, err) = run(&[&["status", "--no-mdns", &meet][..]].concat());
+    let Outcome { code, out: status, err } = run(&[&["status", "--no-mdns", &meet][..]].concat());
     assert_eq!(code, 0, "{err}");
     assert_eq!(status.matches("paused").count(), 2, "{status}");
     nodes[1].signal("-USR2");

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::{Node, run};
+use crate::support::{Node, Outcome, run};
 
 /// A run that outlasts the test.
 const LONG: &[&str] =
@@ -67,7 +67,7 @@ fn nodes_of_two_runs_say_what_differs() {
 /// `status --json`.
 fn status(network: &[String]) -> Value {
     let network: Vec<&str> = network[..3].iter().map(String::as_str).collect();
-    let (code, out, err) = run(&[&["status", "--json"], &network[..]].concat());
+    let Outcome { code, out, err } = run(&[&["status", "--json"], &network[..]].concat());
     assert_eq!(code, 0, "{err}");
     serde_json::from_str(&out).unwrap()
 }
@@ -93,7 +93,7 @@ fn looking_at_a_finished_run_takes_no_model_and_says_what_it_is() {
     assert_eq!(status["flags"], flags);
     assert!(status["age_seconds"].as_u64().unwrap() < 120);
     let network: Vec<&str> = network[..3].iter().map(String::as_str).collect();
-    let (code, out, _) = run(&[&["status"], &network[..]].concat());
+    let Outcome { code, out, .. } = run(&[&["status"], &network[..]].concat());
     assert_eq!(code, 0);
     for says in ["digits, 200 + 50 images", "layers 784,1000,1000", "--epochs 1", "node attic "] {
         assert!(out.contains(says), "{says}:\n{out}");

@@ -52,21 +52,36 @@ pub(crate) fn at_home(home: &Path, args: &[&str]) -> Command {
     command
 }
 
-/// Runs to the end; exit code, standard output and standard error.
-pub(crate) fn run(args: &[&str]) -> (i32, String, String) {
+/// What a program that has ended left behind.
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    /// The exit code; -1 after a signal.
+    pub(crate) code: i32,
+    /// Standard output.
+    pub(crate) out: String,
+    /// Standard error.
+    pub(crate) err: String,
+}
+
+/// Runs the program to the end.
+pub(crate) fn run(args: &[&str]) -> Outcome {
     said(ffp2p(args))
 }
 
 /// Runs a command to the end, as [`run`].
-pub(crate) fn said(mut command: Command) -> (i32, String, String) {
+pub(crate) fn said(mut command: Command) -> Outcome {
     let output = process::output(&mut command);
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap_or(-1), text(output.stdout), text(output.stderr))
+    Outcome {
+        code: output.status.code().unwrap_or(-1),
+        out: text(output.stdout),
+        err: text(output.stderr),
+    }
 }
 
 /// Runs a command that must succeed, and returns the model's hash from the last `done` event.
 pub(crate) fn model_of(args: &[&str]) -> String {
-    let (code, out, err) = run(args);
+    let Outcome { code, out, err } = run(args);
     assert_eq!(code, 0, "{args:?}\n{out}\n{err}");
     assert!(!err.contains("ERROR"), "an error was logged by {args:?}:\n{err}");
     let mut done = out.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
