@@ -26,7 +26,8 @@ pub(crate) struct Package {
 impl Package {
     /// The package whose `lib.rs` is in `root`; nested packages are skipped.
     pub(crate) fn read(root: &Path) -> Self {
-        let (mut code, mut open) = (BTreeMap::new(), vec![(root.to_owned(), Module::new())]);
+        let mut code = BTreeMap::new();
+        let mut open = vec![(root.to_owned(), Module::new())];
         while let Some((folder, above)) = open.pop() {
             for path in fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()) {
                 let stem = path.file_stem().unwrap().to_string_lossy().into_owned();
@@ -79,7 +80,8 @@ impl Package {
             ours.map(|(_, owner)| owner).collect::<Vec<_>>()
         };
         let comes_back = |(from, to): &&(&Module, Module)| {
-            let (mut seen, mut open) = (BTreeSet::new(), vec![to]);
+            let mut seen = BTreeSet::new();
+            let mut open = vec![to];
             while let Some(module) = open.pop() {
                 if seen.insert(module) {
                     open.extend(targets(module));
@@ -142,7 +144,9 @@ fn without_tests(path: &Path) -> String {
 
 /// The paths that a file re-exports, and those from `crate` or `super` that it imports or names.
 fn uses(code: &str) -> (Vec<String>, Vec<String>) {
-    let (mut exports, mut imports, mut rest) = (Vec::new(), Vec::new(), String::new());
+    let mut exports = Vec::new();
+    let mut imports = Vec::new();
+    let mut rest = String::new();
     for statement in code.split_inclusive([';', '\n']) {
         rest += statement;
         // A `use` extends to its semicolon, over several lines.
@@ -170,7 +174,8 @@ fn expand(prefix: &str, tree: &str, paths: &mut Vec<String>) {
         paths.push(format!("{prefix}{path}").trim_end_matches("::self").to_owned());
         return;
     };
-    let (mut depth, mut start) = (0, 0);
+    let mut depth = 0;
+    let mut start = 0;
     let body = body.strip_suffix('}').unwrap();
     for (at, sign) in body.char_indices().chain([(body.len(), ',')]) {
         depth += i32::from(sign == '{') - i32::from(sign == '}');
