@@ -1,10 +1,14 @@
 //! The user's cache: files that can be made or fetched again.
 
 #[cfg(feature = "net")]
+pub(crate) mod decoded;
+#[cfg(feature = "net")]
 mod error;
 pub(crate) mod features;
 pub(crate) mod models;
 pub(crate) mod owned_files;
+#[cfg(feature = "net")]
+pub(crate) mod seen;
 #[cfg(feature = "net")]
 pub(crate) mod sets;
 

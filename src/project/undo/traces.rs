@@ -9,7 +9,11 @@ use std::{
 
 use crate::{
     backbone,
-    cache::models::{model_path, remove_if_ours},
+    cache::{
+        decoded::forget_sets,
+        models::{model_path, remove_if_ours},
+        seen,
+    },
     data::FileHash,
     model::Model,
     project::{
@@ -18,7 +22,6 @@ use crate::{
     },
     spec::StartName,
     store::{KeptRun, Origin, StateDir},
-    train::reading,
 };
 
 /// The hashes of all files below a folder.
@@ -49,7 +52,7 @@ pub(super) fn forget_photos(folder: &Path) {
 pub(in crate::project) fn forget_files(photos: &BTreeSet<FileHash>) {
     if !photos.is_empty() {
         backbone::forget_photos(photos);
-        reading::forget_sets(photos, &[]);
+        forget_sets(photos, &[]);
     }
 }
 
@@ -117,7 +120,8 @@ impl Project {
         }
         forget_photos(self.path());
         let sets: Vec<_> = specs.into_iter().map(|spec| spec.data).collect();
-        reading::forget_sets(&BTreeSet::new(), &sets);
+        sets.iter().for_each(|id| seen::forget(id));
+        forget_sets(&BTreeSet::new(), &sets);
         Ok(())
     }
 }

@@ -7,6 +7,7 @@ use crate::{
     backbone::{
         self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, pooled::Pooled,
     },
+    cache::seen,
     data::{
         BackboneId, Data, Frame, Hints, PHOTO_SIDE, Reading, Source, Watch, counted, listed_names,
     },
@@ -214,7 +215,7 @@ fn with_remarks_on_start(data: Data, start: &Spec) -> Data {
         let names = listed_names(&lost);
         format!("the new model no longer knows {names} (to keep the classes of --init, give their samples too)")
     });
-    let seen = data.test_photos_among(&reading::seen::recorded(&start.data));
+    let seen = data.test_photos_among(&seen::recorded(&start.data));
     let seen = (seen > 0).then(|| {
         let images = counted(seen, "test image");
         format!("the initial model was trained on {images}, so the accuracy may be too high")

@@ -112,7 +112,7 @@ pub(crate) fn resume_chosen_run(
 
 /// Records the flags with the run, so that they find it again under other defaults, and its training samples.
 pub(crate) fn record_start(disk: Option<&Disk>, given: &RunConfig, run: &Run) {
-    reading::seen::record(run);
+    reading::record_seen(run);
     if let Some(Err(error)) = disk.map(|disk| Origin::record(disk, &flags(given))) {
         tracing::debug!(%error, "the flags of the run are not recorded");
     }

@@ -1,8 +1,7 @@
 //! Reads a run's data from the user's files, through the caches.
 
-mod read_cache;
 mod run_files;
-pub(crate) mod seen;
+mod sources;
 
-pub(crate) use read_cache::{forget_sets, read, read_photos, read_previews};
-pub(crate) use run_files::{read_for, read_unseen, read_with_hints};
+pub(crate) use run_files::{read_for, read_unseen, read_with_hints, record_seen};
+pub(crate) use sources::{read, read_photos, read_previews};

@@ -2,14 +2,17 @@
 //!
 //! Rule: the run's own files get their original split, also if an earlier version read them in another way.
 
-use super::{
-    read_cache::{read, read_photos, read_previews},
-    seen,
-};
+use std::{collections::BTreeSet, path::Path};
+
+use super::sources::{read, read_photos, read_previews};
 use crate::{
     backbone::{self, FeaturesError, pooled::Pooled},
-    data::{BackboneId, Data, Hints, PRIVATE, Reading, Rules, Source, Turn, Watch, kind_of},
-    spec::Spec,
+    cache::seen,
+    data::{
+        BackboneId, Data, Fingerprint, Hints, PRIVATE, Reading, Rules, Source, Turn, Watch, kind_of,
+    },
+    model::Model,
+    spec::{Run, Spec},
 };
 
 /// Reads files with the options of the run `spec`.
@@ -69,6 +72,20 @@ pub(crate) fn read_with_hints(
         }
     }
     if waiting { as_samples(spec, found?, source, watch) } else { found }
+}
+
+/// Records the training samples of a run, and those of the model that it starts from.
+pub(crate) fn record_seen(run: &Run) {
+    let mut samples: BTreeSet<Fingerprint> = run.data.fingerprints().into_iter().collect();
+    if samples.is_empty() {
+        return;
+    }
+    let start = run.start.as_ref().and_then(|start| Model::read(Path::new(""), &start.file).ok());
+    samples.extend(start.iter().flat_map(|model| seen::recorded(&model.spec.data)));
+    samples.extend(seen::recorded(&run.spec.data));
+    if let Err(error) = seen::write(&run.spec.data, &samples) {
+        tracing::debug!(%error, "the training samples are not recorded");
+    }
 }
 
 /// Reads files to test a model on: their own test split, or else all samples that the model has not seen.

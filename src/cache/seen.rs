@@ -6,7 +6,7 @@ use std::{
     collections::BTreeSet,
     fs::{self, File},
     io::{self, Read as _},
-    path::{Path, PathBuf},
+    path::PathBuf,
 };
 
 use ffp2p_files::{atomic_file::replace_private, create_private_folder};
@@ -14,8 +14,6 @@ use ffp2p_files::{atomic_file::replace_private, create_private_folder};
 use crate::{
     cache::owned_files::layouts::{SEEN, is_record},
     data::Fingerprint,
-    model::Model,
-    spec::Run,
     system::folders,
 };
 
@@ -39,21 +37,8 @@ pub(crate) fn recorded(data_id: &str) -> BTreeSet<Fingerprint> {
     bytes.as_chunks().0.iter().copied().collect()
 }
 
-/// Records the training samples of a run, and those of the model that it starts from.
-pub(crate) fn record(run: &Run) {
-    let mut seen: BTreeSet<Fingerprint> = run.data.fingerprints().into_iter().collect();
-    if seen.is_empty() {
-        return;
-    }
-    let start = run.start.as_ref().and_then(|start| Model::read(Path::new(""), &start.file).ok());
-    seen.extend(start.iter().flat_map(|model| recorded(&model.spec.data)));
-    seen.extend(recorded(&run.spec.data));
-    if let Err(error) = write(&run.spec.data, &seen) {
-        tracing::debug!(%error, "the training samples are not recorded");
-    }
-}
-
-fn write(data_id: &str, seen: &BTreeSet<Fingerprint>) -> io::Result<()> {
+/// Replaces the record of this data set.
+pub(crate) fn write(data_id: &str, seen: &BTreeSet<Fingerprint>) -> io::Result<()> {
     let path = path_of(data_id)?;
     let folder = path.parent().unwrap_or(&path);
     create_private_folder(folder)?;
@@ -65,8 +50,7 @@ fn write(data_id: &str, seen: &BTreeSet<Fingerprint>) -> io::Result<()> {
     records.iter().rev().skip(MAX_RECORDS).try_for_each(|oldest| fs::remove_file(oldest.path()))
 }
 
-#[cfg(feature = "net")]
-pub(super) fn forget(data_id: &str) {
+pub(crate) fn forget(data_id: &str) {
     // There may be no record.
     let _ = path_of(data_id).and_then(fs::remove_file);
 }
