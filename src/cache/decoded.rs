@@ -14,13 +14,11 @@ use ffp2p_files::{create_private_folder, output_file};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    files::{FILE_LIST, INDEX, read_at_most},
     owned_files::{Traces, layouts},
     sets::{Cache, Opened},
 };
 use crate::data::{Conventions, Data, FileHash};
-
-/// The index that maps sources to cached sets.
-pub(crate) const INDEX: &str = "read";
 
 const MAX_ENTRY_BYTES: u64 = 1 << 20;
 
@@ -102,8 +100,8 @@ impl<'a> DecodedSet<'a> {
         let superseded = read_entry(entry_path).filter(|earlier| earlier.stamp != *stamp);
         output_file::replace(entry_path, &serde_json::to_vec(&entry).ok()?).ok()?;
         let Some(Entry { id, stamp, .. }) = superseded else { return Some(()) };
-        // The old list may be missing.
-        let _ = fs::remove_file(file_list(cache, &id, &stamp)?);
+        // A list that stays only takes room.
+        drop(Traces::at(&file_list(cache, &id, &stamp)?, layouts::data_set).delete());
         let is_named = entries(cache)?.any(|(_, entry)| entry.id == id);
         if is_named || is_needed(&id) {
             return Some(());
@@ -113,9 +111,7 @@ impl<'a> DecodedSet<'a> {
 }
 
 fn read_entry(path: &Path) -> Option<Entry> {
-    let mut bytes = Vec::new();
-    File::open(path).ok()?.take(MAX_ENTRY_BYTES).read_to_end(&mut bytes).ok()?;
-    serde_json::from_slice(&bytes).ok()
+    serde_json::from_slice(&read_at_most(path, MAX_ENTRY_BYTES)?).ok()
 }
 
 /// The entries of the index, each with its file.
@@ -126,7 +122,7 @@ fn entries(cache: &Cache) -> Option<impl Iterator<Item = (PathBuf, Entry)>> {
 
 /// The file that lists the hashes of a set's image files, and then their groups. Other files may decode to the same small images.
 fn file_list(cache: &Cache, id: &str, stamp: &str) -> Option<PathBuf> {
-    Some(cache.folder(id)?.join(format!("files-{stamp}")))
+    Some(cache.folder(id)?.join(format!("{FILE_LIST}{stamp}")))
 }
 
 /// Removes the cached sets that have one of these image files, or one of these ids.
@@ -140,7 +136,7 @@ pub(crate) fn forget_sets(images: &BTreeSet<FileHash>, ids: &[String]) {
         if ids.contains(&id) || files.iter().any(|file| images.contains(file)) {
             // Two entries may name one set.
             drop(Traces::find(&folder, layouts::data_set).delete());
-            drop(fs::remove_file(path));
+            drop(Traces::at(&path, layouts::records).delete());
         }
     }
 }

@@ -11,10 +11,10 @@ use std::{
 
 use ffp2p_files::{LockedFile, claim_private_folder, open_private_file};
 
+use super::files::{CONTENT, SHORT_HASH, data_folder};
 use crate::{
     data::{BackboneId, FileHash},
     ff::{ResNet, Rounding},
-    system::folders,
 };
 
 /// Raise this when preprocessing or quantisation changes for all photos.
@@ -44,10 +44,10 @@ impl PhotoCache {
         let side = backbone.side().map_or_else(String::new, |side| format!(" {side}"));
         let fit = if backbone.frame().is_squeezed() { " squeezed" } else { "" };
         let key = format!("{VERSION} {} {}{side}{fit}", backbone.hash(), Rounding::measured());
-        let name = format!("{kind}{}", &blake3::hash(key.as_bytes()).to_hex()[..16]);
-        let folder = folders::data_sets()?.join(name);
+        let name = format!("{kind}{}", &blake3::hash(key.as_bytes()).to_hex()[..SHORT_HASH]);
+        let folder = data_folder()?.join(name);
         claim_private_folder(&folder)?;
-        Self::open(&folder.join("content"), features)
+        Self::open(&folder.join(CONTENT), features)
     }
 
     fn open(path: &Path, features: usize) -> io::Result<Self> {
@@ -100,12 +100,12 @@ pub(crate) fn erase(keys: &std::collections::BTreeSet<[u8; KEY_START]>) {
         }
         Ok(())
     };
-    let sets = folders::data_sets().and_then(std::fs::read_dir).into_iter().flatten().flatten();
+    let sets = data_folder().and_then(std::fs::read_dir).into_iter().flatten().flatten();
     for set in sets {
         let is_of = |kind: &str| set.file_name().as_encoded_bytes().starts_with(kind.as_bytes());
         if let Some((_, features)) = KINDS.into_iter().rfind(|(kind, _)| is_of(kind)) {
             // The end of the file is an error too.
-            drop(erase(&set.path().join("content"), record_len(features)));
+            drop(erase(&set.path().join(CONTENT), record_len(features)));
         }
     }
 }

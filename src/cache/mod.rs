@@ -1,10 +1,13 @@
 //! The user's cache: files that can be made or fetched again.
+//!
+//! `files` says where each of them lies, and only `owned_files` deletes one that has been kept.
 
 #[cfg(feature = "net")]
 pub(crate) mod decoded;
 #[cfg(feature = "net")]
 mod error;
 pub(crate) mod features;
+pub(crate) mod files;
 pub(crate) mod models;
 pub(crate) mod owned_files;
 #[cfg(feature = "net")]

@@ -2,20 +2,15 @@
 //!
 //! A record is named after a data set, and holds the fingerprints of its training samples.
 
-use std::{
-    collections::BTreeSet,
-    fs::{self, File},
-    io::{self, Read as _},
-    path::PathBuf,
-};
+use std::{collections::BTreeSet, fs, io, path::PathBuf};
 
 use ffp2p_files::{atomic_file::replace_private, create_private_folder};
 
-use crate::{
-    cache::owned_files::layouts::{SEEN, is_record},
-    data::Fingerprint,
-    system::folders,
+use super::{
+    files::{SEEN, data_folder, read_at_most},
+    owned_files::{Traces, layouts},
 };
+use crate::data::Fingerprint;
 
 /// Records that are kept. A further one replaces the oldest.
 const MAX_RECORDS: usize = 200;
@@ -24,17 +19,15 @@ const MAX_RECORDS: usize = 200;
 const MAX_BYTES: u64 = 32 << 20;
 
 fn path_of(data_id: &str) -> io::Result<PathBuf> {
-    Ok(folders::data_sets()?.join(SEEN).join(blake3::hash(data_id.as_bytes()).to_hex().as_str()))
+    Ok(data_folder()?.join(SEEN).join(blake3::hash(data_id.as_bytes()).to_hex().as_str()))
 }
 
 /// The samples that a model of this data set has seen; empty if it was not trained from files on this machine.
 pub(crate) fn recorded(data_id: &str) -> BTreeSet<Fingerprint> {
-    let mut bytes = Vec::new();
-    // There may be no record.
-    let _ = path_of(data_id)
-        .and_then(File::open)
-        .and_then(|file| file.take(MAX_BYTES).read_to_end(&mut bytes));
-    bytes.as_chunks().0.iter().copied().collect()
+    let bytes = path_of(data_id).ok().and_then(|path| read_at_most(&path, MAX_BYTES));
+    let bytes = bytes.unwrap_or_default();
+    let (fingerprints, _) = bytes.as_chunks();
+    fingerprints.iter().copied().collect()
 }
 
 /// Replaces the record of this data set.
@@ -43,14 +36,16 @@ pub(crate) fn write(data_id: &str, seen: &BTreeSet<Fingerprint>) -> io::Result<(
     let folder = path.parent().unwrap_or(&path);
     create_private_folder(folder)?;
     replace_private(&path, &seen.iter().flatten().copied().collect::<Vec<u8>>())?;
-    let records = fs::read_dir(folder)?.flatten();
-    let mut records: Vec<_> =
-        records.filter(|entry| is_record(&entry.file_name().to_string_lossy())).collect();
+    let mut records: Vec<_> = fs::read_dir(folder)?.flatten().collect();
+    records.retain(|entry| {
+        layouts::records(&entry.file_name().to_string_lossy(), &entry.path()).is_some()
+    });
     records.sort_by_cached_key(|entry| entry.metadata().and_then(|found| found.modified()).ok());
-    records.iter().rev().skip(MAX_RECORDS).try_for_each(|oldest| fs::remove_file(oldest.path()))
+    let mut oldest = records.iter().rev().skip(MAX_RECORDS);
+    oldest.try_for_each(|entry| Traces::at(&entry.path(), layouts::records).delete())
 }
 
 pub(crate) fn forget(data_id: &str) {
-    // There may be no record.
-    let _ = path_of(data_id).and_then(fs::remove_file);
+    // A record that stays only takes room.
+    drop(path_of(data_id).and_then(|path| Traces::at(&path, layouts::records).delete()));
 }

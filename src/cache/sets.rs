@@ -16,25 +16,17 @@ use ffp2p_files::{
 };
 use ffp2p_proto::Hash;
 
-use super::error::SharingError;
-use crate::cache::owned_files::{Traces, layouts};
+use super::{
+    error::SharingError,
+    files::{CONTENT, MANIFEST, PARTIAL, SHORT_HASH, data_folder, read_at_most},
+    owned_files::{Traces, layouts},
+};
 use crate::data::{
     Data,
     assembly::Assembly,
     kind_of,
     manifest::{MAX_MANIFEST, Manifest, PIECE},
 };
-
-const MANIFEST: &str = "manifest.json";
-
-/// The concatenated pieces of a complete set.
-const CONTENT: &str = "content";
-
-/// The same file during a download.
-const PARTIAL: &str = "content.part";
-
-/// Digits of the id in a folder's name.
-const NAME: usize = 16;
 
 /// The folder of fetched data sets.
 #[derive(Clone, Debug)]
@@ -69,8 +61,7 @@ impl Cache {
     /// # Errors
     /// If the user has no home.
     pub fn of_user() -> Result<Self, SharingError> {
-        let folder = crate::system::folders::data_sets()
-            .map_err(|error| SharingError::NoHome(error.to_string()))?;
+        let folder = data_folder().map_err(|error| SharingError::NoHome(error.to_string()))?;
         Ok(Self(folder))
     }
 
@@ -87,7 +78,7 @@ impl Cache {
     }
 
     pub(crate) fn folder(&self, id: &str) -> Option<PathBuf> {
-        let digits: String = hash_in(id)?.to_string().chars().take(NAME).collect();
+        let digits: String = hash_in(id)?.to_string().chars().take(SHORT_HASH).collect();
         Some(self.0.join(format!("{}-{digits}", kind_of(id))))
     }
 
@@ -162,9 +153,7 @@ impl Cache {
 
 /// Reads a manifest and verifies it against the id.
 fn read_manifest(folder: &Path, id: &str) -> Option<Manifest> {
-    let mut bytes = Vec::new();
-    let file = File::open(folder.join(MANIFEST)).ok()?;
-    file.take(MAX_MANIFEST as u64 + 1).read_to_end(&mut bytes).ok()?;
+    let bytes = read_at_most(&folder.join(MANIFEST), MAX_MANIFEST as u64 + 1)?;
     (hash_in(id) == Some(Hash::of(&bytes))).then(|| Manifest::read(&bytes))?
 }
 

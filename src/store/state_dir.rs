@@ -21,13 +21,16 @@ use super::{
     origin::Origin,
 };
 use crate::{
-    cache::owned_files::{Traces, layouts},
+    cache::{
+        files::SHORT_HASH,
+        owned_files::{Traces, layouts},
+    },
     data::Source,
     spec::Spec,
 };
 
 /// Digits of a run id that name its folder.
-pub(super) const NAME: usize = 16;
+pub(super) const NAME: usize = SHORT_HASH;
 
 /// Name prefix of nodes' stores.
 const NODE: &str = "node";

@@ -23,8 +23,3 @@ pub(crate) fn home_cache() -> io::Result<PathBuf> {
 pub(crate) fn runs() -> io::Result<PathBuf> {
     Ok(lockable(home_state()?, "state").join("runs"))
 }
-
-/// This host's folder for data sets and features.
-pub(crate) fn data_sets() -> io::Result<PathBuf> {
-    Ok(lockable(home_cache()?, "cache").join("data"))
-}

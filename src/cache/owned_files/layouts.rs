@@ -1,14 +1,14 @@
-//! The names that ffp2p writes into the folders of runs and of data sets.
+//! The names that ffp2p writes into the folders of runs and of the cache.
 //!
 //! Rule: a file that ffp2p writes there needs its name here, or it is never deleted.
 
 use std::path::Path;
 
-use super::Kind;
+use super::{Kind, receipts};
+use crate::cache::files::{CONTENT, FILE_LIST, INDEX, MANIFEST, PARTIAL, SEEN, SHORT_HASH};
 
-/// Digits of a hash, and of the part of it that names a folder.
+/// Digits of a hash.
 const HASH: usize = 64;
-const SHORT_HASH: usize = 16;
 
 fn is_hex(name: &str, digits: usize) -> bool {
     name.len() == digits && name.bytes().all(|it| it.is_ascii_hexdigit())
@@ -52,20 +52,22 @@ pub(crate) fn run_in_store(name: &str, _: &Path) -> Option<Kind> {
     }
 }
 
-/// The folder of the records of training samples.
-pub(crate) const SEEN: &str = "seen";
-
-/// Whether a file is named like such a record, or like an entry of the index of sets that were read.
-pub(crate) fn is_record(name: &str) -> bool {
-    is_hex(name, HASH)
+/// The folder of model files.
+pub(crate) fn models(_: &str, path: &Path) -> Option<Kind> {
+    receipts::is_ours(path).then_some(Kind::File)
 }
 
 /// The folder of all data sets.
 pub(crate) fn data_sets(name: &str, _: &Path) -> Option<Kind> {
     match name {
-        "read" | SEEN => Some(Kind::Folder(|name, _| is_record(name).then_some(Kind::File))),
+        INDEX | SEEN => Some(Kind::Folder(records)),
         _ => is_data_set(name).then_some(Kind::Folder(data_set)),
     }
+}
+
+/// The index of decoded sets, or the folder of the records of seen samples.
+pub(crate) fn records(name: &str, _: &Path) -> Option<Kind> {
+    is_hex(name, HASH).then_some(Kind::File)
 }
 
 /// Whether a folder is named like a data set: its kind, and the start of its hash.
@@ -75,7 +77,7 @@ pub(crate) fn is_data_set(name: &str) -> bool {
 
 /// The folder of one data set.
 pub(crate) fn data_set(name: &str, _: &Path) -> Option<Kind> {
-    let is_ours = matches!(name, "manifest.json" | "content" | "content.part")
-        || name.strip_prefix("files-").is_some_and(|stamp| is_hex(stamp, HASH));
+    let is_ours = matches!(name, MANIFEST | CONTENT | PARTIAL)
+        || name.strip_prefix(FILE_LIST).is_some_and(|stamp| is_hex(stamp, HASH));
     is_ours.then_some(Kind::File)
 }

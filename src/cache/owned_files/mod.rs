@@ -1,8 +1,10 @@
 //! Tells ffp2p's own files from everything else in its folders, and deletes only those.
 //!
-//! Rule: a file of unknown origin stays, with the folders around it. No link is followed or deleted.
+//! Rule: a file is ours only if the layout of its folder says so. A file of unknown origin stays,
+//! with the folders around it. No link is followed or deleted.
 
 pub(crate) mod layouts;
+pub(super) mod receipts;
 
 use std::{
     fs, io,
@@ -35,25 +37,38 @@ pub(crate) struct Traces {
 impl Traces {
     pub(crate) fn find(folder: &Path, layout: Layout) -> Self {
         let mut traces = Self::default();
-        traces.add(folder, layout);
+        traces.add_folder(folder, layout);
         traces.foreign.sort();
         traces
     }
 
+    /// The same for one entry of a folder with this layout.
+    pub(crate) fn at(path: &Path, layout: Layout) -> Self {
+        let mut traces = Self::default();
+        let file_type = path.symlink_metadata().map(|found| found.file_type());
+        traces.add_entry(path.to_owned(), file_type, layout);
+        traces
+    }
+
     /// The recursion ends because no layout contains itself.
-    fn add(&mut self, folder: &Path, layout: Layout) {
+    fn add_folder(&mut self, folder: &Path, layout: Layout) {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-            let (name, path) = (entry.file_name(), entry.path());
-            let name = name.to_string_lossy();
-            let kind = if is_part(&name) { Some(Kind::File) } else { layout(&name, &path) };
-            match (kind, entry.file_type()) {
-                (Some(Kind::File), Ok(found)) if found.is_file() => self.own.push(path),
-                (Some(Kind::Whole), Ok(found)) if !found.is_symlink() => self.own.push(path),
-                (Some(Kind::Folder(inner)), Ok(found)) if found.is_dir() => self.add(&path, inner),
-                _ => self.foreign.push(path),
-            }
+            self.add_entry(entry.path(), entry.file_type(), layout);
         }
         self.folders.push(folder.to_owned());
+    }
+
+    fn add_entry(&mut self, path: PathBuf, file_type: io::Result<fs::FileType>, layout: Layout) {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let kind = if is_part(&name) { Some(Kind::File) } else { layout(&name, &path) };
+        match (kind, file_type) {
+            (Some(Kind::File), Ok(found)) if found.is_file() => self.own.push(path),
+            (Some(Kind::Whole), Ok(found)) if !found.is_symlink() => self.own.push(path),
+            (Some(Kind::Folder(inner)), Ok(found)) if found.is_dir() => {
+                self.add_folder(&path, inner)
+            }
+            _ => self.foreign.push(path),
+        }
     }
 
     /// Whether there is no file of ours.
@@ -92,9 +107,8 @@ impl Traces {
         while let Some(path) = open.pop() {
             match fs::symlink_metadata(&path) {
                 Ok(found) if found.is_dir() => {
-                    open.extend(
-                        fs::read_dir(path).into_iter().flatten().flatten().map(|it| it.path()),
-                    );
+                    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+                    open.extend(entries.map(|entry| entry.path()));
                 }
                 found => bytes = bytes.saturating_add(found.map_or(0, |it| it.len())),
             }

@@ -107,7 +107,7 @@ mod tests {
     use std::fs::{self, File};
 
     use super::*;
-    use crate::{cache::decoded::INDEX, data::Rules, spec::Spec, train::reading::read_for};
+    use crate::{cache::files::INDEX, data::Rules, spec::Spec, train::reading::read_for};
 
     #[test]
     fn files_are_read_once_as_long_as_they_are_the_same() {

@@ -1,0 +1,54 @@
+//! Where the files of the cache lie.
+//!
+//! ```text
+//! models/HASH           with HASH.receipt if ffp2p wrote it
+//! data/KIND-DIGITS/     a set: manifest.json, content or content.part, files-STAMP
+//! data/features-DIGITS/ the features of photos: content
+//! data/read/HASH        an entry of the index of decoded sets
+//! data/seen/HASH        the samples that models of one set have seen
+//! ```
+//!
+//! Rule: released versions use these names too, so none may change.
+
+use std::{
+    fs::File,
+    io::{self, Read as _},
+    path::{Path, PathBuf},
+};
+
+use ffp2p_files::host::lockable;
+
+use crate::system::folders::home_cache;
+
+pub(super) const MODELS: &str = "models";
+pub(super) const DATA: &str = "data";
+pub(crate) const INDEX: &str = "read";
+pub(super) const SEEN: &str = "seen";
+
+pub(super) const MANIFEST: &str = "manifest.json";
+/// The concatenated pieces of a complete set.
+pub(super) const CONTENT: &str = "content";
+/// The same file during a download.
+pub(super) const PARTIAL: &str = "content.part";
+/// How the name of the list of a set's image files begins.
+pub(super) const FILE_LIST: &str = "files-";
+
+/// Digits of a hash that name a folder.
+pub(crate) const SHORT_HASH: usize = 16;
+
+/// The folder for model files. Hosts that share a home share it.
+pub(super) fn models_folder() -> io::Result<PathBuf> {
+    Ok(home_cache()?.join(MODELS))
+}
+
+/// This host's folder for data sets and features.
+pub(super) fn data_folder() -> io::Result<PathBuf> {
+    Ok(lockable(home_cache()?, "cache").join(DATA))
+}
+
+/// The start of a file, up to `limit` bytes.
+pub(super) fn read_at_most(path: &Path, limit: u64) -> Option<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path).ok()?.take(limit).read_to_end(&mut bytes).ok()?;
+    Some(bytes)
+}
