@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     files::{FILE_LIST, INDEX, read_at_most},
-    owned_files::{Traces, layouts},
+    owned_files::{OwnedFiles, layouts},
     sets::{Cache, Opened},
 };
 use crate::data::{Conventions, Data, FileHash};
@@ -101,12 +101,12 @@ impl<'a> DecodedSet<'a> {
         output_file::replace(entry_path, &serde_json::to_vec(&entry).ok()?).ok()?;
         let Some(Entry { id, stamp, .. }) = superseded else { return Some(()) };
         // A list that stays only takes room.
-        drop(Traces::at(&file_list(cache, &id, &stamp)?, layouts::data_set).delete());
+        drop(OwnedFiles::at(&file_list(cache, &id, &stamp)?, layouts::data_set).delete());
         let is_named = entries(cache)?.any(|(_, entry)| entry.id == id);
         if is_named || is_needed(&id) {
             return Some(());
         }
-        Traces::find(&cache.folder(&id)?, layouts::data_set).delete().ok()
+        OwnedFiles::find(&cache.folder(&id)?, layouts::data_set).delete().ok()
     }
 }
 
@@ -135,8 +135,8 @@ pub(crate) fn forget_sets(images: &BTreeSet<FileHash>, ids: &[String]) {
         let (files, _): (&[FileHash], _) = list.as_chunks();
         if ids.contains(&id) || files.iter().any(|file| images.contains(file)) {
             // Two entries may name one set.
-            drop(Traces::find(&folder, layouts::data_set).delete());
-            drop(Traces::at(&path, layouts::records).delete());
+            drop(OwnedFiles::find(&folder, layouts::data_set).delete());
+            drop(OwnedFiles::at(&path, layouts::records).delete());
         }
     }
 }

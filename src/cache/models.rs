@@ -14,7 +14,7 @@ use ffp2p_proto::{BlobRef, Hash};
 pub(crate) use super::owned_files::receipts::is_ours;
 use super::{
     files::{models_folder, read_at_most},
-    owned_files::{Traces, layouts, receipts},
+    owned_files::{OwnedFiles, layouts, receipts},
 };
 
 /// The place of the model file with this name.
@@ -36,12 +36,12 @@ pub(crate) fn keep_model(blob: BlobRef, file: &[u8]) -> io::Result<()> {
 /// Deletes a cached model file and its receipt, if ffp2p wrote it.
 #[cfg(feature = "net")]
 pub(crate) fn remove_if_ours(path: &Path) -> io::Result<()> {
-    let model = Traces::at(path, layouts::models);
+    let model = OwnedFiles::at(path, layouts::models);
     if model.is_empty() {
         return Ok(());
     }
     model.delete()?;
-    Traces::at(&receipts::receipt_of(path), layouts::models).delete()
+    OwnedFiles::at(&receipts::receipt_of(path), layouts::models).delete()
 }
 
 /// The cached file, if it is intact.

@@ -8,7 +8,7 @@ use ffp2p_files::{atomic_file::replace_private, create_private_folder};
 
 use super::{
     files::{SEEN, data_folder, read_at_most},
-    owned_files::{Traces, layouts},
+    owned_files::{OwnedFiles, layouts},
 };
 use crate::data::Fingerprint;
 
@@ -42,10 +42,10 @@ pub(crate) fn write(data_id: &str, seen: &BTreeSet<Fingerprint>) -> io::Result<(
     });
     records.sort_by_cached_key(|entry| entry.metadata().and_then(|found| found.modified()).ok());
     let mut oldest = records.iter().rev().skip(MAX_RECORDS);
-    oldest.try_for_each(|entry| Traces::at(&entry.path(), layouts::records).delete())
+    oldest.try_for_each(|entry| OwnedFiles::at(&entry.path(), layouts::records).delete())
 }
 
 pub(crate) fn forget(data_id: &str) {
     // A record that stays only takes room.
-    drop(path_of(data_id).and_then(|path| Traces::at(&path, layouts::records).delete()));
+    drop(path_of(data_id).and_then(|path| OwnedFiles::at(&path, layouts::records).delete()));
 }

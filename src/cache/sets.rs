@@ -19,7 +19,7 @@ use ffp2p_proto::Hash;
 use super::{
     error::SharingError,
     files::{CONTENT, MANIFEST, PARTIAL, SHORT_HASH, data_folder, read_at_most},
-    owned_files::{Traces, layouts},
+    owned_files::{OwnedFiles, layouts},
 };
 use crate::data::{
     Data,
@@ -141,7 +141,7 @@ impl Cache {
         let mut found = self.list().into_iter().filter(|set| set.name.starts_with(name));
         match (found.next(), found.next()) {
             (Some(set), None) => {
-                Traces::find(&set.folder, layouts::data_set)
+                OwnedFiles::find(&set.folder, layouts::data_set)
                     .delete()
                     .map_err(failed(&set.folder))?;
                 Ok(set)

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     cache::{
         files::SHORT_HASH,
-        owned_files::{Traces, layouts},
+        owned_files::{OwnedFiles, layouts},
     },
     data::Source,
     spec::Spec,
@@ -241,8 +241,8 @@ impl StateDir {
         let is_read = |folder: &PathBuf| runs.iter().any(|run| run.folder == *folder);
         // A removed run leaves its folder behind if the user has put files there.
         let is_removed = |folder: &PathBuf| {
-            let traces = Traces::find(folder, layouts::run);
-            traces.is_empty() && !traces.foreign().is_empty()
+            let files = OwnedFiles::find(folder, layouts::run);
+            files.is_empty() && !files.foreign().is_empty()
         };
         let all = folders(&self.0).into_iter();
         all.filter(|folder| is_run(folder) && !is_read(folder) && !is_removed(folder)).collect()
@@ -256,7 +256,7 @@ impl StateDir {
         if run.in_use {
             return Err(StoreError::InUse(run.folder.clone()));
         }
-        Traces::find(&run.folder, layouts::run).delete().map_err(io(&run.folder))
+        OwnedFiles::find(&run.folder, layouts::run).delete().map_err(io(&run.folder))
     }
 }
 

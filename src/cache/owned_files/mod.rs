@@ -26,7 +26,7 @@ pub(crate) type Layout = fn(&str, &Path) -> Option<Kind>;
 
 /// The content of a folder, sorted by origin.
 #[derive(Debug, Default)]
-pub(crate) struct Traces {
+pub(crate) struct OwnedFiles {
     /// What is deleted outright.
     own: Vec<PathBuf>,
     /// What is deleted once it is empty, inner folders first.
@@ -34,20 +34,22 @@ pub(crate) struct Traces {
     foreign: Vec<PathBuf>,
 }
 
-impl Traces {
+pub(crate) use OwnedFiles as Traces;
+
+impl OwnedFiles {
     pub(crate) fn find(folder: &Path, layout: Layout) -> Self {
-        let mut traces = Self::default();
-        traces.add_folder(folder, layout);
-        traces.foreign.sort();
-        traces
+        let mut files = Self::default();
+        files.add_folder(folder, layout);
+        files.foreign.sort();
+        files
     }
 
     /// The same for one entry of a folder with this layout.
     pub(crate) fn at(path: &Path, layout: Layout) -> Self {
-        let mut traces = Self::default();
+        let mut files = Self::default();
         let file_type = path.symlink_metadata().map(|found| found.file_type());
-        traces.add_entry(path.to_owned(), file_type, layout);
-        traces
+        files.add_entry(path.to_owned(), file_type, layout);
+        files
     }
 
     /// The recursion ends because no layout contains itself.

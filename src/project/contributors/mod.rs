@@ -3,9 +3,9 @@
 //! A contributor is a file `contributors/ID.json`. Its photos lie in the classes like any other, and their names
 //! begin with `from-ID-`, so moving, deleting and undo need no further record.
 
-mod arrivals;
 pub(super) mod room;
 pub(super) mod scores;
+mod staging;
 #[cfg(test)]
 mod tests;
 

@@ -3,7 +3,7 @@
 //! A model agrees with the labels that it was trained on, right or wrong. So each training photo is judged by a model
 //! that has not seen it (cross-validation). That takes seconds on features; on pixels, only test photos are judged.
 
-mod judges;
+mod cross_validation;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -140,7 +140,7 @@ impl Project {
         let id =
             |folder: &String| marks.iter().find(|it| it.folder == *folder).map(|it| it.id.clone());
         let ids: Vec<_> = data.names().iter().map(|it| id(it).unwrap_or_default()).collect();
-        let answers = judges::cross_validate(model, trained.class_ids(), &data, &ids)?;
+        let answers = cross_validation::cross_validate(model, trained.class_ids(), &data, &ids)?;
         let files = marks.iter().flat_map(|class| self.files(&class.folder));
         let hashed = |(name, file)| Some((name, *blake3::hash(&fs::read(file).ok()?).as_bytes()));
         let photos: Vec<(String, _)> = files.filter_map(hashed).collect();
@@ -148,7 +148,8 @@ impl Project {
             let (class, probability) = answers.get(file)?.clone();
             Some((name.clone(), Guess { class, probability, label: 0, truth: 0 }))
         });
-        let (guesses, unseen) = (guesses.collect(), judges::judge_unseen(&data, &photos));
+        let (guesses, unseen) =
+            (guesses.collect(), cross_validation::leave_contributors_out(&data, &photos));
         let warning = data.fold_warning().map(str::to_owned);
         let model = model.hash().to_string();
         let review = Review { model, guesses, unseen, keeps_groups: true, warning };

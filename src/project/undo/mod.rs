@@ -4,10 +4,10 @@
 //!
 //! Rule: the note is written first, and files are only renamed, so a crash at any point loses none.
 
+mod outside;
 mod restoring;
 #[cfg(test)]
 mod tests;
-mod traces;
 
 use std::{
     fs, io,
@@ -18,7 +18,7 @@ use std::{
 use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
-pub(super) use self::traces::forget_files;
+pub(super) use self::outside::forget_files;
 use super::{
     classes::{Mark, SPLITS},
     error::{ProjectError, failed},
@@ -141,7 +141,7 @@ fn age(id: u64) -> Duration {
 
 /// Deletes a step, and the cached features and copies of its photos.
 fn purge(step: &Path) -> Result<(), ProjectError> {
-    traces::forget_photos(step);
+    outside::forget_photos(step);
     discard(step)
 }
 
@@ -204,7 +204,7 @@ impl Project {
     /// If the disk refuses.
     pub fn purge(&self) -> Result<(), ProjectError> {
         self.forget_stale_attempt();
-        traces::forget_photos(&self.path().join(FOLDER));
+        outside::forget_photos(&self.path().join(FOLDER));
         folders(self.path()).iter().try_for_each(|it| discard(&it.1))
     }
 }
@@ -231,7 +231,7 @@ impl Projects {
     /// If a process trains or serves it, or the disk refuses.
     pub fn remove(&self, project: &Project) -> Result<(), ProjectError> {
         project.pin_id()?;
-        project.forget_traces()?;
+        project.forget_runs_and_caches()?;
         let act = Act::RemovedProject { name: project.name().to_owned() };
         record(self.path(), &act, |step| atomic_file::rename(project.path(), step.join(CONTENT)))
     }

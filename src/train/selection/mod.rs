@@ -1,4 +1,4 @@
-//! Short trial runs before a small run, which choose its length and calibrate its probabilities.
+//! Model selection: before a small run, cross-validated trials choose its length and calibrate its probabilities.
 //!
 //! Rule: they see only the training split, and their result is part of the spec. So the test score stays honest,
 //! and every peer, even one without the data, exports the same file.
@@ -86,8 +86,8 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
     let used = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / FOLDS);
     let used = used.min(ENOUGH_MACS.div_ceil(macs.max(1)).min(FOLDS as u64) as usize);
     let folds = data.folds(FOLDS).into_iter().take(used);
-    let folds: Vec<Trial> = folds
-        .map(|fold| Trial { learnt: data.part(&fold.learnt, 1), held_out: fold.held_out })
+    let folds: Vec<TrainingFold> = folds
+        .map(|fold| TrainingFold { learnt: data.part(&fold.learnt, 1), held_out: fold.held_out })
         .collect();
     let pool = Pool::new(Pool::default_threads(1).min(used));
     let (mut best, mut worse) = (None::<(u64, Fit)>, 0);
@@ -106,12 +106,12 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
 }
 
 /// The samples that a trial learns from, and those that it holds out.
-struct Trial {
+struct TrainingFold {
     learnt: Data,
     held_out: Vec<u32>,
 }
 
-impl Trial {
+impl TrainingFold {
     /// `None` if the settings do not fit the smaller set, or the training diverges.
     fn run(&self, whole: &Run, epochs: u64) -> Option<HeldOut> {
         let mut settings = SpecBuilder::of(&whole.spec).epochs(epochs);

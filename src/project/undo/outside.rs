@@ -92,7 +92,7 @@ impl Project {
         }
     }
 
-    pub(super) fn forget_traces(&self) -> Result<(), ProjectError> {
+    pub(super) fn forget_runs_and_caches(&self) -> Result<(), ProjectError> {
         let state = StateDir::of_user().ok();
         let all = state.as_ref().map(StateDir::runs).unwrap_or_default();
         let runs = self.own_runs(&all);

@@ -70,7 +70,10 @@ pub(super) fn cross_validate(
 }
 
 /// Whether each photo is recognised by a model that saw none of its contributor's. `photos` has their names and hashes.
-pub(super) fn judge_unseen(data: &Data, photos: &[(String, FileHash)]) -> BTreeMap<String, bool> {
+pub(super) fn leave_contributors_out(
+    data: &Data,
+    photos: &[(String, FileHash)],
+) -> BTreeMap<String, bool> {
     let owners: BTreeSet<_> = photos.iter().map(|(name, _)| contributor_of(name)).collect();
     if owners.len() < MIN_FOR_UNSEEN || data.backbone().is_none() {
         return BTreeMap::new();

@@ -1,5 +1,5 @@
-//! What contributors send. It waits in a hidden folder until it is admitted to the classes, because the examples
-//! must not change while a training reads them.
+//! Staging: what contributors send waits in a hidden folder until it is admitted to the classes, because the
+//! examples must not change while a training reads them.
 //!
 //! Rule: every contributor has a bound on the number and the size of its files.
 
