@@ -51,8 +51,8 @@ impl PhotoCache {
     }
 
     fn open(path: &Path, features: usize) -> io::Result<Self> {
-        let (file, record_len) =
-            (LockedFile::lock(open_private_file(path)?)?, record_len(features));
+        let file = LockedFile::lock(open_private_file(path)?)?;
+        let record_len = record_len(features);
         let records = file.metadata()?.len() / record_len as u64;
         file.set_len(if records > MAX_RECORDS { 0 } else { records * record_len as u64 })?;
         Ok(Self { file, record_len })
@@ -60,7 +60,8 @@ impl PhotoCache {
 
     /// Visits the intact records.
     pub(crate) fn read(&self, mut each: impl FnMut(&FileHash, &[u8])) {
-        let (mut file, mut record) = (BufReader::new(&*self.file), vec![0; self.record_len]);
+        let mut file = BufReader::new(&*self.file);
+        let mut record = vec![0; self.record_len];
         if file.rewind().is_err() {
             return;
         }
@@ -90,7 +91,8 @@ pub(crate) const KEY_START: usize = 16;
 pub(crate) fn erase(keys: &std::collections::BTreeSet<[u8; KEY_START]>) {
     let erase = |path: &Path, len: usize| -> io::Result<()> {
         let mut file = std::fs::File::options().write(true).open(path)?;
-        let (mut records, mut record) = (BufReader::new(std::fs::File::open(path)?), vec![0; len]);
+        let mut records = BufReader::new(std::fs::File::open(path)?);
+        let mut record = vec![0; len];
         for at in (0..MAX_RECORDS).map(|record| record * len as u64) {
             records.read_exact(&mut record)?;
             if record.first_chunk().is_some_and(|start| keys.contains(start)) {

@@ -117,7 +117,8 @@ impl Cache {
     pub fn list(&self) -> Vec<CachedSet> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
         let set = |entry: fs::DirEntry| {
-            let (folder, name) = (entry.path(), entry.file_name().into_string().ok()?);
+            let folder = entry.path();
+            let name = entry.file_name().into_string().ok()?;
             let len = |file: &str| fs::metadata(folder.join(file)).map_or(0, |meta| meta.len());
             let is_complete = folder.join(CONTENT).is_file();
             let bytes = len(MANIFEST) + len(CONTENT) + len(PARTIAL);
@@ -205,7 +206,8 @@ impl Partial {
         let len = manifest.content_len() as u64;
         let had = file.metadata().map_err(failed(&path))?.len().min(len);
         file.set_len(len).map_err(failed(&path))?;
-        let (mut missing, mut piece) = (Vec::new(), Vec::with_capacity(PIECE));
+        let mut missing = Vec::new();
+        let mut piece = Vec::with_capacity(PIECE);
         for (number, hash) in manifest.hashes().enumerate() {
             piece.resize(manifest.piece_len(number), 0);
             let is_there = ((number * PIECE) as u64) < had;
@@ -244,7 +246,8 @@ impl Partial {
 
     /// Verifies the complete set and commits it to the cache.
     pub(crate) fn finish(mut self) -> Result<Data, SharingError> {
-        let (from, to) = (self.folder.join(PARTIAL), self.folder.join(CONTENT));
+        let from = self.folder.join(PARTIAL);
+        let to = self.folder.join(CONTENT);
         self.file.rewind().map_err(failed(&from))?;
         let file = self.file.try_clone().map_err(failed(&from))?;
         let data = assemble(&self.id, &self.manifest, file).map_err(failed(&from))?;

@@ -75,7 +75,9 @@ struct Incoming<'a> {
 }
 
 pub(crate) fn is_table(path: &Path) -> bool {
-    let is_known = |it: &OsStr| ["csv", "tsv"].iter().any(|known| it.eq_ignore_ascii_case(known));
+    let is_known = |extension: &OsStr| {
+        ["csv", "tsv"].iter().any(|known| extension.eq_ignore_ascii_case(known))
+    };
     path.extension().is_some_and(is_known)
 }
 
@@ -95,10 +97,11 @@ impl Project {
         if self.has_table() {
             return refused("this project has a table; make a new project for photos");
         }
-        if let Some(list) = sources.iter().find(|it| class.is_none() && is_table(it)) {
+        if let Some(list) = sources.iter().find(|source| class.is_none() && is_table(source)) {
             return refused(format!("{}: {LIST_APART}", shown_path(list)));
         }
-        let (mut incoming, mut remarks) = (Incoming::new(self)?, Vec::new());
+        let mut incoming = Incoming::new(self)?;
+        let mut remarks = Vec::new();
         for source in sources {
             let room = MAX_PHOTOS.saturating_sub(incoming.names.len() + incoming.batch.len());
             let mut each = |found: FoundImage<'_>, file: Result<&[u8], ImageFlaw>| {
@@ -119,8 +122,8 @@ impl Project {
                 return refused(format!("{}: {advice}", shown_path(source)));
             } else {
                 let mut file = Vec::new();
-                let read =
-                    File::open(source).and_then(|it| it.take(MAX_FILE + 1).read_to_end(&mut file));
+                let read = File::open(source)
+                    .and_then(|opened| opened.take(MAX_FILE + 1).read_to_end(&mut file));
                 read.or_else(|error| refused(format!("{}: {error}", shown_path(source))))?;
                 let name = source.file_name().unwrap_or_default().as_encoded_bytes();
                 each(FoundImage { class: None, is_test: false, name }, Ok(&file));
@@ -136,21 +139,23 @@ impl Project {
         names: impl Iterator<Item = &'a String>,
         by_folders: bool,
     ) -> Result<BTreeMap<&'a String, String>, ProjectError> {
-        let (names, old) = (names.collect::<BTreeSet<_>>(), self.marks());
+        let names = names.collect::<BTreeSet<_>>();
+        let old = self.marks();
         let is_empty = |class: &Mark| {
             let entries =
-                SPLITS.iter().flat_map(|it| fs::read_dir(self.class_path(it, &class.folder)));
+                SPLITS.iter().flat_map(|split| fs::read_dir(self.class_path(split, &class.folder)));
             entries
                 .flatten()
                 .flatten()
-                .all(|it| it.file_name().as_encoded_bytes().starts_with(b"."))
+                .all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."))
         };
         let is_new = by_folders && old.iter().all(is_empty);
-        let is_named = |class: &Mark| names.iter().any(|it| find(&old, it) == Some(class));
+        let is_named = |class: &Mark| names.iter().any(|name| find(&old, name) == Some(class));
         let (mut marks, unused): (Vec<_>, Vec<_>) =
-            old.iter().cloned().partition(|it| !is_new || is_named(it));
-        let (kept, mut folders) = (marks.len(), BTreeMap::new());
-        let count = kept + names.iter().filter(|it| find(&marks, it).is_none()).count();
+            old.iter().cloned().partition(|class| !is_new || is_named(class));
+        let kept = marks.len();
+        let mut folders = BTreeMap::new();
+        let count = kept + names.iter().filter(|name| find(&marks, name).is_none()).count();
         if count > MAX_CLASSES {
             return refused(format!(
                 "that makes {} classes; add at most {MAX_CLASSES}",
@@ -161,11 +166,12 @@ impl Project {
             if find(&marks, name).is_none() {
                 marks.push(Mark::new(name, &marks)?);
             }
-            folders.extend(find(&marks, name).map(|it| (name, it.folder.clone())));
+            folders.extend(find(&marks, name).map(|mark| (name, mark.folder.clone())));
         }
         self.before_change();
-        for folder in
-            unused.iter().flat_map(|class| SPLITS.map(|it| self.class_path(it, &class.folder)))
+        for folder in unused
+            .iter()
+            .flat_map(|class| SPLITS.map(|split| self.class_path(split, &class.folder)))
         {
             if folder.exists() {
                 fs::remove_dir_all(&folder).map_err(failed(&folder))?;
@@ -241,7 +247,7 @@ impl<'a> Incoming<'a> {
         let first = self.classes.entry(file).or_insert_with(|| to.class.clone());
         let (files, example) = &mut self.in_two_classes;
         if *first != to.class && files.insert(file) && files.len() == 1 {
-            let [name, one, other] = [&to.name, first, &to.class].map(|it| shown(it));
+            let [name, one, other] = [&to.name, first, &to.class].map(|text| shown(text));
             *example = format!("{name} came for {one} and for {other}; check where it belongs");
         }
     }
@@ -260,7 +266,9 @@ impl<'a> Incoming<'a> {
         let candidates =
             [format!("{stem}.{ending}"), format!("{stem}-{}.{ending}", &hash.to_hex()[..12])];
         let is_same = |name: &String| {
-            self.names.get(&folded(name)).is_some_and(|it| fs::read(it).is_ok_and(|it| it == file))
+            self.names
+                .get(&folded(name))
+                .is_some_and(|path| fs::read(path).is_ok_and(|content| content == file))
         };
         let free = candidates.iter().find(|name| !self.names.contains_key(&folded(name)));
         let Some(name) = free.filter(|_| !candidates.iter().any(is_same)) else {

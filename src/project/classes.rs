@@ -47,7 +47,7 @@ pub(super) struct Mark {
 impl Mark {
     /// A class that comes after `others`.
     pub(super) fn new(name: &str, others: &[Self]) -> Result<Self, ProjectError> {
-        let made = others.iter().map(|it| it.made.saturating_add(1)).fold(now(), u64::max);
+        let made = others.iter().map(|other| other.made.saturating_add(1)).fold(now(), u64::max);
         // No folder has a slash in its name, so no unmarked class has this id.
         let id = format!("/{made}");
         Self { made, id, name: String::new(), folder: String::new() }.renamed(name, others)
@@ -57,9 +57,10 @@ impl Mark {
     pub(super) fn renamed(&self, name: &str, others: &[Self]) -> Result<Self, ProjectError> {
         let name = class_name(name)?;
         let folder = class_folder(&name);
-        let clashes =
-            |it: &Self| folded(&it.name) == folded(&name) || folded(&it.folder) == folded(&folder);
-        if others.iter().any(|it| it.id != self.id && clashes(it)) {
+        let clashes = |other: &Self| {
+            folded(&other.name) == folded(&name) || folded(&other.folder) == folded(&folder)
+        };
+        if others.iter().any(|other| other.id != self.id && clashes(other)) {
             return Err(ProjectError::Taken(name));
         }
         Ok(Self { name, folder, ..self.clone() })
@@ -68,7 +69,7 @@ impl Mark {
 
 /// The class that a user means by this name.
 pub(super) fn find<'a>(marks: &'a [Mark], name: &str) -> Option<&'a Mark> {
-    let names: Vec<_> = marks.iter().map(|it| it.name.clone()).collect();
+    let names: Vec<_> = marks.iter().map(|mark| mark.name.clone()).collect();
     position(&names, name).map(|at| &marks[at])
 }
 
@@ -91,7 +92,7 @@ impl Project {
             let file = fs::read(self.class_path(SPLITS[0], &folder).join(MARK)).unwrap_or_default();
             // Folders may have been copied or renamed by hand.
             let kept = serde_json::from_slice::<Mark>(&file).ok();
-            let kept = kept.filter(|kept| marks.iter().all(|it| it.id != kept.id));
+            let kept = kept.filter(|kept| marks.iter().all(|earlier| earlier.id != kept.id));
             marks.push(match kept {
                 Some(kept) if kept.folder == folder => kept,
                 Some(kept) => Mark { name: folder.clone(), folder, ..kept },
@@ -109,7 +110,8 @@ impl Project {
 
     /// Writes the hidden file into `folder`, which is made if need be.
     pub(super) fn write_mark(&self, folder: &str, mark: &Mark) -> Result<(), ProjectError> {
-        let (folder, bytes) = (self.class_path(SPLITS[0], folder), serde_json::json!(mark));
+        let folder = self.class_path(SPLITS[0], folder);
+        let bytes = serde_json::json!(mark);
         fs::create_dir_all(&folder)
             .and_then(|()| atomic_file::replace(&folder.join(MARK), bytes.to_string().as_bytes()))
             .map_err(failed(&folder))
@@ -136,8 +138,9 @@ impl Project {
     /// # Errors
     /// If it was deleted.
     pub fn class_with_id(&self, id: &str) -> Result<String, ProjectError> {
-        let found = self.marks().into_iter().find(|it| it.id == id);
-        found.map_or_else(|| refused("that class was deleted; choose another"), |it| Ok(it.name))
+        let found = self.marks().into_iter().find(|mark| mark.id == id);
+        found
+            .map_or_else(|| refused("that class was deleted; choose another"), |mark| Ok(mark.name))
     }
 
     /// Adds an empty class, and returns its name.

@@ -39,7 +39,8 @@ impl Project {
         let threads = Pool::default_threads(1);
         let is_tuned = || self.model().is_ok_and(|model| model.spec.form.conventions.has_photos());
         if self.given(false).init.is_some() && is_tuned() {
-            let (photos, weights) = (self.photo_count(), default_weights(Fallback::Allowed));
+            let photos = self.photo_count();
+            let weights = default_weights(Fallback::Allowed);
             if let Some(seconds) = bench::tuning_seconds(&weights, photos, self.photo_side()?) {
                 return Ok(OVERHEAD + seconds / threads as f64);
             }
@@ -106,7 +107,8 @@ impl Project {
     /// Thread-seconds for reading the photos and for the features of the new ones; `None` for small pictures.
     fn seconds_for_features(&self) -> Result<Option<f64>, ProjectError> {
         let files = self.photo_files()?;
-        let (timed, side) = (some_of(&files)?, self.photo_side()?);
+        let timed = some_of(&files)?;
+        let side = self.photo_side()?;
         let id = match Pooled::find(&self.source()) {
             Some(pooled) => pooled.backbone().clone(),
             None if side < MIN_PHOTO_SIDE => return Ok(None),
@@ -124,7 +126,7 @@ impl Project {
             drop(backbone.features(&id, &[pixels]));
             began.elapsed().as_secs_f64()
         });
-        let modified = |file: &PathBuf| fs::metadata(file).and_then(|it| it.modified()).ok();
+        let modified = |file: &PathBuf| fs::metadata(file).and_then(|found| found.modified()).ok();
         let trained = modified(&self.model_path());
         let new = files.iter().filter(|file| modified(file) > trained).count();
         Ok(Some(files.len() as f64 * reading + new as f64 * (reading + features)))
@@ -133,5 +135,5 @@ impl Project {
 
 fn some_of(files: &[PathBuf]) -> Result<Vec<Vec<u8>>, ProjectError> {
     let some = files.iter().step_by(files.len().div_ceil(TIMED).max(1));
-    some.map(|it| fs::read(it).map_err(failed(it))).collect()
+    some.map(|file| fs::read(file).map_err(failed(file))).collect()
 }

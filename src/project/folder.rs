@@ -39,7 +39,7 @@ const ID_DIGITS: usize = 12;
 
 /// Microseconds since 1970.
 pub(super) fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |it| it.as_micros() as u64)
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_micros() as u64)
 }
 
 fn id_from(text: &str) -> String {
@@ -124,7 +124,7 @@ impl Projects {
         let mut all = self.open(name).into_iter().chain(self.list());
         let gone =
             || refused("this project was deleted; Undo under All projects may bring it back");
-        all.find(|it| it.id() == id).map_or_else(gone, Ok)
+        all.find(|project| project.id() == id).map_or_else(gone, Ok)
     }
 
     /// Takes back [`Projects::create`]. A project that has anything in it stays.
@@ -155,8 +155,9 @@ impl Projects {
 
     /// The project for this machine's photos in another machine's invitation. `key` finds it again.
     pub(crate) fn for_invitation(&self, name: &str, key: &str) -> Result<Project, ProjectError> {
-        let is_it =
-            |it: &Project| fs::read(it.folder.join(JOINED)).is_ok_and(|it| it == key.as_bytes());
+        let is_it = |project: &Project| {
+            fs::read(project.folder.join(JOINED)).is_ok_and(|noted| noted == key.as_bytes())
+        };
         if let Some(known) = self.list().into_iter().find(is_it) {
             return Ok(known);
         }
@@ -172,7 +173,8 @@ impl Projects {
     /// If the name is empty or taken.
     pub fn rename(&self, project: &Project, name: &str) -> Result<Project, ProjectError> {
         let others = listed(&self.0, true);
-        let renamed = self.named(unused(name, others.iter().filter(|it| **it != project.name))?);
+        let renamed =
+            self.named(unused(name, others.iter().filter(|other| **other != project.name))?);
         project.pin_id()?;
         atomic_file::rename(&project.folder, &renamed.folder).map_err(failed(&project.folder))?;
         project.hand_runs_to(&renamed);
@@ -201,8 +203,9 @@ impl Project {
     /// Identifies it, also after a rename. A new project of the same name has another id.
     #[must_use]
     pub fn id(&self) -> String {
-        let is_id =
-            |it: &String| it.len() == ID_DIGITS && it.bytes().all(|it| it.is_ascii_hexdigit());
+        let is_id = |text: &String| {
+            text.len() == ID_DIGITS && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+        };
         let kept = fs::read_to_string(self.folder.join(ID)).ok().filter(is_id);
         kept.unwrap_or_else(|| id_from(&self.name))
     }
@@ -219,14 +222,15 @@ impl Project {
     /// The modification times of its folders and files. They are quick to read, and differ after a change.
     pub(crate) fn stamp(&self) -> String {
         let folders = |folder: PathBuf| {
-            let inner: Vec<_> = listed(&folder, true).iter().map(|it| folder.join(it)).collect();
+            let inner: Vec<_> =
+                listed(&folder, true).iter().map(|name| folder.join(name)).collect();
             inner.into_iter().chain([folder])
         };
-        let own = ["", ".undo", SETTINGS, CONTRIBUTORS, WAITING].map(|it| self.folder.join(it));
+        let own = ["", ".undo", SETTINGS, CONTRIBUTORS, WAITING].map(|name| self.folder.join(name));
         let paths = folders(self.photos_path()).flat_map(folders).chain(own);
         let paths = paths.chain([self.table_path(), self.model_path()]);
         let times: Vec<_> =
-            paths.map(|it| it.metadata().and_then(|it| it.modified()).ok()).collect();
+            paths.map(|path| path.metadata().and_then(|found| found.modified()).ok()).collect();
         id_from(&format!("{} {times:?}", self.name))
     }
 
@@ -274,9 +278,10 @@ impl Project {
     #[must_use]
     pub fn source(&self) -> Source {
         match self.table_path() {
-            path if path.exists() => {
-                Source::Csv { path, label: self.settings().ok().and_then(|it| it.label) }
-            }
+            path if path.exists() => Source::Csv {
+                path,
+                label: self.settings().ok().and_then(|settings| settings.label),
+            },
             _ => Source::Folder { path: self.photos_path() },
         }
     }
@@ -291,7 +296,7 @@ impl Project {
         let mut given =
             RunConfig { data: Some(self.source().to_string()), init, ..RunConfig::default() };
         let example = fs::read_to_string(self.folder.join(EXAMPLE));
-        if example.is_ok_and(|it| it == self.example_count().to_string()) {
+        if example.is_ok_and(|count| count == self.example_count().to_string()) {
             (given.settings.epochs, given.settings.batch_size) =
                 (Some(EXAMPLE_RUN.0), Some(EXAMPLE_RUN.1));
         } else if Pooled::find(&self.source()).is_some() && self.example_count() < FEW_PHOTOS {
@@ -302,7 +307,7 @@ impl Project {
 
     fn example_count(&self) -> usize {
         let within =
-            |folder: PathBuf| listed(&folder, true).into_iter().map(move |it| folder.join(it));
+            |folder: PathBuf| listed(&folder, true).into_iter().map(move |name| folder.join(name));
         within(self.photos_path()).flat_map(within).map(|class| listed(&class, false).len()).sum()
     }
 
@@ -340,7 +345,7 @@ impl Project {
     /// Only a missing file gives the defaults: a damaged one may have held a secret.
     pub(super) fn settings(&self) -> Result<Settings, ProjectError> {
         let path = self.folder.join(SETTINGS);
-        if path.symlink_metadata().is_err_and(|it| it.kind() == io::ErrorKind::NotFound) {
+        if path.symlink_metadata().is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
             return Ok(Settings::default());
         }
         let read = || -> io::Result<Settings> {

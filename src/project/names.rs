@@ -27,12 +27,12 @@ fn is_device(name: &str) -> bool {
     let stem = folded(name.split('.').next().unwrap_or_default().trim_end());
     let port = stem.strip_prefix("com").or_else(|| stem.strip_prefix("lpt"));
     DEVICES.contains(&stem.as_str())
-        || port.is_some_and(|it| matches!(it.as_bytes(), [b'0'..=b'9']))
+        || port.is_some_and(|number| matches!(number.as_bytes(), [b'0'..=b'9']))
 }
 
 /// Whether the readers of data sets skip a file or folder of this name.
 pub(crate) fn is_hidden(name: &str) -> bool {
-    name.starts_with('.') || SYSTEM.split(',').any(|it| it.eq_ignore_ascii_case(name))
+    name.starts_with('.') || SYSTEM.split(',').any(|hidden| hidden.eq_ignore_ascii_case(name))
 }
 
 /// The byte that `%XX` at the start of `text` stands for.
@@ -65,7 +65,8 @@ pub(crate) fn class_folder(name: &str) -> String {
 
 /// The class that an added folder stands for: the reverse of [`class_folder`], or else its own name.
 pub(super) fn class_of_folder(folder: &str) -> String {
-    let (mut rest, mut bytes) = (folder.as_bytes(), Vec::new());
+    let mut rest = folder.as_bytes();
+    let mut bytes = Vec::new();
     while let Some(first) = rest.first() {
         let escape = escape_at(rest);
         bytes.push(escape.unwrap_or(*first));
@@ -92,7 +93,7 @@ const CONTRIBUTED: &str = "from-";
 const CONTRIBUTOR_DIGITS: usize = 16;
 
 pub(super) fn is_contributor_id(id: &str) -> bool {
-    id.len() == CONTRIBUTOR_DIGITS && id.bytes().all(|it| it.is_ascii_hexdigit())
+    id.len() == CONTRIBUTOR_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 pub(super) fn contributed_name(contributor: &str, photo: &str, ending: &str) -> String {
@@ -101,7 +102,7 @@ pub(super) fn contributed_name(contributor: &str, photo: &str, ending: &str) -> 
 
 /// The id of the contributor of a photo; `None` for the host's own.
 pub(super) fn contributor_of(photo: &str) -> Option<&str> {
-    Some(photo.strip_prefix(CONTRIBUTED)?.split_once('-')?.0).filter(|it| is_contributor_id(it))
+    Some(photo.strip_prefix(CONTRIBUTED)?.split_once('-')?.0).filter(|id| is_contributor_id(id))
 }
 
 /// One component of a path, with `_` for forbidden characters. A long name keeps its end, which has the extension.
@@ -128,7 +129,7 @@ pub(super) fn unused<'a>(
     mut others: impl Iterator<Item = &'a String>,
 ) -> Result<String, ProjectError> {
     let name = visible(text)?;
-    if others.any(|it| folded(it) == folded(&name)) {
+    if others.any(|other| folded(other) == folded(&name)) {
         Err(ProjectError::Taken(name))
     } else {
         Ok(name)
@@ -143,19 +144,21 @@ pub(super) fn numbered<T>(
     name: &str,
     attempt: impl Fn(&str) -> Result<T, ProjectError>,
 ) -> Result<T, ProjectError> {
-    let names =
-        (1..MAX_NUMBER).map(|it| if it == 1 { name.to_owned() } else { format!("{name} {it}") });
-    let found = names.map(|it| attempt(&it)).find(|it| !matches!(it, Err(ProjectError::Taken(_))));
+    let names = (1..MAX_NUMBER)
+        .map(|number| if number == 1 { name.to_owned() } else { format!("{name} {number}") });
+    let found = names
+        .map(|name| attempt(&name))
+        .find(|result| !matches!(result, Err(ProjectError::Taken(_))));
     found.unwrap_or_else(|| Err(ProjectError::Taken(name.to_owned())))
 }
 
 /// The visible folders, or files, in a folder, sorted; empty if it cannot be read.
 pub(super) fn listed(folder: &Path, folders: bool) -> Vec<String> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let entries = entries.filter(|it| {
-        it.file_type().is_ok_and(|it| if folders { it.is_dir() } else { it.is_file() })
+    let entries = entries.filter(|entry| {
+        entry.file_type().is_ok_and(|kind| if folders { kind.is_dir() } else { kind.is_file() })
     });
-    let names = entries.filter_map(|it| it.file_name().into_string().ok());
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     let mut names: Vec<_> = names.filter(|name| !name.starts_with('.')).collect();
     names.sort();
     names
@@ -163,6 +166,6 @@ pub(super) fn listed(folder: &Path, folders: bool) -> Vec<String> {
 
 /// Fails unless `names` has this one.
 pub(super) fn known(kind: &'static str, name: &str, names: &[String]) -> Result<(), ProjectError> {
-    let is_known = names.iter().any(|it| it == name);
+    let is_known = names.iter().any(|known| known == name);
     is_known.then_some(()).ok_or_else(|| ProjectError::Unknown { kind, name: name.to_owned() })
 }

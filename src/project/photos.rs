@@ -69,8 +69,8 @@ impl Project {
     }
 
     pub(super) fn locate_in(&self, class: Mark, photo: &str) -> Option<Location> {
-        let is_name = std::path::Path::new(photo).file_name().is_some_and(|it| it == photo);
-        let files = SPLITS.map(|it| (it, self.class_path(it, &class.folder).join(photo)));
+        let is_name = std::path::Path::new(photo).file_name().is_some_and(|name| name == photo);
+        let files = SPLITS.map(|split| (split, self.class_path(split, &class.folder).join(photo)));
         let is_photo = |file: &PathBuf| is_name && !photo.starts_with('.') && file.is_file();
         let (split, file) = files.into_iter().find(|it| is_photo(&it.1))?;
         Some(Location { class, split, name: photo.to_owned(), file })
@@ -78,7 +78,8 @@ impl Project {
 
     /// Photos that were copied in by hand may share a name; `within` chooses the class then.
     fn locate(&self, photo: &str, within: Option<&str>) -> Result<Location, ProjectError> {
-        let mut classes = self.marks().into_iter().filter(|it| within.is_none_or(|id| it.id == id));
+        let mut classes =
+            self.marks().into_iter().filter(|class| within.is_none_or(|id| class.id == id));
         let found = classes.find_map(|class| self.locate_in(class, photo));
         found.ok_or_else(|| ProjectError::Unknown { kind: "photo", name: photo.to_owned() })
     }
@@ -112,7 +113,8 @@ impl Project {
         photo: &str,
         class: &str,
     ) -> Result<(), ProjectError> {
-        let (to, found) = (self.mark(class)?, self.locate(photo, within)?);
+        let to = self.mark(class)?;
+        let found = self.locate(photo, within)?;
         if to == found.class {
             return Ok(());
         }
@@ -160,7 +162,7 @@ impl Project {
             return refused("this photo stayed on its machine; look at it there");
         }
         let path = self.thumbnail_path(photo);
-        if let Some(kept) = fs::read(&path).ok().filter(|it| !it.is_empty()) {
+        if let Some(kept) = fs::read(&path).ok().filter(|bytes| !bytes.is_empty()) {
             return Ok(kept);
         }
         let made = thumbnail_of(&fs::read(&file).map_err(failed(&file))?)

@@ -47,7 +47,8 @@ impl Project {
                 shown_path(file)
             ));
         }
-        let (settings, path) = (self.settings()?, self.table_path());
+        let settings = self.settings()?;
+        let path = self.table_path();
         self.before_change();
         let copy = |from: &Path, to: &Path| {
             atomic_file::replace_with(to, |to| io::copy(&mut File::open(from)?, to).map(drop))
@@ -93,7 +94,7 @@ impl Project {
                 Table { columns, label, found: data.found().unwrap_or_default(), rows }
             }
             Err(error) => {
-                let label = self.settings().ok().and_then(|it| it.label);
+                let label = self.settings().ok().and_then(|settings| settings.label);
                 Table { columns, label, found: error.to_string(), rows }
             }
         })

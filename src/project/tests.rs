@@ -51,15 +51,16 @@ pub(super) fn fill(project: &Project, classes: &[&str]) {
 }
 
 pub(super) fn counts(project: &Project) -> Vec<String> {
-    project.classes().iter().map(|it| format!("{} {}", it.name, it.photos.len())).collect()
+    project.classes().iter().map(|class| format!("{} {}", class.name, class.photos.len())).collect()
 }
 
 #[test]
 fn a_zip_comes_in_is_edited_and_goes_out_as_the_same_set() {
     let (folder, _, project) = empty();
     project.add_class("Class 1").unwrap();
-    let photos = (0..20)
-        .map(|it| (format!("x\\{}\\{}.png", ["cat", "dog"][it % 2], it / 2), png(10 * it as u8)));
+    let photos = (0..20).map(|index| {
+        (format!("x\\{}\\{}.png", ["cat", "dog"][index % 2], index / 2), png(10 * index as u8))
+    });
     let others = [("x/cat/notes.txt", vec![1]), ("x/dog/cut.png", png(0)[..40].to_vec())];
     let set =
         zip(folder.path(), photos.chain(others.map(|(name, bytes)| (name.to_owned(), bytes))));
@@ -93,11 +94,11 @@ fn refused_files_leave_no_trace() {
     for (files, message) in [
         (vec![good.clone(), ("a/../../evil.png".into(), png(2))], "has .. in it"),
         (
-            (0..=MAX_PHOTOS).map(|it| (format!("a/{it}.png"), Vec::new())).collect(),
+            (0..=MAX_PHOTOS).map(|index| (format!("a/{index}.png"), Vec::new())).collect(),
             "too large for a project",
         ),
         (vec![("a/huge.png".into(), huge)], "is 20000 x 10000 pixels"),
-        ((0..300).map(|it| (format!("{it}/{it}.png"), png(0))).collect(), "300 classes"),
+        ((0..300).map(|index| (format!("{index}/{index}.png"), png(0))).collect(), "300 classes"),
     ] {
         let error = project.add(&zip(folder.path(), files), None).unwrap_err().to_string();
         assert!(error.contains(message) && !error.contains('\n'), "{error}");
@@ -123,7 +124,9 @@ fn no_name_leads_outside() {
 fn a_table_has_columns_and_a_label_to_choose() {
     let (folder, _, project) = empty();
     let rows: String = (0..60)
-        .map(|it| format!("{}.5,{},{}\n", it % 7, ["a", "b"][it % 2], ["x", "y", "z"][it % 3]))
+        .map(|index| {
+            format!("{}.5,{},{}\n", index % 7, ["a", "b"][index % 2], ["x", "y", "z"][index % 3])
+        })
         .collect();
     let file = folder.path().join("Rows.CSV");
     fs::write(&file, format!("size,kind,place\n{rows}")).unwrap();
@@ -141,8 +144,9 @@ fn a_table_has_columns_and_a_label_to_choose() {
 #[test]
 fn a_table_is_described_as_training_reads_it() {
     let (folder, _, project) = empty();
-    let row =
-        |it: usize| format!("2024-{:02}-{:02},{},{}\n", it % 12 + 1, it % 28 + 1, it % 7, it % 2);
+    let row = |index: usize| {
+        format!("2024-{:02}-{:02},{},{}\n", index % 12 + 1, index % 28 + 1, index % 7, index % 2)
+    };
     let file = folder.path().join("rows.csv");
     fs::write(&file, format!("day,size,kind\n{}", (0..400).map(row).collect::<String>())).unwrap();
     project.add(&[file], None).unwrap();
@@ -168,8 +172,9 @@ fn classes_keep_their_order_and_any_name_also_through_a_zip() {
         "train",
     ];
     fill(&project, &names);
-    let of =
-        |project: &Project| project.classes().into_iter().map(|it| it.name).collect::<Vec<_>>();
+    let of = |project: &Project| {
+        project.classes().into_iter().map(|class| class.name).collect::<Vec<_>>()
+    };
     assert_eq!(of(&project), names);
     assert_eq!(project.source().open().unwrap().names().len(), names.len());
     let file = folder.path().join("out.zip");

@@ -29,8 +29,8 @@ impl Project {
             files.extend(
                 listed(&folder, false)
                     .iter()
-                    .filter(|it| !is_features(it))
-                    .map(|it| (format!("{split}/{class}/{it}"), folder.join(it))),
+                    .filter(|name| !is_features(name))
+                    .map(|name| (format!("{split}/{class}/{name}"), folder.join(name))),
             );
         }
         let fill = |file: &mut File| {

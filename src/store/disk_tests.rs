@@ -166,7 +166,8 @@ fn an_obstacle_in_place_of_a_blob_is_replaced() {
 fn unknown_files_among_the_blobs_are_left_alone() {
     for (what, make) in ODD {
         let (folder, all) = filled();
-        let (strange, hash) = (blobs(folder.path()).join("notes"), Hash::of(b"no fact names it"));
+        let strange = blobs(folder.path()).join("notes");
+        let hash = Hash::of(b"no fact names it");
         make(&strange);
         make(&blobs(folder.path()).join(hash.to_string()));
         let disk = Disk::open(folder.path(), &spec()).unwrap();

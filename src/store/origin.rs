@@ -40,7 +40,7 @@ impl Origin {
     pub(crate) fn all(store: &Path) -> Vec<Self> {
         let origin = |(run, spec): (PathBuf, Spec)| {
             let flags = read_small(&run.join(FLAGS), MAX_BYTES);
-            let opened = run.join("spec.json").metadata().and_then(|it| it.modified());
+            let opened = run.join("spec.json").metadata().and_then(|found| found.modified());
             Self {
                 spec,
                 store: store.to_owned(),
@@ -63,8 +63,11 @@ impl Origin {
         let mut runs = Disk::runs_in_store(&self.store).into_iter().flatten();
         let kept = runs.find(|run| run.spec == self.spec).and_then(|run| run.checkpoints);
         let plan = self.spec.plan();
-        plan.model_shards()
-            .all(|shard| kept.iter().flatten().any(|it| (it.shard, it.step) == (shard, plan.steps)))
+        plan.model_shards().all(|shard| {
+            kept.iter()
+                .flatten()
+                .any(|checkpoint| (checkpoint.shard, checkpoint.step) == (shard, plan.steps))
+        })
     }
 }
 
@@ -77,7 +80,8 @@ pub(crate) struct Untrained {
 
 impl Untrained {
     pub(crate) fn of(disk: &Disk) -> Option<Self> {
-        let (store, run) = (disk.store().to_owned(), disk.blobs().parent()?.to_owned());
+        let store = disk.store().to_owned();
+        let run = disk.blobs().parent()?.to_owned();
         disk.blobs().read_dir().ok()?.next().is_none().then_some(Self { store, run })
     }
 
@@ -96,20 +100,27 @@ impl Untrained {
 
 /// Describes the version that wrote an unreadable store; `None` if nothing suggests another version.
 pub(crate) fn other_version(store: &Path) -> Option<String> {
-    let run =
-        store.join(RUNS).read_dir().into_iter().flatten().flatten().next().map(|it| it.path());
+    let run = store
+        .join(RUNS)
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flatten()
+        .next()
+        .map(|entry| entry.path());
     let version = run.as_ref().and_then(|run| text(&run.join(VERSION)));
-    let version = version.filter(|it| it != env!("CARGO_PKG_VERSION"));
+    let version = version.filter(|version| version != env!("CARGO_PKG_VERSION"));
     let spec = run.and_then(|run| read_small(&run.join("spec.json"), MAX_SPEC_BYTES as u64));
-    let format =
-        text(&store.join("format")).filter(|it| ![FORMAT, PREVIOUS_FORMAT].contains(&it.as_str()));
+    let format = text(&store.join("format"))
+        .filter(|format| ![FORMAT, PREVIOUS_FORMAT].contains(&format.as_str()));
     let format = match (format, spec.map(|bytes| Spec::from_file(&bytes))) {
         (Some(format), _) => format!("store format {}", format.strip_prefix("ffp2p store ")?),
         (None, Some(Err(ForeignSpecError::Format(number)))) => format!("spec format {number}"),
         (None, Some(_)) if version.is_some() => "settings that this version cannot read".to_owned(),
         _ => return None,
     };
-    let version = version.map_or("another version of ffp2p".to_owned(), |it| format!("ffp2p {it}"));
+    let version =
+        version.map_or("another version of ffp2p".to_owned(), |number| format!("ffp2p {number}"));
     Some(shown(&format!("{version} ({format})")).into_owned())
 }
 

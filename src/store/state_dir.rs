@@ -210,7 +210,7 @@ impl StateDir {
         };
         let _run_lock = lock_run(&run);
         let mut stores: Vec<_> =
-            (1..=MAX_STORES).map(|it| run.join(format!("{name}-{it}"))).collect();
+            (1..=MAX_STORES).map(|number| run.join(format!("{name}-{number}"))).collect();
         if stores[1..].iter().any(|store| store.exists()) {
             stores.sort_by_cached_key(|store| Reverse(progress(store)));
         }
@@ -296,7 +296,8 @@ fn read(folder: &Path) -> Option<KeptRun> {
         }
     }
     let (spec, checkpoints) = found?;
-    let (latest, shards) = (latest_steps(checkpoints), 0..spec.network.shards().len());
+    let latest = latest_steps(checkpoints);
+    let shards = 0..spec.network.shards().len();
     let steps = shards.map(|shard| latest.get(&shard).copied().unwrap_or(0)).collect();
     let (bytes, changed) = size(folder);
     Some(KeptRun { spec, folder: folder.to_owned(), stores, steps, in_use, bytes, changed })
@@ -344,7 +345,8 @@ mod tests {
         let two = state.claim(&spec, StoreUser::Node).unwrap();
         let alone = state.claim(&spec, StoreUser::Train).unwrap();
         assert!(one.store() != two.store() && two.store() != alone.store());
-        let (early, late) = (Bytes::from_static(b"early"), Bytes::from_static(b"late"));
+        let early = Bytes::from_static(b"early");
+        let late = Bytes::from_static(b"late");
         one.keep(&checkpoint(4, &early), &early).unwrap();
         two.keep(&checkpoint(8, &late), &late).unwrap();
         let furthest = two.store().to_owned();

@@ -246,7 +246,8 @@ mod tests {
         writer.close().unwrap();
         writer.flush();
         let disk = Disk::open(folder.path(), &spec()).unwrap();
-        let steps: Vec<u64> = disk.checkpoints().unwrap().iter().map(|(it, _)| it.step).collect();
+        let steps: Vec<u64> =
+            disk.checkpoints().unwrap().iter().map(|(checkpoint, _)| checkpoint.step).collect();
         assert_eq!(steps, [197, 198, 199]);
     }
 

@@ -121,7 +121,8 @@ pub(crate) fn train_and_store(
     let mut sequential = Sequential::new(run.spec.clone(), schedule);
     let kept_step = sequential.resume(&stored.unwrap_or_default());
     let checkpointing = Checkpointing { writer, step: kept_step, durability, failure: None };
-    let (pool, rate) = (Pool::new(threads), StepRate::start());
+    let pool = Pool::new(threads);
+    let rate = StepRate::start();
     let mut training =
         Training { run, sequential, pool, sink, rate, chapters: 0, checkpointing, stop };
     training.report_resumed();
@@ -132,7 +133,8 @@ pub(crate) fn train_and_store(
     checkpointing.close(sink);
     let store = checkpointing.folder();
     let trained = vec![chapters; run.spec.network.shards().len()];
-    let (spec, step) = (run.spec.clone(), run.spec.network.steps);
+    let spec = run.spec.clone();
+    let step = run.spec.network.steps;
     let model = Model { spec, network: sequential.into_network(), provenance: Vec::new(), step };
     let hash = model.hash().to_string();
     let saved = out.as_deref().map_or(Ok(()), |path| model.save(path));
@@ -265,7 +267,8 @@ impl Training<'_> {
 
     fn report_chapter(&mut self, chapter: u64, losses: &[f64]) {
         for (shard, &loss) in losses.iter().enumerate() {
-            let (shard, peer) = (shard as u16, String::new());
+            let shard = shard as u16;
+            let peer = String::new();
             self.sink.on_event(&Event::Chapter { shard, chapter, loss, peer });
         }
     }
@@ -273,7 +276,8 @@ impl Training<'_> {
     /// Reports the step from which a kept run resumes.
     fn report_resumed(&mut self) {
         let Run { spec, .. } = self.run;
-        let (step, steps) = (self.checkpointing.step, spec.network.steps);
+        let step = self.checkpointing.step;
+        let steps = spec.network.steps;
         let Some(folder) = self.checkpointing.folder().filter(|_| step > 0) else { return };
         let shards = vec![step; spec.network.shards().len()];
         let checkpoints = shards.len();

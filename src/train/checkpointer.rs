@@ -28,7 +28,8 @@ impl Checkpointer {
     /// Also returns the stored checkpoints.
     pub(crate) fn open(disk: Disk) -> Result<(Self, Vec<(Checkpoint, Bytes)>), StoreError> {
         let stored = disk.checkpoints()?;
-        let kept: BTreeSet<Hash> = stored.iter().map(|(it, _)| it.blob.hash).collect();
+        let kept: BTreeSet<Hash> =
+            stored.iter().map(|(checkpoint, _)| checkpoint.blob.hash).collect();
         let folder = disk.store().display().to_string();
         // The writer fails at most once.
         let (sender, failures) = sync_channel(1);
@@ -52,7 +53,7 @@ impl Checkpointer {
     fn write_pending(&mut self) -> Result<(), StoreError> {
         let Some(checkpoints) = self.pending.take() else { return Ok(()) };
         self.flush()?;
-        let next = checkpoints.iter().map(|(it, _)| it.blob.hash).collect();
+        let next = checkpoints.iter().map(|(checkpoint, _)| checkpoint.blob.hash).collect();
         let old = std::mem::replace(&mut self.kept, next);
         for (checkpoint, bytes) in checkpoints {
             self.writer.keep(checkpoint, bytes);

@@ -34,16 +34,19 @@ impl Diverged {
 
 /// The flags that may be the cause, the one furthest above its default first.
 fn advice(spec: &NetworkSpec, fault: Fault) -> String {
-    let (objective, optimizer) = (spec.objective, spec.optimizer);
+    let objective = spec.objective;
+    let optimizer = spec.optimizer;
     let default = NetworkSpec::default_for(objective, optimizer, spec.layers.clone(), spec.classes);
     type Flag = (&'static str, fn(&NetworkSpec) -> f32);
     let layers: [Flag; 3] = [
-        ("--lr", |it| it.lr),
-        ("--weight-decay", |it| it.weight_decay),
-        ("--peer-normalization", |it| it.peer_normalization),
+        ("--lr", |optimizer| optimizer.lr),
+        ("--weight-decay", |optimizer| optimizer.weight_decay),
+        ("--peer-normalization", |optimizer| optimizer.peer_normalization),
     ];
-    let heads: [Flag; 2] =
-        [("--head-lr", |it| it.head_lr), ("--head-weight-decay", |it| it.head_weight_decay)];
+    let heads: [Flag; 2] = [
+        ("--head-lr", |optimizer| optimizer.head_lr),
+        ("--head-weight-decay", |optimizer| optimizer.head_weight_decay),
+    ];
     let flags: Vec<Flag> = match (fault, objective) {
         (Fault::Head, _) => heads.into(),
         (Fault::Weights, Objective::Goodness) => layers.into(),

@@ -41,7 +41,8 @@ impl Schedule {
     /// # Errors
     /// If the data set is smaller than a batch. A checked spec rules this out.
     pub fn new(run: &Run, threads: usize) -> Result<Self, crate::data::BatchSizeError> {
-        let (seed, n) = (run.spec.network.seed, run.data.shape().train);
+        let seed = run.spec.network.seed;
+        let n = run.data.shape().train;
         let balanced_set = run.spec.form.conventions.details().balanced.then(|| run.data.clone());
         let order: Order =
             Box::new(move |epoch| match (epoch_order(seed, epoch, n), &balanced_set) {
@@ -50,7 +51,9 @@ impl Schedule {
             });
         let batch_size = run.spec.network.batch_size as u32;
         let batches = Batches::new(n, batch_size, order)?;
-        let (spec, data, start) = (run.spec.clone(), run.data.clone(), run.start.clone());
+        let spec = run.spec.clone();
+        let data = run.data.clone();
+        let start = run.start.clone();
         Ok(Self { spec, data, batches, threads, start })
     }
 
@@ -148,7 +151,9 @@ impl Schedule {
 /// As many samples, with the classes in turn. A small class starts again when its samples run out.
 fn balanced(order: &[u32], labels: &[u8]) -> Vec<u32> {
     let mut classes = BTreeMap::<u8, Vec<u32>>::new();
-    order.iter().for_each(|&it| classes.entry(labels[it as usize]).or_default().push(it));
+    order
+        .iter()
+        .for_each(|&sample| classes.entry(labels[sample as usize]).or_default().push(sample));
     let round = |round: usize| classes.values().map(move |class| class[round % class.len()]);
     (0..order.len()).flat_map(round).take(order.len()).collect()
 }

@@ -11,7 +11,7 @@ use crate::cache::files::{CONTENT, FILE_LIST, INDEX, MANIFEST, PARTIAL, SEEN, SH
 const HASH: usize = 64;
 
 fn is_hex(name: &str, digits: usize) -> bool {
-    name.len() == digits && name.bytes().all(|it| it.is_ascii_hexdigit())
+    name.len() == digits && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// The folder of all runs.
@@ -22,7 +22,7 @@ pub(crate) fn runs(name: &str, _: &Path) -> Option<Kind> {
 /// The folder of one run.
 pub(crate) fn run(name: &str, path: &Path) -> Option<Kind> {
     let number = name.strip_prefix("node-").or_else(|| name.strip_prefix("train-"));
-    let is_store = number.is_some_and(|it| it.parse::<u8>().is_ok())
+    let is_store = number.is_some_and(|number| number.parse::<u8>().is_ok())
         || path.join("format").is_file() && path.join("runs").is_dir();
     match name {
         "data" | "events.jsonl" | "events.lock" | "summary.json" => Some(Kind::File),

@@ -93,7 +93,7 @@ impl OwnedFiles {
                 _ => {}
             }
         }
-        for folder in self.folders.iter().filter(|it| !it.is_symlink()) {
+        for folder in self.folders.iter().filter(|folder| !folder.is_symlink()) {
             match fs::remove_dir(folder) {
                 // Unread files of ours may be left in it.
                 Err(_) if folder.exists() => drop(fs::read_dir(folder)?),
@@ -105,14 +105,15 @@ impl OwnedFiles {
 
     /// The size of our files.
     pub(crate) fn bytes(&self) -> u64 {
-        let (mut bytes, mut open) = (0u64, self.own.clone());
+        let mut bytes = 0u64;
+        let mut open = self.own.clone();
         while let Some(path) = open.pop() {
             match fs::symlink_metadata(&path) {
                 Ok(found) if found.is_dir() => {
                     let entries = fs::read_dir(path).into_iter().flatten().flatten();
                     open.extend(entries.map(|entry| entry.path()));
                 }
-                found => bytes = bytes.saturating_add(found.map_or(0, |it| it.len())),
+                found => bytes = bytes.saturating_add(found.map_or(0, |found| found.len())),
             }
         }
         bytes
@@ -120,6 +121,6 @@ impl OwnedFiles {
 
     /// Whether `path` is one of our files or folders.
     pub(crate) fn contains(&self, path: &Path) -> bool {
-        self.own.iter().chain(&self.folders).any(|it| it == path)
+        self.own.iter().chain(&self.folders).any(|own| own == path)
     }
 }

@@ -62,8 +62,9 @@ impl Contributor {
 /// A name that no other contributor has.
 fn free_name(typed: &str, others: &[Contributor]) -> Result<String, ProjectError> {
     let name = Project::check_name(typed)?;
-    let numbered = (2..others.len() + 2).map(|it| format!("{name} {it}"));
-    let is_free = |it: &String| others.iter().all(|other| folded(&other.name) != folded(it));
+    let numbered = (2..others.len() + 2).map(|number| format!("{name} {number}"));
+    let is_free =
+        |candidate: &String| others.iter().all(|other| folded(&other.name) != folded(candidate));
     Ok([name.clone()].into_iter().chain(numbered).find(is_free).unwrap_or_default())
 }
 
@@ -84,15 +85,15 @@ impl Project {
     /// In the order of their arrival.
     pub(crate) fn contributors(&self) -> Vec<Contributor> {
         let names = listed(&self.contributors_path(), false);
-        let ids = names.iter().filter_map(|it| it.strip_suffix(".json"));
+        let ids = names.iter().filter_map(|name| name.strip_suffix(".json"));
         let mut all: Vec<_> = ids.filter_map(|id| self.contributor(id)).collect();
-        all.sort_by_key(|it| it.since);
+        all.sort_by_key(|contributor| contributor.since);
         all
     }
 
     pub(crate) fn contributor(&self, id: &str) -> Option<Contributor> {
-        let file = fs::read(self.record_path(Some(id).filter(|it| is_contributor_id(it))?)).ok()?;
-        serde_json::from_slice(&file).ok().filter(|it: &Contributor| it.id == id)
+        let file = fs::read(self.record_path(Some(id).filter(|id| is_contributor_id(id))?)).ok()?;
+        serde_json::from_slice(&file).ok().filter(|contributor: &Contributor| contributor.id == id)
     }
 
     /// The contributor with this id, who is added if need be.
@@ -111,9 +112,10 @@ impl Project {
                 "this project has {MAX_CONTRIBUTORS} contributors already; ask the host to take one out"
             ));
         }
-        let since = others.iter().map(|it| it.since.saturating_add(1)).fold(now(), u64::max);
+        let since = others.iter().map(|other| other.since.saturating_add(1)).fold(now(), u64::max);
         let new = Contributor { id: id.to_owned(), name: free_name(name, &others)?, kind, since };
-        let (path, json) = (self.record_path(id), serde_json::json!(new).to_string());
+        let path = self.record_path(id);
+        let json = serde_json::json!(new).to_string();
         fs::create_dir_all(self.contributors_path())
             .and_then(|()| atomic_file::replace(&path, json.as_bytes()))
             .map_err(failed(&path))?;
@@ -124,7 +126,7 @@ impl Project {
     pub(crate) fn contributed(&self) -> BTreeMap<String, BTreeMap<String, usize>> {
         let mut all = BTreeMap::<String, BTreeMap<String, usize>>::new();
         for class in self.classes() {
-            for id in class.photos.iter().filter_map(|it| contributor_of(it)) {
+            for id in class.photos.iter().filter_map(|photo| contributor_of(photo)) {
                 *all.entry(id.to_owned()).or_default().entry(class.id.clone()).or_default() += 1;
             }
         }
@@ -134,10 +136,12 @@ impl Project {
     /// Makes room for new contributors by dropping those who have no photo here.
     pub(crate) fn forget_idle_contributors(&self) {
         let busy = self.contributed();
-        for idle in self.contributors().iter().filter(|it| !busy.contains_key(&it.id)) {
+        for idle in
+            self.contributors().iter().filter(|contributor| !busy.contains_key(&contributor.id))
+        {
             // Undo may bring photos of theirs back, and a machine's list keeps them from coming twice.
             if self.steps().is_empty() && self.waiting(idle) == 0 {
-                self.files_of_record(&idle.id).iter().for_each(|it| drop(fs::remove_file(it)));
+                self.files_of_record(&idle.id).iter().for_each(|file| drop(fs::remove_file(file)));
             }
         }
     }
@@ -146,7 +150,7 @@ impl Project {
     fn files_of_record(&self, id: &str) -> Vec<PathBuf> {
         [self.record_path(id), self.delivered_path(id)]
             .into_iter()
-            .filter(|it| it.exists())
+            .filter(|file| file.exists())
             .collect()
     }
 
@@ -167,8 +171,9 @@ impl Project {
                 for split in SPLITS {
                     let from = self.class_path(split, &class.folder);
                     let to = step.join(at.to_string()).join(split);
-                    for photo in
-                        listed(&from, false).iter().filter(|it| contributor_of(it) == Some(id))
+                    for photo in listed(&from, false)
+                        .iter()
+                        .filter(|photo| contributor_of(photo) == Some(id))
                     {
                         self.remove_thumbnail(photo);
                         fs::create_dir_all(&to)?;

@@ -65,7 +65,8 @@ impl Project {
         let mut each = self.scores()?;
         let contributors = each.len().max(1);
         each.retain(|score| {
-            self.contributor(&score.id).is_some_and(|it| it.kind() == Kind::Machine)
+            self.contributor(&score.id)
+                .is_some_and(|contributor| contributor.kind() == Kind::Machine)
         });
         each.iter_mut().for_each(|score| score.name.clear());
         Ok(RoomScores { right, of: guesses.len(), contributors, each })
@@ -73,7 +74,8 @@ impl Project {
 
     /// The host first. Empty unless the model was judged on a contributor's photo.
     pub(crate) fn scores(&self) -> Result<Vec<Score>, ProjectError> {
-        let (guesses, unseen) = (self.review()?, self.unseen_review()?);
+        let guesses = self.review()?;
+        let unseen = self.unseen_review()?;
         let mut scores = BTreeMap::<&str, Score>::new();
         for (photo, guess) in &guesses {
             let score = scores.entry(contributor_of(photo).unwrap_or_default()).or_default();
@@ -83,13 +85,14 @@ impl Project {
                 *score.unseen.get_or_insert(0) += usize::from(*is_right);
             }
         }
-        let others = self.contributors().into_iter().map(|it| (it.id, it.name));
+        let others =
+            self.contributors().into_iter().map(|contributor| (contributor.id, contributor.name));
         let all = [(String::new(), HOST.to_owned())].into_iter().chain(others);
         let named = |(id, name): (String, String)| {
             let score = scores.remove(id.as_str())?;
             Some(Score { id, name, ..score })
         };
         let all: Vec<_> = all.filter_map(named).collect();
-        Ok(if all.iter().all(|it| it.id.is_empty()) { Vec::new() } else { all })
+        Ok(if all.iter().all(|score| score.id.is_empty()) { Vec::new() } else { all })
     }
 }

@@ -108,10 +108,11 @@ impl Project {
 
     /// The waiting photos, each with its class unless that was deleted. A file's name is `CLASS~PHOTO`.
     fn waiting_photos(&self) -> Vec<(String, Option<Mark>, PathBuf)> {
-        let (folder, marks) = (self.waiting_path(), self.marks());
+        let folder = self.waiting_path();
+        let marks = self.marks();
         let of = |file: String| {
             let (class, photo) = file.split_once('~')?;
-            let class = marks.iter().find(|it| digits(it.id.as_bytes()) == class).cloned();
+            let class = marks.iter().find(|mark| digits(mark.id.as_bytes()) == class).cloned();
             Some((photo.to_owned(), class, folder.join(&file)))
         };
         listed(&folder, false).into_iter().filter_map(of).collect()
@@ -128,12 +129,12 @@ impl Project {
     /// The number of its photos that are not in the classes yet.
     pub(crate) fn waiting(&self, Contributor { id, .. }: &Contributor) -> usize {
         let files = listed(&self.waiting_path(), false);
-        let photos = files.iter().filter_map(|it| contributor_of(it.split_once('~')?.1));
+        let photos = files.iter().filter_map(|file| contributor_of(file.split_once('~')?.1));
         let features = self.waiting_delivery(id).map_or(0, |delivery| {
             let known = self.delivered(id);
-            delivery.photos().filter(|it| !known.contains_key(&it.id)).count()
+            delivery.photos().filter(|photo| !known.contains_key(&photo.id)).count()
         });
-        photos.filter(|it| it == id).count() + features
+        photos.filter(|owner| owner == id).count() + features
     }
 
     /// Its photos, waiting or not, and the number of all photos in the project.
@@ -166,8 +167,9 @@ impl Project {
         self.class_with_id(class)?;
         let name = contributed_name(&guest.id, &digits(photo.file), photo.ending);
         let (own, all) = self.own_and_all(&guest.id);
-        let bytes: u64 = own.iter().map(|it| it.file.metadata().map_or(0, |it| it.len())).sum();
-        match own.iter().find(|it| it.name == name) {
+        let bytes: u64 =
+            own.iter().map(|photo| photo.file.metadata().map_or(0, |found| found.len())).sum();
+        match own.iter().find(|known| known.name == name) {
             Some(same) if same.class == class => return Ok(name),
             Some(_) => {
                 return refused(
@@ -180,7 +182,8 @@ impl Project {
             None if own.len() >= MAX_GUEST_PHOTOS
                 || bytes + photo.file.len() as u64 > MAX_GUEST_BYTES =>
             {
-                let (most, size) = (thousands(MAX_GUEST_PHOTOS as u64), MAX_GUEST_BYTES >> 20);
+                let most = thousands(MAX_GUEST_PHOTOS as u64);
+                let size = MAX_GUEST_BYTES >> 20;
                 return refused(format!(
                     "a guest can add {most} photos and {size} MB; remove some first"
                 ));
@@ -200,7 +203,7 @@ impl Project {
         photo: &str,
     ) -> Result<Vec<u8>, ProjectError> {
         let is_own = contributor_of(photo) == Some(&guest.id)
-            && photo.bytes().all(|it| it.is_ascii_alphanumeric() || b"-. ".contains(&it));
+            && photo.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-. ".contains(&byte));
         if !is_own {
             return refused(NOT_YOURS);
         }
@@ -214,7 +217,7 @@ impl Project {
         photo: &str,
         is_training: bool,
     ) -> Result<(), ProjectError> {
-        let Some(own) = self.photos_of(guest).into_iter().find(|it| it.name == photo) else {
+        let Some(own) = self.photos_of(guest).into_iter().find(|own| own.name == photo) else {
             return refused(NOT_YOURS);
         };
         if is_training && !own.is_waiting {
@@ -223,7 +226,7 @@ impl Project {
             );
         }
         self.before_change();
-        let hash = fs::read(&own.file).map(|it| *blake3::hash(&it).as_bytes());
+        let hash = fs::read(&own.file).map(|bytes| *blake3::hash(&bytes).as_bytes());
         fs::remove_file(&own.file).map_err(failed(&own.file))?;
         self.remove_thumbnail(photo);
         forget_files(&hash.into_iter().collect());
@@ -260,8 +263,10 @@ impl Project {
         let Some(delivery) = Delivery::read(bytes) else {
             return refused("its features cannot be read; install the host's version of ffp2p");
         };
-        let (wanted, given) = (self.contributors_backbone(weights), delivery.backbone());
-        let (count, (own, all)) = (delivery.photos().count(), self.own_and_all(&machine.id));
+        let wanted = self.contributors_backbone(weights);
+        let given = delivery.backbone();
+        let count = delivery.photos().count();
+        let (own, all) = self.own_and_all(&machine.id);
         if count > 0 && *given != wanted {
             if given.weights() != wanted {
                 return refused(

@@ -16,7 +16,7 @@ fn with_classes() -> (tempfile::TempDir, Projects, Project, Vec<String>) {
     for name in ["ants", "bees"] {
         project.add_class(name).unwrap();
     }
-    let ids = project.classes().into_iter().map(|it| it.id).collect();
+    let ids = project.classes().into_iter().map(|class| class.id).collect();
     (folder, projects, project, ids)
 }
 
@@ -39,8 +39,9 @@ fn deliver(
     side: usize,
     photos: &[(u8, u8)],
 ) -> Result<(), ProjectError> {
-    let (weights, classes) = (BackboneId::torchvision(), project.classes());
-    let ids: Vec<_> = classes.into_iter().map(|it| it.id).collect();
+    let weights = BackboneId::torchvision();
+    let classes = project.classes();
+    let ids: Vec<_> = classes.into_iter().map(|class| class.id).collect();
     let delivery = Delivery::made_up(&weights.clone().with_stages(side), &ids, photos);
     project.receive_delivery(machine, &delivery.to_bytes(), &weights)
 }
@@ -48,7 +49,7 @@ fn deliver(
 #[test]
 fn a_guest_reaches_only_its_own_photos() {
     let (_folder, _, project, ids) = with_classes();
-    let [one, other] = [1, 2].map(|it| enrolled(&project, it, Kind::Guest));
+    let [one, other] = [1, 2].map(|number| enrolled(&project, number, Kind::Guest));
     assert_eq!([one.name(), other.name()], ["pc", "pc 2"]);
     let photo = send(&project, &one, &ids[0], 7).unwrap();
     assert_eq!(send(&project, &one, &ids[0], 7).unwrap(), photo, "a repeated request");
@@ -87,8 +88,9 @@ fn names_files_and_contributors_are_bounded() {
     assert!(
         Project::check_photo(b"GIF89a").is_err() && Project::check_photo(&png(1)[..40]).is_err()
     );
-    let all: Vec<_> =
-        (0..MAX_CONTRIBUTORS as u64).map(|it| enrolled(&project, it, Kind::Guest)).collect();
+    let all: Vec<_> = (0..MAX_CONTRIBUTORS as u64)
+        .map(|number| enrolled(&project, number, Kind::Guest))
+        .collect();
     assert!(project.enrol(&"f".repeat(16), "pc", Kind::Guest).is_err());
     let photo = send(&project, &all[0], &ids[0], 1).unwrap();
     project.admit_arrivals().unwrap();
@@ -105,7 +107,7 @@ fn names_files_and_contributors_are_bounded() {
 #[test]
 fn a_delivery_replaces_the_last_but_not_the_hosts_changes() {
     let (_folder, _, project, _) = with_classes();
-    let [machine, other] = [1, 2].map(|it| enrolled(&project, it, Kind::Machine));
+    let [machine, other] = [1, 2].map(|number| enrolled(&project, number, Kind::Machine));
     deliver(&project, &machine, 96, &[(1, 0), (2, 0), (3, 0), (4, 1)]).unwrap();
     assert!(deliver(&project, &other, 128, &[(9, 0)]).is_err(), "the first one chose the side");
     assert_eq!(project.waiting(&machine), 4);
@@ -143,8 +145,8 @@ fn a_photo_stays_while_its_machine_has_the_file() {
 #[test]
 fn a_contributor_is_taken_out_as_a_whole_and_comes_back_by_undo() {
     let (_folder, _, project, ids) = with_classes();
-    let (guest, machine) =
-        (enrolled(&project, 1, Kind::Guest), enrolled(&project, 2, Kind::Machine));
+    let guest = enrolled(&project, 1, Kind::Guest);
+    let machine = enrolled(&project, 2, Kind::Machine);
     send(&project, &guest, &ids[0], 1).unwrap();
     deliver(&project, &machine, 96, &[(1, 0), (2, 1), (3, 1)]).unwrap();
     project.remove_contributor(machine.id()).unwrap();
@@ -173,7 +175,7 @@ fn a_contributor_who_swaps_the_classes_fails_where_it_is_unseen() {
     };
     let add = |number: u8, count: u8| {
         let machine = enrolled(&project, number.into(), Kind::Machine);
-        let photos: Vec<_> = (0..count).map(|it| (30 * number + it, it % 2)).collect();
+        let photos: Vec<_> = (0..count).map(|index| (30 * number + index, index % 2)).collect();
         deliver(&project, &machine, 96, &photos).unwrap();
         project.admit_arrivals().unwrap();
         machine
@@ -183,8 +185,8 @@ fn a_contributor_who_swaps_the_classes_fails_where_it_is_unseen() {
     assert_eq!(train()[0], score);
     let odd = add(2, 6);
     for (class, other) in project.classes().iter().zip(["bees", "ants"]) {
-        let own = class.photos.iter().filter(|it| contributor_of(it) == Some(odd.id()));
-        own.for_each(|it| project.move_photo(it, other).unwrap());
+        let own = class.photos.iter().filter(|photo| contributor_of(photo) == Some(odd.id()));
+        own.for_each(|photo| project.move_photo(photo, other).unwrap());
     }
     let scores = train();
     assert!(scores[0]["unseen"].as_u64() > Some(20) && scores[2]["unseen"] == 0, "{scores}");

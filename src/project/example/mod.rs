@@ -24,7 +24,7 @@ const CLASSES: [(&str, Outline); 3] = [
         distance * libm::cosf(angle.rem_euclid(TAU / 3.0) - TAU / 6.0) < 0.55
     }),
     ("cross", |angle, distance| {
-        let [x, y] = [libm::cosf(angle), libm::sinf(angle)].map(|it| (distance * it).abs());
+        let [x, y] = [libm::cosf(angle), libm::sinf(angle)].map(|part| (distance * part).abs());
         x.min(y) < 0.25 && x.max(y) < 1.0
     }),
 ];
@@ -33,7 +33,8 @@ const CLASSES: [(&str, Outline); 3] = [
 fn picture(class: &str, outline: Outline, number: u8) -> Vec<u8> {
     let random = blake3::hash(&[class.as_bytes(), &[number]].concat());
     let draw = |at: usize| f32::from(random.as_bytes()[at]) / 255.0;
-    let (half, radius) = (SIDE as f32 / 2.0, 8.0 + 4.0 * draw(0));
+    let half = SIDE as f32 / 2.0;
+    let radius = 8.0 + 4.0 * draw(0);
     let centre = [2, 3].map(|at| half + 2.0 * (half - radius) * (draw(at) - 0.5));
     let turn = TAU / 4.0 + draw(1) - 0.5;
     let coverage = |pixel: usize| {
@@ -52,9 +53,10 @@ fn picture(class: &str, outline: Outline, number: u8) -> Vec<u8> {
         70.0 * (along(pixel % SIDE, 12) + along(pixel / SIDE, 13))
     };
     let value = |at: usize| {
-        let (channel, pixel) = (at / covered.len(), at % covered.len());
-        let (ink, ground) =
-            (20.0 + 150.0 * draw(4 + channel), 205.0 + 20.0 * draw(7 + channel) + shade(pixel));
+        let channel = at / covered.len();
+        let pixel = at % covered.len();
+        let ink = 20.0 + 150.0 * draw(4 + channel);
+        let ground = 205.0 + 20.0 * draw(7 + channel) + shade(pixel);
         (ground + covered[pixel] * (ink - ground)) as u8
     };
     png_file([3, SIDE, SIDE], &(0..3 * covered.len()).map(value).collect::<Vec<_>>())

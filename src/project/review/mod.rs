@@ -74,12 +74,13 @@ impl Project {
             None if trained.is_changed() => Review::default(),
             None => self.compute_review(&trained)?,
         };
-        let (names, ids) = (trained.names(), trained.class_ids());
+        let names = trained.names();
+        let ids = trained.class_ids();
         let named = trained.photos().filter_map(|(photo, truth)| {
             let Guess { class, probability, .. } = review.guesses.get(photo)?;
             // Version 0.2.0 noted the class's name.
             let label =
-                [ids, &names].iter().find_map(|all| all.iter().position(|it| it == class))?;
+                [ids, &names].iter().find_map(|all| all.iter().position(|name| name == class))?;
             let class = names.get(label)?.clone();
             Some((photo.clone(), Guess { class, probability: *probability, label, truth }))
         });
@@ -123,23 +124,28 @@ impl Project {
 
     fn kept_review(&self, model: &Model) -> Option<Review> {
         let kept: Review = serde_json::from_slice(&fs::read(self.path().join(FILE)).ok()?).ok()?;
-        Some(kept).filter(|it| it.model == model.hash().to_string())
+        Some(kept).filter(|review| review.model == model.hash().to_string())
     }
 
     /// On features, a review lists every photo.
     pub(super) fn has_review_of_other_photos(&self, model: &Model) -> bool {
-        let photos: BTreeSet<_> = self.classes().into_iter().flat_map(|it| it.photos).collect();
+        let photos: BTreeSet<_> =
+            self.classes().into_iter().flat_map(|class| class.photos).collect();
         let kept = model.spec.form.backbone().and_then(|_| self.kept_review(model));
         kept.is_some_and(|kept| !kept.guesses.keys().eq(&photos))
     }
 
     fn compute_review(&self, trained: &Trained) -> Result<Review, ProjectError> {
-        let (model, marks, path) = (trained.model(), self.marks(), self.path().join(FILE));
+        let model = trained.model();
+        let marks = self.marks();
+        let path = self.path().join(FILE);
         let data =
             reading::read_for(&model.spec, &self.source(), Reading::default(), &mut |_, _| {})?;
-        let id =
-            |folder: &String| marks.iter().find(|it| it.folder == *folder).map(|it| it.id.clone());
-        let ids: Vec<_> = data.names().iter().map(|it| id(it).unwrap_or_default()).collect();
+        let id = |folder: &String| {
+            marks.iter().find(|mark| mark.folder == *folder).map(|mark| mark.id.clone())
+        };
+        let ids: Vec<_> =
+            data.names().iter().map(|folder| id(folder).unwrap_or_default()).collect();
         let answers = cross_validation::cross_validate(model, trained.class_ids(), &data, &ids)?;
         let files = marks.iter().flat_map(|class| self.files(&class.folder));
         let hashed = |(name, file)| Some((name, *blake3::hash(&fs::read(file).ok()?).as_bytes()));
@@ -148,8 +154,8 @@ impl Project {
             let (class, probability) = answers.get(file)?.clone();
             Some((name.clone(), Guess { class, probability, label: 0, truth: 0 }))
         });
-        let (guesses, unseen) =
-            (guesses.collect(), cross_validation::leave_contributors_out(&data, &photos));
+        let guesses = guesses.collect();
+        let unseen = cross_validation::leave_contributors_out(&data, &photos);
         let warning = data.fold_warning().map(str::to_owned);
         let model = model.hash().to_string();
         let review = Review { model, guesses, unseen, keeps_groups: true, warning };

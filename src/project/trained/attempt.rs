@@ -83,7 +83,7 @@ impl Project {
 
     /// Whether its latest training has finished, as this run.
     pub(crate) fn has_model_of(&self, run: &str) -> bool {
-        self.latest_attempt().is_some_and(|it| it.note.run.as_deref() == Some(run))
+        self.latest_attempt().is_some_and(|attempt| attempt.note.run.as_deref() == Some(run))
     }
 
     /// The latest training, whatever has changed since.
@@ -116,19 +116,24 @@ impl Project {
             Beginning::Tune(federation) => (true, federation),
             Beginning::Continue | Beginning::Afresh => (false, None),
         };
-        let is_alike = |it: &Attempt| {
-            it.given().init.is_none() && it.note.tunes == tunes && it.note.federation == federation
+        let is_alike = |attempt: &Attempt| {
+            attempt.given().init.is_none()
+                && attempt.note.tunes == tunes
+                && attempt.note.federation == federation
         };
-        let continues = |it: &Attempt| !it.is_finished() && (!afresh || is_alike(it));
+        let continues =
+            |attempt: &Attempt| !attempt.is_finished() && (!afresh || is_alike(attempt));
         if let Some(attempt) = self.attempt().filter(continues) {
             return Ok(attempt);
         }
-        let (folder, model) = (self.attempt_path(), model_hash(self));
+        let folder = self.attempt_path();
+        let model = model_hash(self);
         self.restart_log()?;
         if let Some(start) = self.given(afresh).init {
             fs::copy(&start, folder.join(START)).map_err(failed(&folder))?;
         }
-        let (version, examples) = (env!("CARGO_PKG_VERSION").to_owned(), Examples::of(self));
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        let examples = Examples::of(self);
         let quick_results = tunes.then(|| self.quick_results()).flatten().unwrap_or_default();
         let note = Note {
             version,
@@ -178,12 +183,12 @@ impl Attempt {
     }
 
     pub(crate) fn given(&self) -> RunConfig {
-        let init = Some(self.folder.join(START)).filter(|it| it.exists());
+        let init = Some(self.folder.join(START)).filter(|start| start.exists());
         let mut given = RunConfig { init, ..self.project.given(true) };
         if self.note.tunes {
             given.settings = Spec::builder().tune(true);
         }
-        self.federation().into_iter().for_each(|it| it.apply(&mut given));
+        self.federation().into_iter().for_each(|federation| federation.apply(&mut given));
         given
     }
 
@@ -238,7 +243,8 @@ impl Attempt {
     }
 
     fn save(&self) -> Result<(), ProjectError> {
-        let (path, json) = (self.folder.join(NOTE), serde_json::json!(self.note));
+        let path = self.folder.join(NOTE);
+        let json = serde_json::json!(self.note);
         atomic_file::replace(&path, json.to_string().as_bytes()).map_err(failed(&path))
     }
 }

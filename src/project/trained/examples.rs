@@ -26,7 +26,7 @@ fn hash_of(path: &Path) -> Option<String> {
 impl Examples {
     pub(crate) fn of(project: &Project) -> Self {
         if project.has_table() {
-            let label = project.settings().ok().and_then(|it| it.label);
+            let label = project.settings().ok().and_then(|settings| settings.label);
             return Self { classes: Vec::new(), table: hash_of(&project.table_path()), label };
         }
         let class = |mark: Mark| {
@@ -34,7 +34,7 @@ impl Examples {
             (
                 mark,
                 files
-                    .map(|(name, file)| (name, file.metadata().map_or(0, |it| it.len())))
+                    .map(|(name, file)| (name, file.metadata().map_or(0, |found| found.len())))
                     .collect(),
             )
         };
@@ -48,7 +48,7 @@ impl Examples {
     /// The number of photos of each contributor, by its id.
     pub(crate) fn contributed(&self) -> BTreeMap<String, usize> {
         let mut all = BTreeMap::new();
-        for id in self.photos().filter_map(|it| contributor_of(it)) {
+        for id in self.photos().filter_map(|photo| contributor_of(photo)) {
             *all.entry(id.to_owned()).or_default() += 1;
         }
         all

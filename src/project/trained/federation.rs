@@ -34,13 +34,17 @@ pub(crate) struct Federation {
 impl Project {
     /// Whether any photo stayed on its machine.
     pub(crate) fn has_remote_photos(&self) -> bool {
-        self.classes().iter().flat_map(|it| &it.photos).any(|it| is_features(it))
+        self.classes().iter().flat_map(|class| &class.photos).any(|photo| is_features(photo))
     }
 
     /// Plans a tuning with those of the contributors in `present` that have enough photos.
     pub(crate) fn federation(&self, present: &[String]) -> Result<Federation, ProjectError> {
         let classes = self.classes();
-        let here = classes.iter().flat_map(|it| &it.photos).filter(|it| !is_features(it)).count();
+        let here = classes
+            .iter()
+            .flat_map(|class| &class.photos)
+            .filter(|photo| !is_features(photo))
+            .count();
         let counts = self.contributed().into_iter().map(|it| (it.0, it.1.values().sum::<usize>()));
         let (machines, counts): (Vec<_>, Vec<_>) =
             counts.filter(|(id, count)| present.contains(id) && *count >= MIN_PHOTOS).unzip();

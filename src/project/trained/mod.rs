@@ -79,7 +79,12 @@ impl Trained {
     /// Each photo that it was trained or tested on, with its label.
     pub(super) fn photos(&self) -> impl Iterator<Item = (&String, usize)> {
         self.record.labels.iter().enumerate().flat_map(|(label, id)| {
-            self.record.examples.photos_of(id).into_iter().flatten().map(move |it| (it, label))
+            self.record
+                .examples
+                .photos_of(id)
+                .into_iter()
+                .flatten()
+                .map(move |photo| (photo, label))
         })
     }
 }
@@ -88,8 +93,8 @@ impl Record {
     /// Training names each label after its class's folder.
     fn new(model: &Model, examples: Examples, marks: &[Mark]) -> Self {
         let id = |name: String| {
-            let mark = marks.iter().find(|it| it.folder == name).or_else(|| find(marks, &name));
-            mark.map_or_else(|| format!("//{name}"), |it| it.id.clone())
+            let mark = marks.iter().find(|mark| mark.folder == name).or_else(|| find(marks, &name));
+            mark.map_or_else(|| format!("//{name}"), |mark| mark.id.clone())
         };
         let form = &model.spec.form;
         let names = form.table.is_empty().then(|| form.names(model.spec.network.classes));
@@ -103,11 +108,11 @@ impl Record {
         let old = model.spec.form.names(model.spec.network.classes);
         let mut names = old.clone();
         for (label, id) in self.labels.iter().enumerate().take(old.len()) {
-            if let Some(mark) = marks.iter().find(|it| it.id == *id) {
+            if let Some(mark) = marks.iter().find(|mark| mark.id == *id) {
                 names[label].clone_from(&mark.name);
                 continue;
             }
-            while marks.iter().any(|it| it.name == names[label])
+            while marks.iter().any(|mark| mark.name == names[label])
                 || names[..label].contains(&names[label])
             {
                 names[label] += " (deleted)";
@@ -139,15 +144,17 @@ impl Project {
         if !self.model_path().exists() {
             return refused("this project has no model yet; train it first");
         }
-        let (mut model, marks) = (Model::load(&self.model_path())?, self.marks());
+        let mut model = Model::load(&self.model_path())?;
+        let marks = self.marks();
         let file = fs::read(self.path().join(FILE)).unwrap_or_default();
         let kept = serde_json::from_slice::<Record>(&file).ok();
         // A folder that cannot be written still has a model, so both writes may fail.
-        let record = kept.filter(|it| it.model == model.hash().to_string()).unwrap_or_else(|| {
-            let record = Record::new(&model, self.presumed_examples(&model), &marks);
-            drop(self.write_record(&record));
-            record
-        });
+        let record =
+            kept.filter(|record| record.model == model.hash().to_string()).unwrap_or_else(|| {
+                let record = Record::new(&model, self.presumed_examples(&model), &marks);
+                drop(self.write_record(&record));
+                record
+            });
         if record.relabel(&mut model, &marks) && model.spec.canonical().len() <= MAX_SPEC_BYTES {
             drop(model.save(&self.model_path()));
         }
@@ -166,12 +173,15 @@ impl Project {
         let spec = &model.spec;
         let fits = if self.has_table() {
             let data = reading::read_for(spec, &self.source(), Reading::default(), &mut |_, _| {});
-            data.is_ok_and(|it| it.has_id(&spec.data))
+            data.is_ok_and(|data| data.has_id(&spec.data))
         } else {
             // Reading the photos would take too long, so only names are compared.
-            let (names, marks) = (spec.form.names(spec.network.classes), self.marks());
+            let names = spec.form.names(spec.network.classes);
+            let marks = self.marks();
             names.len() == marks.len()
-                && marks.iter().all(|it| names.contains(&it.folder) || names.contains(&it.name))
+                && marks
+                    .iter()
+                    .all(|mark| names.contains(&mark.folder) || names.contains(&mark.name))
                 && !self.has_review_of_other_photos(model)
         };
         if fits { Examples::of(self) } else { Examples::default() }
@@ -183,7 +193,8 @@ impl Project {
     }
 
     fn write_record(&self, record: &Record) -> Result<(), ProjectError> {
-        let (path, json) = (self.path().join(FILE), serde_json::json!(record));
+        let path = self.path().join(FILE);
+        let json = serde_json::json!(record);
         atomic_file::replace(&path, json.to_string().as_bytes()).map_err(failed(&path))
     }
 

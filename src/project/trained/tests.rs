@@ -35,9 +35,14 @@ fn a_rename_carries_over_and_any_other_change_shows() {
     attempt.finish(None).unwrap();
     let in_file = || Model::load(&project.model_path()).unwrap().spec.form.classes;
     assert_eq!(in_file(), ["a/b", "b"]);
-    assert!(project.attempt().is_some_and(|it| it.is_finished()));
+    assert!(project.attempt().is_some_and(|attempt| attempt.is_finished()));
     let labels = || {
-        project.review().unwrap().into_values().map(|it| (it.truth, it.label)).collect::<Vec<_>>()
+        project
+            .review()
+            .unwrap()
+            .into_values()
+            .map(|guess| (guess.truth, guess.label))
+            .collect::<Vec<_>>()
     };
     let before = labels();
 
@@ -46,7 +51,7 @@ fn a_rename_carries_over_and_any_other_change_shows() {
     }
     assert_eq!(in_file(), ["b", ".."]);
     assert!(!is_changed(&project) && !before.is_empty() && labels() == before);
-    assert!(project.review().unwrap().values().all(|it| it.class == in_file()[it.label]));
+    assert!(project.review().unwrap().values().all(|guess| guess.class == in_file()[guess.label]));
 
     let changes: [&dyn Fn() -> Result<(), _>; 3] =
         [&|| project.move_photo("b-0.png", "b"), &|| project.remove_photo("b-0.png"), &|| {
@@ -84,7 +89,7 @@ fn another_table_or_label_column_shows() {
     let file = [folder.path().join("rows.csv")];
     let add = |rows: usize| {
         let rows: String = (0..rows)
-            .map(|it| format!("{it}.5,{},{}\n", ["x", "y", "z"][it % 3], ["a", "b"][it % 2]))
+            .map(|row| format!("{row}.5,{},{}\n", ["x", "y", "z"][row % 3], ["a", "b"][row % 2]))
             .collect();
         fs::write(&file[0], format!("size,place,label\n{rows}")).unwrap();
         project.add(&file, None).unwrap();

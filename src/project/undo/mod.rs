@@ -125,7 +125,7 @@ impl Step {
         let has = |name: &str| self.folder.join(name).exists();
         match &self.act {
             Act::RemovedPhoto { photo, .. } => {
-                SPLITS.iter().any(|it| has(&format!("{it}/{photo}")))
+                SPLITS.iter().any(|split| has(&format!("{split}/{photo}")))
             }
             Act::RemovedClass { .. } => SPLITS.into_iter().any(has),
             Act::RemovedContributor { id, .. } => has(&format!("{id}.json")),
@@ -157,7 +157,7 @@ fn folders(owner: &Path) -> Vec<(u64, PathBuf)> {
     let folder = owner.join(FOLDER);
     let names = listed(&folder, true).into_iter();
     let mut all: Vec<_> =
-        names.filter_map(|it| Some((it.parse().ok()?, folder.join(it)))).collect();
+        names.filter_map(|name| Some((name.parse().ok()?, folder.join(name)))).collect();
     all.sort();
     let expired = all.iter().take_while(|it| age(it.0) > KEPT).count();
     for (_, step) in all.drain(..expired.max(all.len().saturating_sub(MAX_UNDO_STEPS))) {
@@ -182,7 +182,8 @@ pub(super) fn record(
     change: impl FnOnce(&Path) -> io::Result<()>,
 ) -> Result<(), ProjectError> {
     let id = folders(owner).last().map_or(0, |it| it.0.saturating_add(1)).max(now());
-    let (folder, note) = (owner.join(FOLDER).join(id.to_string()), serde_json::json!(act));
+    let folder = owner.join(FOLDER).join(id.to_string());
+    let note = serde_json::json!(act);
     fs::create_dir_all(&folder)
         .and_then(|()| atomic_file::replace(&folder.join(NOTE), note.to_string().as_bytes()))
         .and_then(|()| change(&folder))

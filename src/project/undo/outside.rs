@@ -26,15 +26,16 @@ use crate::{
 
 /// The hashes of all files below a folder.
 fn hashes(folder: &Path) -> BTreeSet<FileHash> {
-    let (mut open, mut all) = (vec![folder.to_owned()], BTreeSet::new());
+    let mut open = vec![folder.to_owned()];
+    let mut all = BTreeSet::new();
     while let Some(folder) = open.pop() {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             let mut hasher = blake3::Hasher::new();
             match entry.file_type() {
                 Ok(kind) if kind.is_dir() => open.push(entry.path()),
                 Ok(kind) if kind.is_file() => {
-                    let read =
-                        File::open(entry.path()).and_then(|mut it| io::copy(&mut it, &mut hasher));
+                    let read = File::open(entry.path())
+                        .and_then(|mut file| io::copy(&mut file, &mut hasher));
                     all.extend(read.ok().map(|_| *hasher.finalize().as_bytes()));
                 }
                 _ => {}
@@ -58,8 +59,9 @@ pub(in crate::project) fn forget_files(photos: &BTreeSet<FileHash>) {
 
 /// The name of the project in `projects` whose files a run was trained on.
 fn owner(run: &KeptRun, projects: &Path) -> Option<String> {
-    let flags = run.stores.iter().flat_map(|it| Origin::all(it)).filter_map(|it| it.flags);
-    let data = run.data().or_else(|| flags.flatten().skip_while(|it| it != "--data").nth(1))?;
+    let flags =
+        run.stores.iter().flat_map(|store| Origin::all(store)).filter_map(|origin| origin.flags);
+    let data = run.data().or_else(|| flags.flatten().skip_while(|flag| flag != "--data").nth(1))?;
     let within =
         data.split_once(':')?.1.strip_prefix(std::path::absolute(projects).ok()?.to_str()?)?;
     Some(within.strip_prefix(MAIN_SEPARATOR)?.split(MAIN_SEPARATOR).next()?.to_owned())

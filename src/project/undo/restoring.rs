@@ -53,7 +53,7 @@ impl Project {
             }
             // A photo that was deleted by hand must not block the earlier steps.
             Act::MovedPhoto { photo, from, to } => {
-                let to = self.marks().into_iter().find(|it| it.id == to.id);
+                let to = self.marks().into_iter().find(|mark| mark.id == to.id);
                 if let Some(found) = to.and_then(|to| self.locate_in(to, photo)) {
                     let target = self.free_path(&found, &self.revived(from)?)?;
                     atomic_file::rename(&found.file, &target).map_err(failed(&target))?;
@@ -73,7 +73,7 @@ impl Project {
     /// The class as it is called today. If it is gone, it is made again, in its old place.
     fn revived(&self, class: &Mark) -> Result<Mark, ProjectError> {
         let marks = self.marks();
-        if let Some(found) = marks.iter().find(|it| it.id == class.id) {
+        if let Some(found) = marks.iter().find(|mark| mark.id == class.id) {
             return Ok(found.clone());
         }
         let mark = numbered(&class.name, |name| class.renamed(name, &marks))?;
@@ -88,26 +88,32 @@ impl Project {
         id: &str,
         classes: &[Mark],
     ) -> Result<(), ProjectError> {
-        let folders = classes.iter().enumerate().map(|(at, it)| (step.join(at.to_string()), it));
+        let folders =
+            classes.iter().enumerate().map(|(at, class)| (step.join(at.to_string()), class));
         for (folder, class) in folders.filter(|it| it.0.exists()) {
             self.restore_photos(&folder, &self.revived(class)?)?;
         }
-        let (mut files, to) = (listed(step, false), self.contributors_path());
-        files.retain(|it| it.starts_with(id));
+        let mut files = listed(step, false);
+        let to = self.contributors_path();
+        files.retain(|file| file.starts_with(id));
         fs::create_dir_all(&to)
             .and_then(|()| {
-                files.iter().try_for_each(|it| atomic_file::rename(step.join(it), to.join(it)))
+                files
+                    .iter()
+                    .try_for_each(|file| atomic_file::rename(step.join(file), to.join(file)))
             })
             .map_err(failed(&to))
     }
 
     fn restore_photos(&self, step: &Path, class: &Mark) -> Result<(), ProjectError> {
-        let files = self.class_folders().into_iter().flat_map(|it| self.files(&it));
+        let files = self.class_folders().into_iter().flat_map(|folder| self.files(&folder));
         let mut taken: BTreeSet<_> = files.map(|(name, _)| folded(&name)).collect();
-        for split in SPLITS.into_iter().filter(|it| step.join(it).exists()) {
-            let (from, to) = (step.join(split), self.class_path(split, &class.folder));
+        for split in SPLITS.into_iter().filter(|split| step.join(split).exists()) {
+            let from = step.join(split);
+            let to = self.class_path(split, &class.folder);
             let entries = fs::read_dir(&from).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-            for entry in entries.map_err(failed(&from))?.iter().filter(|it| it.file_name() != MARK)
+            for entry in
+                entries.map_err(failed(&from))?.iter().filter(|entry| entry.file_name() != MARK)
             {
                 let name = entry.file_name().to_string_lossy().into_owned();
                 let (stem, ending) = name.split_at(name.rfind('.').unwrap_or(name.len()));

@@ -11,7 +11,8 @@ fn data_id(project: &Project) -> String {
 fn deletions_and_moves_are_undone_in_reverse_order() {
     let (_folder, projects, project) = empty();
     fill(&project, &["owl", "cat", "dog"]);
-    let (classes, id) = (project.classes(), data_id(&project));
+    let classes = project.classes();
+    let id = data_id(&project);
     project.move_photo("owl-0.png", "dog").unwrap();
     project.remove_photo("owl-0.png").unwrap();
     project.remove_class("owl").unwrap();
@@ -69,7 +70,8 @@ fn a_replaced_table_comes_back_with_its_label() {
 fn a_deletion_that_was_cut_short_loses_nothing() {
     let (_folder, _, project) = empty();
     fill(&project, &["cat"]);
-    let (test, class) = (project.class_path("test", "cat"), project.marks().remove(0));
+    let test = project.class_path("test", "cat");
+    let class = project.marks().remove(0);
     fs::create_dir_all(&test).unwrap();
     fs::write(test.join("held.png"), png(1)).unwrap();
     let act = Act::RemovedClass { class };
@@ -90,7 +92,7 @@ fn steps_are_bounded_and_can_be_purged() {
     assert!(project.steps().is_empty() && !expired.exists());
     let first = now() - 1000;
     (0..MAX_UNDO_STEPS as u64)
-        .for_each(|it| fs::create_dir(steps.join((first + it).to_string())).unwrap());
+        .for_each(|offset| fs::create_dir(steps.join((first + offset).to_string())).unwrap());
     project.remove_photo("cat-0.png").unwrap();
     assert!(
         listed(&steps, true).len() == MAX_UNDO_STEPS && !steps.join(first.to_string()).exists()

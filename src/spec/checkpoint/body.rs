@@ -81,7 +81,8 @@ impl<'a> Body<'a> {
 
     /// The length in bytes.
     pub(super) fn len(&self) -> usize {
-        let parameters = self.spec.parameters(self.shard).map(|it| self.parameter_len(&it));
+        let parameters =
+            self.spec.parameters(self.shard).map(|parameter| self.parameter_len(&parameter));
         parameters.sum::<usize>() + 4 * self.spec.statistics(self.shard)
     }
 
@@ -118,7 +119,8 @@ impl<'a> Body<'a> {
         bytes: &'b [u8],
         start: usize,
     ) -> Result<&'b [u8], CheckpointError> {
-        let (expected, found) = (self.len().saturating_add(start), bytes.len());
+        let expected = self.len().saturating_add(start);
+        let found = bytes.len();
         if found == expected {
             Ok(&bytes[start..])
         } else {
@@ -165,7 +167,7 @@ impl Reader<'_> {
     pub(super) fn read_head(mut self) -> Result<Array2<f32>, CheckpointError> {
         let parameters: Vec<_> = self.body.spec.parameters(self.body.shard).collect();
         let (head, others) = parameters.split_last().ok_or(CheckpointError::Other)?;
-        self.take(others.iter().map(|it| self.body.parameter_len(it)).sum())?;
+        self.take(others.iter().map(|parameter| self.body.parameter_len(parameter)).sum())?;
         self.value(head)
     }
 

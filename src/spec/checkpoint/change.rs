@@ -97,10 +97,11 @@ mod tests {
                 let layers: Architecture = layers.parse().unwrap();
                 let spec = NetworkSpec::default_for(Objective::Softmax, optimizer, layers, 2);
                 let spec = NetworkSpec { delta, branches: 2, steps: 30, ..spec };
-                let (start, end) = (ShardState::init(&spec, shard), {
+                let start = ShardState::init(&spec, shard);
+                let end = {
                     let other = NetworkSpec { seed: 2, ..spec.clone() };
                     ShardState { step: 5, ..ShardState::init(&other, shard) }
-                });
+                };
                 let change = Change::between(&spec, shard, &start, end);
                 let bytes = encode_change(&change, &spec, shard, 5, 10);
                 assert!(bytes.len() <= change_len(&spec, shard));
@@ -127,6 +128,10 @@ mod tests {
             Change::between(&spec, shard, &start, ShardState { step: 10, ..start.clone() });
         let bytes = encode_change(&change, &spec, shard, 10, 10);
         let read = decode_change(&bytes, &spec, shard, 10, 10).unwrap();
-        assert!(read.parameters.iter().all(|it| it.first.is_empty() && it.second.is_empty()));
+        assert!(
+            read.parameters
+                .iter()
+                .all(|parameter| parameter.first.is_empty() && parameter.second.is_empty())
+        );
     }
 }

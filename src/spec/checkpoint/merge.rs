@@ -49,9 +49,11 @@ fn add(sums: &mut [f32], row: &[f32]) {
 impl Cell<'_> {
     /// The mean of two or more changes, each with the step at which its branch ends.
     pub(crate) fn mean<'b>(&self, changes: &[(&'b [u8], u64)]) -> Result<Vec<u8>, MergeError> {
-        let (Self { spec, shard, .. }, end) = (self.clone(), self.steps.end);
+        let Self { spec, shard, .. } = self.clone();
+        let end = self.steps.end;
         let open = |(at, (bytes, step)): (usize, &(&'b [u8], u64))| {
-            change_body(bytes, spec, shard, *step, end).map_err(|it| MergeError::Change(at, it))
+            change_body(bytes, spec, shard, *step, end)
+                .map_err(|error| MergeError::Change(at, error))
         };
         let mut bodies: Vec<&[u8]> =
             changes.iter().enumerate().map(open).collect::<Result<_, _>>()?;
@@ -64,16 +66,18 @@ impl Cell<'_> {
         if let Some(at) = bodies.iter().position(is_negative) {
             return Err(MergeError::Change(at, CheckpointError::Number));
         }
-        let (layout, mut bytes) =
-            (Body::of_change(spec, shard, end), change_head(spec, shard, end, end));
+        let layout = Body::of_change(spec, shard, end);
+        let mut bytes = change_head(spec, shard, end, end);
         bytes.reserve_exact(layout.len());
-        let (mut sums, mut row, share) = (Vec::new(), Vec::new(), 1.0 / changes.len() as f32);
+        let mut sums = Vec::new();
+        let mut row = Vec::new();
+        let share = 1.0 / changes.len() as f32;
         let parameters = layout.parameters().flat_map(|(values, moments)| [vec![values], moments]);
         for matrix in parameters.flatten().chain([layout.statistics()]) {
             for _ in 0..matrix.rows {
                 for (at, body) in bodies.iter_mut().enumerate() {
                     let to = if at == 0 { &mut sums } else { &mut row };
-                    next_row(body, &matrix, to).map_err(|it| MergeError::Change(at, it))?;
+                    next_row(body, &matrix, to).map_err(|error| MergeError::Change(at, error))?;
                     if at > 0 {
                         add(&mut sums, &row);
                     }
@@ -92,16 +96,18 @@ impl Cell<'_> {
         mean: &[u8],
         branches: u16,
     ) -> Result<Vec<u8>, MergeError> {
-        let (Self { spec, shard, .. }, Range { start: first, end }) =
-            (self.clone(), self.steps.clone());
-        let (before, after) = [first, end].map(|it| Body::of_checkpoint(spec, shard, it)).into();
+        let Self { spec, shard, .. } = self.clone();
+        let Range { start: first, end } = self.steps.clone();
+        let (before, after) =
+            [first, end].map(|step| Body::of_checkpoint(spec, shard, step)).into();
         let read = check_header(start, &header(spec, shard, first));
         let start = read.and_then(|read| before.checked(start, read)).map_err(MergeError::Start)?;
         let change = change_body(mean, spec, shard, end, end).map_err(bad_mean)?;
         let mut to = encode_header(&header(spec, shard, end));
         to.reserve_exact(after.len());
         let mut all = Applying { start, change, to, row: Vec::new(), old: Vec::new() };
-        let (layout, in_layer) = (Body::of_change(spec, shard, end), spec.layer_parameters(shard));
+        let layout = Body::of_change(spec, shard, end);
+        let in_layer = spec.layer_parameters(shard);
         let derives = end < spec.steps && !spec.sends_moments();
         for (at, ((values, moments), (_, old))) in
             layout.parameters().zip(before.parameters()).enumerate()
@@ -143,7 +149,8 @@ impl Applying<'_> {
     /// whether all are in range.
     fn values(&mut self, changes: &Matrix, share: Option<f32>) -> Result<bool, MergeError> {
         let Self { start, change, to, row, old } = self;
-        let (exact, mut fits) = (Matrix { encoding: Delta::F32, ..*changes }, true);
+        let exact = Matrix { encoding: Delta::F32, ..*changes };
+        let mut fits = true;
         let mut moments = Vec::with_capacity(share.map_or(0, |_| changes.len()));
         for _ in 0..changes.rows {
             next_row(change, changes, row).map_err(bad_mean)?;
@@ -168,7 +175,7 @@ impl Applying<'_> {
     /// Copies matrices from the change. Returns whether all are in range.
     fn moments(&mut self, matrices: &[Matrix]) -> Result<bool, MergeError> {
         let mut fits = true;
-        for matrix in matrices.iter().flat_map(|it| std::iter::repeat_n(it, it.rows)) {
+        for matrix in matrices.iter().flat_map(|matrix| std::iter::repeat_n(matrix, matrix.rows)) {
             self.to.extend(next_row(&mut self.change, matrix, &mut self.row).map_err(bad_mean)?);
             fits &= matrix.kind.allows(&self.row);
         }
@@ -206,24 +213,27 @@ mod tests {
     fn rows_give_the_bytes_of_whole_shards() {
         let optimizers = [Optimizer::Sgd, Optimizer::Adam, Optimizer::Muon];
         let deltas = [Delta::F32, Delta::U8, Delta::U4];
-        for (optimizer, delta) in optimizers.into_iter().flat_map(|it| deltas.map(|of| (it, of))) {
+        for (optimizer, delta) in
+            optimizers.into_iter().flat_map(|optimizer| deltas.map(|of| (optimizer, of)))
+        {
             let layers: Architecture = "3x9x9,5c3p2+7c3".parse().unwrap();
             let spec = NetworkSpec::default_for(Objective::Softmax, optimizer, layers, 3);
             let spec = &NetworkSpec { delta, steps: 9, ..spec };
             for steps in [3..6, 6..9] {
-                let (start, end) = (moved(spec, 1, steps.start), steps.end);
-                let changes =
-                    [2, 3, 4].map(|it| Change::between(spec, SHARD, &start, moved(spec, it, 0)));
+                let start = moved(spec, 1, steps.start);
+                let end = steps.end;
+                let changes = [2, 3, 4]
+                    .map(|seed| Change::between(spec, SHARD, &start, moved(spec, seed, 0)));
                 let sent =
                     [0, 1, 2].map(|at| encode_change(&changes[at], spec, SHARD, at as u64, end));
                 let mut mean = Mean::of(changes[0].clone());
-                changes[1..].iter().for_each(|it| mean.add(it));
-                let (mean, cell) =
-                    (mean.finish(spec), Cell { spec, shard: SHARD, steps: steps.clone() });
+                changes[1..].iter().for_each(|change| mean.add(change));
+                let mean = mean.finish(spec);
+                let cell = Cell { spec, shard: SHARD, steps: steps.clone() };
                 let bytes = cell.mean(&[0, 1, 2].map(|at| (&sent[at][..], at as u64))).unwrap();
                 assert_eq!(bytes, encode_change(&mean, spec, SHARD, end, end));
-                let (before, after) =
-                    (encode(&start, spec, SHARD), mean.applied(spec, &start, steps, 3));
+                let before = encode(&start, spec, SHARD);
+                let after = mean.applied(spec, &start, steps, 3);
                 assert_eq!(cell.apply(&before, &bytes, 3), Ok(encode(&after, spec, SHARD)));
 
                 assert!(matches!(cell.apply(&before[1..], &bytes, 3), Err(MergeError::Start(_))));

@@ -158,7 +158,8 @@ pub fn decode_table(
     step: u64,
 ) -> Result<FeedbackTable, CheckpointError> {
     let read = check_header(bytes, &table_header(spec, samples, step))?;
-    let (expected, found) = (read + samples, bytes.len());
+    let expected = read + samples;
+    let found = bytes.len();
     if found != expected {
         return Err(CheckpointError::Length { expected, found });
     }
@@ -190,7 +191,7 @@ pub fn decode_weights(
     step: u64,
 ) -> Result<ShardState, CheckpointError> {
     let (parameters, statistics) = open(bytes, spec, shard, step)?.read(false)?;
-    Ok(ShardState::new(parameters.into_iter().map(|it| it.value), statistics))
+    Ok(ShardState::new(parameters.into_iter().map(|parameter| parameter.value), statistics))
 }
 
 /// Decodes only the head's output layer; the other numbers are not checked.

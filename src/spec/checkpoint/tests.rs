@@ -106,7 +106,8 @@ fn a_table_reads_back_and_others_are_refused() {
 #[test]
 fn another_shard_or_spec_is_refused() {
     let network = trained(Optimizer::Adam, 1);
-    let (spec, shards) = (network.spec(), network.spec().shards());
+    let spec = network.spec();
+    let shards = network.spec().shards();
     let bytes = encode(&network.shards()[0], spec, shards[0]);
     assert_eq!(decode(&bytes, spec, shards[1], 1), Err(CheckpointError::Other));
     let other = NetworkSpec { classes: 5, ..spec.clone() };
@@ -121,7 +122,8 @@ fn another_shard_or_spec_is_refused() {
 #[test]
 fn an_unexpected_step_is_refused() {
     let network = trained(Optimizer::Sgd, 2);
-    let (spec, shard) = (network.spec(), network.spec().shards()[0]);
+    let spec = network.spec();
+    let shard = network.spec().shards()[0];
     let bytes = encode(&network.shards()[0], spec, shard);
     let table = encode_table(&FeedbackTable::from_parts(spec, vec![0; 4], 2).unwrap(), spec);
     for expected in [0, 1, 3, spec.steps, u64::MAX] {
@@ -136,7 +138,8 @@ fn an_unexpected_step_is_refused() {
 #[test]
 fn damaged_bytes_are_refused_or_harmless() {
     let network = trained(Optimizer::Adam, 2);
-    let (spec, shard) = (network.spec(), network.spec().shards()[0]);
+    let spec = network.spec();
+    let shard = network.spec().shards()[0];
     let bytes = encode(&network.shards()[0], spec, shard);
     for end in (0..bytes.len()).step_by(7).chain([bytes.len() - 1]) {
         assert!(decode(&bytes[..end], spec, shard, 2).is_err());

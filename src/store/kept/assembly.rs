@@ -20,7 +20,8 @@ pub(crate) fn run_in_store(
     dir: &Path,
     asked: Option<&str>,
 ) -> Result<(Spec, Vec<PathBuf>), KeptError> {
-    let (stores, mut runs) = (Disk::stores(dir), BTreeMap::new());
+    let stores = Disk::stores(dir);
+    let mut runs = BTreeMap::new();
     for store in &stores {
         runs.extend(Disk::runs(store)?.into_iter().map(|spec| (spec.run_id(), spec)));
     }
@@ -31,7 +32,8 @@ pub(crate) fn run_in_store(
 
 /// Assembles the final model, or with `now` the latest complete step. One replica of each shard is read.
 pub(crate) fn assemble(spec: &Spec, stores: &[PathBuf], now: bool) -> Result<Model, KeptError> {
-    let (plan, mut copies) = (spec.plan(), BTreeMap::<_, Vec<_>>::new());
+    let plan = spec.plan();
+    let mut copies = BTreeMap::<_, Vec<_>>::new();
     for store in stores {
         for (it, blobs) in Disk::listed(store, spec)? {
             copies.entry((it.step, it.shard)).or_default().push((it, blobs));
@@ -39,7 +41,9 @@ pub(crate) fn assemble(spec: &Spec, stores: &[PathBuf], now: bool) -> Result<Mod
     }
     let at = |shard: ShardId, step: u64| {
         let mut copies = copies.get(&(step, shard))?.iter();
-        copies.find_map(|(it, blobs)| read_blob(blobs, it.blob.hash, it.blob.size).ok()?)
+        copies.find_map(|(checkpoint, blobs)| {
+            read_blob(blobs, checkpoint.blob.hash, checkpoint.blob.size).ok()?
+        })
     };
     let read_all = |step: u64| {
         let shards = plan.model_shards().map(|shard| Some((shard, at(shard, step)?)));
@@ -55,8 +59,12 @@ pub(crate) fn assemble(spec: &Spec, stores: &[PathBuf], now: bool) -> Result<Mod
     let trained: BTreeMap<(ShardId, u64), NodeId> = copies
         .values()
         .flatten()
-        .filter(|(it, _)| it.by != NO_NODE && plan.model_shards().any(|shard| shard == it.shard))
-        .map(|(it, _)| ((it.shard, plan.chapter_ending(it.step)), it.by))
+        .filter(|(checkpoint, _)| {
+            checkpoint.by != NO_NODE && plan.model_shards().any(|shard| shard == checkpoint.shard)
+        })
+        .map(|(checkpoint, _)| {
+            ((checkpoint.shard, plan.chapter_ending(checkpoint.step)), checkpoint.by)
+        })
         .collect();
     let span = |((shard, chapter), by)| Span { shard, first: chapter, last: chapter, by };
     let provenance = trained.into_iter().map(span).collect();

@@ -72,7 +72,8 @@ pub(crate) fn kept_as_text(run: &KeptRun) -> String {
         |age| format!("{} old", duration(age as f64)),
     );
     let data = format!("{:.30}  {}", run.spec.data, run.spec.network.layers);
-    let (id, size) = (run.id().short(), megabytes(run.bytes));
+    let id = run.id().short();
+    let size = megabytes(run.bytes);
     let summary = Summary::of(run);
     let name = summary.name.as_ref().map_or_else(String::new, |name| format!("  {name}"));
     let facts = summary.in_words(&run.spec);
@@ -99,7 +100,8 @@ pub(crate) fn latest_kept(
 /// Why a folder among the runs holds none.
 pub(crate) fn unreadable_as_text(folder: &Path) -> String {
     let version = Disk::stores(folder).iter().find_map(|store| other_version(store));
-    let (folder, own) = (folder.display(), env!("CARGO_PKG_VERSION"));
+    let folder = folder.display();
+    let own = env!("CARGO_PKG_VERSION");
     match version {
         Some(version) => format!(
             "the run in {folder} was written by {version}; this is ffp2p {own}, so open it with that version"

@@ -43,8 +43,9 @@ impl Summary {
         let runs = StateDir::of_user().ok();
         runs.and_then(|runs| Self::stored(&runs, &run.id().to_string())).unwrap_or_else(|| {
             let mut summary = Self::default();
-            let log =
-                run.log().filter(|log| log.metadata().is_ok_and(|it| it.len() <= MAX_LOG_BYTES));
+            let log = run
+                .log()
+                .filter(|log| log.metadata().is_ok_and(|found| found.len() <= MAX_LOG_BYTES));
             if let Some(Err(error)) =
                 log.map(|log| log_file::read(&log, |event, _, _| summary.apply(event)))
             {
@@ -77,7 +78,8 @@ impl Summary {
     }
 
     pub(crate) fn in_words(&self, spec: &Spec) -> String {
-        let (network, objective) = (&spec.network, json!(spec.network.objective));
+        let network = &spec.network;
+        let objective = json!(spec.network.objective);
         let classes = listed_names(&spec.form.names(network.classes));
         let objective = objective.as_str().unwrap_or_default();
         let mut text = format!("classes {classes}; objective {objective}, seed {}", network.seed);

@@ -40,7 +40,9 @@ fn why(cause: &PixelCause) -> String {
 }
 
 fn way(causes: &[PixelCause]) -> String {
-    let (mut flags, mut steps, mut needs_asking) = (Vec::new(), Vec::new(), false);
+    let mut flags = Vec::new();
+    let mut steps = Vec::new();
+    let mut needs_asking = false;
     for cause in causes {
         match cause {
             PixelCause::Setting(flag) => flags.push(flag.as_str()),

@@ -91,7 +91,8 @@ fn crop_note(spec: &Spec, data: &Data) -> Option<&'static str> {
 /// Nothing is said of a resumed or fine-tuned run, which inherits its settings.
 fn report_choices(sink: &mut dyn EventSink, given: &RunConfig, spec: &Spec, data: &Data) {
     let mut chosen = given.settings.chosen(data);
-    let longest = chosen.epochs.filter(|it| *it > spec.epochs && selection::chooses_epochs(spec));
+    let longest =
+        chosen.epochs.filter(|epochs| *epochs > spec.epochs && selection::chooses_epochs(spec));
     chosen.epochs = longest.map(|_| spec.epochs).or(chosen.epochs);
     let Ok(mut built) = given.settings.clone().or(chosen.clone()).build(data) else { return };
     built.start = spec.start.clone().filter(|_| given.init.is_none());
@@ -118,7 +119,8 @@ pub(crate) fn machine_limit(given: &RunConfig, run: &Run) -> Option<String> {
     if is_small || [Placement::Federated, Placement::Sequential].contains(&run.spec.placement) {
         return None;
     }
-    let (network, most) = (&run.spec.network, useful_machines(&run.spec.plan()));
+    let network = &run.spec.network;
+    let most = useful_machines(&run.spec.plan());
     // Goodness loses too much accuracy with branches.
     let may_branch =
         network.objective == Objective::Softmax && run.spec.activations == ActivationKind::Online;
@@ -127,7 +129,9 @@ pub(crate) fn machine_limit(given: &RunConfig, run: &Run) -> Option<String> {
     } else {
         &[Change::MoreShards]
     };
-    let gain = |changed: &Run| Some(useful_machines(&changed.spec.plan())).filter(|it| *it > most);
+    let gain = |changed: &Run| {
+        Some(useful_machines(&changed.spec.plan())).filter(|machines| *machines > most)
+    };
     let remedy = helpful_changes(run, changes, gain).next();
     let branches = matches!(remedy, Some((Change::MoreBranches, ..)));
     let is_short = given.settings.branches.is_none() && network.branches == 1;

@@ -16,13 +16,15 @@ const GOOD_ENOUGH: f64 = 0.98;
 
 /// The time of a tuned run that takes `seconds` on this machine.
 pub(crate) fn duration_note(spec: &Spec, seconds: f64) -> String {
-    let (photos, epochs) = (&spec.form, spec.epochs);
+    let photos = &spec.form;
+    let epochs = spec.epochs;
     let speedup = (EFFICIENCY * ceiling(&spec.plan(), &[1.0; 4])).max(1.0);
     format!("tuning for {epochs} epochs at {photos} takes {}", times(seconds, speedup))
 }
 
 fn times(seconds: f64, speedup: f64) -> String {
-    let (alone, together) = (duration(seconds), duration(seconds / speedup));
+    let alone = duration(seconds);
+    let together = duration(seconds / speedup);
     format!("about {alone} on this machine alone, and about {together} with four such machines")
 }
 
@@ -74,7 +76,8 @@ impl Verdict {
             return None;
         }
         if let Some(backbone) = spec.form.backbone().cloned() {
-            let (photos, side) = (data.shape().train, data.usual_side());
+            let photos = data.shape().train;
+            let side = data.usual_side();
             let flags = if given.init.is_some() { "--tune without --init" } else { "--tune" };
             return Some(Self::Offer(Box::new(move |accuracy| {
                 Some(format!("{flags} {}", offer(&backbone, accuracy, photos, side, threads)?))
@@ -83,7 +86,8 @@ impl Verdict {
         // A federated model has learnt from other photos too, so it has no quick counterpart here.
         let is_comparable =
             spec.form.conventions.has_photos() && spec.placement != Placement::Federated;
-        let (given, spec) = (given.clone(), spec.clone());
+        let given = given.clone();
+        let spec = spec.clone();
         is_comparable.then(|| {
             Self::Comparison(Box::new(move |tuned| match quick_accuracy(&given, &spec, threads) {
                 Ok(quick) => comparison(tuned, quick),

@@ -113,7 +113,9 @@ pub fn step(
     let began = Instant::now();
     bench.steps(2, workers);
     let steps = (2.0 * TURN.as_secs_f64() / began.elapsed().as_secs_f64()).ceil() as u32;
-    let (mut whole, mut products, mut input) = (Vec::new(), Vec::new(), Vec::new());
+    let mut whole = Vec::new();
+    let mut products = Vec::new();
+    let mut input = Vec::new();
     for _ in 0..rounds {
         whole.push(timed(steps, || bench.steps(1, workers)));
         products.push(timed(steps, || baseline.run(workers)));
@@ -146,13 +148,15 @@ pub(crate) fn whole_run(
     workers: &dyn Workers,
 ) -> Result<f64, BatchSizeError> {
     let mut bench = Bench::new(run, threads)?;
-    let (began, mut steps) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut steps = Vec::new();
     // The first step is slow, because it is the first to use its memory.
     while steps.len() < TIMED_STEPS && (steps.len() < 2 || began.elapsed() < LONG_TIMING) {
         steps.push(timed(1, || bench.steps(1, workers)));
     }
     let step = median(steps.split_off(1));
-    let (spec, test) = (&run.spec, run.data.shape().test as usize);
+    let spec = &run.spec;
+    let test = run.data.shape().test as usize;
     let between = (spec.epochs - 1) as f64 * scored_samples(spec, 0).min(test) as f64;
     // The last score uses floats, whatever the steps do.
     let scored = between + gain(&spec.network) * (test * usize::from(spec.network.views)) as f64;

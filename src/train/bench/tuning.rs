@@ -28,7 +28,8 @@ pub(crate) fn tuning_seconds(
     side_of_files: usize,
 ) -> Option<f64> {
     let (side, epochs) = tuning_effort(side_of_files, photos);
-    let (network, id) = (Backbone::cached(weights).ok()?, weights.weights().with_stages(side));
+    let network = Backbone::cached(weights).ok()?;
+    let id = weights.weights().with_stages(side);
     let blank = vec![0; Frame::whole(side).values()];
     let timed = |_| {
         let began = Instant::now();

@@ -76,17 +76,22 @@ impl RunConfig {
     }
 
     fn check_inherited(&self, Spec { form, .. }: &Spec) -> Result<(), FeaturesError> {
-        if self.settings.tune.is_some_and(|it| it != form.conventions.has_photos()) {
+        if self.settings.tune.is_some_and(|tunes| tunes != form.conventions.has_photos()) {
             return Err(FeaturesError::TuningInherited);
         }
-        if form.frame().zip(self.settings.crop).is_some_and(|(it, crops)| it.is_squeezed() == crops)
+        if form
+            .frame()
+            .zip(self.settings.crop)
+            .is_some_and(|(frame, crops)| frame.is_squeezed() == crops)
         {
             return Err(FeaturesError::CropInherited);
         }
         let own = form.backbone().map(BackboneId::weights);
         let is_same = match &self.settings.features {
             None => true,
-            Some(Features::Resnet18) => own.is_some_and(|it| backbone::HubFile::of(&it).is_some()),
+            Some(Features::Resnet18) => {
+                own.is_some_and(|weights| backbone::HubFile::of(&weights).is_some())
+            }
             Some(asked) => backbone::resolve(asked, Fallback::Allowed)? == own,
         };
         if is_same { Ok(()) } else { Err(FeaturesError::Inherited) }
@@ -102,7 +107,7 @@ impl RunConfig {
         let asked = self.settings.features.as_ref().unwrap_or(&Features::Resnet18);
         let weights = backbone::resolve(asked, fallback)?.ok_or(FeaturesError::NothingToTune)?;
         let sides = BackboneId::MIN_SIDE..=PHOTO_SIDE;
-        if let Some(side) = self.reading.image_size.filter(|it| !sides.contains(it)) {
+        if let Some(side) = self.reading.image_size.filter(|side| !sides.contains(side)) {
             return Err(FeaturesError::TuningSide { side }.into());
         }
         let images = reading::read_previews(source, &self.reading, &self.hints(), watch)?;
@@ -123,7 +128,8 @@ impl RunConfig {
         tuned: &Spec,
         watch: &mut Watch<'_>,
     ) -> Result<Run, SpecArgsError> {
-        let (source, mut plain) = (self.source()?, Spec::builder());
+        let source = self.source()?;
+        let mut plain = Spec::builder();
         (plain.balance, plain.crop) = (self.settings.balance, self.settings.crop);
         let reading = Reading { test_share: self.reading.test_share, ..Reading::default() };
         // The same hints as before find the same entry in the cache.
@@ -169,7 +175,7 @@ impl RunConfig {
                 || settings.objective == Some(Objective::Goodness);
             return Ok(read(!is_plain)?);
         };
-        let plain = read(false).ok().filter(|it| it.shape().values() == layers.map(0).values());
+        let plain = read(false).ok().filter(|data| data.shape().values() == layers.map(0).values());
         Ok(plain.map_or_else(|| read(true), Ok)?)
     }
 
@@ -186,7 +192,7 @@ impl RunConfig {
         if let Some(pooled) = Pooled::find(source).filter(|_| is_plain) {
             return Ok(pooled.read(&self.reading, &self.hints(), watch)?);
         }
-        if let Some(asked) = asked.filter(|it| **it != Features::None) {
+        if let Some(asked) = asked.filter(|asked| **asked != Features::None) {
             // Before the reading, the download and the features, which take long.
             backbone::resolve(asked, fallback)?;
             if self.reading.image_size.is_some() {

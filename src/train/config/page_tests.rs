@@ -21,7 +21,8 @@ fn row(flag: &Arg) -> String {
         "NAME" => format!(" {}", values(flag).join("\\|")),
         placeholder => format!(" {placeholder}"),
     };
-    let (name, default) = (flag.get_long().unwrap(), default.trim_end_matches(']'));
+    let name = flag.get_long().unwrap();
+    let default = default.trim_end_matches(']');
     format!("| `--{name}{value}` | {default} | {} |\n", format!("{help}. {notes}").trim_end())
 }
 
@@ -64,7 +65,8 @@ fn the_settings_page_is_current() {
     let command = SpecFlags::augment_args(Command::new("test"));
     let flags: Vec<_> = command.get_arguments().collect();
     let page = std::fs::read_to_string(PAGE).unwrap();
-    let (before, after) = (page.split_once(BEGIN).unwrap().0, page.split_once(END).unwrap().1);
+    let before = page.split_once(BEGIN).unwrap().0;
+    let after = page.split_once(END).unwrap().1;
     let current = [before, BEGIN, &flag_tables(&flags), &rate_table(&flags), END, after].concat();
     if std::env::var_os("FFP2P_REWRITE").is_some() {
         return std::fs::write(PAGE, current).unwrap();

@@ -30,7 +30,7 @@ fn pictures(folder: &Path, side: u32, draw: impl Fn(i32, i32, u8) -> u8) -> Data
 }
 
 fn given(flags: &str) -> RunConfig {
-    let flags: Vec<_> = flags.split_whitespace().filter_map(|it| it.split_once('=')).collect();
+    let flags: Vec<_> = flags.split_whitespace().filter_map(|flag| flag.split_once('=')).collect();
     parse(&flags).read().unwrap()
 }
 
@@ -43,7 +43,8 @@ fn causes(flags: &str, images: &Data) -> Vec<PixelCause> {
 fn harmless_settings_keep_features_and_build() {
     let folder = tempfile::tempdir().unwrap();
     let photos = pictures(folder.path(), 64, |_, _, tone| tone);
-    let (backbone, width) = (BackboneId::torchvision().with_stages(96), ResNet::STAGE_FEATURES);
+    let backbone = BackboneId::torchvision().with_stages(96);
+    let width = ResNet::STAGE_FEATURES;
     let features = photos.clone().with_features(backbone, width, vec![0; 40 * width]);
     let harmless = "optimizer=adam optimizer=sgd objective=softmax objective=goodness shards=2 shards=5 \
                     activations=refreshed layers=960,64,64 recipe=tables norm=batch norm=rms head=mlp head=conv \

@@ -19,7 +19,8 @@ struct Table(TempDir);
 
 impl Table {
     fn new(header: &str, rows: usize, mut row: impl FnMut(Draw<'_>) -> String) -> Self {
-        let (mut stream, mut text) = (Key::new(1, Purpose::Data).stream(), format!("{header}\n"));
+        let mut stream = Key::new(1, Purpose::Data).stream();
+        let mut text = format!("{header}\n");
         for _ in 0..rows {
             writeln!(text, "{}", row(&mut |bound| stream.below(bound))).unwrap();
         }
@@ -34,7 +35,8 @@ impl Table {
     }
 
     fn trained(&self, flags: &[(&str, &str)]) -> (Model, Judgement) {
-        let (run, out) = (self.run(flags).unwrap(), self.0.path().join("model.safetensors"));
+        let run = self.run(flags).unwrap();
+        let out = self.0.path().join("model.safetensors");
         let options = TrainOptions { out: Some(out.clone()), ..TrainOptions::default() };
         train(&run, options, &mut |_: &_| ()).unwrap();
         let model = Model::load(&out).unwrap();
@@ -56,15 +58,20 @@ fn accuracy(judged: &Judgement) -> f64 {
 #[test]
 fn magnitudes_dates_and_many_categories_are_learnt() {
     let table = Table::new("bytes,sold,town,label", 2400, |draw| {
-        let (power, month, town) = (draw(8), 1 + draw(12), draw(80));
-        let votes = [power >= 2, month <= 6, town % 2 == 0].into_iter().filter(|it| *it).count();
-        let (bytes, name) = ((1 + draw(9)) * 10_u32.pow(power), ["town", "TOWN"][draw(2) as usize]);
+        let power = draw(8);
+        let month = 1 + draw(12);
+        let town = draw(80);
+        let votes =
+            [power >= 2, month <= 6, town % 2 == 0].into_iter().filter(|vote| *vote).count();
+        let bytes = (1 + draw(9)) * 10_u32.pow(power);
+        let name = ["town", "TOWN"][draw(2) as usize];
         format!("{bytes},{}/{month}/2024,{name} {town},{}", 1 + draw(28), votes >= 2)
     });
     let (model, judged) = table.trained(&[("epochs", "20")]);
     assert!(accuracy(&judged) > 0.93, "{}", accuracy(&judged));
-    let names: Vec<_> =
-        Column::grouped(&model.spec.form.table).map(|it| (&it[0].name[..], it.len())).collect();
+    let names: Vec<_> = Column::grouped(&model.spec.form.table)
+        .map(|group| (&group[0].name[..], group.len()))
+        .collect();
     assert_eq!((names[1].0, names[names.len() - 1]), ("sold (month, day first)", ("town", 80)));
 
     let rows =
@@ -75,7 +82,9 @@ fn magnitudes_dates_and_many_categories_are_learnt() {
     assert_eq!(asked.note(0), None);
     let note = asked.note(2).unwrap();
     assert!(
-        ["is not a date", "`mars`", "unlike the training rows"].iter().all(|it| note.contains(it)),
+        ["is not a date", "`mars`", "unlike the training rows"]
+            .iter()
+            .all(|part| note.contains(part)),
         "{note}"
     );
 }
@@ -84,7 +93,7 @@ fn magnitudes_dates_and_many_categories_are_learnt() {
 fn a_noisy_table_is_stopped_early_and_knows_how_often_it_is_right() {
     let table = Table::new("a,b,c,d,e,f,label", 1000, |draw| {
         let cells: [u32; 6] = std::array::from_fn(|_| draw(1000));
-        format!("{},{}", cells.map(|it| it.to_string()).join(","), cells[0] + draw(1000) > 1000)
+        format!("{},{}", cells.map(|cell| cell.to_string()).join(","), cells[0] + draw(1000) > 1000)
     });
     let (model, judged) = table.trained(&[]);
     assert!(model.spec.epochs <= 25 && accuracy(&judged) > 0.68, "{}", model.spec.epochs);
@@ -93,7 +102,7 @@ fn a_noisy_table_is_stopped_early_and_knows_how_often_it_is_right() {
         let run = table.run(&[("epochs", &model.spec.epochs.to_string())]).unwrap();
         assert_eq!(run.spec, model.spec, "the printed flags name the same run");
         let answers = model.probabilities(run.data.test(1).0, &Inline);
-        let confidence = answers.rows().into_iter().map(|it| it[0].max(it[1])).sum::<f32>()
+        let confidence = answers.rows().into_iter().map(|row| row[0].max(row[1])).sum::<f32>()
             / answers.nrows() as f32;
         assert!((f64::from(confidence) - accuracy(&judged)).abs() < 0.07, "{confidence}");
     }
@@ -143,14 +152,15 @@ fn commands_and_programs_for_one_input_a_number_still_work() {
 #[test]
 fn repeated_measurements_on_both_sides_of_the_split_are_noticed() {
     for (repeats, is_noticed) in [(20, true), (1, false)] {
-        let (mut patient, mut row) = ([0; 7], 0);
+        let mut patient = [0; 7];
+        let mut row = 0;
         let table = Table::new("a,b,c,d,e,f,label", 1200, |draw| {
             if row % repeats == 0 {
                 patient = std::array::from_fn(|_| draw(1000));
             }
             row += 1;
             let cells: Vec<_> =
-                patient[..6].iter().map(|it| (it + draw(300)).to_string()).collect();
+                patient[..6].iter().map(|base| (base + draw(300)).to_string()).collect();
             format!(
                 "{},{}",
                 cells.join(","),

@@ -39,7 +39,7 @@ fn settings_that_follow_from_others_are_defaults() {
                 let defaults = ["goodness", "sgd", "all-layers"];
                 let given = all.iter().zip(defaults).filter(|(given, default)| given.1 != *default);
                 let mut given: Vec<(String, String)> =
-                    given.map(|(it, _)| (it.0.to_owned(), it.1.to_owned())).collect();
+                    given.map(|(pair, _)| (pair.0.to_owned(), pair.1.to_owned())).collect();
                 given.sort();
                 assert_eq!(typed(&spec(&all)), given);
             }
@@ -119,7 +119,9 @@ fn help_shows_the_defaults() {
         let default = default.split([';', ']']).next().unwrap();
         let flag = argument.get_long().unwrap();
         // Defaults of several words describe a rule.
-        if let Some(setting) = found.iter().find(|it| it.flag == flag && !default.contains(' ')) {
+        if let Some(setting) =
+            found.iter().find(|setting| setting.flag == flag && !default.contains(' '))
+        {
             assert_eq!(default, setting.value, "--{flag}");
             compared += 1;
         }

@@ -28,7 +28,7 @@ pub(crate) fn resume_across_upgrade(
     let kept = origins(store);
     let earlier = by_known_defaults(&kept, &fresh, given, sink)
         .or_else(|| by_typed_settings(&kept, &fresh, given, sink));
-    let Some(earlier) = earlier.filter(|it| it.spec != fresh.spec) else { return fresh };
+    let Some(earlier) = earlier.filter(|earlier| earlier.spec != fresh.spec) else { return fresh };
     let id = earlier.spec.run_id().short();
     let way = store.map_or(format!("`ffp2p runs rm {id}`"), |_| "another --store".to_owned());
     let why = match earlier.spec.data.starts_with(PRIVATE) {
@@ -182,7 +182,7 @@ fn by_typed_settings(
     let mut runs: Vec<_> = kept.iter().filter(|run| is_same(run) || is_candidate(run)).collect();
     runs.sort_by_key(|run| Reverse((is_same(run), run.opened)));
     runs.dedup_by_key(|run| run.spec.run_id());
-    let is_complete = |spec: &Spec| kept.iter().any(|it| it.spec == *spec && it.is_complete());
+    let is_complete = |spec: &Spec| kept.iter().any(|run| run.spec == *spec && run.is_complete());
     let specs = runs.into_iter().map(|run| &run.spec);
     specs.filter(|spec| is_related(spec, &fresh.spec) && !is_complete(spec)).find_map(|spec| {
         let run = on_given_data(spec, fresh, given, sink)?;
@@ -217,7 +217,8 @@ pub(crate) fn on_given_data(
 
 /// The run of `spec`, if these flags gave it in version 0.1.0.
 fn legacy_run(given: &RunConfig, spec: Spec, fresh: &Run, sink: &mut dyn EventSink) -> Option<Run> {
-    let (old, new) = (&spec.form, &fresh.spec.form);
+    let old = &spec.form;
+    let new = &fresh.spec.form;
     let is_related = old.conventions.may_be_legacy() && is_related(&spec, &fresh.spec);
     let shape = given.init.as_ref().map(|_| shape_of(&spec)).unwrap_or_default();
     let settings = is_related.then(|| given.settings.clone().or(shape))?;

@@ -34,7 +34,7 @@ pub(crate) fn read_with_hints(
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
     if let Some(pooled) =
-        Pooled::find(source).filter(|it| spec.form.backbone() == Some(it.backbone()))
+        Pooled::find(source).filter(|pooled| spec.form.backbone() == Some(pooled.backbone()))
     {
         let mut by = |rules| pooled.read(&reading, &Hints { rules, ..hints.clone() }, watch);
         let found = by(Rules::Current);

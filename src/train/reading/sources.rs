@@ -39,7 +39,7 @@ pub(crate) fn read_previews(
     let image_size = matches!(source, Source::Folder { .. }).then_some(PREVIEW_SIDE);
     let images = read(source, &Reading { image_size, ..reading.clone() }, hints, watch)?;
     Some(images)
-        .filter(|it| it.are_images() && it.shape().height > 1)
+        .filter(|images| images.are_images() && images.shape().height > 1)
         .ok_or(FeaturesError::NotImages)
 }
 
@@ -156,7 +156,8 @@ mod tests {
 
     #[test]
     fn a_run_of_an_earlier_version_finds_its_set() {
-        let (temp, mut list) = (tempfile::tempdir().unwrap(), "id,label\n".to_owned());
+        let temp = tempfile::tempdir().unwrap();
+        let mut list = "id,label\n".to_owned();
         for at in 0..40 {
             let folder = temp.path().join(["train", "test"][usize::from(at) / 20]);
             let image = crate::data::png_file([1, 8, 8], &[at; 64]).unwrap();
@@ -164,7 +165,8 @@ mod tests {
             fs::write(folder.join(format!("{at}.png")), image).unwrap();
             list.push_str(&format!("{at},{}\n", at % 2));
         }
-        let (source, plain) = (Source::Folder { path: temp.path().into() }, Reading::default());
+        let source = Source::Folder { path: temp.path().into() };
+        let plain = Reading::default();
         let hints = Hints { rules: Rules::V02, ..Hints::default() };
         let old = source.read_with(&plain, &hints, &mut |_, _| {}).unwrap();
         let spec = Spec::builder().batch_size(4).build(&old).unwrap();

@@ -43,7 +43,7 @@ pub(crate) fn chooses_epochs(spec: &Spec) -> bool {
 /// Commands that spell out a run of version 0.2.0 must still name that run, so its inputs are excluded.
 fn applies(spec: &Spec) -> bool {
     let has_new_inputs = Column::are_detailed(&spec.form.table)
-        || spec.form.backbone().is_some_and(|it| it.side().is_some());
+        || spec.form.backbone().is_some_and(|backbone| backbone.side().is_some());
     has_new_inputs
         && spec.placement != Placement::Federated
         && spec.network.objective == Objective::Softmax
@@ -58,22 +58,25 @@ pub(crate) fn refined(mut run: Run, settings: &SpecBuilder) -> Run {
         if let Ok(spec) = settings.clone().epochs(epochs).build(&run.data) {
             run.spec = spec;
         }
-        run.spec.form.conventions.edit(|it| it.temperature = Some(fit.hundredths));
+        run.spec.form.conventions.edit(|details| details.temperature = Some(fit.hundredths));
     }
     if run.spec.form.backbone().is_some() {
-        let ood_detector = OodDetector::of(run.data.train(1)).map(|it| it.to_text());
-        run.spec.form.conventions.edit(|it| it.ood_detector = ood_detector);
+        let ood_detector = OodDetector::of(run.data.train(1)).map(|detector| detector.to_text());
+        run.spec.form.conventions.edit(|details| details.ood_detector = ood_detector);
     }
     if run.spec.canonical().len() > MAX_SPEC_BYTES {
         // The names of the classes have taken the room.
-        run.spec.form.conventions.edit(|it| (it.ood_detector, it.temperature) = (None, None));
+        run.spec
+            .form
+            .conventions
+            .edit(|details| (details.ood_detector, details.temperature) = (None, None));
     }
     run
 }
 
 fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
     let Run { spec, data, .. } = run;
-    let macs = spec.network.shards().into_iter().map(|it| spec.network.step_macs(it));
+    let macs = spec.network.shards().into_iter().map(|shard| spec.network.step_macs(shard));
     let macs = macs.fold(0, u64::saturating_add).saturating_mul(spec.network.steps);
     if macs > MAX_MACS || data.shape().train < MIN_SAMPLES {
         return None;
@@ -90,7 +93,8 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
         .map(|fold| TrainingFold { learnt: data.part(&fold.learnt, 1), held_out: fold.held_out })
         .collect();
     let pool = Pool::new(Pool::default_threads(1).min(used));
-    let (mut best, mut worse) = (None::<(u64, Fit)>, 0);
+    let mut best = None::<(u64, Fit)>;
+    let mut worse = 0;
     for epochs in lengths.into_iter().rev() {
         let held_out: Option<Vec<HeldOut>> =
             pool.map(&folds, |fold| fold.run(run, epochs)).into_iter().collect();

@@ -16,7 +16,8 @@ pub(super) struct HeldOut {
 
 impl HeldOut {
     pub(super) fn new(probabilities: &Array2<f32>, labels: Vec<u8>) -> Self {
-        let logits = probabilities.mapv(|it| libm::log(f64::from(it.max(f32::MIN_POSITIVE))));
+        let logits = probabilities
+            .mapv(|probability| libm::log(f64::from(probability.max(f32::MIN_POSITIVE))));
         Self { logits, labels }
     }
 }
@@ -31,15 +32,18 @@ pub(super) struct Fit {
 impl Fit {
     /// With `is_balanced`, each class counts the same, however many samples it has.
     pub(super) fn of(folds: &[HeldOut], is_balanced: bool) -> Self {
-        let samples = || folds.iter().flat_map(|it| it.logits.rows().into_iter().zip(&it.labels));
+        let samples =
+            || folds.iter().flat_map(|fold| fold.logits.rows().into_iter().zip(&fold.labels));
         let mut counts = [0.0; 1 << u8::BITS];
         samples().for_each(|(_, label)| counts[usize::from(*label)] += 1.0);
         // As in Platt 1999: a few samples without a mistake do not justify certainty.
         let doubt = 1.0 / (counts.iter().sum::<f64>() + 2.0);
         let at = |hundredths: u16| {
-            let (mut sum, mut weights, scale) = (0.0, 0.0, 100.0 / f64::from(hundredths));
+            let mut sum = 0.0;
+            let mut weights = 0.0;
+            let scale = 100.0 / f64::from(hundredths);
             for (logits, &label) in samples() {
-                let total = libm::log(logits.iter().map(|it| libm::exp(it * scale)).sum());
+                let total = libm::log(logits.iter().map(|logit| libm::exp(logit * scale)).sum());
                 let mean = logits.iter().sum::<f64>() / logits.len() as f64;
                 let target = (1.0 - doubt) * logits[usize::from(label)] + doubt * mean;
                 let weight = if is_balanced { 1.0 / counts[usize::from(label)] } else { 1.0 };
@@ -47,7 +51,9 @@ impl Fit {
             }
             Self { hundredths, loss: sum / weights }
         };
-        let next = |it: &u16| Some(it + it * STEP / 100).filter(|it| *it <= HOTTEST);
+        let next = |hundredths: &u16| {
+            Some(hundredths + hundredths * STEP / 100).filter(|next| *next <= HOTTEST)
+        };
         let all = std::iter::successors(Some(COLDEST), next).map(at);
         all.min_by(|a, b| a.loss.total_cmp(&b.loss)).unwrap_or_else(|| at(100))
     }

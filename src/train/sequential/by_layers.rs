@@ -42,14 +42,20 @@ impl ByLayers<'_> {
     /// Trains the lowest layers. Returns their checkpoints and the hashes of their changes by branch and shard, or
     /// nothing if a start is unreadable, numbers overflow or `proceed` returns false.
     pub(crate) fn train(mut self, layers: usize) -> Option<(Vec<Bytes>, Vec<Hash>)> {
-        let (spec, plan) = (&self.schedule.network().clone(), self.schedule.plan());
+        let spec = &self.schedule.network().clone();
+        let plan = self.schedule.plan();
         if !spec.is_merged() {
             return Some((self.branch(spec, layers, self.steps())?, Vec::new()));
         }
-        let (mut all, branches) = (Vec::new(), plan.branches_of(self.chapter));
+        let mut all = Vec::new();
+        let branches = plan.branches_of(self.chapter);
         for branch in 0..branches {
             let steps = plan.branch_steps(self.chapter, branch);
-            let known = self.known.iter().find(|(it, _)| *it == branch).map(|(_, it)| it.clone());
+            let known = self
+                .known
+                .iter()
+                .find(|(known, _)| *known == branch)
+                .map(|(_, changes)| changes.clone());
             all.push((known.or_else(|| self.branch(spec, layers, steps.clone()))?, steps.end));
         }
         let merge = |(at, shard): (usize, Shard)| {
@@ -66,7 +72,10 @@ impl ByLayers<'_> {
         };
         let shards = spec.shards().into_iter().take(layers * spec.shards_per_layer);
         let ends = shards.enumerate().map(merge).collect::<Option<_>>()?;
-        Some((ends, all.iter().flat_map(|(changes, _)| changes).map(|it| Hash::of(it)).collect()))
+        Some((
+            ends,
+            all.iter().flat_map(|(changes, _)| changes).map(|change| Hash::of(change)).collect(),
+        ))
     }
 
     fn steps(&self) -> Range<u64> {
@@ -89,7 +98,8 @@ impl ByLayers<'_> {
         layers: usize,
         steps: Range<u64>,
     ) -> Option<Vec<Bytes>> {
-        let (mut results, mut flow) = (Vec::new(), Flow::default());
+        let mut results = Vec::new();
+        let mut flow = Flow::default();
         for layer in 0..layers {
             let read = if layer + 1 < layers { steps.clone().count() } else { 0 };
             flow = Flow { below: flow.made, made: vec![Vec::new(); read] };

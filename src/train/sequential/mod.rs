@@ -72,7 +72,8 @@ impl Sequential {
     pub fn new(spec: Spec, schedule: Schedule) -> Self {
         let network = schedule.first_network();
         let table = spec.network.feedback_shard().map(|_| schedule.first_table());
-        let (tables, pixels) = (VecDeque::new(), Array2::default((0, 0)));
+        let tables = VecDeque::new();
+        let pixels = Array2::default((0, 0));
         let waiting = VecDeque::new();
         let plan = spec.plan();
         Self { plan, spec, schedule, waiting, network, table, tables, pixels, changes: None }
@@ -201,7 +202,8 @@ impl Sequential {
         mut train: impl FnMut(&mut Self, Range<u64>) -> Result<bool, Diverged>,
     ) -> Result<bool, Diverged> {
         let spec = &self.spec.network.clone();
-        let (steps, branches) = (self.chapter_steps(chapter), self.plan.branches_of(chapter));
+        let steps = self.chapter_steps(chapter);
+        let branches = self.plan.branches_of(chapter);
         let starts = self.network.replace_shards(Vec::new());
         let mut means: Vec<Mean> = Vec::new();
         for branch in 0..branches {
@@ -365,7 +367,7 @@ impl Sequential {
 
     fn encoded(&self, layer: usize, shards: &[Activations]) -> Vec<Vec<u8>> {
         let spec = &self.spec.network;
-        let encode = |(shard, it)| encode(it, spec, Shard { layer, index: shard });
+        let encode = |(shard, state)| encode(state, spec, Shard { layer, index: shard });
         shards.iter().enumerate().map(encode).collect()
     }
 
@@ -381,7 +383,8 @@ impl Sequential {
         let decode =
             |(index, bytes): (usize, &Vec<u8>)| decode(bytes, &self.spec.network, shard(index));
         let shards: Result<Vec<Activations>, _> = below.enumerate().map(decode).collect();
-        let (spec, below) = (&self.spec.network, Shard { layer: layer - 1, index: 0 });
+        let spec = &self.spec.network;
+        let below = Shard { layer: layer - 1, index: 0 };
         let diverged = |_| Diverged::new(spec, below, step + 1, Fault::Weights);
         shards.map(|shards| concat(&shards)).map_err(diverged)
     }

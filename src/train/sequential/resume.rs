@@ -37,8 +37,10 @@ impl Sequential {
 
     /// Resumes at the latest step for which `stored` is complete. Returns that step, or 0.
     pub fn resume(&mut self, stored: &[(Checkpoint, Bytes)]) -> u64 {
-        let stored: Stored<'_> =
-            stored.iter().map(|(it, bytes)| ((it.shard, it.step), bytes)).collect();
+        let stored: Stored<'_> = stored
+            .iter()
+            .map(|(checkpoint, bytes)| ((checkpoint.shard, checkpoint.step), bytes))
+            .collect();
         let steps: BTreeSet<u64> = stored.keys().map(|(_, step)| *step).collect();
         let mut steps = steps.into_iter().rev().filter(|step| *step > 0);
         steps.find(|step| self.resume_at(*step, &stored).is_some()).unwrap_or(0)
@@ -73,7 +75,8 @@ impl Sequential {
     ) -> Option<(Option<FeedbackTable>, VecDeque<FeedbackTable>)> {
         let network = &self.spec.network;
         let table = |step: u64| {
-            let (bytes, samples) = (stored.get(&(shard, step))?, self.schedule.samples());
+            let bytes = stored.get(&(shard, step))?;
+            let samples = self.schedule.samples();
             checkpoint::decode_table(bytes, network, samples, step).ok()
         };
         let ended = (0..self.plan.chapters()).map(|chapter| self.plan.chapter_start(chapter + 1));
@@ -168,7 +171,9 @@ mod tests {
         }
         for (shard, step, left) in [(0, 20, 15), (2, 20, 15), (2, 15, 10)] {
             let mut some = kept.clone();
-            some.retain(|(it, _)| (it.shard, it.step) != (ShardId(shard), step));
+            some.retain(|(checkpoint, _)| {
+                (checkpoint.shard, checkpoint.step) != (ShardId(shard), step)
+            });
             assert_eq!(run(adaptive()).resume(&some), left, "without shard {shard} at step {step}");
         }
         for (_, bytes) in &mut kept {

@@ -41,7 +41,9 @@ pub fn ceiling(plan: &Plan, speeds: &[f64]) -> f64 {
 pub(crate) fn useful_machines(plan: &Plan) -> usize {
     let with = |machines| ceiling(plan, &[1.0; MAX_SIMULATED][..machines]);
     let best = (1..=MAX_SIMULATED).map(with).fold(0.0, f64::max);
-    (1..MAX_SIMULATED).find(|it| with(*it) >= SATURATION * best).unwrap_or(MAX_SIMULATED)
+    (1..MAX_SIMULATED)
+        .find(|machines| with(*machines) >= SATURATION * best)
+        .unwrap_or(MAX_SIMULATED)
 }
 
 /// The step time of the busiest machine under greedy longest-first assignment.
@@ -115,7 +117,10 @@ mod tests {
         let useful = |placement, shards, branches| {
             useful_machines(&Plan { branches, ..plan(placement, shards) })
         };
-        assert_eq!([1, 4, 32].map(|it| useful(Placement::AllLayers, 1, it)), [4, 16, 64]);
+        assert_eq!(
+            [1, 4, 32].map(|branches| useful(Placement::AllLayers, 1, branches)),
+            [4, 16, 64]
+        );
         assert_eq!(useful(Placement::SingleLayer, 2, 1), 8);
         assert_eq!(useful(Placement::Sequential, 2, 1), 1);
         let one_chapter = Plan { steps: 100, ..plan(Placement::AllLayers, 1) };

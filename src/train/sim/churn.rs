@@ -59,6 +59,9 @@ mod tests {
         assert!((450..650).contains(&crashes), "{crashes}");
         assert_eq!(faults, Churn { per_hour: 6.0 }.schedule(1, 10, 36_000.0));
         let fewer = Churn { per_hour: 6.0 }.schedule(1, 1, 36_000.0);
-        assert!(fewer.iter().all(|it| faults.contains(it)), "a machine's crashes are its own");
+        assert!(
+            fewer.iter().all(|fault| faults.contains(fault)),
+            "a machine's crashes are its own"
+        );
     }
 }

@@ -86,7 +86,7 @@ impl CostModel {
             [MEASURED.handling, MEASURED.megabyte, MEASURED.message, MEASURED.copy]
                 .map(|work| work * reach * gain(network));
         let [encoding, decoding] =
-            [MEASURED.encoding, MEASURED.decoding].map(|it| it * gain(network));
+            [MEASURED.encoding, MEASURED.decoding].map(|seconds| seconds * gain(network));
         Self { layers, drawing, encoding, decoding, handling, megabyte, message, copy }
     }
 
@@ -102,7 +102,7 @@ impl CostModel {
         let others = (1.0 - own * share) / (1.0 - share).max(1e-9);
         let layer = |layer| if layer == 0 { own } else { others };
         let is_alone = network.depth() == 1;
-        let layers = (0..network.depth()).map(|it| if is_alone { 1.0 } else { layer(it) });
+        let layers = (0..network.depth()).map(|index| if is_alone { 1.0 } else { layer(index) });
         let drawing = if is_drawn { MEASURED.drawing } else { 0.0 };
         Self::with_layers(network, layers.collect(), drawing)
     }
@@ -112,7 +112,8 @@ impl CostModel {
     pub fn measured(network: &NetworkSpec, cost: &StepCost, drawing_seconds: f64) -> (Self, f64) {
         let gflops = cost.operations as f64 / cost.step / 1e9;
         let spent = |layer: usize| {
-            let phases = cost.phases.iter().filter(|it| it.layer == layer).map(|it| it.seconds);
+            let phases =
+                cost.phases.iter().filter(|phase| phase.layer == layer).map(|phase| phase.seconds);
             phases.sum::<f64>() + if layer == 0 { cost.input } else { 0.0 }
         };
         let layers = 0..network.depth();

@@ -162,8 +162,10 @@ impl Simulation {
     /// The run of a checked spec on machines of `gflops`, each with a `link`.
     #[must_use]
     pub fn new(run: &Run, costs: CostModel, gflops: Vec<f64>, link: Link) -> Self {
-        let (spec, shape) = (run.spec.clone(), run.data.shape());
-        let (churn, config) = (Churn::default(), Config::default());
+        let spec = run.spec.clone();
+        let shape = run.data.shape();
+        let churn = Churn::default();
+        let config = Config::default();
         Self {
             spec,
             train_samples: shape.train,
@@ -224,7 +226,8 @@ impl Simulation {
             true => MIN_CHAPTERS_PER_LAYER * plan.layers.len() as u64,
             false => MIN_CHAPTERS,
         };
-        let (nodes, shards) = (speeds.len() as f64, self.spec.network.shards_per_layer as f64);
+        let nodes = speeds.len() as f64;
+        let shards = self.spec.network.shards_per_layer as f64;
         let seconds = self.alone(plan.chapter_steps, speeds[0]) / ceiling(plan, speeds);
         let interval = self.config.heartbeat_interval_ms(speeds.len() - 1) as f64;
         let beats = seconds * 1e3 / interval * nodes * nodes;
@@ -238,7 +241,8 @@ impl Simulation {
 
     /// The seconds that `ffp2p train` needs for `steps` steps.
     fn alone(&self, steps: u64, gflops: f64) -> f64 {
-        let (plan, network) = (self.spec.plan(), &self.spec.network);
+        let plan = self.spec.plan();
+        let network = &self.spec.network;
         let between = (steps / plan.epoch_steps).saturating_sub(1) as f64;
         let ends = between * self.costs.scoring(network, self.scored(1))
             + self.costs.last_scoring(network, self.test_samples)
@@ -255,8 +259,8 @@ impl Simulation {
 
     /// The seconds by which the last score outlasts the simulated one, which is like the others and always shared.
     fn longer_last_score(&self, speeds: &[f64]) -> f64 {
-        let (network, all) =
-            (&self.spec.network, speeds.iter().take(SCORE_PARTS as usize).sum::<f64>());
+        let network = &self.spec.network;
+        let all = speeds.iter().take(SCORE_PARTS as usize).sum::<f64>();
         let fastest = speeds.iter().copied().fold(0.0, f64::max);
         let speed = if shares_last_score(&self.spec, self.test_samples) { all } else { fastest };
         self.costs.last_scoring(network, self.test_samples) / speed

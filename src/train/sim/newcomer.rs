@@ -41,8 +41,10 @@ impl Newcomer {
     /// The effect in a forecast; `None` where the run is too short to tell.
     pub(super) fn of(found: &Forecast) -> Option<Self> {
         let times: Vec<f64> = found.parts.iter().map(|part| part.us as f64 / 1e6).collect();
-        let (at, end) = (found.started_us as f64 / 1e6, times.last().copied()?);
-        let (from, until) = (at - BEFORE, at + COUNTED * (end - at));
+        let at = found.started_us as f64 / 1e6;
+        let end = times.last().copied()?;
+        let from = at - BEFORE;
+        let until = at + COUNTED * (end - at);
         if from < 0.0 {
             return None;
         }
@@ -52,9 +54,10 @@ impl Newcomer {
         let windows = |from: f64, until: f64| -> Vec<f64> {
             let ticks = ((until - WINDOW - from) / TICK) as usize;
             let begin = |tick| from + TICK * tick as f64;
-            (0..ticks).map(|it| speed(begin(it), begin(it) + WINDOW) / normal).collect()
+            (0..ticks).map(|tick| speed(begin(tick), begin(tick) + WINDOW) / normal).collect()
         };
-        let (before, after) = (windows(from, at), windows(at, until));
+        let before = windows(from, at);
+        let after = windows(at, until);
         let later = speed(at + GRACE, until) / normal;
         let lowest = |speeds: &[f64]| speeds.iter().copied().fold(f64::INFINITY, f64::min);
         let settled = until > at + GRACE + WINDOW && normal > 0.0;

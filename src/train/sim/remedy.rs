@@ -38,7 +38,7 @@ pub(crate) fn helpful_changes<T>(
     changes.iter().filter_map(move |&change| {
         let settings = change.settings(&run.spec);
         let flag = settings.to_flags().join(" ");
-        let changed = run.with(settings).filter(|it| it.spec != run.spec)?;
+        let changed = run.with(settings).filter(|changed| changed.spec != run.spec)?;
         Some((change, flag, gain(&changed)?))
     })
 }

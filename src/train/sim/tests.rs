@@ -30,7 +30,8 @@ fn four_equal_machines_on_a_lan_are_nearly_four_times_as_fast() {
 fn a_narrow_link_and_crashes_cost_speed() {
     for placement in [Placement::AllLayers, Placement::SingleLayer] {
         let speed_up = |link| simulation(placement, link).predict(4).unwrap().speed_up();
-        let (lan, narrow) = (speed_up("lan"), speed_up("20/3"));
+        let lan = speed_up("lan");
+        let narrow = speed_up("20/3");
         assert!(narrow < 0.8 * lan, "{placement:?}: {narrow} of {lan}");
     }
     let mut simulation = simulation(Placement::AllLayers, "lan");
@@ -59,7 +60,7 @@ fn one_more_machine_speeds_a_run_up_and_hardly_stops_it() {
         found.push(simulation.predict(5).unwrap().newcomer.unwrap());
     }
     let mean = |of: fn(&Newcomer) -> f64| found.iter().map(of).sum::<f64>() / 3.0;
-    let is_good = mean(|it| it.slow_seconds) <= 2.5 && mean(|it| it.later) > 1.05;
+    let is_good = mean(|effect| effect.slow_seconds) <= 2.5 && mean(|effect| effect.later) > 1.05;
     assert!(is_good, "{found:?}");
 }
 
@@ -78,7 +79,8 @@ fn scoring_hardly_slows_a_run_down() {
         simulation.chapters = Some(6);
         simulation.predict(4).unwrap().speed_up()
     };
-    let (with, without) = (speed_up(2_000), speed_up(100));
+    let with = speed_up(2_000);
+    let without = speed_up(100);
     assert!(with > 0.95 * without, "{with} with scores, {without} without");
 }
 
