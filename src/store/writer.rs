@@ -6,12 +6,13 @@
 use std::{
     collections::{BTreeSet, VecDeque},
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     thread::JoinHandle,
 };
 
 use bytes::Bytes;
 use ffp2p_proto::{Checkpoint, Hash, ShardId};
+use parking_lot::{Condvar, Mutex};
 
 use super::{disk::Disk, error::StoreError};
 
@@ -78,21 +79,15 @@ struct Queue {
 }
 
 impl Queue {
-    fn lock(&self) -> MutexGuard<'_, Backlog> {
-        // Every change is one step, so a poisoned lock still guards a good list.
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The next task; `None` when the queue is closed and empty.
     fn next(&self) -> Option<Task> {
         let waits = |backlog: &mut Backlog| backlog.tasks.is_empty() && !backlog.closed;
-        let mut backlog = self.lock();
+        let mut backlog = self.backlog.lock();
         backlog.busy = false;
         if backlog.tasks.is_empty() {
             self.idle.notify_all();
         }
-        let mut backlog =
-            self.wakeup.wait_while(backlog, waits).unwrap_or_else(PoisonError::into_inner);
+        self.wakeup.wait_while(&mut backlog, waits);
         let task = backlog.tasks.pop_front();
         backlog.busy = task.is_some();
         task
@@ -106,7 +101,7 @@ struct CloseOnDrop(Arc<Queue>);
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        let mut backlog = self.0.lock();
+        let mut backlog = self.0.backlog.lock();
         backlog.closed = true;
         backlog.busy = false;
         backlog.tasks.clear();
@@ -121,7 +116,7 @@ pub(crate) struct Writer {
 
 impl std::fmt::Debug for Writer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Writer").field("waiting", &self.queue.lock().tasks.len()).finish()
+        f.debug_struct("Writer").field("waiting", &self.queue.backlog.lock().tasks.len()).finish()
     }
 }
 
@@ -148,14 +143,14 @@ impl Writer {
 
     /// Queues a write.
     pub(crate) fn keep(&self, checkpoint: Checkpoint, bytes: Bytes) {
-        if self.queue.lock().keep(checkpoint, bytes) {
+        if self.queue.backlog.lock().keep(checkpoint, bytes) {
             self.queue.wakeup.notify_one();
         }
     }
 
     /// Queues a delete.
     pub(crate) fn forget(&self, hash: Hash) {
-        let mut backlog = self.queue.lock();
+        let mut backlog = self.queue.backlog.lock();
         if backlog.closed || !backlog.kept.remove(&hash) {
             return;
         }
@@ -168,23 +163,23 @@ impl Writer {
     /// Waits until the queue has drained.
     pub(crate) fn flush(&self) {
         let works = |backlog: &mut Backlog| backlog.busy || !backlog.tasks.is_empty();
-        drop(self.queue.idle.wait_while(self.queue.lock(), works));
+        self.queue.idle.wait_while(&mut self.queue.backlog.lock(), works);
     }
 
     pub(crate) fn is_busy(&self) -> bool {
-        let backlog = self.queue.lock();
+        let backlog = self.queue.backlog.lock();
         backlog.busy || !backlog.tasks.is_empty()
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        self.queue.lock().closed
+        self.queue.backlog.lock().closed
     }
 
     /// Drains the queue and joins the thread. Later tasks are ignored.
     pub(crate) fn close(&self) -> Result<(), StoreError> {
-        self.queue.lock().closed = true;
+        self.queue.backlog.lock().closed = true;
         self.queue.wakeup.notify_one();
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.thread.lock().take();
         thread.map_or(Ok(()), JoinHandle::join).map_err(|_| PANICKED)
     }
 }
@@ -242,7 +237,7 @@ mod tests {
             writer.forget(Hash::of(b"a batch that was never kept"));
         }
         writer.flush();
-        assert!(writer.queue.lock().tasks.is_empty());
+        assert!(writer.queue.backlog.lock().tasks.is_empty());
         writer.close().unwrap();
         writer.flush();
         let disk = Disk::open(folder.path(), &spec()).unwrap();

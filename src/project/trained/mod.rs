@@ -8,13 +8,10 @@ mod federation;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    collections::BTreeSet,
-    fs,
-    sync::{Mutex, PoisonError},
-};
+use std::{collections::BTreeSet, fs};
 
 use ffp2p_files::atomic_file;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::attempt::{Attempt, Beginning};
@@ -140,7 +137,7 @@ impl Project {
     /// # Errors
     /// If it was never trained.
     pub fn trained(&self) -> Result<Trained, ProjectError> {
-        let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = WRITING.lock();
         if !self.model_path().exists() {
             return refused("this project has no model yet; train it first");
         }
@@ -200,7 +197,7 @@ impl Project {
 
     /// Makes this the project's model.
     pub(super) fn adopt(&self, model: &Model, examples: Examples) -> Result<(), ProjectError> {
-        let writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
+        let writing = WRITING.lock();
         model.save(&self.model_path())?;
         let marks = examples.marks();
         self.write_record(&Record::new(model, examples, &marks))?;

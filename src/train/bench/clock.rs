@@ -4,10 +4,11 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Mutex, MutexGuard, PoisonError},
     thread::ThreadId,
     time::{Duration, Instant},
 };
+
+use parking_lot::Mutex;
 
 use crate::ff::{Mark, Phase, Task, Workers};
 
@@ -53,19 +54,15 @@ impl<'a> Clocked<'a> {
 
     /// The times up to now.
     pub(super) fn spent(&self) -> Spent {
-        let mut times = self.times();
+        let mut times = self.times.lock();
         times.end();
         times.spent.clone()
-    }
-
-    fn times(&self) -> MutexGuard<'_, Times> {
-        self.times.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Workers for Clocked<'_> {
     fn mark(&self, mark: Mark) {
-        let mut times = self.times();
+        let mut times = self.times.lock();
         let (layer, _) = times.end();
         times.begin(match mark {
             Mark::Layer(layer) => (layer, None),
@@ -78,16 +75,16 @@ impl Workers for Clocked<'_> {
     }
 
     fn run<'a>(&self, tasks: Vec<Task<'a>>) {
-        let work = self.times().end();
+        let work = self.times.lock().end();
         let tasks = tasks.into_iter().map(|task| {
             Box::new(move || {
-                self.times().begin(work);
+                self.times.lock().begin(work);
                 task();
-                self.times().end();
+                self.times.lock().end();
             }) as Task<'_>
         });
         self.inner.run(tasks.collect());
-        self.times().begin(work);
+        self.times.lock().begin(work);
     }
 }
 
