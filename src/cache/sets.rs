@@ -130,7 +130,7 @@ impl Cache {
             })
         };
         let mut sets: Vec<_> = entries.filter_map(set).collect();
-        sets.sort_by(|a, b| a.name.cmp(&b.name));
+        sets.sort_by(|one, other| one.name.cmp(&other.name));
         sets
     }
 

@@ -67,10 +67,14 @@ struct Incoming<'a> {
     duplicates: usize,
     /// The first class of each new file, by its hash.
     classes: BTreeMap<FileHash, String>,
-    /// The files that came for several classes, and the first of them in words.
-    in_two_classes: (BTreeSet<FileHash>, String),
-    /// The number of unusable images, and the flaw of the first.
-    unusable: (usize, String),
+    /// The files that came for several classes.
+    in_two_classes: BTreeSet<FileHash>,
+    /// The first of them in words.
+    first_conflict: String,
+    /// The number of unusable images.
+    unusable: usize,
+    /// The flaw of the first.
+    first_flaw: String,
     failure: Option<ProjectError>,
 }
 
@@ -197,8 +201,10 @@ impl<'a> Incoming<'a> {
             accepted: Vec::new(),
             duplicates: 0,
             classes: BTreeMap::new(),
-            in_two_classes: Default::default(),
-            unusable: (0, String::new()),
+            in_two_classes: BTreeSet::new(),
+            first_conflict: String::new(),
+            unusable: 0,
+            first_flaw: String::new(),
             failure: None,
         })
     }
@@ -221,10 +227,10 @@ impl<'a> Incoming<'a> {
     }
 
     fn leave_out(&mut self, name: &str, flaw: &ImageFlaw) {
-        if self.unusable.0 == 0 {
-            self.unusable.1 = format!("{} {flaw}", shown(name));
+        if self.unusable == 0 {
+            self.first_flaw = format!("{} {flaw}", shown(name));
         }
-        self.unusable.0 += 1;
+        self.unusable += 1;
     }
 
     fn flush(&mut self) {
@@ -245,10 +251,14 @@ impl<'a> Incoming<'a> {
 
     fn note_class(&mut self, file: FileHash, to: &Destination) {
         let first = self.classes.entry(file).or_insert_with(|| to.class.clone());
-        let (files, example) = &mut self.in_two_classes;
-        if *first != to.class && files.insert(file) && files.len() == 1 {
-            let [name, one, other] = [&to.name, first, &to.class].map(|text| shown(text));
-            *example = format!("{name} came for {one} and for {other}; check where it belongs");
+        if *first != to.class && self.in_two_classes.insert(file) && self.in_two_classes.len() == 1
+        {
+            self.first_conflict = format!(
+                "{} came for {} and for {}; check where it belongs",
+                shown(&to.name),
+                shown(first),
+                shown(&to.class)
+            );
         }
     }
 
@@ -292,25 +302,23 @@ impl<'a> Incoming<'a> {
     fn commit(mut self, mut remarks: Vec<String>, by_folders: bool) -> Result<Added, ProjectError> {
         self.flush();
         self.failure.map_or(Ok(()), Err)?;
-        let (unusable, flaw) = self.unusable;
-        remarks.extend(
-            (unusable > 0).then(|| format!("{} left out: {flaw}", counted(unusable, "image"))),
-        );
-        remarks.extend(
-            (self.duplicates > 0)
-                .then(|| format!("{} here already", counted(self.duplicates, "photo"))),
-        );
-        let (files, example) = &self.in_two_classes;
-        let photos = counted(files.len(), "photo");
-        remarks.extend(files.first().map(|_| format!("{photos} in two classes: {example}")));
+        if self.unusable > 0 {
+            remarks.push(format!(
+                "{} left out: {}",
+                counted(self.unusable, "image"),
+                self.first_flaw
+            ));
+        }
+        if self.duplicates > 0 {
+            remarks.push(format!("{} here already", counted(self.duplicates, "photo")));
+        }
+        if !self.in_two_classes.is_empty() {
+            let photos = counted(self.in_two_classes.len(), "photo");
+            remarks.push(format!("{photos} in two classes: {}", self.first_conflict));
+        }
         if self.accepted.is_empty() && self.duplicates == 0 {
-            return refused(
-                ["no photo was added".to_owned()]
-                    .into_iter()
-                    .chain(remarks)
-                    .collect::<Vec<_>>()
-                    .join("; "),
-            );
+            remarks.insert(0, "no photo was added".to_owned());
+            return refused(remarks.join("; "));
         }
         let project = self.project;
         let before = project.marks();

@@ -122,7 +122,7 @@ impl Project {
     pub fn classes(&self) -> Vec<Class> {
         let mut classes = self.classes_without_photos();
         for class in &mut classes {
-            class.photos = self.files(&class.folder).into_iter().map(|it| it.0).collect();
+            class.photos = self.files(&class.folder).into_iter().map(|(name, _)| name).collect();
         }
         classes
     }

@@ -58,8 +58,8 @@ impl Project {
             run => run?,
         };
         let pool = Pool::new(threads);
-        Ok(OVERHEAD
-            + pool.inside(|| bench::whole_run(&run, threads, &pool)).map_err(TrainError::from)?)
+        let seconds = pool.inside(|| bench::whole_run(&run, threads, &pool));
+        Ok(OVERHEAD + seconds.map_err(TrainError::from)?)
     }
 
     /// Whether training needs the pretrained network, as far as the size of the photos tells.
@@ -86,7 +86,7 @@ impl Project {
     /// Without the photos that stayed on other machines.
     fn files_here(&self) -> Vec<PathBuf> {
         let files = self.marks().into_iter().flat_map(|class| self.files(&class.folder));
-        files.filter(|it| !is_features(&it.0)).map(|it| it.1).collect()
+        files.filter(|(name, _)| !is_features(name)).map(|(_, file)| file).collect()
     }
 
     /// The photos that are here, if there are enough examples to train on.

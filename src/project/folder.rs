@@ -30,7 +30,8 @@ const JOINED: &str = ".joined";
 /// Marks the example project, and has its number of photos.
 const EXAMPLE: &str = ".example";
 /// The epochs and the batch size of the example. It needs only about a hundred steps.
-const EXAMPLE_RUN: (u64, usize) = (12, 16);
+const EXAMPLE_EPOCHS: u64 = 12;
+const EXAMPLE_BATCH_SIZE: usize = 16;
 /// On smaller sets the recipe trains for up to 100 epochs, and each epoch sends every machine a megabyte.
 const FEW_PHOTOS: usize = 1000;
 const POOLED_EPOCHS: u64 = 20;
@@ -155,10 +156,10 @@ impl Projects {
 
     /// The project for this machine's photos in another machine's invitation. `key` finds it again.
     pub(crate) fn for_invitation(&self, name: &str, key: &str) -> Result<Project, ProjectError> {
-        let is_it = |project: &Project| {
+        let has_key = |project: &Project| {
             fs::read(project.folder.join(JOINED)).is_ok_and(|noted| noted == key.as_bytes())
         };
-        if let Some(known) = self.list().into_iter().find(is_it) {
+        if let Some(known) = self.list().into_iter().find(has_key) {
             return Ok(known);
         }
         let project = numbered(name, |name| self.create(name))?;
@@ -297,8 +298,8 @@ impl Project {
             RunConfig { data: Some(self.source().to_string()), init, ..RunConfig::default() };
         let example = fs::read_to_string(self.folder.join(EXAMPLE));
         if example.is_ok_and(|count| count == self.example_count().to_string()) {
-            (given.settings.epochs, given.settings.batch_size) =
-                (Some(EXAMPLE_RUN.0), Some(EXAMPLE_RUN.1));
+            given.settings.epochs = Some(EXAMPLE_EPOCHS);
+            given.settings.batch_size = Some(EXAMPLE_BATCH_SIZE);
         } else if Pooled::find(&self.source()).is_some() && self.example_count() < FEW_PHOTOS {
             given.settings.epochs = Some(POOLED_EPOCHS);
         }

@@ -59,8 +59,9 @@ pub(crate) fn class_folder(name: &str) -> String {
     if folder.len() <= MAX_BYTES {
         return folder;
     }
-    let start = folder.char_indices().take_while(|it| it.0 < MAX_BYTES - 12).map(|it| it.1);
-    format!("{}~{}", start.collect::<String>(), &blake3::hash(name.as_bytes()).to_hex()[..8])
+    let letters = folder.char_indices().take_while(|(at, _)| *at < MAX_BYTES - 12);
+    let start: String = letters.map(|(_, letter)| letter).collect();
+    format!("{start}~{}", &blake3::hash(name.as_bytes()).to_hex()[..8])
 }
 
 /// The class that an added folder stands for: the reverse of [`class_folder`], or else its own name.
@@ -102,7 +103,8 @@ pub(super) fn contributed_name(contributor: &str, photo: &str, ending: &str) -> 
 
 /// The id of the contributor of a photo; `None` for the host's own.
 pub(super) fn contributor_of(photo: &str) -> Option<&str> {
-    Some(photo.strip_prefix(CONTRIBUTED)?.split_once('-')?.0).filter(|id| is_contributor_id(id))
+    let (id, _) = photo.strip_prefix(CONTRIBUTED)?.split_once('-')?;
+    is_contributor_id(id).then_some(id)
 }
 
 /// One component of a path, with `_` for forbidden characters. A long name keeps its end, which has the extension.

@@ -62,7 +62,7 @@ impl Project {
         self.files(&class.folder).iter().for_each(|(photo, _)| self.remove_thumbnail(photo));
         // The training folder identifies the class, so it goes last.
         let folders = SPLITS.map(|split| (split, self.class_path(split, &class.folder)));
-        let mut folders = folders.into_iter().rev().filter(|it| it.1.exists());
+        let mut folders = folders.into_iter().rev().filter(|(_, folder)| folder.exists());
         record(self.path(), &Act::RemovedClass { class }, |step| {
             folders.try_for_each(|(split, folder)| atomic_file::rename(folder, step.join(split)))
         })
@@ -72,7 +72,7 @@ impl Project {
         let is_name = std::path::Path::new(photo).file_name().is_some_and(|name| name == photo);
         let files = SPLITS.map(|split| (split, self.class_path(split, &class.folder).join(photo)));
         let is_photo = |file: &PathBuf| is_name && !photo.starts_with('.') && file.is_file();
-        let (split, file) = files.into_iter().find(|it| is_photo(&it.1))?;
+        let (split, file) = files.into_iter().find(|(_, file)| is_photo(file))?;
         Some(Location { class, split, name: photo.to_owned(), file })
     }
 

@@ -22,16 +22,13 @@ impl Project {
         let mut files =
             vec![(format!("table.{}", table_ending(&self.table_path())), self.table_path())];
         files.retain(|(_, table)| table.exists());
-        for (class, split) in
-            self.class_folders().iter().flat_map(|class| SPLITS.map(|split| (class, split)))
-        {
-            let folder = self.class_path(split, class);
-            files.extend(
-                listed(&folder, false)
-                    .iter()
-                    .filter(|name| !is_features(name))
-                    .map(|name| (format!("{split}/{class}/{name}"), folder.join(name))),
-            );
+        for class in self.class_folders() {
+            for split in SPLITS {
+                let folder = self.class_path(split, &class);
+                for name in listed(&folder, false).iter().filter(|name| !is_features(name)) {
+                    files.push((format!("{split}/{class}/{name}"), folder.join(name)));
+                }
+            }
         }
         let fill = |file: &mut File| {
             // Photos are compressed already.

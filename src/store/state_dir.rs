@@ -235,8 +235,8 @@ impl StateDir {
     /// The run folders that are missing from `runs`.
     pub(crate) fn unreadable(&self, runs: &[KeptRun]) -> Vec<PathBuf> {
         let is_run = |folder: &PathBuf| {
-            let name = folder.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-            name.len() == NAME && name.chars().all(|c| c.is_ascii_hexdigit())
+            let name = folder.file_name().unwrap_or_default().to_string_lossy();
+            layouts::runs(&name, folder).is_some()
         };
         let is_read = |folder: &PathBuf| runs.iter().any(|run| run.folder == *folder);
         // A removed run leaves its folder behind if the user has put files there.
@@ -314,18 +314,21 @@ fn folders(folder: &Path) -> Vec<PathBuf> {
 
 /// A folder's total size, and the time of its newest blob. Other files change whenever a store is listed.
 fn size(folder: &Path) -> (u64, SystemTime) {
-    let mut sum = (0, SystemTime::UNIX_EPOCH);
+    let mut bytes = 0;
+    let mut newest = SystemTime::UNIX_EPOCH;
     let mut open = vec![folder.to_owned()];
     while let Some(folder) = open.pop() {
         open.extend(folders(&folder));
         let is_blobs = folder.file_name().is_some_and(|name| name == BLOBS);
         let files = fs::read_dir(&folder).into_iter().flatten().flatten();
         for found in files.filter_map(|entry| entry.metadata().ok()).filter(fs::Metadata::is_file) {
-            let written = found.modified().ok().filter(|_| is_blobs);
-            sum = (sum.0 + found.len(), sum.1.max(written.unwrap_or(SystemTime::UNIX_EPOCH)));
+            bytes += found.len();
+            if is_blobs && let Ok(written) = found.modified() {
+                newest = newest.max(written);
+            }
         }
     }
-    sum
+    (bytes, newest)
 }
 
 #[cfg(test)]

@@ -48,7 +48,7 @@ impl Backlog {
         let is_new = !self.closed && self.kept.insert(hash);
         if is_new {
             // A pending delete must not run after this write.
-            self.tasks.retain(|task| !matches!(task, Task::Forget(it) if *it == hash));
+            self.tasks.retain(|task| !matches!(task, Task::Forget(pending) if *pending == hash));
             self.tasks.push_back(Task::Keep(checkpoint, bytes));
         }
         is_new

@@ -196,7 +196,8 @@ impl Checkpointing {
 
     /// Continues in memory: there is no peer to hand the work to.
     fn give_up(&mut self, error: StoreError, sink: &mut dyn EventSink) {
-        (self.writer, self.step) = (None, 0);
+        self.writer = None;
+        self.step = 0;
         let message = format!("{error}; from here on this run is in memory only");
         sink.on_event(&Event::Note { message });
         self.failure = (self.durability == Durability::Required).then_some(error);

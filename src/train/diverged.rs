@@ -32,6 +32,13 @@ impl Diverged {
     }
 }
 
+/// A flag that may have made the run diverge.
+struct Suspect {
+    flag: &'static str,
+    value: f32,
+    times_default: f32,
+}
+
 /// The flags that may be the cause, the one furthest above its default first.
 fn advice(spec: &NetworkSpec, fault: Fault) -> String {
     let objective = spec.objective;
@@ -39,13 +46,13 @@ fn advice(spec: &NetworkSpec, fault: Fault) -> String {
     let default = NetworkSpec::default_for(objective, optimizer, spec.layers.clone(), spec.classes);
     type Flag = (&'static str, fn(&NetworkSpec) -> f32);
     let layers: [Flag; 3] = [
-        ("--lr", |optimizer| optimizer.lr),
-        ("--weight-decay", |optimizer| optimizer.weight_decay),
-        ("--peer-normalization", |optimizer| optimizer.peer_normalization),
+        ("--lr", |spec| spec.lr),
+        ("--weight-decay", |spec| spec.weight_decay),
+        ("--peer-normalization", |spec| spec.peer_normalization),
     ];
     let heads: [Flag; 2] = [
-        ("--head-lr", |optimizer| optimizer.head_lr),
-        ("--head-weight-decay", |optimizer| optimizer.head_weight_decay),
+        ("--head-lr", |spec| spec.head_lr),
+        ("--head-weight-decay", |spec| spec.head_weight_decay),
     ];
     let flags: Vec<Flag> = match (fault, objective) {
         (Fault::Head, _) => heads.into(),
@@ -53,12 +60,15 @@ fn advice(spec: &NetworkSpec, fault: Fault) -> String {
         // The layer's gradient passes through the head.
         (Fault::Weights, Objective::Softmax) => layers.into_iter().chain(heads).collect(),
     };
-    let mut set: Vec<(&str, f32, f32)> =
-        flags.iter().map(|(flag, of)| (*flag, of(spec), of(spec) / of(&default))).collect();
-    set.retain(|(_, value, _)| *value > 0.0);
-    set.sort_by(|a, b| b.2.total_cmp(&a.2));
-    let named: Vec<String> =
-        set.iter().map(|(flag, value, _)| format!("{flag} ({})", short(*value))).collect();
+    let suspect = |(flag, value_in): Flag| {
+        let value = value_in(spec);
+        Suspect { flag, value, times_default: value / value_in(&default) }
+    };
+    let mut suspects: Vec<Suspect> = flags.into_iter().map(suspect).collect();
+    suspects.retain(|suspect| suspect.value > 0.0);
+    suspects.sort_by(|one, other| other.times_default.total_cmp(&one.times_default));
+    let in_words = |Suspect { flag, value, .. }| format!("{flag} ({})", short(value));
+    let named: Vec<String> = suspects.into_iter().map(in_words).collect();
     match named.split_last() {
         None => "its data may hold numbers out of range".to_owned(),
         Some((last, [])) => format!("lower {last}"),

@@ -59,6 +59,14 @@ pub(crate) struct OwnPhoto {
     is_waiting: bool,
 }
 
+/// A guest's photo that is not in its class yet.
+struct StagedPhoto {
+    name: String,
+    /// `None` if the class was deleted.
+    class: Option<Mark>,
+    file: PathBuf,
+}
+
 impl<'a> CheckedPhoto<'a> {
     /// Browsers convert other formats, so strangers' files reach only two decoders.
     fn of(file: &'a [u8]) -> Result<Self, ProjectError> {
@@ -99,26 +107,26 @@ impl Project {
         lines.map(|(photo, tag)| (photo.to_owned(), tag.parse().ok())).collect()
     }
 
-    fn keep_waiting(&self, name: &str, bytes: &[u8]) -> Result<(), ProjectError> {
+    fn stage(&self, name: &str, bytes: &[u8]) -> Result<(), ProjectError> {
         let folder = self.waiting_path();
         // The project's own folder is not made again if it was deleted meanwhile.
         let made = if folder.exists() { Ok(()) } else { fs::create_dir(&folder) };
         made.and_then(|()| atomic_file::replace(&folder.join(name), bytes)).map_err(failed(&folder))
     }
 
-    /// The waiting photos, each with its class unless that was deleted. A file's name is `CLASS~PHOTO`.
-    fn waiting_photos(&self) -> Vec<(String, Option<Mark>, PathBuf)> {
+    /// A file's name is `CLASS~PHOTO`.
+    fn staged_photos(&self) -> Vec<StagedPhoto> {
         let folder = self.waiting_path();
         let marks = self.marks();
-        let of = |file: String| {
+        let staged = |file: String| {
             let (class, photo) = file.split_once('~')?;
             let class = marks.iter().find(|mark| digits(mark.id.as_bytes()) == class).cloned();
-            Some((photo.to_owned(), class, folder.join(&file)))
+            Some(StagedPhoto { name: photo.to_owned(), class, file: folder.join(&file) })
         };
-        listed(&folder, false).into_iter().filter_map(of).collect()
+        listed(&folder, false).into_iter().filter_map(staged).collect()
     }
 
-    fn waiting_delivery(&self, id: &str) -> Option<Delivery> {
+    fn staged_delivery(&self, id: &str) -> Option<Delivery> {
         Delivery::read(&fs::read(self.waiting_path().join(format!("{id}{DELIVERY}"))).ok()?)
     }
 
@@ -129,32 +137,36 @@ impl Project {
     /// The number of its photos that are not in the classes yet.
     pub(crate) fn waiting(&self, Contributor { id, .. }: &Contributor) -> usize {
         let files = listed(&self.waiting_path(), false);
-        let photos = files.iter().filter_map(|file| contributor_of(file.split_once('~')?.1));
-        let features = self.waiting_delivery(id).map_or(0, |delivery| {
+        let photos = files.iter().filter_map(|file| file.split_once('~'));
+        let owners = photos.filter_map(|(_, photo)| contributor_of(photo));
+        let features = self.staged_delivery(id).map_or(0, |delivery| {
             let known = self.delivered(id);
             delivery.photos().filter(|photo| !known.contains_key(&photo.id)).count()
         });
-        photos.filter(|owner| owner == id).count() + features
+        owners.filter(|owner| owner == id).count() + features
     }
 
     /// Its photos, waiting or not, and the number of all photos in the project.
     fn own_and_all(&self, id: &str) -> (Vec<OwnPhoto>, usize) {
-        let admitted = self.marks().into_iter().flat_map(|class| {
-            let files = self.files(&class.folder).into_iter();
-            files.map(move |(name, file)| (name, class.id.clone(), file, false))
-        });
-        let waiting = self.waiting_photos().into_iter();
-        let waiting = waiting.filter_map(|(name, class, file)| Some((name, class?.id, file, true)));
-        let all: Vec<_> = admitted.chain(waiting).collect();
-        let (count, own) =
-            (all.len(), all.into_iter().filter(|it| contributor_of(&it.0) == Some(id)));
-        let own =
-            own.map(|(name, class, file, is_waiting)| OwnPhoto { name, class, file, is_waiting });
-        (own.collect(), count)
+        let mut photos = Vec::new();
+        for class in self.marks() {
+            for (name, file) in self.files(&class.folder) {
+                photos.push(OwnPhoto { name, class: class.id.clone(), file, is_waiting: false });
+            }
+        }
+        for StagedPhoto { name, class, file } in self.staged_photos() {
+            if let Some(class) = class {
+                photos.push(OwnPhoto { name, class: class.id, file, is_waiting: true });
+            }
+        }
+        let all = photos.len();
+        photos.retain(|photo| contributor_of(&photo.name) == Some(id));
+        (photos, all)
     }
 
     pub(crate) fn photos_of(&self, guest: &Contributor) -> Vec<OwnPhoto> {
-        self.own_and_all(&guest.id).0
+        let (own, _) = self.own_and_all(&guest.id);
+        own
     }
 
     /// Keeps a guest's photo for the class with this id, and returns its name.
@@ -190,7 +202,7 @@ impl Project {
             }
             None => {}
         }
-        self.keep_waiting(&format!("{}~{name}", digits(class.as_bytes())), photo.file)?;
+        self.stage(&format!("{}~{name}", digits(class.as_bytes())), photo.file)?;
         // It is only a cache.
         let _ = self.keep_thumbnail(&name, &photo.thumbnail);
         Ok(name)
@@ -278,7 +290,7 @@ impl Project {
         if all - own.len() + count > MAX_PHOTOS {
             return refused("the project is full; ask the host to make room");
         }
-        self.keep_waiting(&format!("{}{DELIVERY}", machine.id), bytes)
+        self.stage(&format!("{}{DELIVERY}", machine.id), bytes)
     }
 
     /// Moves all that waits into the classes. After a crash on the way, the next call completes it.
@@ -287,17 +299,17 @@ impl Project {
             return Ok(());
         }
         self.before_change();
-        for (photo, class, file) in self.waiting_photos() {
+        for StagedPhoto { name, class, file } in self.staged_photos() {
             if let Some(class) = class {
                 let to = self.class_path(SPLITS[0], &class.folder);
                 fs::create_dir_all(&to)
-                    .and_then(|()| atomic_file::rename(&file, to.join(photo)))
+                    .and_then(|()| atomic_file::rename(&file, to.join(name)))
                     .map_err(failed(&to))?;
             }
         }
         for name in listed(&self.waiting_path(), false) {
             let id = name.strip_suffix(DELIVERY).filter(|id| self.contributor(id).is_some());
-            if let Some((id, delivery)) = id.and_then(|id| Some((id, self.waiting_delivery(id)?))) {
+            if let Some((id, delivery)) = id.and_then(|id| Some((id, self.staged_delivery(id)?))) {
                 self.admit(id, &delivery).map_err(failed(&self.photos_path()))?;
             }
             let file = self.waiting_path().join(name);

@@ -236,7 +236,8 @@ impl Attempt {
             refused(format!("{error}; until you train again, the model is in {file}"))
         })?;
         env!("CARGO_PKG_VERSION").clone_into(&mut self.note.version);
-        (self.note.model, self.note.is_finished) = (Some(model.hash().to_string()), true);
+        self.note.model = Some(model.hash().to_string());
+        self.note.is_finished = true;
         self.note.run = Some(model.spec.run_id().to_string());
         self.save()?;
         fs::remove_file(file).map_err(failed(&self.folder))

@@ -31,18 +31,14 @@ impl Examples {
         }
         let class = |mark: Mark| {
             let files = project.files(&mark.folder).into_iter();
-            (
-                mark,
-                files
-                    .map(|(name, file)| (name, file.metadata().map_or(0, |found| found.len())))
-                    .collect(),
-            )
+            let size = |file: &Path| file.metadata().map_or(0, |found| found.len());
+            (mark, files.map(|(name, file)| (name, size(&file))).collect())
         };
         Self { classes: project.marks().into_iter().map(class).collect(), table: None, label: None }
     }
 
     pub(super) fn photos(&self) -> impl Iterator<Item = &String> {
-        self.classes.iter().flat_map(|it| it.1.keys())
+        self.classes.iter().flat_map(|(_, sizes)| sizes.keys())
     }
 
     /// The number of photos of each contributor, by its id.
@@ -55,17 +51,20 @@ impl Examples {
     }
 
     pub(super) fn marks(&self) -> Vec<Mark> {
-        self.classes.iter().map(|it| it.0.clone()).collect()
+        self.classes.iter().map(|(mark, _)| mark.clone()).collect()
     }
 
     pub(super) fn photos_of(&self, id: &str) -> Option<impl Iterator<Item = &String> + use<'_>> {
-        self.classes.iter().find(|it| it.0.id == id).map(|it| it.1.keys())
+        self.classes.iter().find(|(mark, _)| mark.id == id).map(|(_, sizes)| sizes.keys())
+    }
+
+    fn sizes_by_id(&self) -> impl Iterator<Item = (&String, &BTreeMap<String, u64>)> {
+        self.classes.iter().map(|(mark, sizes)| (&mark.id, sizes))
     }
 
     /// Whether `later` differs at most in the names of classes, or in choosing the column that was learnt anyway.
     pub(super) fn teach_the_same(&self, later: &Self, learnt: Option<&str>) -> bool {
-        let [old, new] = [self, later].map(|it| it.classes.iter().map(|it| (&it.0.id, &it.1)));
-        old.eq(new)
+        self.sizes_by_id().eq(later.sizes_by_id())
             && self.table == later.table
             && (self.label == later.label || later.label.as_deref() == learnt)
     }

@@ -45,7 +45,10 @@ impl Project {
             .flat_map(|class| &class.photos)
             .filter(|photo| !is_features(photo))
             .count();
-        let counts = self.contributed().into_iter().map(|it| (it.0, it.1.values().sum::<usize>()));
+        let counts = self
+            .contributed()
+            .into_iter()
+            .map(|(id, by_class)| (id, by_class.values().sum::<usize>()));
         let (machines, counts): (Vec<_>, Vec<_>) =
             counts.filter(|(id, count)| present.contains(id) && *count >= MIN_PHOTOS).unzip();
         if here < MIN_PHOTOS {
@@ -61,7 +64,7 @@ impl Project {
         let fewest = counts.iter().copied().fold(here, usize::min);
         let batch_size = BATCHES[usize::from(fewest >= 2 * MIN_PHOTOS)];
         let trained = (here + counts.iter().sum::<usize>()) * 9 / 10;
-        let side = tuning_effort(self.photo_side()?, trained as u32).0;
+        let (side, _) = tuning_effort(self.photo_side()?, trained as u32);
         let epoch_steps = (trained / batch_size).next_multiple_of(machines.len() + 1) as u64;
         let photos =
             blake3::hash(serde_json::json!([Examples::of(self), machines]).to_string().as_bytes());
@@ -76,14 +79,14 @@ impl Federation {
     }
 
     /// Each machine trains one branch of every chapter.
-    pub(super) fn apply(&self, given: &mut RunConfig) {
-        given.reading.image_size = Some(self.side);
-        given.settings.placement = Some(Placement::Federated);
-        given.settings.branches = u16::try_from(self.machines.len() + 1).ok();
-        given.settings.batch_size = Some(self.batch_size);
-        given.settings.epoch_steps = Some(self.epoch_steps);
+    pub(super) fn apply(&self, config: &mut RunConfig) {
+        config.reading.image_size = Some(self.side);
+        config.settings.placement = Some(Placement::Federated);
+        config.settings.branches = u16::try_from(self.machines.len() + 1).ok();
+        config.settings.batch_size = Some(self.batch_size);
+        config.settings.epoch_steps = Some(self.epoch_steps);
         let chapter_steps = BRANCH_STEPS * (self.machines.len() as u64 + 1);
-        given.settings.chapter_steps = Some(chapter_steps.min(self.epoch_steps));
-        given.settings.seed = Some(self.seed);
+        config.settings.chapter_steps = Some(chapter_steps.min(self.epoch_steps));
+        config.settings.seed = Some(self.seed);
     }
 }

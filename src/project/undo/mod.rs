@@ -159,7 +159,7 @@ fn folders(owner: &Path) -> Vec<(u64, PathBuf)> {
     let mut all: Vec<_> =
         names.filter_map(|name| Some((name.parse().ok()?, folder.join(name)))).collect();
     all.sort();
-    let expired = all.iter().take_while(|it| age(it.0) > KEPT).count();
+    let expired = all.iter().take_while(|(id, _)| age(*id) > KEPT).count();
     for (_, step) in all.drain(..expired.max(all.len().saturating_sub(MAX_UNDO_STEPS))) {
         // The next listing tries again.
         let _ = purge(&step);
@@ -181,7 +181,7 @@ pub(super) fn record(
     act: &Act,
     change: impl FnOnce(&Path) -> io::Result<()>,
 ) -> Result<(), ProjectError> {
-    let id = folders(owner).last().map_or(0, |it| it.0.saturating_add(1)).max(now());
+    let id = folders(owner).last().map_or(0, |(last, _)| last.saturating_add(1)).max(now());
     let folder = owner.join(FOLDER).join(id.to_string());
     let note = serde_json::json!(act);
     fs::create_dir_all(&folder)
@@ -206,7 +206,7 @@ impl Project {
     pub fn purge(&self) -> Result<(), ProjectError> {
         self.forget_stale_attempt();
         outside::forget_photos(&self.path().join(FOLDER));
-        folders(self.path()).iter().try_for_each(|it| discard(&it.1))
+        folders(self.path()).iter().try_for_each(|(_, step)| discard(step))
     }
 }
 
@@ -222,7 +222,7 @@ impl Projects {
     /// # Errors
     /// If the disk refuses.
     pub fn purge(&self) -> Result<(), ProjectError> {
-        folders(self.path()).iter().try_for_each(|it| discard(&it.1))
+        folders(self.path()).iter().try_for_each(|(_, step)| discard(step))
     }
 
     /// Deletes a project with its photos and its model; [`Projects::undo`] brings these back. Its stored runs and the

@@ -62,9 +62,10 @@ fn owner(run: &KeptRun, projects: &Path) -> Option<String> {
     let flags =
         run.stores.iter().flat_map(|store| Origin::all(store)).filter_map(|origin| origin.flags);
     let data = run.data().or_else(|| flags.flatten().skip_while(|flag| flag != "--data").nth(1))?;
-    let within =
-        data.split_once(':')?.1.strip_prefix(std::path::absolute(projects).ok()?.to_str()?)?;
-    Some(within.strip_prefix(MAIN_SEPARATOR)?.split(MAIN_SEPARATOR).next()?.to_owned())
+    let (_, path) = data.split_once(':')?;
+    let projects = std::path::absolute(projects).ok()?;
+    let within = path.strip_prefix(projects.to_str()?)?.strip_prefix(MAIN_SEPARATOR)?;
+    within.split(MAIN_SEPARATOR).next().map(str::to_owned)
 }
 
 impl Project {

@@ -90,7 +90,7 @@ impl Project {
     ) -> Result<(), ProjectError> {
         let folders =
             classes.iter().enumerate().map(|(at, class)| (step.join(at.to_string()), class));
-        for (folder, class) in folders.filter(|it| it.0.exists()) {
+        for (folder, class) in folders.filter(|(folder, _)| folder.exists()) {
             self.restore_photos(&folder, &self.revived(class)?)?;
         }
         let mut files = listed(step, false);

@@ -43,7 +43,7 @@ fn next_row<'a>(
 }
 
 fn add(sums: &mut [f32], row: &[f32]) {
-    sums.iter_mut().zip(row).for_each(|(sum, x)| *sum += x);
+    sums.iter_mut().zip(row).for_each(|(sum, term)| *sum += term);
 }
 
 impl Cell<'_> {
@@ -98,14 +98,14 @@ impl Cell<'_> {
     ) -> Result<Vec<u8>, MergeError> {
         let Self { spec, shard, .. } = self.clone();
         let Range { start: first, end } = self.steps.clone();
-        let (before, after) =
-            [first, end].map(|step| Body::of_checkpoint(spec, shard, step)).into();
+        let before = Body::of_checkpoint(spec, shard, first);
+        let after = Body::of_checkpoint(spec, shard, end);
         let read = check_header(start, &header(spec, shard, first));
         let start = read.and_then(|read| before.checked(start, read)).map_err(MergeError::Start)?;
         let change = change_body(mean, spec, shard, end, end).map_err(bad_mean)?;
         let mut to = encode_header(&header(spec, shard, end));
         to.reserve_exact(after.len());
-        let mut all = Applying { start, change, to, row: Vec::new(), old: Vec::new() };
+        let mut applying = Applying { start, change, to, row: Vec::new(), old: Vec::new() };
         let layout = Body::of_change(spec, shard, end);
         let in_layer = spec.layer_parameters(shard);
         let derives = end < spec.steps && !spec.sends_moments();
@@ -114,20 +114,17 @@ impl Cell<'_> {
         {
             let share =
                 derives.then(|| spec.moment_per_change(at < in_layer, first..end, branches));
-            if !(all.values(&values, share)? & all.moments(&moments)?) {
-                return Err(MergeError::Fault(if at < in_layer {
-                    Fault::Weights
-                } else {
-                    Fault::Head
-                }));
+            if !(applying.values(&values, share)? & applying.moments(&moments)?) {
+                let fault = if at < in_layer { Fault::Weights } else { Fault::Head };
+                return Err(MergeError::Fault(fault));
             }
-            all.start = &all.start[old.iter().map(Matrix::len).sum()..];
+            applying.start = &applying.start[old.iter().map(Matrix::len).sum()..];
         }
-        all.moments(&[layout.statistics()])?;
-        if spec.variances(shard).any(|at| all.row[at] < 0.0) {
+        applying.moments(&[layout.statistics()])?;
+        if spec.variances(shard).any(|at| applying.row[at] < 0.0) {
             return Err(bad_mean(CheckpointError::Number));
         }
-        Ok(all.to)
+        Ok(applying.to)
     }
 }
 
@@ -198,7 +195,8 @@ mod tests {
         let mut stream = Key::new(seed, Purpose::Data).stream();
         let state = ShardState::init(spec, SHARD);
         let parameters = state.iter().zip(spec.parameters(SHARD)).map(|(own, declared)| {
-            let (mut own, size) = (own.clone(), own.value.len());
+            let size = own.value.len();
+            let mut own = own.clone();
             own.value.mapv_inplace(|x| x + 0.01 * stream.normal());
             own.first = (0..size).map(|_| stream.normal()).collect();
             let seconds = spec.optimizer.for_group(declared.group).second_len(size);

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ffp2p_proto::{NodeId, ShardId, Span};
+use ffp2p_proto::{Checkpoint, NodeId, ShardId, Span};
 
 use super::{KeptError, choice::choose_run};
 use crate::{
@@ -35,8 +35,11 @@ pub(crate) fn assemble(spec: &Spec, stores: &[PathBuf], now: bool) -> Result<Mod
     let plan = spec.plan();
     let mut copies = BTreeMap::<_, Vec<_>>::new();
     for store in stores {
-        for (it, blobs) in Disk::listed(store, spec)? {
-            copies.entry((it.step, it.shard)).or_default().push((it, blobs));
+        for (checkpoint, blobs) in Disk::listed(store, spec)? {
+            copies
+                .entry((checkpoint.step, checkpoint.shard))
+                .or_default()
+                .push((checkpoint, blobs));
         }
     }
     let at = |shard: ShardId, step: u64| {
@@ -56,16 +59,12 @@ pub(crate) fn assemble(spec: &Spec, stores: &[PathBuf], now: bool) -> Result<Mod
         return Err(KeptError::Unfinished(unfinished_message(&[step], spec.network.steps)));
     }
     // The map removes replicas. Checkpoints of `train` name no node.
-    let trained: BTreeMap<(ShardId, u64), NodeId> = copies
-        .values()
-        .flatten()
-        .filter(|(checkpoint, _)| {
-            checkpoint.by != NO_NODE && plan.model_shards().any(|shard| shard == checkpoint.shard)
-        })
-        .map(|(checkpoint, _)| {
-            ((checkpoint.shard, plan.chapter_ending(checkpoint.step)), checkpoint.by)
-        })
-        .collect();
+    let mut trained: BTreeMap<(ShardId, u64), NodeId> = BTreeMap::new();
+    for (Checkpoint { shard, step, by, .. }, _) in copies.values().flatten() {
+        if *by != NO_NODE && plan.model_shards().any(|of_model| of_model == *shard) {
+            trained.insert((*shard, plan.chapter_ending(*step)), *by);
+        }
+    }
     let span = |((shard, chapter), by)| Span { shard, first: chapter, last: chapter, by };
     let provenance = trained.into_iter().map(span).collect();
     // If no step is complete, the error must name the shard that is really missing.

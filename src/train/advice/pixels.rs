@@ -8,13 +8,13 @@ use crate::{
 };
 
 /// `None` unless the samples are pixels that might be photos.
-pub(crate) fn pixel_note(given: &RunConfig, data: &Data) -> Option<String> {
+pub(crate) fn pixel_note(config: &RunConfig, data: &Data) -> Option<String> {
     let are_digits = ["digits", "mnist"].contains(&kind_of(data.id()));
     if !data.are_images() || data.are_photos() || data.shape().height == 1 || are_digits {
         return None;
     }
-    let causes = pixel_causes(&given.settings, &given.reading, data);
-    let (why, way) = if given.init.is_some() {
+    let causes = pixel_causes(&config.settings, &config.reading, data);
+    let (why, way) = if config.init.is_some() {
         ("the model of --init reads pixels".to_owned(), "start without --init".to_owned())
     } else if causes.is_empty() {
         ("this run was begun on them".to_owned(), "add --features resnet18".to_owned())

@@ -25,15 +25,15 @@ const SMALL_SIDE: usize = 32;
 /// Reports the recipe's choices as flags, and warns of settings that do not suit the images.
 pub(crate) fn report_recipe(
     sink: &mut dyn EventSink,
-    given: &RunConfig,
+    config: &RunConfig,
     Run { spec, data, .. }: &Run,
 ) {
     let network = &spec.network;
-    report_choices(sink, given, spec, data);
-    if given.settings.crop.is_none() && given.init.is_none() {
+    report_choices(sink, config, spec, data);
+    if config.settings.crop.is_none() && config.init.is_none() {
         crop_note(spec, data).into_iter().for_each(|message| note(sink, message));
     }
-    if data.backbone().is_some() && given.settings.features.is_none() && given.init.is_none() {
+    if data.backbone().is_some() && config.settings.features.is_none() && config.init.is_none() {
         let Cues { handedness, position, .. } = data.previews().cues();
         let advice = if handedness || position {
             "left and right, or exact position, may tell these classes apart; features show little of that, so also try --features none"
@@ -42,9 +42,9 @@ pub(crate) fn report_recipe(
         };
         note(sink, advice);
     }
-    pixel_note(given, data).into_iter().for_each(|message| note(sink, message));
+    pixel_note(config, data).into_iter().for_each(|message| note(sink, message));
     if !network.layers.is_convolutional() {
-        if given.settings.recipe.is_none() && given.settings.wants_convolutions(data) {
+        if config.settings.recipe.is_none() && config.settings.wants_convolutions(data) {
             note(
                 sink,
                 "these settings train dense layers; images learn better with --recipe images alone",
@@ -53,7 +53,7 @@ pub(crate) fn report_recipe(
         return;
     }
     let Cues { handedness, brightness, position } = data.cues();
-    if network.flip && !handedness && given.settings.flip.is_none() && !data.is_drawn() {
+    if network.flip && !handedness && config.settings.flip.is_none() && !data.is_drawn() {
         note(
             sink,
             "mirrored images count as the same class; if left and right matter, add --flip false",
@@ -89,13 +89,13 @@ fn crop_note(spec: &Spec, data: &Data) -> Option<&'static str> {
 }
 
 /// Nothing is said of a resumed or fine-tuned run, which inherits its settings.
-fn report_choices(sink: &mut dyn EventSink, given: &RunConfig, spec: &Spec, data: &Data) {
-    let mut chosen = given.settings.chosen(data);
+fn report_choices(sink: &mut dyn EventSink, config: &RunConfig, spec: &Spec, data: &Data) {
+    let mut chosen = config.settings.chosen(data);
     let longest =
         chosen.epochs.filter(|epochs| *epochs > spec.epochs && selection::chooses_epochs(spec));
     chosen.epochs = longest.map(|_| spec.epochs).or(chosen.epochs);
-    let Ok(mut built) = given.settings.clone().or(chosen.clone()).build(data) else { return };
-    built.start = spec.start.clone().filter(|_| given.init.is_none());
+    let Ok(mut built) = config.settings.clone().or(chosen.clone()).build(data) else { return };
+    built.start = spec.start.clone().filter(|_| config.init.is_none());
     built.form.conventions = spec.form.conventions.clone();
     if chosen == SpecBuilder::default() || built != *spec {
         return;
@@ -113,7 +113,7 @@ fn report_choices(sink: &mut dyn EventSink, given: &RunConfig, spec: &Spec, data
 }
 
 /// Says how many machines can speed the run up, and which flag raises that number.
-pub(crate) fn machine_limit(given: &RunConfig, run: &Run) -> Option<String> {
+pub(crate) fn machine_limit(config: &RunConfig, run: &Run) -> Option<String> {
     // Tables and features take seconds on one machine; these placements are not chosen for speed.
     let is_small = !run.data.table().is_empty() || run.data.backbone().is_some();
     if is_small || [Placement::Federated, Placement::Sequential].contains(&run.spec.placement) {
@@ -134,7 +134,7 @@ pub(crate) fn machine_limit(given: &RunConfig, run: &Run) -> Option<String> {
     };
     let remedy = helpful_changes(run, changes, gain).next();
     let branches = matches!(remedy, Some((Change::MoreBranches, ..)));
-    let is_short = given.settings.branches.is_none() && network.branches == 1;
+    let is_short = config.settings.branches.is_none() && network.branches == 1;
     let cost = match (is_short && branches, network.layers.is_convolutional()) {
         (true, false) => {
             "; on MNIST that costs 1.3 points of accuracy in 1,200 steps, and 0.4 in 4,800"

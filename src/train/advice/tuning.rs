@@ -68,17 +68,17 @@ pub(crate) enum Verdict {
 impl Verdict {
     /// `None` on a machine without the photos' files.
     pub(crate) fn of(
-        given: &RunConfig,
+        config: &RunConfig,
         Run { spec, data, .. }: &Run,
         threads: usize,
     ) -> Option<Self> {
-        if data.files().is_empty() && given.data.is_none() {
+        if data.files().is_empty() && config.data.is_none() {
             return None;
         }
         if let Some(backbone) = spec.form.backbone().cloned() {
             let photos = data.shape().train;
             let side = data.usual_side();
-            let flags = if given.init.is_some() { "--tune without --init" } else { "--tune" };
+            let flags = if config.init.is_some() { "--tune without --init" } else { "--tune" };
             return Some(Self::Offer(Box::new(move |accuracy| {
                 Some(format!("{flags} {}", offer(&backbone, accuracy, photos, side, threads)?))
             })));
@@ -86,10 +86,10 @@ impl Verdict {
         // A federated model has learnt from other photos too, so it has no quick counterpart here.
         let is_comparable =
             spec.form.conventions.has_photos() && spec.placement != Placement::Federated;
-        let given = given.clone();
+        let config = config.clone();
         let spec = spec.clone();
         is_comparable.then(|| {
-            Self::Comparison(Box::new(move |tuned| match quick_accuracy(&given, &spec, threads) {
+            Self::Comparison(Box::new(move |tuned| match quick_accuracy(&config, &spec, threads) {
                 Ok(quick) => comparison(tuned, quick),
                 Err(why) => format!("the quick model may be better, but could not be tried: {why}"),
             }))
@@ -97,8 +97,8 @@ impl Verdict {
     }
 }
 
-fn quick_accuracy(given: &RunConfig, tuned: &Spec, threads: usize) -> Result<f64, String> {
-    let run = given.quick_twin(tuned, &mut |_, _| {}).map_err(|error| error.to_string())?;
+fn quick_accuracy(config: &RunConfig, tuned: &Spec, threads: usize) -> Result<f64, String> {
+    let run = config.quick_twin(tuned, &mut |_, _| {}).map_err(|error| error.to_string())?;
     let mut accuracy = 0.0;
     let mut sink = |event: &Event| {
         if let Event::Eval { softmax_accuracy, .. } = event {

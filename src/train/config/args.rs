@@ -152,8 +152,8 @@ first_settings!(first_flags spec::Recipe;);
 
 fn read_toml(path: &Path) -> Result<SpecFlags, SpecArgsError> {
     let error = |reason: String| SpecArgsError::File { path: path.to_owned(), reason };
-    let text = std::fs::read_to_string(path).map_err(|e| error(e.to_string()))?;
-    toml::from_str(&text).map_err(|e| error(e.to_string().trim().replace('\n', " ")))
+    let text = std::fs::read_to_string(path).map_err(|cause| error(cause.to_string()))?;
+    toml::from_str(&text).map_err(|cause| error(cause.to_string().trim().replace('\n', " ")))
 }
 
 /// Further methods for `#[arg(...)]`.

@@ -130,7 +130,8 @@ impl RunConfig {
     ) -> Result<Run, SpecArgsError> {
         let source = self.source()?;
         let mut plain = Spec::builder();
-        (plain.balance, plain.crop) = (self.settings.balance, self.settings.crop);
+        plain.balance = self.settings.balance;
+        plain.crop = self.settings.crop;
         let reading = Reading { test_share: self.reading.test_share, ..Reading::default() };
         // The same hints as before find the same entry in the cache.
         let hints = if self.init.is_some() {

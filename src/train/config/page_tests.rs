@@ -50,8 +50,9 @@ fn rate_table(flags: &[&Arg]) -> String {
                     [("layers", layers), ("objective", objective), ("optimizer", optimizer)];
                 parse(&flags).given().settings.branches(1).build(&data).ok()
             });
-            if let Some(it) = spec.map(|spec| spec.network) {
-                let rates = [it.lr, it.head_lr, it.weight_decay, it.head_weight_decay];
+            if let Some(network) = spec.map(|spec| spec.network) {
+                let rates =
+                    [network.lr, network.head_lr, network.weight_decay, network.head_weight_decay];
                 let rates = rates.map(|rate| rate.to_string()).join(" | ");
                 text += &format!("| `{objective}`, `{optimizer}` | {rates} |\n");
             }

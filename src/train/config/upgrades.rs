@@ -21,13 +21,13 @@ use crate::{
 /// The kept run that these flags started under other defaults, or else `fresh`.
 pub(crate) fn resume_across_upgrade(
     fresh: Run,
-    given: &RunConfig,
+    config: &RunConfig,
     store: Option<&Path>,
     sink: &mut dyn EventSink,
 ) -> Run {
     let kept = origins(store);
-    let earlier = by_known_defaults(&kept, &fresh, given, sink)
-        .or_else(|| by_typed_settings(&kept, &fresh, given, sink));
+    let earlier = by_known_defaults(&kept, &fresh, config, sink)
+        .or_else(|| by_typed_settings(&kept, &fresh, config, sink));
     let Some(earlier) = earlier.filter(|earlier| earlier.spec != fresh.spec) else { return fresh };
     let id = earlier.spec.run_id().short();
     let way = store.map_or(format!("`ffp2p runs rm {id}`"), |_| "another --store".to_owned());
@@ -45,48 +45,48 @@ pub(crate) fn resume_across_upgrade(
 ///
 /// It is looked for first, because it needs neither the backbone nor a valid fresh run.
 pub(crate) fn begun_under_other_rules(
-    given: &RunConfig,
+    config: &RunConfig,
     store: Option<&Path>,
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
-    let may_get_features = given.init.is_none()
-        && given.settings.features.is_none()
-        && causes_in_settings(&given.settings, &given.reading).is_empty();
+    let may_get_features = config.init.is_none()
+        && config.settings.features.is_none()
+        && causes_in_settings(&config.settings, &config.reading).is_empty();
     let has_pixels =
         |spec: &Spec| kind_of(&spec.data) == "folder" && spec.form.backbone().is_none();
     let is_refused = |spec: &Spec| {
         spec.check_learns().is_err()
-            || spec.form.backbone().is_some() && given.settings.check_for_features().is_err()
+            || spec.form.backbone().is_some() && config.settings.check_for_features().is_err()
     };
-    let mut specs = unfinished_with_flags(given, store).into_iter();
+    let mut specs = unfinished_with_flags(config, store).into_iter();
     let spec = &specs.find(|spec| may_get_features && has_pixels(spec) || is_refused(spec))?;
-    let source = given.data.as_ref().map_or(Some(Source::DIGITS), |data| data.parse().ok())?;
+    let source = config.data.as_ref().map_or(Some(Source::DIGITS), |data| data.parse().ok())?;
     let watch = &mut file_progress(sink);
     // Small pictures take this path at every resume, so they are first read as a fresh run reads them, from the same cache.
-    let as_fresh =
-        (!is_refused(spec)).then(|| reading::read(&source, &given.reading, &given.hints(), watch));
+    let as_fresh = (!is_refused(spec))
+        .then(|| reading::read(&source, &config.reading, &config.hints(), watch));
     let data = match as_fresh {
         Some(Ok(data)) if data.has_id(&spec.data) => data,
-        _ => reading::read_for(spec, &source, given.reading.clone(), watch).ok()?,
+        _ => reading::read_for(spec, &source, config.reading.clone(), watch).ok()?,
     };
-    with_local_start_model(Run::of(spec.clone(), data).ok()?, given.init.as_deref()).ok()
+    with_local_start_model(Run::of(spec.clone(), data).ok()?, config.init.as_deref()).ok()
 }
 
 /// The unfinished run that these very flags began, on files that are refused today.
 pub(crate) fn begun_on_refused_files(
-    given: &RunConfig,
+    config: &RunConfig,
     store: Option<&Path>,
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
-    let source = given.source().ok()?;
-    let spec = unfinished_with_flags(given, store).into_iter().next()?;
-    let data = reading::read_for(&spec, &source, given.reading.clone(), &mut file_progress(sink));
-    with_local_start_model(Run::of(spec, data.ok()?).ok()?, given.init.as_deref()).ok()
+    let source = config.source().ok()?;
+    let spec = unfinished_with_flags(config, store).into_iter().next()?;
+    let data = reading::read_for(&spec, &source, config.reading.clone(), &mut file_progress(sink));
+    with_local_start_model(Run::of(spec, data.ok()?).ok()?, config.init.as_deref()).ok()
 }
 
 /// The unfinished runs that these very flags began, the latest first.
-fn unfinished_with_flags(given: &RunConfig, store: Option<&Path>) -> Vec<Spec> {
-    let typed = flags(given);
+fn unfinished_with_flags(config: &RunConfig, store: Option<&Path>) -> Vec<Spec> {
+    let typed = flags(config);
     let mut kept = origins(store);
     kept.sort_by_key(|run| Reverse(run.opened));
     let is_complete = |spec: &Spec| kept.iter().any(|run| run.spec == *spec && run.is_complete());
@@ -97,7 +97,7 @@ fn unfinished_with_flags(given: &RunConfig, store: Option<&Path>) -> Vec<Spec> {
 /// For a node of `up`: the run that `up` chose. The node's store may be new, so the adjacent stores are searched.
 pub(crate) fn resume_chosen_run(
     fresh: Run,
-    given: &RunConfig,
+    config: &RunConfig,
     store: Option<&Path>,
     id: &str,
     sink: &mut dyn EventSink,
@@ -107,22 +107,22 @@ pub(crate) fn resume_chosen_run(
     }
     let mut kept = origins(store.and_then(Path::parent)).into_iter();
     let chosen = kept.find(|run| run.spec.run_id().to_string() == id);
-    chosen.and_then(|run| on_given_data(&run.spec, &fresh, given, sink)).unwrap_or(fresh)
+    chosen.and_then(|run| on_given_data(&run.spec, &fresh, config, sink)).unwrap_or(fresh)
 }
 
 /// Records the flags with the run, so that they find it again under other defaults, and its training samples.
-pub(crate) fn record_start(disk: Option<&Disk>, given: &RunConfig, run: &Run) {
+pub(crate) fn record_start(disk: Option<&Disk>, config: &RunConfig, run: &Run) {
     reading::record_seen(run);
-    if let Some(Err(error)) = disk.map(|disk| Origin::record(disk, &flags(given))) {
+    if let Some(Err(error)) = disk.map(|disk| Origin::record(disk, &flags(config))) {
         tracing::debug!(%error, "the flags of the run are not recorded");
     }
 }
 
 /// The flags in a form that does not depend on the current folder.
-fn flags(given: &RunConfig) -> Vec<String> {
-    let files = given.data.as_ref().and_then(|data| data.parse::<Source>().ok()?.anywhere());
-    let data = files.map(|files| files.to_string()).or_else(|| given.data.clone());
-    RunConfig { data, init: None, ..given.clone() }.to_flags()
+fn flags(config: &RunConfig) -> Vec<String> {
+    let files = config.data.as_ref().and_then(|data| data.parse::<Source>().ok()?.anywhere());
+    let data = files.map(|files| files.to_string()).or_else(|| config.data.clone());
+    RunConfig { data, init: None, ..config.clone() }.to_flags()
 }
 
 fn origins(store: Option<&Path>) -> Vec<Origin> {
@@ -143,7 +143,7 @@ fn origins(store: Option<&Path>) -> Vec<Origin> {
 fn by_known_defaults(
     kept: &[Origin],
     fresh: &Run,
-    given: &RunConfig,
+    config: &RunConfig,
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
     let mut legacy: Vec<_> = kept.iter().filter(|run| run.version.is_none()).collect();
@@ -152,10 +152,11 @@ fn by_known_defaults(
         return None;
     }
     let defaults = Spec::builder().placement(Placement::SingleLayer).delta(Delta::F32).branches(1);
-    let in_format_2 = RunConfig { settings: given.settings.clone().or(defaults), ..given.clone() };
+    let in_format_2 =
+        RunConfig { settings: config.settings.clone().or(defaults), ..config.clone() };
     legacy.into_iter().find_map(|run| {
-        let given = if is_earlier_format(&run.store) { &in_format_2 } else { given };
-        legacy_run(given, run.spec.clone(), fresh, sink)
+        let config = if is_earlier_format(&run.store) { &in_format_2 } else { config };
+        legacy_run(config, run.spec.clone(), fresh, sink)
     })
 }
 
@@ -163,20 +164,20 @@ fn by_known_defaults(
 fn by_typed_settings(
     kept: &[Origin],
     fresh: &Run,
-    given: &RunConfig,
+    config: &RunConfig,
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
     if kept.iter().any(|run| run.spec == fresh.spec) {
         return None;
     }
-    let typed = flags(given);
+    let typed = flags(config);
     let is_same = |run: &Origin| run.flags.as_ref() == Some(&typed);
     // A spec records neither its recipe nor its private files.
     let kind = |spec: &Spec| (spec.network.layers.is_convolutional(), spec.network.objective);
     let is_candidate = |run: &Origin| {
         run.version.as_deref() != Some(env!("CARGO_PKG_VERSION"))
             && !typed.is_empty()
-            && (given.settings.recipe.is_none() || kind(&run.spec) == kind(&fresh.spec))
+            && (config.settings.recipe.is_none() || kind(&run.spec) == kind(&fresh.spec))
             && (!run.spec.data.starts_with(PRIVATE) || run.spec.form.table == fresh.spec.form.table)
     };
     let mut runs: Vec<_> = kept.iter().filter(|run| is_same(run) || is_candidate(run)).collect();
@@ -185,8 +186,8 @@ fn by_typed_settings(
     let is_complete = |spec: &Spec| kept.iter().any(|run| run.spec == *spec && run.is_complete());
     let specs = runs.into_iter().map(|run| &run.spec);
     specs.filter(|spec| is_related(spec, &fresh.spec) && !is_complete(spec)).find_map(|spec| {
-        let run = on_given_data(spec, fresh, given, sink)?;
-        run.with(given.settings.clone()).filter(|run| run.spec == *spec)
+        let run = on_given_data(spec, fresh, config, sink)?;
+        run.with(config.settings.clone()).filter(|run| run.spec == *spec)
     })
 }
 
@@ -203,25 +204,30 @@ fn is_related(old: &Spec, new: &Spec) -> bool {
 pub(crate) fn on_given_data(
     spec: &Spec,
     fresh: &Run,
-    given: &RunConfig,
+    config: &RunConfig,
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
     let run = Run::of(spec.clone(), fresh.data.clone()).ok().or_else(|| {
-        let source = given.data.as_ref()?.parse().ok()?;
+        let source = config.data.as_ref()?.parse().ok()?;
         let data =
-            reading::read_for(spec, &source, given.reading.clone(), &mut file_progress(sink));
+            reading::read_for(spec, &source, config.reading.clone(), &mut file_progress(sink));
         Run::of(spec.clone(), data.ok()?).ok()
     })?;
-    with_local_start_model(run, given.init.as_deref()).ok()
+    with_local_start_model(run, config.init.as_deref()).ok()
 }
 
 /// The run of `spec`, if these flags gave it in version 0.1.0.
-fn legacy_run(given: &RunConfig, spec: Spec, fresh: &Run, sink: &mut dyn EventSink) -> Option<Run> {
+fn legacy_run(
+    config: &RunConfig,
+    spec: Spec,
+    fresh: &Run,
+    sink: &mut dyn EventSink,
+) -> Option<Run> {
     let old = &spec.form;
     let new = &fresh.spec.form;
     let is_related = old.conventions.may_be_legacy() && is_related(&spec, &fresh.spec);
-    let shape = given.init.as_ref().map(|_| shape_of(&spec)).unwrap_or_default();
-    let settings = is_related.then(|| given.settings.clone().or(shape))?;
+    let shape = config.init.as_ref().map(|_| shape_of(&spec)).unwrap_or_default();
+    let settings = is_related.then(|| config.settings.clone().or(shape))?;
     let build = |data| {
         Some(
             Spec { start: spec.start.clone(), ..settings.build_legacy(data).ok()? }
@@ -235,11 +241,11 @@ fn legacy_run(given: &RunConfig, spec: Spec, fresh: &Run, sink: &mut dyn EventSi
     } else if today.network.layers.layers() == spec.network.layers.layers()
         && (old.has_samples_of(new) || !old.table.is_empty())
     {
-        let source = given.data.as_ref()?.parse().ok()?;
-        reading::read_for(&spec, &source, given.reading.clone(), &mut file_progress(sink)).ok()?
+        let source = config.data.as_ref()?.parse().ok()?;
+        reading::read_for(&spec, &source, config.reading.clone(), &mut file_progress(sink)).ok()?
     } else {
         return None;
     };
     let spec = build(&data).filter(|built| *built == spec)?;
-    with_local_start_model(Run { spec, data, start: None }, given.init.as_deref()).ok()
+    with_local_start_model(Run { spec, data, start: None }, config.init.as_deref()).ok()
 }

@@ -8,7 +8,7 @@ use crate::{
     backbone::{self, FeaturesError},
     cache::{Cache, decoded::DecodedSet},
     data::{Data, DataError, Frame, Hints, Reading, Source, Watch},
-    store::StateDir,
+    store::kept::listing::kept_runs,
 };
 
 /// Reads that take at least this long are cached.
@@ -98,8 +98,7 @@ fn read_with(
 
 /// Such a run needs its set, even after the files have changed.
 fn has_unfinished_run(data_id: &str) -> bool {
-    let runs = StateDir::of_user().map(|state| state.runs()).unwrap_or_default();
-    runs.iter().any(|run| run.spec.data == data_id && !run.is_complete())
+    kept_runs().iter().any(|run| run.spec.data == data_id && !run.is_complete())
 }
 
 #[cfg(test)]

@@ -66,10 +66,10 @@ pub(crate) fn refined(mut run: Run, settings: &SpecBuilder) -> Run {
     }
     if run.spec.canonical().len() > MAX_SPEC_BYTES {
         // The names of the classes have taken the room.
-        run.spec
-            .form
-            .conventions
-            .edit(|details| (details.ood_detector, details.temperature) = (None, None));
+        run.spec.form.conventions.edit(|details| {
+            details.ood_detector = None;
+            details.temperature = None;
+        });
     }
     run
 }
@@ -101,7 +101,9 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
         let fit = Fit::of(&held_out?, spec.form.conventions.details().balanced);
         let least = best.map_or(f64::INFINITY, |(_, best)| best.loss);
         worse = if fit.loss > WORSE * least { worse + 1 } else { 0 };
-        best = if fit.loss < least { Some((epochs, fit)) } else { best };
+        if fit.loss < least {
+            best = Some((epochs, fit));
+        }
         if worse == 2 {
             break;
         }
@@ -109,7 +111,7 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
     best
 }
 
-/// The samples that a trial learns from, and those that it holds out.
+/// The samples that a trial learns from in one fold, and those that it holds out.
 struct TrainingFold {
     learnt: Data,
     held_out: Vec<u32>,

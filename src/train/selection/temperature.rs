@@ -38,7 +38,7 @@ impl Fit {
         samples().for_each(|(_, label)| counts[usize::from(*label)] += 1.0);
         // As in Platt 1999: a few samples without a mistake do not justify certainty.
         let doubt = 1.0 / (counts.iter().sum::<f64>() + 2.0);
-        let at = |hundredths: u16| {
+        let fit_at = |hundredths: u16| {
             let mut sum = 0.0;
             let mut weights = 0.0;
             let scale = 100.0 / f64::from(hundredths);
@@ -47,15 +47,16 @@ impl Fit {
                 let mean = logits.iter().sum::<f64>() / logits.len() as f64;
                 let target = (1.0 - doubt) * logits[usize::from(label)] + doubt * mean;
                 let weight = if is_balanced { 1.0 / counts[usize::from(label)] } else { 1.0 };
-                (sum, weights) = (sum + weight * (total - target * scale), weights + weight);
+                sum += weight * (total - target * scale);
+                weights += weight;
             }
             Self { hundredths, loss: sum / weights }
         };
         let next = |hundredths: &u16| {
             Some(hundredths + hundredths * STEP / 100).filter(|next| *next <= HOTTEST)
         };
-        let all = std::iter::successors(Some(COLDEST), next).map(at);
-        all.min_by(|a, b| a.loss.total_cmp(&b.loss)).unwrap_or_else(|| at(100))
+        let all = std::iter::successors(Some(COLDEST), next).map(fit_at);
+        all.min_by(|a, b| a.loss.total_cmp(&b.loss)).unwrap_or_else(|| fit_at(100))
     }
 }
 

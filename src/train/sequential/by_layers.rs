@@ -30,6 +30,14 @@ pub(crate) struct ByLayers<'a> {
     pub(crate) proceed: &'a dyn Fn() -> bool,
 }
 
+/// What a branch has made.
+struct Branch {
+    /// By shard.
+    changes: Vec<Bytes>,
+    /// The step at which it ends.
+    end: u64,
+}
+
 /// What a layer reads and writes.
 #[derive(Default)]
 struct Flow {
@@ -47,35 +55,33 @@ impl ByLayers<'_> {
         if !spec.is_merged() {
             return Some((self.branch(spec, layers, self.steps())?, Vec::new()));
         }
-        let mut all = Vec::new();
-        let branches = plan.branches_of(self.chapter);
-        for branch in 0..branches {
-            let steps = plan.branch_steps(self.chapter, branch);
-            let known = self
-                .known
-                .iter()
-                .find(|(known, _)| *known == branch)
-                .map(|(_, changes)| changes.clone());
-            all.push((known.or_else(|| self.branch(spec, layers, steps.clone()))?, steps.end));
+        let mut branches = Vec::new();
+        let count = plan.branches_of(self.chapter);
+        for number in 0..count {
+            let steps = plan.branch_steps(self.chapter, number);
+            let changes = match self.known.iter().find(|(known, _)| *known == number) {
+                Some((_, changes)) => changes.clone(),
+                None => self.branch(spec, layers, steps.clone())?,
+            };
+            branches.push(Branch { changes, end: steps.end });
         }
         let merge = |(at, shard): (usize, Shard)| {
             (self.proceed)().then_some(())?;
-            let changes = all.iter().map(|(changes, end)| Some((&changes.get(at)?[..], *end)));
+            let changes =
+                branches.iter().map(|branch| Some((&branch.changes.get(at)?[..], branch.end)));
             let changes: Vec<_> = changes.collect::<Option<_>>()?;
             let cell = Cell { spec, shard, steps: self.steps() };
-            let mean = (branches > 1).then(|| cell.mean(&changes)).transpose().ok()?;
+            let mean = (count > 1).then(|| cell.mean(&changes)).transpose().ok()?;
             let start = self.starts.get(at).map(|(_, bytes)| bytes.clone());
             let start = start.unwrap_or_else(|| self.schedule.first_checkpoint(shard));
-            cell.apply(&start, mean.as_deref().unwrap_or(changes[0].0), branches)
-                .ok()
-                .map(Bytes::from)
+            let (first_change, _) = changes[0];
+            let end = cell.apply(&start, mean.as_deref().unwrap_or(first_change), count).ok()?;
+            Some(Bytes::from(end))
         };
         let shards = spec.shards().into_iter().take(layers * spec.shards_per_layer);
         let ends = shards.enumerate().map(merge).collect::<Option<_>>()?;
-        Some((
-            ends,
-            all.iter().flat_map(|(changes, _)| changes).map(|change| Hash::of(change)).collect(),
-        ))
+        let changes = branches.iter().flat_map(|branch| &branch.changes);
+        Some((ends, changes.map(|change| Hash::of(change)).collect()))
     }
 
     fn steps(&self) -> Range<u64> {

@@ -124,7 +124,8 @@ impl Sequential {
     pub fn take_turns(&mut self, schedules: impl IntoIterator<Item = Schedule>) {
         let mut schedules = schedules.into_iter();
         if let Some(first) = schedules.next() {
-            (self.schedule, self.waiting) = (first, schedules.collect());
+            self.waiting = schedules.collect();
+            self.schedule = first;
         }
     }
 
@@ -156,14 +157,15 @@ impl Sequential {
     ) -> Result<Option<Vec<f64>>, Diverged> {
         let steps = self.chapter_steps(chapter);
         let begun = self.step().filter(|step| steps.contains(step)).unwrap_or(steps.start);
-        let (steps, end, count) = (begun..steps.end, steps.end, steps.end - begun);
+        let end = steps.end;
+        let count = end - begun;
         let shards = self.network.shards().len();
         let mut progress =
             Progress { losses: vec![0.0; shards], done: vec![begun; shards], proceed };
         let is_complete = if self.spec.network.is_merged() {
             self.branches(chapter, |run, steps| run.steps(steps, &mut progress, workers))?
         } else {
-            self.steps(steps, &mut progress, workers)?
+            self.steps(begun..end, &mut progress, workers)?
         };
         self.check_states(end)?;
         if !is_complete {
@@ -367,7 +369,7 @@ impl Sequential {
 
     fn encoded(&self, layer: usize, shards: &[Activations]) -> Vec<Vec<u8>> {
         let spec = &self.spec.network;
-        let encode = |(shard, state)| encode(state, spec, Shard { layer, index: shard });
+        let encode = |(index, outputs)| encode(outputs, spec, Shard { layer, index });
         shards.iter().enumerate().map(encode).collect()
     }
 

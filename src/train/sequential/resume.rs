@@ -62,7 +62,9 @@ impl Sequential {
             Some(shard) => self.tables_at(shard, step, stored)?,
             None => (None, VecDeque::new()),
         };
-        (self.network, self.table, self.tables) = (shards, table, tables);
+        self.network = shards;
+        self.table = table;
+        self.tables = tables;
         Some(())
     }
 

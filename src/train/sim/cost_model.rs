@@ -82,12 +82,17 @@ impl CostModel {
     /// These costs of layers and of drawing, and the measured ones of everything else.
     fn with_layers(network: &NetworkSpec, layers: Vec<f64>, drawing: Gflop) -> Self {
         let reach = reach(network);
-        let [handling, megabyte, message, copy] =
-            [MEASURED.handling, MEASURED.megabyte, MEASURED.message, MEASURED.copy]
-                .map(|work| work * reach * gain(network));
-        let [encoding, decoding] =
-            [MEASURED.encoding, MEASURED.decoding].map(|seconds| seconds * gain(network));
-        Self { layers, drawing, encoding, decoding, handling, megabyte, message, copy }
+        let gain = gain(network);
+        Self {
+            layers,
+            drawing,
+            encoding: MEASURED.encoding * gain,
+            decoding: MEASURED.decoding * gain,
+            handling: MEASURED.handling * reach * gain,
+            megabyte: MEASURED.megabyte * reach * gain,
+            message: MEASURED.message * reach * gain,
+            copy: MEASURED.copy * reach * gain,
+        }
     }
 
     /// The default costs, where nothing was measured. `gflops` count whole steps, so the layers share
