@@ -1,4 +1,4 @@
-//! Judges each photo by a model that has not seen it, or none of its contributor's.
+//! Cross-validation: each photo is classified by a model that has not seen it, or none of its contributor's.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,12 +22,17 @@ const MIN_FOR_UNSEEN: usize = 3;
 /// Models that are trained for it, at most. With more contributors, each leaves several out.
 const MAX_FOLDS: usize = 6;
 
-/// The id of the class that a model sees, and its probability.
-pub(super) type Answer = (String, f32);
+/// The class that a model sees in a photo.
+#[derive(Clone)]
+pub(super) struct Answer {
+    pub(super) class_id: String,
+    pub(super) probability: f32,
+}
 
 fn best(model: &Model, ids: &[String], probabilities: ArrayView1<'_, f32>) -> Answer {
     let answer = model.prediction(probabilities.to_vec());
-    (ids.get(answer.label).cloned().unwrap_or_default(), answer.probabilities[answer.label])
+    let class_id = ids.get(answer.label).cloned().unwrap_or_default();
+    Answer { class_id, probability: answer.probabilities[answer.label] }
 }
 
 fn trained_on(data: &Data, samples: &[u32]) -> Result<Model, ProjectError> {
@@ -47,7 +52,8 @@ pub(super) fn cross_validate(
     if !SampleForm::of(data).has_samples_of(&model.spec.form) {
         return refused("the photos have another size than the model's; train again");
     }
-    let answers = model.probabilities(data.test(1).0, &pool);
+    let (test_samples, _) = data.test(1);
+    let answers = model.probabilities(test_samples, &pool);
     let mut all: BTreeMap<_, _> = test_files
         .iter()
         .zip(answers.rows())
@@ -60,10 +66,10 @@ pub(super) fn cross_validate(
     let data = if data.is_held_out() { data.with_all_for_training() } else { data.clone() };
     let folds = data.folds(FOLDS);
     for Fold { learnt, held_out } in folds.iter().filter(|fold| !fold.learnt.is_empty()) {
-        let judge = trained_on(&data, learnt)?;
-        let answers = judge.probabilities(data.part(held_out, 1).train(1), &pool);
+        let fold_model = trained_on(&data, learnt)?;
+        let answers = fold_model.probabilities(data.part(held_out, 1).train(1), &pool);
         for (sample, row) in held_out.iter().zip(answers.rows()) {
-            all.insert(data.files()[*sample as usize], best(&judge, data_ids, row));
+            all.insert(data.files()[*sample as usize], best(&fold_model, data_ids, row));
         }
     }
     Ok(all)
@@ -88,13 +94,14 @@ pub(super) fn leave_contributors_out(
     let mut is_right = BTreeMap::new();
     for Fold { learnt, held_out } in folds(data.train_labels(), &groups, MAX_FOLDS) {
         // The others may have too few photos to learn from; this contributor then gets no figure.
-        let Some(Ok(judge)) = (!learnt.is_empty()).then(|| trained_on(&data, &learnt)) else {
+        let Some(Ok(fold_model)) = (!learnt.is_empty()).then(|| trained_on(&data, &learnt)) else {
             continue;
         };
-        let answers = judge.probabilities(data.part(&held_out, 1).train(1), &pool);
+        let answers = fold_model.probabilities(data.part(&held_out, 1).train(1), &pool);
         for (sample, row) in held_out.iter().map(|sample| *sample as usize).zip(answers.rows()) {
             let label = usize::from(data.train_labels()[sample]);
-            is_right.insert(data.files()[sample], judge.prediction(row.to_vec()).label == label);
+            is_right
+                .insert(data.files()[sample], fold_model.prediction(row.to_vec()).label == label);
         }
     }
     photos.iter().filter_map(|(name, file)| Some((name.clone(), *is_right.get(file)?))).collect()

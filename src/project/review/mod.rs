@@ -13,6 +13,7 @@ use std::{
 use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
+use self::cross_validation::Answer;
 use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
@@ -151,7 +152,7 @@ impl Project {
         let hashed = |(name, file)| Some((name, *blake3::hash(&fs::read(file).ok()?).as_bytes()));
         let photos: Vec<(String, _)> = files.filter_map(hashed).collect();
         let guesses = photos.iter().filter_map(|(name, file)| {
-            let (class, probability) = answers.get(file)?.clone();
+            let Answer { class_id: class, probability } = answers.get(file)?.clone();
             Some((name.clone(), Guess { class, probability, label: 0, truth: 0 }))
         });
         let guesses = guesses.collect();
