@@ -11,7 +11,6 @@ use bytes::Bytes;
 use ffp2p_files::{atomic_file::replace_private, create_private_folder};
 use ffp2p_proto::{BlobRef, Hash};
 
-pub(crate) use super::owned_files::receipts::is_ours;
 use super::{
     files::{models_folder, read_at_most},
     owned_files::{OwnedFiles, layouts, receipts},

@@ -4,8 +4,12 @@
 
 use std::path::Path;
 
+use ffp2p_files::host::is_record;
+
 use super::{Kind, receipts};
-use crate::cache::files::{CONTENT, FILE_LIST, INDEX, MANIFEST, PARTIAL, SEEN, SHORT_HASH};
+use crate::cache::files::{
+    CONTENT, DATA, FILE_LIST, INDEX, MANIFEST, MODELS, PARTIAL, SEEN, SHORT_HASH,
+};
 
 /// Digits of a hash.
 const HASH: usize = 64;
@@ -49,6 +53,15 @@ pub(crate) fn run_in_store(name: &str, _: &Path) -> Option<Kind> {
             is_hex(name.strip_suffix(".damaged").unwrap_or(name), HASH).then_some(Kind::File)
         })),
         _ => None,
+    }
+}
+
+/// The whole cache.
+pub(crate) fn cache(name: &str, _: &Path) -> Option<Kind> {
+    match name {
+        DATA => Some(Kind::Folder(data_sets)),
+        MODELS => Some(Kind::Folder(models)),
+        _ => is_record(name).then_some(Kind::File),
     }
 }
 

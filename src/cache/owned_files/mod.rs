@@ -34,8 +34,6 @@ pub(crate) struct OwnedFiles {
     foreign: Vec<PathBuf>,
 }
 
-pub(crate) use OwnedFiles as Traces;
-
 impl OwnedFiles {
     pub(crate) fn find(folder: &Path, layout: Layout) -> Self {
         let mut files = Self::default();

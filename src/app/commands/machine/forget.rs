@@ -12,10 +12,7 @@ use ffp2p_files::{
 use super::kept_files;
 use crate::{
     app::{cli::ForgetArgs, commands::shared::error::CommandError, view::line},
-    cache::{
-        models,
-        owned_files::{Kind, Layout, Traces, layouts},
-    },
+    cache::owned_files::{Kind, Layout, OwnedFiles, layouts},
     node::joining::network::rendezvous::default_folders,
     project::Projects,
     store::StateDir,
@@ -30,7 +27,7 @@ const IDENTITY_BYTES: u64 = 64;
 struct Location {
     folder: PathBuf,
     content: &'static str,
-    traces: Traces,
+    files: OwnedFiles,
 }
 
 fn state(name: &str, path: &Path) -> Option<Kind> {
@@ -45,18 +42,10 @@ fn state(name: &str, path: &Path) -> Option<Kind> {
     }
 }
 
-fn cache(name: &str, _: &Path) -> Option<Kind> {
-    match name {
-        "data" => Some(Kind::Folder(layouts::data_sets)),
-        "models" => Some(Kind::Folder(|_, path| models::is_ours(path).then_some(Kind::File))),
-        _ => is_record(name).then_some(Kind::File),
-    }
-}
-
 fn local(name: &str, _: &Path) -> Option<Kind> {
     match name {
         "state" => Some(Kind::Folder(state)),
-        "cache" => Some(Kind::Folder(cache)),
+        "cache" => Some(Kind::Folder(layouts::cache)),
         _ => is_record(name).then_some(Kind::File),
     }
 }
@@ -84,7 +73,7 @@ fn locations(with_projects: bool) -> Vec<Location> {
         Projects::usual_path().and_then(|folder| Some(folder.parent()?.to_owned()));
     let mut all: Vec<(_, Layout, _)> = vec![
         (folders::home_state().ok(), state, "runs with their models, and the identity"),
-        (folders::home_cache().ok(), cache, "data sets, features and fetched networks"),
+        (folders::home_cache().ok(), layouts::cache, "data sets, features and fetched networks"),
         (if_own(local_folder()), local, "runs, data sets or names of this host"),
         (around_projects.filter(|_| with_projects), user_data, "projects with their photos"),
     ];
@@ -92,7 +81,7 @@ fn locations(with_projects: bool) -> Vec<Location> {
         all.push((if_own(folder), addresses, "addresses of nodes"));
     }
     let location = |(folder, layout, content): (Option<PathBuf>, Layout, _)| {
-        folder.map(|folder| Location { traces: Traces::find(&folder, layout), folder, content })
+        folder.map(|folder| Location { files: OwnedFiles::find(&folder, layout), folder, content })
     };
     all.into_iter().filter_map(location).collect()
 }
@@ -103,9 +92,9 @@ fn foreign(locations: &[Location], with_projects: bool) -> Vec<PathBuf> {
     let projects = Projects::usual_path().filter(|_| !with_projects);
     let is_ours = |path: &PathBuf| {
         Some(path) == projects.as_ref()
-            || locations.iter().any(|location| location.traces.contains(path))
+            || locations.iter().any(|location| location.files.contains(path))
     };
-    let all = locations.iter().flat_map(|location| location.traces.foreign());
+    let all = locations.iter().flat_map(|location| location.files.foreign());
     let mut foreign: Vec<_> = all.filter(|path| !is_ours(path)).cloned().collect();
     foreign.sort();
     foreign.dedup();
@@ -121,22 +110,22 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
         )));
     }
     let locations = locations(args.projects);
-    for Location { folder, content, traces } in &locations {
+    for Location { folder, content, files } in &locations {
         let folder = shown_path(folder);
-        let size = megabytes(traces.bytes());
+        let size = megabytes(files.bytes());
         if args.all {
-            traces.delete().map_err(|error| {
+            files.delete().map_err(|error| {
                 CommandError::Failed(format!("{folder}: {error}; delete it yourself"))
             })?;
         }
-        if !traces.is_empty() {
+        if !files.is_empty() {
             line(&format!(
                 "{}{content}, {size}, in {folder}",
                 if args.all { "deleted " } else { "" }
             ));
         }
     }
-    if locations.iter().all(|location| location.traces.is_empty()) {
+    if locations.iter().all(|location| location.files.is_empty()) {
         line("no runs and no data sets are kept on this machine");
     } else if !args.all {
         let flags = if args.projects { "--all --projects" } else { "--all" };
@@ -156,13 +145,13 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
 fn warn_of_projects(args: &ForgetArgs) {
     const WARNING: &str = "photos from the camera have no other copy";
     let Some(folder) = Projects::usual_path() else { return };
-    let traces = Traces::find(&folder, projects);
-    if traces.is_empty() {
+    let files = OwnedFiles::find(&folder, projects);
+    if files.is_empty() {
         return;
     }
     if !args.projects {
         let folder = shown_path(&folder);
-        let size = megabytes(traces.bytes());
+        let size = megabytes(files.bytes());
         line(&format!(
             "your projects stay in {folder}, {size}; --projects deletes them too, and {WARNING}"
         ));

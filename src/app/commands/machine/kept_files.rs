@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::{
     app::view::line,
-    cache::owned_files::{Layout, Traces},
+    cache::owned_files::{Layout, OwnedFiles},
     text::shown_path,
 };
 
@@ -23,7 +23,7 @@ pub(super) fn in_words(verb: &str, paths: &[PathBuf]) -> Vec<String> {
 
 /// Names what is left in a folder after its deletion; beside JSON, on standard error.
 pub(crate) fn report_kept(folder: &Path, layout: Layout, is_json: bool) {
-    for text in in_words("kept", Traces::find(folder, layout).foreign()) {
+    for text in in_words("kept", OwnedFiles::find(folder, layout).foreign()) {
         if is_json { tracing::warn!("{text}") } else { line(&text) }
     }
 }
