@@ -236,7 +236,7 @@ impl Project {
     }
 
     /// The folder of its latest training. Paths in a store are long, and so may be the project's name.
-    pub(super) fn attempt_path(&self) -> PathBuf {
+    pub(super) fn job_path(&self) -> PathBuf {
         self.root().join(".runs").join(self.id())
     }
 

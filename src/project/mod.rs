@@ -41,5 +41,5 @@ pub(crate) use names::{class_folder, file_name, is_hidden};
 pub use review::Guess;
 pub use table::Table;
 pub use trained::Trained;
-pub(crate) use trained::{Attempt, Beginning, Examples};
+pub(crate) use trained::{Examples, Init, TrainingJob};
 pub use undo::{MAX_UNDO_STEPS, Step, UNDO_DAYS};

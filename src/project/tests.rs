@@ -215,7 +215,7 @@ fn unreadable_settings_never_mean_no_secret() {
         assert!(project.read_secret().unwrap_err().to_string().contains("repair it"), "{text}");
         assert!(project.secret().is_some() && project.set_secret(None).is_err());
         assert!(
-            project.begin_attempt(Beginning::Continue).is_err()
+            project.begin_job(Init::Continue).is_err()
                 && fs::read_to_string(&path).unwrap() == text
         );
     }

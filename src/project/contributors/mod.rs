@@ -159,7 +159,7 @@ impl Project {
         let Some(Contributor { name, .. }) = self.contributor(id) else {
             return refused("that contributor was taken out already");
         };
-        self.admit_arrivals()?;
+        self.admit_staged()?;
         self.before_change();
         let classes = self.marks();
         let act = Act::RemovedContributor { id: id.to_owned(), name, classes: classes.clone() };

@@ -130,7 +130,7 @@ impl Project {
         Delivery::read(&fs::read(self.waiting_path().join(format!("{id}{DELIVERY}"))).ok()?)
     }
 
-    pub(crate) fn has_arrivals(&self) -> bool {
+    pub(crate) fn has_staged(&self) -> bool {
         !listed(&self.waiting_path(), false).is_empty()
     }
 
@@ -253,9 +253,8 @@ impl Project {
     /// Chooses that backbone to suit the photos that are here, unless there are features already.
     pub(crate) fn choose_backbone(&self, weights: &BackboneId) -> Result<(), ProjectError> {
         // Undo may bring features back.
-        let may_have_features = Pooled::find(&self.source()).is_some()
-            || self.has_arrivals()
-            || !self.steps().is_empty();
+        let may_have_features =
+            Pooled::find(&self.source()).is_some() || self.has_staged() || !self.steps().is_empty();
         let folder = self.photos_path();
         if may_have_features && pinned_backbone(&folder).is_some() || !folder.exists() {
             return Ok(());
@@ -294,8 +293,8 @@ impl Project {
     }
 
     /// Moves all that waits into the classes. After a crash on the way, the next call completes it.
-    pub(crate) fn admit_arrivals(&self) -> Result<(), ProjectError> {
-        if !self.has_arrivals() {
+    pub(crate) fn admit_staged(&self) -> Result<(), ProjectError> {
+        if !self.has_staged() {
             return Ok(());
         }
         self.before_change();

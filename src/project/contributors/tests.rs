@@ -67,7 +67,7 @@ fn a_guest_reaches_only_its_own_photos() {
             assert!(project.thumbnail_for(&other, name).is_err(), "{is_admitted}");
             assert!(project.withdraw_photo(&other, name, false).is_err());
         }
-        project.admit_arrivals().unwrap();
+        project.admit_staged().unwrap();
     }
     assert_eq!(counts(&project), ["ants 1", "bees 0"]);
     assert!(project.withdraw_photo(&one, &photo, true).is_err(), "a training reads it");
@@ -93,7 +93,7 @@ fn names_files_and_contributors_are_bounded() {
         .collect();
     assert!(project.enrol(&"f".repeat(16), "pc", Kind::Guest).is_err());
     let photo = send(&project, &all[0], &ids[0], 1).unwrap();
-    project.admit_arrivals().unwrap();
+    project.admit_staged().unwrap();
     let file =
         fs::File::options().write(true).open(project.class_path("train", "ants").join(photo));
     file.unwrap().set_len(128 << 20).unwrap();
@@ -111,15 +111,15 @@ fn a_delivery_replaces_the_last_but_not_the_hosts_changes() {
     deliver(&project, &machine, 96, &[(1, 0), (2, 0), (3, 0), (4, 1)]).unwrap();
     assert!(deliver(&project, &other, 128, &[(9, 0)]).is_err(), "the first one chose the side");
     assert_eq!(project.waiting(&machine), 4);
-    project.admit_arrivals().unwrap();
+    project.admit_staged().unwrap();
     let ants = project.classes().remove(0).photos;
     project.remove_photo(&ants[0]).unwrap();
     project.move_photo(&ants[1], "bees").unwrap();
     deliver(&project, &machine, 96, &[(1, 0), (2, 0), (4, 1), (5, 1)]).unwrap();
     assert_eq!(project.waiting(&machine), 1);
-    project.admit_arrivals().unwrap();
+    project.admit_staged().unwrap();
     assert_eq!(
-        (counts(&project), project.has_arrivals()),
+        (counts(&project), project.has_staged()),
         (vec!["ants 0".into(), "bees 3".into()], false)
     );
 }
@@ -130,7 +130,7 @@ fn a_photo_stays_while_its_machine_has_the_file() {
     let machine = enrolled(&project, 1, Kind::Machine);
     let admitted = |photos: &[(u8, u8)]| {
         deliver(&project, &machine, 96, photos).unwrap();
-        project.admit_arrivals().unwrap();
+        project.admit_staged().unwrap();
         counts(&project)
     };
     assert_eq!(admitted(&[(1, 0), (2, 1), (3, 1)]), ["ants 1", "bees 2"]);
@@ -177,7 +177,7 @@ fn a_contributor_who_swaps_the_classes_fails_where_it_is_unseen() {
         let machine = enrolled(&project, number.into(), Kind::Machine);
         let photos: Vec<_> = (0..count).map(|index| (30 * number + index, index % 2)).collect();
         deliver(&project, &machine, 96, &photos).unwrap();
-        project.admit_arrivals().unwrap();
+        project.admit_staged().unwrap();
         machine
     };
     let _ = (add(0, 30), add(1, 30));

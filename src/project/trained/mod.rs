@@ -2,9 +2,9 @@
 //!
 //! Rule: the model's labels follow the names of the classes. Any other change shows in [`Trained::is_changed`].
 
-mod attempt;
 mod examples;
 mod federation;
+mod job;
 #[cfg(test)]
 mod tests;
 
@@ -14,8 +14,8 @@ use ffp2p_files::atomic_file;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::attempt::{Attempt, Beginning};
 pub(crate) use self::examples::Examples;
+pub(crate) use self::job::{Init, TrainingJob};
 use super::{
     classes::{Mark, find},
     error::{ProjectError, failed, refused},

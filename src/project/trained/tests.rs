@@ -30,12 +30,12 @@ fn is_changed(project: &Project) -> bool {
 fn a_rename_carries_over_and_any_other_change_shows() {
     let (_folder, _, project) = empty();
     fill(&project, &["b", "a/b"]);
-    let mut attempt = project.begin_attempt(super::Beginning::Continue).unwrap();
-    train_to(&project, attempt.out());
-    attempt.finish(None).unwrap();
+    let mut job = project.begin_job(super::Init::Continue).unwrap();
+    train_to(&project, job.out());
+    job.finish(None).unwrap();
     let in_file = || Model::load(&project.model_path()).unwrap().spec.form.classes;
     assert_eq!(in_file(), ["a/b", "b"]);
-    assert!(project.attempt().is_some_and(|attempt| attempt.is_finished()));
+    assert!(project.job().is_some_and(|job| job.is_finished()));
     let labels = || {
         project
             .review()
@@ -59,7 +59,7 @@ fn a_rename_carries_over_and_any_other_change_shows() {
         }];
     for change in changes {
         change().unwrap();
-        assert!(is_changed(&project) && labels() == before && project.attempt().is_none());
+        assert!(is_changed(&project) && labels() == before && project.job().is_none());
         project.undo().unwrap();
         assert!(!is_changed(&project));
     }
@@ -108,12 +108,12 @@ fn another_table_or_label_column_shows() {
 fn an_unfinished_training_outlasts_an_upgrade() {
     let (_folder, _, project) = empty();
     fill(&project, &["a", "b"]);
-    let store = project.begin_attempt(super::Beginning::Continue).unwrap().store();
+    let store = project.begin_job(super::Init::Continue).unwrap().store();
     fs::create_dir(&store).unwrap();
-    let path = project.attempt_path().join("attempt.json");
+    let path = project.job_path().join("attempt.json");
     let note = fs::read_to_string(&path).unwrap();
     fs::write(path, note.replace(env!("CARGO_PKG_VERSION"), "0.3.0")).unwrap();
-    project.begin_attempt(super::Beginning::Continue).unwrap();
+    project.begin_job(super::Init::Continue).unwrap();
     assert!(store.exists());
 }
 
@@ -121,14 +121,14 @@ fn an_unfinished_training_outlasts_an_upgrade() {
 fn a_model_that_cannot_enter_the_project_is_named() {
     let (folder, _, project) = empty();
     fill(&project, &["a", "b"]);
-    let mut attempt = project.begin_attempt(super::Beginning::Continue).unwrap();
-    assert!(attempt.finish(None).unwrap_err().to_string().contains("the disk has room"));
+    let mut job = project.begin_job(super::Init::Continue).unwrap();
+    assert!(job.finish(None).unwrap_err().to_string().contains("the disk has room"));
     let rescued = folder.path().join("rescued.safetensors");
     train_to(&project, rescued.clone());
     fs::create_dir(project.model_path()).unwrap();
-    let said = attempt.finish(Some(&rescued)).unwrap_err().to_string();
+    let said = job.finish(Some(&rescued)).unwrap_err().to_string();
     assert!(said.ends_with(&format!("the model is in {}", rescued.display())), "{said}");
     fs::remove_dir(project.model_path()).unwrap();
-    attempt.finish(Some(&rescued)).unwrap();
+    job.finish(Some(&rescued)).unwrap();
     assert!(project.model().is_ok() && !rescued.exists());
 }

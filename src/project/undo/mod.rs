@@ -204,7 +204,7 @@ impl Project {
     /// # Errors
     /// If the disk refuses.
     pub fn purge(&self) -> Result<(), ProjectError> {
-        self.forget_stale_attempt();
+        self.forget_stale_job();
         outside::forget_photos(&self.path().join(FOLDER));
         folders(self.path()).iter().try_for_each(|(_, step)| discard(step))
     }

@@ -103,7 +103,7 @@ impl Project {
             let id = run.id().short();
             return refused(format!("run {id} of this project is in use; stop its process first"));
         }
-        self.forget_attempt()?;
+        self.forget_job()?;
         let specs = runs.iter().map(|run| run.spec.clone());
         let specs: Vec<_> = specs.chain(self.model().ok().map(|model| model.spec)).collect();
         for run in runs {

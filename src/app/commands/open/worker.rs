@@ -39,23 +39,23 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), CommandError> {
     let changed = || CommandError::Usage("the project has changed; train again".to_owned());
-    let attempt = project.attempt().ok_or_else(changed)?;
+    let job = project.job().ok_or_else(changed)?;
     let stop = Arc::new(AtomicBool::new(false));
     let has_begun = Arc::new(AtomicBool::new(false));
     exit_with_page(Arc::clone(&stop), Arc::clone(&has_begun));
-    let given = attempt.given();
-    let store = attempt.store();
+    let given = job.given();
+    let store = job.store();
     let mut sink = AwakeWhileTraining::new(view::for_stdout(true));
     let run = check_given(&given, Some(&store), Some(&network.visitor()?), &mut sink)?;
     let run = resume_across_upgrade(run, &given, Some(&store), &mut sink);
-    check_out(Some(&attempt.out()), &run.spec)?;
+    check_out(Some(&job.out()), &run.spec)?;
     report_data(&mut sink, &run.data);
     report_recipe(&mut sink, &given, &run);
     let disk = Disk::open(&store, &run.spec)?;
     record_start(Some(&disk), &given, &run);
     let options = TrainOptions {
         threads: thread_count(None, 1)?,
-        out: Some(attempt.out()),
+        out: Some(job.out()),
         disk: Some(disk),
         durability: Durability::BestEffort,
         stop,

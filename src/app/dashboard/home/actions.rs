@@ -14,7 +14,7 @@ use super::{
     together::{inviting, joining},
 };
 use crate::{
-    project::{Beginning, Project, Step},
+    project::{Init, Project, Step},
     system::naming::random_text,
 };
 
@@ -210,7 +210,7 @@ fn apply(
         Change::SetLabel { column } => json!(project.set_label(&column)?),
         Change::Lock { locked } => json!(lock(session, project, locked)?),
         Change::Train { afresh } => {
-            let beginning = if afresh { Beginning::Afresh } else { Beginning::Continue };
+            let beginning = if afresh { Init::Afresh } else { Init::Continue };
             json!(inviting::train(session, project, |_| Ok(beginning))?)
         }
         Change::Tune {} => {

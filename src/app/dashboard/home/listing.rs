@@ -18,7 +18,7 @@ use super::{
 use crate::{
     backbone::{HubFile, cached_file},
     data::{BackboneId, Column, listed_names},
-    project::{Attempt, MAX_UNDO_STEPS, Project, Step, Trained},
+    project::{MAX_UNDO_STEPS, Project, Step, Trained, TrainingJob},
     store::{
         KeptRun,
         kept::{listing::kept_runs, summary::Summary},
@@ -114,7 +114,7 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     let unlock = if secret.is_some() || inherits_secret { " --secret" } else { "" };
     let join = format!("ffp2p join --run={}{unlock}", run_name(project));
     let steps = project.steps();
-    let attempt = project.attempt();
+    let job = project.job();
     let undo = steps.first().map(
         |latest| json!({ "latest": step(latest), "count": steps.len(), "most": MAX_UNDO_STEPS }),
     );
@@ -129,9 +129,9 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
         "classes": project.classes(), "table": project.table(), "model": project.trained().ok().map(|trained| model(project, &trained)),
         "process": state.process, "sharing": state, "shareable": is_shareable, "fetched": fetches(project),
         "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
-        "federated": attempt.as_ref().is_some_and(|attempt| attempt.federation().is_some()),
-        "quick": attempt.as_ref().and_then(Attempt::quick_accuracy), "tunes": attempt.is_some_and(|attempt| attempt.given().settings.tune.is_some()),
-        "undo": undo, "log": project.attempt_id(),
+        "federated": job.as_ref().is_some_and(|job| job.federation().is_some()),
+        "quick": job.as_ref().and_then(TrainingJob::quick_accuracy), "tunes": job.is_some_and(|job| job.given().settings.tune.is_some()),
+        "undo": undo, "log": project.job_id(),
     })
 }
 
@@ -178,5 +178,5 @@ pub(super) fn events(session: &Session, project: &Project, from: u64) -> Value {
         file.take(MAX_BYTES).read_to_end(&mut bytes)
     });
     bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1));
-    json!({ "process": process, "log": project.attempt_id(), "lines": String::from_utf8_lossy(&bytes), "next": from.saturating_add(bytes.len() as u64) })
+    json!({ "process": process, "log": project.job_id(), "lines": String::from_utf8_lossy(&bytes), "next": from.saturating_add(bytes.len() as u64) })
 }

@@ -11,7 +11,7 @@ use super::{
     training::{Audience, Phase, Training},
 };
 use crate::{
-    project::{Attempt, Beginning, Examples, Project, Projects},
+    project::{Examples, Init, Project, Projects, TrainingJob},
     text::shown,
 };
 
@@ -87,21 +87,19 @@ impl Trainer {
     pub(super) fn train(
         &mut self,
         project: &Project,
-        beginning: Beginning,
+        beginning: Init,
         has_company: bool,
     ) -> Result<(), PageError> {
         let network = self.audience(project)?;
         self.make_way(project, "another training began")?;
-        let is_federated =
-            |attempt: Attempt| !attempt.is_finished() && attempt.federation().is_some();
+        let is_federated = |job: TrainingJob| !job.is_finished() && job.federation().is_some();
         // An interrupted federated run cannot go on without its machines.
-        let is_stranded = beginning == Beginning::Continue
-            && !has_company
-            && project.attempt().is_some_and(is_federated);
-        let beginning = if is_stranded { Beginning::Afresh } else { beginning };
-        let attempt = project.begin_attempt(beginning)?;
+        let is_stranded =
+            beginning == Init::Continue && !has_company && project.job().is_some_and(is_federated);
+        let beginning = if is_stranded { Init::Afresh } else { beginning };
+        let job = project.begin_job(beginning)?;
         let audience = if has_company { network } else { Audience::Nobody };
-        self.training = Some(Training::start(attempt, audience, has_company, &self.host)?);
+        self.training = Some(Training::start(job, audience, has_company, &self.host)?);
         self.is_invited = has_company;
         self.stamp.clear();
         Ok(())
@@ -133,9 +131,8 @@ impl Trainer {
         self.make_way(project, "another project was shared")?;
         self.is_invited = false;
         self.ended.take_if(|ended| ended.project_id == project.id());
-        let attempt =
-            project.attempt().map_or_else(|| project.begin_attempt(Beginning::Continue), Ok)?;
-        self.training = Some(Training::start(attempt, audience, false, &self.host)?);
+        let job = project.job().map_or_else(|| project.begin_job(Init::Continue), Ok)?;
+        self.training = Some(Training::start(job, audience, false, &self.host)?);
         self.stamp.clear();
         Ok(())
     }
@@ -162,19 +159,17 @@ impl Trainer {
     /// Whether there is a run on the present examples that is finished or in progress.
     pub(super) fn is_shareable(&self, project: &Project) -> bool {
         self.of(project).is_some_and(|training| training.phase() == Phase::Training)
-            || project.attempt().is_some_and(|attempt| attempt.is_finished())
+            || project.job().is_some_and(|job| job.is_finished())
     }
 
     /// A training that is in progress continues privately, unless it is federated.
     pub(super) fn unshare(&mut self, project: &Project) -> Result<(), PageError> {
         if self.state(project).shared {
             self.training = None;
-            if let Some(attempt) = project
-                .attempt()
-                .filter(|attempt| !attempt.is_finished() && attempt.federation().is_none())
+            if let Some(job) =
+                project.job().filter(|job| !job.is_finished() && job.federation().is_none())
             {
-                self.training =
-                    Some(Training::start(attempt, Audience::Nobody, false, &self.host)?);
+                self.training = Some(Training::start(job, Audience::Nobody, false, &self.host)?);
             }
         }
         Ok(())

@@ -22,7 +22,7 @@ use crate::{
         own_program::{self, GO, SECRET_VARIABLE},
     },
     events::{Event, EventSink as _},
-    project::{Attempt, Examples, Project},
+    project::{Examples, Project, TrainingJob},
 };
 
 /// The time to save its work. Checkpoints and features survive the kill that follows.
@@ -67,7 +67,7 @@ struct Status {
 
 #[derive(Debug)]
 pub(super) struct Training {
-    attempt: Attempt,
+    job: TrainingJob,
     project_id: String,
     audience: Audience,
     /// Whether it takes no work until [`Training::release`].
@@ -87,19 +87,19 @@ pub(super) fn run_name(project: &Project) -> String {
     to_node_name(project.name())
 }
 
-fn command(attempt: &Attempt, audience: &Audience) -> io::Result<Command> {
+fn command(job: &TrainingJob, audience: &Audience) -> io::Result<Command> {
     let Audience::Network { secret } = audience else {
-        return own_program::command(&["open", &format!("--train={}", attempt.project().name())]);
+        return own_program::command(&["open", &format!("--train={}", job.project().name())]);
     };
     let mut command = own_program::command(&["join", "--new", "--json", "--leave-on-eof"])?;
-    command.arg(format!("--name={}", run_name(attempt.project())));
-    command.arg("--store").arg(attempt.store()).args(attempt.given().to_flags());
-    if !attempt.is_finished() {
-        command.arg("--out").arg(attempt.out());
+    command.arg(format!("--name={}", run_name(job.project())));
+    command.arg("--store").arg(job.store()).args(job.given().to_flags());
+    if !job.is_finished() {
+        command.arg("--out").arg(job.out());
     }
     match secret {
         Some(secret) => _ = command.env(SECRET_VARIABLE, secret),
-        None => attempt.unlock(),
+        None => job.unlock(),
     }
     Ok(command)
 }
@@ -115,13 +115,13 @@ pub(super) fn complaint(stderr: ChildStderr) -> String {
 /// Reads the events to their end, and returns whether the training got that far. A run that is only served has no `log`.
 fn follow(
     stdout: ChildStdout,
-    mut attempt: Attempt,
+    mut job: TrainingJob,
     mut log: Option<Logged>,
     status: &Arc<Mutex<Status>>,
 ) -> bool {
     let mut saved = None;
     for line in BufReader::new(stdout).lines().map_while(Result::ok) {
-        note_fetch(attempt.project(), &line);
+        note_fetch(job.project(), &line);
         let Ok(event) = serde_json::from_str::<Event>(&line) else { continue };
         if let Event::Ready { peer, run, listen, .. } = event.clone() {
             status.lock().node = Some(Announced { peer, run, listen });
@@ -133,11 +133,11 @@ fn follow(
         if !matches!(event, Event::Done { .. }) || log.take().is_none() {
             continue;
         }
-        if let Err(error) = attempt.finish(saved.as_deref()) {
+        if let Err(error) = job.finish(saved.as_deref()) {
             status.lock().phase = Phase::Failed(error.to_string());
             continue;
         }
-        let project = attempt.project().clone();
+        let project = job.project().clone();
         let status = Arc::clone(status);
         thread::spawn(move || {
             // The photos may be changed as soon as the phase does. The page asks again, and shows any error.
@@ -150,26 +150,26 @@ fn follow(
 
 impl Training {
     pub(super) fn start(
-        attempt: Attempt,
+        job: TrainingJob,
         audience: Audience,
         is_held: bool,
         host: &Host,
     ) -> Result<Self, PageError> {
         let failed =
             |error: io::Error| PageError::Failed(format!("cannot start the training: {error}"));
-        let project = attempt.project();
-        let mut log = (!attempt.is_finished())
+        let project = job.project();
+        let mut log = (!job.is_finished())
             .then(|| Logged::appending(&project.log_path()))
             .transpose()
             .map_err(|error| PageError::Usage(error.to_string()))?;
         log.iter_mut().for_each(|log| log.on_run_name(&run_name(project)));
-        let mut command = command(&attempt, &audience).map_err(failed)?;
+        let mut command = command(&job, &audience).map_err(failed)?;
         command.args(&host.flags).args(is_held.then_some("--hold"));
         let phase = if log.is_some() { Phase::Training } else { Phase::Serving };
         let status = Status { phase, is_running: true, node: None, complaint: None };
         let status = Arc::new(Mutex::new(status));
         let shared = Arc::clone(&status);
-        let followed = attempt.clone();
+        let followed = job.clone();
         let child = ChildProcess::start(command, complaint, move |stdout, complaints| {
             let is_done = follow(stdout, followed, log, &shared);
             let complaint = complaints.join().unwrap_or_default();
@@ -182,11 +182,11 @@ impl Training {
             }
         })
         .map_err(failed)?;
-        Ok(Self { project_id: project.id(), attempt, audience, is_held, child, status })
+        Ok(Self { project_id: project.id(), job, audience, is_held, child, status })
     }
 
     pub(super) fn project(&self) -> &Project {
-        self.attempt.project()
+        self.job.project()
     }
 
     pub(super) fn project_id(&self) -> &str {
@@ -194,7 +194,7 @@ impl Training {
     }
 
     pub(super) fn examples(&self) -> &Examples {
-        self.attempt.examples()
+        self.job.examples()
     }
 
     pub(super) fn audience(&self) -> &Audience {
@@ -218,8 +218,8 @@ impl Training {
         self.is_shared().then(|| self.status.lock().node.clone())?
     }
 
-    pub(super) fn attempt(&self) -> &Attempt {
-        &self.attempt
+    pub(super) fn job(&self) -> &TrainingJob {
+        &self.job
     }
 
     pub(super) fn is_held(&self) -> bool {

@@ -12,7 +12,7 @@ use crate::{
         http::or_loopback,
     },
     node::{description::invitation::contributing_line, joining::network::defaults::on_any_port},
-    project::{Beginning, Contributor, Project},
+    project::{Contributor, Init, Project},
     system::naming::random_text,
 };
 
@@ -65,9 +65,9 @@ pub(in crate::app::dashboard::home) fn company(
 pub(in crate::app::dashboard::home) fn train(
     session: &Session,
     project: &Project,
-    beginning: impl FnOnce(&[String]) -> Result<Beginning, PageError>,
+    beginning: impl FnOnce(&[String]) -> Result<Init, PageError>,
 ) -> Result<(), PageError> {
-    project.admit_arrivals()?;
+    project.admit_staged()?;
     let company = company(session, project);
     session.trainer().train(project, beginning(&company)?, !company.is_empty())
 }
@@ -76,10 +76,8 @@ pub(in crate::app::dashboard::home) fn train(
 pub(in crate::app::dashboard::home) fn tuning(
     project: &Project,
     company: &[String],
-) -> Result<Beginning, PageError> {
-    Ok(Beginning::Tune(
-        project.has_remote_photos().then(|| project.federation(company)).transpose()?,
-    ))
+) -> Result<Init, PageError> {
+    Ok(Init::Tune(project.has_remote_photos().then(|| project.federation(company)).transpose()?))
 }
 
 /// The link for browsers and the line for machines, while the invitation is open.

@@ -254,9 +254,9 @@ impl OpenInvitation {
 }
 
 fn new_round(node: Announced, training: &Training) -> HeldRound {
-    let attempt = training.attempt();
-    let mut photos = attempt.examples().contributed();
-    if let Some(federation) = attempt.federation() {
+    let job = training.job();
+    let mut photos = job.examples().contributed();
+    if let Some(federation) = job.federation() {
         photos.retain(|id, _| federation.machines().contains(id));
     }
     let addresses = node.listen.iter().filter_map(|address| address.parse().ok());
@@ -264,12 +264,12 @@ fn new_round(node: Announced, training: &Training) -> HeldRound {
         key: node.peer,
         run: node.run,
         at: addresses.take(MAX_ADDRESSES).collect(),
-        is_federated: attempt.federation().is_some(),
+        is_federated: job.federation().is_some(),
         photos,
         has_begun: false,
         scores: None,
     };
-    let hold = if attempt.given().settings.tune.is_some() { PHOTOS_HOLD } else { FEATURES_HOLD };
+    let hold = if job.given().settings.tune.is_some() { PHOTOS_HOLD } else { FEATURES_HOLD };
     HeldRound { round, hold_ends: Instant::now() + hold }
 }
 

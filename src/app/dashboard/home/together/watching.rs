@@ -40,12 +40,12 @@ fn follow_invitation(session: &Session) -> Option<Project> {
 }
 
 fn admit(session: &Session, project: &Project) {
-    if !project.has_arrivals() || session.is_training(project) {
+    if !project.has_staged() || session.is_training(project) {
         return;
     }
     // A training may have begun meanwhile.
     let admitted =
-        session.change(|| (!session.is_training(project)).then(|| project.admit_arrivals()));
+        session.change(|| (!session.is_training(project)).then(|| project.admit_staged()));
     if let Some(Err(error)) = admitted {
         session.invitation_of(project).inspect(|invitation| invitation.note_fault(&error));
         tracing::warn!(%error, "contributed photos are still waiting");

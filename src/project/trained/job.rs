@@ -51,7 +51,7 @@ struct Note {
 
 /// What a training starts from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Beginning {
+pub(crate) enum Init {
     /// An interrupted training, or else the project's model.
     Continue,
     Afresh,
@@ -61,7 +61,7 @@ pub(crate) enum Beginning {
 
 /// A training, finished or not.
 #[derive(Clone, Debug)]
-pub(crate) struct Attempt {
+pub(crate) struct TrainingJob {
     project: Project,
     folder: PathBuf,
     note: Note,
@@ -73,8 +73,8 @@ fn model_hash(project: &Project) -> Option<String> {
 
 impl Project {
     /// The latest training, unless the examples or the model have changed since.
-    pub(crate) fn attempt(&self) -> Option<Attempt> {
-        self.latest_attempt().filter(|Attempt { note, .. }| {
+    pub(crate) fn job(&self) -> Option<TrainingJob> {
+        self.latest_job().filter(|TrainingJob { note, .. }| {
             (!note.is_finished || note.version == env!("CARGO_PKG_VERSION"))
                 && note.examples == Examples::of(self)
                 && note.model == model_hash(self)
@@ -83,20 +83,20 @@ impl Project {
 
     /// Whether its latest training has finished, as this run.
     pub(crate) fn has_model_of(&self, run: &str) -> bool {
-        self.latest_attempt().is_some_and(|attempt| attempt.note.run.as_deref() == Some(run))
+        self.latest_job().is_some_and(|job| job.note.run.as_deref() == Some(run))
     }
 
     /// The latest training, whatever has changed since.
-    fn latest_attempt(&self) -> Option<Attempt> {
-        let folder = self.attempt_path();
+    fn latest_job(&self) -> Option<TrainingJob> {
+        let folder = self.job_path();
         let note: Note = serde_json::from_slice(&fs::read(folder.join(NOTE)).ok()?).ok()?;
-        Some(Attempt { project: self.clone(), folder, note })
+        Some(TrainingJob { project: self.clone(), folder, note })
     }
 
     /// Drops the latest training, and begins an empty log.
     pub(crate) fn restart_log(&self) -> Result<(), ProjectError> {
-        let folder = self.attempt_path();
-        self.forget_attempt()?;
+        let folder = self.job_path();
+        self.forget_job()?;
         // There may be none.
         let _ = fs::remove_file(self.log_path());
         create_private_folder(&folder).map_err(failed(&folder))?;
@@ -104,29 +104,28 @@ impl Project {
     }
 
     /// Tells the latest training, and so its log, from earlier ones.
-    pub(crate) fn attempt_id(&self) -> Option<String> {
-        fs::read_to_string(self.attempt_path().join(ID)).ok()
+    pub(crate) fn job_id(&self) -> Option<String> {
+        fs::read_to_string(self.job_path().join(ID)).ok()
     }
 
     /// The training that was interrupted, or else a new one, whose log is empty.
-    pub(crate) fn begin_attempt(&self, beginning: Beginning) -> Result<Attempt, ProjectError> {
+    pub(crate) fn begin_job(&self, beginning: Init) -> Result<TrainingJob, ProjectError> {
         self.settings()?;
-        let afresh = beginning != Beginning::Continue;
+        let afresh = beginning != Init::Continue;
         let (tunes, federation) = match beginning {
-            Beginning::Tune(federation) => (true, federation),
-            Beginning::Continue | Beginning::Afresh => (false, None),
+            Init::Tune(federation) => (true, federation),
+            Init::Continue | Init::Afresh => (false, None),
         };
-        let is_alike = |attempt: &Attempt| {
-            attempt.given().init.is_none()
-                && attempt.note.tunes == tunes
-                && attempt.note.federation == federation
+        let is_alike = |job: &TrainingJob| {
+            job.given().init.is_none()
+                && job.note.tunes == tunes
+                && job.note.federation == federation
         };
-        let continues =
-            |attempt: &Attempt| !attempt.is_finished() && (!afresh || is_alike(attempt));
-        if let Some(attempt) = self.attempt().filter(continues) {
-            return Ok(attempt);
+        let continues = |job: &TrainingJob| !job.is_finished() && (!afresh || is_alike(job));
+        if let Some(job) = self.job().filter(continues) {
+            return Ok(job);
         }
-        let folder = self.attempt_path();
+        let folder = self.job_path();
         let model = model_hash(self);
         self.restart_log()?;
         if let Some(start) = self.given(afresh).init {
@@ -145,13 +144,13 @@ impl Project {
             federation,
             run: None,
         };
-        let attempt = Attempt { project: self.clone(), folder, note };
-        attempt.save()?;
-        Ok(attempt)
+        let job = TrainingJob { project: self.clone(), folder, note };
+        job.save()?;
+        Ok(job)
     }
 
-    pub(in crate::project) fn forget_attempt(&self) -> Result<(), ProjectError> {
-        let folder = self.attempt_path();
+    pub(in crate::project) fn forget_job(&self) -> Result<(), ProjectError> {
+        let folder = self.job_path();
         // Without its note, the rest is never used.
         let _ = fs::remove_file(folder.join(NOTE));
         match fs::remove_dir_all(&folder) {
@@ -161,15 +160,15 @@ impl Project {
     }
 
     /// A training on other examples is of use only after an undo.
-    pub(in crate::project) fn forget_stale_attempt(&self) {
-        if self.attempt().is_none() {
+    pub(in crate::project) fn forget_stale_job(&self) {
+        if self.job().is_none() {
             // The next training tries again.
-            drop(self.forget_attempt());
+            drop(self.forget_job());
         }
     }
 }
 
-impl Attempt {
+impl TrainingJob {
     pub(crate) fn project(&self) -> &Project {
         &self.project
     }
@@ -209,7 +208,7 @@ impl Attempt {
         self.folder.join("store")
     }
 
-    /// Where training writes the model, for [`Attempt::finish`].
+    /// Where training writes the model, for [`TrainingJob::finish`].
     pub(crate) fn out(&self) -> PathBuf {
         self.folder.join("model.safetensors")
     }
@@ -221,7 +220,7 @@ impl Attempt {
         runs.for_each(|run| drop(fs::remove_file(run.path().join("needs-secret"))));
     }
 
-    /// Makes the result the project's model. `rescued` is where the training put it if it could not write [`Attempt::out`].
+    /// Makes the result the project's model. `rescued` is where the training put it if it could not write [`TrainingJob::out`].
     pub(crate) fn finish(&mut self, rescued: Option<&Path>) -> Result<(), ProjectError> {
         let out = self.out();
         let file = rescued.filter(|_| !out.exists()).unwrap_or(&out);
