@@ -17,11 +17,11 @@
 
 mod default_choice;
 #[cfg(feature = "net")]
-pub(crate) mod delivery;
-#[cfg(feature = "net")]
 pub(crate) mod download;
 mod error;
 mod extraction;
+#[cfg(feature = "net")]
+pub(crate) mod feature_upload;
 mod hub_file;
 #[cfg(feature = "net")]
 pub(crate) mod pooled;

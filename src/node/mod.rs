@@ -30,7 +30,7 @@ pub(crate) use inputs::input_of;
 pub use joining::{FoundRun, JoinError, Lan};
 pub(crate) use peers::{
     announcement::{Announcement, wait_for_end},
-    departure::{Departure, Fits, Freedom, Move},
+    departure::{Departure, Fits, Move, SwitchPolicy},
 };
 pub(crate) use reporting::{Names, time_shares};
 pub use types::{Control, Ending, Settings};

@@ -19,7 +19,7 @@ use super::{
     blobs::StoreEvent,
     error::NodeError,
     peers::capacity::Capacity,
-    peers::departure::{Departure, Freedom, JOIN_WINDOW, NodeStatus},
+    peers::departure::{Departure, JOIN_WINDOW, NodeStatus, SwitchPolicy},
     peers::joiners::Joiners,
     peers::other_runs::{Answer, Reaction},
     reporting::is_alone,
@@ -72,7 +72,7 @@ pub struct Node {
     siblings: mpsc::Receiver<ffp2p_proto::NodeId>,
     started: Instant,
     finished: bool,
-    switch_policy: Freedom,
+    switch_policy: SwitchPolicy,
     departure: Option<Departure>,
 }
 
@@ -135,7 +135,7 @@ impl Node {
     pub(crate) async fn run_or_leave(
         mut self,
         controls: mpsc::Receiver<Control>,
-        switch_policy: Freedom,
+        switch_policy: SwitchPolicy,
     ) -> Result<ControlFlow<Ending, Departure>, NodeError> {
         self.switch_policy = switch_policy;
         self.work_and_close(controls).await?;
@@ -213,7 +213,7 @@ impl Node {
                 if self.shell.completion.model().is_none() {
                     self.shell.reporter.note(note);
                 }
-                self.switch_policy = Freedom::default();
+                self.switch_policy = SwitchPolicy::default();
                 Input::Leave
             }
             Control::Pause => Input::Pause,

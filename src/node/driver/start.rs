@@ -15,7 +15,9 @@ use crate::{
         completion::Completion,
         description::{about_data, as_demonstration, run_info},
         error::NodeError,
-        peers::{capacity::Capacity, departure::Freedom, joiners::Joiners, other_runs::OtherRuns},
+        peers::{
+            capacity::Capacity, departure::SwitchPolicy, joiners::Joiners, other_runs::OtherRuns,
+        },
         persistence::Persistence,
         reporting::{Reporter, warning},
         sharing::Serving,
@@ -135,7 +137,7 @@ impl Node {
             started: Instant::now(),
             finished: false,
             siblings,
-            switch_policy: Freedom::default(),
+            switch_policy: SwitchPolicy::default(),
             departure: None,
         };
         Ok((node, restored))

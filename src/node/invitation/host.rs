@@ -19,7 +19,7 @@ use tokio::{
     time::{interval, sleep, timeout},
 };
 
-use super::bulletins::{MemberState, Offer, POLL_INTERVAL, POLL_TIMEOUT, contributor_id, encoded};
+use super::states::{HostState, MemberState, POLL_INTERVAL, POLL_TIMEOUT, contributor_id, encoded};
 use crate::{
     backbone::{blob_of, cached_file},
     data::BackboneId,
@@ -92,13 +92,13 @@ pub(crate) struct Inviter {
     net: Handle,
     peers: Arc<Mutex<Peers>>,
     /// The latest one that was posted.
-    state: Mutex<Offer>,
+    state: Mutex<HostState>,
     thread: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
 }
 
 impl Inviter {
     /// Starts the node on a thread of its own.
-    pub(crate) fn start(network: Config, name: &str, state: Offer) -> Result<Self, JoinError> {
+    pub(crate) fn start(network: Config, name: &str, state: HostState) -> Result<Self, JoinError> {
         if encoded(&state).len() > MAX_BULLETIN / 2 {
             let text = "the names of the classes are too long for an invitation; shorten them";
             return Err(JoinError::Input(text.to_owned()));
@@ -129,7 +129,7 @@ impl Inviter {
         Ok(Self { net, peers, state: Mutex::new(state), thread: Some((stop, thread)) })
     }
 
-    pub(crate) fn post(&self, state: Offer) {
+    pub(crate) fn post(&self, state: HostState) {
         let mut posted = self.state.lock();
         if *posted != state {
             self.net.post(encoded(&state));
@@ -146,7 +146,7 @@ impl Inviter {
     }
 
     /// The upload that has arrived from this contributor since the last call, if any.
-    pub(crate) fn take_delivery(&self, id: &str) -> Option<(BlobRef, Bytes)> {
+    pub(crate) fn take_upload(&self, id: &str) -> Option<(BlobRef, Bytes)> {
         let mut peers = self.peers.lock();
         peers
             .values_mut()
@@ -158,7 +158,7 @@ impl Inviter {
 impl Drop for Inviter {
     fn drop(&mut self) {
         let state = self.state.get_mut().clone();
-        self.post(Offer { has_ended: true, ..state });
+        self.post(HostState { has_ended: true, ..state });
         if let Some((stop, thread)) = self.thread.take() {
             drop(stop);
             if thread.join().is_err() {

@@ -18,8 +18,8 @@ use tokio::{
 };
 
 use super::{
-    bulletins::{MemberState, Offer, POLL_INTERVAL, POLL_TIMEOUT, Round, contributor_id, encoded},
     photos::{Photos, RESCAN, UploadSource},
+    states::{HostState, MemberState, POLL_INTERVAL, POLL_TIMEOUT, Round, contributor_id, encoded},
 };
 use crate::{
     backbone::{blob_of, cached_file},
@@ -50,7 +50,7 @@ const MAX_HOLD: Duration = Duration::from_secs(240);
 /// The latest news of the host.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct HostView {
-    state: Option<Offer>,
+    state: Option<HostState>,
     is_silent: bool,
     has_ended: bool,
 }
@@ -115,7 +115,7 @@ async fn poll_host(net: Handle, host: NodeId, view: watch::Sender<HostView>) {
     while !view.borrow().has_ended {
         let bytes = timeout(POLL_TIMEOUT, net.fetch_bulletin(host)).await.ok().flatten();
         let mut next = view.borrow().clone();
-        match bytes.and_then(|bytes| Offer::read(&bytes)) {
+        match bytes.and_then(|bytes| HostState::read(&bytes)) {
             Some(state) => {
                 last_answer = Instant::now();
                 next.is_silent = false;
@@ -240,7 +240,7 @@ impl Member {
         self.net.shutdown().await;
     }
 
-    fn greet(&mut self, host_state: &Offer, sink: &mut dyn EventSink) {
+    fn greet(&mut self, host_state: &HostState, sink: &mut dyn EventSink) {
         let Invitation { name, host_name, .. } = &self.invitation;
         let classes = listed_names(&host_state.class_names());
         let privacy = match self.photos {
@@ -254,7 +254,7 @@ impl Member {
     }
 
     /// What has become of its photos; `None` while they are on their way.
-    fn upload_status(&self, host_state: &Offer) -> Option<String> {
+    fn upload_status(&self, host_state: &HostState) -> Option<String> {
         let host = &self.invitation.host_name;
         let Some(photos) = &self.photos else {
             return Some(format!("this machine helps with the next training on {host}"));
@@ -289,7 +289,7 @@ impl Member {
     /// A folder that cannot be read is an error at first, and only a note once it has been uploaded.
     async fn upload(
         &mut self,
-        host_state: &Offer,
+        host_state: &HostState,
         sink: &mut dyn EventSink,
     ) -> Result<(), JoinError> {
         let Some(photos) = &mut self.photos else { return Ok(()) };

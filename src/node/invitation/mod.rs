@@ -4,10 +4,10 @@
 //!
 //! Rule: only collecting has a host. A member that has a training's data finishes it without one.
 
-pub(crate) mod bulletins;
 pub(crate) mod host;
 mod member;
 mod photos;
+pub(crate) mod states;
 
 pub(crate) use member::{Invited, Member};
 pub(crate) use photos::folder_to_contribute;

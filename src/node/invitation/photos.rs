@@ -11,11 +11,11 @@ use ffp2p_net::BlobSource;
 use ffp2p_proto::{BlobRef, Hash};
 use parking_lot::Mutex;
 
-use super::bulletins::{Class, Offer};
+use super::states::{Class, HostState};
 use crate::{
     backbone::{
         FeaturesError,
-        delivery::{Delivery, HostClasses},
+        feature_upload::{FeatureUpload, HostClasses},
     },
     data::{BackboneId, Hints, Reading, Source, counted, is_container, listed_names},
     events::{EventSink, notes::progress_notes},
@@ -119,7 +119,7 @@ impl Photos {
     }
 
     /// Whether [`Photos::upload`] is due. It then counts as done, so that a failure is not repeated.
-    pub(super) fn take_change(&mut self, host_state: &Offer) -> bool {
+    pub(super) fn take_change(&mut self, host_state: &HostState) -> bool {
         if self.last_scan.as_ref().is_some_and(|scan| scan.at.elapsed() < RESCAN) {
             return false;
         }
@@ -136,7 +136,7 @@ impl Photos {
     /// Serves a new upload, and returns its name and remarks on the photos that it leaves out.
     pub(super) fn upload(
         &mut self,
-        Offer { classes, backbone, .. }: &Offer,
+        HostState { classes, backbone, .. }: &HostState,
         sink: &mut dyn EventSink,
     ) -> Result<(BlobRef, Vec<String>), FeaturesError> {
         let offered: Vec<_> =
@@ -144,7 +144,7 @@ impl Photos {
         self.classes.update(&offered);
         let mut watch = progress_notes(sink, "computing features");
         let (upload, remarks) =
-            Delivery::of_folder(&self.folder, &self.classes, backbone, &mut watch)?;
+            FeatureUpload::of_folder(&self.folder, &self.classes, backbone, &mut watch)?;
         let class_ids: Vec<_> = upload.photos().map(|photo| photo.class).collect();
         let mut counts = Vec::new();
         for class in classes {

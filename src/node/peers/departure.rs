@@ -46,7 +46,7 @@ impl Fits {
 
 /// The departures that a node is allowed; by default none.
 #[derive(Default)]
-pub(crate) struct Freedom {
+pub(crate) struct SwitchPolicy {
     /// The runs that it may move to.
     pub(crate) fits: Option<Fits>,
     pub(crate) gives_way: bool,

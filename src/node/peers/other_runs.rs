@@ -9,7 +9,7 @@ use ffp2p_net::{AboutData, Described, FetchError, Handle};
 use ffp2p_proto::{Hash, NodeId};
 use tokio::task::{JoinError, JoinSet};
 
-use super::departure::{Departure, Fits, Freedom, Move, NodeStatus};
+use super::departure::{Departure, Fits, Move, NodeStatus, SwitchPolicy};
 use crate::{
     data::PRIVATE,
     node::description::{
@@ -91,7 +91,7 @@ impl OtherRuns {
     pub(crate) fn reaction(
         &self,
         answer: &Answer,
-        switch_policy: &Freedom,
+        switch_policy: &SwitchPolicy,
         status: NodeStatus,
     ) -> Reaction {
         let fits = switch_policy.fits.as_ref().filter(|_| status.allows_move());

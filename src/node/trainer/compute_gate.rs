@@ -4,15 +4,12 @@
 //! gets all idle time, but only a small share while there is training to do.
 
 use std::{
-    sync::{
-        self, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
 };
 
 use ffp2p_net::Activity;
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::account::Account;
 use crate::{
@@ -99,7 +96,7 @@ pub(crate) struct ComputeGate {
     turns: Mutex<Turns>,
     changed: Condvar,
     /// Training and audits never compute at once, so they share their scratch memory.
-    buffers: sync::Mutex<Buffers>,
+    buffers: Mutex<Buffers>,
     /// Suppresses idle benchmarks while the user needs the machine.
     paused: AtomicBool,
 }
@@ -111,7 +108,7 @@ impl ComputeGate {
             pool,
             turns,
             changed: Condvar::new(),
-            buffers: sync::Mutex::default(),
+            buffers: Mutex::default(),
             paused: AtomicBool::new(false),
         }
     }
@@ -127,13 +124,13 @@ impl ComputeGate {
     }
 
     /// Must not be held while waiting for a turn.
-    pub(crate) fn buffers(&self) -> sync::MutexGuard<'_, Buffers> {
-        self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn buffers(&self) -> MutexGuard<'_, Buffers> {
+        self.buffers.lock()
     }
 
     /// Frees the scratch memory, unless it is in use.
     pub(crate) fn free_buffers(&self) {
-        if let Ok(mut buffers) = self.buffers.try_lock() {
+        if let Some(mut buffers) = self.buffers.try_lock() {
             *buffers = Buffers::default();
         }
     }
@@ -251,7 +248,7 @@ pub(crate) struct Scorer<'a> {
 
 impl Scorer<'_> {
     /// See [`ComputeGate::buffers`].
-    pub(crate) fn buffers(&self) -> sync::MutexGuard<'_, Buffers> {
+    pub(crate) fn buffers(&self) -> MutexGuard<'_, Buffers> {
         self.gate.buffers()
     }
 }

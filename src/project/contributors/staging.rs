@@ -16,8 +16,8 @@ use serde::Serialize;
 use super::Contributor;
 use crate::{
     backbone::{
-        delivery::{Delivery, FileTag},
         feature_side,
+        feature_upload::{FeatureUpload, FileTag},
         pooled::{ENDING, Pooled, pin_backbone, pinned_backbone},
     },
     data::BackboneId,
@@ -126,8 +126,8 @@ impl Project {
         listed(&folder, false).into_iter().filter_map(staged).collect()
     }
 
-    fn staged_delivery(&self, id: &str) -> Option<Delivery> {
-        Delivery::read(&fs::read(self.waiting_path().join(format!("{id}{DELIVERY}"))).ok()?)
+    fn staged_delivery(&self, id: &str) -> Option<FeatureUpload> {
+        FeatureUpload::read(&fs::read(self.waiting_path().join(format!("{id}{DELIVERY}"))).ok()?)
     }
 
     pub(crate) fn has_staged(&self) -> bool {
@@ -265,13 +265,13 @@ impl Project {
     }
 
     /// Keeps a machine's delivery, which replaces its earlier ones.
-    pub(crate) fn receive_delivery(
+    pub(crate) fn receive_upload(
         &self,
         machine: &Contributor,
         bytes: &[u8],
         weights: &BackboneId,
     ) -> Result<(), ProjectError> {
-        let Some(delivery) = Delivery::read(bytes) else {
+        let Some(delivery) = FeatureUpload::read(bytes) else {
             return refused("its features cannot be read; install the host's version of ffp2p");
         };
         let wanted = self.contributors_backbone(weights);
@@ -318,7 +318,7 @@ impl Project {
     }
 
     /// Adds the new photos and removes those that the machine has no more. The host's changes to the others stay.
-    fn admit(&self, id: &str, delivery: &Delivery) -> io::Result<()> {
+    fn admit(&self, id: &str, delivery: &FeatureUpload) -> io::Result<()> {
         let known = self.delivered(id);
         let marks = self.marks();
         let withheld: BTreeSet<&FileTag> = delivery.withheld().iter().collect();

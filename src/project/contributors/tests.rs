@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    backbone::delivery::Delivery,
+    backbone::feature_upload::FeatureUpload,
     data::BackboneId,
     project::{
         Projects,
@@ -42,8 +42,8 @@ fn deliver(
     let weights = BackboneId::torchvision();
     let classes = project.classes();
     let ids: Vec<_> = classes.into_iter().map(|class| class.id).collect();
-    let delivery = Delivery::made_up(&weights.clone().with_stages(side), &ids, photos);
-    project.receive_delivery(machine, &delivery.to_bytes(), &weights)
+    let delivery = FeatureUpload::made_up(&weights.clone().with_stages(side), &ids, photos);
+    project.receive_upload(machine, &delivery.to_bytes(), &weights)
 }
 
 #[test]

@@ -2,7 +2,9 @@
 //!
 //! No layer depends on a higher one, so the bytes equal those from training all layers in step.
 
-use std::{ops::Range, sync::MutexGuard};
+use std::ops::Range;
+
+use parking_lot::MutexGuard;
 
 use bytes::Bytes;
 use ffp2p_proto::{Checkpoint, Hash};

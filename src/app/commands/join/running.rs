@@ -19,7 +19,7 @@ use crate::{
         },
         own_program::GO,
     },
-    node::{Control, Departure, Ending, Freedom, Node, NodeError},
+    node::{Control, Departure, Ending, Node, NodeError, SwitchPolicy},
 };
 
 /// Completes when the node is to leave its run.
@@ -27,7 +27,7 @@ pub(super) type Recall = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 pub(super) async fn run_node(
     mut node: Node,
-    freedom: Freedom,
+    switch_policy: SwitchPolicy,
     signals: &Signals,
     &JoinArgs { leave_on_eof, hold, .. }: &JoinArgs,
     recall: Option<Recall>,
@@ -56,7 +56,7 @@ pub(super) async fn run_node(
         thread::spawn(move || wait_for_eof(&control, &siblings))
     });
     signals.watch(control);
-    let ending = match node.run_or_leave(controls, freedom).await? {
+    let ending = match node.run_or_leave(controls, switch_policy).await? {
         ControlFlow::Break(ending) => ending,
         ControlFlow::Continue(to) => {
             signals.unwatch();

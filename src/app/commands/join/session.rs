@@ -28,7 +28,7 @@ use crate::{
     },
     model::FileKind,
     node::{
-        Departure, Fits, Freedom, Move, Network, Node, NodeError, Settings,
+        Departure, Fits, Move, Network, Node, NodeError, Settings, SwitchPolicy,
         description::{aim, group_id, invitation::Invitation},
         invitation::{Invited, Member, folder_to_contribute},
         joining::{
@@ -256,7 +256,7 @@ impl Session {
             sink = self.with_notes(sink, selected, disk.is_some());
         }
         let untrained = disk.as_ref().and_then(Untrained::of);
-        let freedom = self.freedom(selected, disk.is_none() || untrained.is_some());
+        let switch_policy = self.switch_policy(selected, disk.is_none() || untrained.is_some());
         let config = Config { on_disk: disk.is_some(), ..self.config.clone() };
         let settings = Settings {
             threads: self.threads,
@@ -278,7 +278,7 @@ impl Session {
             if node.output.has_page() && !exit_when_done {
                 started.report_final_confusion();
             }
-            run_node(started, freedom, &self.signals, &self.args, recall).await
+            run_node(started, switch_policy, &self.signals, &self.args, recall).await
         })?;
         let abandoned = untrained.filter(|_| match &departure {
             Some(Departure::Move(to)) => to.spec != run.spec,
@@ -292,14 +292,14 @@ impl Session {
     }
 
     /// The runs that the node may switch to. Work that was stored before it started is never abandoned.
-    fn freedom(&self, selected: &SelectedRun, is_untrained: bool) -> Freedom {
+    fn switch_policy(&self, selected: &SelectedRun, is_untrained: bool) -> SwitchPolicy {
         let own = selected.run.clone();
         let given = self.given.clone();
         let fits = Fits(Box::new(move |spec| {
             is_untrained && adopt_statistics(spec, &own, &given).is_some()
         }));
         let may_leave = self.moves < MAX_MOVES;
-        Freedom {
+        SwitchPolicy {
             fits: (may_leave && self.network.run.is_none()).then_some(fits),
             gives_way: may_leave && selected.is_demonstration,
         }

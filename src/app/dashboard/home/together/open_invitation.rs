@@ -21,8 +21,8 @@ use crate::{
     backbone::{Fallback, default_weights},
     data::BackboneId,
     node::invitation::{
-        bulletins::{Class, MAX_ADDRESSES, Offer, Receipt, Round},
         host::{ConnectedMember, Inviter},
+        states::{Class, HostState, MAX_ADDRESSES, Receipt, Round},
     },
     project::{Kind, Project, ProjectError, Projects},
 };
@@ -70,13 +70,13 @@ pub(in crate::app::dashboard::home) struct OpenInvitation {
     _awake: Awake,
 }
 
-fn offer(project: &Project, weights: &BackboneId, state: &State) -> Offer {
+fn host_state(project: &Project, weights: &BackboneId, state: &State) -> HostState {
     let class = |class: crate::project::Class| Class {
         id: class.id,
         name: class.name,
         folder: class.folder,
     };
-    Offer {
+    HostState {
         classes: project.classes_without_photos().into_iter().map(class).collect(),
         backbone: project.contributors_backbone(weights),
         receipts: state.receipts.clone(),
@@ -96,7 +96,8 @@ impl OpenInvitation {
         let weights = default_weights(Fallback::Allowed);
         let name = run_name(project);
         project.choose_backbone(&weights)?;
-        let inviter = Inviter::start(network, &name, offer(project, &weights, &State::default()))?;
+        let inviter =
+            Inviter::start(network, &name, host_state(project, &weights, &State::default()))?;
         Ok(Self {
             project_id: project.id(),
             project_name: project.name().to_owned(),
@@ -194,11 +195,10 @@ impl OpenInvitation {
             }
             if let Some(machine) = project.contributor(&id) {
                 receipt.refusal.take_if(|refusal| refusal == TAKEN_OUT);
-                if let Some((blob, bytes)) = self.with_inviter(|inviter| inviter.take_delivery(&id))
-                {
+                if let Some((blob, bytes)) = self.with_inviter(|inviter| inviter.take_upload(&id)) {
                     change(&mut || {
                         let refusal = self
-                            .note(project.receive_delivery(&machine, &bytes, &self.weights))
+                            .note(project.receive_upload(&machine, &bytes, &self.weights))
                             .err();
                         receipt = Receipt {
                             delivery: Some(blob),
@@ -224,7 +224,7 @@ impl OpenInvitation {
             Some((node, training)) => Some(self.round(node, training, earlier)),
             None => earlier.filter(|held| has_crashed || project.has_model_of(&held.round.run)),
         };
-        self.with_inviter(|inviter| inviter.post(offer(project, &self.weights, &state)));
+        self.with_inviter(|inviter| inviter.post(host_state(project, &self.weights, &state)));
     }
 
     fn round(

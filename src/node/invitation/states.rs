@@ -9,7 +9,7 @@ use ffp2p_net::MachineId;
 use ffp2p_proto::BlobRef;
 use serde::{Deserialize, Serialize};
 
-use crate::{backbone::delivery::MAX_UPLOAD_BYTES, data::BackboneId, project::RoomScores};
+use crate::{backbone::feature_upload::MAX_UPLOAD_BYTES, data::BackboneId, project::RoomScores};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(600);
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -54,7 +54,7 @@ pub(crate) struct Round {
 
 /// What the host posts.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-pub(crate) struct Offer {
+pub(crate) struct HostState {
     pub(crate) classes: Vec<Class>,
     /// Without a side, the first member chooses it.
     pub(crate) backbone: BackboneId,
@@ -87,7 +87,7 @@ pub(super) fn contributor_id(machine: MachineId, tag: u64) -> String {
     blake3::hash(format!("{machine} {tag}").as_bytes()).to_hex()[..16].to_owned()
 }
 
-impl Offer {
+impl HostState {
     pub(super) fn read(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok().filter(Self::is_within_bounds)
     }
@@ -125,20 +125,20 @@ mod tests {
     #[test]
     fn bulletins_beyond_the_bounds_are_not_read() {
         let class = |name: &str| Class { id: "/1".into(), name: name.into(), folder: "a".into() };
-        let state = |classes| Offer {
+        let state = |classes| HostState {
             classes,
             backbone: BackboneId::torchvision(),
             receipts: BTreeMap::new(),
             round: None,
             has_ended: false,
         };
-        let is_read = |classes| Offer::read(&encoded(&state(classes))).is_some();
+        let is_read = |classes| HostState::read(&encoded(&state(classes))).is_some();
         assert!(is_read(vec![class("ants"); MAX_CLASSES]));
         assert!(!is_read(vec![class("ants"); MAX_CLASSES + 1]));
         assert!(!is_read(vec![class(&"x".repeat(MAX_TEXT + 1))]));
         let path = String::from_utf8(encoded(&state(Vec::new())).to_vec()).unwrap();
         let path = path.replace(BackboneId::torchvision().hash(), "../../identity");
-        assert_eq!((Offer::read(path.as_bytes()), Offer::read(b"")), (None, None));
+        assert_eq!((HostState::read(path.as_bytes()), HostState::read(b"")), (None, None));
         let state = |size| MemberState {
             delivery: Some(BlobRef { hash: Hash([1; 32]), size }),
             ..MemberState::default()

@@ -51,7 +51,7 @@ fn tag_of(file: &FileHash) -> FileTag {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Delivery {
+pub(crate) struct FeatureUpload {
     header: Header,
     records: Vec<u8>,
 }
@@ -173,7 +173,7 @@ impl Listing {
     }
 }
 
-impl Delivery {
+impl FeatureUpload {
     /// Computes the features of the photos in a folder or an archive, and returns remarks on those left out.
     pub(crate) fn of_folder(
         folder: &Path,
@@ -305,19 +305,19 @@ mod tests {
         let backbone = BackboneId::torchvision();
         let classes = ["a", "b"].map(str::to_owned);
         let of = |backbone: BackboneId, photos: &[(u8, u8)]| {
-            Delivery::made_up(&backbone, &classes, photos).to_bytes()
+            FeatureUpload::made_up(&backbone, &classes, photos).to_bytes()
         };
         let sized = || backbone.clone().with_stages(96);
         let bytes = of(sized(), &[(1, 0), (2, 1)]);
-        let read = Delivery::read(&bytes).unwrap();
+        let read = FeatureUpload::read(&bytes).unwrap();
         let photos: Vec<_> = read.photos().map(|photo| (photo.id, photo.class)).collect();
         assert_eq!(photos, [("010000000000".to_owned(), "a"), ("020100000000".to_owned(), "b")]);
-        let whole = (0..bytes.len()).filter_map(|end| Delivery::read(&bytes[..end]));
+        let whole = (0..bytes.len()).filter_map(|end| FeatureUpload::read(&bytes[..end]));
         assert_eq!(whole.map(|upload| upload.photos().count()).collect::<Vec<_>>(), [0, 1]);
-        assert!(Delivery::read(&of(sized(), &[(1, 2)])).is_none(), "no such class");
-        assert!(Delivery::read(&of(backbone.clone(), &[(1, 0)])).is_none(), "no side");
+        assert!(FeatureUpload::read(&of(sized(), &[(1, 2)])).is_none(), "no such class");
+        assert!(FeatureUpload::read(&of(backbone.clone(), &[(1, 0)])).is_none(), "no side");
         let most = of(sized(), &[(1, 0); MAX_UPLOAD_PHOTOS]);
-        assert!(Delivery::read(&most).is_some() && most.len() as u64 <= MAX_UPLOAD_BYTES);
-        assert!(Delivery::read(&of(sized(), &[(1, 0); MAX_UPLOAD_PHOTOS + 1])).is_none());
+        assert!(FeatureUpload::read(&most).is_some() && most.len() as u64 <= MAX_UPLOAD_BYTES);
+        assert!(FeatureUpload::read(&of(sized(), &[(1, 0); MAX_UPLOAD_PHOTOS + 1])).is_none());
     }
 }
