@@ -70,9 +70,11 @@ fn send(
     let timeout = Some(environment.timeout());
     let through =
         proxy.as_ref().map(|proxy| format!(" (through {}:{})", proxy.host(), proxy.port()));
+    #[expect(deprecated, reason = "it lacks post-quantum key exchange; the files are public")]
+    let provider = rustls::crypto::ring::default_provider();
     let tls = TlsConfig::builder()
         .root_certs(RootCerts::PlatformVerifier)
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        .unversioned_rustls_crypto_provider(Arc::new(provider));
     let config = ureq::Agent::config_builder()
         .tls_config(tls.build())
         .proxy(proxy)
