@@ -23,7 +23,8 @@ pub(crate) fn twin_remark(names: &[String]) -> Option<String> {
     let mut seen = BTreeMap::new();
     names.iter().find_map(|name| {
         let other = seen.insert(folded(name.trim_end_matches('.')), name)?;
-        let (one, other) = (shown(other), shown(name));
+        let one = shown(other);
+        let other = shown(name);
         Some(format!("`{one}` and `{other}` are two classes (spell them alike if they are one)"))
     })
 }
@@ -31,7 +32,8 @@ pub(crate) fn twin_remark(names: &[String]) -> Option<String> {
 /// Why a column with these labels, each with its number of samples, is refused as a quantity; `None` if it is not.
 pub(crate) fn quantity_refusal(column: &str, labels: &BTreeMap<String, usize>) -> Option<String> {
     // Leading zeros make a code.
-    let number = |label: &String| label.parse::<i64>().ok().filter(|it| it.to_string() == *label);
+    let number =
+        |label: &String| label.parse::<i64>().ok().filter(|number| number.to_string() == *label);
     let numbers: Vec<i64> = labels.keys().map(number).collect::<Option<_>>()?;
     let is_named = |list| words(column).iter().any(|word| has_word(list, word));
     if numbers.len() <= MANY_LABELS || is_named(CLASS_WORDS) {
@@ -59,8 +61,11 @@ mod tests {
     #[test]
     fn many_numbers_are_a_quantity_unless_they_are_named_or_numbered_as_classes() {
         let refused = |column, numbers: std::ops::Range<i64>, count: fn(i64) -> usize| {
-            quantity_refusal(column, &numbers.map(|it| (it.to_string(), count(it))).collect())
-                .is_some()
+            quantity_refusal(
+                column,
+                &numbers.map(|number| (number.to_string(), count(number))).collect(),
+            )
+            .is_some()
         };
         assert!(refused("Price", 1..70, |_| 20));
         assert!(refused("x", 18..80, |_| 20), "classes are numbered from 0 or 1");

@@ -126,7 +126,7 @@ struct Fields {
 
 impl From<Fields> for Conventions {
     fn from(Fields { label, bits, details, nameless, backbone }: Fields) -> Self {
-        let background = Some(details).filter(|it| *it != NO_DETAILS);
+        let background = Some(details).filter(|details| *details != NO_DETAILS);
         Self { label, bits, background, nameless, backbone }
     }
 }
@@ -152,7 +152,7 @@ impl Conventions {
     #[doc(hidden)]
     pub fn edit(&mut self, change: impl FnOnce(&mut Details)) {
         change(self.background.get_or_insert_default());
-        self.background.take_if(|it| *it == NO_DETAILS);
+        self.background.take_if(|details| *details == NO_DETAILS);
     }
 
     /// How image files become bytes.
@@ -179,7 +179,7 @@ impl Conventions {
     /// The divisor of the scores, if the model is calibrated.
     #[doc(hidden)]
     pub fn divisor(&self) -> Option<f32> {
-        self.details().temperature.map(|it| f32::from(it.max(1)) / 100.0)
+        self.details().temperature.map(|hundredths| f32::from(hundredths.max(1)) / 100.0)
     }
 
     /// Whether a version before 0.2.0 may have written these.

@@ -80,18 +80,18 @@ impl Dims {
         let mut cells = Vec::with_capacity(rows * columns);
         for down in spans(self.height, rows) {
             let mut sums = vec![0; self.columns];
-            for row in
-                (0..self.channels).flat_map(|it| down.clone().map(move |y| it * self.height + y))
+            for row in (0..self.channels)
+                .flat_map(|channel| down.clone().map(move |y| channel * self.height + y))
             {
                 sums.iter_mut()
                     .zip(&pixels[row * self.columns..])
-                    .for_each(|(sum, it)| *sum += i32::from(*it));
+                    .for_each(|(sum, pixel)| *sum += i32::from(*pixel));
             }
             let count = self.channels * down.len();
             cells.extend(
-                across
-                    .iter()
-                    .map(|it| sums[it.clone()].iter().sum::<i32>() / (count * it.len()) as i32),
+                across.iter().map(|span| {
+                    sums[span.clone()].iter().sum::<i32>() / (count * span.len()) as i32
+                }),
             );
         }
         cells

@@ -18,7 +18,8 @@ pub fn folded(name: &str) -> String {
 
 /// The words of a name, in lower case: `train` and `labels` of `trainLabels_2`.
 pub(crate) fn words(name: &str) -> Vec<String> {
-    let (mut spaced, mut is_after_small) = (String::new(), false);
+    let mut spaced = String::new();
+    let mut is_after_small = false;
     for letter in name.chars() {
         if is_after_small && letter.is_uppercase() {
             spaced.push(' ');
@@ -31,13 +32,13 @@ pub(crate) fn words(name: &str) -> Vec<String> {
 
 /// Whether a list of words, separated by spaces, has this one.
 pub(crate) fn has_word(list: &str, word: &str) -> bool {
-    list.split(' ').any(|it| it == word)
+    list.split(' ').any(|listed| listed == word)
 }
 
 /// The index of a name. Without an exact match, case and Unicode form are ignored.
 pub fn position(names: &[String], name: &str) -> Option<usize> {
-    let exact = names.iter().position(|it| it == name);
-    exact.or_else(|| names.iter().position(|it| folded(it) == folded(name)))
+    let exact = names.iter().position(|known| known == name);
+    exact.or_else(|| names.iter().position(|known| folded(known) == folded(name)))
 }
 
 /// A text with each `%2F` and the like replaced by what it stands for.

@@ -56,7 +56,8 @@ impl Components {
             _ => [factors >> 4, factors & 15].map(usize::from),
         };
         let most = |way: usize| components.iter().map(|component| factors(component)[way]).max();
-        let (across, down) = (most(0)?, most(1)?);
+        let across = most(0)?;
+        let down = most(1)?;
         if !(1..=MAX_FACTOR).contains(&across) || !(1..=MAX_FACTOR).contains(&down) {
             return None;
         }
@@ -87,7 +88,8 @@ impl Components {
         if self.all.iter().any(|component| component.means.is_empty()) {
             return None;
         }
-        let (height, width) = (self.height.div_ceil(SIDE), self.width.div_ceil(SIDE));
+        let height = self.height.div_ceil(SIDE);
+        let width = self.width.div_ceil(SIDE);
         let mut pixels = Vec::with_capacity(height * width * self.all.len());
         for y in 0..height {
             let row = |component: &Component| (y >> component.tall) * component.stride;

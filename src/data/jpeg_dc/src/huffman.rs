@@ -124,7 +124,9 @@ impl AcSkipper {
 
     /// Skips the rest of a block.
     pub(super) fn skip(&self, bits: &mut Bits<'_>) -> Option<()> {
-        let (mut coefficient, mut window, mut used) = (1, bits.window()?, 0);
+        let mut coefficient = 1;
+        let mut window = bits.window()?;
+        let mut used = 0;
         loop {
             let mut step = self.steps[(window >> (64 - LOOKAHEAD)) as usize];
             // A full block has no end-of-block code, so the run may reach into the next block.
@@ -151,7 +153,8 @@ impl AcSkipper {
 /// The coefficient that a window begins with, and the zeros before it.
 fn one(codes: &Huffman, window: u64) -> Option<Step> {
     let (value, length) = codes.first(window)?;
-    let (zeros, size) = (value >> 4, value & 15);
+    let zeros = value >> 4;
+    let size = value & 15;
     let is_end = value == 0;
     // Only ZRL and EOB have size 0.
     if size == 0 && !is_end && zeros != 15 {
@@ -194,7 +197,8 @@ mod tests {
     fn several_coefficients_at_a_time_are_the_same_as_one_by_one() {
         let skips = AcSkipper::new(Huffman::new(&DEFINITION).unwrap());
         let mut random = blake3::Hasher::new().finalize_xof();
-        let (mut ends, mut full) = (0, 0);
+        let mut ends = 0;
+        let mut full = 0;
         for _ in 0..20_000 {
             let mut bytes = [0; 200];
             random.fill(&mut bytes);

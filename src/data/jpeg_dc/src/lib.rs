@@ -43,14 +43,18 @@ struct Tables<'a> {
 /// Decodes a baseline or progressive JPEG in grey or YCbCr. `None` if it is unusual or damaged, or has more
 /// than `max_area` pixels.
 pub fn decode(bytes: &[u8], max_area: usize) -> Option<BlockMeans> {
-    let (mut tables, mut components, mut at) = (Tables::default(), None, b"\xff\xd8".len());
+    let mut tables = Tables::default();
+    let mut components = None;
+    let mut at = b"\xff\xd8".len();
     loop {
         let Segment { marker, content, next } = segment(bytes, at)?;
         at = next;
         match marker {
             0xc0..=0xc2 if components.is_none() => {
-                components =
-                    Some(Components::read(content).filter(|it| it.height * it.width <= max_area)?)
+                components = Some(
+                    Components::read(content)
+                        .filter(|frame| frame.height * frame.width <= max_area)?,
+                )
             }
             0xc4 => tables.codes(content)?,
             // An unsupported or second frame, or a DNL segment.

@@ -59,9 +59,11 @@ impl Scan {
                 at += bytes.get(at..)?.starts_with(&restart).then_some(restart.len())?;
             }
             at = unstuffed(bytes, at, &mut payload)?;
-            let (mut bits, mut predictor) = (Bits::new(&payload), [0; MAX_COMPONENTS]);
+            let mut bits = Bits::new(&payload);
+            let mut predictor = [0; MAX_COMPONENTS];
             for mcu in first..(first + interval).min(count) {
-                let (row, column) = (mcu / columns, mcu % columns);
+                let row = mcu / columns;
+                let column = mcu % columns;
                 for (member, predictor) in self.members.iter().zip(&mut predictor) {
                     let component = &mut components.all[member.component];
                     let (across, down) =

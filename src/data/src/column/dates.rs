@@ -92,7 +92,7 @@ impl DatePart {
     pub(crate) fn named(name: &str) -> Option<(&str, Self)> {
         let (column, words) = name.strip_suffix(')')?.rsplit_once(" (")?;
         let word = words.strip_suffix(DAY_FIRST).unwrap_or(words);
-        let part = PARTS.iter().position(|it| *it == word)?;
+        let part = PARTS.iter().position(|part| *part == word)?;
         Some((column, Self { part, is_day_first: word != words }))
     }
 
@@ -109,7 +109,7 @@ fn parse(cell: &str, is_day_first: bool) -> Option<[Option<u32>; 5]> {
     }
     let (date, hour) = match cell.split_once(':') {
         Some((head, tail)) => {
-            let date = head.trim_end_matches(|it: char| it.is_ascii_digit());
+            let date = head.trim_end_matches(|letter: char| letter.is_ascii_digit());
             (date.trim_end_matches(['T', ' ', ',']), Some(hour(&head[date.len()..], tail)?))
         }
         None => (cell, None),
@@ -122,9 +122,10 @@ fn parse(cell: &str, is_day_first: bool) -> Option<[Option<u32>; 5]> {
 }
 
 fn hour(digits: &str, rest: &str) -> Option<u32> {
-    let hour = digits.parse().ok().filter(|it| *it < 24)?;
+    let hour = digits.parse().ok().filter(|hour| *hour < 24)?;
     rest.get(..2)?.parse().ok().filter(|minute: &u8| *minute < 60)?;
-    let has = |half: &[u8]| rest.as_bytes().windows(2).any(|it| it.eq_ignore_ascii_case(half));
+    let has =
+        |half: &[u8]| rest.as_bytes().windows(2).any(|letters| letters.eq_ignore_ascii_case(half));
     Some(match (has(b"am"), has(b"pm")) {
         (true, _) => hour % 12,
         (_, true) => hour % 12 + 12,
@@ -135,7 +136,7 @@ fn hour(digits: &str, rest: &str) -> Option<u32> {
 /// The year, the month and, unless it is left out, the day.
 fn calendar_day(date: &str, is_day_first: bool) -> Option<(u32, u32, Option<u32>)> {
     let marks = ['-', '/', '.', ' ', ',', '年', '月', '日'];
-    let mut words = date.split(marks).filter(|it| !it.is_empty());
+    let mut words = date.split(marks).filter(|word| !word.is_empty());
     let [first, second, third, rest] = std::array::from_fn(|_| words.next());
     let (first, second) = first.zip(second).filter(|_| rest.is_none())?;
     let is_year = |word: &str| word.len() == 4 && word.parse::<u32>().is_ok();
@@ -152,15 +153,19 @@ fn calendar_day(date: &str, is_day_first: bool) -> Option<(u32, u32, Option<u32>
         (4, year @ 1500..2200) => year,
         _ => return None,
     };
-    let month =
-        month.parse().ok().filter(|it| (1..=12).contains(it)).or_else(|| named_month(month))?;
-    let day = day.map(|day| day.parse().ok().filter(|it| (1..=31).contains(it)));
+    let month = month
+        .parse()
+        .ok()
+        .filter(|month| (1..=12).contains(month))
+        .or_else(|| named_month(month))?;
+    let day = day.map(|day| day.parse().ok().filter(|day| (1..=31).contains(day)));
     (day != Some(None)).then(|| (year, month, day.flatten()))
 }
 
 /// An English name, or its first three letters or more.
 fn named_month(word: &str) -> Option<u32> {
-    let is_it = |name: &str| name.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word));
+    let is_it =
+        |name: &str| name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word));
     let is_name = word.len() >= 3 && word.starts_with(char::is_alphabetic);
     is_name.then(|| MONTHS.split(' ').position(is_it)).flatten().map(|at| at as u32 + 1)
 }
@@ -213,7 +218,8 @@ mod tests {
 
     #[test]
     fn the_column_decides_whether_the_day_comes_first_and_its_name_remembers() {
-        let month = |cells: &[&str]| DatePart::all_of(cells, None).map(|it| it[1].name("a (b)"));
+        let month =
+            |cells: &[&str]| DatePart::all_of(cells, None).map(|parts| parts[1].name("a (b)"));
         assert_eq!(month(&["03/04/2024", "25/04/2024"]).unwrap(), "a (b) (month, day first)");
         assert_eq!(month(&["03/04/2024", "04/25/2024"]).unwrap(), "a (b) (month)");
         assert_eq!(month(&["03.04.2024"]).unwrap(), "a (b) (month, day first)");

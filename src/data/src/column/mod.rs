@@ -78,8 +78,9 @@ impl Column {
     /// Whether these inputs are ramps and indicators, rather than all standardised.
     #[doc(hidden)]
     pub fn are_detailed(inputs: &[Self]) -> bool {
-        Self::grouped(inputs)
-            .any(|it| Self::are_ramps(it) || it[0].text.is_some() && it[0].mean == 0.0)
+        Self::grouped(inputs).any(|column| {
+            Self::are_ramps(column) || column[0].text.is_some() && column[0].mean == 0.0
+        })
     }
 
     /// A number as a byte, in steps of 1/32 deviation around 128; a missing one is the mean.
@@ -108,7 +109,7 @@ impl Column {
         if Self::are_ramps(column) && inputs.clone().all(|(_, z_score)| z_score == 0.0) {
             return None;
         }
-        let (input, z_score) = inputs.nth(bytes.iter().rposition(|it| *it > 0).unwrap_or(0))?;
+        let (input, z_score) = inputs.nth(bytes.iter().rposition(|byte| *byte > 0).unwrap_or(0))?;
         Some(input.number_in_words(input.mean + z_score * input.deviation))
     }
 
@@ -143,7 +144,7 @@ impl Column {
     #[doc(hidden)]
     pub fn source(inputs: &[Self]) -> &str {
         let first = Self::grouped(inputs).next().unwrap_or_default();
-        let name = first.first().map_or("", |it| &it.name);
+        let name = first.first().map_or("", |input| &input.name);
         Self::date_part(first).map_or(name.trim_end(), |(column, _)| column)
     }
 
@@ -152,8 +153,8 @@ impl Column {
     pub fn by_source(mut inputs: &[Self]) -> impl Iterator<Item = &[Self]> + Clone {
         std::iter::from_fn(move || {
             let name = Self::source(inputs);
-            let own = Self::grouped(inputs).take_while(|it| Self::source(it) == name);
-            inputs.split_off(..own.map(<[Self]>::len).sum()).filter(|it| !it.is_empty())
+            let own = Self::grouped(inputs).take_while(|column| Self::source(column) == name);
+            inputs.split_off(..own.map(<[Self]>::len).sum()).filter(|column| !column.is_empty())
         })
     }
 
@@ -161,9 +162,10 @@ impl Column {
     /// its column.
     #[doc(hidden)]
     pub fn fields(inputs: &[Self]) -> impl Iterator<Item = (&Self, usize)> {
-        let parts = Self::grouped(inputs)
-            .flat_map(|it| it.chunks(if Self::are_ramps(it) { it.len() } else { 1 }));
-        parts.map(|it| (&it[it.len() / 2], it.len()))
+        let parts = Self::grouped(inputs).flat_map(|column| {
+            column.chunks(if Self::are_ramps(column) { column.len() } else { 1 })
+        });
+        parts.map(|field| (&field[field.len() / 2], field.len()))
     }
 
     /// Whether the scale is valid. It may come from a peer or a model file.
@@ -178,10 +180,13 @@ fn mean_and_deviation(numbers: &[f64]) -> Option<(f64, f64)> {
     if numbers.iter().all(|number| number == first) {
         return None;
     }
-    let (count, mut mean, mut deviation) = (numbers.len() as f64, 0.0, f64::INFINITY);
+    let count = numbers.len() as f64;
+    let mut mean = 0.0;
+    let mut deviation = f64::INFINITY;
     for _ in 0..ROUNDS {
         let reach = (CLIP * deviation).min(MAX_MAGNITUDE);
-        let (low, high) = (mean - reach, mean + reach);
+        let low = mean - reach;
+        let high = mean + reach;
         let clipped = || numbers.iter().map(|number| number.clamp(low, high));
         mean = clipped().sum::<f64>() / count;
         deviation = (clipped().map(|x| (x - mean) * (x - mean)).sum::<f64>() / count).sqrt();

@@ -19,9 +19,10 @@ pub(crate) struct Distribution(Vec<(f64, usize)>);
 impl Distribution {
     /// `None` if the numbers are all the same.
     pub(crate) fn of(mut numbers: Vec<f64>) -> Option<Self> {
-        numbers.iter_mut().for_each(|it| *it = it.clamp(-MAX_MAGNITUDE, MAX_MAGNITUDE));
+        numbers.iter_mut().for_each(|number| *number = number.clamp(-MAX_MAGNITUDE, MAX_MAGNITUDE));
         numbers.sort_unstable_by(f64::total_cmp);
-        let counts: Vec<_> = numbers.chunk_by(|a, b| a == b).map(|it| (it[0], it.len())).collect();
+        let counts: Vec<_> =
+            numbers.chunk_by(|a, b| a == b).map(|equal| (equal[0], equal.len())).collect();
         (counts.len() > 1).then_some(Self(counts))
     }
 
@@ -49,8 +50,11 @@ impl Distribution {
         // A value that fills most rows would take all quantiles, so it counts as one part at most.
         let total = |limit: usize| counts.iter().map(|(_, count)| limit.min(*count)).sum::<usize>();
         let limit = (0..ROUNDS).fold(usize::MAX, |limit, _| total(limit).div_ceil(parts));
-        let (total, last) = (total(limit), counts[counts.len() - 1].0);
-        let (mut edges, mut below, mut part) = (vec![counts[0].0], 0, 0);
+        let total = total(limit);
+        let last = counts[counts.len() - 1].0;
+        let mut edges = vec![counts[0].0];
+        let mut below = 0;
+        let mut part = 0;
         for &(number, count) in counts {
             if below * parts / total > part && number < last {
                 part = below * parts / total;
@@ -72,12 +76,13 @@ impl Column {
     /// Appends the byte of each input of a numeric column. All but the two nearest ramps are saturated.
     pub(crate) fn push_number(column: &[Self], number: Option<f64>, bytes: &mut Vec<u8>) {
         let Some(value) = number else {
-            return bytes.extend(column.iter().map(|it| it.byte(None)));
+            return bytes.extend(column.iter().map(|input| input.byte(None)));
         };
-        let (start, above) = (bytes.len(), column.partition_point(|it| it.mean < value));
+        let start = bytes.len();
+        let above = column.partition_point(|input| input.mean < value);
         let near = above.saturating_sub(1)..column.len().min(above + 1);
         bytes.resize(start + near.start, u8::MAX);
-        bytes.extend(column[near].iter().map(|it| it.byte(number)));
+        bytes.extend(column[near].iter().map(|input| input.byte(number)));
         bytes.resize(start + column.len(), 0);
     }
 
@@ -131,7 +136,7 @@ mod tests {
     fn rare_values_beside_a_frequent_one_stay_apart() {
         let claims = (0..5000).map(|at| if at < 100 { 1000.0 + 80.0 * f64::from(at) } else { 0.0 });
         let column = ramps(claims, 8);
-        let full = |number| bytes(&column, number).iter().filter(|it| **it == 255).count();
+        let full = |number| bytes(&column, number).iter().filter(|byte| **byte == 255).count();
         assert_eq!((column.len(), full(0.0), full(2000.0), full(8500.0)), (8, 0, 1, 7));
     }
 
@@ -145,7 +150,7 @@ mod tests {
             let column = ramps(numbers[..100].iter().copied(), most);
             assert!(column.len() <= most && column.iter().all(Column::is_sound));
             for number in numbers {
-                let each: Vec<u8> = column.iter().map(|it| it.byte(Some(number))).collect();
+                let each: Vec<u8> = column.iter().map(|input| input.byte(Some(number))).collect();
                 assert_eq!(bytes(&column, number), each, "{number}");
             }
         }

@@ -34,7 +34,7 @@ pub fn holds_table(path: &Path) -> bool {
     let is_named = TableName::of(&path.to_string_lossy());
     let start = start(path, START);
     form == TABLE
-        || is_named.is_some_and(|it| it.standing != Standing::Possible)
+        || is_named.is_some_and(|name| name.standing != Standing::Possible)
         || file_type::binary_table(&start).is_some()
         || file_type::is_plain_text(&start)
 }
@@ -53,7 +53,9 @@ pub(crate) fn holds_arrays(path: &Path) -> bool {
 }
 
 fn holds_only_tables(path: &Path) -> bool {
-    let (mut tables, mut photos, mut is_workbook) = (Vec::new(), Vec::new(), false);
+    let mut tables = Vec::new();
+    let mut photos = Vec::new();
+    let mut is_workbook = false;
     drop(walk(path, &mut |member| {
         is_workbook = member.index.is_some() && names::workbook(&member.name).is_some();
         if is_photo(&member.name) {
@@ -67,7 +69,7 @@ fn holds_only_tables(path: &Path) -> bool {
         }
     }));
     let is_certain = |table: &Member| {
-        TableName::of(&table.name).is_some_and(|it| it.standing != Standing::Possible)
+        TableName::of(&table.name).is_some_and(|name| name.standing != Standing::Possible)
     };
     is_workbook
         || photos.is_empty() && !tables.is_empty()

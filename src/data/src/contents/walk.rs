@@ -78,7 +78,8 @@ pub(super) fn start(file: &Path, count: u64) -> Vec<u8> {
 
 /// Whether this is a tar, packed or not.
 pub(super) fn is_tar(path: &Path) -> bool {
-    path.is_file() && file_type::of(&start(path, file_type::START)).is_some_and(|it| it.is == TAR)
+    path.is_file()
+        && file_type::of(&start(path, file_type::START)).is_some_and(|form| form.is == TAR)
 }
 
 /// Visits the files of a folder, the outer ones first, or of an archive. Anything else has none.
@@ -113,14 +114,16 @@ impl<R: Read> Read for Allowed<'_, R> {
 type OnContent<'a> = dyn FnMut(Member, &mut dyn Read) -> ControlFlow<()> + 'a;
 
 fn visit_tar(path: &Path, each: &mut OnContent<'_>) -> io::Result<()> {
-    let (file, allowance) = (File::open(path)?, Cell::new(MAX_TAR_HEADERS));
+    let file = File::open(path)?;
+    let allowance = Cell::new(MAX_TAR_HEADERS);
     let most = limits::max_unpacked(file.metadata()?.len()).min(MAX_TAR);
     let input = MaybeGzip::new(BufReader::new(file))?.take(most);
     let mut archive = tar::Archive::new(Allowed(input, &allowance));
     for (index, entry) in archive.entries()?.take(MAX_ENTRIES).enumerate() {
         let mut entry = entry?;
         let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-        let (size, kind) = (entry.size(), entry.header().entry_type());
+        let size = entry.size();
+        let kind = entry.header().entry_type();
         // A sparse file has holes of any size.
         if kind.is_gnu_sparse() {
             return Err(io::Error::other("it has a sparse file"));
@@ -154,7 +157,8 @@ pub(crate) fn walk_zip(zip: &ZipArchive<impl Read + Seek>, each: &mut OnMember<'
 }
 
 fn walk_folder(path: &Path, each: &mut OnMember<'_>) {
-    let (mut folders, mut inner) = (VecDeque::from([(String::new(), 0)]), 0);
+    let mut folders = VecDeque::from([(String::new(), 0)]);
+    let mut inner = 0;
     while let Some((folder, depth)) = folders.pop_front() {
         let entries = fs::read_dir(path.join(&folder)).into_iter().flatten().flatten();
         for entry in entries.take(MAX_ENTRIES) {

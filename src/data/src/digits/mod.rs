@@ -156,7 +156,8 @@ const MARGIN: f32 = 2.5;
 
 /// Centres the strokes' bounding box, then shifts it a little where there is room.
 fn centre(strokes: &mut [Vec<Point>], random: &mut Stream) {
-    let (mut low, mut high) = (Point { x: 1e3, y: 1e3 }, Point { x: -1e3, y: -1e3 });
+    let mut low = Point { x: 1e3, y: 1e3 };
+    let mut high = Point { x: -1e3, y: -1e3 };
     for point in strokes.iter().flatten() {
         low = Point { x: low.x.min(point.x), y: low.y.min(point.y) };
         high = Point { x: high.x.max(point.x), y: high.y.max(point.y) };
@@ -166,7 +167,8 @@ fn centre(strokes: &mut [Vec<Point>], random: &mut Stream) {
         let room = (middle - MARGIN - (high - low) / 2.0).max(0.0);
         middle - (low + high) / 2.0 + random.around(3.0).clamp(-room, room)
     };
-    let (dx, dy) = (shift(low.x, high.x), shift(low.y, high.y));
+    let dx = shift(low.x, high.x);
+    let dy = shift(low.y, high.y);
     for point in strokes.iter_mut().flatten() {
         *point = Point { x: point.x + dx, y: point.y + dy };
     }

@@ -17,7 +17,8 @@ pub(crate) struct Point {
 
 impl Point {
     fn distance(self, other: Self) -> f32 {
-        let (dx, dy) = (self.x - other.x, self.y - other.y);
+        let dx = self.x - other.x;
+        let dy = self.y - other.y;
         (dx * dx + dy * dy).sqrt()
     }
 }
@@ -54,7 +55,8 @@ impl Canvas {
     pub(crate) fn stroke(&mut self, points: &[Point], nib: Nib) {
         let spans = points.len().saturating_sub(1);
         for i in 0..spans {
-            let (from, to) = (points[i], points[i + 1]);
+            let from = points[i];
+            let to = points[i + 1];
             if from == to {
                 continue;
             }
@@ -85,7 +87,8 @@ impl Canvas {
     /// A straight piece with round ends, `radius` pixels to each side.
     pub(crate) fn segment(&mut self, a: Point, b: Point, radius: f32) {
         let reach = radius + self.softness;
-        let (dx, dy) = (b.x - a.x, b.y - a.y);
+        let dx = b.x - a.x;
+        let dy = b.y - a.y;
         let squared = dx * dx + dy * dy;
         let inverse = if squared > 0.0 { 1.0 / squared } else { 0.0 };
         for y in covered(a.y, b.y, reach) {
@@ -96,7 +99,8 @@ impl Canvas {
             for (x, depth) in row.iter_mut().enumerate() {
                 let px = (start + x) as f32 - a.x;
                 let t = ((px * dx + py * dy) * inverse).clamp(0.0, 1.0);
-                let (ex, ey) = (px - t * dx, py - t * dy);
+                let ex = px - t * dx;
+                let ey = py - t * dy;
                 *depth = depth.max(radius - (ex * ex + ey * ey).sqrt());
             }
         }
@@ -179,7 +183,8 @@ mod tests {
     fn curves_pass_through_their_points_and_turn_at_corners() {
         let p = [3.0, 5.0, 11.0, 4.0];
         assert_eq!((spline(p, 0.0), spline(p, 1.0)), (5.0, 11.0));
-        let (low, high) = (Point { x: 5.0, y: 20.0 }, Point { x: 20.0, y: 20.0 });
+        let low = Point { x: 5.0, y: 20.0 };
+        let high = Point { x: 20.0, y: 20.0 };
         let mut canvas = Canvas::new(0.5);
         canvas.stroke(&[Point { x: 5.0, y: 5.0 }, low, low, high], NIB);
         let ink = canvas.ink();

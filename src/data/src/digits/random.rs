@@ -76,7 +76,9 @@ mod tests {
     #[test]
     fn numbers_keep_to_their_ranges_and_fill_them() {
         let mut stream = Stream::new(7, 0, 0);
-        let (mut low, mut high, mut seen) = (1.0_f32, 0.0_f32, [0; 10]);
+        let mut low = 1.0_f32;
+        let mut high = 0.0_f32;
+        let mut seen = [0; 10];
         for _ in 0..5000 {
             let unit = stream.unit();
             low = low.min(unit);

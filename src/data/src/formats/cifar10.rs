@@ -84,7 +84,8 @@ pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
 
 fn split(dir: &Path, names: &[&str]) -> Result<Split, DataError> {
     let lengths = names.iter().filter_map(|name| dir.join(name).metadata().ok());
-    let records: u64 = lengths.map(|it| (it.len() / RECORD as u64).min(MAX_RECORDS as u64)).sum();
+    let records: u64 =
+        lengths.map(|metadata| (metadata.len() / RECORD as u64).min(MAX_RECORDS as u64)).sum();
     let mut pixels = memory::reserved(records as usize * PIXELS).map_err(unreadable(dir))?;
     let mut labels = Vec::new();
     for name in names {
@@ -112,7 +113,8 @@ fn read(file: &Path) -> Result<Vec<u8>, DataError> {
         read_file(file, limit)?.ok_or_else(|| unreadable(file)(limits::exceeded(too_long)))?;
     let rest = bytes.len() % RECORD;
     if bytes.is_empty() || rest > 0 {
-        let (at, expected) = (bytes.len() - rest, format!("a record of {RECORD} bytes"));
+        let at = bytes.len() - rest;
+        let expected = format!("a record of {RECORD} bytes");
         return Err(Mismatch::at(at as u64, expected, format!("{rest} bytes")).in_file(file));
     }
     match (0..bytes.len()).step_by(RECORD).find(|at| usize::from(bytes[*at]) >= CLASSES) {
@@ -167,7 +169,8 @@ mod tests {
 
     #[test]
     fn the_official_folder_is_found_and_the_id_follows_the_contents() {
-        let (plain, around) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let plain = tempfile::tempdir().unwrap();
+        let around = tempfile::tempdir().unwrap();
         fill(plain.path());
         fs::create_dir(around.path().join(FOLDER)).unwrap();
         fill(&around.path().join(FOLDER));

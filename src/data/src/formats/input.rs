@@ -45,7 +45,7 @@ impl Mismatch {
 /// The content of a file; `None` if it has more than `limit` bytes.
 pub(super) fn read_file(file: &Path, limit: u64) -> Result<Option<Vec<u8>>, DataError> {
     let input = File::open(file).map_err(unreadable(file))?;
-    let length = input.metadata().map_or(0, |it| it.len());
+    let length = input.metadata().map_or(0, |metadata| metadata.len());
     if length > limit {
         return Ok(None);
     }

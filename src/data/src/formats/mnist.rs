@@ -43,7 +43,7 @@ pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
     for stem in ["train", "t10k"] {
         for (file, layout) in files(dir, stem)?.iter().zip([&idx::IMAGES, &idx::LABELS]) {
             let (input, length) = opened(file)?;
-            idx::check(input, length, layout).map_err(|it| it.in_file(file))?;
+            idx::check(input, length, layout).map_err(|mismatch| mismatch.in_file(file))?;
         }
     }
     let mut remarks = Vec::new();
@@ -106,7 +106,7 @@ fn opened(file: &Path) -> Result<(BufReader<File>, u64), DataError> {
 
 fn load(file: &Path, layout: &Layout, remarks: &mut Vec<String>) -> Result<Vec<u8>, DataError> {
     let (input, length) = opened(file)?;
-    let idx = idx::read(input, length, layout).map_err(|it| it.in_file(file))?;
+    let idx = idx::read(input, length, layout).map_err(|mismatch| mismatch.in_file(file))?;
     remarks
         .extend(idx.has_trailing_bytes.then(|| format!("{}: {TRAILING_BYTES}", shown_path(file))));
     Ok(idx.body)
@@ -166,7 +166,8 @@ mod tests {
 
     #[test]
     fn the_id_follows_the_contents_and_not_names_or_packing() {
-        let (plain, packed) = (folder(), tempfile::tempdir().unwrap());
+        let plain = folder();
+        let packed = tempfile::tempdir().unwrap();
         for name in
             ["train-images.idx3", "train-labels.idx1", "t10k-images.idx3", "t10k-labels.idx1"]
         {

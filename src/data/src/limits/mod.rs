@@ -76,11 +76,13 @@ pub(crate) fn larger_split(count: usize, share: f64) -> usize {
 
 /// Checks a split of `count` samples of `width` bytes. `noun` names samples, and `way` is advice.
 pub(crate) fn check_split(count: usize, width: usize, noun: &str, way: &str) -> io::Result<()> {
-    let (samples, bytes) = (thousands(count as u64), (count as u64).saturating_mul(width as u64));
+    let samples = thousands(count as u64);
+    let bytes = (count as u64).saturating_mul(width as u64);
     let reason = if count > MAX_SAMPLES {
         format!("{samples} {noun} in a split, where the limit is {}", thousands(MAX_SAMPLES as u64))
     } else if bytes > MAX_BYTES as u64 {
-        let (size, most) = (in_units(bytes), MAX_BYTES >> 30);
+        let size = in_units(bytes);
+        let most = MAX_BYTES >> 30;
         format!("{samples} {noun} in a split take {size}, where the limit is {most} GiB")
     } else {
         return Ok(());
@@ -102,8 +104,9 @@ mod tests {
 
     #[test]
     fn a_split_may_reach_each_limit_but_not_pass_it() {
-        let check =
-            |count, width| check_split(count, width, "rows", "cut").map_err(|it| it.to_string());
+        let check = |count, width| {
+            check_split(count, width, "rows", "cut").map_err(|error| error.to_string())
+        };
         assert_eq!([check(MAX_SAMPLES, 784), check(98_304, MAX_PIXELS)], [Ok(()), Ok(())]);
         let many = "1,000,001 rows in a split, where the limit is 1,000,000; cut";
         assert_eq!(check(MAX_SAMPLES + 1, 1).unwrap_err(), many);

@@ -54,7 +54,8 @@ pub(super) fn square(image: &Raster, margins: [usize; 2], frame: Frame) -> (Dims
     let Dims { height, columns, channels } = image.dims;
     let [across, down] = [(columns, margins[0]), (height, margins[1])]
         .map(|(length, margin)| taps(frame, length, height.min(columns), image.scale, margin));
-    let (top, last) = (down[0].first, &down[side - 1]);
+    let top = down[0].first;
+    let last = &down[side - 1];
     let rows = image.pixels.chunks_exact(columns.div_ceil(image.scale) * channels);
     let mut narrow = Vec::new();
     for row in rows.take(last.first + last.weights.len()).skip(top) {
@@ -63,7 +64,8 @@ pub(super) fn square(image: &Raster, margins: [usize; 2], frame: Frame) -> (Dims
             _ => resize_row::<3>(row, &across, &mut narrow),
         }
     }
-    let (mut pixels, mut sums) = (Vec::new(), vec![0; side * channels]);
+    let mut pixels = Vec::new();
+    let mut sums = vec![0; side * channels];
     for Taps { first, weights } in &down {
         sums.fill(0);
         for (row, weight) in narrow.chunks_exact(sums.len()).skip(first - top).zip(weights) {

@@ -36,7 +36,10 @@ fn damaged<T>(reason: &str) -> Result<T, ImageFlaw> {
 /// on which the decoder would panic.
 pub(super) fn png(bytes: &[u8]) -> Result<Stripped, ImageFlaw> {
     let mut found = Stripped { image: PNG.to_vec(), exif: Vec::new() };
-    let (mut rest, mut colour, mut pixels, mut behind) = (&bytes[PNG.len()..], 0, false, false);
+    let mut rest = &bytes[PNG.len()..];
+    let mut colour = 0;
+    let mut pixels = false;
+    let mut behind = false;
     while let Some((length, kind)) = chunk(rest)
         && let Some((whole, after)) = rest.split_at_checked(CHUNK + length)
     {
@@ -71,7 +74,8 @@ pub(super) fn png(bytes: &[u8]) -> Result<Stripped, ImageFlaw> {
 
 /// Length and kind of the chunk that comes next.
 fn chunk(rest: &[u8]) -> Option<(usize, [u8; 4])> {
-    let (length, kind) = (rest.get(..4)?, rest.get(4..8)?);
+    let length = rest.get(..4)?;
+    let kind = rest.get(4..8)?;
     let length = u32::from_be_bytes(length.try_into().ok()?);
     // The caller checks the length against the file.
     Some((usize::try_from(length).ok()?.min(usize::MAX / 2), kind.try_into().ok()?))
@@ -93,8 +97,11 @@ const MOTION_JPEG: &[u8] = b"\xff\xe0\0\x07AVI1\0";
 
 /// Keeps the tables and scans. Requires the end marker, because the decoder would fill in a few lost bytes.
 pub(super) fn jpeg(bytes: &[u8]) -> Result<Stripped, ImageFlaw> {
-    let (mut block, mut at, mut scans) = (None, JPEG.len(), 0);
-    let (mut image, mut is_in_scan) = ([JPEG, MOTION_JPEG].concat(), false);
+    let mut block = None;
+    let mut at = JPEG.len();
+    let mut scans = 0;
+    let mut image = [JPEG, MOTION_JPEG].concat();
+    let mut is_in_scan = false;
     while let Some(Segment { marker, content, next }) = segment(bytes, at) {
         let start = next - if marker == 0xd9 { 2 } else { 4 + content.len() };
         if is_in_scan {

@@ -34,7 +34,7 @@ pub(super) fn orientation(block: &[u8]) -> Option<Orientation> {
         _ => return None,
     };
     let value = u8::try_from(number(entry + 8, length)?).ok()?;
-    Orientation::from_exif(value).filter(|it| *it != Orientation::NoTransforms)
+    Orientation::from_exif(value).filter(|orientation| *orientation != Orientation::NoTransforms)
 }
 
 /// Rotates or mirrors each plane in place, and returns the new dimensions.
@@ -57,7 +57,7 @@ pub(super) fn upright(
     orientation: Orientation,
     Raster { dims, scale, pixels }: Raster,
 ) -> Result<(Raster, [usize; 2]), ImageFlaw> {
-    let [across, down] = [dims.columns, dims.height].map(|it| it.div_ceil(scale) as u32);
+    let [across, down] = [dims.columns, dims.height].map(|length| length.div_ceil(scale) as u32);
     let image = match dims.channels {
         1 => GrayImage::from_raw(across, down, pixels).map(DynamicImage::from),
         _ => RgbImage::from_raw(across, down, pixels).map(DynamicImage::from),
@@ -108,7 +108,7 @@ pub(crate) mod tests {
     pub(crate) fn oriented(value: u16, dims: Dims, pixels: &[u8]) -> (Dims, Vec<u8>) {
         let mut pixels = pixels.to_vec();
         let found = orientation(&block(value > 4, value));
-        (found.map_or(dims, |it| apply(it, dims, &mut pixels)), pixels)
+        (found.map_or(dims, |orientation| apply(orientation, dims, &mut pixels)), pixels)
     }
 
     #[test]

@@ -99,16 +99,16 @@ fn decode_for(bytes: &[u8], target: Target, tones: Tones) -> Result<Picture, Ima
     };
     let mut pixels = Vec::with_capacity(dims.values());
     dims.planes(&interleaved, &mut pixels);
-    let dims = orientation.map_or(dims, |it| exif::apply(it, dims, &mut pixels));
+    let dims = orientation.map_or(dims, |orientation| exif::apply(orientation, dims, &mut pixels));
     Ok(Picture { dims, pixels, shorter_side, longer_side, rotated, seen: converter.seen })
 }
 
 /// Whether a file asks to be rotated or mirrored. No pixel is decoded.
 pub fn is_turned(bytes: &[u8]) -> bool {
     let exif = if bytes.starts_with(PNG) {
-        container::png(bytes).map(|it| it.exif).ok()
+        container::png(bytes).map(|stripped| stripped.exif).ok()
     } else if bytes.starts_with(JPEG) {
-        container::jpeg(bytes).map(|it| it.exif).ok()
+        container::jpeg(bytes).map(|stripped| stripped.exif).ok()
     } else {
         other_formats::format(bytes).and_then(|format| other_formats::exif(bytes, format))
     };

@@ -49,7 +49,8 @@ pub(super) fn decode(
 ) -> Result<(Raster, Vec<u8>), ImageFlaw> {
     let mut decoder = decoder(bytes, format, target)?;
     let (columns, height) = decoder.dimensions();
-    let (height, columns) = (height as usize, columns as usize);
+    let height = height as usize;
+    let columns = columns as usize;
     target.check(height, columns, 1)?;
     let exif = decoder.exif_metadata().ok().flatten().unwrap_or_default();
     let image = DynamicImage::from_decoder(decoder).map_err(damaged)?;

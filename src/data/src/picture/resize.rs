@@ -18,10 +18,13 @@ struct Span {
 /// Divides the central `short` of `length` pixels into `side` spans. A stored pixel is `2 * side * scale`
 /// units long, and a span `2 * short`.
 fn spans(length: usize, short: usize, side: usize, scale: usize) -> Vec<Span> {
-    let (whole, start) = (2 * side * scale, side * (length - short));
+    let whole = 2 * side * scale;
+    let start = side * (length - short);
     let span = |i: usize| {
-        let (from, to) = (start + 2 * short * i, start + 2 * short * (i + 1));
-        let (first, last) = (from / whole, (to - 1) / whole);
+        let from = start + 2 * short * i;
+        let to = start + 2 * short * (i + 1);
+        let first = from / whole;
+        let last = (to - 1) / whole;
         let weights = match first == last {
             true => [to - from, 0],
             false => [whole * (first + 1) - from, to - whole * last],
@@ -56,9 +59,11 @@ fn resized<const C: usize>(image: &Raster, side: usize) -> Vec<u8> {
     let Raster { dims: Dims { height, columns, .. }, scale, ref pixels } = *image;
     let short = height.min(columns);
     let [across, down] = [columns, height].map(|length| spans(length, short, side, scale));
-    let (columns, whole) = (columns.div_ceil(scale), 2 * side * scale);
+    let columns = columns.div_ceil(scale);
+    let whole = 2 * side * scale;
     let total = (2 * short as u64).pow(2);
-    let (mut all, mut sums) = (Vec::with_capacity(side * side * C), vec![[0_u64; C]; side]);
+    let mut all = Vec::with_capacity(side * side * C);
+    let mut sums = vec![[0_u64; C]; side];
     for span in down {
         sums.fill([0; C]);
         for (row, weight) in span.weighted(whole) {
@@ -80,7 +85,8 @@ fn covered<const C: usize>(row: &[[u8; C]], span: Span, whole: u32) -> [u32; C] 
     for pixel in row.get(first + 1..last).unwrap_or_default() {
         (0..C).for_each(|c| sum[c] += u32::from(pixel[c]));
     }
-    let (head, tail) = (head as u32, tail as u32);
+    let head = head as u32;
+    let tail = tail as u32;
     std::array::from_fn(|c| {
         sum[c] * whole + u32::from(row[first][c]) * head + u32::from(row[last][c]) * tail
     })

@@ -37,7 +37,7 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
         if matches!(error, TiffError::UnsupportedError(_)) { UNSUPPORTED } else { damaged(error) }
     };
     let mut decoder = Decoder::new(Cursor::new(bytes)).map_err(flaw)?;
-    let palette = decoder.get_tag_u16_vec(Tag::ColorMap).ok().filter(|it| it.len() >= 3);
+    let palette = decoder.get_tag_u16_vec(Tag::ColorMap).ok().filter(|palette| palette.len() >= 3);
     let as_grey = palette.as_ref().and_then(|_| without_palette(bytes));
     if let Some(bytes) = &as_grey {
         decoder = Decoder::new(Cursor::new(&bytes[..])).map_err(flaw)?;
@@ -66,10 +66,12 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
         return Err(UNSUPPORTED);
     }
     if let Some(palette) = palette.filter(|_| as_grey.is_some() && samples == 1) {
-        let (dims, count) = (target.check(dims.height, dims.columns, 3)?, palette.len() / 3);
+        let dims = target.check(dims.height, dims.columns, 3)?;
+        let count = palette.len() / 3;
         let colour = |grey: u8| {
-            [0, 1, 2]
-                .map(|it| (palette[it * count + usize::from(grey) * (count - 1) / 255] >> 8) as u8)
+            [0, 1, 2].map(|channel| {
+                (palette[channel * count + usize::from(grey) * (count - 1) / 255] >> 8) as u8
+            })
         };
         return Ok(Raster {
             dims,
@@ -84,7 +86,7 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
         let light = |ink: u8, black: u8| (u16::from(!ink) * u16::from(!black) / 255) as u8;
         pixels = pixels
             .chunks_exact(4)
-            .flat_map(|it| [0, 1, 2].map(|at| light(it[at], it[3])))
+            .flat_map(|inks| [0, 1, 2].map(|at| light(inks[at], inks[3])))
             .collect();
     } else if samples > dims.channels {
         pixels = converter.on_ground(&pixels, dims.channels);
@@ -105,7 +107,8 @@ fn without_palette(bytes: &[u8]) -> Option<Vec<u8>> {
 
 /// Rows of `count` samples of a few bits as bytes; each row begins with a new byte.
 fn unpacked(bytes: &[u8], bits: u8, count: usize) -> Vec<u8> {
-    let (most, bits) = ((1 << bits) - 1, usize::from(bits));
+    let most = (1 << bits) - 1;
+    let bits = usize::from(bits);
     let sample =
         move |row: &[u8], at: usize| (row[at / 8] >> (8 - bits - at % 8) & most) * (255 / most);
     let rows = bytes.chunks_exact((count * bits).div_ceil(8));

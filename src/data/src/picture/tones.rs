@@ -176,7 +176,8 @@ impl Converter {
             self.seen.peak = self.seen.peak.max(Some(wide));
             match self.tones.window {
                 Some(Window { low, high }) => {
-                    let (low, high) = (f64::from(low), f64::from(high));
+                    let low = f64::from(low);
+                    let high = f64::from(high);
                     ((value - low) * 255.0 / (high - low) + 0.5) as u8
                 }
                 None => u8::try_from(wide >> shift).unwrap_or(u8::MAX),

@@ -25,21 +25,21 @@ impl Levels {
     fn of(dims: Dims, pixels: &[u8]) -> Self {
         let Dims { height, columns, .. } = dims;
         let grey: Vec<u8> =
-            dims.grey(pixels, height, columns).into_iter().map(|it| it as u8).collect();
+            dims.grey(pixels, height, columns).into_iter().map(|level| level as u8).collect();
         let is_edge = |at: &usize| {
             [0, height - 1].contains(&(at / columns)) || [0, columns - 1].contains(&(at % columns))
         };
         let mut edge: Vec<u8> = (0..grey.len()).filter(is_edge).map(|at| grey[at]).collect();
         edge.sort_unstable();
         let (darkest, lightest) =
-            grey.iter().fold((u8::MAX, 0), |(a, b), it| (a.min(*it), b.max(*it)));
+            grey.iter().fold((u8::MAX, 0), |(a, b), level| (a.min(*level), b.max(*level)));
         Self { darkest, lightest, edge: [1, 2, 3].map(|quarter| edge[edge.len() * quarter / 4]) }
     }
 
     /// Whether the edge is on the light side or on the dark one; `None` if on both.
     fn is_on_light(&self) -> Option<bool> {
         let middle = self.darkest.midpoint(self.lightest);
-        let [low, _, high] = self.edge.map(|it| it > middle);
+        let [low, _, high] = self.edge.map(|level| level > middle);
         (low == high && self.darkest < self.lightest).then_some(low)
     }
 
@@ -53,13 +53,17 @@ impl Background {
         if dims.height.min(dims.columns) < MIN_SIDE || have_colours(dims, classes) {
             return Self::Varied;
         }
-        let levels = |class: &Vec<&[u8]>| class.iter().map(|it| Levels::of(dims, it)).collect();
+        let levels =
+            |class: &Vec<&[u8]>| class.iter().map(|image| Levels::of(dims, image)).collect();
         let classes: Vec<Vec<Levels>> = classes.iter().map(levels).collect();
-        let mut papers: Vec<u8> = classes.iter().flatten().map(|it| it.edge[1]).collect();
+        let mut papers: Vec<u8> = classes.iter().flatten().map(|levels| levels.edge[1]).collect();
         papers.sort_unstable();
         let Some(&paper) = papers.get(papers.len() / 2) else { return Self::Varied };
         let count = |class: &[Levels], light| {
-            class.iter().filter(|it| !it.is_blank() && it.is_on_light() == Some(light)).count()
+            class
+                .iter()
+                .filter(|levels| !levels.is_blank() && levels.is_on_light() == Some(light))
+                .count()
         };
         let agree = |light: bool| {
             classes.iter().all(|class| count(class, !light) * 20 <= class.len())
@@ -86,7 +90,8 @@ impl Background {
         if from[0].abs_diff(to[0]) < MIN_CONTRAST {
             return false;
         }
-        let ([paper, ink], [new_paper, new_ink]) = (from.map(i32::from), to.map(i32::from));
+        let [paper, ink] = from.map(i32::from);
+        let [new_paper, new_ink] = to.map(i32::from);
         for pixel in pixels {
             let strength = ((i32::from(*pixel) - paper) * 255 / (ink - paper)).clamp(0, 255);
             *pixel = (new_paper + (new_ink - new_paper) * strength / 255) as u8;
@@ -100,7 +105,7 @@ fn have_colours(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
     let area = dims.height * dims.columns;
     let is_coloured = |image: &[u8]| {
         let differs = |at: &usize| {
-            image[*at..].iter().step_by(area).any(|it| it.abs_diff(image[*at]) > COLOURED)
+            image[*at..].iter().step_by(area).any(|level| level.abs_diff(image[*at]) > COLOURED)
         };
         (0..area).filter(differs).count() * 50 > area
     };

@@ -7,7 +7,7 @@ pub(super) fn matter(classes: &[Vec<&[u8]>]) -> bool {
     [brightness, contrast].into_iter().any(|measure| {
         let classes = classes.iter().filter(|class| class.len() >= MIN_IMAGES);
         let ranges: Vec<_> = classes
-            .map(|class| usual_range(class.iter().map(|it| measure(it)).collect()))
+            .map(|class| usual_range(class.iter().map(|image| measure(image)).collect()))
             .collect();
         ranges.iter().map(|(_, high)| high).min() < ranges.iter().map(|(low, _)| low).max()
     })

@@ -22,21 +22,22 @@ pub(super) fn matters(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
     // Each kind of feature is judged alone, or the noise of one would drown another.
     [by_position, by_patterns, by_edges].into_iter().any(|asymmetry| {
         let asymmetries =
-            |class: &[&[u8]]| class.iter().map(|it| asymmetry(dims, it)).collect::<Vec<_>>();
+            |class: &[&[u8]]| class.iter().map(|image| asymmetry(dims, image)).collect::<Vec<_>>();
         classes.iter().filter(|class| is_handed(&asymmetries(class), least)).take(2).count() == 2
     })
 }
 
 /// Whether `least` percent of the images, and more than by chance, share the asymmetry of the others.
 fn is_handed(asymmetries: &[Asymmetry], least: usize) -> bool {
-    let totals: Vec<i64> =
-        (0..asymmetries[0].len()).map(|at| asymmetries.iter().map(|it| it[at]).sum()).collect();
+    let totals: Vec<i64> = (0..asymmetries[0].len())
+        .map(|at| asymmetries.iter().map(|asymmetry| asymmetry[at]).sum())
+        .collect();
     // A high power lets a few features on which the class agrees outweigh thousands of noisy ones.
     let agreement = |own: &[i64]| -> i64 {
         own.iter().zip(&totals).map(|(own, all)| own * (all - own).pow(5)).sum()
     };
-    let (count, agreeing) =
-        (asymmetries.len(), asymmetries.iter().filter(|own| agreement(own) > 0).count());
+    let count = asymmetries.len();
+    let agreeing = asymmetries.iter().filter(|own| agreement(own) > 0).count();
     100 * agreeing >= least * count && (2 * agreeing - count).pow(2) >= 8 * count
 }
 
@@ -60,10 +61,14 @@ fn by_position(dims: Dims, image: &[u8]) -> Asymmetry {
 fn by_patterns(dims: Dims, image: &[u8]) -> Asymmetry {
     let mut signs = Vec::new();
     for side in SCALES.into_iter().filter(|side| *side < 2 * dims.columns) {
-        let (rows, columns) = (side.min(dims.height), side.min(dims.columns));
+        let rows = side.min(dims.height);
+        let columns = side.min(dims.columns);
         let counts = patterns(&dims.grey(image, rows, columns), rows, columns);
-        let mirrored = |it: usize| it & 0o222 | (it & 0o111) << 2 | (it & 0o444) >> 2;
-        signs.extend((0..counts.len()).map(|it| (counts[it] - counts[mirrored(it)]).signum()));
+        let mirrored =
+            |pattern: usize| pattern & 0o222 | (pattern & 0o111) << 2 | (pattern & 0o444) >> 2;
+        signs.extend(
+            (0..counts.len()).map(|pattern| (counts[pattern] - counts[mirrored(pattern)]).signum()),
+        );
     }
     signs
 }
@@ -71,7 +76,7 @@ fn by_patterns(dims: Dims, image: &[u8]) -> Asymmetry {
 fn by_edges(dims: Dims, image: &[u8]) -> Asymmetry {
     let mirror: Vec<u8> =
         image.chunks(dims.columns).flat_map(|row| row.iter().rev()).copied().collect();
-    let [own, mirrored] = [image, &mirror].map(|it| edge_pairs(&edges(dims, it)));
+    let [own, mirrored] = [image, &mirror].map(|pixels| edge_pairs(&edges(dims, pixels)));
     own.iter().zip(mirrored).map(|(own, mirrored)| (own - mirrored).signum()).collect()
 }
 
@@ -79,11 +84,14 @@ fn by_edges(dims: Dims, image: &[u8]) -> Asymmetry {
 fn edges(dims: Dims, image: &[u8]) -> Vec<(usize, i64)> {
     let Dims { height, columns, .. } = dims;
     let cell = |down: Range<usize>, across: Range<usize>| {
-        let (mut straight, mut slanted) = (0, 0);
+        let mut straight = 0;
+        let mut slanted = 0;
         for plane in image.chunks(height * columns) {
             for at in down.clone().flat_map(|y| across.clone().map(move |x| y * columns + x)) {
-                let [a, b, c, d] = [0, 1, columns, columns + 1].map(|it| i64::from(plane[at + it]));
-                let (x, y) = (b + d - a - c, c + d - a - b);
+                let [a, b, c, d] =
+                    [0, 1, columns, columns + 1].map(|offset| i64::from(plane[at + offset]));
+                let x = b + d - a - c;
+                let y = c + d - a - b;
                 (straight, slanted) = (straight + x * x - y * y, slanted + 2 * x * y);
             }
         }
@@ -123,9 +131,10 @@ fn patterns(grey: &[i32], rows: usize, columns: usize) -> [i64; 512] {
             let patch: [i32; 9] =
                 std::array::from_fn(|at| grey[(y + at / 3) * columns + x + at % 3]);
             let (least, most) =
-                patch.iter().fold((i32::MAX, 0), |(a, b), it| (a.min(*it), b.max(*it)));
-            let pattern =
-                patch.iter().fold(0, |bits, it| bits << 1 | usize::from(2 * it > least + most));
+                patch.iter().fold((i32::MAX, 0), |(a, b), level| (a.min(*level), b.max(*level)));
+            let pattern = patch
+                .iter()
+                .fold(0, |bits, level| bits << 1 | usize::from(2 * level > least + most));
             counts[pattern] += i64::from(most - least).pow(2);
         }
     }

@@ -38,7 +38,7 @@ fn distance(dims: Dims, one: &[i64], other: &[i64], (down, right): (isize, isize
         let from = &one[moved(y, down, dims.height) * dims.columns..];
         row.iter()
             .enumerate()
-            .map(|(x, it)| (it - from[moved(x, right, dims.columns)]).pow(2))
+            .map(|(x, level)| (level - from[moved(x, right, dims.columns)]).pow(2))
             .sum()
     };
     other.chunks(dims.columns).enumerate().map(row).sum()

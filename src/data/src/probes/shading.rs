@@ -12,12 +12,14 @@ const SIDE: usize = 32;
 const MIN_SHADED: usize = 35;
 
 pub(crate) fn is_shaded(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
-    let (rows, columns) = (dims.height.min(SIDE), dims.columns.min(SIDE));
+    let rows = dims.height.min(SIDE);
+    let columns = dims.columns.min(SIDE);
     if rows.min(columns) < 3 {
         return false;
     }
     let images = classes.iter().flatten();
-    let shaded = images.clone().map(|it| shaded_cells(&dims.grey(it, rows, columns), columns));
+    let shaded =
+        images.clone().map(|image| shaded_cells(&dims.grey(image, rows, columns), columns));
     1000 * shaded.sum::<usize>() >= MIN_SHADED * images.count() * (rows - 2) * (columns - 2)
 }
 
@@ -36,20 +38,23 @@ fn paper(grey: &[i32], columns: usize) -> (i32, i32) {
     let column = |first: usize| grey[first..].iter().step_by(columns).copied().collect();
     let [top, bottom] = [0, grey.len() - columns].map(|first| grey[first..][..columns].to_vec());
     let sides: [Vec<i32>; 4] = [top, bottom, column(0), column(columns - 1)];
-    let bends = sides.iter().flat_map(|side| side.windows(3)).map(|it| bend(it[0], it[1], it[2]));
+    let bends = sides
+        .iter()
+        .flat_map(|side| side.windows(3))
+        .map(|three| bend(three[0], three[1], three[2]));
     (median(sides.concat()), median(bends.collect()))
 }
 
 /// Counts the cells that are neither paper, nor the usual ink, nor at an edge, nor flat.
 fn shaded_cells(grey: &[i32], columns: usize) -> usize {
     let (paper, grain) = paper(grey, columns);
-    let contrast = grey.iter().map(|it| (it - paper).abs()).max().unwrap_or(0);
+    let contrast = grey.iter().map(|level| (level - paper).abs()).max().unwrap_or(0);
     let ink = |at: usize| (grey[at] - paper).abs();
     // The 3 x 3 cells around each one that is wholly inside the ink.
     let inside: Vec<[i32; 9]> = (0..grey.len() - 2 * columns)
         .filter(|corner| corner % columns < columns - 2)
         .map(|corner| std::array::from_fn(|at| ink(corner + at / 3 * columns + at % 3)))
-        .filter(|cells: &[i32; 9]| cells.iter().all(|it| *it > contrast / 5))
+        .filter(|cells: &[i32; 9]| cells.iter().all(|cell| *cell > contrast / 5))
         .collect();
     let tone = median(inside.iter().map(|cells| cells[4]).collect());
     let noise = (2 * grain).min(contrast / 64);
@@ -73,8 +78,9 @@ mod tests {
         let mut image = || {
             let coarse: Vec<_> = (0..17 * 17).map(|_| 60 + random.below(120)).collect();
             let pixel = |at: usize| {
-                let (x, y) = (at % 64, at / 64);
-                let near = (0..16).map(|it| coarse[(y + it / 4) / 4 * 17 + (x + it % 4) / 4]);
+                let x = at % 64;
+                let y = at / 64;
+                let near = (0..16).map(|cell| coarse[(y + cell / 4) / 4 * 17 + (x + cell % 4) / 4]);
                 draw(x as i32 - 32, y as i32 - 32, (near.sum::<usize>() / 16) as u8)
             };
             (0..64 * 64).map(pixel).collect::<Vec<_>>()

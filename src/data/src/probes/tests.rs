@@ -9,7 +9,8 @@ const DIMS: Dims = Dims { height: SIDE, columns: SIDE, channels: 1 };
 /// Looks at two classes of noisy images. `draw` gets the class and a pixel's place from a centre that moves by up
 /// to `jitter`.
 fn probe(jitter: usize, draw: impl Fn(i32, i32, i32) -> u8) -> (Cues, Background) {
-    let (mut random, mut pixels) = (Stream::new(1, 0, 0), Vec::new());
+    let mut random = Stream::new(1, 0, 0);
+    let mut pixels = Vec::new();
     let labels = [0, 1].repeat(30);
     for &class in &labels {
         let [x, y] = [(); 2].map(|()| (SIDE / 2 - jitter + random.below(2 * jitter + 1)) as i32);

@@ -73,7 +73,7 @@ impl Data {
         let classes = count_classes(width, train, test)?;
         let column = |(at, &name): (usize, &&str)| {
             let cells = train.0.iter().skip(at).step_by(width).copied();
-            let numbers: Vec<f64> = cells.filter(|it| it.is_finite()).collect();
+            let numbers: Vec<f64> = cells.filter(|number| number.is_finite()).collect();
             // A constant column stays, so that the model takes rows of the same width.
             let mean = numbers.first().copied().unwrap_or_default();
             let constant = || Column { name: name.to_owned(), mean, deviation: 1.0, text: None };
@@ -115,7 +115,8 @@ mod tests {
     #[test]
     fn arrays_that_do_not_fit_are_refused() {
         let of = |shape, pixels: &[u8], labels: &[u8]| {
-            Data::from_images(shape, (pixels, labels), (&[0; 4], &[2])).map(|it| it.shape().classes)
+            Data::from_images(shape, (pixels, labels), (&[0; 4], &[2]))
+                .map(|data| data.shape().classes)
         };
         assert_eq!(of([1, 2, 2], &[0; 8], &[0, 1]), Ok(3));
         assert_eq!(of([2, 2, 1], &[0; 8], &[0, 1]), Err(ArrayError::Shape));

@@ -24,7 +24,8 @@ impl Assembly {
     pub fn new(manifest: &Manifest) -> Self {
         let Shape { train, test, .. } = manifest.shape();
         let width = manifest.shape().values();
-        let (train, test) = (train as usize, test as usize);
+        let train = train as usize;
+        let test = test as usize;
         Self {
             hashes: manifest.hashes().collect(),
             manifest: manifest.clone(),
@@ -65,7 +66,8 @@ impl Assembly {
     pub fn finish(self, kind: &str) -> Option<Data> {
         let Self { manifest, hashes, count, parts: [train, test, train_pixels, test_pixels] } =
             self;
-        let (width, classes) = (manifest.shape().values(), manifest.shape().classes);
+        let width = manifest.shape().values();
+        let classes = manifest.shape().classes;
         let is_label = |label: &u8| usize::from(*label) < classes;
         let is_sound = count == hashes.len() && train.0.iter().chain(&test.0).all(is_label);
         let split = |labels: Vec<u8>, pixels| Split::new(Images { width, pixels }, labels);

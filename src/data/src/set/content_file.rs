@@ -38,12 +38,15 @@ fn checksum(sample: &[u8]) -> Checksum {
 impl ContentFile {
     pub(super) fn scan(mut file: File, shape: Shape) -> io::Result<Scanned> {
         file.rewind()?;
-        let (width, count) = (shape.values(), shape.train as usize + shape.test as usize);
+        let width = shape.values();
+        let count = shape.train as usize + shape.test as usize;
         let mut reader = BufReader::with_capacity(PIECE, &file);
-        let (mut hashes, mut labels) = (PieceHashes::default(), vec![0; count]);
+        let mut hashes = PieceHashes::default();
+        let mut labels = vec![0; count];
         reader.read_exact(&mut labels)?;
         hashes.add(&labels);
-        let (mut sample, mut checksums) = (vec![0; width], Vec::with_capacity(count));
+        let mut sample = vec![0; width];
+        let mut checksums = Vec::with_capacity(count);
         for _ in 0..count {
             reader.read_exact(&mut sample)?;
             hashes.add(&sample);

@@ -107,7 +107,7 @@ impl Data {
     /// The same set, with what is known about the files of `images`, from which it was made.
     #[doc(hidden)]
     pub fn with_origin(self, images: &Self) -> Self {
-        let remarks = images.remarks.iter().filter(|it| !it.starts_with(RESIZED_REMARK));
+        let remarks = images.remarks.iter().filter(|remark| !remark.starts_with(RESIZED_REMARK));
         Self {
             conventions: images.conventions.clone(),
             remarks: remarks.cloned().collect(),

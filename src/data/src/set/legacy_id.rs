@@ -7,19 +7,21 @@ impl Data {
     /// Whether this is the set's id, now or in format 2.
     #[doc(hidden)]
     pub fn has_id(&self, id: &str) -> bool {
-        let may_be_legacy =
-            self.manifest().is_some_and(|it| !it.has_photos()) && kind_of(id) == kind_of(self.id());
+        let may_be_legacy = self.manifest().is_some_and(|manifest| !manifest.has_photos())
+            && kind_of(id) == kind_of(self.id());
         self.id() == id || may_be_legacy && self.legacy_id() == id
     }
 
     fn legacy_id(&self) -> String {
-        let (kind, shape, mut hasher) = (kind_of(self.id()), self.shape(), blake3::Hasher::new());
+        let kind = kind_of(self.id());
+        let shape = self.shape();
+        let mut hasher = blake3::Hasher::new();
         let splits = [(self.train(1), self.train_labels()), self.test(1)];
         if kind == "mnist" {
             // The four IDX files, with their headers.
             for (images, labels) in splits {
                 let [count, side] =
-                    [labels.len(), shape.height].map(|it| (it as u32).to_be_bytes());
+                    [labels.len(), shape.height].map(|number| (number as u32).to_be_bytes());
                 hasher
                     .update([[0, 0, 8, 3], count, side, side].as_flattened())
                     .update(&images.pixels);
@@ -27,7 +29,7 @@ impl Data {
             }
         } else {
             let measures = [shape.height, shape.columns(), shape.channels, shape.classes];
-            hasher.update(measures.map(|it| (it as u64).to_le_bytes()).as_flattened());
+            hasher.update(measures.map(|number| (number as u64).to_le_bytes()).as_flattened());
             for (images, labels) in splits {
                 hasher.update(&(labels.len() as u64).to_le_bytes());
                 hasher.update(labels).update(&images.pixels);

@@ -187,10 +187,12 @@ impl<'a> Content<'a> {
 
     /// The parts that piece `number` is made of.
     pub(crate) fn piece(&self, number: usize) -> Vec<&'a [u8]> {
-        let (from, until) = (number * PIECE, (number + 1) * PIECE);
+        let from = number * PIECE;
+        let until = (number + 1) * PIECE;
         let mut begin = 0;
         let parts = self.0.iter().map(|part| {
-            let (start, end) = (begin, begin + part.len());
+            let start = begin;
+            let end = begin + part.len();
             begin = end;
             let cut = |at: usize| at.clamp(start, end) - start;
             &part[cut(from)..cut(until)]
@@ -237,20 +239,23 @@ mod tests {
             Manifest::read(&bad.to_bytes())
         };
         assert!(changed(|_| {}).is_some());
-        assert_eq!(changed(|it| it.format = 2), None);
-        assert_eq!(changed(|it| it.channels = 2), None);
-        assert_eq!(changed(|it| it.channels = usize::MAX), None);
-        assert_eq!(changed(|it| (it.height, it.columns) = (1 << 40, 1 << 40)), None);
-        assert_eq!(changed(|it| it.height = 0), None);
-        assert_eq!(changed(|it| it.photos = true), None);
-        assert_eq!(changed(|it| it.classes = 0), None);
-        assert_eq!(changed(|it| it.classes = 257), None);
-        assert_eq!(changed(|it| it.names.truncate(1)), None);
-        assert_eq!(changed(|it| it.train = 0), None);
-        assert_eq!(changed(|it| it.test = u32::MAX), None);
-        assert_eq!(changed(|it| it.pieces.truncate(1)), None);
-        assert_eq!(changed(|it| it.pieces.truncate(0)), None);
-        assert_eq!(changed(|it| it.pieces[0] = "x".repeat(64)), None);
+        assert_eq!(changed(|manifest| manifest.format = 2), None);
+        assert_eq!(changed(|manifest| manifest.channels = 2), None);
+        assert_eq!(changed(|manifest| manifest.channels = usize::MAX), None);
+        assert_eq!(
+            changed(|manifest| (manifest.height, manifest.columns) = (1 << 40, 1 << 40)),
+            None
+        );
+        assert_eq!(changed(|manifest| manifest.height = 0), None);
+        assert_eq!(changed(|manifest| manifest.photos = true), None);
+        assert_eq!(changed(|manifest| manifest.classes = 0), None);
+        assert_eq!(changed(|manifest| manifest.classes = 257), None);
+        assert_eq!(changed(|manifest| manifest.names.truncate(1)), None);
+        assert_eq!(changed(|manifest| manifest.train = 0), None);
+        assert_eq!(changed(|manifest| manifest.test = u32::MAX), None);
+        assert_eq!(changed(|manifest| manifest.pieces.truncate(1)), None);
+        assert_eq!(changed(|manifest| manifest.pieces.truncate(0)), None);
+        assert_eq!(changed(|manifest| manifest.pieces[0] = "x".repeat(64)), None);
         for bytes in [&b""[..], b"{}", b"null", &[b' '; MAX_MANIFEST + 1]] {
             assert_eq!(Manifest::read(bytes), None);
         }

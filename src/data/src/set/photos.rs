@@ -57,7 +57,7 @@ impl Split {
         let Pixels::Stored(stored) = &self.pixels else {
             return gather_in(old, self.images(threads), samples);
         };
-        let read = stored.read(samples.iter().map(|it| *it as usize));
+        let read = stored.read(samples.iter().map(|sample| *sample as usize));
         gather_in(old, &read, &(0..samples.len() as u32).collect::<Vec<_>>())
     }
 }
@@ -80,9 +80,11 @@ impl Data {
         if super::class_count(&labels) > shape.classes {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "a label has no class"));
         }
-        let (file, test) = (Arc::new(file), labels.split_off(shape.train as usize));
+        let file = Arc::new(file);
+        let test = labels.split_off(shape.train as usize);
         let splits = [(0, labels), (shape.train as usize, test)].map(|(first, labels)| {
-            let (file, width) = (Arc::clone(&file), shape.values());
+            let file = Arc::clone(&file);
+            let width = shape.values();
             let stored =
                 Stored { file, first, width, failure: OnceLock::new(), all: OnceLock::new() };
             Split { labels, pixels: Pixels::Stored(stored) }
@@ -172,7 +174,8 @@ mod tests {
     use crate::set::assembly::Assembly;
 
     fn photos(file: File) -> (Data, Data) {
-        let (images, frame) = (Data::open("digits:90+10").unwrap(), Frame::whole(64));
+        let images = Data::open("digits:90+10").unwrap();
+        let frame = Frame::whole(64);
         let mut writer = PhotoWriter::new(&images, frame, file).unwrap();
         for number in (0..100).rev() {
             writer.put(number, &vec![number as u8; frame.values()]).unwrap();

@@ -44,7 +44,8 @@ impl Data {
     ) -> Option<Self> {
         let width = rows.first()?.features.len();
         let samples = rows.iter().enumerate();
-        let samples = samples.map(|(row, it)| Sample { label: it.label, key: &it.file, row });
+        let samples =
+            samples.map(|(row, photo)| Sample { label: photo.label, key: &photo.file, row });
         let mut samples: Vec<_> = samples.collect();
         let means: Vec<i64> = (0..width)
             .map(|at| {
@@ -84,10 +85,14 @@ impl Data {
         }
         let splits = splits.map(interleave);
         let groups = groups::of_samples(&splits, &found.for_folds);
-        let files = splits.iter().flatten().map(|it| rows[it.row].file).collect();
+        let files = splits.iter().flatten().map(|sample| rows[sample.row].file).collect();
         let splits = splits.map(|samples| {
-            let pixels = samples.iter().flat_map(|it| &rows[it.row].features).copied().collect();
-            Split::new(Images { width, pixels }, samples.iter().map(|it| it.label).collect())
+            let pixels =
+                samples.iter().flat_map(|sample| &rows[sample.row].features).copied().collect();
+            Split::new(
+                Images { width, pixels },
+                samples.iter().map(|sample| sample.label).collect(),
+            )
         });
         let dims = Dims { height: 1, columns: width, channels: 1 };
         let manifest = Manifest::of(dims, names, names.len(), &pieces(&splits));
@@ -100,9 +105,10 @@ impl Data {
     /// the images is in a class that `names` lacks.
     #[doc(hidden)]
     pub fn with_classes(&self, names: &[String]) -> Option<Self> {
-        let labels: Vec<_> = self.names().iter().map(|it| position(names, it)).collect();
+        let labels: Vec<_> = self.names().iter().map(|name| position(names, name)).collect();
         let relabelled = |images: &Images, own: &[u8]| {
-            let own = own.iter().map(|it| u8::try_from((*labels.get(usize::from(*it))?)?).ok());
+            let own =
+                own.iter().map(|label| u8::try_from((*labels.get(usize::from(*label))?)?).ok());
             let images = Images { width: images.width, pixels: images.pixels.clone() };
             Some(Split::new(images, own.collect::<Option<_>>()?))
         };
@@ -120,7 +126,7 @@ mod tests {
     use super::*;
 
     fn names(all: &[&str]) -> Vec<String> {
-        all.iter().map(|it| (*it).to_owned()).collect()
+        all.iter().map(|name| (*name).to_owned()).collect()
     }
 
     #[test]

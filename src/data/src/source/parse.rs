@@ -27,10 +27,10 @@ impl FromStr for Source {
                 parse_digits(sizes).ok_or_else(|| DataError::Sizes { given: given.to_owned() })
             }
             _ => {
-                let Some(format) = FORMATS.iter().find(|it| it.kind() == kind) else {
+                let Some(format) = FORMATS.iter().find(|format| format.kind() == kind) else {
                     return bare(given);
                 };
-                let Some(text) = rest.filter(|it| !it.is_empty()) else {
+                let Some(text) = rest.filter(|text| !text.is_empty()) else {
                     // A folder may be called `mnist`.
                     let is_there = Path::new(given).exists();
                     return if is_there {
@@ -177,7 +177,7 @@ mod tests {
             std::fs::write(file, bytes).unwrap();
         }
         std::fs::write(dir.path().join("download"), zip(files)).unwrap();
-        let [folder, zip] = ["set", "download"].map(|it| kind(&dir.path().join(it)));
+        let [folder, zip] = ["set", "download"].map(|name| kind(&dir.path().join(name)));
         assert!(folder == zip || ["mnist", "cifar10"].contains(&&*folder), "{folder}, {zip}");
         folder
     }
@@ -206,7 +206,8 @@ mod tests {
             std::fs::write(dir.path().join(name), bytes).unwrap();
             assert_eq!(kind(&dir.path().join(name)), says, "{name}");
         }
-        let (path, label) = (dir.path().join("a.csv"), Some("y".to_owned()));
+        let path = dir.path().join("a.csv");
+        let label = Some("y".to_owned());
         let with_label = format!("{}:y", path.display()).parse::<Source>().unwrap();
         assert_eq!(with_label, Source::Csv { path, label });
         std::fs::write(dir.path().join("a.png"), b"\x89PNG\r\n\x1a\n").unwrap();

@@ -111,9 +111,10 @@ fn is_frame(name: &[u8]) -> bool {
 
 /// The median distance of neighbours in the order of the hashes, which is a random one.
 fn median_distance(class: &[Sample<'_>], thumbnails: &[Thumbnail]) -> u64 {
-    let mut shuffled: Vec<_> = class.iter().map(|it| it.key).zip(thumbnails).collect();
+    let mut shuffled: Vec<_> = class.iter().map(|image| image.key).zip(thumbnails).collect();
     shuffled.sort_unstable_by_key(|(key, _)| *key);
-    let mut distances: Vec<u64> = shuffled.windows(2).map(|it| it[0].1.distance(it[1].1)).collect();
+    let mut distances: Vec<u64> =
+        shuffled.windows(2).map(|pair| pair[0].1.distance(pair[1].1)).collect();
     distances.sort_unstable();
     distances.get(distances.len() / 2).copied().unwrap_or(0)
 }
@@ -123,9 +124,9 @@ fn origin(name: &[u8]) -> String {
     let name = String::from_utf8_lossy(name).to_lowercase();
     let stem = name.rsplit_once('.').map_or(&*name, |(stem, _)| stem);
     let words: Vec<&str> =
-        stem.split(['/', '_', '-', '.', ' ']).filter(|it| !it.is_empty()).collect();
+        stem.split(['/', '_', '-', '.', ' ']).filter(|word| !word.is_empty()).collect();
     let is_marker = |word: &&str| {
-        let letters = word.trim_end_matches(|it: char| it.is_ascii_digit());
+        let letters = word.trim_end_matches(|letter: char| letter.is_ascii_digit());
         MARKERS.split(' ').any(|marker| marker == letters)
     };
     let before = &words[..words.iter().rposition(is_marker).unwrap_or(words.len())];

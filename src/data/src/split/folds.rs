@@ -60,13 +60,18 @@ mod tests {
             let labels: Vec<u8> = (0..samples).map(|_| random.below(4) as u8).collect();
             let groups: Vec<u32> = (0..samples).map(|_| random.below(group_count) as u32).collect();
             let folds = folds(&labels, &groups, 5);
-            let mut held_out: Vec<u32> = folds.iter().flat_map(|it| it.held_out.clone()).collect();
+            let mut held_out: Vec<u32> =
+                folds.iter().flat_map(|fold| fold.held_out.clone()).collect();
             held_out.sort_unstable();
             assert!(held_out.into_iter().eq(0..samples as u32));
             for Fold { learnt, held_out } in &folds {
                 assert_eq!(learnt.len() + held_out.len(), samples);
                 let group = |sample: &u32| groups[*sample as usize];
-                assert!(held_out.iter().all(|one| learnt.iter().all(|it| group(it) != group(one))));
+                assert!(
+                    held_out
+                        .iter()
+                        .all(|one| learnt.iter().all(|other| group(other) != group(one)))
+                );
             }
         }
     }

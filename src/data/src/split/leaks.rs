@@ -33,7 +33,8 @@ pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option
     });
     // The mean of ramps is a number's rank.
     let level = |row: &[u8], column: &Range<usize>| {
-        (row[column.clone()].iter().map(|it| usize::from(*it)).sum::<usize>() / column.len()) as u8
+        (row[column.clone()].iter().map(|byte| usize::from(*byte)).sum::<usize>() / column.len())
+            as u8
     };
     let is_measured = |(column, is_numeric): &(Range<usize>, bool)| {
         let mut values = BTreeSet::new();
@@ -54,15 +55,17 @@ pub(crate) fn row_leak_warning(splits: &[Split; 2], inputs: &[Column]) -> Option
     // With few inputs, wide gaps come by chance.
     let factor = 3 + 16 / measured.len() as u64;
     let examined = Examined::of(splits, MAX_ROWS, features)?;
-    let copied =
-        Some(examined.percent(distance, |sorted| has_gap(sorted, factor))).filter(|it| *it >= 40);
+    let copied = Some(examined.percent(distance, |sorted| has_gap(sorted, factor)))
+        .filter(|percent| *percent >= 40);
     let advice = "name related rows in a column `group`, or give train.csv and test.csv";
-    copied.or_else(|| examined.percent_in_islands(distance)).map(|it| warning(it, "rows", advice))
+    copied
+        .or_else(|| examined.percent_in_islands(distance))
+        .map(|percent| warning(percent, "rows", advice))
 }
 
 pub(crate) fn image_leak_warning(splits: &[Split; 2], dims: Dims) -> Option<String> {
     let is_copied = |sorted: &[u64]| {
-        sorted.first().is_some_and(|it| *it < UNRELATED / 50) || has_gap(sorted, 2)
+        sorted.first().is_some_and(|nearest| *nearest < UNRELATED / 50) || has_gap(sorted, 2)
     };
     let examined = Examined::of(splits, usize::MAX, |pixels| Thumbnail::of(dims, pixels))?;
     let percent = examined.percent(Thumbnail::distance, is_copied);
@@ -95,7 +98,7 @@ impl<T> Examined<T> {
         };
         let most = most.min(MAX_COMPARED / train.images(1).width().max(256));
         Some(Self { train: first(train, most), test: first(test, MAX_EXAMINED) })
-            .filter(|it| it.test.len() >= MIN_EXAMINED)
+            .filter(|examined| examined.test.len() >= MIN_EXAMINED)
     }
 
     /// The share of the test samples that `is_copied` accepts, given the sorted distances to their class.
@@ -115,7 +118,10 @@ impl<T> Examined<T> {
     /// The share of the nearest neighbours that have a test sample's class, if that is high while those a little
     /// further say next to nothing. Then the class belongs to a small group of samples, and not to a region.
     fn percent_in_islands(&self, distance: impl Fn(&T, &T) -> u64) -> Option<usize> {
-        let (mut near, mut far, mut chance, mut count) = (0.0, 0.0, 0.0, 0.0);
+        let mut near = 0.0;
+        let mut far = 0.0;
+        let mut chance = 0.0;
+        let mut count = 0.0;
         for (label, sample) in &self.test {
             let size = self.train.iter().filter(|(other, _)| other == label).count();
             if size < FAR.end + FAR.len() {

@@ -50,8 +50,9 @@ pub(crate) fn hold_out<'a>(
     share: f64,
 ) -> [Vec<Sample<'a>>; 2] {
     let Some(groups) = groups else { return hold_out_evenly(samples, share) };
-    samples.sort_unstable_by_key(|it| (it.key, it.label));
-    let (mut members, mut sizes) = (BTreeMap::<usize, Vec<Sample<'_>>>::new(), [0_usize; 256]);
+    samples.sort_unstable_by_key(|sample| (sample.key, sample.label));
+    let mut members = BTreeMap::<usize, Vec<Sample<'_>>>::new();
+    let mut sizes = [0_usize; 256];
     for sample in samples {
         sizes[usize::from(sample.label)] += 1;
         members.entry(groups[sample.row]).or_default().push(sample);
@@ -59,13 +60,16 @@ pub(crate) fn hold_out<'a>(
     // A group with several labels counts for its rarest class.
     let mut classes = BTreeMap::<Option<u8>, Vec<Vec<Sample<'_>>>>::new();
     for group in members.into_values() {
-        let rarest =
-            group.iter().map(|it| it.label).min_by_key(|it| (sizes[usize::from(*it)], *it));
+        let rarest = group
+            .iter()
+            .map(|sample| sample.label)
+            .min_by_key(|label| (sizes[usize::from(*label)], *label));
         classes.entry(rarest).or_default().push(group);
     }
     let mut splits = [Vec::new(), Vec::new()];
     for groups in classes.into_values() {
-        let are_single = groups.iter().all(|group| group.iter().all(|it| it.key == group[0].key));
+        let are_single =
+            groups.iter().all(|group| group.iter().all(|sample| sample.key == group[0].key));
         let parts = if are_single || share >= 1.0 {
             hold_out_evenly(groups.concat(), share)
         } else {

@@ -49,7 +49,8 @@ pub(crate) fn permute_rows(pixels: &mut [u8], width: usize, order: &[usize]) {
     order.iter().for_each(|&row| is_used[row] = true);
     let others = (0..count).filter(|&row| !is_used[row]);
     let order: Vec<usize> = order.iter().copied().chain(others).collect();
-    let (mut is_done, mut kept) = (vec![false; count], vec![0; width]);
+    let mut is_done = vec![false; count];
+    let mut kept = vec![0; width];
     for start in 0..count {
         if is_done[start] {
             continue;

@@ -64,15 +64,22 @@ pub(super) fn find(
     let mut all = candidates(samples, names, columns);
     let used = |subjects| Some(Subjects { are_used: true, ..subjects });
     let Some(asked) = &hints.group_by else {
-        if let Some(at) = all.iter().position(|it| it.are_named && it.divide(samples, ENOUGH)) {
+        if let Some(at) =
+            all.iter().position(|subjects| subjects.are_named && subjects.divide(samples, ENOUGH))
+        {
             return Ok(used(all.swap_remove(at)));
         }
-        let is_likely =
-            |it: &Subjects| it.divide(samples, if it.are_named { SOME } else { ENOUGH });
+        let is_likely = |subjects: &Subjects| {
+            subjects.divide(samples, if subjects.are_named { SOME } else { ENOUGH })
+        };
         return Ok(all.into_iter().find(is_likely));
     };
-    all.retain(|it| folded(&it.source.to_string()) == folded(&asked.to_string()));
-    match all.iter().position(|it| it.divide(samples, SOME)).or((!all.is_empty()).then_some(0)) {
+    all.retain(|subjects| folded(&subjects.source.to_string()) == folded(&asked.to_string()));
+    match all
+        .iter()
+        .position(|subjects| subjects.divide(samples, SOME))
+        .or((!all.is_empty()).then_some(0))
+    {
         Some(at) => Ok(used(all.swap_remove(at))),
         None => Err(format!(
             "--group-by {}: {}; name a column of a list, folder, name or none",
@@ -114,9 +121,9 @@ fn candidates(samples: &[Sample<'_>], names: &[&[u8]], columns: &[ListColumn]) -
     }
     all.push(new(GroupBy::Name, keys(&|path| subject_in(stem(path))), true));
     all.push(new(GroupBy::Name, keys(&|path| start_of_name(stem(path))), false));
-    all.retain(|it| {
-        matches!(it.source, GroupBy::Column(_))
-            || it.keys.iter().flatten().count() * 2 > samples.len()
+    all.retain(|subjects| {
+        matches!(subjects.source, GroupBy::Column(_))
+            || subjects.keys.iter().flatten().count() * 2 > samples.len()
     });
     all
 }
@@ -128,7 +135,9 @@ impl Subjects {
 
     /// The different pairs of a class and a subject.
     fn pairs(&self, samples: &[Sample<'_>]) -> usize {
-        let pairs = samples.iter().filter_map(|it| Some((it.label, self.keys[it.row].as_ref()?)));
+        let pairs = samples
+            .iter()
+            .filter_map(|sample| Some((sample.label, self.keys[sample.row].as_ref()?)));
         pairs.collect::<BTreeSet<_>>().len()
     }
 
@@ -151,7 +160,8 @@ impl Subjects {
     }
 
     pub(super) fn remark(&self) -> String {
-        let (what, groups) = (self.in_words(), counted(self.count(), "group"));
+        let what = self.in_words();
+        let groups = counted(self.count(), "group");
         match self.are_used {
             true => format!("images with the same {what} form {groups}, which {SUBJECTS_REMARK}"),
             false => format!(
@@ -168,7 +178,8 @@ impl Subjects {
         let trained: BTreeSet<_> = train.iter().filter_map(key).collect();
         let shared = test.iter().filter_map(key).filter(|key| trained.contains(key)).count();
         (shared > 0 && (self.are_used || self.are_named)).then(|| {
-            let (images, what) = (counted(shared, "test image"), self.in_words());
+            let images = counted(shared, "test image");
+            let what = self.in_words();
             format!(
                 "{images} with the same {what} as training images, so the accuracy may be too high"
             )
@@ -218,9 +229,9 @@ fn start_of_name(name: &str) -> Option<String> {
     let numbered = tokens.iter().position(|token| token.contains(char::is_numeric)).unwrap_or(0);
     let start = match numbered + 1 < tokens.len() {
         true => tokens[..=numbered].join("_"),
-        false => {
-            name.trim_end_matches(|it: char| it.is_numeric() || SEPARATORS.contains(&it)).to_owned()
-        }
+        false => name
+            .trim_end_matches(|letter: char| letter.is_numeric() || SEPARATORS.contains(&letter))
+            .to_owned(),
     };
     Some(start).filter(|start| !start.is_empty())
 }

@@ -20,7 +20,8 @@ impl Thumbnail {
     pub(crate) fn of(dims: Dims, pixels: &[u8]) -> Self {
         let grey = dims.grey(pixels, SIDE, SIDE);
         let sum: i32 = grey.iter().sum();
-        let upright = normalised(grey.iter().map(|it| i64::from(it * grey.len() as i32 - sum)));
+        let upright =
+            normalised(grey.iter().map(|level| i64::from(level * grey.len() as i32 - sum)));
         let mirrored = upright.chunks(SIDE).flat_map(|row| row.iter().rev()).copied().collect();
         Self { upright, mirrored }
     }

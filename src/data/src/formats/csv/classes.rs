@@ -54,7 +54,7 @@ impl Classes {
         // A few sizes such as `0.5 l` are names; hundreds of prices are not.
         let is_varied = texts.len() > MANY_LABELS && texts.len() * 2 > rows.len();
         let has_fraction =
-            |row: &&usize| sheet.number(**row, column).is_some_and(|it| it.fract() != 0.0);
+            |row: &&usize| sheet.number(**row, column).is_some_and(|number| number.fract() != 0.0);
         if let Some(&row) = rows.iter().find(has_fraction).filter(|_| are_numbers || is_varied) {
             let text = shown(sheet.cell(row, column));
             return error_at(Some(row), format!("{text} is a fraction; {quantity}"));
@@ -146,9 +146,9 @@ impl Naming {
     /// Numbers are named by their value and their leading zeros.
     fn name(&self, text: &str, number: Option<f64>) -> String {
         let Some(number) = number.filter(|_| self.are_numbers) else { return text.to_owned() };
-        let digits = Numeral::of(text).map_or("", |it| it.digits);
+        let digits = Numeral::of(text).map_or("", |numeral| numeral.digits);
         let is_code = self.keeps_zeros && digits.starts_with('0');
-        let width = digits.bytes().take_while(|it| is_code && it.is_ascii_digit()).count();
+        let width = digits.bytes().take_while(|byte| is_code && byte.is_ascii_digit()).count();
         let size = number.abs().to_string();
         let zeros = "0".repeat(width.saturating_sub(size.len()));
         // -0 is 0.
@@ -159,11 +159,11 @@ impl Naming {
     /// The name itself, or else the only one of `classes` that has its value. Spreadsheets drop leading zeros,
     /// and so did the models up to version 0.2.0.
     fn among(&self, classes: &[String], name: String) -> String {
-        let value = |it: &str| it.parse::<i128>().ok();
+        let value = |class: &str| class.parse::<i128>().ok();
         let Some(own) = value(&name).filter(|_| self.are_numbers && self.keeps_zeros) else {
             return name;
         };
-        let mut equal = classes.iter().filter(|it| value(it) == Some(own));
+        let mut equal = classes.iter().filter(|class| value(class) == Some(own));
         equal.next().filter(|_| equal.next().is_none()).cloned().unwrap_or(name)
     }
 }

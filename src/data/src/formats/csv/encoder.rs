@@ -123,8 +123,8 @@ impl<'a> Encoder<'a> {
                     (number.is_some(), "is not a date")
                 }
                 Kind::Categories(categories) => {
-                    let (start, found) =
-                        (bytes.len(), self.category(row, column, inputs, categories));
+                    let start = bytes.len();
+                    let found = self.category(row, column, inputs, categories);
                     bytes.extend(&categories.absent);
                     found.inspect(|at| bytes[start + at] = inputs[*at].byte(Some(1.0)));
                     (found.is_some(), "was rare or not seen in training")
@@ -163,9 +163,9 @@ impl<'a> Encoder<'a> {
         let found = known.exact.get(text).or_else(|| known.folded.get(&folded(text)));
         found.copied().or_else(|| {
             let number = self.sheet.number(row, column)?;
-            inputs
-                .iter()
-                .position(|it| it.text.as_ref().and_then(|it| it.parse().ok()) == Some(number))
+            inputs.iter().position(|input| {
+                input.text.as_ref().and_then(|category| category.parse().ok()) == Some(number)
+            })
         })
     }
 }

@@ -37,12 +37,13 @@ pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
     let mut numbers: Vec<f64> = numbers.collect();
     let count = numbers.len() as f64;
     let is_sorted = numbers.is_sorted() || numbers.iter().rev().is_sorted();
-    let is_even = numbers.windows(3).all(|it| it[1] - it[0] == it[2] - it[1]);
+    let is_even = numbers.windows(3).all(|three| three[1] - three[0] == three[2] - three[1]);
     let counts_up =
-        numbers.windows(2).filter(|it| it[1] - it[0] == 1.0).count() as f64 >= 0.9 * count;
+        numbers.windows(2).filter(|pair| pair[1] - pair[0] == 1.0).count() as f64 >= 0.9 * count;
     numbers.sort_unstable_by(f64::total_cmp);
     numbers.dedup();
-    let (least, most) = (numbers[0], numbers[numbers.len() - 1]);
+    let least = numbers[0];
+    let most = numbers[numbers.len() - 1];
     let distinct = numbers.len() as f64 / count;
     let name = sheet.header().map(|header| header[column].as_str());
     // The index of concatenated tables restarts in each part.
@@ -100,7 +101,7 @@ impl Grouping {
 /// The number of groups that a column names, if it does.
 fn groups(sheet: &Sheet, column: usize, label: usize) -> Option<usize> {
     let name = &sheet.names()[column];
-    let has_digit = |cell: &str| cell.contains(|it: char| it.is_ascii_digit());
+    let has_digit = |cell: &str| cell.contains(|letter: char| letter.is_ascii_digit());
     let are_codes =
         sheet.cells(column).all(|cell| cell.starts_with(char::is_alphabetic) && has_digit(cell));
     if !is_id(name) && !is_subject(name) && !are_codes {
@@ -109,7 +110,7 @@ fn groups(sheet: &Sheet, column: usize, label: usize) -> Option<usize> {
     // The label of each group, unless it has several.
     let mut labels = HashMap::<&str, Option<&str>>::new();
     for (group, label) in sheet.cells(column).zip(sheet.cells(label)) {
-        labels.entry(group).or_insert(Some(label)).take_if(|it| *it != label);
+        labels.entry(group).or_insert(Some(label)).take_if(|known| *known != label);
     }
     if !(FEW_GROUPS..sheet.rows()).contains(&labels.len()) {
         return None;

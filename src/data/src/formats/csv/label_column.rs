@@ -25,14 +25,20 @@ pub(super) fn choose(
 ) -> Result<(usize, String), DataError> {
     let remark = |column: usize| format!("label: `{}`", shown(&sheet.names()[column]));
     if let Some(name) = named {
-        let position =
-            name.parse::<usize>().ok().filter(|it| (1..=sheet.names().len()).contains(it));
-        let column = sheet.column(name).or_else(|error| position.map(|it| it - 1).ok_or(error))?;
+        let position = name
+            .parse::<usize>()
+            .ok()
+            .filter(|position| (1..=sheet.names().len()).contains(position));
+        let column = sheet
+            .column(name)
+            .or_else(|error| position.map(|position| position - 1).ok_or(error))?;
         return Ok((column, remark(column)));
     }
     let taken: BTreeSet<usize> =
         Column::by_source(inputs).filter_map(|it| sheet.find(Column::source(it))).collect();
-    let is_free = |it: &usize| !taken.contains(it) && sheet.cells(*it).any(|cell| !cell.is_empty());
+    let is_free = |column: &usize| {
+        !taken.contains(column) && sheet.cells(*column).any(|cell| !cell.is_empty())
+    };
     let free: Vec<usize> = (0..sheet.names().len()).filter(is_free).collect();
     let declared = sheet.declared_label().filter(|column| free.contains(column));
     let declared = declared.map(|column| (column, "as the header says"));
@@ -50,7 +56,8 @@ pub(super) fn choose(
 /// The column with the name of a model's label, or with its classes.
 fn of_model(sheet: &Sheet, free: &[usize], hints: &Hints) -> Option<Choice> {
     let has_classes = |column: &usize| {
-        let known = sheet.cells(*column).filter(|cell| hints.classes.iter().any(|it| it == cell));
+        let known =
+            sheet.cells(*column).filter(|cell| hints.classes.iter().any(|class| class == cell));
         !hints.classes.is_empty() && known.count() * 2 > sheet.rows()
     };
     let named = hints.label.as_deref().and_then(|name| sheet.find(name));
@@ -77,7 +84,8 @@ fn by_name(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
 
 /// The last column; without a header, the first if only that can be a label.
 fn by_position(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
-    let (&first, &last) = (free.first()?, free.last()?);
+    let &first = free.first()?;
+    let &last = free.last()?;
     // In a table of images the last column is a corner, which is nearly always blank.
     let is_corner = |column| {
         free.len() > MIN_PIXELS
@@ -94,9 +102,9 @@ fn holds_classes(sheet: &Sheet, column: usize) -> bool {
     let texts: BTreeSet<&str> = sheet.cells(column).filter(|cell| !cell.is_empty()).collect();
     // Asking for a number parses the whole table, which may yet be refused for its size.
     let is_plain = |text: &&str| {
-        text.bytes().all(|it| it.is_ascii_digit()) || !text.contains(char::is_numeric)
+        text.bytes().all(|byte| byte.is_ascii_digit()) || !text.contains(char::is_numeric)
     };
-    let is_whole = |row| sheet.number(row, column).is_none_or(|it| it.fract() == 0.0);
+    let is_whole = |row| sheet.number(row, column).is_none_or(|number| number.fract() == 0.0);
     (2..=MAX_CLASSES.min(sheet.rows() / 2)).contains(&texts.len())
         && (texts.iter().all(is_plain) || (0..sheet.rows()).all(is_whole))
 }

@@ -61,7 +61,7 @@ pub(crate) fn open(
     let LabelledRows { sheet, column, rows, .. } = &first;
     let classes = Classes::of(sheet, *column, rows, if reading.test_only { 1 } else { 2 }, hints)?;
     remarks.extend(twin_remark(&classes.names));
-    remarks.extend([&first].into_iter().chain(&test).flat_map(|it| it.remarks.clone()));
+    remarks.extend([&first].into_iter().chain(&test).flat_map(|table| table.remarks.clone()));
     let grouping = Grouping::of(sheet, *column, hints)?;
     let groups = first.groups(grouping.column.filter(|_| grouping.is_used));
     let mut samples = first.samples(&classes)?;
@@ -169,8 +169,11 @@ fn encode(
     remarks: &mut Vec<String>,
     watch: &mut Watch<'_>,
 ) -> Result<[Split; 2], DataError> {
-    let (mut count, mut first, mut short) = (0, None::<(BadCell, &Sheet)>, Vec::new());
-    let (mut done, all) = (0, splits[0].1.len() + splits[1].1.len());
+    let mut count = 0;
+    let mut first = None::<(BadCell, &Sheet)>;
+    let mut short = Vec::new();
+    let mut done = 0;
+    let all = splits[0].1.len() + splits[1].1.len();
     let [train, test] = splits.map(|(sheet, rows)| {
         let encoder = Encoder::new(sheet, inputs, hints)?;
         let new: Vec<_> = encoder.remarks().filter(|remark| !remarks.contains(remark)).collect();
@@ -178,7 +181,8 @@ fn encode(
         let mut pixels = sheet.reserved(rows.len() * inputs.len())?;
         pixels.resize(rows.len() * inputs.len(), 0);
         // Reading the rows in the order of the file is many times faster.
-        let mut places: Vec<(usize, usize)> = rows.iter().map(|it| it.row).zip(0..).collect();
+        let mut places: Vec<(usize, usize)> =
+            rows.iter().map(|sample| sample.row).zip(0..).collect();
         places.sort_unstable();
         let mut bytes = Vec::new();
         for (row, at) in places {
@@ -200,7 +204,8 @@ fn encode(
         Ok::<_, DataError>(Split::new(Images { width: inputs.len(), pixels }, labels))
     });
     remarks.extend(first.map(|(odd, sheet)| {
-        let (cells, line) = (counted(count, "odd cell"), sheet.line(odd.row));
+        let cells = counted(count, "odd cell");
+        let line = sheet.line(odd.row);
         format!("{cells} treated as missing, the first in line {line}: {}", odd.in_words(sheet))
     }));
     remarks.extend(short.iter().min().map(|line| {

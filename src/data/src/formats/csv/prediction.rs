@@ -31,7 +31,8 @@ impl Questions {
         let sheet = Sheet::open(file, None, inputs, &[])?;
         super::inputs::check_size(&sheet, inputs.len(), sheet.rows().div_ceil(2))?;
         let encoder = Encoder::new(&sheet, inputs, hints)?;
-        let (mut bytes, mut notes) = (sheet.reserved(sheet.rows() * inputs.len())?, Vec::new());
+        let mut bytes = sheet.reserved(sheet.rows() * inputs.len())?;
+        let mut notes = Vec::new();
         for row in 0..sheet.rows() {
             let mut flaws = Vec::new();
             if encoder.is_short(row) || sheet.surplus(row).next().is_some() {
@@ -77,9 +78,11 @@ impl Questions {
     pub fn answered<'a>(&self, answers: impl Iterator<Item = (&'a str, f32)>) -> Vec<u8> {
         let sheet = &self.sheet;
         let columns = 0..sheet.names().len();
-        let mut numbers = columns.clone().flat_map(|it| sheet.cells(it)).filter_map(Numeral::of);
-        let has_commas =
-            numbers.any(|it| it.value(Mark::Point).is_none() && it.value(Mark::Comma).is_some());
+        let mut numbers =
+            columns.clone().flat_map(|column| sheet.cells(column)).filter_map(Numeral::of);
+        let has_commas = numbers.any(|numeral| {
+            numeral.value(Mark::Point).is_none() && numeral.value(Mark::Comma).is_some()
+        });
         let mut table = Spreadsheet::new(sheet.separator().unwrap_or(b','));
         if let Some(header) = sheet.header() {
             table.row(

@@ -35,7 +35,8 @@ impl LabelledRows {
         let (long, rows): (Vec<usize>, Vec<usize>) =
             (0..sheet.rows()).partition(|row| sheet.surplus(*row).next().is_some());
         if long.len() > 1 && long.len() * LONG_ROWS > sheet.rows() {
-            let (cells, columns) = (sheet.width(long[0]), sheet.names().len());
+            let cells = sheet.width(long[0]);
+            let columns = sheet.names().len();
             let reason = format!(
                 "{cells} cells for {columns} columns, as in {}; put quotes around cells that contain the separator",
                 counted(long.len() - 1, "other row")
@@ -49,7 +50,8 @@ impl LabelledRows {
         let mut remarks = sheet.remarks();
         for (rows, reason) in [(long, "with too many cells"), (bare, "without a label")] {
             remarks.extend(rows.first().map(|first| {
-                let (rows, line) = (counted(rows.len(), "row"), sheet.line(*first));
+                let rows = counted(rows.len(), "row");
+                let line = sheet.line(*first);
                 format!("{rows} {reason} left out, the first in line {line}")
             }));
         }
@@ -66,7 +68,7 @@ impl LabelledRows {
         let samples =
             self.hashes.iter().map(|(key, row)| Sample { label: labels[*row], key, row: *row });
         let mut samples: Vec<_> = samples.collect();
-        samples.sort_by_key(|it| it.label);
+        samples.sort_by_key(|sample| sample.label);
         Ok(samples)
     }
 
@@ -105,7 +107,7 @@ fn hashes(sheet: &Sheet, rows: &[usize]) -> Vec<(Hash, usize)> {
         batches[batch].iter().map(hash).collect()
     };
     let mut all = threads::map(batches.len(), rows.len() * columns, of_batch, &mut |_| {}).concat();
-    let start = |it: &(Hash, usize)| it.0.first_chunk().copied().map(u64::from_be_bytes);
+    let start = |hashed: &(Hash, usize)| hashed.0.first_chunk().copied().map(u64::from_be_bytes);
     all.sort_unstable_by(|a, b| start(a).cmp(&start(b)).then_with(|| a.cmp(b)));
     all
 }

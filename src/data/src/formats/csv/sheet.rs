@@ -49,11 +49,12 @@ impl Sheet {
         inputs: &[Column],
         classes: &[String],
     ) -> Result<Self, DataError> {
-        let (choice, is_question) = (choose(file, true)?, !inputs.is_empty());
+        let choice = choose(file, true)?;
+        let is_question = !inputs.is_empty();
         let test = choice.tests.first().filter(|_| is_question);
         let expected = Expected { is_question, ..expected(label, inputs, classes) };
         let mut sheet = Self::of(test.unwrap_or(&choice.first), &expected, inputs, &mut |_, _| {})?;
-        sheet.parsed.remarks.extend(test.map(|it| format!("read {}", shown_path(it.path()))));
+        sheet.parsed.remarks.extend(test.map(|table| format!("read {}", shown_path(table.path()))));
         Ok(sheet)
     }
 
@@ -89,17 +90,19 @@ impl Sheet {
     ) -> Result<Self, DataError> {
         let parsed = readers::parse(table.path(), table.content()?, expected, watch)?;
         let sheet = Self::named(table.path(), parsed);
-        let size =
-            |it: &Column| Some((sheet.find(it.name.trim_end())?, it.mean.abs().max(it.deviation)));
-        let fields = Column::fields(inputs).map(|(it, _)| it);
+        let size = |input: &Column| {
+            Some((sheet.find(input.name.trim_end())?, input.mean.abs().max(input.deviation)))
+        };
+        let fields = Column::fields(inputs).map(|(input, _)| input);
         let sizes = fields.filter(|input| input.text.is_none()).filter_map(size).collect();
         Ok(Self { sizes, ..sheet })
     }
 
     /// Gives each column a name of its own.
     fn named(file: &Path, parsed: Parsed) -> Self {
-        let (mut names, mut by_name, mut by_loose_name) =
-            (Vec::new(), BTreeMap::new(), BTreeMap::new());
+        let mut names = Vec::new();
+        let mut by_name = BTreeMap::new();
+        let mut by_loose_name = BTreeMap::new();
         let written: BTreeSet<&String> = parsed.header.iter().collect();
         for (column, name) in parsed.header.iter().enumerate() {
             let is_new = !name.is_empty() && !by_name.contains_key(name);
@@ -110,7 +113,7 @@ impl Sheet {
             by_name.entry(name.clone()).or_insert(column);
             by_loose_name
                 .entry(loose_name(&name))
-                .and_modify(|it| *it = None)
+                .and_modify(|column| *column = None)
                 .or_insert(Some(column));
             names.push(name);
         }
@@ -151,7 +154,7 @@ impl Sheet {
 
     /// The header as it is written, if there is one.
     pub(crate) fn header(&self) -> Option<&[String]> {
-        Some(&self.parsed.header[..]).filter(|cells| cells.iter().any(|it| !it.is_empty()))
+        Some(&self.parsed.header[..]).filter(|cells| cells.iter().any(|cell| !cell.is_empty()))
     }
 
     pub(super) fn separator(&self) -> Option<u8> {
@@ -217,7 +220,8 @@ impl Sheet {
     /// As [`Sheet::find`], with an error that lists the columns.
     pub(super) fn column(&self, name: &str) -> Result<usize, DataError> {
         self.find(name).ok_or_else(|| {
-            let (name, names) = (shown(name), listed_names(&self.names));
+            let name = shown(name);
+            let names = listed_names(&self.names);
             self.error_at(
                 None,
                 None,
@@ -249,12 +253,12 @@ fn expected<'a>(
     inputs: &'a [Column],
     classes: &'a [String],
 ) -> Expected<'a> {
-    let texts = inputs.iter().filter_map(|it| it.text.as_ref()).chain(classes);
+    let texts = inputs.iter().filter_map(|input| input.text.as_ref()).chain(classes);
     Expected {
         names: Column::by_source(inputs).map(Column::source).chain(label).collect(),
         texts: texts.map(String::as_str).collect(),
         are_numbered: !inputs.is_empty()
-            && inputs.iter().all(|it| it.name.parse::<usize>().is_ok()),
+            && inputs.iter().all(|input| input.name.parse::<usize>().is_ok()),
         ..Expected::default()
     }
 }

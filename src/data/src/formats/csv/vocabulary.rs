@@ -50,7 +50,7 @@ pub(crate) fn is_spreadsheet_error(cell: &str) -> bool {
 
 /// A name without case, spaces and punctuation; unchanged if it has nothing else.
 pub(super) fn loose_name(name: &str) -> String {
-    let letters = folded(name).replace(|it: char| !it.is_alphanumeric(), "");
+    let letters = folded(name).replace(|letter: char| !letter.is_alphanumeric(), "");
     if letters.is_empty() { name.to_owned() } else { letters }
 }
 
@@ -63,7 +63,8 @@ pub(super) fn label_rank(name: &str) -> Option<usize> {
 /// Whether this is a name such as `id`, `Order No.`, `PassengerId` or `Unnamed: 0`.
 pub(crate) fn is_id(name: &str) -> bool {
     let lower = name.to_lowercase();
-    let mut words = lower.split(|it: char| !it.is_alphanumeric()).filter(|it| !it.is_empty());
+    let mut words =
+        lower.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty());
     let stem = name.strip_suffix("Id").or_else(|| name.strip_suffix("ID"));
     words.clone().next().is_none_or(|first| first == "id")
         || words.next_back().is_some_and(|last| has_word(IDS, last))

@@ -133,7 +133,8 @@ fn add_entry(
     position: usize,
     entry: &tar::Entry<'_, Input<'_>>,
 ) -> io::Result<()> {
-    let (path, target) = (entry.path_bytes(), entry.link_name_bytes().unwrap_or_default());
+    let path = entry.path_bytes();
+    let target = entry.link_name_bytes().unwrap_or_default();
     if path.len().max(target.len()) > MAX_PATH {
         return refuse("a path is too long");
     }
@@ -178,7 +179,8 @@ impl FileTree for Archive<'_> {
 
     fn read(&self, files: &[&usize], each: &mut OnFile<'_>) -> Result<(), DataError> {
         // Through links, one entry can be several images.
-        let mut pending: Vec<(usize, usize)> = files.iter().map(|it| **it).zip(0..).collect();
+        let mut pending: Vec<(usize, usize)> =
+            files.iter().map(|position| **position).zip(0..).collect();
         pending.sort_unstable_by(|a, b| b.cmp(a));
         let mut bytes = Vec::new();
         scan(self.path, self.length, |position, entry| {

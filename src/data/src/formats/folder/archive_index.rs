@@ -84,9 +84,9 @@ impl Index {
             let (kind, location) = match node {
                 Node::Folder(inner) => (Kind::Folder, *inner),
                 Node::File(position) => (Kind::File, *position),
-                Node::Link(target) => {
-                    self.file_at(target).map_or((Kind::UnfollowedLink, 0), |it| (Kind::File, it))
-                }
+                Node::Link(target) => self
+                    .file_at(target)
+                    .map_or((Kind::UnfollowedLink, 0), |position| (Kind::File, position)),
                 Node::Other => (Kind::Other, 0),
             };
             Entry { name: name.clone(), location, kind }
@@ -96,7 +96,8 @@ impl Index {
 
     fn file_at(&self, path: &[u8]) -> Option<usize> {
         let (parent, name) = split_name(path);
-        let (mut folder, mut ancestors) = (Self::ROOT, Vec::new());
+        let mut folder = Self::ROOT;
+        let mut ancestors = Vec::new();
         for name in components(parent) {
             match self.folders[folder].get(name) {
                 Some(Node::Folder(inner)) => ancestors.push(std::mem::replace(&mut folder, *inner)),

@@ -97,7 +97,8 @@ impl FileTree for Directory<'_> {
 
 /// The location and kind of an entry, after following links.
 fn kind(found: &fs::DirEntry) -> io::Result<(PathBuf, Kind)> {
-    let (mut location, mut kind) = (found.path(), found.file_type()?);
+    let mut location = found.path();
+    let mut kind = found.file_type()?;
     if kind.is_symlink() {
         // The link may be dangling, circular or inaccessible.
         let Ok((path, target)) = fs::canonicalize(&location).and_then(|path| {

@@ -119,8 +119,8 @@ fn visit<T: FileTree>(
     };
     let images: Vec<_> = train.iter().chain(&test).collect();
     if images.len() > most {
-        let (is, way) =
-            ("too large for a project", "add fewer images, or train on it with --data folder:PATH");
+        let is = "too large for a project";
+        let way = "add fewer images, or train on it with --data folder:PATH";
         return Err(DataError::Form {
             path: tree.path().to_owned(),
             form: file_type::Form { is, way },
@@ -185,7 +185,8 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
         let found = inventory(&Directory::open(path).ok()?, reading.test_only, hints).ok()?;
         found.splits.iter().flatten().try_for_each(|image| add(&image.location))?;
         // A list can change the labels and the split of the same files.
-        let labels = found.splits.map(|it| it.iter().map(|image| image.class).collect::<Vec<_>>());
+        let labels =
+            found.splits.map(|images| images.iter().map(|image| image.class).collect::<Vec<_>>());
         let rest = (
             labels,
             found.classes,

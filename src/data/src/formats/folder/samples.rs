@@ -47,14 +47,18 @@ pub(super) fn load<T: FileTree>(
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
     let mut set = inventory(tree, reading.test_only, hints)?;
-    let ([train, test], mut remarks) = (take(&mut set.splits), take(&mut set.remarks));
-    let (train_count, classes, has_test_split) = (train.len(), &set.classes, set.has_test_split);
+    let [train, test] = take(&mut set.splits);
+    let mut remarks = take(&mut set.remarks);
+    let train_count = train.len();
+    let classes = &set.classes;
+    let has_test_split = set.has_test_split;
     let share = if has_test_split { 0.0 } else { reading.share() };
     let split = larger_split(train_count, share).max(test.len());
     let images: Vec<Image<T::Location>> = train.into_iter().chain(test).collect();
     let (mut buffer, tones) =
         decode_uniform(tree, &images, split, reading, hints, &mut remarks, watch)?;
-    let (hashes, side) = (take(&mut buffer.hashes), buffer.usual_side());
+    let hashes = take(&mut buffer.hashes);
+    let side = buffer.usual_side();
     let place = |row: usize| {
         let Image { class, name, .. } = &images[row];
         let key = if has_test_split { name.as_slice() } else { hashes[row].as_ref()?.as_slice() };
@@ -218,7 +222,7 @@ fn into_splits(
     test_pixels.extend_from_slice(&pixels[train.len() * width..rows.len() * width]);
     pixels.truncate(train.len() * width);
     let splits = [(train, pixels), (test, test_pixels)].map(|(samples, pixels)| {
-        Split::new(Images { width, pixels }, samples.iter().map(|it| it.label).collect())
+        Split::new(Images { width, pixels }, samples.iter().map(|sample| sample.label).collect())
     });
     Ok((dims, splits))
 }

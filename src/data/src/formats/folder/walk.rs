@@ -108,8 +108,8 @@ pub(super) fn survey<T: FileTree>(
     tree: &T,
     hints: &Hints,
 ) -> Result<Survey<T::Location>, DataError> {
-    let (mut walk, mut images) =
-        (Walk { lists: Some(Vec::new()), ..Walk::new(tree, hints.rules) }, Vec::new());
+    let mut walk = Walk { lists: Some(Vec::new()), ..Walk::new(tree, hints.rules) };
+    let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
     Ok(Survey { images, lists: walk.lists.unwrap_or_default(), left: walk.left })
 }
@@ -124,7 +124,8 @@ fn inventory<T: FileTree>(
     walk.is_nested = layout.is_nested();
     let Layout { splits: [train, test], prefixes, others, mut remarks } = layout;
     others.iter().for_each(|entry| walk.leave_out(&entry.name, entry.kind));
-    let (first, has_test) = (usize::from(train.is_none()), test.is_some());
+    let first = usize::from(train.is_none());
+    let has_test = test.is_some();
     walk.seen.is_in_split = matches!(prefixes[first].as_str(), "train/" | "test/");
     let splits = [
         walk.split(&prefixes[0], true, train.unwrap_or_default()),
@@ -176,7 +177,8 @@ pub(super) fn all_images<T: FileTree>(
     tree: &T,
     rules: Rules,
 ) -> Result<Listing<T::Location>, DataError> {
-    let (mut walk, mut images) = (Walk::new(tree, rules), Vec::new());
+    let mut walk = Walk::new(tree, rules);
+    let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
     Ok((images, walk.unused()))
 }
@@ -266,7 +268,8 @@ impl<'a, T: FileTree> Walk<'a, T> {
         is_train: bool,
         members: Vec<Member<T::Location>>,
     ) -> Result<SplitFiles<T::Location>, DataError> {
-        let (mut classes, mut images) = (Vec::new(), Vec::new());
+        let mut classes = Vec::new();
+        let mut images = Vec::new();
         let is_class = |Member { entry, .. }: &Member<_>| {
             entry.kind == Kind::Folder && !is_ignored(&entry.name)
         };
@@ -275,7 +278,9 @@ impl<'a, T: FileTree> Walk<'a, T> {
         for parts in folders.chunk_by(|a, b| a.entry.name == b.entry.name) {
             let name = &parts[0].entry.name;
             let path = format!("{prefix}{}", shown_bytes(name));
-            let (before, left, unread) = (images.len(), self.left.total(), self.left.images());
+            let before = images.len();
+            let left = self.left.total();
+            let unread = self.left.images();
             for (at, part) in parts.iter().enumerate() {
                 let prefix = match at {
                     _ if self.is_nested => [&part.outer, name, &b"/"[..]].concat(),
@@ -299,10 +304,8 @@ impl<'a, T: FileTree> Walk<'a, T> {
                 classes
                     .push(text.map_err(|_| self.tree.layout_error(format!("{path}: {advice}")))?);
             } else if is_train && self.left.images() > unread {
-                let (left, advice) = (
-                    self.left.in_words().unwrap_or_default(),
-                    self.left.advice().unwrap_or_default(),
-                );
+                let left = self.left.in_words().unwrap_or_default();
+                let advice = self.left.advice().unwrap_or_default();
                 return Err(self
                     .tree
                     .layout_error(format!("{path}/ has no image ({left}): {advice}")));
@@ -331,7 +334,7 @@ impl<'a, T: FileTree> Walk<'a, T> {
         let is_read = if self.rules == Rules::V01 { is_legacy_image } else { is_image };
         // Sets for segmentation have masks/ beside images/.
         let has_masks = self.rules > Rules::V01
-            && entries.iter().any(|it| it.name.eq_ignore_ascii_case(b"images"));
+            && entries.iter().any(|entry| entry.name.eq_ignore_ascii_case(b"images"));
         let variants = (self.rules == Rules::Current).then(|| variants::among(&entries));
         for Entry { name, location, kind } in entries {
             let is_variant = variants.as_ref().is_some_and(|names| names.contains(&name));

@@ -55,14 +55,16 @@ impl<'a> ZipFile<'a> {
     pub(super) fn open(path: &'a Path, hints: &Hints) -> Result<Self, DataError> {
         let file = File::open(path).map_err(unreadable(path))?;
         let length = file.metadata().map_err(unreadable(path))?.len();
-        let mut archive = zip_archive::open(file).map_err(|it| damaged(path, it))?;
+        let mut archive = zip_archive::open(file).map_err(|error| damaged(path, error))?;
         let is_current = hints.rules >= Rules::V03;
         let names = is_current.then(|| Names::guess(&archive, &hints.classes)).flatten();
         let (index, links) = index(&mut archive, length, names.as_ref(), is_current)
-            .map_err(|it| damaged(path, it))?;
+            .map_err(|error| damaged(path, error))?;
         let advice = "if they look wrong, unpack it and use the folder";
         let remarks = [
-            names.map(|it| format!("{ZIP_REMARK} names are read as {} ({advice})", it.page.name)),
+            names.map(|names| {
+                format!("{ZIP_REMARK} names are read as {} ({advice})", names.page.name)
+            }),
             (links > 0).then(|| format!("{ZIP_REMARK} links to its own files are followed")),
         ];
         Ok(Self {
@@ -79,9 +81,11 @@ impl<'a> ZipFile<'a> {
 impl Names {
     /// `None` if all names are UTF-8.
     fn guess(archive: &Archive, known: &[String]) -> Option<Self> {
-        let (mut all, mut invalid, mut has_invalid) = (Words::default(), Words::default(), false);
+        let mut all = Words::default();
+        let mut invalid = Words::default();
+        let mut has_invalid = false;
         let entries = (0..archive.len()).filter_map(|at| archive.by_index_data(at).ok());
-        for entry in entries.filter(|it| it.flags().as_u16() & IS_UTF8 == 0) {
+        for entry in entries.filter(|entry| entry.flags().as_u16() & IS_UTF8 == 0) {
             all.add(entry.name_raw());
             if std::str::from_utf8(entry.name_raw()).is_err() {
                 invalid.add(entry.name_raw());
@@ -103,7 +107,8 @@ impl Names {
 
 /// `None` if the file has more than `most` bytes.
 fn unpack(archive: &mut Archive, position: usize, most: u64) -> Result<Option<Vec<u8>>, ZipError> {
-    let (file, mut bytes) = (archive.by_index(position)?, Vec::new());
+    let file = archive.by_index(position)?;
+    let mut bytes = Vec::new();
     let size = file.size();
     if size > most {
         return Ok(None);
@@ -132,7 +137,9 @@ fn index(
     names: Option<&Names>,
     follows_links: bool,
 ) -> io::Result<(Index, usize)> {
-    let (mut index, mut total, mut links) = (Index::new(), 0_u64, 0);
+    let mut index = Index::new();
+    let mut total = 0_u64;
+    let mut links = 0;
     for position in 0..archive.len() {
         let file = archive.by_index_data(position)?;
         let name = match names {
@@ -140,7 +147,8 @@ fn index(
             None => file.name()?.into_owned(),
         };
         // Some Windows programs separate folders with backslashes.
-        let (name, is_link) = (name.replace('\\', "/"), file.is_symlink());
+        let name = name.replace('\\', "/");
+        let is_link = file.is_symlink();
         total = total.saturating_add(file.size());
         let added = match () {
             () if name.len() > MAX_PATH => return Err(io::Error::other("a path is too long")),

@@ -30,8 +30,9 @@ impl Dtype {
     /// Parses a name such as `|u1` or `<i8`.
     fn named(name: &str) -> Option<Self> {
         let mut letters = name.chars();
-        let (order, sign) = (letters.next()?, letters.next()?);
-        let bytes = letters.as_str().parse().ok().filter(|it| [1, 2, 4, 8].contains(it))?;
+        let order = letters.next()?;
+        let sign = letters.next()?;
+        let bytes = letters.as_str().parse().ok().filter(|bytes| [1, 2, 4, 8].contains(bytes))?;
         let category = match sign {
             'u' => Category::Unsigned,
             'i' => Category::Signed,
@@ -122,7 +123,7 @@ impl<R: Read> Array<R> {
         let mut numbers =
             memory::reserved(self.shape.iter().product()).map_err(Mismatch::beyond)?;
         self.rows(dtype.bytes, |row| {
-            numbers.extend(row.chunks(dtype.bytes).map(|it| dtype.number(it)))
+            numbers.extend(row.chunks(dtype.bytes).map(|bytes| dtype.number(bytes)))
         })?;
         Ok(numbers)
     }
@@ -138,7 +139,8 @@ impl<R: Read> Array<R> {
             let expected = "rows in C order (numpy.ascontiguousarray)";
             return Err(Mismatch::new(expected, "Fortran order"));
         }
-        let (count, width) = (self.shape[0], self.shape[1..].iter().product::<usize>());
+        let count = self.shape[0];
+        let width = self.shape[1..].iter().product::<usize>();
         // `open` has bounded this product.
         let mut row = vec![0; width * item_size];
         for i in 0..count {

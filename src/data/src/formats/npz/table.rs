@@ -60,7 +60,9 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Arra
             .map_err(|error| (x_train, Mismatch::beyond(error)))?;
         for row in numbers.chunks_exact(width) {
             let number = |at: usize| Some(row[at - 1]).filter(|number| !number.is_nan());
-            pixels.extend(positions.iter().zip(&columns).map(|(&at, it)| it.byte(number(at))));
+            pixels.extend(
+                positions.iter().zip(&columns).map(|(&at, column)| column.byte(number(at))),
+            );
         }
         Ok::<_, ArrayMismatch>(Split::new(Images { width: positions.len(), pixels }, labels))
     };
@@ -98,7 +100,11 @@ fn rows(archive: &mut Archive, name: &'static str) -> Result<(usize, Vec<f64>), 
 fn fit_columns(numbers: &[f64], width: usize) -> Vec<Column> {
     let column = |at: usize| {
         let own = numbers.iter().skip(at).step_by(width).copied();
-        Column::of(&(at + 1).to_string(), None, &own.filter(|it| !it.is_nan()).collect::<Vec<_>>())
+        Column::of(
+            &(at + 1).to_string(),
+            None,
+            &own.filter(|number| !number.is_nan()).collect::<Vec<_>>(),
+        )
     };
     (0..width).filter_map(column).collect()
 }

@@ -84,10 +84,10 @@ fn pages() -> [CodePage; 10] {
     use Script::{Cyrillic, Latin, Wide};
     use Table::{Dos, Web};
     [
-        ("code page 437", Dos(|it| CP437.decode(it)), Latin(WESTERN)),
-        ("code page 850", Dos(|it| CP850.decode(it)), Latin(WESTERN)),
-        ("code page 852", Dos(|it| CP852.decode(it)), Latin(CENTRAL)),
-        ("code page 857", Dos(|it| CP857.decode_lossy(it)), Latin(TURKISH)),
+        ("code page 437", Dos(|name| CP437.decode(name)), Latin(WESTERN)),
+        ("code page 850", Dos(|name| CP850.decode(name)), Latin(WESTERN)),
+        ("code page 852", Dos(|name| CP852.decode(name)), Latin(CENTRAL)),
+        ("code page 857", Dos(|name| CP857.decode_lossy(name)), Latin(TURKISH)),
         ("windows-1252", Web(WINDOWS_1252), Latin(WESTERN)),
         ("code page 866", Web(IBM866), Cyrillic),
         ("GBK", Web(GBK), Wide(simplified)),
@@ -164,7 +164,7 @@ impl Words {
         let detected = detector.guess(None, Utf8Detection::Deny);
         let cost = |page: &CodePage| {
             let texts: Vec<_> = self.0.iter().map(|word| page.decode(word)).collect();
-            let is_known = |text: &&Cow<'_, str>| known.iter().any(|it| it == *text);
+            let is_known = |text: &&Cow<'_, str>| known.iter().any(|name| name == *text);
             let has_vote = matches!((page.table, page.script), (Table::Web(it), Script::Wide(_)) if it == detected);
             page.cost(&texts)
                 - USUAL * i64::from(matches!(page.script, Script::Latin(WESTERN)))
@@ -204,7 +204,8 @@ impl CodePage {
     }
 
     fn letter_cost(&self, letter: char, alphabet: &str) -> i64 {
-        let rank = alphabet.chars().position(|it| it == letter || letter.to_lowercase().eq([it]));
+        let rank =
+            alphabet.chars().position(|known| known == letter || letter.to_lowercase().eq([known]));
         let capital = if letter.is_uppercase() { 8 } else { 0 };
         match (self.script, self.table) {
             _ if letter.is_ascii() => ASCII + rank.map_or(0, |_| RARE),
@@ -255,8 +256,10 @@ mod tests {
 
     #[test]
     fn two_short_names_are_enough() {
-        let web = |it: &'static Encoding| move |text: &str| it.encode(text).0.into_owned();
-        let dos = |it: &'static dyn Dos| move |text: &str| it.encode(text).unwrap().into_owned();
+        let web =
+            |encoding: &'static Encoding| move |text: &str| encoding.encode(text).0.into_owned();
+        let dos =
+            |page: &'static dyn Dos| move |text: &str| page.encode(text).unwrap().into_owned();
         let mut wrong = Vec::new();
         let mut check = |encode: &dyn Fn(&str) -> Vec<u8>, sets: &str| {
             for names in sets.split(", ") {

@@ -42,7 +42,7 @@ pub(super) fn walk(
 ) -> io::Result<Walked> {
     let mut walked = Walked { count: 0, end: start };
     while let Some(fixed) =
-        input.bytes_at(walked.end, HEADER_LENGTH)?.filter(|it| it.starts_with(HEADER))
+        input.bytes_at(walked.end, HEADER_LENGTH)?.filter(|bytes| bytes.starts_with(HEADER))
     {
         let rest =
             [NAME_LENGTH, EXTRA_LENGTH, COMMENT_LENGTH].map(|at| number(&fixed, at, 2) as usize);

@@ -33,7 +33,7 @@ impl EndRecord {
         for at in memchr::memmem::rfind_iter(&tail, END) {
             if let Some(record) = tail.get(at..at + END_LENGTH)
                 && let Some(found) = Self::of(input, record, from + at as u64)?
-                && input.bytes_at(found.start, HEADER.len())?.is_some_and(|it| it == HEADER)
+                && input.bytes_at(found.start, HEADER.len())?.is_some_and(|bytes| bytes == HEADER)
             {
                 return Ok(Some(found));
             }

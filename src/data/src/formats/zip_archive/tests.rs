@@ -11,10 +11,12 @@ fn fields(all: &[(u64, usize)]) -> Vec<u8> {
 
 /// An archive without ZIP64 whose files contain their own numbers. Each is followed by `gap` unused bytes.
 fn archive(count: u64, stated: u64, gap: u64) -> File {
-    let (mut file, mut directory, mut at) =
-        (BufWriter::new(tempfile::tempfile().unwrap()), Vec::new(), 0);
+    let mut file = BufWriter::new(tempfile::tempfile().unwrap());
+    let mut directory = Vec::new();
+    let mut at = 0;
     for number in 0..count {
-        let (name, mut sum) = (number.to_string().into_bytes(), flate2::Crc::new());
+        let name = number.to_string().into_bytes();
+        let mut sum = flate2::Crc::new();
         sum.update(&name);
         let length = name.len() as u64;
         let common = fields(&[
@@ -90,7 +92,8 @@ fn too_many_entries_are_refused_by_the_end_record() {
 
 #[test]
 fn no_damage_makes_the_reader_panic() {
-    let (mut whole, mut bytes) = (archive(5, 2, 0), Vec::new());
+    let mut whole = archive(5, 2, 0);
+    let mut bytes = Vec::new();
     whole.rewind().unwrap();
     whole.read_to_end(&mut bytes).unwrap();
     let opened = crate::fixtures::corrupted(&bytes).take(2000).filter(|bytes| {

@@ -19,9 +19,11 @@ fn decode(bytes: &[u8]) -> Option<BlockMeans> {
 
 /// The means of `side` x `side` pixels of an image, plane by plane.
 fn means(pixels: &[u8], (height, columns): (usize, usize), side: usize) -> Vec<f64> {
-    let (down, across) = (TALL / 16, WIDE / 16);
+    let down = TALL / 16;
+    let across = WIDE / 16;
     let mean = |plane: &[u8], area: usize| {
-        let (top, left) = (area / across * side, area % across * side);
+        let top = area / across * side;
+        let left = area % across * side;
         let pixel = |i: usize| f64::from(plane[(top + i / side) * columns + left + i % side]);
         (0..side * side).map(pixel).sum::<f64>() / (side * side) as f64
     };

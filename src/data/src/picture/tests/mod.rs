@@ -277,9 +277,11 @@ fn a_tiff_is_read_and_survives_damage() {
     TiffEncoder::new(&mut file).unwrap().write_image::<Gray16>(2, 1, &[0x1234, 0xffff]).unwrap();
     let whole = file.into_inner();
     assert_eq!(decode(&whole).unwrap().pixels, [0x12, 0xff]);
-    for (place, byte) in (0..whole.len()).flat_map(|at| [0, 1, 4, 0xff].map(|it| (at, it))) {
+    for (place, byte) in (0..whole.len()).flat_map(|at| [0, 1, 4, 0xff].map(|byte| (at, byte))) {
         let mut bytes = whole.clone();
         bytes[place] = byte;
-        assert!(decode(&bytes).ok().is_none_or(|it| it.pixels.len() == it.dims.values()));
+        assert!(
+            decode(&bytes).ok().is_none_or(|picture| picture.pixels.len() == picture.dims.values())
+        );
     }
 }

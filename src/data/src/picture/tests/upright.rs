@@ -65,11 +65,11 @@ fn partial_blocks_do_not_shift_a_turned_photo() {
                 pixels
                     .iter()
                     .enumerate()
-                    .map(|(at, it)| weight(at) * usize::from(*it))
+                    .map(|(at, pixel)| weight(at) * usize::from(*pixel))
                     .sum::<usize>() as f64
             };
             [moment(|at| at % PHOTO_SIDE), moment(|at| at / PHOTO_SIDE)]
-                .map(|it| it / moment(|_| 1))
+                .map(|sum| sum / moment(|_| 1))
         });
         assert!(
             (0..2).all(|axis| (fine[axis] - coarse[axis]).abs() < 0.2),

@@ -61,7 +61,11 @@ fn utf16(bytes: &[u8]) -> Option<&'static Encoding> {
     let is_zero = |at: usize| {
         pairs.iter().filter(|pair| pair[at] == 0 && pair[1 - at] != 0).count() * 2 > pairs.len()
     };
-    [UTF_16BE, UTF_16LE].into_iter().enumerate().find(|(at, _)| is_zero(*at)).map(|(_, it)| it)
+    [UTF_16BE, UTF_16LE]
+        .into_iter()
+        .enumerate()
+        .find(|(at, _)| is_zero(*at))
+        .map(|(_, encoding)| encoding)
 }
 
 /// A file to which rows were appended in another encoding.
@@ -85,7 +89,8 @@ fn guess(words: &[&[u8]], known: &[&str]) -> &'static Encoding {
         rare if [IBM866, ISO_8859_5].contains(&rare) && sample.len() < FEW_BYTES => {
             let is_common = |encoding: &&'static Encoding| {
                 let text = encoding.decode_without_bom_handling(&sample).0;
-                text.chars().all(|it| it.is_ascii() || ('\u{3040}'..='\u{9fff}').contains(&it))
+                text.chars()
+                    .all(|letter| letter.is_ascii() || ('\u{3040}'..='\u{9fff}').contains(&letter))
             };
             [SHIFT_JIS, GBK, BIG5].into_iter().find(is_common).unwrap_or(rare)
         }

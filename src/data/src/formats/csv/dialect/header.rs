@@ -95,7 +95,8 @@ impl<'a> Table<'a> {
         let is_copy = |row: usize| row > 0 && records.cells(row).eq(records.cells(0));
         let rows: Vec<usize> = rows.filter(|row| !is_copy(*row)).collect();
         let full = rows.iter().filter(|row| records.width(**row) == width);
-        let filled = most_frequent(full.map(|row| records.filled(*row))).map_or(1, |(it, _)| it);
+        let filled =
+            most_frequent(full.map(|row| records.filled(*row))).map_or(1, |(cells, _)| cells);
         let rows: Vec<usize> =
             rows.into_iter().filter(|row| records.filled(*row) >= filled.min(2)).collect();
         let kind = |column| Kind::of(rows.iter().map(|row| records.cell(*row, column)));
@@ -139,7 +140,7 @@ impl<'a> Table<'a> {
     fn is_numbered(&self, row: usize) -> bool {
         let numbers = self.records.cells(row).filter(|cell| Numeral::is_number(cell));
         let counts_from =
-            |from: usize| numbers.clone().zip(from..).all(|(it, n)| it.parse() == Ok(n));
+            |from: usize| numbers.clone().zip(from..).all(|(cell, n)| cell.parse() == Ok(n));
         let count = numbers.clone().count();
         count > 3 && count + 2 >= self.kinds.len() && (counts_from(0) || counts_from(1))
     }
@@ -215,14 +216,15 @@ impl<'a> Table<'a> {
 
 impl<'a> Kind<'a> {
     fn of(cells: impl Iterator<Item = &'a str>) -> Self {
-        let (mut texts, mut numbers) = (BTreeMap::<&str, usize>::new(), 0);
+        let mut texts = BTreeMap::<&str, usize>::new();
+        let mut numbers = 0;
         for cell in cells.filter(|cell| !cell.is_empty()) {
             match Numeral::is_number(cell) {
                 true => numbers += 1,
                 false => *texts.entry(cell).or_default() += 1,
             }
         }
-        let words: usize = texts.iter().filter(|(it, _)| !is_missing(it)).map(|(_, n)| n).sum();
+        let words: usize = texts.iter().filter(|(text, _)| !is_missing(text)).map(|(_, n)| n).sum();
         let unique = texts.values().filter(|count| **count == 1).count();
         if numbers > 0 && numbers >= words.min(texts.len() + 1) {
             Self::Numbers(texts)

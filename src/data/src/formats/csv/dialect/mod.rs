@@ -74,14 +74,15 @@ pub(super) fn arrange(
     let quote =
         records.stray_quote().map(|line| format!("ignored an unclosed quote in line {line}"));
     let skipped = layout.skipped.first().map(|first| {
-        let (rows, line) = (counted(layout.skipped.len(), "row"), records.line(*first));
+        let rows = counted(layout.skipped.len(), "row");
+        let line = records.line(*first);
         format!("skipped {rows} of titles, units, comments or totals, the first in line {line}")
     });
     Parsed {
         header: header(&records, &layout),
         records,
         samples: layout.samples,
-        separator: Some(separator).filter(|it| *it != NO_SEPARATOR),
+        separator: Some(separator).filter(|separator| *separator != NO_SEPARATOR),
         label: None,
         numeric: BTreeSet::new(),
         remarks: [quote, skipped].into_iter().flatten().collect(),

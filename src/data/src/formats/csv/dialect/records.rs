@@ -39,7 +39,8 @@ pub(crate) struct Records {
 
 /// A lower bound of the rows of `text`, counted without memory and to just above `most`.
 pub(super) fn least_rows(text: &str, syntax: Syntax, most: usize) -> usize {
-    let (bytes, mut start) = (text.as_bytes(), 0);
+    let bytes = text.as_bytes();
+    let mut start = 0;
     let ends = memchr2_iter(b'\n', b'\r', bytes).chain([bytes.len()]);
     let lines = ends.map(|end| &bytes[std::mem::replace(&mut start, end + 1)..end]);
     // After an open quote, lines may belong to one cell.
@@ -71,7 +72,9 @@ impl Records {
         let mut all = self;
         let mut cursor = Cursor { rest: text, syntax, line: 1, stray_quote: None };
         while !cursor.rest.is_empty() && !all.is_truncated {
-            let (line, first, length) = (cursor.line, all.ends.len(), all.text.len());
+            let line = cursor.line;
+            let first = all.ends.len();
+            let length = all.text.len();
             loop {
                 cursor.cell(&mut all.text, all.ends.len() - first);
                 all.ends.push(u32::try_from(all.text.len()).unwrap_or(u32::MAX));
@@ -90,7 +93,8 @@ impl Records {
 
     /// Appends a row of another format. The caller bounds the text and the cells.
     pub(crate) fn push_row<'a>(&mut self, line: usize, cells: impl Iterator<Item = &'a str>) {
-        let (first, length) = (self.ends.len(), self.text.len());
+        let first = self.ends.len();
+        let length = self.text.len();
         for cell in cells {
             self.text.push_str(trimmed(cell));
             self.ends.push(u32::try_from(self.text.len()).unwrap_or(u32::MAX));
@@ -189,7 +193,8 @@ impl Cursor<'_> {
         }
         // Cells are too short for a search with vectors to pay.
         let separator = self.syntax.separator;
-        let end = self.rest.bytes().position(|it| it == separator || it == b'\n' || it == b'\r');
+        let end =
+            self.rest.bytes().position(|byte| byte == separator || byte == b'\n' || byte == b'\r');
         let (bare, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
         self.rest = rest;
         match quoted.is_empty() {
@@ -201,7 +206,8 @@ impl Cursor<'_> {
 
     /// The offset of the quote that closes the cell, if there is a plausible one.
     fn closing_quote(&self, column: usize) -> Option<usize> {
-        let (Syntax { separator, quote, width }, bytes) = (self.syntax, self.rest.as_bytes());
+        let Syntax { separator, quote, width } = self.syntax;
+        let bytes = self.rest.as_bytes();
         let ends_cell = |at: usize| {
             let next = bytes[at + 1..].iter().find(|byte| **byte != b' ' || separator == b' ');
             next.is_none_or(|next| [separator, b'\n', b'\r'].contains(next))
@@ -223,7 +229,8 @@ impl Cursor<'_> {
         let cells = |line: &str| 1 + line.matches(char::from(separator)).count();
         let mut lines = others.split(['\n', '\r']).filter(|line| !line.is_empty());
         let last = lines.next_back().map_or(0, cells);
-        let (count, rows) = (lines.clone().count(), lines.filter(|it| cells(it) == width).count());
+        let count = lines.clone().count();
+        let rows = lines.filter(|line| cells(line) == width).count();
         let has_rows = if count == 0 { last == column + 1 && width > 2 } else { rows * 2 > count };
         let swallows_rows = width == 0 && count > 20 || column + cells(first) == width && has_rows;
         (ends_cell(at) && !swallows_rows).then_some(at)

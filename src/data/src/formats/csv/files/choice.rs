@@ -49,15 +49,16 @@ impl Candidate {
     /// Ranks it as a split with one of these names: `train` comes before `adult_train`.
     fn rank(&self, names: &[&str]) -> Option<(bool, usize, Standing, usize)> {
         let stem = &self.name.stem;
-        let is_word =
-            |name: &&str| stem.split(|it: char| !it.is_alphabetic()).any(|it| it == *name);
+        let is_word = |name: &&str| {
+            stem.split(|letter: char| !letter.is_alphabetic()).any(|word| word == *name)
+        };
         let exact = names.iter().position(|name| name == stem);
         let position = exact.or_else(|| names.iter().position(is_word))?;
         Some((exact.is_none(), self.depth(), self.name.standing, position))
     }
 
     fn is_like(&self, other: &Self) -> bool {
-        let is_plain = |it: &Self| it.name.standing == Standing::Plain;
+        let is_plain = |table: &Self| table.name.standing == Standing::Plain;
         if is_plain(other) { is_plain(self) } else { self.name.ending == other.name.ending }
     }
 }
@@ -68,7 +69,7 @@ pub(crate) fn choose(path: &Path, test_only: bool) -> Result<Choice, DataError> 
     if tables.is_empty() || tables.len() == 1 && !path.is_dir() {
         let first =
             TableFile::at(&if path.is_dir() { path.join("train.csv") } else { path.into() });
-        let first = tables.first().map_or(first, |it| TableFile::within(path, &it.member));
+        let first = tables.first().map_or(first, |table| TableFile::within(path, &table.member));
         return Ok(Choice {
             first,
             is_test: false,
@@ -78,11 +79,13 @@ pub(crate) fn choose(path: &Path, test_only: bool) -> Result<Choice, DataError> 
         });
     }
     tables.sort_by(|a, b| a.member.name.cmp(&b.member.name));
-    let train = best(&tables, |it| it.rank(&TRAIN_NAMES));
-    let test = best(&tables, |it| it.rank(&TEST_NAMES));
+    let train = best(&tables, |table| table.rank(&TRAIN_NAMES));
+    let test = best(&tables, |table| table.rank(&TEST_NAMES));
     let (first, is_test) = match (&train[..], &test[..]) {
         // As `train.csv` beside `train.tsv`.
-        ([first, rest @ ..], _) if rest.iter().all(|it| is_twin(it, first)) => (*first, false),
+        ([first, rest @ ..], _) if rest.iter().all(|other| is_twin(other, first)) => {
+            (*first, false)
+        }
         ([], [first, ..]) if test_only => (*first, true),
         ([], _) => (only(path, &tables)?, false),
         _ => return Err(several(path, &train)),
@@ -92,8 +95,8 @@ pub(crate) fn choose(path: &Path, test_only: bool) -> Result<Choice, DataError> 
     Ok(Choice {
         first: TableFile::within(path, &first.member),
         is_test,
-        are_doubtful: tests.iter().any(|it| !it.is_like(first)),
-        tests: tests.iter().map(|it| TableFile::within(path, &it.member)).collect(),
+        are_doubtful: tests.iter().any(|test| !test.is_like(first)),
+        tests: tests.iter().map(|test| TableFile::within(path, &test.member)).collect(),
         remark: (!is_named && !is_test).then(|| format!("read {}", listed(&[first]))),
     })
 }
@@ -107,7 +110,7 @@ fn candidates(path: &Path) -> Result<Vec<Candidate>, DataError> {
             return ControlFlow::Break(());
         }
         if let Some(name) = TableName::of(&member.name) {
-            let is_split = TRAIN_NAMES.iter().chain(&TEST_NAMES).any(|it| *it == name.stem);
+            let is_split = TRAIN_NAMES.iter().chain(&TEST_NAMES).any(|split| *split == name.stem);
             if tables.len() < if is_split { MAX_TABLES } else { MAX_OTHERS } {
                 tables.push(Candidate { member, name });
             }
@@ -120,7 +123,7 @@ fn candidates(path: &Path) -> Result<Vec<Candidate>, DataError> {
 /// The tables with the least rank.
 fn best<T: Ord>(tables: &[Candidate], rank: impl Fn(&Candidate) -> Option<T>) -> Vec<&Candidate> {
     let least = tables.iter().filter_map(&rank).min();
-    tables.iter().filter(|it| least.is_some() && rank(it) == least).collect()
+    tables.iter().filter(|table| least.is_some() && rank(table) == least).collect()
 }
 
 fn is_twin(one: &Candidate, other: &Candidate) -> bool {
@@ -129,14 +132,17 @@ fn is_twin(one: &Candidate, other: &Candidate) -> bool {
 
 /// The one table where none is named `train`.
 fn only<'a>(path: &Path, tables: &'a [Candidate]) -> Result<&'a Candidate, DataError> {
-    let rank = |it: &Candidate| {
-        it.rank(&TEST_NAMES).is_none().then(|| (it.name.standing.max(Standing::Other), it.depth()))
+    let rank = |table: &Candidate| {
+        table
+            .rank(&TEST_NAMES)
+            .is_none()
+            .then(|| (table.name.standing.max(Standing::Other), table.depth()))
     };
     let mut found = best(tables, rank);
-    found.sort_by_key(|it| it.name.standing);
+    found.sort_by_key(|table| table.name.standing);
     match &found[..] {
         [] => Err(refused(path, "it has a table to test on, but none to train on; add train.csv")),
-        [first, rest @ ..] if rest.iter().all(|it| is_twin(it, first)) => Ok(first),
+        [first, rest @ ..] if rest.iter().all(|other| is_twin(other, first)) => Ok(first),
         _ => Err(several(path, &found)),
     }
 }
@@ -144,27 +150,30 @@ fn only<'a>(path: &Path, tables: &'a [Candidate]) -> Result<&'a Candidate, DataE
 /// The tables beside `train` to test on: those of its format if there are any.
 fn tests_of<'a>(train: &Candidate, tables: &'a [Candidate]) -> Vec<&'a Candidate> {
     // `adult_test` goes with `adult_train`; beside `train`, `test_results` is no split.
-    let fits = |it: &Candidate| {
+    let fits = |table: &Candidate| {
         let stem = &train.name.stem;
         TEST_NAMES.iter().position(|test| {
             let mut trains = TRAIN_NAMES.iter().filter(|name| stem.contains(**name));
-            it.name.stem == *test || trains.any(|name| it.name.stem == stem.replace(name, test))
+            table.name.stem == *test
+                || trains.any(|name| table.name.stem == stem.replace(name, test))
         })
     };
-    let is_table = |it: &&Candidate| {
-        it.is_like(train) || it.name.standing != Standing::Possible || it.name.stem == "test"
+    let is_table = |table: &&Candidate| {
+        table.is_like(train)
+            || table.name.standing != Standing::Possible
+            || table.name.stem == "test"
     };
-    let beside = tables.iter().filter(|it| it.folder() == train.folder()).filter(is_table);
-    let mut tests: Vec<_> = beside.filter(|it| fits(it).is_some()).collect();
-    if tests.iter().any(|it| it.is_like(train)) {
-        tests.retain(|it| it.is_like(train));
+    let beside = tables.iter().filter(|table| table.folder() == train.folder()).filter(is_table);
+    let mut tests: Vec<_> = beside.filter(|table| fits(table).is_some()).collect();
+    if tests.iter().any(|test| test.is_like(train)) {
+        tests.retain(|test| test.is_like(train));
     }
-    tests.sort_by_key(|it| (fits(it), it.name.standing));
+    tests.sort_by_key(|test| (fits(test), test.name.standing));
     tests
 }
 
 fn listed(tables: &[&Candidate]) -> String {
-    listed_names(&tables.iter().map(|it| it.member.name.clone()).collect::<Vec<_>>())
+    listed_names(&tables.iter().map(|table| table.member.name.clone()).collect::<Vec<_>>())
 }
 
 fn several(path: &Path, tables: &[&Candidate]) -> DataError {

@@ -38,12 +38,14 @@ pub(super) fn tables(
         Sheet::read(file, named, &reading.table, hints, watch)
     };
     let choice = choice::choose(path, reading.test_only)?;
-    let (sheet, is_test) = (open(&choice.first, watch)?, choice.is_test);
+    let sheet = open(&choice.first, watch)?;
+    let is_test = choice.is_test;
     if sheet.names().len() < 2 {
         let reason = "it has only one column; separate the cells with commas, semicolons or tabs";
         return Err(sheet.error_at(None, None, reason.to_owned()));
     }
-    let (mut others, mut remarks) = (Vec::new(), Vec::from_iter(choice.remark));
+    let mut others = Vec::new();
+    let mut remarks = Vec::from_iter(choice.remark);
     // Earlier versions did not look at other formats.
     for file in choice.tests.iter().filter(|_| hints.rules >= Rules::V03 || !choice.are_doubtful) {
         match open(file, &mut |_, _| {}) {
@@ -60,7 +62,8 @@ pub(super) fn tables(
     remarks.insert(0, remark);
     let mut test = None;
     for (file, other) in others {
-        let has_labels = |it: &usize| other.cells(*it).any(|cell| !["", "?"].contains(&cell));
+        let has_labels =
+            |column: &usize| other.cells(*column).any(|cell| !["", "?"].contains(&cell));
         if let Some(column) = other.find(&sheet.names()[column]).filter(has_labels) {
             check_rows(&other, column, 1.0)?;
             test = Some((other, column));

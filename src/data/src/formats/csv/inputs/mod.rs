@@ -79,9 +79,10 @@ pub(super) fn fit(
     let ramps = (rows.len().isqrt() / 4).clamp(2, MAX_RAMPS);
     let mut detail = Detail { ramps, categories: MAX_CATEGORIES };
     loop {
-        let inputs: Vec<Column> = profiles.iter().flat_map(|it| it.inputs(detail)).collect();
+        let inputs: Vec<Column> =
+            profiles.iter().flat_map(|profile| profile.inputs(detail)).collect();
         let fits = inputs.len() * rows.len() <= MAX_ENCODED_BYTES
-            && serde_json::to_vec(&inputs).is_ok_and(|it| it.len() <= MAX_JSON_BYTES);
+            && serde_json::to_vec(&inputs).is_ok_and(|json| json.len() <= MAX_JSON_BYTES);
         if fits || detail.ramps < 2 && detail.categories <= FEW_TEXTS / 4 {
             return Ok((inputs, remark));
         }
@@ -98,7 +99,8 @@ fn each_column<T: Send + Sync>(
     fit: impl Fn(usize) -> Fitted<T> + Sync,
     watch: &mut dyn FnMut(usize),
 ) -> Result<(Vec<T>, Option<String>), DataError> {
-    let (mut inputs, mut left) = (Vec::new(), BTreeMap::<&str, Vec<String>>::new());
+    let mut inputs = Vec::new();
+    let mut left = BTreeMap::<&str, Vec<String>>::new();
     let of_column = |column: usize| match unused.get(&column) {
         _ if column == label => Ok(Vec::new()),
         Some(reason) => Err(*reason),
@@ -153,7 +155,8 @@ struct Sample<'a> {
 impl<'a> Sample<'a> {
     fn of(by_hash: &'a [usize]) -> Self {
         // A prime step keeps clear of the order of the classes.
-        let step = [1, 3, 7].into_iter().find(|it| by_hash.len() <= it * MAX_SAMPLED).unwrap_or(11);
+        let step =
+            [1, 3, 7].into_iter().find(|step| by_hash.len() <= step * MAX_SAMPLED).unwrap_or(11);
         let mut some: Vec<usize> = by_hash.iter().copied().step_by(step).collect();
         let mut all = if step > 1 { by_hash.to_vec() } else { Vec::new() };
         some.sort_unstable();
@@ -167,23 +170,25 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
     let name = &sheet.names()[column];
     if let Some(found) = numbers(sheet, column, &rows.some) {
         let mut found = found?;
-        let all = rows.all.iter().filter_map(|&row| sheet.number(row, column).map(|it| [it; 2]));
+        let all =
+            rows.all.iter().filter_map(|&row| sheet.number(row, column).map(|number| [number; 2]));
         found.extend(all.reduce(|a, b| [a[0].min(b[0]), a[1].max(b[1])]).into_iter().flatten());
         let profile = Profile::of_numbers(&Column::name_for_numbers(name), found);
         return profile.map(|profile| vec![profile]).ok_or(CONSTANT);
     }
     let texts = rows.some.iter().map(|&row| sheet.text(row, column));
-    let first = rows.by_hash.iter().map(|&row| sheet.text(row, column)).filter(|it| !it.is_empty());
+    let first =
+        rows.by_hash.iter().map(|&row| sheet.text(row, column)).filter(|text| !text.is_empty());
     let first: Vec<&str> = first.take(MAX_DATES).collect();
     let Some(parts) = DatePart::all_of(&first, hints.date_order) else {
-        return Profile::of_texts(name, texts).map(|it| vec![it]);
+        return Profile::of_texts(name, texts).map(|profile| vec![profile]);
     };
     let profile = |part: DatePart| {
         let numbers = texts.clone().filter_map(|text| part.read(text).flatten());
         Profile::of_numbers(&part.name(name), numbers.collect())
     };
     Some(parts.into_iter().filter_map(profile).collect::<Vec<_>>())
-        .filter(|it| !it.is_empty())
+        .filter(|profiles| !profiles.is_empty())
         .ok_or(CONSTANT)
 }
 
@@ -209,7 +214,8 @@ fn standardised(sheet: &Sheet, column: usize, rows: &[usize]) -> Fitted<Column> 
 fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
     let has_number = |row: &usize| sheet.number(*row, column).is_some();
     let is_odd = |row: &usize| !has_number(row) && !sheet.text(*row, column).is_empty();
-    let (numbers, odd) = ((0..sheet.rows()).filter(has_number), (0..sheet.rows()).filter(is_odd));
+    let numbers = (0..sheet.rows()).filter(has_number);
+    let odd = (0..sheet.rows()).filter(is_odd);
     let count = numbers.clone().count();
     if odd.clone().nth(count / RARE_TEXTS).is_none() {
         return true;
@@ -228,7 +234,8 @@ fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
 pub(super) fn check_size(sheet: &Sheet, inputs: usize, rows: usize) -> Result<(), DataError> {
     let refused = |reason| sheet.error_at(None, None, reason);
     if inputs > MAX_PIXELS {
-        let (inputs, most) = (counted(inputs, "input"), thousands(MAX_PIXELS as u64));
+        let inputs = counted(inputs, "input");
+        let most = thousands(MAX_PIXELS as u64);
         return Err(refused(format!("{inputs}, where the limit is {most}; use fewer columns")));
     }
     limits::check_split(rows, inputs, "rows", "use a part of the table")

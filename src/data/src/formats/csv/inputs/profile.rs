@@ -49,7 +49,8 @@ impl Profile {
         name: &str,
         texts: impl Iterator<Item = &'a str>,
     ) -> Result<Self, &'static str> {
-        let (mut spellings, mut rows) = (HashMap::<&str, usize>::new(), 0);
+        let mut spellings = HashMap::<&str, usize>::new();
+        let mut rows = 0;
         for text in texts {
             *spellings.entry(text).or_default() += 1;
             rows += 1;

@@ -42,7 +42,8 @@ pub(in crate::formats::csv) fn record(
             OrderEvidence::Irrelevant => details.unordered_dates.push(name.to_owned()),
             OrderEvidence::Ambiguous(cell) if hints.date_order.is_none() && !has_dots(cell) => {
                 let first = if part.order() == DateOrder::DayFirst { "day" } else { "month" };
-                let (cell, name) = (shown(cell), shown(name));
+                let cell = shown(cell);
+                let name = shown(name);
                 remarks.push(format!(
                     "`{cell}` in `{name}` is read with the {first} first (--date-order chooses)"
                 ));
@@ -113,8 +114,9 @@ impl Scale {
                 && numbers.all(|number| number.abs() <= 1.0);
             return if are_fractions { Self::Doubtful } else { Self::AsWritten };
         }
-        let fitting =
-            |scale: Self| numbers.clone().filter(|it| range.contains(&scale.apply(*it))).count();
+        let fitting = |scale: Self| {
+            numbers.clone().filter(|number| range.contains(&scale.apply(*number))).count()
+        };
         if fitting(Self::Hundredths) > fitting(Self::AsWritten) {
             Self::Hundredths
         } else {

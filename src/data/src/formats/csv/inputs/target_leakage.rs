@@ -31,11 +31,12 @@ pub(in crate::formats::csv) fn remark(
             (None, _) if is_date => Cell::Number(0.0),
             (None, _) => sheet.number(row, at).map_or(Cell::Text(""), Cell::Number),
         };
-        gives_label(rows.iter().map(|it| (cell(it.row), it.label)).collect())
+        gives_label(rows.iter().map(|sample| (cell(sample.row), sample.label)).collect())
     };
     let found = Column::by_source(inputs).filter(leaks).take(MAX_NAMED);
-    let names: Vec<_> = found.map(|it| shown(Column::source(it))).collect();
-    let (listed, flags) = (names.join("` and `"), names.join(","));
+    let names: Vec<_> = found.map(|column| shown(Column::source(column))).collect();
+    let listed = names.join("` and `");
+    let flags = names.join(",");
     let flags = if flags.contains(' ') { format!("\"{flags}\"") } else { flags };
     let (gives, it) = if names.len() == 1 { ("gives", "it") } else { ("each give", "them") };
     (!names.is_empty()).then(|| {
@@ -60,7 +61,9 @@ fn gives_label(mut cells: Vec<(Cell<'_>, u8)>) -> bool {
     };
     let ((_, largest), classes) = most_frequent(&cells);
     cells.sort_by(|a, b| a.0.partial_cmp(&b.0).unwrap_or(std::cmp::Ordering::Equal));
-    let (mut wrong, mut ranges, mut last) = (0, 0, None);
+    let mut wrong = 0;
+    let mut ranges = 0;
+    let mut last = None;
     for equal in cells.chunk_by(|a, b| a.0 == b.0) {
         let ((label, count), _) = most_frequent(equal);
         let own = matches!(equal[0].0, Cell::Number(_)).then_some(label);

@@ -25,7 +25,8 @@ pub(crate) struct Numbers {
 impl Numbers {
     /// `sizes` are the columns that a model reads as numbers, with the size of those in training.
     pub(crate) fn of(table: &Parsed, sizes: &[(usize, f64)], watch: &mut Watch<'_>) -> Vec<Self> {
-        let (rows, columns) = (table.samples.len(), table.header.len());
+        let rows = table.samples.len();
+        let columns = table.header.len();
         let cells = |column| table.samples.iter().map(move |row| table.records.cell(*row, column));
         let groups = columns.div_ceil(GROUP);
         let of_group = |at: usize| survey(table, at * GROUP..columns.min((at + 1) * GROUP));
@@ -48,7 +49,7 @@ impl Numbers {
     #[inline]
     pub(crate) fn at<'a>(&self, row: usize, cell: impl FnOnce() -> &'a str) -> Option<f64> {
         match self.values.get(row) {
-            Some(value) => Some(*value).filter(|it| !it.is_nan()),
+            Some(value) => Some(*value).filter(|value| !value.is_nan()),
             None => self.notation.read(cell()),
         }
     }
@@ -59,7 +60,8 @@ fn survey(table: &Parsed, columns: Range<usize>) -> Vec<(Notation, Vec<f64>)> {
     let rows = table.samples.len();
     let room =
         |column: usize| memory::reserved(rows).ok().filter(|_| (column + 1) * rows <= MAX_KEPT);
-    let mut found: Vec<_> = columns.clone().map(|it| (Evidence::default(), room(it))).collect();
+    let mut found: Vec<_> =
+        columns.clone().map(|column| (Evidence::default(), room(column))).collect();
     for &row in &table.samples {
         for (column, (seen, values)) in columns.clone().zip(&mut found) {
             let value = seen.see(table.records.cell(row, column));

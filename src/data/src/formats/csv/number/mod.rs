@@ -52,8 +52,8 @@ impl<'a> Numeral<'a> {
     pub(super) fn of(cell: &'a str) -> Option<Self> {
         let digits = cell.strip_prefix('-').unwrap_or(cell);
         // Most cells are plain, and a table may have millions.
-        if digits.starts_with(|it: char| it.is_ascii_digit())
-            && digits.bytes().all(|it| it.is_ascii_digit() || it == b'.')
+        if digits.starts_with(|letter: char| letter.is_ascii_digit())
+            && digits.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.')
         {
             return Some(Self {
                 is_negative: digits.len() < cell.len(),
@@ -62,20 +62,22 @@ impl<'a> Numeral<'a> {
                 unit: "",
             });
         }
-        if cell.bytes().all(|it| it.is_ascii() && !it.is_ascii_digit()) {
+        if cell.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_digit()) {
             return None;
         }
         // Spreadsheets protect numbers as '12 or ="12", and accountants write (12) for -12.
         let cell = cell.trim_start_matches('=').trim_matches(['\'', '"']);
-        let start = cell.find(|it| digit(it).is_some())?;
+        let start = cell.find(|letter| digit(letter).is_some())?;
         let has_mark = cell[..start]
             .strip_suffix(['.', ','])
-            .is_some_and(|it| !it.ends_with(char::is_alphabetic));
+            .is_some_and(|before| !before.ends_with(char::is_alphabetic));
         let (before, rest) = cell.split_at(start - usize::from(has_mark));
-        let is_part = |it| {
-            digit(it).is_some() || matches!(it, '.' | ',' | '٫' | '．') || GROUPING.contains(&it)
+        let is_part = |letter| {
+            digit(letter).is_some()
+                || matches!(letter, '.' | ',' | '٫' | '．')
+                || GROUPING.contains(&letter)
         };
-        let end = rest.find(|it| !is_part(it)).unwrap_or(rest.len());
+        let end = rest.find(|letter| !is_part(letter)).unwrap_or(rest.len());
         let (digits, rest) = rest.split_at(rest[..end].trim_end_matches(GROUPING).len());
         let (exponent, after) = rest.split_at(exponent_length(rest));
         let bracketed = after.strip_suffix(')').filter(|_| before.contains('('));
@@ -84,9 +86,11 @@ impl<'a> Numeral<'a> {
         let is_negative = before.contains(MINUS)
             || bracketed.is_some()
             || dashed.is_some() && !digits.ends_with(['.', ',']);
-        let is_sign = |it: char| it.is_whitespace() || MINUS.contains(&it) || "+(".contains(it);
-        let (before, after) =
-            (before.trim_matches(is_sign), bracketed.or(dashed).unwrap_or(after).trim());
+        let is_sign = |letter: char| {
+            letter.is_whitespace() || MINUS.contains(&letter) || "+(".contains(letter)
+        };
+        let before = before.trim_matches(is_sign);
+        let after = bracketed.or(dashed).unwrap_or(after).trim();
         let unit = if after.is_empty() { before } else { after };
         (is_prefix(before) && is_suffix(after)).then_some(Self {
             is_negative,
@@ -98,8 +102,9 @@ impl<'a> Numeral<'a> {
 
     /// Whether a cell is a number with either mark.
     pub(super) fn is_number(cell: &'a str) -> bool {
-        Self::of(cell)
-            .is_some_and(|it| it.value(Mark::Point).or_else(|| it.value(Mark::Comma)).is_some())
+        Self::of(cell).is_some_and(|numeral| {
+            numeral.value(Mark::Point).or_else(|| numeral.value(Mark::Comma)).is_some()
+        })
     }
 
     /// The value with this decimal mark; `None` if the digits are not grouped as thousands then.
@@ -114,12 +119,14 @@ impl<'a> Numeral<'a> {
     fn ungrouped(&self, mark: Mark) -> Option<String> {
         let (whole, fraction) =
             self.digits.split_once([mark.sign(), '٫', '．']).unwrap_or((self.digits, ""));
-        let groups = whole.split(|it| it == mark.other().sign() || GROUPING.contains(&it));
+        let groups =
+            whole.split(|letter| letter == mark.other().sign() || GROUPING.contains(&letter));
         let mut lengths = groups.clone().map(|group| group.chars().count());
         if let (Some(first), Some(last)) = (lengths.next(), lengths.next_back()) {
             // In India the groups before the last have two digits.
-            let is_grouped =
-                (1..=3).contains(&first) && last == 3 && lengths.all(|it| it == 2 || it == 3);
+            let is_grouped = (1..=3).contains(&first)
+                && last == 3
+                && lengths.all(|length| length == 2 || length == 3);
             if !is_grouped || whole.starts_with('0') {
                 return None;
             }
@@ -139,7 +146,7 @@ fn digit(letter: char) -> Option<char> {
 fn exponent_length(text: &str) -> usize {
     let Some(signed) = text.strip_prefix(['e', 'E']) else { return 0 };
     let digits = signed.strip_prefix(['+', '-']).unwrap_or(signed);
-    let rest = digits.trim_start_matches(|it: char| it.is_ascii_digit());
+    let rest = digits.trim_start_matches(|letter: char| letter.is_ascii_digit());
     if rest.len() == digits.len() { 0 } else { text.len() - rest.len() }
 }
 
@@ -149,23 +156,24 @@ fn is_currency(sign: char) -> bool {
 
 fn is_prefix(text: &str) -> bool {
     let is_country =
-        |letters: &str| letters.len() <= 3 && letters.bytes().all(|it| it.is_ascii_uppercase());
+        |letters: &str| letters.len() <= 3 && letters.bytes().all(|byte| byte.is_ascii_uppercase());
     text.is_empty()
         || text.strip_suffix(is_currency).is_some_and(is_country)
         || PREFIXES.split(' ').any(|known| known == text.trim_end_matches('.'))
 }
 
 fn is_suffix(text: &str) -> bool {
-    let begins_unit = |it: char| it.is_alphabetic() || is_currency(it) || "%％‰°℃℉/".contains(it);
+    let begins_unit =
+        |letter: char| letter.is_alphabetic() || is_currency(letter) || "%％‰°℃℉/".contains(letter);
     // The only digit in a unit is a power, as in m2.
     let letters = text
         .strip_suffix(['2', '3'])
-        .filter(|it| it.ends_with(char::is_alphabetic))
+        .filter(|unit| unit.ends_with(char::is_alphabetic))
         .unwrap_or(text);
     text.is_empty()
         || text.len() <= MAX_UNIT
             && text.starts_with(begins_unit)
-            && !letters.contains(|it: char| it.is_ascii_digit() || ",;".contains(it))
+            && !letters.contains(|letter: char| letter.is_ascii_digit() || ",;".contains(letter))
 }
 
 #[cfg(test)]

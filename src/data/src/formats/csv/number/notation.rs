@@ -52,7 +52,7 @@ impl<'a> Evidence<'a> {
         }
         if let Some(written) = Numeral::of(cell) {
             let point = written.value(Mark::Point);
-            let has_mark = written.digits.bytes().any(|it| matches!(it, b'.' | b','));
+            let has_mark = written.digits.bytes().any(|byte| matches!(byte, b'.' | b','));
             let comma = if has_mark { written.value(Mark::Comma) } else { point };
             self.has_others = true;
             self.add((point, comma), written.digits, written.unit);
@@ -93,7 +93,9 @@ impl Notation {
         let is_proven = commas + points > 0;
         let proven = is_proven.then_some(if commas > points { Mark::Comma } else { Mark::Point });
         let mark = proven.or_else(|| {
-            example.filter(|_| are_thousands(whole, two_readings)).map(|it| mark_in(it).other())
+            example
+                .filter(|_| are_thousands(whole, two_readings))
+                .map(|digits| mark_in(digits).other())
         });
         let ambiguous = example.filter(|_| mark.is_none()).map(str::to_owned);
         Self { mark: mark.unwrap_or(Mark::Point), unit, is_proven, ambiguous, doubtful, has_others }
@@ -112,14 +114,17 @@ impl Notation {
     pub(crate) fn complete<'a>(&self, cell: impl Fn(usize) -> &'a str, values: &mut [f64]) {
         let has_thousands = self.doubtful[self.mark.other() as usize];
         if has_thousands || self.has_others {
-            let open = values.iter_mut().enumerate().filter(|(_, it)| has_thousands || it.is_nan());
+            let open =
+                values.iter_mut().enumerate().filter(|(_, value)| has_thousands || value.is_nan());
             open.for_each(|(row, value)| *value = self.read(cell(row)).unwrap_or(f64::NAN));
         }
     }
 
     /// Decides the ambiguous columns of a file by its other columns, or else by its separator.
     pub(crate) fn resolve(columns: &mut [Self], separator: Option<u8>) {
-        let proven = most_frequent(columns.iter().filter(|it| it.is_proven).map(|it| it.mark));
+        let proven = most_frequent(
+            columns.iter().filter(|column| column.is_proven).map(|column| column.mark),
+        );
         for column in columns {
             let Some(example) = &column.ambiguous else { continue };
             let usual = if separator == Some(b';') { mark_in(example) } else { Mark::Point };
@@ -131,7 +136,10 @@ impl Notation {
     pub(crate) fn fit<'a>(&mut self, cells: impl Iterator<Item = &'a str> + Clone, size: f64) {
         let error = |mark: Mark| -> f64 {
             let values = cells.clone().filter_map(|cell| Numeral::of(cell)?.value(mark));
-            values.filter(|it| *it != 0.0).map(|it| libm::log(it.abs() / size).abs()).sum()
+            values
+                .filter(|value| *value != 0.0)
+                .map(|value| libm::log(value.abs() / size).abs())
+                .sum()
         };
         if self.ambiguous.is_some() && error(self.mark.other()) < error(self.mark) {
             self.mark = self.mark.other();
@@ -144,7 +152,7 @@ impl Notation {
             return Some(grouped.filter(|_| mark != Some(self.mark)).unwrap_or(value));
         }
         let fits = |unit: &str| unit.is_empty() || singular(unit).eq_ignore_ascii_case(&self.unit);
-        let written = Numeral::of(cell).filter(|it| fits(it.unit))?;
+        let written = Numeral::of(cell).filter(|numeral| fits(numeral.unit))?;
         written.value(self.mark).or_else(|| written.value(self.mark.other()))
     }
 
@@ -166,7 +174,7 @@ fn mark_in(digits: &str) -> Mark {
 
 /// Whether cells such as `1,234` continue whole numbers such as `850`.
 fn are_thousands(mut whole: Vec<f64>, mut two_readings: Vec<f64>) -> bool {
-    whole.retain(|it| *it != 0.0);
+    whole.retain(|number| *number != 0.0);
     whole.sort_unstable_by(f64::total_cmp);
     // A single whole number may be a code for a missing value, such as 999.
     whole.dedup();

@@ -22,7 +22,8 @@ impl Plain {
     #[inline]
     pub(super) fn of(cell: &str) -> Option<Self> {
         let digits = cell.strip_prefix('-').unwrap_or(cell).as_bytes();
-        let (mut whole, mut mark_at) = (0_u64, None);
+        let mut whole = 0_u64;
+        let mut mark_at = None;
         for (at, byte) in digits.iter().enumerate() {
             match byte {
                 b'0'..=b'9' => whole = whole.wrapping_mul(10).wrapping_add(u64::from(byte - b'0')),
@@ -37,7 +38,7 @@ impl Plain {
         let whole = if digits.len() < cell.len() { -(whole as f64) } else { whole as f64 };
         let value = match digits.len() {
             1..=EXACT_DIGITS => whole / POWERS[places],
-            _ => cell.parse().ok().filter(|it: &f64| it.is_finite())?,
+            _ => cell.parse().ok().filter(|number: &f64| number.is_finite())?,
         };
         let is_grouped = places == 3 && digits.len() <= 7 && digits[0] != b'0';
         Some(Self { value, mark, grouped: is_grouped.then_some(whole) })

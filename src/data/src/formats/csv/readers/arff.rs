@@ -54,10 +54,11 @@ pub(super) fn parse(
         }
     }
     // Models of earlier versions know the columns by their numbers.
-    let is_numbered =
-        expected.are_numbered && attributes.iter().all(|it| it.name.parse::<usize>().is_err());
-    let name =
-        |it: &Attribute<'_>| if is_numbered { String::new() } else { it.name.trim().to_owned() };
+    let is_numbered = expected.are_numbered
+        && attributes.iter().all(|attribute| attribute.name.parse::<usize>().is_err());
+    let name = |attribute: &Attribute<'_>| {
+        if is_numbered { String::new() } else { attribute.name.trim().to_owned() }
+    };
     let mut parsed = Parsed::of_rows(attributes.iter().map(name).collect(), records, b',');
     parsed.numeric = (0..attributes.len()).collect();
     Ok(parsed)
@@ -77,9 +78,9 @@ fn attributes<'a>(
         if keyword != "@attribute" {
             continue;
         }
-        let name = value(&mut line, |it| it.is_whitespace() || it == '{');
+        let name = value(&mut line, |letter| letter.is_whitespace() || letter == '{');
         let usual = match line.trim_start().strip_prefix('{') {
-            Some(mut list) => value(&mut list, |it| it == ',' || it == '}'),
+            Some(mut list) => value(&mut list, |letter| letter == ',' || letter == '}'),
             None => match value(&mut line, char::is_whitespace).to_ascii_lowercase().as_str() {
                 "relational" => {
                     let name = shown(&name);
@@ -104,7 +105,9 @@ fn whole_row(mut line: &str, width: usize) -> Vec<Cow<'_, str>> {
     let has_commas = width == 1 || line.contains(',');
     let mut cells = Vec::new();
     while cells.len() <= MAX_PIXELS {
-        cells.push(value(&mut line, |it| if has_commas { it == ',' } else { it.is_whitespace() }));
+        cells.push(value(&mut line, |letter| {
+            if has_commas { letter == ',' } else { letter.is_whitespace() }
+        }));
         line = line.trim_start();
         match line.strip_prefix(',') {
             Some(rest) => line = rest,
@@ -124,10 +127,11 @@ fn sparse_row<'a>(
     mut pairs: &'a str,
     attributes: &'a [Attribute<'a>],
 ) -> Option<Vec<Cow<'a, str>>> {
-    let mut cells: Vec<_> = attributes.iter().map(|it| Cow::Borrowed(&*it.usual)).collect();
+    let mut cells: Vec<_> =
+        attributes.iter().map(|attribute| Cow::Borrowed(&*attribute.usual)).collect();
     while !pairs.trim_start().starts_with('}') {
         let column: usize = value(&mut pairs, char::is_whitespace).parse().ok()?;
-        *cells.get_mut(column)? = value(&mut pairs, |it| it == ',' || it == '}');
+        *cells.get_mut(column)? = value(&mut pairs, |letter| letter == ',' || letter == '}');
         pairs = pairs.trim_start();
         pairs = pairs.strip_prefix(',').unwrap_or(pairs);
     }
@@ -137,9 +141,10 @@ fn sparse_row<'a>(
 /// Takes a quoted value from `rest`, or a bare one up to its end or a comment. A bare `?` is empty.
 fn value<'a>(rest: &mut &'a str, is_end: impl Fn(char) -> bool) -> Cow<'a, str> {
     let text = rest.trim_start();
-    if let Some(quote) = text.chars().next().filter(|it| matches!(it, '\'' | '"')) {
-        let (mut letters, mut value) = (text[1..].chars(), String::new());
-        while let Some(letter) = letters.next().filter(|it| *it != quote) {
+    if let Some(quote) = text.chars().next().filter(|letter| matches!(letter, '\'' | '"')) {
+        let mut letters = text[1..].chars();
+        let mut value = String::new();
+        while let Some(letter) = letters.next().filter(|letter| *letter != quote) {
             value.extend(match letter {
                 '\\' => letters.next().map(unescaped),
                 _ => Some(letter),
@@ -152,13 +157,13 @@ fn value<'a>(rest: &mut &'a str, is_end: impl Fn(char) -> bool) -> Cow<'a, str> 
     let mut signs = bare.match_indices('%').map(|(at, _)| at);
     // In Weka every such sign begins a comment, but people also write `50%` and `10%-20%`.
     let is_percent = |at: usize| {
-        bare[..at].ends_with(|it: char| it.is_ascii_digit())
+        bare[..at].ends_with(|letter: char| letter.is_ascii_digit())
             && !bare[at + 1..].trim_start().starts_with(char::is_alphabetic)
     };
     let comment = signs.find(|at| *at > 0 && !is_percent(*at));
     let bare = &bare[..comment.unwrap_or(bare.len())];
     *rest = &text[bare.len()..];
-    Cow::Borrowed(Some(bare.trim_end()).filter(|it| *it != "?").unwrap_or_default())
+    Cow::Borrowed(Some(bare.trim_end()).filter(|value| *value != "?").unwrap_or_default())
 }
 
 fn unescaped(letter: char) -> char {

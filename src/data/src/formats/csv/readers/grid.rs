@@ -117,7 +117,7 @@ impl<'a> Grid<'a> {
 
     /// The positions in `columns` of those that have a cell stored as a number.
     pub(super) fn numeric(&self, columns: &[usize]) -> BTreeSet<usize> {
-        let is_numeric = |at: &usize| self.columns.get(columns[*at]).is_some_and(|it| it.1);
+        let is_numeric = |at: &usize| self.columns.get(columns[*at]).is_some_and(|column| column.1);
         (0..columns.len()).filter(is_numeric).collect()
     }
 
@@ -165,7 +165,8 @@ impl<'a> Grid<'a> {
     pub(super) fn records(&self, columns: &[usize]) -> Result<Records, DataError> {
         let cells = self.rows.len().saturating_mul(columns.len());
         check_size(self.file, self.length, [self.rows.len(), cells, self.text.len()])?;
-        let (mut records, mut row) = (Records::default(), vec![""; MAX_PIXELS]);
+        let mut records = Records::default();
+        let mut row = vec![""; MAX_PIXELS];
         for (line, cells) in self.lines() {
             cells.for_each(|cell| row[self.cells[cell].0 as usize] = self.text(cell));
             records.push_row(line, columns.iter().map(|column| std::mem::take(&mut row[*column])));

@@ -67,7 +67,8 @@ pub(super) fn parse(
     {
         return table.of_pairs(&pairs, expected);
     }
-    let (mut line, mut counted_to) = (1, 0);
+    let mut line = 1;
+    let mut counted_to = 0;
     for value in serde_json::Deserializer::from_str(text).into_iter::<&RawValue>() {
         let value = value.map_err(invalid)?;
         let rows = match value.get().starts_with('[') {
@@ -175,7 +176,8 @@ impl<'a> Objects<'a> {
     /// The number of a key. A new one goes behind the key `before` it, so that the last column stays the last
     /// when the first rows lack a value.
     fn column(&mut self, key: Cow<'a, str>, before: Option<usize>) -> Result<usize, DataError> {
-        let (usual, new) = (before.map_or(0, |it| it + 1), self.keys.len());
+        let usual = before.map_or(0, |column| column + 1);
+        let new = self.keys.len();
         if self.keys.get(usual) == Some(&key) {
             return Ok(usual);
         }
@@ -185,8 +187,8 @@ impl<'a> Objects<'a> {
         if new == MAX_PIXELS {
             return Err(too_many_columns(self.file));
         }
-        let previous = self.order.iter().rposition(|it| Some(*it) == before);
-        self.order.insert(previous.map_or(0, |it| it + 1), new);
+        let previous = self.order.iter().rposition(|column| Some(*column) == before);
+        self.order.insert(previous.map_or(0, |position| position + 1), new);
         self.keys.push(key.clone());
         self.numbers.insert(key, new);
         Ok(new)
@@ -197,7 +199,7 @@ impl<'a> Objects<'a> {
         let nested: Vec<String> = self.nested.iter().map(name).collect();
         self.order.retain(|column| !self.nested.contains(column));
         // Without its label, another column would be learnt by mistake.
-        let has_label = self.order.iter().any(|it| label_rank(&name(it)) == Some(0));
+        let has_label = self.order.iter().any(|column| label_rank(&name(column)) == Some(0));
         let is_guessed = expected.names.is_empty() && !has_label;
         let needed = nested.iter().find(|name| {
             expected.names.contains(&name.as_str()) || is_guessed && label_rank(name) == Some(0)
@@ -215,7 +217,8 @@ impl<'a> Objects<'a> {
         let mut parsed = Parsed::of_rows(header, self.grid.records(&self.order)?, b',');
         parsed.numeric = self.grid.numeric(&self.order);
         parsed.remarks.extend((!nested.is_empty()).then(|| {
-            let (keys, names) = (counted(nested.len(), "key"), listed_names(&nested));
+            let keys = counted(nested.len(), "key");
+            let names = listed_names(&nested);
             format!("{keys} with JSON lists or objects left out: {names}")
         }));
         Ok(parsed)
@@ -236,8 +239,11 @@ fn without_non_numbers(text: &str) -> Cow<'_, str> {
     if !text.contains("NaN") && !text.contains("Infinity") {
         return Cow::Borrowed(text);
     }
-    let (bytes, mut valid) = (text.as_bytes(), String::new());
-    let (mut at, mut copied, mut is_quoted) = (0, 0, false);
+    let bytes = text.as_bytes();
+    let mut valid = String::new();
+    let mut at = 0;
+    let mut copied = 0;
+    let mut is_quoted = false;
     while let Some(byte) = bytes.get(at) {
         let mut words = ["NaN", "Infinity", "-Infinity"].into_iter();
         let word = words.find(|word| !is_quoted && bytes[at..].starts_with(word.as_bytes()));

@@ -58,20 +58,23 @@ impl Header {
         let in_line = |offset: usize| {
             (1..records.count().min(3)).find(|row| records.line(*row) == records.line(0) + offset)
         };
-        let (types, flags, width) = (in_line(1), in_line(2), records.width(0));
+        let types = in_line(1);
+        let flags = in_line(2);
+        let width = records.width(0);
         let cells = |row: Option<usize>| -> Vec<&str> {
             (0..width).map(|column| row.map_or("", |row| records.cell(row, column))).collect()
         };
         let rows = 1 + types.iter().chain(&flags).count();
-        let (types, flags) = (cells(types), cells(flags));
-        let roles: Vec<Role> = flags.iter().map(|it| role(it)).collect::<Option<_>>()?;
+        let types = cells(types);
+        let flags = cells(flags);
+        let roles: Vec<Role> = flags.iter().map(|cell| role(cell)).collect::<Option<_>>()?;
         let is_spelt = |cell: &&str| ["continuous", "discrete"].contains(cell);
         let has_words = flags.contains(&"class") || types.iter().any(is_spelt);
         // A list of values stands for `discrete`. Without those words, one with brackets is more likely a unit.
         let is_list = |cell: &str| cell.contains(' ') && (has_words || !cell.contains(['(', '[']));
         let is_type = |cell: &&str| TYPES.contains(cell) || is_list(cell);
         // Single letters may also be the values of an ordinary table.
-        let has_letters = separator == b'\t' && types.iter().any(|it| it.len() == 1);
+        let has_letters = separator == b'\t' && types.iter().any(|cell| cell.len() == 1);
         let is_certain = has_words || has_letters;
         let is_header = is_certain
             && types.iter().all(is_type)
@@ -88,7 +91,8 @@ impl Header {
     fn in_names(records: &Records, separator: u8) -> Option<Self> {
         let column = |cell: &str| {
             let is_marks = |marks: &str| {
-                (1..=2).contains(&marks.len()) && marks.chars().all(|it| "cmiwCDST".contains(it))
+                (1..=2).contains(&marks.len())
+                    && marks.chars().all(|mark| "cmiwCDST".contains(mark))
             };
             match cell.split_once('#').filter(|(marks, name)| is_marks(marks) && !name.is_empty()) {
                 Some((marks, name)) if marks.contains('c') => (name.to_owned(), Role::Class),
@@ -123,20 +127,21 @@ impl Header {
             let kept = cells.filter(|(column, _)| is_kept.get(*column) != Some(&false));
             rows.push_row(
                 records.line(row),
-                kept.map(|(_, it)| if MISSING.contains(&it) { "" } else { it }),
+                kept.map(|(_, cell)| if MISSING.contains(&cell) { "" } else { cell }),
             );
         }
         let kept_columns = (0..is_kept.len()).filter(|column| is_kept[*column]);
         let numeric = kept_columns.enumerate().filter(|(_, column)| numeric.contains(column));
         let numeric = numeric.map(|(position, _)| position).collect();
         let (kept, left): (Vec<_>, Vec<_>) =
-            self.columns.into_iter().zip(is_kept).partition(|it| it.1);
+            self.columns.into_iter().zip(is_kept).partition(|column| column.1);
         let label = kept.iter().position(|((_, role), _)| *role == Role::Class);
-        let [kept, left] =
-            [kept, left].map(|it| it.into_iter().map(|((name, _), _)| name).collect::<Vec<_>>());
+        let [kept, left] = [kept, left]
+            .map(|columns| columns.into_iter().map(|((name, _), _)| name).collect::<Vec<_>>());
         let mut parsed = Parsed { label, numeric, ..Parsed::of_rows(kept, rows, self.separator) };
         parsed.remarks.extend((!left.is_empty()).then(|| {
-            let (columns, names) = (counted(left.len(), "column"), listed_names(&left));
+            let columns = counted(left.len(), "column");
+            let names = listed_names(&left);
             format!("{columns} left out as the header says: {names}")
         }));
         parsed

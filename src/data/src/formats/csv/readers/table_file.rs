@@ -110,10 +110,11 @@ impl TableFile {
 
 /// The number of the table in a zip; `None` if the zip is an Excel workbook.
 fn only_table(file: &Path, zip: &ZipArchive<Cursor<&[u8]>>) -> Result<Option<usize>, DataError> {
-    let (mut workbook, mut best) = (None, None::<(Standing, Option<usize>)>);
+    let mut workbook = None;
+    let mut best = None::<(Standing, Option<usize>)>;
     walk_zip(zip, &mut |member| {
         workbook = workbook.or_else(|| names::workbook(&member.name));
-        let standing = TableName::of(&member.name).map(|it| it.standing.max(Standing::Other));
+        let standing = TableName::of(&member.name).map(|name| name.standing.max(Standing::Other));
         best = match (best, standing.or((zip.len() == 1).then_some(Standing::Possible))) {
             (Some((old, _)), Some(new)) if new == old => Some((old, None)),
             (old, Some(new)) if old.is_none_or(|(old, _)| new < old) => Some((new, member.index)),
@@ -147,7 +148,8 @@ fn bounded(
     length: u64,
     read: impl FnOnce(u64, &mut Vec<u8>) -> io::Result<()>,
 ) -> Result<Vec<u8>, DataError> {
-    let (most, mut bytes) = (limits::max_unpacked(length).min(MAX_TEXT), Vec::new());
+    let most = limits::max_unpacked(length).min(MAX_TEXT);
+    let mut bytes = Vec::new();
     read(most + 1, &mut bytes).map_err(|error| damaged(file, &error))?;
     match bytes.len() as u64 {
         read if read <= most => Ok(bytes),

@@ -47,9 +47,9 @@ fn dialects_give_the_same_set() {
         ("\n7.5,1,", "\n# checked, twice, ok\n7.5,1,\""),
     ];
     let texts = above
-        .map(|it| format!("{it}{plain}"))
+        .map(|preamble| format!("{preamble}{plain}"))
         .into_iter()
-        .chain(below.map(|it| format!("{plain}{it}")))
+        .chain(below.map(|footer| format!("{plain}{footer}")))
         .chain(changes.map(|(from, to)| plain.replace(from, to)));
     for text in texts {
         assert_eq!(open(&text, None).unwrap().id(), id, "{text}");
@@ -106,8 +106,9 @@ fn flaws_cost_a_cell_or_a_row_and_are_named() {
     for (first, second) in
         [("\"open", "\"closed\""), ("\"open", "5\""), ("\"two\nlines, \"\"ok\"\"\"", "ok")]
     {
-        let note =
-            |i| [(5, first), (40, second)].iter().find(|it| it.0 == i).map_or("ok", |it| it.1);
+        let note = |i| {
+            [(5, first), (40, second)].iter().find(|note| note.0 == i).map_or("ok", |note| note.1)
+        };
         says(
             &table("x,note,kind", |i| format!("{i}.5,{},{}", note(i), kind(i))),
             "40 rows to train on and 20",
@@ -152,7 +153,9 @@ fn the_rows_of_a_patient_stay_together_or_are_noticed() {
     };
     let data = says(&table("patient,a,b,c,kind", row), "rows with the same `patient`");
     let patients = |rows: &Images| (0..rows.count()).map(|at| rows.row(at)[1]).collect::<Vec<_>>();
-    assert!(patients(data.test(1).0).iter().all(|it| !patients(data.train(1)).contains(it)));
+    assert!(
+        patients(data.test(1).0).iter().all(|patient| !patients(data.train(1)).contains(patient))
+    );
     assert_eq!((data.table().len(), data.shape().test), (3, 18));
     says(&table("d,a,b,c,kind", row), "near copies in the training split");
 }

@@ -132,7 +132,8 @@ fn the_flag_names_the_groups_of_rows() {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), format!("x,patient,kind\n{}", rows.collect::<String>())).unwrap();
     let read = |group_by: Option<&str>| {
-        let hints = Hints { group_by: group_by.map(|it| it.to_owned().into()), ..Hints::default() };
+        let hints =
+            Hints { group_by: group_by.map(|column| column.to_owned().into()), ..Hints::default() };
         super::open(file.path(), None, &Reading::default(), &hints, &mut |_, _| {})
     };
     assert!(read(None).unwrap().found().unwrap().contains("(--group-by patient keeps"));

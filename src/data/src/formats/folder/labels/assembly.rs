@@ -45,18 +45,20 @@ pub(super) fn assemble<T: FileTree>(
 ) -> Result<Inventory<T::Location>, DataError> {
     let roles: BTreeSet<Role> =
         labels.of_images.iter().flatten().filter_map(|label| label.role).collect();
-    let (train, test) = (roles.first().copied(), roles.last().copied());
+    let train = roles.first().copied();
+    let test = roles.last().copied();
     // A test split alone is all there is to train on, but for an evaluation it stays what it is.
     let is_tested_only = test_only && train != Some(Role::Train);
     let train = train.filter(|_| !is_tested_only);
-    let test = test.filter(|it| Some(*it) != train);
+    let test = test.filter(|test| Some(*test) != train);
     let classes = classes(tree, &labels, train.or(test), test_only)?;
-    let (mut splits, mut unlabelled) = ([Vec::new(), Vec::new()], BTreeSet::new());
+    let mut splits = [Vec::new(), Vec::new()];
+    let mut unlabelled = BTreeSet::new();
     for ((image, label), path) in images.into_iter().zip(&labels.of_images).zip(paths) {
         match label {
             None => {
                 left.count("without a label");
-                unlabelled.insert(path.text.split_once('/').map(|it| it.0));
+                unlabelled.insert(path.text.split_once('/').map(|parts| parts.0));
             }
             Some(Label { role: None, .. }) => left.count("without a split"),
             Some(Label { role, .. }) if ![train, test].contains(role) => {
@@ -78,7 +80,8 @@ pub(super) fn assemble<T: FileTree>(
     }
     (labels.lists..lists.len()).for_each(|_| left.count("not images"));
     let prefixes = splits.each_mut().map(|split| take_folder(split));
-    let folders: Vec<_> = unlabelled.iter().flatten().map(|it| format!("{}/", shown(it))).collect();
+    let folders: Vec<_> =
+        unlabelled.iter().flatten().map(|folder| format!("{}/", shown(folder))).collect();
     let tested = test.map(|_| match &prefixes {
         [one, other] if one != other && !other.is_empty() => format!("those in {other}"),
         _ => "those that are marked so".to_owned(),
@@ -124,7 +127,8 @@ fn classes(
     names.retain(|name| seen.insert(composed(name)));
     let least = if test_only { 1 } else { 2 };
     if !(least..=MAX_CLASSES).contains(&names.len()) {
-        let (found, origin) = (counted(names.len(), "class"), &labels.origin);
+        let found = counted(names.len(), "class");
+        let origin = &labels.origin;
         let reason = format!("{found} in {origin}, where {least} to {MAX_CLASSES} are needed");
         return Err(tree.choice_error(format!("{reason}; change the labels, or use other images")));
     }
@@ -133,7 +137,7 @@ fn classes(
 
 /// Takes the folder that the images share from their names, and returns it.
 fn take_folder<S>(images: &mut [Image<S>]) -> String {
-    let folder = common_folder(images.iter().map(|it| &it.name[..])).to_vec();
+    let folder = common_folder(images.iter().map(|image| &image.name[..])).to_vec();
     images.iter_mut().for_each(|image| drop(image.name.drain(..folder.len())));
     shown_bytes(&folder)
 }

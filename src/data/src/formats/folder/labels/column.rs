@@ -79,7 +79,7 @@ impl Rows<'_> {
     }
 
     fn values(&self, column: usize) -> BTreeSet<&str> {
-        self.cells(column).filter(|it| !it.is_empty()).collect()
+        self.cells(column).filter(|cell| !cell.is_empty()).collect()
     }
 
     fn name_of(&self, row: usize) -> String {
@@ -95,12 +95,14 @@ impl Rows<'_> {
 
     pub(super) fn labels(&self) -> Result<Column, Lack> {
         let is_used = |at: &usize| {
-            *at != self.names && Some(*at) != self.split && self.cells(*at).any(|it| !it.is_empty())
+            *at != self.names
+                && Some(*at) != self.split
+                && self.cells(*at).any(|cell| !cell.is_empty())
         };
         let others: Vec<usize> = (0..self.header.len()).filter(is_used).collect();
         let is_flag = |at: &usize| {
             !self.header[*at].is_empty()
-                && self.cells(*at).all(|it| it.is_empty() || bit(it).is_some())
+                && self.cells(*at).all(|cell| cell.is_empty() || bit(cell).is_some())
         };
         let flags: Vec<usize> = others.iter().copied().filter(is_flag).collect();
         let best = others.iter().filter_map(|at| rank(&self.header[*at])).min();
@@ -129,7 +131,7 @@ impl Rows<'_> {
         }
         // Of a class's number and its name, the name tells more.
         let named = others.iter().copied().filter(|at| rank(&self.header[*at]).is_some());
-        let is_text = |at: &usize| self.cells(*at).any(|it| it.contains(char::is_alphabetic));
+        let is_text = |at: &usize| self.cells(*at).any(|cell| cell.contains(char::is_alphabetic));
         let mut twins = candidates.iter().copied().chain(named).filter(is_text);
         self.single(twins.find(|at| self.are_alike(first, *at)).unwrap_or(first), best.is_some())
     }
@@ -145,10 +147,10 @@ impl Rows<'_> {
     fn could_be_classes(&self, column: usize, is_alone: bool) -> bool {
         let values = self.values(column);
         let repeats = values.len() * 2 <= self.rows.len();
-        let fits =
-            (2..=MAX_CLASSES).contains(&values.len()) && !values.iter().any(|it| is_quantity(it));
+        let fits = (2..=MAX_CLASSES).contains(&values.len())
+            && !values.iter().any(|value| is_quantity(value));
         (repeats && (fits || is_alone) || is_alone && self.rows.len() < FEW_ROWS)
-            && !words(&self.header[column]).iter().any(|it| has_word(OTHERS, it))
+            && !words(&self.header[column]).iter().any(|word| has_word(OTHERS, word))
     }
 
     /// Whether two columns sort the rows in the same way.
@@ -162,7 +164,8 @@ impl Rows<'_> {
         let lack = if is_certain { Lack::Unusable } else { Lack::Unclear };
         let labels: Vec<String> = self.cells(column).map(plain).collect();
         let values: BTreeSet<&str> = labels.iter().map(String::as_str).collect();
-        if let Some(odd) = values.iter().find(|it| is_quantity(it) || it.len() > MAX_LABEL) {
+        if let Some(odd) = values.iter().find(|value| is_quantity(value) || value.len() > MAX_LABEL)
+        {
             let odd = shown(odd);
             return Err(lack(format!(
                 "has values such as `{odd:.40}` in {name}; give classes there"
@@ -178,7 +181,7 @@ impl Rows<'_> {
             return Err(lack(format!("has no classes in {name}: {reason}")));
         }
         let are_tags = words(&self.header[column]) == ["tags"];
-        if let Some(row) = labels.iter().position(|it| is_several(it, &values, are_tags)) {
+        if let Some(row) = labels.iter().position(|label| is_several(label, &values, are_tags)) {
             return Err(lack(self.several(row, &labels[row])));
         }
         Ok(Column { labels, name, is_certain })
@@ -214,20 +217,21 @@ fn plain(cell: &str) -> String {
     if is_spreadsheet_error(cell) {
         return String::new();
     }
-    if let Some(items) = cell.strip_prefix('[').and_then(|it| it.strip_suffix(']')) {
-        let items = items.split(',').map(|it| it.trim().trim_matches(['\'', '"']));
+    if let Some(items) = cell.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        let items = items.split(',').map(|item| item.trim().trim_matches(['\'', '"']));
         return items.collect::<Vec<_>>().join("|");
     }
-    cell.strip_suffix(".0").filter(|it| it.parse::<i64>().is_ok()).unwrap_or(cell).to_owned()
+    cell.strip_suffix(".0").filter(|whole| whole.parse::<i64>().is_ok()).unwrap_or(cell).to_owned()
 }
 
 fn is_quantity(cell: &str) -> bool {
-    cell.parse::<f64>().is_ok_and(|it| it.is_finite() && it.fract() != 0.0)
+    cell.parse::<f64>().is_ok_and(|number| number.is_finite() && number.fract() != 0.0)
 }
 
 /// Commas and spaces also occur in names, so they separate only what is a label elsewhere.
 fn is_several(label: &str, all: &BTreeSet<&str>, are_tags: bool) -> bool {
     label.contains(['|', ';'])
-        || label.contains(',') && label.split(',').any(|it| all.contains(it.trim()))
-        || label.contains(' ') && (are_tags || label.split_whitespace().all(|it| all.contains(it)))
+        || label.contains(',') && label.split(',').any(|part| all.contains(part.trim()))
+        || label.contains(' ')
+            && (are_tags || label.split_whitespace().all(|part| all.contains(part)))
 }

@@ -124,15 +124,17 @@ fn choose<'a>(lists: &'a [List<'a>]) -> Result<Vec<(&'a List<'a>, &'a Column)>, 
     let has_certain = others.iter().any(|list| is_certain(&list.column));
     let mut chosen: Vec<(&List<'_>, &Column)> = Vec::new();
     let mut known = BTreeSet::new();
-    for list in others.into_iter().filter(|it| is_certain(&it.column) || !has_certain).chain(tests)
+    for list in
+        others.into_iter().filter(|list| is_certain(&list.column) || !has_certain).chain(tests)
     {
         let is_extra = list.is_test() && !known.is_empty();
         match &list.column {
             Ok(column) => {
-                let own: BTreeSet<_> = column.labels.iter().filter(|it| !it.is_empty()).collect();
+                let own: BTreeSet<_> =
+                    column.labels.iter().filter(|label| !label.is_empty()).collect();
                 // One label for all test images stands in for the answers.
                 let is_blank = own.len() == 1 && column.labels.len() > 2 * known.len();
-                let is_same = chosen.iter().any(|it| it.1.name == column.name);
+                let is_same = chosen.iter().any(|other| other.1.name == column.name);
                 let is_other = !is_same && (!column.is_certain || own.is_disjoint(&known));
                 if !(own.is_empty() || is_extra && (is_blank || is_other)) {
                     known.extend(own.into_iter().filter(|_| !list.is_test()));
@@ -171,7 +173,8 @@ fn join(lists: &[(&List<'_>, &Column)], images: &[Path]) -> Result<Labels, Strin
             if composed(&claim.label) != composed(label) {
                 let [image, first, label] =
                     [&images[entry.image].text, &claim.label, label].map(|text| shown(text));
-                let (one, other) = (lists[claim.list].0.name(), list.name());
+                let one = lists[claim.list].0.name();
+                let other = list.name();
                 return Err(match claim.list == at {
                     true => format!(
                         "{one} gives {image} several labels ({first}, {label}), where an image \

@@ -57,14 +57,16 @@ fn folders_of(key: &str) -> Option<&str> {
 /// The ends of a path without its ending, from the shortest. Spreadsheets drop the zeros before a number.
 fn keys(path: &Path) -> Vec<String> {
     let stem = without_ending(&path.folded[path.parent().len()..]);
-    let is_number = !stem.is_empty() && stem.bytes().all(|it| it.is_ascii_digit());
+    let is_number = !stem.is_empty() && stem.bytes().all(|byte| byte.is_ascii_digit());
     let zeros = if is_number {
-        stem[..stem.len() - 1].bytes().take_while(|it| *it == b'0').count()
+        stem[..stem.len() - 1].bytes().take_while(|digit| *digit == b'0').count()
     } else {
         0
     };
     let mut keys = vec![stem[zeros..].to_owned()];
-    for folder in path.folders().rev().filter(|it| !matches!(*it, "" | ".")).take(MAX_FOLDERS) {
+    for folder in
+        path.folders().rev().filter(|folder| !matches!(*folder, "" | ".")).take(MAX_FOLDERS)
+    {
         keys.push(format!("{folder}/{}", keys[keys.len() - 1]));
     }
     keys
@@ -90,7 +92,8 @@ impl<'a> Finder<'a> {
 
     /// The images that `named` may be. `beside` is its path from the folder of the list.
     fn candidates(&self, named: &Path, beside: &Path) -> Option<&Vec<usize>> {
-        let exists = |key: &String| folders_of(key).is_some_and(|it| self.folders.contains(it));
+        let exists =
+            |key: &String| folders_of(key).is_some_and(|folder| self.folders.contains(folder));
         let least = keys(named).iter().rposition(exists).unwrap_or(0);
         let ends = [beside, named].into_iter().filter_map(|path| self.longest_end(path));
         match ends.max_by_key(|(depth, _)| *depth) {

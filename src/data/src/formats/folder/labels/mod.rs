@@ -150,7 +150,7 @@ impl Sources<'_> {
     fn best(&self, hints: &Hints) -> Result<Choice, String> {
         let Self { folders, seen, .. } = *self;
         let are_known =
-            |names: &[String]| names.iter().all(|it| position(&hints.classes, it).is_some());
+            |names: &[String]| names.iter().all(|name| position(&hints.classes, name).is_some());
         let is_settled = !hints.is_current() || are_known(&seen.classes);
         let not =
             |what: &str| Choice::Folders(Some(format!("the folders are the classes, not {what}")));
@@ -212,7 +212,8 @@ fn judge(seen: &Seen, hints: &Hints) -> Folders {
     let names = &seen.classes;
     let roles: BTreeSet<Role> = names.iter().filter_map(|name| Role::of(name)).collect();
     let others = names.iter().filter(|name| !is_container(name)).count();
-    let stems: BTreeSet<String> = names.iter().map(|it| it.replace(char::is_numeric, "")).collect();
+    let stems: BTreeSet<String> =
+        names.iter().map(|name| name.replace(char::is_numeric, "")).collect();
     match &names[..] {
         _ if seen.has_fault => Folders::Classes,
         [only] if position(&hints.classes, only).is_some() => Folders::Classes,
@@ -232,8 +233,11 @@ fn tells_more(labels: &Labels, paths: &[Path], seen: &Seen, failed: bool, kind: 
     let mut counts = BTreeMap::<(&str, &str), usize>::new();
     let mut sorted = 0;
     for (path, label) in paths.iter().zip(&labels.of_images) {
-        let Some(folder) = path.folders().find(|it| folders.contains(*it)) else { continue };
-        sorted += usize::from(label.is_some() || path.role().is_none_or(|it| it == Role::Train));
+        let Some(folder) = path.folders().find(|folder| folders.contains(*folder)) else {
+            continue;
+        };
+        sorted +=
+            usize::from(label.is_some() || path.role().is_none_or(|role| role == Role::Train));
         if let Some(label) = label {
             *counts.entry((folder, &label.class)).or_default() += 1;
         }

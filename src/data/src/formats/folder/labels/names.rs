@@ -31,9 +31,10 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
     let role = |path: &Path| path.role().unwrap_or(Role::Train);
     let first = paths.iter().map(role).min().unwrap_or(Role::Train);
     // Beside a folder `train/`, others hold images to ask about.
-    let has_train = paths.iter().any(|it| it.role() == Some(Role::Train));
+    let has_train = paths.iter().any(|path| path.role() == Some(Role::Train));
     let is_used = |path: &Path| !has_train || path.role().is_some();
-    let found: Vec<_> = paths.iter().map(|it| label(it.file()).filter(|_| is_used(it))).collect();
+    let found: Vec<_> =
+        paths.iter().map(|path| label(path.file()).filter(|_| is_used(path))).collect();
     let own = || paths.iter().zip(&found).filter(|it| is_used(it.0) && role(it.0) == first);
     // The spelling and the size of each class.
     let mut classes = BTreeMap::<String, (&String, usize)>::new();
@@ -43,7 +44,8 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
     let is_known = |name: &str| position(known, name).is_some();
     classes.retain(|name, class| class.1 > 1 || is_known(name));
     let class = |label: &Option<String>| Some(classes.get(&folded(label.as_ref()?))?.0);
-    let (total, labelled) = (own().count(), classes.values().map(|it| it.1).sum::<usize>());
+    let total = own().count();
+    let labelled = classes.values().map(|it| it.1).sum::<usize>();
     let roles: BTreeSet<Role> = classes.keys().filter_map(|name| Role::of(name)).collect();
     let are_classes = classes.len() > 1 && labelled >= MIN_AVERAGE * classes.len()
         || !classes.is_empty() && classes.keys().all(|name| is_known(name));
@@ -76,7 +78,7 @@ fn label(file: &str) -> Option<String> {
     // Roboflow appends the old ending and a hash.
     let stem = composed(without_ending(file.split(".rf.").next().unwrap_or_default()));
     let stem = &stem[..hash_at(&stem).unwrap_or(stem.len())];
-    let is_digit = |it: char| it.is_ascii_digit();
+    let is_digit = |letter: char| letter.is_ascii_digit();
     let (before, rest) = stem.split_at(stem.find(is_digit).unwrap_or(stem.len()));
     let after = rest.trim_start_matches(is_digit);
     let name = folded(before.trim_matches(SEPARATORS));
@@ -91,9 +93,9 @@ fn label(file: &str) -> Option<String> {
 /// Where a long hexadecimal word begins, whose first letters are no label.
 fn hash_at(stem: &str) -> Option<usize> {
     let is_hash = |word: &str| {
-        let after_letters = word.trim_start_matches(|it: char| it.is_ascii_alphabetic());
+        let after_letters = word.trim_start_matches(|letter: char| letter.is_ascii_alphabetic());
         word.len() >= 6
-            && word.bytes().all(|it| it.is_ascii_hexdigit())
+            && word.bytes().all(|byte| byte.is_ascii_hexdigit())
             && word.contains(char::is_alphabetic)
             && (word.len() >= 8 || after_letters.contains(char::is_alphabetic))
             && !has_word("bad face bee", &folded(&word[..word.len() - after_letters.len()]))
@@ -109,7 +111,7 @@ fn hash_at(stem: &str) -> Option<usize> {
 fn meaningful(text: &str) -> Option<String> {
     let is_empty = |word: &str| {
         has_word(MEANINGLESS, &folded(word))
-            || words(word).iter().all(|it| has_word(MEANINGLESS, it))
+            || words(word).iter().all(|part| has_word(MEANINGLESS, part))
     };
     let mut text = text.trim_matches(SEPARATORS);
     while let Some((_, rest)) = text.split_once(SEPARATORS).filter(|it| is_empty(it.0)) {

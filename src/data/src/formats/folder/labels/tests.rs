@@ -22,7 +22,7 @@ fn each(pattern: &str) -> impl Iterator<Item = String> {
 /// Images by patterns, and lists as `FILE:HEADER:PATTERN`.
 fn files(images: &str, lists: &[&str]) -> Files {
     let images =
-        images.split(' ').flat_map(each).zip(0..).map(|(it, grey)| (it, png(3, 2, &[grey])));
+        images.split(' ').flat_map(each).zip(0..).map(|(name, grey)| (name, png(3, 2, &[grey])));
     let lists = lists.iter().map(|list| {
         let [name, header, row] = list.splitn(3, ':').collect::<Vec<_>>()[..] else { panic!() };
         let rows = each(row).collect::<Vec<_>>().join("\r\n");
@@ -32,8 +32,8 @@ fn files(images: &str, lists: &[&str]) -> Files {
 }
 
 fn read(path: &Path, test_only: bool, hints: &Hints) -> Result<Data, String> {
-    let (source, reading) =
-        (Source::Folder { path: path.to_owned() }, Reading { test_only, ..Reading::default() });
+    let source = Source::Folder { path: path.to_owned() };
+    let reading = Reading { test_only, ..Reading::default() };
     source.read_with(&reading, hints, &mut |_, _| {}).map_err(|error| error.to_string())
 }
 
@@ -47,7 +47,7 @@ fn folder(files: &Files) -> tempfile::TempDir {
 fn answer(files: &Files) -> String {
     let packed = tempfile::tempdir().unwrap();
     let dir = folder(files);
-    let [zipped, tarred] = ["set.zip", "set.tar"].map(|it| packed.path().join(it));
+    let [zipped, tarred] = ["set.zip", "set.tar"].map(|name| packed.path().join(name));
     fs::write(&tarred, tar(dir.path(), "around")).unwrap();
     let mut zip = zip::ZipWriter::new(fs::File::create(&zipped).unwrap());
     for (name, bytes) in files.iter().rev() {
@@ -296,7 +296,8 @@ fn names_give_the_labels() {
 
 #[test]
 fn what_is_ambiguous_is_refused() {
-    let (both, one) = ("train/#.png test/#.png", "images/#.png");
+    let both = "train/#.png test/#.png";
+    let one = "images/#.png";
     check(&[
         (both, &[], "refused .. test/, train/ look like a split .. no list .. add a labels.csv"),
         ("train/IMG_#.png train/DSC_#.png val/IMG_#.png", &[], "refused .. DSC_0.png do not tell"),
@@ -347,7 +348,8 @@ fn earlier_rules_stay_and_a_changed_list_is_noticed() {
     assert!(read(dir.path(), false, &Hints::default()).unwrap().has_newer_layout());
     let source = Source::Folder { path: dir.path().to_owned() };
     let stamp = || source.stamp(&Reading::default(), &Hints::default()).unwrap();
-    let (before, list) = (stamp(), fs::read_to_string(dir.path().join("labels.csv")).unwrap());
+    let before = stamp();
+    let list = fs::read_to_string(dir.path().join("labels.csv")).unwrap();
     put(dir.path(), "labels.csv", list.replace("\n0,cat", "\n0,dog").as_bytes());
     assert_ne!(stamp(), before);
 }
@@ -367,7 +369,8 @@ fn no_damaged_list_makes_the_reader_panic() {
     let lists = ["a.csv:id,label,split:é#,[@],train", r##"a.jsonl::{"f":"é#","cat":%,"dog":&}"##];
     for list in lists {
         let mut files = files("é#.png", &[list]);
-        let (dir, (name, bytes)) = (folder(&files), files.pop_first().unwrap());
+        let dir = folder(&files);
+        let (name, bytes) = files.pop_first().unwrap();
         for bytes in crate::fixtures::corrupted(&bytes).take(150) {
             put(dir.path(), &name, &bytes);
             Source::Folder { path: dir.path().to_owned() }

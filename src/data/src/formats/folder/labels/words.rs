@@ -35,14 +35,15 @@ impl Role {
 /// `train` of `traindata` or `testimages`.
 fn without_container(word: &str) -> &str {
     let is_followed =
-        |start: &&str| word.strip_prefix(start).is_some_and(|it| has_word(CONTAINERS, it));
+        |start: &&str| word.strip_prefix(start).is_some_and(|rest| has_word(CONTAINERS, rest));
     TRAIN_NAMES.into_iter().chain(TEST_NAMES).find(is_followed).unwrap_or(word)
 }
 
 /// Whether a folder's name says nothing about the class of its images.
 pub(super) fn is_container(name: &str) -> bool {
     let words = words(name);
-    Role::of(name).is_some() || !words.is_empty() && words.iter().all(|it| has_word(CONTAINERS, it))
+    Role::of(name).is_some()
+        || !words.is_empty() && words.iter().all(|word| has_word(CONTAINERS, word))
 }
 
 /// The path of a file, without the folders around the whole set.
@@ -66,8 +67,8 @@ impl Path {
         images: &[Image<S>],
         lists: &[Image<S>],
     ) -> (Vec<Self>, Vec<Self>) {
-        let start = common_folder(images.iter().chain(lists).map(|it| &it.name[..])).len();
-        let path = |it: &Image<S>| Self::new(String::from_utf8_lossy(&it.name[start..]).into());
+        let start = common_folder(images.iter().chain(lists).map(|file| &file.name[..])).len();
+        let path = |file: &Image<S>| Self::new(String::from_utf8_lossy(&file.name[start..]).into());
         (images.iter().map(path).collect(), lists.iter().map(path).collect())
     }
 

@@ -64,7 +64,7 @@ impl<T: FileTree> Finder<'_, T> {
             let mut members: Vec<_> = outer
                 .iter()
                 .flat_map(within)
-                .chain(plain(strays).filter(|it| it.entry.kind != Kind::Folder))
+                .chain(plain(strays).filter(|member| member.entry.kind != Kind::Folder))
                 .collect();
             members.sort_by(|a, b| a.entry.name.cmp(&b.entry.name));
             members
@@ -76,8 +76,9 @@ impl<T: FileTree> Finder<'_, T> {
 
     /// Whether the classes are the folders within these.
     fn hold_the_classes(&self, outer: &[Entry<T::Location>]) -> Result<bool, DataError> {
-        let is_known =
-            |folder: &Entry<_>| self.hints.classes.iter().any(|it| folded(it) == name(folder));
+        let is_known = |folder: &Entry<_>| {
+            self.hints.classes.iter().any(|class| folded(class) == name(folder))
+        };
         if !self.hints.is_current()
             || outer.iter().all(is_known)
             || outer.iter().all(is_date) && self.hints.labels.is_none()

@@ -123,9 +123,10 @@ impl<T: FileTree> Finder<'_, T> {
             return found.map(Some);
         }
         let with_images: Vec<_> =
-            folders(entries).filter(|it| self.has_images(it, MAX_NESTED)).collect();
-        let mut sets =
-            with_images.iter().filter_map(|it| Some((*it, self.splits(&self.list(it))?)));
+            folders(entries).filter(|folder| self.has_images(folder, MAX_NESTED)).collect();
+        let mut sets = with_images
+            .iter()
+            .filter_map(|folder| Some((*folder, self.splits(&self.list(folder))?)));
         let inner = match (sets.next(), &with_images[..]) {
             (Some(_), _) if sets.next().is_some() => {
                 return Err(self.tree.layout_error(SEVERAL_SETS.to_owned()));
@@ -164,16 +165,16 @@ impl<T: FileTree> Finder<'_, T> {
             let classes: Vec<_> = members.into_iter().map(|member| member.entry).collect();
             self.test_split(entries, &classes)
         });
-        let is_extra = |it: &Entry<_>| {
-            rank(it, &TEST_NAMES).is_some()
-                || EXTRAS.split(' ').any(|start| name(it).starts_with(start))
+        let is_extra = |folder: &Entry<_>| {
+            rank(folder, &TEST_NAMES).is_some()
+                || EXTRAS.split(' ').any(|start| name(folder).starts_with(start))
         };
         let are_dates = folders(&inner).all(is_date);
-        let is_rival = |it: &&Entry<_>| {
-            it.name != train.name
-                && !is_extra(it)
-                && self.has_images(it, MAX_NESTED)
-                && (are_dates || !share_folders(&self.list(it), &inner))
+        let is_rival = |folder: &&Entry<_>| {
+            folder.name != train.name
+                && !is_extra(folder)
+                && self.has_images(folder, MAX_NESTED)
+                && (are_dates || !share_folders(&self.list(folder), &inner))
         };
         let is_certain = self.hints.is_legacy() || test.is_some() && !are_dates;
         let rivals = if is_certain { 0 } else { folders(entries).filter(is_rival).take(2).count() };
@@ -215,8 +216,8 @@ impl<T: FileTree> Finder<'_, T> {
         classes: &[Entry<T::Location>],
     ) -> Option<&'e Entry<T::Location>> {
         let names = if self.hints.is_legacy() { &TEST_NAMES[..1] } else { &TEST_NAMES[..] };
-        let has_classes = |it: &&Entry<_>| {
-            share_folders(&self.list(it), classes) && self.has_images(it, MAX_NESTED)
+        let has_classes = |folder: &&Entry<_>| {
+            share_folders(&self.list(folder), classes) && self.has_images(folder, MAX_NESTED)
         };
         named(entries, names).into_iter().find(has_classes)
     }
@@ -226,13 +227,16 @@ impl<T: FileTree> Finder<'_, T> {
         let test = self.test_split(entries, entries).filter(|_| !self.hints.is_legacy());
         let mut set = self.of_splits(entries, [None, test])?;
         let classes = std::mem::take(&mut set.others);
-        let with_images: Vec<_> =
-            folders(&classes).filter(|it| self.has_images(it, MAX_NESTED)).cloned().collect();
-        let inner: Vec<_> = with_images.iter().take(2).map(|it| self.list(it)).collect();
+        let with_images: Vec<_> = folders(&classes)
+            .filter(|folder| self.has_images(folder, MAX_NESTED))
+            .cloned()
+            .collect();
+        let inner: Vec<_> = with_images.iter().take(2).map(|folder| self.list(folder)).collect();
         let repeat = matches!(&inner[..], [one, two] if share_folders(one, two) && !folders(one).all(is_date));
         if repeat && with_images.iter().all(is_date) && self.hints.labels.is_none() {
             set.others = without(&classes, &with_images.iter().map(Some).collect::<Vec<_>>());
-            let mut classes: Vec<_> = with_images.iter().flat_map(|it| self.list(it)).collect();
+            let mut classes: Vec<_> =
+                with_images.iter().flat_map(|folder| self.list(folder)).collect();
             classes.sort_by(|a, b| a.name.cmp(&b.name));
             set.splits[0] = Some(plain(classes).collect());
             set.remarks.push("the classes are the folders within those named by date".to_owned());
@@ -255,7 +259,7 @@ impl<T: FileTree> Finder<'_, T> {
     /// Whether a folder that stands alone is a class, rather than a wrapper of classes.
     fn is_class(&self, folder: &Entry<T::Location>) -> bool {
         let is_known =
-            |it: &Entry<_>| self.hints.classes.iter().any(|class| folded(class) == name(it));
+            |entry: &Entry<_>| self.hints.classes.iter().any(|class| folded(class) == name(entry));
         let inner = self.list(folder);
         folders(&inner).next().is_none() || is_known(folder) && !folders(&inner).any(is_known)
     }
@@ -263,9 +267,10 @@ impl<T: FileTree> Finder<'_, T> {
     /// Unsupported formats also count, so that the user is told to convert them.
     fn has_images(&self, folder: &Entry<T::Location>, depth: usize) -> bool {
         let inner = self.list(folder);
-        let mut files = inner.iter().filter(|it| it.kind == Kind::File && !is_ignored(&it.name));
-        files.any(|it| is_image(&it.name) || unsupported_image(&it.name).is_some())
-            || depth > 0 && folders(&inner).any(|it| self.has_images(it, depth - 1))
+        let mut files =
+            inner.iter().filter(|entry| entry.kind == Kind::File && !is_ignored(&entry.name));
+        files.any(|file| is_image(&file.name) || unsupported_image(&file.name).is_some())
+            || depth > 0 && folders(&inner).any(|entry| self.has_images(entry, depth - 1))
     }
 
     /// An unreadable folder counts as empty.
@@ -307,7 +312,7 @@ fn folders<S>(entries: &[Entry<S>]) -> impl Iterator<Item = &Entry<S>> {
 fn without<S: Clone>(entries: &[Entry<S>], taken: &[Option<&Entry<S>>]) -> Vec<Entry<S>> {
     entries
         .iter()
-        .filter(|entry| taken.iter().flatten().all(|it| it.name != entry.name))
+        .filter(|entry| taken.iter().flatten().all(|other| other.name != entry.name))
         .cloned()
         .collect()
 }
@@ -324,29 +329,30 @@ fn prefix<S>(entry: &Entry<S>) -> String {
 /// first.
 fn rank<S>(entry: &Entry<S>, names: &[&str]) -> Option<(usize, usize)> {
     let name = name(entry);
-    let words = name.split(|it: char| !it.is_alphabetic());
-    Some((names.iter().position(|it| words.clone().any(|word| word == *it))?, name.len()))
+    let words = name.split(|letter: char| !letter.is_alphabetic());
+    Some((names.iter().position(|wanted| words.clone().any(|word| word == *wanted))?, name.len()))
 }
 
 /// The folders with one of these names, in the order of the names.
 fn named<'e, S>(entries: &'e [Entry<S>], names: &[&str]) -> Vec<&'e Entry<S>> {
-    let mut found: Vec<_> = folders(entries).filter(|it| rank(it, names).is_some()).collect();
-    found.sort_by_key(|it| rank(it, names));
+    let mut found: Vec<_> =
+        folders(entries).filter(|folder| rank(folder, names).is_some()).collect();
+    found.sort_by_key(|folder| rank(folder, names));
     found
 }
 
 fn share_folders<S>(one: &[Entry<S>], other: &[Entry<S>]) -> bool {
     let names: BTreeSet<String> = folders(one).map(name).collect();
-    folders(other).any(|it| names.contains(&name(it)))
+    folders(other).any(|folder| names.contains(&name(folder)))
 }
 
 /// Whether a name is like `2024`, `2024-05`, `20240517` or `May`.
 fn is_date<S>(entry: &Entry<S>) -> bool {
-    name(entry).split(|it: char| !it.is_alphanumeric()).any(|word| {
+    name(entry).split(|letter: char| !letter.is_alphanumeric()).any(|word| {
         let is_year = word
             .get(..4)
-            .and_then(|it| it.parse().ok())
-            .is_some_and(|it: u16| (1990..2100).contains(&it));
+            .and_then(|digits| digits.parse().ok())
+            .is_some_and(|year: u16| (1990..2100).contains(&year));
         is_year || MONTHS.split(' ').any(|month| month == word || month[..3] == *word)
     })
 }

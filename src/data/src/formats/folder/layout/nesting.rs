@@ -52,7 +52,7 @@ pub(super) fn judge<S>(outer: &[Entry<S>], inner: &[Entry<S>]) -> Outer {
     let are_counted =
         inner_stems.len() == 1 && inner_stems.iter().flatten().any(|word| !has_word(CLASSES, word));
     let are_letters =
-        stem.is_empty() && !outer.iter().any(|it| name(it).contains(char::is_numeric));
+        stem.is_empty() && !outer.iter().any(|folder| name(folder).contains(char::is_numeric));
     if is_named(PARTS) {
         Outer::Parts
     } else if is_named(CLASSES) || are_counted || are_letters {

@@ -105,7 +105,7 @@ fn what_a_model_has_seen_is_left_out_with_its_group() {
     let trained = read(&dir, 0.3, &Hints::default());
     let one_of_each = trained.fingerprints().into_iter().zip(trained.groups());
     let one_of_each: std::collections::BTreeMap<_, _> =
-        one_of_each.map(|(it, group)| (group, it)).collect();
+        one_of_each.map(|(name, group)| (group, name)).collect();
     let seen = one_of_each.into_values().collect::<BTreeSet<_>>().into();
     let unseen = read(&dir, 1.0, &Hints { seen, ..Hints::default() });
     let tested = &trained.files()[trained.train_labels().len()..];

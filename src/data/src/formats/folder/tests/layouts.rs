@@ -22,9 +22,9 @@ fn training_and_evaluation_agree_in_folders_and_archives() {
         ("2024-05/a 2024-05/b 2024-06/a", "a b", (27, 3)),
         ("a/images a/masks b/images b/test", "a b", (27, 3)),
     ] {
-        let (dir, archive) =
-            (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
-        for (grey, folder) in folders.split(' ').flat_map(|it| [it; 10]).enumerate() {
+        let dir = tempfile::tempdir().unwrap();
+        let archive = tempfile::NamedTempFile::new().unwrap();
+        for (grey, folder) in folders.split(' ').flat_map(|folder| [folder; 10]).enumerate() {
             put(dir.path(), &format!("{folder}/{}.png", grey % 10), &png(3, 2, &[grey as u8]));
         }
         put(dir.path(), "notes/a.txt", b"?");
@@ -55,11 +55,13 @@ fn grey_png(depth: png::BitDepth, bytes: &[u8]) -> Vec<u8> {
 
 #[test]
 fn the_frames_of_a_burst_stay_on_one_side() {
-    let (dir, mut random) = (tempfile::tempdir().unwrap(), Stream::new(3, 0, 0));
+    let dir = tempfile::tempdir().unwrap();
+    let mut random = Stream::new(3, 0, 0);
     for scene in 0..20 {
         let view: Vec<usize> = (0..144).map(|_| random.below(240)).collect();
         for shot in 0..5 {
-            let mut pixels: Vec<u8> = view.iter().map(|it| (it + random.below(10)) as u8).collect();
+            let mut pixels: Vec<u8> =
+                view.iter().map(|pixel| (pixel + random.below(10)) as u8).collect();
             pixels[0] = scene;
             put(
                 dir.path(),
@@ -70,8 +72,9 @@ fn the_frames_of_a_burst_stay_on_one_side() {
     }
     for (rules, is_legacy) in [(Rules::Current, false), (Rules::V01, true)] {
         let data = read(dir.path(), false, &Hints { rules, ..Hints::default() });
-        let (train, (test, _)) = (data.train(1), data.test(1));
-        let is_shared = |at| (0..train.count()).any(|it| train.row(it)[0] == test.row(at)[0]);
+        let train = data.train(1);
+        let (test, _) = data.test(1);
+        let is_shared = |at| (0..train.count()).any(|other| train.row(other)[0] == test.row(at)[0]);
         assert_eq!((test.count(), (0..10).any(is_shared)), (10, is_legacy));
         assert_eq!(data.found().unwrap().contains("accuracy may be too high"), is_legacy);
     }

@@ -149,7 +149,8 @@ fn colours_become_planes() {
 
 #[test]
 fn an_image_that_cannot_be_used_is_left_out_and_named() {
-    let (whole, id) = (png(3, 2, &[7]), open(small().path()).unwrap().id().to_owned());
+    let whole = png(3, 2, &[7]);
+    let id = open(small().path()).unwrap().id().to_owned();
     let name = "train/dog/c.png";
     for (bytes, says) in [
         (&whole[..whole.len() - 20], "is cut or damaged"),
@@ -293,7 +294,8 @@ fn an_invalid_or_truncated_archive_is_refused() {
 
 #[test]
 fn two_sets_in_one_place_are_refused() {
-    let (dir, file) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
     for prefix in ["x", "y"] {
         put(dir.path(), &format!("{prefix}/train/a/1.png"), &png(3, 2, &[7]));
     }

@@ -30,7 +30,8 @@ fn answer(path: &Path) -> Result<(String, String), String> {
 /// A folder and its archives give the same answer, which is returned.
 #[track_caller]
 fn same(dir: &Path) -> Result<(String, String), String> {
-    let (plain, file) = (answer(dir), tempfile::NamedTempFile::new().unwrap());
+    let plain = answer(dir);
+    let file = tempfile::NamedTempFile::new().unwrap();
     let packed = [&gzip(&tar(dir, "."))[..], &gzip(b""), &[0; 700]].concat();
     for bytes in [tar(dir, ""), packed] {
         fs::write(file.path(), bytes).unwrap();
@@ -326,7 +327,8 @@ fn padding_and_trailing_bytes_change_nothing() {
 #[test]
 fn headers_and_unpacked_size_are_bounded() {
     let dir = small();
-    let (file, whole) = (tempfile::NamedTempFile::new().unwrap(), tar(dir.path(), ""));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let whole = tar(dir.path(), "");
     let message = |bytes: &[u8]| {
         fs::write(file.path(), bytes).unwrap();
         answer(file.path()).unwrap_err()

@@ -94,7 +94,8 @@ fn a_jpeg_of_200_megapixels_is_read() {
     let segment =
         |marker: u8, body: &[u8]| [&[0xff, marker, 0, body.len() as u8 + 2], body].concat();
     let codes = |kind: u8| segment(0xc4, &[&[kind, 1][..], &[0; 16]].concat());
-    let (width, height) = (16_320_u16, 12_240_u16);
+    let width = 16_320_u16;
+    let height = 12_240_u16;
     let frame = [&[8][..], &height.to_be_bytes(), &width.to_be_bytes(), &[1, 1, 0x11, 0]].concat();
     // Each block of one grey takes two bits.
     let blocks = vec![0; usize::from(width) * usize::from(height) / 256];

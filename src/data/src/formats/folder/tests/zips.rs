@@ -7,10 +7,12 @@ use crate::{Rules, formats::folder::*};
 
 /// A zip whose names have no flag. With method 9, each file is one stored block of Deflate64.
 fn zip(files: &[(Vec<u8>, Vec<u8>)], method: u8) -> Vec<u8> {
-    let (mut body, mut directory) = (Vec::new(), Vec::new());
+    let mut body = Vec::new();
+    let mut directory = Vec::new();
     let long = |number: usize| (number as u32).to_le_bytes();
     for (name, content) in files {
-        let (mut sum, size) = (flate2::Crc::new(), content.len() as u16);
+        let mut sum = flate2::Crc::new();
+        let size = content.len() as u16;
         sum.update(content);
         let block = [&[1][..], &size.to_le_bytes(), &(!size).to_le_bytes(), content].concat();
         let packed = if method == 9 { &block } else { content };
@@ -75,8 +77,8 @@ fn a_damaged_member_is_left_out() {
 
 #[test]
 fn links_to_files_are_followed_as_in_a_tar() {
-    let (mut files, options) =
-        (files(&["cat", "dog"], encoding_rs::UTF_8), zip::write::SimpleFileOptions::default());
+    let mut files = files(&["cat", "dog"], encoding_rs::UTF_8);
+    let options = zip::write::SimpleFileOptions::default();
     let mut writer = zip::ZipWriter::new(std::io::Cursor::new(Vec::new()));
     for (name, bytes) in &files {
         writer.start_file(String::from_utf8_lossy(name), options).unwrap();
@@ -85,6 +87,6 @@ fn links_to_files_are_followed_as_in_a_tar() {
     writer.add_symlink("cat/link.png", "0.png", options).unwrap();
     files.push((b"cat/link.png".to_vec(), files[0].1.clone()));
     let [linked, copied] = [writer.finish().unwrap().into_inner(), zip(&files, 0)]
-        .map(|it| read(&it, Rules::Current).unwrap());
+        .map(|bytes| read(&bytes, Rules::Current).unwrap());
     assert!(linked.id() == copied.id() && linked.has_newer_layout());
 }

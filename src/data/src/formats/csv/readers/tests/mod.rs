@@ -57,7 +57,7 @@ fn sheet(csv: &str) -> String {
         Err(_) => format!("<c t=\"inlineStr\"><is><t>{text}</t></is></c>"),
     };
     csv.lines()
-        .map(|it| format!("<row>{}</row>", it.split(',').map(cell).collect::<String>()))
+        .map(|row| format!("<row>{}</row>", row.split(',').map(cell).collect::<String>()))
         .collect()
 }
 
@@ -67,7 +67,9 @@ fn parts(sheets: &[(&str, &str)]) -> Vec<(String, String)> {
         let kinds = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
         format!(r#"<Relationship Id="{id}" Type="{kinds}/{kind}" Target="{target}"/>"#)
     };
-    let (mut parts, mut links, mut names) = (Vec::new(), String::new(), String::new());
+    let mut parts = Vec::new();
+    let mut links = String::new();
+    let mut names = String::new();
     for (name, rows) in sheets {
         let target = format!("worksheets/{name}.xml");
         parts.push((
@@ -121,7 +123,7 @@ fn open(bytes: impl AsRef<[u8]>) -> Result<Data, DataError> {
 
 #[track_caller]
 fn says(bytes: impl AsRef<[u8]>, part: &str) {
-    let said = open(bytes).map_or_else(|it| it.to_string(), |it| it.found().unwrap());
+    let said = open(bytes).map_or_else(|error| error.to_string(), |data| data.found().unwrap());
     assert!(said.contains(part), "{said}");
 }
 
@@ -260,7 +262,8 @@ fn the_flags_of_orange_name_the_label_and_what_is_no_input() {
 
 #[test]
 fn splits_may_have_any_format_in_a_folder_or_an_archive() {
-    let (csv, lines) = (csv(), json_lines());
+    let csv = csv();
+    let lines = json_lines();
     let (csv, lines, book) = (csv.as_bytes(), lines.as_bytes(), workbook(&[("One", &sheet(&csv))]));
     let id = open(zip(&[("train.csv", csv), ("test.csv", csv)])).unwrap().id().to_owned();
     for files in [
@@ -299,8 +302,8 @@ fn progress_is_reported() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let rows: String = (0..20_000).map(|i| format!("{i}.5,{}\n", i % 2)).collect();
     fs::write(file.path(), rows).unwrap();
-    let (source, mut steps) =
-        (Source::Csv { path: file.path().to_owned(), label: None }, Vec::new());
+    let source = Source::Csv { path: file.path().to_owned(), label: None };
+    let mut steps = Vec::new();
     source.read(&Reading::default(), &mut |done, of| steps.push((done, of))).unwrap();
     assert!(steps.len() > 1 && steps.is_sorted(), "{steps:?}");
 }

@@ -41,11 +41,13 @@ pub(super) fn parse(
     let is_current = expected.rules == Rules::Current;
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(|error| invalid(file, &error))?;
     let sheets = workbook.sheets_metadata().iter();
-    let sheets =
-        sheets.filter(|it| it.typ == SheetType::WorkSheet && it.visible == SheetVisible::Visible);
-    let names: Vec<String> = sheets.take(MAX_SHEETS).map(|it| it.name.clone()).collect();
+    let sheets = sheets.filter(|sheet| {
+        sheet.typ == SheetType::WorkSheet && sheet.visible == SheetVisible::Visible
+    });
+    let names: Vec<String> = sheets.take(MAX_SHEETS).map(|sheet| sheet.name.clone()).collect();
     let wanted = if expected.is_question { &TEST_NAMES[..] } else { &TRAIN_NAMES };
-    let (mut best, mut filled) = (None::<((bool, bool), String, Grid<'_>)>, Vec::new());
+    let mut best = None::<((bool, bool), String, Grid<'_>)>;
+    let mut filled = Vec::new();
     for name in names {
         let grid = Grid::new(file, bytes.len());
         let grid = cells(grid, file, &mut workbook, &name, is_current, watch)?;
@@ -53,7 +55,7 @@ pub(super) fn parse(
             continue;
         }
         filled.push(name.clone());
-        let has_column = expected.names.first().is_some_and(|it| grid.begins_with(it));
+        let has_column = expected.names.first().is_some_and(|column| grid.begins_with(column));
         let rank = (has_column, wanted.contains(&name.to_lowercase().as_str()));
         if best.as_ref().is_none_or(|(old, _, other)| {
             (rank, grid.cell_count()) > (*old, LARGER * other.cell_count())
@@ -178,7 +180,8 @@ fn cells<'a>(
     reads_percentages: bool,
     watch: &mut Watch<'_>,
 ) -> Result<Grid<'a>, DataError> {
-    let mut reader = workbook.worksheet_cells_reader(name).map_err(|it| invalid(file, &it))?;
+    let mut reader =
+        workbook.worksheet_cells_reader(name).map_err(|error| invalid(file, &error))?;
     let rows = reader.dimensions().end.0 as usize + 1;
     let are_percentages: Vec<bool> = reader.styles().iter().map(values::is_percent).collect();
     while let Some((cell, style)) =

@@ -66,7 +66,8 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<Extras, DataError> {
     for index in 0..zip.len() {
         let part = zip.by_index(index).map_err(|error| failed(error.into()))?;
         let name = String::from_utf8_lossy(part.name_raw()).to_lowercase();
-        let (is_styles, mut styles) = (name.ends_with("styles.xml"), Vec::new());
+        let is_styles = name.ends_with("styles.xml");
+        let mut styles = Vec::new();
         let is_sheet = name.contains("worksheets") && !name.ends_with("strings.xml");
         let most = if is_styles {
             MAX_STYLE_XML
@@ -98,7 +99,9 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<Extras, DataError> {
 
 /// An upper bound of the memory for these styles: each has a copy of its font's name and its number format.
 fn size_of_styles(xml: &[u8]) -> usize {
-    let (mut reader, mut count, mut longest) = (quick_xml::Reader::from_reader(xml), 0_usize, 0);
+    let mut reader = quick_xml::Reader::from_reader(xml);
+    let mut count = 0_usize;
+    let mut longest = 0;
     reader.config_mut().check_end_names = false;
     loop {
         match reader.read_event() {
