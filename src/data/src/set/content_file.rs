@@ -5,8 +5,9 @@
 use std::{
     fs::File,
     io::{self, BufReader, Read, Seek as _, SeekFrom},
-    sync::{Mutex, PoisonError},
 };
+
+use parking_lot::Mutex;
 
 use super::manifest::PIECE;
 use crate::shape::Shape;
@@ -58,7 +59,7 @@ impl ContentFile {
 
     /// Unchecked bytes of the content.
     pub(super) fn read(&self, offset: usize, bytes: &mut [u8]) -> io::Result<()> {
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut file = self.file.lock();
         file.seek(SeekFrom::Start(offset as u64))?;
         file.read_exact(bytes)
     }

@@ -2,9 +2,11 @@
 
 use std::{
     num::NonZeroUsize,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    sync::{Arc, mpsc},
     thread,
 };
+
+use parking_lot::Mutex;
 
 use super::{file_tree::FileTree, pixel_buffer::PixelBuffer};
 use crate::{
@@ -18,10 +20,6 @@ const MAX_THREADS: usize = 8;
 
 /// An image's row, and the bytes of its file.
 type File = (usize, Vec<u8>);
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Decodes the files, as squares of `side` pixels if that is given. `split` is the size of the larger split.
 pub(super) fn decode_all<T: FileTree>(
@@ -39,11 +37,11 @@ pub(super) fn decode_all<T: FileTree>(
     let decode = |receiver: Arc<Mutex<mpsc::Receiver<File>>>| {
         loop {
             // A separate statement, to release the lock before decoding.
-            let next = locked(&receiver).recv();
+            let next = receiver.lock().recv();
             let Ok((row, bytes)) = next else { return };
             let image = picture::decode(&bytes, side, tones);
             let image = image.map(|image| (image, *blake3::hash(&bytes).as_bytes()));
-            locked(&buffer).put(row, image, side.is_some());
+            buffer.lock().put(row, image, side.is_some());
         }
     };
     thread::scope(|scope| {
@@ -60,14 +58,14 @@ pub(super) fn decode_all<T: FileTree>(
             let sent = match bytes {
                 Ok(bytes) => sender.send((row, bytes.to_vec())).is_ok(),
                 Err(flaw) => {
-                    locked(&buffer).put(row, Err(flaw), side.is_some());
+                    buffer.lock().put(row, Err(flaw), side.is_some());
                     true
                 }
             };
-            sent && locked(&buffer).abort.is_none()
+            sent && buffer.lock().abort.is_none()
         });
         drop(sender);
         read
     })?;
-    Ok(buffer.into_inner().unwrap_or_else(PoisonError::into_inner))
+    Ok(buffer.into_inner())
 }

@@ -3,8 +3,10 @@
 use std::{
     fs::File,
     io::{self, BufReader, Read, Seek, SeekFrom},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
+
+use parking_lot::Mutex;
 
 /// Clones share the content, and each has its own position.
 #[derive(Clone, Debug)]
@@ -44,7 +46,7 @@ impl Patched {
     }
 
     fn read_file(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        let (file, at) = &mut *self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let (file, at) = &mut *self.file.lock();
         match at.take() {
             // This keeps what is buffered.
             Some(at) => file.seek_relative(self.position as i64 - at as i64)?,
