@@ -9,11 +9,12 @@ use std::{
     path::Path,
 };
 
-use zip::ZipArchive;
-
 use crate::{
     file_type::{self, TAR},
-    formats::gunzip::MaybeGzip,
+    formats::{
+        gunzip::MaybeGzip,
+        zip_archive::{self, Archive},
+    },
     limits::{self, MAX_SAMPLES},
 };
 
@@ -58,13 +59,9 @@ impl Member {
                 })?;
                 result
             }
-            Some(index) => read(&mut open_zip(container)?.by_index(index)?),
+            Some(index) => read(&mut zip_archive::open(File::open(container)?)?.by_index(index)?),
         }
     }
-}
-
-fn open_zip(path: &Path) -> io::Result<ZipArchive<BufReader<File>>> {
-    Ok(ZipArchive::new(BufReader::new(File::open(path)?))?)
 }
 
 /// The first bytes of a file, unpacked if it is gzip; none if it cannot be read.
@@ -92,7 +89,7 @@ pub(crate) fn walk(path: &Path, each: &mut OnMember<'_>) -> io::Result<()> {
     } else if is_tar(path) {
         visit_tar(path, &mut |member, _| each(member))?;
     } else if start(path, 2) == b"PK"
-        && let Ok(zip) = open_zip(path)
+        && let Ok(zip) = File::open(path).and_then(zip_archive::open)
     {
         walk_zip(&zip, each);
     }
@@ -145,7 +142,7 @@ fn visit_tar(path: &Path, each: &mut OnContent<'_>) -> io::Result<()> {
     Ok(())
 }
 
-pub(crate) fn walk_zip(zip: &ZipArchive<impl Read + Seek>, each: &mut OnMember<'_>) {
+pub(crate) fn walk_zip(zip: &Archive<impl Read + Seek>, each: &mut OnMember<'_>) {
     for index in 0..zip.len().min(MAX_ENTRIES) {
         let Ok(entry) = zip.by_index_data(index) else { continue };
         let name = String::from_utf8_lossy(entry.name_raw()).replace('\\', "/");

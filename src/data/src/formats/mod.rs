@@ -8,7 +8,7 @@ mod idx;
 mod input;
 mod mnist;
 mod npz;
-mod zip_archive;
+pub(crate) mod zip_archive;
 
 use crate::{
     error::DataError,

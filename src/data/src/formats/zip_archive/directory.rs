@@ -1,6 +1,6 @@
 //! Walks the central directory of a zip archive by its headers, and corrects wrapped offsets (APPNOTE 4.3.12).
 
-use std::io;
+use std::io::{self, Read, Seek};
 
 use super::{
     HEADER, MAX_ENTRIES,
@@ -35,10 +35,10 @@ pub(super) struct Walked {
 }
 
 /// Visits the headers that follow each other from `start` on.
-pub(super) fn walk(
-    input: &mut Patched,
+pub(super) fn walk<R: Read + Seek>(
+    input: &mut Patched<R>,
     start: u64,
-    mut visit: impl FnMut(&mut Patched, Vec<u8>) -> io::Result<()>,
+    mut visit: impl FnMut(&mut Patched<R>, Vec<u8>) -> io::Result<()>,
 ) -> io::Result<Walked> {
     let mut walked = Walked { count: 0, end: start };
     while let Some(fixed) =
@@ -58,7 +58,11 @@ pub(super) fn walk(
 }
 
 /// The directory's `count` headers, with offsets from the start of the file.
-pub(super) fn corrected(input: &mut Patched, end: &EndRecord, count: u64) -> io::Result<Vec<u8>> {
+pub(super) fn corrected(
+    input: &mut Patched<impl Read + Seek>,
+    end: &EndRecord,
+    count: u64,
+) -> io::Result<Vec<u8>> {
     let mut all =
         memory::reserved(end.size as usize + count as usize * ZIP64_EXTRA_LENGTH + ZIP64_LENGTH)?;
     let mut wraps = 0;
@@ -87,7 +91,7 @@ fn name(header: &[u8]) -> &[u8] {
 /// How many times 4 GiB after `offset` the entry's local header is. Entries are usually in order, so the search
 /// begins with the answer for the `previous` one.
 fn find_wraps(
-    input: &mut Patched,
+    input: &mut Patched<impl Read + Seek>,
     header: &[u8],
     offset: u64,
     previous: u64,

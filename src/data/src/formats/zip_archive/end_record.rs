@@ -1,6 +1,6 @@
 //! The records at the end of a zip archive, which locate its directory (APPNOTE 4.3.14 to 4.3.16).
 
-use std::io;
+use std::io::{self, Read, Seek};
 
 use super::{HEADER, number, patched::Patched};
 
@@ -27,7 +27,7 @@ pub(super) struct EndRecord {
 
 impl EndRecord {
     /// The last record that follows a directory.
-    pub(super) fn find(input: &mut Patched) -> io::Result<Option<Self>> {
+    pub(super) fn find(input: &mut Patched<impl Read + Seek>) -> io::Result<Option<Self>> {
         let from = input.length().saturating_sub((END_LENGTH + MAX_COMMENT) as u64);
         let tail = input.bytes_at(from, (input.length() - from) as usize)?.unwrap_or_default();
         for at in memchr::memmem::rfind_iter(&tail, END) {
@@ -41,7 +41,11 @@ impl EndRecord {
         Ok(None)
     }
 
-    fn of(input: &mut Patched, record: &[u8], mut end: u64) -> io::Result<Option<Self>> {
+    fn of(
+        input: &mut Patched<impl Read + Seek>,
+        record: &[u8],
+        mut end: u64,
+    ) -> io::Result<Option<Self>> {
         let [mut count, mut size, mut offset] =
             [(10, 2), (12, 4), (16, 4)].map(|(at, length)| number(record, at, length));
         if let Some(start) = end.checked_sub((END64_LENGTH + LOCATOR_LENGTH) as u64)

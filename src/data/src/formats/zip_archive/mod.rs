@@ -10,7 +10,10 @@ mod directory;
 mod end_record;
 mod patched;
 
-use std::{fs::File, io};
+use std::{
+    fs::File,
+    io::{self, Read, Seek},
+};
 
 use zip::ZipArchive;
 
@@ -24,9 +27,9 @@ const MAX_ENTRIES: usize = 2 * MAX_SAMPLES;
 /// The signature of an entry in the directory.
 const HEADER: &[u8] = b"PK\x01\x02";
 
-pub(super) type Archive = ZipArchive<Patched>;
+pub(crate) type Archive<R = File> = ZipArchive<Patched<R>>;
 
-pub(super) fn open(file: File) -> io::Result<Archive> {
+pub(crate) fn open<R: Read + Seek>(file: R) -> io::Result<Archive<R>> {
     let mut input = Patched::new(file)?;
     if let Some(end) = EndRecord::find(&mut input)? {
         if end.count > MAX_ENTRIES as u64 {

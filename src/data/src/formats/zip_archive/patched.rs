@@ -1,7 +1,6 @@
 //! A file whose end can be replaced in memory.
 
 use std::{
-    fs::File,
     io::{self, BufReader, Read, Seek, SeekFrom},
     sync::Arc,
 };
@@ -9,21 +8,33 @@ use std::{
 use parking_lot::Mutex;
 
 /// Clones share the content, and each has its own position.
-#[derive(Clone, Debug)]
-pub(crate) struct Patched {
-    /// The file, and the position of its reader unless that is unknown.
-    file: Arc<Mutex<(BufReader<File>, Option<u64>)>>,
+#[derive(Debug)]
+pub(crate) struct Patched<R> {
+    file: Arc<Mutex<SharedFile<R>>>,
     /// The bytes that come from the file.
     kept: u64,
     tail: Arc<Vec<u8>>,
     position: u64,
 }
 
-impl Patched {
-    pub(super) fn new(file: File) -> io::Result<Self> {
-        let kept = file.metadata()?.len();
-        let file = Arc::new(Mutex::new((BufReader::new(file), None)));
-        Ok(Self { file, kept, tail: Arc::default(), position: 0 })
+#[derive(Debug)]
+struct SharedFile<R> {
+    reader: BufReader<R>,
+    /// That of the reader, unless it is unknown.
+    position: Option<u64>,
+}
+
+impl<R> Clone for Patched<R> {
+    fn clone(&self) -> Self {
+        Self { file: Arc::clone(&self.file), tail: Arc::clone(&self.tail), ..*self }
+    }
+}
+
+impl<R: Read + Seek> Patched<R> {
+    pub(super) fn new(mut file: R) -> io::Result<Self> {
+        let kept = file.seek(SeekFrom::End(0))?;
+        let file = SharedFile { reader: BufReader::new(file), position: None };
+        Ok(Self { file: Arc::new(Mutex::new(file)), kept, tail: Arc::default(), position: 0 })
     }
 
     pub(super) fn length(&self) -> u64 {
@@ -31,7 +42,8 @@ impl Patched {
     }
 
     pub(super) fn replace_from(&mut self, start: u64, tail: Vec<u8>) {
-        (self.kept, self.tail) = (start, Arc::new(tail));
+        self.kept = start;
+        self.tail = Arc::new(tail);
     }
 
     /// The `count` bytes at `start`; `None` if there are fewer.
@@ -46,19 +58,19 @@ impl Patched {
     }
 
     fn read_file(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        let (file, at) = &mut *self.file.lock();
-        match at.take() {
+        let SharedFile { reader, position } = &mut *self.file.lock();
+        match position.take() {
             // This keeps what is buffered.
-            Some(at) => file.seek_relative(self.position as i64 - at as i64)?,
-            None => drop(file.seek(SeekFrom::Start(self.position))?),
+            Some(at) => reader.seek_relative(self.position as i64 - at as i64)?,
+            None => drop(reader.seek(SeekFrom::Start(self.position))?),
         }
-        let count = file.take(self.kept - self.position).read(buffer)?;
-        *at = Some(self.position + count as u64);
+        let count = reader.take(self.kept - self.position).read(buffer)?;
+        *position = Some(self.position + count as u64);
         Ok(count)
     }
 }
 
-impl Read for Patched {
+impl<R: Read + Seek> Read for Patched<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = match self.position.checked_sub(self.kept) {
             Some(at) => (&self.tail[at.min(self.tail.len() as u64) as usize..]).read(buffer)?,
@@ -69,7 +81,7 @@ impl Read for Patched {
     }
 }
 
-impl Seek for Patched {
+impl<R: Read + Seek> Seek for Patched<R> {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         let position = match to {
             SeekFrom::Start(position) => Some(position),

@@ -1,6 +1,6 @@
 //! Archives whose counts and offsets have wrapped around.
 
-use std::io::{BufWriter, Read as _, Seek as _, SeekFrom, Write as _};
+use std::io::{BufWriter, SeekFrom, Write as _};
 
 use super::*;
 

@@ -8,8 +8,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use zip::ZipArchive;
-
 use crate::{
     contents::{
         names::{self, Standing, TableName},
@@ -21,6 +19,7 @@ use crate::{
         csv::dialect::parsed::{MAX_TEXT, refused, too_much_text},
         gunzip::MaybeGzip,
         input::read_file,
+        zip_archive::{self, Archive},
     },
     limits,
 };
@@ -53,8 +52,8 @@ impl Content {
             bytes = match file_type::of(&bytes).map(|form| form.is) {
                 Some(GZIP) => unpack(file, MaybeGzip::new(&bytes[..]), length)?,
                 Some(ZIP) => {
-                    let mut zip = ZipArchive::new(Cursor::new(&bytes[..]))
-                        .map_err(|error| damaged(file, &error.into()))?;
+                    let mut zip = zip_archive::open(Cursor::new(&bytes[..]))
+                        .map_err(|error| damaged(file, &error))?;
                     let Some(index) = only_table(file, &zip)? else {
                         return Ok(Self::Workbook(bytes));
                     };
@@ -109,7 +108,7 @@ impl TableFile {
 }
 
 /// The number of the table in a zip; `None` if the zip is an Excel workbook.
-fn only_table(file: &Path, zip: &ZipArchive<Cursor<&[u8]>>) -> Result<Option<usize>, DataError> {
+fn only_table(file: &Path, zip: &Archive<Cursor<&[u8]>>) -> Result<Option<usize>, DataError> {
     let mut workbook = None;
     let mut best = None::<(Standing, Option<usize>)>;
     walk_zip(zip, &mut |member| {
