@@ -1,7 +1,6 @@
 //! Image files in a folder, a .zip, a .tar or a .tar.gz: `CLASS/`, or `train/CLASS/` and `test/CLASS/`, or
 //! with their labels in a list or in their names.
 
-mod archive;
 mod archive_index;
 mod decode;
 mod directory;
@@ -11,6 +10,7 @@ mod labels;
 mod layout;
 mod pixel_buffer;
 mod samples;
+mod tar_file;
 mod walk;
 mod zip_file;
 
@@ -28,12 +28,12 @@ use crate::{
     split::subjects::SUBJECTS_REMARK,
     text::{shown_bytes, shown_path},
 };
-use archive::Archive;
 use directory::Directory;
 pub(crate) use file_names::is_image;
 use file_tree::FileTree;
 use labels::{LABELS_REMARK, inventory};
 use layout::{INNER_REMARK, VARIANTS_REMARK};
+use tar_file::Archive;
 use zip_file::{ZIP_REMARK, ZipFile};
 
 /// Evaluates `$body` with `$tree` bound to the folder or archive at `$path`.
