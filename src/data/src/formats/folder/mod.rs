@@ -1,6 +1,7 @@
 //! Image files in a folder, a .zip, a .tar or a .tar.gz: `CLASS/`, or `train/CLASS/` and `test/CLASS/`, or
 //! with their labels in a list or in their names.
 
+mod archive;
 mod archive_index;
 mod decode;
 mod directory;
@@ -28,27 +29,31 @@ use crate::{
     split::subjects::SUBJECTS_REMARK,
     text::{shown_bytes, shown_path},
 };
+use archive::Archive;
 use directory::Directory;
 pub(crate) use file_names::is_image;
 use file_tree::FileTree;
 use labels::{LABELS_REMARK, inventory};
 use layout::{INNER_REMARK, VARIANTS_REMARK};
-use tar_file::Archive;
-use zip_file::{ZIP_REMARK, ZipFile};
+use zip_file::ZIP_REMARK;
 
 /// Evaluates `$body` with `$tree` bound to the folder or archive at `$path`.
 macro_rules! with_tree {
     ($path:expr, $hints:expr, |$tree:ident| $body:expr) => {
         if $path.is_dir() {
             Directory::open($path).and_then(|$tree| $body)
-        } else if file_type::of_file($path).is == file_type::ZIP {
-            ZipFile::open($path, $hints).and_then(|$tree| $body)
         } else {
-            expect_type($path, &[file_type::GZIP, file_type::TAR])
-                .and_then(|()| Archive::open($path))
-                .and_then(|$tree| $body)
+            open_archive($path, $hints).and_then(|$tree| $body)
         }
     };
+}
+
+fn open_archive<'a>(path: &'a Path, hints: &Hints) -> Result<Archive<'a>, DataError> {
+    if file_type::of_file(path).is == file_type::ZIP {
+        return zip_file::open(path, hints);
+    }
+    expect_type(path, &[file_type::GZIP, file_type::TAR])?;
+    tar_file::open(path)
 }
 
 pub(super) fn open(

@@ -8,8 +8,9 @@ use std::{
 };
 
 use super::{
+    archive::Archive,
     archive_index::{Index, MAX_PATH, Node},
-    file_tree::{Entry, FileTree, OnFile},
+    file_tree::OnFile,
 };
 use crate::{
     error::{DataError, unreadable},
@@ -26,14 +27,6 @@ const MAX_ENTRIES: usize = 3_000_000;
 
 /// Bytes of one entry's long names and pax records, which the `tar` crate reads into memory without a limit.
 const MAX_HEADER: u64 = 1 << 20;
-
-#[derive(Debug)]
-pub(super) struct Archive<'a> {
-    path: &'a Path,
-    index: Index,
-    length: u64,
-    has_trailing_bytes: bool,
-}
 
 /// The unpacked bytes; reading fails beyond either limit.
 struct Input<'a> {
@@ -72,15 +65,19 @@ fn check_unpacked(unpacked: u64, length: u64) -> io::Result<()> {
     }
 }
 
-impl<'a> Archive<'a> {
-    pub(super) fn open(path: &'a Path) -> Result<Self, DataError> {
-        let length = path.metadata().map_err(unreadable(path))?.len();
-        let mut index = Index::new();
-        let has_trailing_bytes = scan(path, length, |position, entry| {
-            add_entry(&mut index, position, entry).map(|()| true)
-        })?;
-        Ok(Self { path, index, length, has_trailing_bytes })
-    }
+pub(super) fn open(path: &Path) -> Result<Archive<'_>, DataError> {
+    let length = path.metadata().map_err(unreadable(path))?.len();
+    let mut index = Index::new();
+    let has_trailing_bytes = scan(path, length, |position, entry| {
+        add_entry(&mut index, position, entry).map(|()| true)
+    })?;
+    Ok(Archive {
+        path,
+        index,
+        unpack: Box::new(move |files, each| read(path, length, files, each)),
+        max_bytes: limits::max_unpacked(length).min(MAX_UNPACKED),
+        remark: has_trailing_bytes.then(|| TRAILING_BYTES.to_owned()),
+    })
 }
 
 /// Visits the entries until `visit` returns false. Returns whether it saw bytes after the gzip stream.
@@ -158,56 +155,33 @@ fn refuse<T>(reason: impl Into<String>) -> io::Result<T> {
     Err(io::Error::other(reason.into()))
 }
 
-impl FileTree for Archive<'_> {
-    type Location = usize;
-
-    fn path(&self) -> &Path {
-        self.path
-    }
-
-    fn root(&self) -> usize {
-        Index::ROOT
-    }
-
-    fn list(&self, folder: &usize) -> Result<Vec<Entry<usize>>, DataError> {
-        Ok(self.index.list(*folder))
-    }
-
-    fn is_loop(&self, _: &usize, _: &usize) -> bool {
-        false
-    }
-
-    fn read(&self, files: &[&usize], each: &mut OnFile<'_>) -> Result<(), DataError> {
-        // Through links, one entry can be several images.
-        let mut pending: Vec<(usize, usize)> =
-            files.iter().map(|position| **position).zip(0..).collect();
-        pending.sort_unstable_by(|a, b| b.cmp(a));
-        let mut bytes = Vec::new();
-        scan(self.path, self.length, |position, entry| {
-            let is_too_large = entry.size() > MAX_FILE;
-            if !is_too_large && pending.last().is_some_and(|(next, _)| *next == position) {
-                bytes.resize(entry.size() as usize, 0);
-                entry.read_exact(&mut bytes)?;
-            }
-            while let Some((_, image)) = pending.pop_if(|(next, _)| *next == position) {
-                if !each(image, if is_too_large { Err(ImageFlaw::Heavy) } else { Ok(&bytes) }) {
-                    pending.clear();
-                }
-            }
-            Ok(!pending.is_empty())
-        })?;
-        if pending.is_empty() {
-            return Ok(());
+fn read(
+    path: &Path,
+    length: u64,
+    files: &[&usize],
+    each: &mut OnFile<'_>,
+) -> Result<(), DataError> {
+    // Through links, one entry can be several images.
+    let mut pending: Vec<(usize, usize)> =
+        files.iter().map(|position| **position).zip(0..).collect();
+    pending.sort_unstable_by(|a, b| b.cmp(a));
+    let mut bytes = Vec::new();
+    scan(path, length, |position, entry| {
+        let is_too_large = entry.size() > MAX_FILE;
+        if !is_too_large && pending.last().is_some_and(|(next, _)| *next == position) {
+            bytes.resize(entry.size() as usize, 0);
+            entry.read_exact(&mut bytes)?;
         }
-        let source = io::Error::other("it changed while it was read");
-        Err(DataError::Archive { file: self.path.to_owned(), source })
+        while let Some((_, image)) = pending.pop_if(|(next, _)| *next == position) {
+            if !each(image, if is_too_large { Err(ImageFlaw::Heavy) } else { Ok(&bytes) }) {
+                pending.clear();
+            }
+        }
+        Ok(!pending.is_empty())
+    })?;
+    if pending.is_empty() {
+        return Ok(());
     }
-
-    fn max_bytes(&self) -> u64 {
-        limits::max_unpacked(self.length).min(MAX_UNPACKED)
-    }
-
-    fn remark(&self) -> Option<String> {
-        self.has_trailing_bytes.then(|| TRAILING_BYTES.to_owned())
-    }
+    let source = io::Error::other("it changed while it was read");
+    Err(DataError::Archive { file: path.to_owned(), source })
 }

@@ -10,13 +10,14 @@ use std::{
 use zip::result::ZipError;
 
 use super::{
+    archive::Archive,
     archive_index::{Index, MAX_PATH, Node},
-    file_tree::{Entry, FileTree, OnFile},
+    file_tree::OnFile,
 };
 use crate::{
     error::{DataError, unreadable},
     formats::zip_archive::{
-        self, Archive,
+        self, Archive as Zip,
         code_page::{CodePage, Words},
     },
     limits::{self, MAX_FILE},
@@ -34,16 +35,6 @@ const MAX_LINKS: usize = 100_000;
 /// The flag of an entry whose name is UTF-8.
 const IS_UTF8: u16 = 1 << 11;
 
-pub(super) struct ZipFile<'a> {
-    path: &'a Path,
-    archive: RefCell<Archive>,
-    index: Index,
-    max_unpacked: u64,
-    remark: Option<String>,
-    /// Earlier versions refused the whole archive.
-    skips_damaged: bool,
-}
-
 /// How names are read that the archive does not mark as UTF-8.
 struct Names {
     page: CodePage,
@@ -51,36 +42,32 @@ struct Names {
     are_all: bool,
 }
 
-impl<'a> ZipFile<'a> {
-    pub(super) fn open(path: &'a Path, hints: &Hints) -> Result<Self, DataError> {
-        let file = File::open(path).map_err(unreadable(path))?;
-        let length = file.metadata().map_err(unreadable(path))?.len();
-        let mut archive = zip_archive::open(file).map_err(|error| damaged(path, error))?;
-        let is_current = hints.rules >= Rules::V03;
-        let names = is_current.then(|| Names::guess(&archive, &hints.classes)).flatten();
-        let (index, links) = index(&mut archive, length, names.as_ref(), is_current)
-            .map_err(|error| damaged(path, error))?;
-        let advice = "if they look wrong, unpack it and use the folder";
-        let remarks = [
-            names.map(|names| {
-                format!("{ZIP_REMARK} names are read as {} ({advice})", names.page.name)
-            }),
-            (links > 0).then(|| format!("{ZIP_REMARK} links to its own files are followed")),
-        ];
-        Ok(Self {
-            path,
-            archive: RefCell::new(archive),
-            index,
-            max_unpacked: limits::max_unpacked(length),
-            remark: remarks.into_iter().flatten().reduce(|one, other| format!("{one}; {other}")),
-            skips_damaged: is_current,
-        })
-    }
+pub(super) fn open<'a>(path: &'a Path, hints: &Hints) -> Result<Archive<'a>, DataError> {
+    let file = File::open(path).map_err(unreadable(path))?;
+    let length = file.metadata().map_err(unreadable(path))?.len();
+    let mut archive = zip_archive::open(file).map_err(|error| damaged(path, error))?;
+    let is_current = hints.rules >= Rules::V03;
+    let names = is_current.then(|| Names::guess(&archive, &hints.classes)).flatten();
+    let (index, links) = index(&mut archive, length, names.as_ref(), is_current)
+        .map_err(|error| damaged(path, error))?;
+    let advice = "if they look wrong, unpack it and use the folder";
+    let remarks = [
+        names.map(|names| format!("{ZIP_REMARK} names are read as {} ({advice})", names.page.name)),
+        (links > 0).then(|| format!("{ZIP_REMARK} links to its own files are followed")),
+    ];
+    let archive = RefCell::new(archive);
+    Ok(Archive {
+        path,
+        index,
+        unpack: Box::new(move |files, each| read(path, &archive, is_current, files, each)),
+        max_bytes: limits::max_unpacked(length),
+        remark: remarks.into_iter().flatten().reduce(|one, other| format!("{one}; {other}")),
+    })
 }
 
 impl Names {
     /// `None` if all names are UTF-8.
-    fn guess(archive: &Archive, known: &[String]) -> Option<Self> {
+    fn guess(archive: &Zip, known: &[String]) -> Option<Self> {
         let mut all = Words::default();
         let mut invalid = Words::default();
         let mut has_invalid = false;
@@ -106,7 +93,7 @@ impl Names {
 }
 
 /// `None` if the file has more than `most` bytes.
-fn unpack(archive: &mut Archive, position: usize, most: u64) -> Result<Option<Vec<u8>>, ZipError> {
+fn unpack(archive: &mut Zip, position: usize, most: u64) -> Result<Option<Vec<u8>>, ZipError> {
     let file = archive.by_index(position)?;
     let mut bytes = Vec::new();
     let size = file.size();
@@ -132,7 +119,7 @@ fn damaged(path: &Path, source: io::Error) -> DataError {
 
 /// The entries by name, and the number of links among them.
 fn index(
-    archive: &mut Archive,
+    archive: &mut Zip,
     length: u64,
     names: Option<&Names>,
     follows_links: bool,
@@ -169,47 +156,26 @@ fn index(
     Ok((index, links))
 }
 
-impl FileTree for ZipFile<'_> {
-    type Location = usize;
-
-    fn path(&self) -> &Path {
-        self.path
-    }
-
-    fn root(&self) -> usize {
-        Index::ROOT
-    }
-
-    fn list(&self, folder: &usize) -> Result<Vec<Entry<usize>>, DataError> {
-        Ok(self.index.list(*folder))
-    }
-
-    fn is_loop(&self, _: &usize, _: &usize) -> bool {
-        false
-    }
-
-    fn read(&self, files: &[&usize], each: &mut OnFile<'_>) -> Result<(), DataError> {
-        for (at, position) in files.iter().enumerate() {
-            let bytes = match unpack(&mut self.archive.borrow_mut(), **position, MAX_FILE) {
-                Ok(bytes) => bytes.ok_or(ImageFlaw::Heavy),
-                Err(error) if self.skips_damaged && is_damage(&error) => {
-                    Err(ImageFlaw::Damaged("it cannot be unpacked".to_owned()))
-                }
-                Err(ZipError::Io(error)) => return Err(damaged(self.path, error)),
-                Err(error) => return Err(damaged(self.path, error.into())),
-            };
-            if !each(at, bytes.as_deref().map_err(ImageFlaw::clone)) {
-                break;
+/// Without `skips_damaged`, one damaged file fails the whole archive, as up to version 0.2.0.
+fn read(
+    path: &Path,
+    archive: &RefCell<Zip>,
+    skips_damaged: bool,
+    files: &[&usize],
+    each: &mut OnFile<'_>,
+) -> Result<(), DataError> {
+    for (at, position) in files.iter().enumerate() {
+        let bytes = match unpack(&mut archive.borrow_mut(), **position, MAX_FILE) {
+            Ok(bytes) => bytes.ok_or(ImageFlaw::Heavy),
+            Err(error) if skips_damaged && is_damage(&error) => {
+                Err(ImageFlaw::Damaged("it cannot be unpacked".to_owned()))
             }
+            Err(ZipError::Io(error)) => return Err(damaged(path, error)),
+            Err(error) => return Err(damaged(path, error.into())),
+        };
+        if !each(at, bytes.as_deref().map_err(ImageFlaw::clone)) {
+            break;
         }
-        Ok(())
     }
-
-    fn max_bytes(&self) -> u64 {
-        self.max_unpacked
-    }
-
-    fn remark(&self) -> Option<String> {
-        self.remark.clone()
-    }
+    Ok(())
 }
