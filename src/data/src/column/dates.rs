@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 
 use crate::source::choices::DateOrder;
 
-const MONTHS: &str =
+pub(crate) const MONTHS: &str =
     "january february march april may june july august september october november december";
 
 /// Longer cells are texts.

@@ -42,6 +42,13 @@ impl Mismatch {
     }
 }
 
+/// A file and its length.
+pub(super) fn open_file(path: &Path) -> Result<(File, u64), DataError> {
+    let file = File::open(path).map_err(unreadable(path))?;
+    let length = file.metadata().map_err(unreadable(path))?.len();
+    Ok((file, length))
+}
+
 /// The content of a file; `None` if it has more than `limit` bytes.
 pub(super) fn read_file(file: &Path, limit: u64) -> Result<Option<Vec<u8>>, DataError> {
     let input = File::open(file).map_err(unreadable(file))?;

@@ -1,7 +1,6 @@
 //! MNIST and sets in its format, such as Fashion-MNIST and EMNIST: a folder of four IDX files.
 
 use std::{
-    fs::File,
     io::BufReader,
     path::{Path, PathBuf},
 };
@@ -9,14 +8,14 @@ use std::{
 use super::{
     gunzip::TRAILING_BYTES,
     idx::{self, Layout},
-    input::Mismatch,
+    input::{Mismatch, open_file},
 };
 use crate::{
     digits::{
         CLASSES,
         pen::{PIXELS, SIDE},
     },
-    error::{DataError, unreadable},
+    error::DataError,
     images::Images,
     limits::MAX_CLASSES,
     set::{Data, Split, class_count},
@@ -42,8 +41,9 @@ pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
     // No file is read before all are known to be within the limits.
     for stem in ["train", "t10k"] {
         for (file, layout) in files(dir, stem)?.iter().zip([&idx::IMAGES, &idx::LABELS]) {
-            let (input, length) = opened(file)?;
-            idx::check(input, length, layout).map_err(|mismatch| mismatch.in_file(file))?;
+            let (input, length) = open_file(file)?;
+            idx::check(BufReader::new(input), length, layout)
+                .map_err(|mismatch| mismatch.in_file(file))?;
         }
     }
     let mut remarks = Vec::new();
@@ -97,16 +97,10 @@ fn find(dir: &Path, stem: &str, axes: u8) -> Result<PathBuf, DataError> {
     })
 }
 
-/// A file and its length.
-fn opened(file: &Path) -> Result<(BufReader<File>, u64), DataError> {
-    let input = File::open(file).map_err(unreadable(file))?;
-    let length = input.metadata().map_err(unreadable(file))?.len();
-    Ok((BufReader::new(input), length))
-}
-
 fn load(file: &Path, layout: &Layout, remarks: &mut Vec<String>) -> Result<Vec<u8>, DataError> {
-    let (input, length) = opened(file)?;
-    let idx = idx::read(input, length, layout).map_err(|mismatch| mismatch.in_file(file))?;
+    let (input, length) = open_file(file)?;
+    let idx = idx::read(BufReader::new(input), length, layout)
+        .map_err(|mismatch| mismatch.in_file(file))?;
     remarks
         .extend(idx.has_trailing_bytes.then(|| format!("{}: {TRAILING_BYTES}", shown_path(file))));
     Ok(idx.body)

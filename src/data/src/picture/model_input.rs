@@ -19,9 +19,7 @@ pub fn picture(
     [channels, height, columns]: [usize; 3],
     tones: Tones,
 ) -> Result<Vec<u8>, ImageFlaw> {
-    if bytes.len() as u64 > MAX_FILE {
-        return Err(ImageFlaw::Heavy);
-    }
+    check_length(bytes)?;
     let found = decode(bytes, (height == columns).then_some(height), tones)?;
     let Dims { height: rows, columns: width, channels: planes } = found.dims;
     if (rows, width) != (height, columns) {
@@ -38,9 +36,7 @@ pub fn picture(
 /// # Errors
 /// If it is not an image.
 pub fn preview(bytes: &[u8], side: usize) -> Result<Vec<u8>, ImageFlaw> {
-    if bytes.len() as u64 > MAX_FILE {
-        return Err(ImageFlaw::Heavy);
-    }
+    check_length(bytes)?;
     let mut found = decode(bytes, Some(side), Tones::default())?;
     let tones = found.seen.tones();
     if tones != Tones::default() {
@@ -54,9 +50,7 @@ pub fn preview(bytes: &[u8], side: usize) -> Result<Vec<u8>, ImageFlaw> {
 /// # Errors
 /// If it is not an image.
 pub fn photo(bytes: &[u8], tones: Tones, frame: Frame) -> Result<Vec<u8>, ImageFlaw> {
-    if bytes.len() as u64 > MAX_FILE {
-        return Err(ImageFlaw::Heavy);
-    }
+    check_length(bytes)?;
     let found = decode_for(bytes, Target::Photo(frame), tones)?;
     Ok(found.pixels.repeat(3 / found.dims.channels))
 }
@@ -81,6 +75,10 @@ pub(crate) fn enlarged(dims: Dims, planes: &[u8], frame: Frame) -> Vec<u8> {
     let planes: Vec<u8> =
         planes.chunks_exact(dims.height * dims.columns).flat_map(resized).collect();
     planes.repeat(3 / dims.channels)
+}
+
+fn check_length(file: &[u8]) -> Result<(), ImageFlaw> {
+    if file.len() as u64 > MAX_FILE { Err(ImageFlaw::Heavy) } else { Ok(()) }
 }
 
 /// The brightness of three planes.

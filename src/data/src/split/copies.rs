@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{order::Sample, thumbnail::Thumbnail, union_find::UnionFind};
-use crate::text::words;
+use crate::text::{has_word, words};
 
 /// Near copies are this many times nearer to each other than the images of their class usually are.
 const NEARER: u64 = 10;
@@ -126,8 +126,7 @@ fn origin(name: &[u8]) -> String {
     let words: Vec<&str> =
         stem.split(['/', '_', '-', '.', ' ']).filter(|word| !word.is_empty()).collect();
     let is_marker = |word: &&str| {
-        let letters = word.trim_end_matches(|letter: char| letter.is_ascii_digit());
-        MARKERS.split(' ').any(|marker| marker == letters)
+        has_word(MARKERS, word.trim_end_matches(|letter: char| letter.is_ascii_digit()))
     };
     let before = &words[..words.iter().rposition(is_marker).unwrap_or(words.len())];
     let end =

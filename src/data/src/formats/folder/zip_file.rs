@@ -2,7 +2,6 @@
 
 use std::{
     cell::RefCell,
-    fs::File,
     io::{self, Read as _},
     path::Path,
 };
@@ -15,10 +14,13 @@ use super::{
     file_tree::OnFile,
 };
 use crate::{
-    error::{DataError, unreadable},
-    formats::zip_archive::{
-        self, Archive as Zip,
-        code_page::{CodePage, Words},
+    error::DataError,
+    formats::{
+        input::open_file,
+        zip_archive::{
+            self, Archive as Zip,
+            code_page::{CodePage, Words},
+        },
     },
     limits::{self, MAX_FILE},
     picture::ImageFlaw,
@@ -43,8 +45,7 @@ struct Names {
 }
 
 pub(super) fn open<'a>(path: &'a Path, hints: &Hints) -> Result<Archive<'a>, DataError> {
-    let file = File::open(path).map_err(unreadable(path))?;
-    let length = file.metadata().map_err(unreadable(path))?.len();
+    let (file, length) = open_file(path)?;
     let mut archive = zip_archive::open(file).map_err(|error| damaged(path, error))?;
     let is_current = hints.rules >= Rules::V03;
     let names = is_current.then(|| Names::guess(&archive, &hints.classes)).flatten();

@@ -5,10 +5,10 @@
 mod npy;
 mod table;
 
-use std::{fs::File, io::Read, path::Path};
+use std::{io::Read, path::Path};
 
 use super::{
-    input::Mismatch,
+    input::{Mismatch, open_file},
     zip_archive::{self, Archive},
 };
 use crate::{
@@ -32,8 +32,7 @@ const ARRAYS: [[&str; 2]; 2] = [["x_train", "y_train"], ["x_test", "y_test"]];
 pub(crate) fn open(file: &Path, reading: &Reading) -> Result<Data, DataError> {
     expect_type(file, &[file_type::ZIP])?;
     let refused = |reason| DataError::Npz { file: file.to_owned(), reason };
-    let input = File::open(file).map_err(unreadable(file))?;
-    let length = input.metadata().map_err(unreadable(file))?.len();
+    let (input, length) = open_file(file)?;
     let mut archive =
         zip_archive::open(input).map_err(|error| match limits::is_exceeded(&error) {
             true => unreadable(file)(error),

@@ -15,6 +15,7 @@ use super::{
     file_tree::{Entry, FileTree, Kind},
 };
 use crate::{
+    column::dates::MONTHS,
     error::DataError,
     formats::cifar10,
     limits::MAX_FOLDERS,
@@ -30,9 +31,6 @@ const MAX_NESTED: usize = 6;
 /// Prefixes of folders beside `train/` that are not classes.
 const EXTRAS: &str =
     "test val pred unlabel unsorted new sample example extra doc image img raw output result";
-
-const MONTHS: &str =
-    "january february march april may june july august september october november december";
 
 pub(super) const SEVERAL_SETS: &str = "more than one folder with a train/";
 
