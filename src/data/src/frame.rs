@@ -23,7 +23,7 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// The preprocessing of timm's `resnet18.a1_in1k`, whose square keeps 95 % of the shorter side.
+    /// timm's preprocessing for the first backbone, whose square keeps 95 % of the shorter side.
     pub const TIMM: Self =
         Self { side: PHOTO_SIDE, resized: 235, turn: Turn::First, is_squeezed: false };
 

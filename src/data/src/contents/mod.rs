@@ -6,7 +6,7 @@ pub(crate) mod walk;
 use std::{collections::BTreeSet, fs::File, io::Read as _, ops::ControlFlow, path::Path};
 
 use crate::file_type::{self, TABLE, ZIP, has_ending};
-use names::{Standing, TableName, is_photo};
+use names::{Confidence, TableName, is_photo};
 use walk::{Member, is_tar, start, walk};
 
 /// Bytes that tell whether a file is text.
@@ -34,7 +34,7 @@ pub fn holds_table(path: &Path) -> bool {
     let is_named = TableName::of(&path.to_string_lossy());
     let start = start(path, START);
     form == TABLE
-        || is_named.is_some_and(|name| name.standing != Standing::Possible)
+        || is_named.is_some_and(|name| name.confidence != Confidence::Possible)
         || file_type::binary_table(&start).is_some()
         || file_type::is_plain_text(&start)
 }
@@ -69,7 +69,7 @@ fn holds_only_tables(path: &Path) -> bool {
         }
     }));
     let is_certain = |table: &Member| {
-        TableName::of(&table.name).is_some_and(|name| name.standing != Standing::Possible)
+        TableName::of(&table.name).is_some_and(|name| name.confidence != Confidence::Possible)
     };
     is_workbook
         || photos.is_empty() && !tables.is_empty()

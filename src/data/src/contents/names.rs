@@ -3,11 +3,11 @@
 use crate::file_type::{self, Form};
 
 /// Endings of tables, in order of preference, with how much each says.
-const TABLES: [(&str, Standing); 4] = [
-    ("csv tsv", Standing::Plain),
-    ("xlsx xlsm jsonl ndjson arff tab", Standing::Other),
-    ("parquet feather arrow xls xlsb ods sav dta sas7bdat", Standing::Refused),
-    ("json data txt dat", Standing::Possible),
+const TABLES: [(&str, Confidence); 4] = [
+    ("csv tsv", Confidence::Plain),
+    ("xlsx xlsm jsonl ndjson arff tab", Confidence::Other),
+    ("parquet feather arrow xls xlsb ods sav dta sas7bdat", Confidence::Refused),
+    ("json data txt dat", Confidence::Possible),
 ];
 
 const PACKINGS: &str = "gz zip bz2 xz zst 7z";
@@ -18,9 +18,9 @@ const PHOTOS: &str = "png jpg jpeg jpe jfif webp gif bmp tif tiff pbm pgm ppm pn
 
 const DOCUMENTS: &str = "readme license licence citation changelog requirements";
 
-/// How surely an ending means a table that can be read.
+/// How surely an ending means a table that can be read; the surest sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Standing {
+pub(crate) enum Confidence {
     /// CSV that is not packed.
     Plain,
     /// Another format that is read.
@@ -37,7 +37,7 @@ pub(crate) struct TableName {
     pub(crate) stem: String,
     /// Without that of a packing.
     pub(crate) ending: String,
-    pub(crate) standing: Standing,
+    pub(crate) confidence: Confidence,
 }
 
 impl TableName {
@@ -45,10 +45,15 @@ impl TableName {
         let name = path.rsplit(['/', '\\']).next()?.to_lowercase();
         let packed = name.rsplit_once('.').filter(|(_, ending)| has(PACKINGS, ending));
         let (stem, ending) = packed.map_or(&*name, |(inner, _)| inner).rsplit_once('.')?;
-        let (_, standing) = TABLES.into_iter().find(|(endings, _)| has(endings, ending))?;
-        let standing = if packed.is_some() { standing.max(Standing::Other) } else { standing };
-        let is_document = standing == Standing::Possible && has(DOCUMENTS, stem);
-        (!is_document).then(|| Self { stem: stem.to_owned(), ending: ending.to_owned(), standing })
+        let (_, confidence) = TABLES.into_iter().find(|(endings, _)| has(endings, ending))?;
+        let confidence =
+            if packed.is_some() { confidence.max(Confidence::Other) } else { confidence };
+        let is_document = confidence == Confidence::Possible && has(DOCUMENTS, stem);
+        (!is_document).then(|| Self {
+            stem: stem.to_owned(),
+            ending: ending.to_owned(),
+            confidence,
+        })
     }
 }
 

@@ -4,7 +4,7 @@ use std::{ops::ControlFlow, path::Path};
 
 use crate::{
     contents::{
-        names::{self, Standing, TableName},
+        names::{self, Confidence, TableName},
         walk::{Member, walk},
     },
     error::DataError,
@@ -47,18 +47,18 @@ impl Candidate {
     }
 
     /// Ranks it as a split with one of these names: `train` comes before `adult_train`.
-    fn rank(&self, names: &[&str]) -> Option<(bool, usize, Standing, usize)> {
+    fn rank(&self, names: &[&str]) -> Option<(bool, usize, Confidence, usize)> {
         let stem = &self.name.stem;
         let is_word = |name: &&str| {
             stem.split(|letter: char| !letter.is_alphabetic()).any(|word| word == *name)
         };
         let exact = names.iter().position(|name| name == stem);
         let position = exact.or_else(|| names.iter().position(is_word))?;
-        Some((exact.is_none(), self.depth(), self.name.standing, position))
+        Some((exact.is_none(), self.depth(), self.name.confidence, position))
     }
 
     fn is_like(&self, other: &Self) -> bool {
-        let is_plain = |table: &Self| table.name.standing == Standing::Plain;
+        let is_plain = |table: &Self| table.name.confidence == Confidence::Plain;
         if is_plain(other) { is_plain(self) } else { self.name.ending == other.name.ending }
     }
 }
@@ -136,10 +136,10 @@ fn only<'a>(path: &Path, tables: &'a [Candidate]) -> Result<&'a Candidate, DataE
         table
             .rank(&TEST_NAMES)
             .is_none()
-            .then(|| (table.name.standing.max(Standing::Other), table.depth()))
+            .then(|| (table.name.confidence.max(Confidence::Other), table.depth()))
     };
     let mut found = best(tables, rank);
-    found.sort_by_key(|table| table.name.standing);
+    found.sort_by_key(|table| table.name.confidence);
     match &found[..] {
         [] => Err(refused(path, "it has a table to test on, but none to train on; add train.csv")),
         [first, rest @ ..] if rest.iter().all(|other| is_twin(other, first)) => Ok(first),
@@ -160,7 +160,7 @@ fn tests_of<'a>(train: &Candidate, tables: &'a [Candidate]) -> Vec<&'a Candidate
     };
     let is_table = |table: &&Candidate| {
         table.is_like(train)
-            || table.name.standing != Standing::Possible
+            || table.name.confidence != Confidence::Possible
             || table.name.stem == "test"
     };
     let beside = tables.iter().filter(|table| table.folder() == train.folder()).filter(is_table);
@@ -168,7 +168,7 @@ fn tests_of<'a>(train: &Candidate, tables: &'a [Candidate]) -> Vec<&'a Candidate
     if tests.iter().any(|test| test.is_like(train)) {
         tests.retain(|test| test.is_like(train));
     }
-    tests.sort_by_key(|test| (fits(test), test.name.standing));
+    tests.sort_by_key(|test| (fits(test), test.name.confidence));
     tests
 }
 

@@ -10,7 +10,7 @@ use std::{
 
 use crate::{
     contents::{
-        names::{self, Standing, TableName},
+        names::{self, Confidence, TableName},
         walk::{Member, walk_zip},
     },
     error::{DataError, start_of, unreadable},
@@ -110,11 +110,12 @@ impl TableFile {
 /// The number of the table in a zip; `None` if the zip is an Excel workbook.
 fn only_table(file: &Path, zip: &Archive<Cursor<&[u8]>>) -> Result<Option<usize>, DataError> {
     let mut workbook = None;
-    let mut best = None::<(Standing, Option<usize>)>;
+    let mut best = None::<(Confidence, Option<usize>)>;
     walk_zip(zip, &mut |member| {
         workbook = workbook.or_else(|| names::workbook(&member.name));
-        let standing = TableName::of(&member.name).map(|name| name.standing.max(Standing::Other));
-        best = match (best, standing.or((zip.len() == 1).then_some(Standing::Possible))) {
+        let confidence =
+            TableName::of(&member.name).map(|name| name.confidence.max(Confidence::Other));
+        best = match (best, confidence.or((zip.len() == 1).then_some(Confidence::Possible))) {
             (Some((old, _)), Some(new)) if new == old => Some((old, None)),
             (old, Some(new)) if old.is_none_or(|(old, _)| new < old) => Some((new, member.index)),
             (old, _) => old,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::words::{Path, Role, common_folder};
+use super::words::{Path, Split, common_folder};
 use crate::{
     error::DataError,
     formats::folder::{
@@ -21,7 +21,7 @@ pub(in crate::formats::folder) const LABELS_REMARK: &str = "the labels are taken
 pub(super) struct Label {
     pub(super) class: String,
     /// `None` if a list gives the splits, but not this image's.
-    pub(super) role: Option<Role>,
+    pub(super) split: Option<Split>,
 }
 
 /// What a reader of labels has found.
@@ -43,12 +43,12 @@ pub(super) fn assemble<T: FileTree>(
     labels: Labels,
     test_only: bool,
 ) -> Result<Inventory<T::Location>, DataError> {
-    let roles: BTreeSet<Role> =
-        labels.of_images.iter().flatten().filter_map(|label| label.role).collect();
-    let train = roles.first().copied();
-    let test = roles.last().copied();
+    let present: BTreeSet<Split> =
+        labels.of_images.iter().flatten().filter_map(|label| label.split).collect();
+    let train = present.first().copied();
+    let test = present.last().copied();
     // A test split alone is all there is to train on, but for an evaluation it stays what it is.
-    let is_tested_only = test_only && train != Some(Role::Train);
+    let is_tested_only = test_only && train != Some(Split::Train);
     let train = train.filter(|_| !is_tested_only);
     let test = test.filter(|test| Some(*test) != train);
     let classes = classes(tree, &labels, train.or(test), test_only)?;
@@ -60,11 +60,11 @@ pub(super) fn assemble<T: FileTree>(
                 left.count("without a label");
                 unlabelled.insert(path.text.split_once('/').map(|parts| parts.0));
             }
-            Some(Label { role: None, .. }) => left.count("without a split"),
-            Some(Label { role, .. }) if ![train, test].contains(role) => {
+            Some(Label { split: None, .. }) => left.count("without a split"),
+            Some(Label { split, .. }) if ![train, test].contains(split) => {
                 left.count("for validation");
             }
-            Some(Label { class: label, role }) => {
+            Some(Label { class: label, split }) => {
                 let class = classes.binary_search(label).ok();
                 let class = class
                     .or_else(|| classes.iter().position(|name| composed(name) == composed(label)));
@@ -74,12 +74,12 @@ pub(super) fn assemble<T: FileTree>(
                         format!("the class {} is only among the test images", shown(label));
                     tree.choice_error(format!("{reason}; add some to train on, or remove it"))
                 })?;
-                splits[usize::from(*role == test)].push(Image { class, ..image });
+                splits[usize::from(*split == test)].push(Image { class, ..image });
             }
         }
     }
     (labels.lists..lists.len()).for_each(|_| left.count("not images"));
-    let prefixes = splits.each_mut().map(|split| take_folder(split));
+    let prefixes = splits.each_mut().map(|images| take_folder(images));
     let folders: Vec<_> =
         unlabelled.iter().flatten().map(|folder| format!("{}/", shown(folder))).collect();
     let tested = test.map(|_| match &prefixes {
@@ -113,14 +113,14 @@ pub(super) fn assemble<T: FileTree>(
 fn classes(
     tree: &impl FileTree,
     labels: &Labels,
-    split: Option<Role>,
+    split: Option<Split>,
     test_only: bool,
 ) -> Result<Vec<String>, DataError> {
     let own = labels
         .of_images
         .iter()
         .flatten()
-        .filter(|label| label.role.is_some() && label.role == split);
+        .filter(|label| label.split.is_some() && label.split == split);
     let mut names: BTreeSet<&String> = own.map(|label| &label.class).collect();
     // Two spellings that look the same are one class.
     let mut seen = BTreeSet::new();

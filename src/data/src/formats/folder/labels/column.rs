@@ -33,7 +33,7 @@ pub(super) struct Rows<'a> {
     /// The column with the names of the images.
     pub(super) names: usize,
     /// The column that names the split.
-    pub(super) split: Option<usize>,
+    pub(super) split_column: Option<usize>,
     pub(super) rows: Vec<usize>,
     /// Whether the file's name says that it has a column for each class.
     pub(super) is_one_hot: bool,
@@ -50,7 +50,7 @@ pub(super) struct Column {
 }
 
 /// Why a list gives no labels. The text completes the sentence "FILE ...".
-pub(super) enum Lack {
+pub(super) enum LabelError {
     /// It is about something else.
     NoLabels,
     /// It may have labels, and another list may have better ones.
@@ -93,10 +93,10 @@ impl Rows<'_> {
         }
     }
 
-    pub(super) fn labels(&self) -> Result<Column, Lack> {
+    pub(super) fn labels(&self) -> Result<Column, LabelError> {
         let is_used = |at: &usize| {
             *at != self.names
-                && Some(*at) != self.split
+                && Some(*at) != self.split_column
                 && self.cells(*at).any(|cell| !cell.is_empty())
         };
         let others: Vec<usize> = (0..self.header.len()).filter(is_used).collect();
@@ -121,13 +121,17 @@ impl Rows<'_> {
             None => self.could_be_classes(*at, others.len() == 1),
         };
         let candidates: Vec<usize> = others.iter().copied().filter(may_be).collect();
-        let first = *candidates.first().ok_or(Lack::NoLabels)?;
+        let first = *candidates.first().ok_or(LabelError::NoLabels)?;
         if !candidates[1..].iter().all(|at| self.are_alike(first, *at)) {
             let names = listed(candidates.iter().map(|at| self.title(*at)));
             let why = format!(
                 "has several columns that may be the class ({names}); name the right one `label`"
             );
-            return Err(if best.is_some() { Lack::Unusable(why) } else { Lack::Unclear(why) });
+            return Err(if best.is_some() {
+                LabelError::Unusable(why)
+            } else {
+                LabelError::Unclear(why)
+            });
         }
         // Of a class's number and its name, the name tells more.
         let named = others.iter().copied().filter(|at| rank(&self.header[*at]).is_some());
@@ -159,15 +163,15 @@ impl Rows<'_> {
         [one, other].iter().all(|at| self.cells(*at).collect::<BTreeSet<_>>().len() == pairs.len())
     }
 
-    fn single(&self, column: usize, is_certain: bool) -> Result<Column, Lack> {
+    fn single(&self, column: usize, is_certain: bool) -> Result<Column, LabelError> {
         let name = format!("the column {}", self.title(column));
-        let lack = if is_certain { Lack::Unusable } else { Lack::Unclear };
+        let error = if is_certain { LabelError::Unusable } else { LabelError::Unclear };
         let labels: Vec<String> = self.cells(column).map(plain).collect();
         let values: BTreeSet<&str> = labels.iter().map(String::as_str).collect();
         if let Some(odd) = values.iter().find(|value| is_quantity(value) || value.len() > MAX_LABEL)
         {
             let odd = shown(odd);
-            return Err(lack(format!(
+            return Err(error(format!(
                 "has values such as `{odd:.40}` in {name}; give classes there"
             )));
         }
@@ -178,16 +182,16 @@ impl Rows<'_> {
         // Numbers without a header are the classes of a research set.
         let header = Some(&self.header[column]).filter(|header| !header.is_empty());
         if let Some(reason) = header.and_then(|header| quantity_refusal(header, &counts)) {
-            return Err(lack(format!("has no classes in {name}: {reason}")));
+            return Err(error(format!("has no classes in {name}: {reason}")));
         }
         let are_tags = words(&self.header[column]) == ["tags"];
         if let Some(row) = labels.iter().position(|label| is_several(label, &values, are_tags)) {
-            return Err(lack(self.several(row, &labels[row])));
+            return Err(error(self.several(row, &labels[row])));
         }
         Ok(Column { labels, name, is_certain })
     }
 
-    fn one_hot(&self, flags: &[usize]) -> Result<Column, Lack> {
+    fn one_hot(&self, flags: &[usize]) -> Result<Column, LabelError> {
         // Roboflow has this column for images without a class.
         let classes: Vec<usize> =
             flags.iter().copied().filter(|at| self.header[*at] != "Unlabeled").collect();
@@ -196,7 +200,7 @@ impl Rows<'_> {
             match &set.collect::<Vec<_>>()[..] {
                 [] => Ok(String::new()),
                 [one] => Ok((*one).to_owned()),
-                several => Err(Lack::Unusable(self.several(row, &several.join(", ")))),
+                several => Err(LabelError::Unusable(self.several(row, &several.join(", ")))),
             }
         };
         let labels = self.rows.iter().enumerate().map(label).collect::<Result<_, _>>()?;

@@ -3,11 +3,11 @@
 use std::{cmp::Reverse, collections::BTreeSet};
 
 use super::{
-    column::{Column, Lack, MAX_LABEL, Rows},
+    column::{Column, LabelError, MAX_LABEL, Rows},
     matching::{Finder, Match},
     split_column::SplitColumn,
     table::Table,
-    words::{Path, Role},
+    words::{Path, Split},
 };
 use crate::{
     formats::{
@@ -36,7 +36,7 @@ pub(super) struct Entry {
     row: usize,
     pub(super) image: usize,
     /// The split that the row or the list gives it.
-    pub(super) role: Option<Role>,
+    pub(super) split: Option<Split>,
     /// Whether its cell in the column of splits names none.
     pub(super) lacks_split: bool,
     /// Another image that fits equally well.
@@ -47,7 +47,7 @@ pub(super) struct List<'a> {
     pub(super) path: &'a Path,
     pub(super) entries: Vec<Entry>,
     /// The label of each entry.
-    pub(super) column: Result<Column, Lack>,
+    pub(super) column: Result<Column, LabelError>,
     /// Rows whose image is not there.
     pub(super) missing: usize,
     /// Whether its cells have the names of the folders that their images are in.
@@ -65,25 +65,25 @@ impl<'a> List<'a> {
         finder: &Finder<'_>,
         hints: &Hints,
     ) -> Result<Self, String> {
-        let role = Role::of(path.file()).or(path.role());
-        let names = names_column(table, path, role, finder).ok_or(UNRELATED)?;
+        let split = Split::of(path.file()).or(path.split());
+        let names = names_column(table, path, split, finder).ok_or(UNRELATED)?;
         let first = table.cell(0, names);
         let has_header =
-            !is_image(first.as_bytes()) && matches!(finder.find(first, path, role), Match::None);
+            !is_image(first.as_bytes()) && matches!(finder.find(first, path, split), Match::None);
         let title = |column| if has_header { table.cell(0, column) } else { "" };
         let header: Vec<_> =
             (0..table.columns()).map(|column| format!("{:.MAX_LABEL$}", title(column))).collect();
         let body = usize::from(has_header)..table.rows();
-        let split = SplitColumn::find(table, &header, body.clone());
+        let split_column = SplitColumn::find(table, &header, body.clone());
         let entry = |row: usize| {
-            let in_cell = split.as_ref().map(|split| split.role(row));
-            let role = in_cell.flatten().or(role);
-            let (image, twin) = match finder.find(table.cell(row, names), path, role) {
+            let in_cell = split_column.as_ref().map(|column| column.split(row));
+            let split = in_cell.flatten().or(split);
+            let (image, twin) = match finder.find(table.cell(row, names), path, split) {
                 Match::None => return None,
                 Match::One(image) => (image, None),
                 Match::Several(one, other) => (one, Some(other)),
             };
-            Some(Entry { row, image, role, lacks_split: in_cell == Some(None), twin })
+            Some(Entry { row, image, split, lacks_split: in_cell == Some(None), twin })
         };
         let mut entries: Vec<Entry> = body.clone().filter_map(entry).collect();
         keep_own_folder(&mut entries, path, finder, |row| table.cell(row, names));
@@ -91,7 +91,7 @@ impl<'a> List<'a> {
             table,
             header,
             names,
-            split: split.as_ref().map(|split| split.index),
+            split_column: split_column.as_ref().map(|column| column.index),
             rows: entries.iter().map(|entry| entry.row).collect(),
             is_one_hot: path.file() == "_classes.csv",
             refuses_quantities: hints.refuses_quantities(),
@@ -103,10 +103,10 @@ impl<'a> List<'a> {
             return Err(UNRELATED.to_owned());
         }
         let may_be_unique =
-            role.is_some_and(|role| role != Role::Train) || has_endings && is_certain(&column);
+            split.is_some_and(|split| split != Split::Train) || has_endings && is_certain(&column);
         let column = column.and_then(|column| {
             check_entries(&entries, &column, may_be_unique, finder)?;
-            check_split(split.as_ref(), &rows, &column).map(|()| column)
+            check_split(split_column.as_ref(), &rows, &column).map(|()| column)
         });
         let names_folders = names_folders(&rows, &entries, finder);
         let subjects = subject_columns(&rows, hints);
@@ -127,15 +127,16 @@ impl<'a> List<'a> {
     }
 
     pub(super) fn is_test(&self) -> bool {
-        !self.entries.is_empty() && self.entries.iter().all(|entry| entry.role > Some(Role::Train))
+        !self.entries.is_empty()
+            && self.entries.iter().all(|entry| entry.split > Some(Split::Train))
     }
 }
 
 /// Whether the list itself says that it has labels, usable or not.
-pub(super) fn is_certain(column: &Result<Column, Lack>) -> bool {
+pub(super) fn is_certain(column: &Result<Column, LabelError>) -> bool {
     match column {
         Ok(column) => column.is_certain,
-        Err(lack) => matches!(lack, Lack::Unusable(_)),
+        Err(error) => matches!(error, LabelError::Unusable(_)),
     }
 }
 
@@ -157,29 +158,29 @@ fn check_entries(
     column: &Column,
     may_be_unique: bool,
     finder: &Finder<'_>,
-) -> Result<(), Lack> {
+) -> Result<(), LabelError> {
     // Captions, or a list of the classes whose numbers happen to be names of images.
     if column.labels.iter().collect::<BTreeSet<_>>().len() == entries.len() && !may_be_unique {
-        return Err(Lack::NoLabels);
+        return Err(LabelError::NoLabels);
     }
     let Some(twins) = entries.iter().find_map(|entry| Some([entry.image, entry.twin?])) else {
         return Ok(());
     };
     let [one, other] = twins.map(|image| shown(&finder.paths[image].text));
-    Err(Lack::Unusable(format!(
+    Err(LabelError::Unusable(format!(
         "has a name that fits both {one} and {other}; write the whole paths in it"
     )))
 }
 
 fn check_split(
-    split: Option<&SplitColumn<'_>>,
+    split_column: Option<&SplitColumn<'_>>,
     rows: &Rows<'_>,
     column: &Column,
-) -> Result<(), Lack> {
-    let Some(split) = split else { return Ok(()) };
+) -> Result<(), LabelError> {
+    let Some(split_column) = split_column else { return Ok(()) };
     let labelled = rows.rows.iter().zip(&column.labels).filter(|(_, label)| !label.is_empty());
     let labelled: Vec<usize> = labelled.map(|(row, _)| *row).collect();
-    split.check(&rows.header[split.index], &labelled).map_err(Lack::Unusable)
+    split_column.check(&rows.header[split_column.index], &labelled).map_err(LabelError::Unusable)
 }
 
 /// The column that `--group-by` names, or else those that are named like a subject or an id.
@@ -203,7 +204,7 @@ fn names_folders(rows: &Rows<'_>, entries: &[Entry], finder: &Finder<'_>) -> boo
         let images = [entry.image].into_iter().chain(entry.twin);
         let folders: Vec<&str> = images.flat_map(|image| finder.paths[image].folders()).collect();
         let others =
-            (0..rows.header.len()).filter(|at| *at != rows.names && Some(*at) != rows.split);
+            (0..rows.header.len()).filter(|at| *at != rows.names && Some(*at) != rows.split_column);
         let mut labels =
             others.flat_map(|at| rows.table.cell(entry.row, at).split(['|', ';', ',']));
         labels.any(|label| folders.contains(&folded(label.trim()).as_str()))
@@ -225,14 +226,14 @@ struct Evidence {
 fn names_column(
     table: &Table,
     list: &Path,
-    role: Option<Role>,
+    split: Option<Split>,
     finder: &Finder<'_>,
 ) -> Option<usize> {
     let step = (table.rows() * table.columns()).div_ceil(MAX_PROBED).max(1);
     let probe = |column: usize| {
         let cells: BTreeSet<_> =
             (0..table.rows()).step_by(step).map(|row| table.cell(row, column)).collect();
-        let is_found = |cell: &&str| !matches!(finder.find(cell, list, role), Match::None);
+        let is_found = |cell: &&str| !matches!(finder.find(cell, list, split), Match::None);
         let found: Vec<&str> = cells.into_iter().filter(is_found).collect();
         let title = words(table.cell(0, column));
         Evidence {

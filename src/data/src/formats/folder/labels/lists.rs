@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use super::{
     assembly::{Label, Labels},
-    column::{Column, Lack},
+    column::{Column, LabelError},
     list::{List, MAX_SUBJECT_COLUMNS, is_certain},
     matching::Finder,
     table::Table,
-    words::{Path, Role},
+    words::{Path, Split},
 };
 use crate::{
     error::DataError,
@@ -141,9 +141,9 @@ fn choose<'a>(lists: &'a [List<'a>]) -> Result<Vec<(&'a List<'a>, &'a Column)>, 
                     chosen.push((list, column));
                 }
             }
-            Err(Lack::NoLabels) => {}
-            Err(Lack::Unclear(_)) if is_extra => {}
-            Err(Lack::Unclear(why) | Lack::Unusable(why)) => {
+            Err(LabelError::NoLabels) => {}
+            Err(LabelError::Unclear(_)) if is_extra => {}
+            Err(LabelError::Unclear(why) | LabelError::Unusable(why)) => {
                 return Err(format!("{} {why}", list.name()));
             }
         }
@@ -155,7 +155,7 @@ fn choose<'a>(lists: &'a [List<'a>]) -> Result<Vec<(&'a List<'a>, &'a Column)>, 
 #[derive(Clone)]
 struct Claim {
     label: String,
-    role: Option<Role>,
+    split: Option<Split>,
     lacks_split: bool,
     /// The first list that has it.
     list: usize,
@@ -166,9 +166,10 @@ fn join(lists: &[(&List<'_>, &Column)], images: &[Path]) -> Result<Labels, Strin
     for (at, (list, column)) in lists.iter().enumerate() {
         let rows = list.entries.iter().zip(&column.labels);
         for (entry, label) in rows.filter(|(_, label)| !label.is_empty()) {
-            let first = || Claim { label: label.clone(), role: None, lacks_split: false, list: at };
+            let first =
+                || Claim { label: label.clone(), split: None, lacks_split: false, list: at };
             let claim = claims[entry.image].get_or_insert_with(first);
-            claim.role = claim.role.max(entry.role);
+            claim.split = claim.split.max(entry.split);
             claim.lacks_split |= entry.lacks_split;
             if composed(&claim.label) != composed(label) {
                 let [image, first, label] =
@@ -189,9 +190,9 @@ fn join(lists: &[(&List<'_>, &Column)], images: &[Path]) -> Result<Labels, Strin
         }
     }
     let of_images = claims.into_iter().zip(images).map(|(claim, path)| {
-        let Claim { label, role, lacks_split, .. } = claim?;
-        let role = role.or(path.role()).or((!lacks_split).then_some(Role::Train));
-        Some(Label { class: label, role })
+        let Claim { label, split, lacks_split, .. } = claim?;
+        let split = split.or(path.split()).or((!lacks_split).then_some(Split::Train));
+        Some(Label { class: label, split })
     });
     let columns: BTreeSet<String> = lists.iter().map(|(_, column)| column.name.clone()).collect();
     let names = lists.iter().map(|(list, _)| list.name());

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::words::{Path, Role};
+use super::words::{Path, Split};
 use crate::{formats::folder::file_names::without_ending, text::percent_decoded};
 
 /// Folders above a file that tell it from others of its name.
@@ -102,8 +102,8 @@ impl<'a> Finder<'a> {
         }
     }
 
-    /// `role` is the split that the list, or the cell's row, is about.
-    pub(super) fn find(&self, cell: &str, list: &Path, role: Option<Role>) -> Match {
+    /// `split` is the split that the list, or the cell's row, is about.
+    pub(super) fn find(&self, cell: &str, list: &Path, split: Option<Split>) -> Match {
         let named = Path::new(path_in(cell));
         let beside = Path::new(format!("{}{}", list.parent(), named.text));
         let Some(images) = self.candidates(&named, &beside) else { return Match::None };
@@ -111,10 +111,10 @@ impl<'a> Finder<'a> {
             return Match::Several(images[0], images[1]);
         }
         // The images of two splits often have the same numbers.
-        let split = named.role().or(list.role());
-        let may_be = |at: &&usize| match (self.paths[**at].role(), split) {
-            (Some(own), Some(split)) => own == split,
-            (Some(Role::Test), None) => role != Some(Role::Train),
+        let in_path = named.split().or(list.split());
+        let may_be = |at: &&usize| match (self.paths[**at].split(), in_path) {
+            (Some(own), Some(in_path)) => own == in_path,
+            (Some(Split::Test), None) => split != Some(Split::Train),
             _ => true,
         };
         let fit = |at: usize| {
@@ -122,8 +122,8 @@ impl<'a> Finder<'a> {
             (
                 path.folded == beside.folded,
                 path.folded.starts_with(list.parent()),
-                path.role() == role.or(Some(Role::Train)),
-                path.role().is_none(),
+                path.split() == split.or(Some(Split::Train)),
+                path.split().is_none(),
                 path.file() == named.file(),
                 without_ending(path.file()) == without_ending(named.file()),
             )

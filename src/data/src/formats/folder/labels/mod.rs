@@ -32,7 +32,7 @@ use crate::{
 pub(super) use assembly::LABELS_REMARK;
 use assembly::{Labels, assemble};
 use lists::{Lists, NoLabels};
-use words::{Path, Role, is_container};
+use words::{Path, Split, is_container};
 
 const ADVICE: &str = "add a labels.csv with the columns file and label, or sort the images";
 
@@ -210,7 +210,7 @@ fn splits_without_labels(tree: &impl FileTree, seen: &Seen, why: &str) -> DataEr
 
 fn judge(seen: &Seen, hints: &Hints) -> Folders {
     let names = &seen.classes;
-    let roles: BTreeSet<Role> = names.iter().filter_map(|name| Role::of(name)).collect();
+    let splits: BTreeSet<Split> = names.iter().filter_map(|name| Split::of(name)).collect();
     let others = names.iter().filter(|name| !is_container(name)).count();
     let stems: BTreeSet<String> =
         names.iter().map(|name| name.replace(char::is_numeric, "")).collect();
@@ -218,7 +218,11 @@ fn judge(seen: &Seen, hints: &Hints) -> Folders {
         _ if seen.has_fault => Folders::Classes,
         [only] if position(&hints.classes, only).is_some() => Folders::Classes,
         [] | [_] => Folders::Missing,
-        _ if !seen.is_in_split && roles.contains(&Role::Train) && roles.len() > 1 && others < 2 => {
+        _ if !seen.is_in_split
+            && splits.contains(&Split::Train)
+            && splits.len() > 1
+            && others < 2 =>
+        {
             Folders::Splits
         }
         _ if others == 0 => Folders::Containers,
@@ -237,7 +241,7 @@ fn tells_more(labels: &Labels, paths: &[Path], seen: &Seen, failed: bool, kind: 
             continue;
         };
         sorted +=
-            usize::from(label.is_some() || path.role().is_none_or(|role| role == Role::Train));
+            usize::from(label.is_some() || path.split().is_none_or(|split| split == Split::Train));
         if let Some(label) = label {
             *counts.entry((folder, &label.class)).or_default() += 1;
         }

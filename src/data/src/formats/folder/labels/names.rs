@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     assembly::{Label, Labels},
-    words::{Path, Role},
+    words::{Path, Split},
 };
 use crate::{
     formats::folder::file_names::without_ending,
@@ -28,14 +28,14 @@ const ONE_IN: usize = 10;
 
 /// The labels, or else why there are none. One class is enough if it is among the `known` ones.
 pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
-    let role = |path: &Path| path.role().unwrap_or(Role::Train);
-    let first = paths.iter().map(role).min().unwrap_or(Role::Train);
+    let split = |path: &Path| path.split().unwrap_or(Split::Train);
+    let first = paths.iter().map(split).min().unwrap_or(Split::Train);
     // Beside a folder `train/`, others hold images to ask about.
-    let has_train = paths.iter().any(|path| path.role() == Some(Role::Train));
-    let is_used = |path: &Path| !has_train || path.role().is_some();
+    let has_train = paths.iter().any(|path| path.split() == Some(Split::Train));
+    let is_used = |path: &Path| !has_train || path.split().is_some();
     let found: Vec<_> =
         paths.iter().map(|path| label(path.file()).filter(|_| is_used(path))).collect();
-    let own = || paths.iter().zip(&found).filter(|it| is_used(it.0) && role(it.0) == first);
+    let own = || paths.iter().zip(&found).filter(|it| is_used(it.0) && split(it.0) == first);
     // The spelling and the size of each class.
     let mut classes = BTreeMap::<String, (&String, usize)>::new();
     for label in own().filter_map(|it| it.1.as_ref()) {
@@ -46,19 +46,19 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
     let class = |label: &Option<String>| Some(classes.get(&folded(label.as_ref()?))?.0);
     let total = own().count();
     let labelled = classes.values().map(|it| it.1).sum::<usize>();
-    let roles: BTreeSet<Role> = classes.keys().filter_map(|name| Role::of(name)).collect();
+    let splits: BTreeSet<Split> = classes.keys().filter_map(|name| Split::of(name)).collect();
     let are_classes = classes.len() > 1 && labelled >= MIN_AVERAGE * classes.len()
         || !classes.is_empty() && classes.keys().all(|name| is_known(name));
     let odd =
         own().find(|it| class(it.1).is_none()).filter(|_| (total - labelled) * ONE_IN > total);
     let example = own().find(|it| class(it.1).is_some());
-    let (None, Some((example, label)), true, 0 | 1) = (odd, example, are_classes, roles.len())
+    let (None, Some((example, label)), true, 0 | 1) = (odd, example, are_classes, splits.len())
     else {
         let name = odd.or(example).map(|it| it.0.file()).unwrap_or_default();
         return Err(format!("file names such as {} do not tell classes apart", shown(name)));
     };
     let of_image = |(path, label): (&Path, _)| {
-        Some(Label { class: class(label)?.clone(), role: Some(role(path)) })
+        Some(Label { class: class(label)?.clone(), split: Some(split(path)) })
     };
     Ok(Labels {
         of_images: paths.iter().zip(&found).map(of_image).collect(),

@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use super::{table::Table, words::Role};
+use super::{table::Table, words::Split};
 use crate::text::{has_word, shown, words};
 
 /// Words in the name of such a column, and those that other columns may have too.
@@ -18,7 +18,7 @@ pub(super) struct SplitColumn<'a> {
     table: &'a Table,
     pub(super) index: usize,
     /// The split of a column such as `is_valid`.
-    flagged: Option<Role>,
+    flagged: Option<Split>,
 }
 
 impl<'a> SplitColumn<'a> {
@@ -27,7 +27,7 @@ impl<'a> SplitColumn<'a> {
             let words = words(name);
             let has = |list| words.iter().any(|word| has_word(list, word));
             let flagged = match &words[..] {
-                [is, split] if is == "is" => Role::of(split),
+                [is, word] if is == "is" => Split::of(word),
                 _ => None,
             };
             let least = match flagged.is_some() || has(NAMES) {
@@ -35,27 +35,27 @@ impl<'a> SplitColumn<'a> {
                 false => has(VAGUE_NAMES).then_some(rows.len().div_ceil(2).max(1))?,
             };
             let column = Self { table, index, flagged };
-            let named = rows.clone().filter(|row| column.role(*row).is_some()).count();
+            let named = rows.clone().filter(|row| column.split(*row).is_some()).count();
             (named >= least).then_some(column)
         })
     }
 
-    pub(super) fn role(&self, row: usize) -> Option<Role> {
+    pub(super) fn split(&self, row: usize) -> Option<Split> {
         let cell = self.table.cell(row, self.index);
         let Some(flagged) = self.flagged else {
             let is_held_out = matches!(words(cell).concat().as_str(), "holdout" | "heldout");
-            return Role::of(cell).or(is_held_out.then_some(Role::Test));
+            return Split::of(cell).or(is_held_out.then_some(Split::Test));
         };
         Some(match (bit(cell)?, flagged) {
-            (true, role) => role,
-            (false, Role::Train) => Role::Test,
-            (false, Role::Validation | Role::Test) => Role::Train,
+            (true, split) => split,
+            (false, Split::Train) => Split::Test,
+            (false, Split::Validation | Split::Test) => Split::Train,
         })
     }
 
     /// Fails if many of the `labelled` rows name no split. The text completes the sentence "FILE ...".
     pub(super) fn check(&self, name: &str, labelled: &[usize]) -> Result<(), String> {
-        let odd: Vec<_> = labelled.iter().filter(|row| self.role(**row).is_none()).collect();
+        let odd: Vec<_> = labelled.iter().filter(|row| self.split(**row).is_none()).collect();
         match odd.first().filter(|_| odd.len() * ONE_IN > labelled.len()) {
             None => Ok(()),
             Some(row) => Err(format!(

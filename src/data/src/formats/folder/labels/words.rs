@@ -13,22 +13,22 @@ const CONTAINERS: &str = "images image imgs img photos pictures pics data datase
 
 /// The split that a name stands for. Where an image has several, the last one counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Role {
+pub(super) enum Split {
     Train,
     Validation,
     Test,
 }
 
-impl Role {
+impl Split {
     pub(super) fn of(name: &str) -> Option<Self> {
-        let role = |word: &String| match without_container(word) {
+        let split = |word: &String| match without_container(word) {
             word if word == "trainval" || TRAIN_NAMES.contains(&word) => Some(Self::Train),
             word if word == "evaluation" || TEST_NAMES.contains(&word) => {
                 Some(if word.starts_with("test") { Self::Test } else { Self::Validation })
             }
             _ => None,
         };
-        words(name).iter().filter_map(role).min()
+        words(name).iter().filter_map(split).min()
     }
 }
 
@@ -42,7 +42,7 @@ fn without_container(word: &str) -> &str {
 /// Whether a folder's name says nothing about the class of its images.
 pub(super) fn is_container(name: &str) -> bool {
     let words = words(name);
-    Role::of(name).is_some()
+    Split::of(name).is_some()
         || !words.is_empty() && words.iter().all(|word| has_word(CONTAINERS, word))
 }
 
@@ -52,14 +52,14 @@ pub(super) struct Path {
     pub(super) text: String,
     /// For comparisons.
     pub(super) folded: String,
-    role: Option<Role>,
+    split: Option<Split>,
 }
 
 impl Path {
     pub(super) fn new(text: String) -> Self {
         // The innermost folder counts, as in `train_and_test/test/`.
-        let role = text.rsplit('/').skip(1).find_map(Role::of);
-        Self { folded: folded(&text), role, text }
+        let split = text.rsplit('/').skip(1).find_map(Split::of);
+        Self { folded: folded(&text), split, text }
     }
 
     /// The paths of images and lists. A folder and an archive that wraps it give the same.
@@ -73,8 +73,8 @@ impl Path {
     }
 
     /// The split that its folders name.
-    pub(super) fn role(&self) -> Option<Role> {
-        self.role
+    pub(super) fn split(&self) -> Option<Split> {
+        self.split
     }
 
     pub(super) fn file(&self) -> &str {
