@@ -144,7 +144,8 @@ impl AcSkipper {
             window <<= step.bits;
             if used > WINDOW - LONGEST {
                 bits.at += used as usize;
-                (window, used) = (bits.window()?, 0);
+                window = bits.window()?;
+                used = 0;
             }
         }
     }

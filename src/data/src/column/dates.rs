@@ -164,10 +164,10 @@ fn calendar_day(date: &str, is_day_first: bool) -> Option<(u32, u32, Option<u32>
 
 /// An English name, or its first three letters or more.
 fn named_month(word: &str) -> Option<u32> {
-    let is_it =
+    let begins_with_word =
         |name: &str| name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word));
     let is_name = word.len() >= 3 && word.starts_with(char::is_alphabetic);
-    is_name.then(|| MONTHS.split(' ').position(is_it)).flatten().map(|at| at as u32 + 1)
+    is_name.then(|| MONTHS.split(' ').position(begins_with_word)).flatten().map(|at| at as u32 + 1)
 }
 
 /// Sakamoto's method.

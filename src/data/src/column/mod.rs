@@ -104,7 +104,8 @@ impl Column {
         let z_scores = bytes.iter().map(|byte| (f64::from(*byte) - MEAN) / STEPS);
         let mut inputs = column.iter().zip(z_scores);
         if column.first()?.text.is_some() {
-            return inputs.find(|(_, z_score)| *z_score > 0.0)?.0.text.clone();
+            let (category, _) = inputs.find(|(_, z_score)| *z_score > 0.0)?;
+            return category.text.clone();
         }
         if Self::are_ramps(column) && inputs.clone().all(|(_, z_score)| z_score == 0.0) {
             return None;
@@ -189,14 +190,17 @@ fn mean_and_deviation(numbers: &[f64]) -> Option<(f64, f64)> {
         let high = mean + reach;
         let clipped = || numbers.iter().map(|number| number.clamp(low, high));
         mean = clipped().sum::<f64>() / count;
-        deviation = (clipped().map(|x| (x - mean) * (x - mean)).sum::<f64>() / count).sqrt();
+        let squares = clipped().map(|number| (number - mean) * (number - mean));
+        deviation = (squares.sum::<f64>() / count).sqrt();
     }
     short(mean, deviation)
 }
 
 /// A scale as short decimals, which survive JSON exactly.
 fn short(mean: f64, deviation: f64) -> Option<(f64, f64)> {
-    let power = format!("{deviation:e}").split_once('e')?.1.parse::<i32>().ok()? + 1 - DIGITS;
+    let scientific = format!("{deviation:e}");
+    let (_, exponent) = scientific.split_once('e')?;
+    let power = exponent.parse::<i32>().ok()? + 1 - DIGITS;
     let unit: f64 = format!("1e{power}").parse().ok()?;
     let short = |number: f64| format!("{}e{power}", (number / unit).round()).parse::<f64>().ok();
     Some((short(mean)?, short(deviation)?)).filter(|(_, deviation)| *deviation > 0.0)

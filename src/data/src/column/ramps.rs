@@ -14,15 +14,25 @@ const MARGIN: f64 = 0.25;
 
 /// The distinct numbers of a column in ascending order, and how often each occurs.
 #[derive(Debug)]
-pub(crate) struct Distribution(Vec<(f64, usize)>);
+pub(crate) struct Distribution(Vec<Frequency>);
+
+#[derive(Clone, Copy, Debug)]
+struct Frequency {
+    number: f64,
+    count: usize,
+}
 
 impl Distribution {
     /// `None` if the numbers are all the same.
     pub(crate) fn of(mut numbers: Vec<f64>) -> Option<Self> {
-        numbers.iter_mut().for_each(|number| *number = number.clamp(-MAX_MAGNITUDE, MAX_MAGNITUDE));
+        for number in &mut numbers {
+            *number = number.clamp(-MAX_MAGNITUDE, MAX_MAGNITUDE);
+        }
         numbers.sort_unstable_by(f64::total_cmp);
-        let counts: Vec<_> =
-            numbers.chunk_by(|a, b| a == b).map(|equal| (equal[0], equal.len())).collect();
+        let counts: Vec<_> = numbers
+            .chunk_by(|a, b| a == b)
+            .map(|equal| Frequency { number: equal[0], count: equal.len() })
+            .collect();
         (counts.len() > 1).then_some(Self(counts))
     }
 
@@ -45,17 +55,18 @@ impl Distribution {
     fn edges(&self, parts: usize) -> Vec<f64> {
         let Self(counts) = self;
         if counts.len() <= parts + 1 {
-            return counts.iter().map(|(number, _)| *number).collect();
+            return counts.iter().map(|frequency| frequency.number).collect();
         }
         // A value that fills most rows would take all quantiles, so it counts as one part at most.
-        let total = |limit: usize| counts.iter().map(|(_, count)| limit.min(*count)).sum::<usize>();
+        let total =
+            |limit: usize| counts.iter().map(|frequency| limit.min(frequency.count)).sum::<usize>();
         let limit = (0..ROUNDS).fold(usize::MAX, |limit, _| total(limit).div_ceil(parts));
         let total = total(limit);
-        let last = counts[counts.len() - 1].0;
-        let mut edges = vec![counts[0].0];
+        let last = counts[counts.len() - 1].number;
+        let mut edges = vec![counts[0].number];
         let mut below = 0;
         let mut part = 0;
-        for &(number, count) in counts {
+        for &Frequency { number, count } in counts {
             if below * parts / total > part && number < last {
                 part = below * parts / total;
                 edges.push(number);

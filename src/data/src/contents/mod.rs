@@ -31,10 +31,10 @@ pub fn holds_table(path: &Path) -> bool {
     if !path.is_file() || is_photo(&path.to_string_lossy()) {
         return false;
     }
-    let is_named = TableName::of(&path.to_string_lossy());
+    let table_name = TableName::of(&path.to_string_lossy());
     let start = start(path, START);
     form == TABLE
-        || is_named.is_some_and(|name| name.confidence != Confidence::Possible)
+        || table_name.is_some_and(|name| name.confidence != Confidence::Possible)
         || file_type::binary_table(&start).is_some()
         || file_type::is_plain_text(&start)
 }

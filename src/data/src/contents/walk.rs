@@ -97,13 +97,16 @@ pub(crate) fn walk(path: &Path, each: &mut OnMember<'_>) -> io::Result<()> {
 }
 
 /// A reader that ends with an error when its allowance is used up.
-struct Allowed<'a, R>(R, &'a Cell<u64>);
+struct Allowed<'a, R> {
+    input: R,
+    allowance: &'a Cell<u64>,
+}
 
 impl<R: Read> Read for Allowed<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.0.read(buffer)?;
-        let left = self.1.get().checked_sub(count as u64);
-        self.1.set(left.ok_or_else(|| io::Error::other("a name is too long"))?);
+        let count = self.input.read(buffer)?;
+        let left = self.allowance.get().checked_sub(count as u64);
+        self.allowance.set(left.ok_or_else(|| io::Error::other("a name is too long"))?);
         Ok(count)
     }
 }
@@ -115,7 +118,7 @@ fn visit_tar(path: &Path, each: &mut OnContent<'_>) -> io::Result<()> {
     let allowance = Cell::new(MAX_TAR_HEADERS);
     let most = limits::max_unpacked(file.metadata()?.len()).min(MAX_TAR);
     let input = MaybeGzip::new(BufReader::new(file))?.take(most);
-    let mut archive = tar::Archive::new(Allowed(input, &allowance));
+    let mut archive = tar::Archive::new(Allowed { input, allowance: &allowance });
     for (index, entry) in archive.entries()?.take(MAX_ENTRIES).enumerate() {
         let mut entry = entry?;
         let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();

@@ -120,9 +120,9 @@ impl Hand {
     }
 
     /// Maps a skeleton point (percent of the box) to pixels from the box's centre.
-    fn place(&self, point: (i8, i8), random: &mut Stream) -> Point {
-        let x = f32::from(point.0) / 100.0 - 0.5;
-        let y = f32::from(point.1) / 100.0 - 0.5;
+    fn place(&self, (percent_x, percent_y): (i8, i8), random: &mut Stream) -> Point {
+        let x = f32::from(percent_x) / 100.0 - 0.5;
+        let y = f32::from(percent_y) / 100.0 - 0.5;
         let bent_x = x + self.waves_x[0].at(x, y) + self.waves_x[1].at(x, y);
         let bent_y = y + self.waves_y[0].at(x, y) + self.waves_y[1].at(x, y);
         let across = (bent_x + random.around(self.jitter)) * self.width;

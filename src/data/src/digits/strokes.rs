@@ -240,9 +240,7 @@ mod tests {
             assert!(styles(digit).len() >= 3, "digit {digit}");
             for stroke in styles(digit).iter().flat_map(|style| style.iter()) {
                 assert!(stroke.len() >= 3, "digit {digit}");
-                assert!(
-                    stroke.iter().all(|p| (0..=100).contains(&p.0) && (0..=100).contains(&p.1))
-                );
+                assert!(stroke.iter().all(|(x, y)| (0..=100).contains(x) && (0..=100).contains(y)));
             }
         }
     }

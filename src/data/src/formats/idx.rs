@@ -33,12 +33,15 @@ pub(crate) fn check(input: impl BufRead, length: u64, layout: &Layout) -> Result
     open(input, length, layout).map(drop)
 }
 
-/// The input after its header, the length of that, and the number of content bytes.
-fn open<R: BufRead>(
-    input: R,
-    length: u64,
-    layout: &Layout,
-) -> Result<(MaybeGzip<R>, u64, u64), Mismatch> {
+/// An input whose header has been read and checked.
+struct Opened<R> {
+    input: MaybeGzip<R>,
+    /// The offset and the length of the content.
+    start: u64,
+    total: u64,
+}
+
+fn open<R: BufRead>(input: R, length: u64, layout: &Layout) -> Result<Opened<R>, Mismatch> {
     let mut input = MaybeGzip::new(input)
         .map_err(|error| Mismatch::at(0, "a readable file", format!("\"{error}\"")))?;
     let rank = 1 + layout.item.len();
@@ -47,12 +50,12 @@ fn open<R: BufRead>(
     if input.is_packed() && total > limits::max_unpacked(length) {
         return Err(Mismatch::beyond(limits::unpacks_too_far(length)));
     }
-    Ok((input, header.len() as u64, total))
+    Ok(Opened { input, start: header.len() as u64, total })
 }
 
 /// Reads a file, gzipped or not. Its `length` limits how much it may unpack to.
 pub(crate) fn read(input: impl BufRead, length: u64, layout: &Layout) -> Result<Idx, Mismatch> {
-    let (mut input, start, total) = open(input, length, layout)?;
+    let Opened { mut input, start, total } = open(input, length, layout)?;
     let body = read_exactly(&mut input, start, total, layout.noun)?;
     let found = match input.read(&mut [0]) {
         Ok(0) => return Ok(Idx { body, has_trailing_bytes: input.has_trailing_bytes() }),

@@ -52,8 +52,9 @@ fn byte(sum: i32) -> u8 {
 pub(super) fn square(image: &Raster, margins: [usize; 2], frame: Frame) -> (Dims, Vec<u8>) {
     let side = frame.side();
     let Dims { height, columns, channels } = image.dims;
-    let [across, down] = [(columns, margins[0]), (height, margins[1])]
-        .map(|(length, margin)| taps(frame, length, height.min(columns), image.scale, margin));
+    let short = height.min(columns);
+    let across = taps(frame, columns, short, image.scale, margins[0]);
+    let down = taps(frame, height, short, image.scale, margins[1]);
     let top = down[0].first;
     let last = &down[side - 1];
     let rows = image.pixels.chunks_exact(columns.div_ceil(image.scale) * channels);
@@ -69,7 +70,7 @@ pub(super) fn square(image: &Raster, margins: [usize; 2], frame: Frame) -> (Dims
     for Taps { first, weights } in &down {
         sums.fill(0);
         for (row, weight) in narrow.chunks_exact(sums.len()).skip(first - top).zip(weights) {
-            sums.iter_mut().zip(row).for_each(|(sum, x)| *sum += i32::from(*x) * weight);
+            sums.iter_mut().zip(row).for_each(|(sum, pixel)| *sum += i32::from(*pixel) * weight);
         }
         pixels.extend(sums.iter().copied().map(byte));
     }

@@ -111,7 +111,8 @@ pub(super) fn jpeg(bytes: &[u8]) -> Result<Stripped, ImageFlaw> {
         if marker < 0xe0 || marker == 0xee && content.starts_with(b"Adobe") {
             image.extend_from_slice(&bytes[start..next]);
         }
-        (at, is_in_scan) = (next, marker == 0xda);
+        at = next;
+        is_in_scan = marker == 0xda;
         match marker {
             0xd9 => return Ok(Stripped { image, exif: block.unwrap_or_default() }),
             0xda => scans += 1,

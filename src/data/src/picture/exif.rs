@@ -46,7 +46,8 @@ pub(super) fn apply(orientation: Orientation, dims: Dims, pixels: &mut [u8]) -> 
         let mut image = DynamicImage::from(image);
         image.apply_orientation(orientation);
         plane.copy_from_slice(image.as_bytes());
-        (upright.height, upright.columns) = (image.height() as usize, image.width() as usize);
+        upright.height = image.height() as usize;
+        upright.columns = image.width() as usize;
     }
     upright
 }

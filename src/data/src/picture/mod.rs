@@ -130,7 +130,8 @@ fn decode_png(
     let (columns, height) = decoder.read_header_info().map_err(damaged)?.size();
     target.check(height as usize, columns as usize, 1)?;
     let mut reader = decoder.read_info().map_err(damaged)?;
-    let (channels, alpha) = match reader.output_color_type().0 {
+    let (colour, depth) = reader.output_color_type();
+    let (channels, alpha) = match colour {
         png::ColorType::Grayscale => (1, 0),
         png::ColorType::GrayscaleAlpha => (1, 1),
         png::ColorType::Rgb => (3, 0),
@@ -139,13 +140,14 @@ fn decode_png(
         png::ColorType::Indexed => return Err(ImageFlaw::Colours("of a palette")),
     };
     let dims = target.check(height as usize, columns as usize, channels)?;
-    let is_wide = reader.output_color_type().1 == png::BitDepth::Sixteen;
+    let is_wide = depth == png::BitDepth::Sixteen;
     let mut pixels =
         vec![0; dims.values() / channels * (channels + alpha) * (1 + usize::from(is_wide))];
     reader.next_frame(&mut pixels).map_err(damaged)?;
     reader.finish().map_err(damaged)?;
     if is_wide {
-        let values = pixels.as_chunks().0.iter().map(|bytes| f64::from(u16::from_be_bytes(*bytes)));
+        let (pairs, _) = pixels.as_chunks();
+        let values = pairs.iter().map(|bytes| f64::from(u16::from_be_bytes(*bytes)));
         pixels = converter.narrow(values, 1.0, channels, channels + alpha);
     }
     let pixels = if alpha == 0 { pixels } else { converter.on_ground(&pixels, channels) };

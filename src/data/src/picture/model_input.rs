@@ -70,7 +70,8 @@ pub fn reframed(planes: &[u8], frame: Frame) -> Vec<u8> {
 pub(crate) fn enlarged(dims: Dims, planes: &[u8], frame: Frame) -> Vec<u8> {
     let resized = |plane: &[u8]| {
         let plane = Raster { dims: Dims { channels: 1, ..dims }, scale: 1, pixels: plane.to_vec() };
-        bicubic::square(&plane, [0, 0], frame).1
+        let (_, pixels) = bicubic::square(&plane, [0, 0], frame);
+        pixels
     };
     let planes: Vec<u8> =
         planes.chunks_exact(dims.height * dims.columns).flat_map(resized).collect();

@@ -105,8 +105,9 @@ impl Seen {
     pub(crate) fn add(&mut self, other: Self) {
         self.peak = self.peak.max(other.peak);
         let spans = self.spans.into_iter().chain(other.spans);
-        self.spans =
-            spans.reduce(|(stored, wide), other| (stored.with(other.0), wide.with(other.1)));
+        self.spans = spans.reduce(|(stored, wide), (other_stored, other_wide)| {
+            (stored.with(other_stored), wide.with(other_wide))
+        });
         self.transparent += other.transparent;
         self.light += other.light;
     }

@@ -31,8 +31,9 @@ impl Levels {
         };
         let mut edge: Vec<u8> = (0..grey.len()).filter(is_edge).map(|at| grey[at]).collect();
         edge.sort_unstable();
-        let (darkest, lightest) =
-            grey.iter().fold((u8::MAX, 0), |(a, b), level| (a.min(*level), b.max(*level)));
+        let (darkest, lightest) = grey
+            .iter()
+            .fold((u8::MAX, 0), |(least, most), level| (least.min(*level), most.max(*level)));
         Self { darkest, lightest, edge: [1, 2, 3].map(|quarter| edge[edge.len() * quarter / 4]) }
     }
 

@@ -29,5 +29,7 @@ fn contrast(image: &[u8]) -> u8 {
 }
 
 fn percentile(image: &[u8], percent: usize) -> u8 {
-    *image.to_vec().select_nth_unstable(image.len() * percent / 100).1
+    let mut levels = image.to_vec();
+    let (_, level, _) = levels.select_nth_unstable(image.len() * percent / 100);
+    *level
 }

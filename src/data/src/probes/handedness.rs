@@ -80,25 +80,32 @@ fn by_edges(dims: Dims, image: &[u8]) -> Asymmetry {
     own.iter().zip(mirrored).map(|(own, mirrored)| (own - mirrored).signum()).collect()
 }
 
-/// The main edge in each cell of a grid: one of four directions, and its strength.
-fn edges(dims: Dims, image: &[u8]) -> Vec<(usize, i64)> {
+struct Edge {
+    /// One of four.
+    direction: usize,
+    strength: i64,
+}
+
+/// The main edge in each cell of a grid.
+fn edges(dims: Dims, image: &[u8]) -> Vec<Edge> {
     let Dims { height, columns, .. } = dims;
     let cell = |down: Range<usize>, across: Range<usize>| {
-        let mut straight = 0;
-        let mut slanted = 0;
+        let mut straight: i64 = 0;
+        let mut slanted: i64 = 0;
         for plane in image.chunks(height * columns) {
             for at in down.clone().flat_map(|y| across.clone().map(move |x| y * columns + x)) {
-                let [a, b, c, d] =
+                let [top_left, top_right, bottom_left, bottom_right] =
                     [0, 1, columns, columns + 1].map(|offset| i64::from(plane[at + offset]));
-                let x = b + d - a - c;
-                let y = c + d - a - b;
-                (straight, slanted) = (straight + x * x - y * y, slanted + 2 * x * y);
+                let x = top_right + bottom_right - top_left - bottom_left;
+                let y = bottom_left + bottom_right - top_left - top_right;
+                straight += x * x - y * y;
+                slanted += 2 * x * y;
             }
         }
-        let margin = i64::abs(straight) - i64::abs(slanted);
+        let margin = straight.abs() - slanted.abs();
         let direction =
             if margin > 0 { usize::from(straight > 0) } else { 2 + usize::from(slanted > 0) };
-        (direction, margin.abs().isqrt())
+        Edge { direction, strength: margin.abs().isqrt() }
     };
     let row = |down: Range<usize>| {
         spans(columns - 1, EDGE_GRID).map(move |across| cell(down.clone(), across))
@@ -107,7 +114,7 @@ fn edges(dims: Dims, image: &[u8]) -> Vec<(usize, i64)> {
 }
 
 /// How strongly two directions occur at each offset. This finds a tip such as `>` in any colour, even on clutter.
-fn edge_pairs(edges: &[(usize, i64)]) -> Vec<i64> {
+fn edge_pairs(edges: &[Edge]) -> Vec<i64> {
     let mut all = Vec::new();
     for (down, across) in (0..=EDGE_REACH).flat_map(|y| (0..=2 * EDGE_REACH).map(move |x| (y, x))) {
         let mut pairs = [0; 16];
@@ -115,7 +122,7 @@ fn edge_pairs(edges: &[(usize, i64)]) -> Vec<i64> {
             let x = (at % EDGE_GRID + across).checked_sub(EDGE_REACH).filter(|x| *x < EDGE_GRID);
             if let Some(other) = x.and_then(|x| edges.get((at / EDGE_GRID + down) * EDGE_GRID + x))
             {
-                pairs[4 * one.0 + other.0] += one.1 * other.1;
+                pairs[4 * one.direction + other.direction] += one.strength * other.strength;
             }
         }
         all.extend(pairs);
@@ -130,8 +137,9 @@ fn patterns(grey: &[i32], rows: usize, columns: usize) -> [i64; 512] {
         for x in 0..columns.saturating_sub(2) {
             let patch: [i32; 9] =
                 std::array::from_fn(|at| grey[(y + at / 3) * columns + x + at % 3]);
-            let (least, most) =
-                patch.iter().fold((i32::MAX, 0), |(a, b), level| (a.min(*level), b.max(*level)));
+            let (least, most) = patch
+                .iter()
+                .fold((i32::MAX, 0), |(least, most), level| (least.min(*level), most.max(*level)));
             let pattern = patch
                 .iter()
                 .fold(0, |bits, level| bits << 1 | usize::from(2 * level > least + most));

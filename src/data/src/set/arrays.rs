@@ -71,8 +71,9 @@ impl Data {
     ) -> Result<Self, ArrayError> {
         let width = Dims::new(1, columns.len(), 1).ok_or(ArrayError::Shape)?.values();
         let classes = count_classes(width, train, test)?;
+        let (train_numbers, _) = train;
         let column = |(at, &name): (usize, &&str)| {
-            let cells = train.0.iter().skip(at).step_by(width).copied();
+            let cells = train_numbers.iter().skip(at).step_by(width).copied();
             let numbers: Vec<f64> = cells.filter(|number| number.is_finite()).collect();
             // A constant column stays, so that the model takes rows of the same width.
             let mean = numbers.first().copied().unwrap_or_default();
@@ -102,10 +103,12 @@ fn count_classes<T>(
             return Err(ArrayError::Length { labels, values, width });
         }
     }
-    if train.1.iter().min() == train.1.iter().max() {
+    let (_, train_labels) = train;
+    let (_, test_labels) = test;
+    if train_labels.iter().min() == train_labels.iter().max() {
         return Err(ArrayError::OneClass);
     }
-    Ok(class_count(train.1).max(class_count(test.1)))
+    Ok(class_count(train_labels).max(class_count(test_labels)))
 }
 
 #[cfg(test)]

@@ -15,8 +15,14 @@ pub struct Assembly {
     hashes: Vec<PieceHash>,
     /// Pieces so far.
     count: usize,
-    /// The parts of the content, each with its final length.
-    parts: [(Vec<u8>, usize); 4],
+    /// The labels of both splits, then their pixels.
+    parts: [Part; 4],
+}
+
+#[derive(Debug)]
+struct Part {
+    bytes: Vec<u8>,
+    final_len: usize,
 }
 
 impl Assembly {
@@ -30,7 +36,8 @@ impl Assembly {
             hashes: manifest.hashes().collect(),
             manifest: manifest.clone(),
             count: 0,
-            parts: [train, test, train * width, test * width].map(|len| (Vec::new(), len)),
+            parts: [train, test, train * width, test * width]
+                .map(|final_len| Part { bytes: Vec::new(), final_len }),
         }
     }
 
@@ -40,8 +47,8 @@ impl Assembly {
     /// If this machine has not enough.
     pub fn reserved(manifest: &Manifest) -> io::Result<Self> {
         let mut assembly = Self::new(manifest);
-        for (part, len) in &mut assembly.parts {
-            *part = memory::reserved(*len)?;
+        for part in &mut assembly.parts {
+            part.bytes = memory::reserved(part.final_len)?;
         }
         Ok(assembly)
     }
@@ -54,9 +61,9 @@ impl Assembly {
         }
         self.count += 1;
         let mut rest = piece;
-        for (part, len) in &mut self.parts {
-            let (own, others) = rest.split_at(rest.len().min(*len - part.len()));
-            part.extend_from_slice(own);
+        for part in &mut self.parts {
+            let (own, others) = rest.split_at(rest.len().min(part.final_len - part.bytes.len()));
+            part.bytes.extend_from_slice(own);
             rest = others;
         }
         rest.is_empty()
@@ -69,9 +76,9 @@ impl Assembly {
         let width = manifest.shape().values();
         let classes = manifest.shape().classes;
         let is_label = |label: &u8| usize::from(*label) < classes;
-        let is_sound = count == hashes.len() && train.0.iter().chain(&test.0).all(is_label);
+        let is_sound = count == hashes.len() && train.bytes.iter().chain(&test.bytes).all(is_label);
         let split = |labels: Vec<u8>, pixels| Split::new(Images { width, pixels }, labels);
-        let splits = [split(train.0, train_pixels.0), split(test.0, test_pixels.0)];
+        let splits = [split(train.bytes, train_pixels.bytes), split(test.bytes, test_pixels.bytes)];
         is_sound.then(|| Data::of_manifest(kind, manifest, splits))
     }
 }

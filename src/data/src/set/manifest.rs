@@ -61,6 +61,7 @@ impl Manifest {
             }
             pieces.push(hasher.finalize().to_hex().to_string());
         }
+        let Content([train_labels, test_labels, ..]) = content;
         Self {
             format: FORMAT,
             channels: dims.channels,
@@ -68,8 +69,8 @@ impl Manifest {
             columns: dims.columns,
             classes,
             names: names.to_vec(),
-            train: content.0[0].len() as u32,
-            test: content.0[1].len() as u32,
+            train: train_labels.len() as u32,
+            test: test_labels.len() as u32,
             table: Vec::new(),
             backbone: None,
             photos: false,

@@ -20,7 +20,8 @@ impl FromStr for Source {
     type Err = DataError;
 
     fn from_str(given: &str) -> Result<Self, DataError> {
-        let (kind, rest) = given.split_once(':').map_or((given, None), |(k, r)| (k, Some(r)));
+        let (kind, rest) =
+            given.split_once(':').map_or((given, None), |(kind, rest)| (kind, Some(rest)));
         match (kind, rest) {
             ("digits", None) => Ok(Self::DIGITS),
             ("digits", Some(sizes)) => {

@@ -113,8 +113,9 @@ fn is_frame(name: &[u8]) -> bool {
 fn median_distance(class: &[Sample<'_>], thumbnails: &[Thumbnail]) -> u64 {
     let mut shuffled: Vec<_> = class.iter().map(|image| image.key).zip(thumbnails).collect();
     shuffled.sort_unstable_by_key(|(key, _)| *key);
+    let shuffled: Vec<_> = shuffled.into_iter().map(|(_, thumbnail)| thumbnail).collect();
     let mut distances: Vec<u64> =
-        shuffled.windows(2).map(|pair| pair[0].1.distance(pair[1].1)).collect();
+        shuffled.windows(2).map(|pair| pair[0].distance(pair[1])).collect();
     distances.sort_unstable();
     distances.get(distances.len() / 2).copied().unwrap_or(0)
 }

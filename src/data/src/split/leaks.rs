@@ -131,12 +131,14 @@ impl<T> Examined<T> {
             let sorted =
                 smallest(all.map(|(at, (_, other))| (distance(sample, other), at)).collect());
             let share = |ranks: Range<usize>| {
-                let same =
-                    sorted[ranks.clone()].iter().filter(|(_, at)| self.train[*at].0 == *label);
+                let neighbours = sorted[ranks.clone()].iter().map(|(_, at)| &self.train[*at]);
+                let same = neighbours.filter(|(other, _)| other == label);
                 same.count() as f64 / ranks.len() as f64
             };
-            (near, far) = (near + share(NEAR), far + share(FAR));
-            (chance, count) = (chance + size as f64 / self.train.len() as f64, count + 1.0);
+            near += share(NEAR);
+            far += share(FAR);
+            chance += size as f64 / self.train.len() as f64;
+            count += 1.0;
         }
         let are_islands = count >= 3.0 * MIN_EXAMINED as f64
             && near - chance > 0.55 * (count - chance)

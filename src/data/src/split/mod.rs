@@ -87,11 +87,15 @@ fn hold_out_groups(mut groups: Vec<Vec<Sample<'_>>>, share: f64) -> [Vec<Sample<
     let total: usize = groups.iter().map(Vec::len).sum();
     let smallest = groups.iter().map(Vec::len).min().unwrap_or(0);
     let twice_wanted = ((2.0 * share * total as f64) as usize).max(smallest);
-    let [mut train, mut test] = [Vec::new(), Vec::new()];
+    let mut train = Vec::new();
+    let mut test = Vec::new();
     for group in groups {
         let is_nearer = 2 * test.len() + group.len() <= twice_wanted;
-        if is_nearer && test.len() + group.len() < total { &mut test } else { &mut train }
-            .extend(group);
+        if is_nearer && test.len() + group.len() < total {
+            test.extend(group);
+        } else {
+            train.extend(group);
+        }
     }
     [train, test]
 }

@@ -188,7 +188,8 @@ impl Subjects {
 }
 
 fn folder_at(path: &str, level: usize) -> Option<&str> {
-    path.rsplit_once('/')?.0.split('/').nth(level)
+    let (folders, _) = path.rsplit_once('/')?;
+    folders.split('/').nth(level)
 }
 
 fn stem(path: &str) -> &str {

@@ -135,9 +135,9 @@ impl Naming {
             .iter()
             .map(|(text, number)| (number.unwrap_or(f64::INFINITY), self.name(text, *number)))
             .collect();
-        names.sort_by(|a, b| a.1.cmp(&b.1));
+        names.sort_by(|(_, name), (_, other)| name.cmp(other));
         if self.are_numbers {
-            names.sort_by(|a, b| a.0.total_cmp(&b.0));
+            names.sort_by(|(number, _), (other, _)| number.total_cmp(other));
         }
         let mut seen = BTreeSet::new();
         names.into_iter().map(|(_, name)| name).filter(|name| seen.insert(composed(name))).collect()

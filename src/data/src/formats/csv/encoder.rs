@@ -19,7 +19,14 @@ const MAX_QUOTED: usize = 40;
 /// A sheet, and the columns that the inputs come from.
 pub(super) struct Encoder<'a> {
     sheet: &'a Sheet,
-    columns: Vec<(usize, &'a [Column], Kind)>,
+    columns: Vec<EncodedColumn<'a>>,
+}
+
+struct EncodedColumn<'a> {
+    /// Its position in the sheet.
+    column: usize,
+    inputs: &'a [Column],
+    kind: Kind,
 }
 
 enum Kind {
@@ -87,7 +94,7 @@ impl<'a> Encoder<'a> {
                     (None, Some(_)) => Kind::Categories(Categories::of(inputs)),
                     (None, None) => Kind::Numbers(Scale::of(sheet, column, inputs, hints)),
                 };
-                columns.push((column, inputs, kind));
+                columns.push(EncodedColumn { column, inputs, kind });
             }
         }
         Ok(Self { sheet, columns })
@@ -95,7 +102,7 @@ impl<'a> Encoder<'a> {
 
     /// Remarks on columns that are spelt in another way than in training.
     pub(super) fn remarks(&self) -> impl Iterator<Item = String> {
-        self.columns.iter().filter_map(|(column, _, kind)| {
+        self.columns.iter().filter_map(|EncodedColumn { column, kind, .. }| {
             let Kind::Numbers(scale) = kind else { return None };
             scale.remark(&self.sheet.names()[*column])
         })
@@ -104,13 +111,13 @@ impl<'a> Encoder<'a> {
     /// Whether a row ends before the last input.
     pub(super) fn is_short(&self, row: usize) -> bool {
         let width = self.sheet.width(row);
-        self.columns.iter().any(|(column, ..)| *column >= width)
+        self.columns.iter().any(|encoded| encoded.column >= width)
     }
 
     /// Appends the inputs of a row, a byte each.
     pub(super) fn encode(&self, row: usize, bytes: &mut Vec<u8>, mut report: impl FnMut(BadCell)) {
         let mut reported = None;
-        for &(column, inputs, ref kind) in &self.columns {
+        for &EncodedColumn { column, inputs, ref kind } in &self.columns {
             let (is_read, flaw) = match kind {
                 Kind::Numbers(scale) => {
                     let number = self.sheet.number(row, column).map(|number| scale.apply(number));
@@ -126,7 +133,9 @@ impl<'a> Encoder<'a> {
                     let start = bytes.len();
                     let found = self.category(row, column, inputs, categories);
                     bytes.extend(&categories.absent);
-                    found.inspect(|at| bytes[start + at] = inputs[*at].byte(Some(1.0)));
+                    if let Some(at) = found {
+                        bytes[start + at] = inputs[at].byte(Some(1.0));
+                    }
                     (found.is_some(), "was rare or not seen in training")
                 }
             };
@@ -142,7 +151,7 @@ impl<'a> Encoder<'a> {
 
     /// Describes the numbers of a row that are far from those of the training.
     pub(super) fn outliers(&self, row: usize) -> impl Iterator<Item = String> {
-        self.columns.iter().filter_map(move |&(column, inputs, ref kind)| {
+        self.columns.iter().filter_map(move |&EncodedColumn { column, inputs, ref kind }| {
             let Kind::Numbers(scale) = kind else { return None };
             let number = scale.apply(self.sheet.number(row, column)?);
             let range = Column::exceeded_range(inputs, number)?;

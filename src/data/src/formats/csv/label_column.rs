@@ -35,7 +35,7 @@ pub(super) fn choose(
         return Ok((column, remark(column)));
     }
     let taken: BTreeSet<usize> =
-        Column::by_source(inputs).filter_map(|it| sheet.find(Column::source(it))).collect();
+        Column::by_source(inputs).filter_map(|column| sheet.find(Column::source(column))).collect();
     let is_free = |column: &usize| {
         !taken.contains(column) && sheet.cells(*column).any(|cell| !cell.is_empty())
     };

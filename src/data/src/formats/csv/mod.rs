@@ -173,7 +173,7 @@ fn encode(
     let mut first = None::<(BadCell, &Sheet)>;
     let mut short = Vec::new();
     let mut done = 0;
-    let all = splits[0].1.len() + splits[1].1.len();
+    let all: usize = splits.iter().map(|(_, rows)| rows.len()).sum();
     let [train, test] = splits.map(|(sheet, rows)| {
         let encoder = Encoder::new(sheet, inputs, hints)?;
         let new: Vec<_> = encoder.remarks().filter(|remark| !remarks.contains(remark)).collect();

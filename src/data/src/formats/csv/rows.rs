@@ -93,7 +93,8 @@ impl LabelledRows {
 
 /// The rows, sorted by the hash of their cells.
 fn hashes(sheet: &Sheet, rows: &[usize]) -> Vec<(Hash, usize)> {
-    let (batches, columns): (Vec<_>, _) = (rows.chunks(BATCH).collect(), sheet.names().len());
+    let batches: Vec<_> = rows.chunks(BATCH).collect();
+    let columns = sheet.names().len();
     let of_batch = |batch: usize| -> Vec<(Hash, usize)> {
         let mut bytes = Vec::new();
         let hash = |&row: &usize| {
@@ -107,7 +108,7 @@ fn hashes(sheet: &Sheet, rows: &[usize]) -> Vec<(Hash, usize)> {
         batches[batch].iter().map(hash).collect()
     };
     let mut all = threads::map(batches.len(), rows.len() * columns, of_batch, &mut |_| {}).concat();
-    let start = |hashed: &(Hash, usize)| hashed.0.first_chunk().copied().map(u64::from_be_bytes);
+    let start = |(hash, _): &(Hash, usize)| hash.first_chunk().copied().map(u64::from_be_bytes);
     all.sort_unstable_by(|a, b| start(a).cmp(&start(b)).then_with(|| a.cmp(b)));
     all
 }

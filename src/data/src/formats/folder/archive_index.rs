@@ -75,7 +75,8 @@ impl Index {
 
     /// A symbolic link is resolved when its folder is listed, because its target may come later.
     pub(super) fn add_symlink(&mut self, path: &[u8], target: &[u8]) -> Result<(), &'static str> {
-        let inside = (!target.starts_with(b"/")).then(|| [split_name(path).0, target].concat());
+        let (parent, _) = split_name(path);
+        let inside = (!target.starts_with(b"/")).then(|| [parent, target].concat());
         self.add(path, Node::Link(inside.unwrap_or_default()))
     }
 

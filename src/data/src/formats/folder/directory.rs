@@ -107,7 +107,8 @@ fn kind(found: &fs::DirEntry) -> io::Result<(PathBuf, Kind)> {
         }) else {
             return Ok((location, Kind::Dangling));
         };
-        (location, kind) = (path, target.file_type());
+        location = path;
+        kind = target.file_type();
     }
     let kind = match (kind.is_dir(), kind.is_file()) {
         (true, _) => Kind::Folder,

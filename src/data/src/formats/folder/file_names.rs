@@ -119,7 +119,11 @@ impl LeftOut {
 
     /// The number of images in formats that are not read.
     pub(super) fn images(&self) -> usize {
-        self.reasons.iter().filter(|(reason, _)| reason.starts_with('.')).map(|(_, n)| n).sum()
+        self.reasons
+            .iter()
+            .filter(|(reason, _)| reason.starts_with('.'))
+            .map(|(_, count)| count)
+            .sum()
     }
 
     /// What to do about such images, if there are any.
@@ -137,13 +141,14 @@ impl LeftOut {
     /// As in "14 files left out: 9 .webp, 5 not images"; `None` if there are none.
     pub(super) fn in_words(&self) -> Option<String> {
         let total = self.total();
-        let mut reasons: Vec<_> = self.reasons.iter().map(|(reason, n)| (*n, reason)).collect();
+        let mut reasons: Vec<_> = self.reasons.iter().collect();
         // The most frequent first; equal ones by name.
-        reasons.sort_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(b.1)));
+        reasons.sort_by_key(|&(reason, count)| (std::cmp::Reverse(count), reason));
         let named = reasons.iter().take(MAX_KINDS);
-        let mut parts: Vec<_> =
-            named.map(|(n, reason)| format!("{} {reason}", thousands(*n as u64))).collect();
-        let others: usize = reasons.iter().skip(MAX_KINDS).map(|(n, _)| n).sum();
+        let mut parts: Vec<_> = named
+            .map(|&(reason, count)| format!("{} {reason}", thousands(*count as u64)))
+            .collect();
+        let others: usize = reasons.iter().skip(MAX_KINDS).map(|&(_, count)| count).sum();
         if others > 0 {
             parts.push(format!("{} others", thousands(others as u64)));
         }

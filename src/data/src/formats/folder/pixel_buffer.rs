@@ -158,7 +158,7 @@ impl PixelBuffer {
         remarks
             .into_iter()
             .find(|(count, _)| 2 * count > self.sides.len())
-            .map(|it| it.1.to_owned())
+            .map(|(_, remark)| remark.to_owned())
     }
 
     /// The median of the files' shorter sides.

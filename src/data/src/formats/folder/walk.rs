@@ -83,8 +83,11 @@ struct Walk<'a, T: FileTree> {
     lists: Option<Vec<Image<T::Location>>>,
 }
 
-/// The sorted class names of a split, and its images.
-type SplitFiles<S> = (Vec<String>, Vec<Image<S>>);
+struct SplitFiles<S> {
+    /// Sorted names.
+    classes: Vec<String>,
+    images: Vec<Image<S>>,
+}
 
 /// Images, and a remark on the other files.
 type Listing<S> = (Vec<Image<S>>, Option<String>);
@@ -135,18 +138,16 @@ fn inventory<T: FileTree>(
     let [train, test] = splits;
     let splits = [train?, test?];
     if first == 1 {
-        walk.seen.classes.clone_from(&splits[1].0);
+        walk.seen.classes.clone_from(&splits[1].classes);
     }
     // Evaluation needs no training images.
-    for ((prefix, (_, images)), is_needed) in
-        prefixes.iter().zip(&splits).zip([!test_only, has_test])
-    {
-        if is_needed && images.is_empty() {
+    for ((prefix, split), is_needed) in prefixes.iter().zip(&splits).zip([!test_only, has_test]) {
+        if is_needed && split.images.is_empty() {
             let unused = walk.unused().map(|unused| format!("; {unused}")).unwrap_or_default();
             return Err(tree.layout_error(format!("no image in {prefix}<class>/{unused}")));
         }
     }
-    let classes = splits[first].0.clone();
+    let classes = splits[first].classes.clone();
     // One class is enough to evaluate on, but not to train on.
     let least = if test_only { 1 } else { 2 };
     if !(least..=MAX_CLASSES).contains(&classes.len()) {
@@ -158,7 +159,7 @@ fn inventory<T: FileTree>(
     }
     let tested = (has_test && prefixes[1] != "test/")
         .then(|| format!("the test images are those in {}", prefixes[1]));
-    let empty = empty_classes(&classes, &splits[first].1);
+    let empty = empty_classes(&classes, &splits[first].images);
     remarks.extend([tested, empty, walk.unused(), tree.remark()].into_iter().flatten());
     let [train, test] = splits.map(|split| label(tree, &classes, split, &prefixes[1]));
     Ok(Inventory {
@@ -196,7 +197,7 @@ fn empty_classes<S>(classes: &[String], images: &[Image<S>]) -> Option<String> {
 fn label<T: FileTree>(
     tree: &T,
     classes: &[String],
-    (names, images): SplitFiles<T::Location>,
+    SplitFiles { classes: names, images }: SplitFiles<T::Location>,
     test: &str,
 ) -> Result<Vec<Image<T::Location>>, DataError> {
     let ranks: Vec<_> = names.iter().map(|name| position(classes, name)).collect();
@@ -214,16 +215,15 @@ fn label<T: FileTree>(
 
 impl<'a, T: FileTree> Walk<'a, T> {
     fn new(tree: &'a T, rules: Rules) -> Self {
-        let (left, others, variant_folders, seen) = Default::default();
         Self {
             tree,
             rules,
             is_nested: false,
-            left,
-            others,
-            variant_folders,
+            left: LeftOut::default(),
+            others: BTreeSet::new(),
+            variant_folders: BTreeSet::new(),
             folders: 0,
-            seen,
+            seen: Seen::default(),
             lists: None,
         }
     }
@@ -313,7 +313,7 @@ impl<'a, T: FileTree> Walk<'a, T> {
                 self.leave_out(path.as_bytes(), Kind::Folder);
             }
         }
-        Ok((classes, images))
+        Ok(SplitFiles { classes, images })
     }
 
     /// Adds the images below the last of `ancestors`, with `prefix` before their names.

@@ -89,7 +89,8 @@ fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMismatch> 
 
 /// The number of classes in the training split, which the test split must not exceed.
 fn classes(train: &Split, test: &Split) -> Result<usize, ArrayMismatch> {
-    let [classes, others] = [train, test].map(|split| class_count(split.labels()));
+    let classes = class_count(train.labels());
+    let others = class_count(test.labels());
     if classes < 2 {
         return Err(("y_train", Mismatch::new("2 classes or more", "only label 0")));
     }

@@ -85,7 +85,9 @@ impl<R: Read> Array<R> {
         let fortran = value(&header, "fortran_order").ok_or_else(form)? != "False";
         let shape: Vec<usize> = value(&header, "shape")
             .map(|text| text.trim_matches(['(', ')']).split(',').map(str::trim))
-            .and_then(|axes| axes.filter(|axis| !axis.is_empty()).map(|a| a.parse().ok()).collect())
+            .and_then(|axes| {
+                axes.filter(|axis| !axis.is_empty()).map(|axis| axis.parse().ok()).collect()
+            })
             .ok_or_else(form)?;
         if let Some((count, axes)) = shape.split_first() {
             let width = axes.iter().fold(1_usize, |all, axis| all.saturating_mul(*axis));

@@ -165,7 +165,7 @@ impl Words {
         let cost = |page: &CodePage| {
             let texts: Vec<_> = self.0.iter().map(|word| page.decode(word)).collect();
             let is_known = |text: &&Cow<'_, str>| known.iter().any(|name| name == *text);
-            let has_vote = matches!((page.table, page.script), (Table::Web(it), Script::Wide(_)) if it == detected);
+            let has_vote = matches!((page.table, page.script), (Table::Web(encoding), Script::Wide(_)) if encoding == detected);
             page.cost(&texts)
                 - USUAL * i64::from(matches!(page.script, Script::Latin(WESTERN)))
                 - KNOWN * texts.iter().filter(is_known).count() as i64

@@ -46,8 +46,9 @@ impl EndRecord {
         record: &[u8],
         mut end: u64,
     ) -> io::Result<Option<Self>> {
-        let [mut count, mut size, mut offset] =
-            [(10, 2), (12, 4), (16, 4)].map(|(at, length)| number(record, at, length));
+        let mut count = number(record, 10, 2);
+        let mut size = number(record, 12, 4);
+        let mut offset = number(record, 16, 4);
         if let Some(start) = end.checked_sub((END64_LENGTH + LOCATOR_LENGTH) as u64)
             && let Some(long) = input.bytes_at(start, END64_LENGTH + LOCATOR.len())?
             && long.starts_with(END64)
@@ -57,7 +58,9 @@ impl EndRecord {
             if count == u64::from(u16::MAX) || size.max(offset) == u64::from(u32::MAX) {
                 count = number(&long, 32, 8);
             }
-            (size, offset, end) = (number(&long, 40, 8), number(&long, 48, 8), start);
+            size = number(&long, 40, 8);
+            offset = number(&long, 48, 8);
+            end = start;
         }
         let start = end.checked_sub(size);
         Ok(start

@@ -38,7 +38,8 @@ static USUAL: [&Encoding; 11] = [
 pub(super) fn decode<'a>(bytes: &'a [u8], known: &[&str]) -> (Cow<'a, str>, Option<&'static str>) {
     let marked = Encoding::for_bom(bytes).map(|(encoding, _)| encoding);
     if let Some(encoding) = marked.or_else(|| utf16(bytes)) {
-        return (encoding.decode(bytes).0, None);
+        let (text, ..) = encoding.decode(bytes);
+        return (text, None);
     }
     if let Ok(text) = std::str::from_utf8(bytes) {
         return (Cow::Borrowed(text), None);
@@ -52,20 +53,17 @@ pub(super) fn decode<'a>(bytes: &'a [u8], known: &[&str]) -> (Cow<'a, str>, Opti
         return (Cow::Owned(mixed(bytes)), Some("UTF-8 mixed with windows-1252"));
     }
     let encoding = guess(&valid.into_iter().chain(invalid).collect::<Vec<_>>(), known);
-    (encoding.decode(bytes).0, Some(encoding.name()))
+    let (text, ..) = encoding.decode(bytes);
+    (text, Some(encoding.name()))
 }
 
 /// UTF-16 without a mark: every second byte of digits and separators is zero.
 fn utf16(bytes: &[u8]) -> Option<&'static Encoding> {
-    let pairs = bytes[..bytes.len().min(MAX_SAMPLE)].as_chunks::<2>().0;
+    let (pairs, _) = bytes[..bytes.len().min(MAX_SAMPLE)].as_chunks::<2>();
     let is_zero = |at: usize| {
         pairs.iter().filter(|pair| pair[at] == 0 && pair[1 - at] != 0).count() * 2 > pairs.len()
     };
-    [UTF_16BE, UTF_16LE]
-        .into_iter()
-        .enumerate()
-        .find(|(at, _)| is_zero(*at))
-        .map(|(_, encoding)| encoding)
+    if is_zero(0) { Some(UTF_16BE) } else { is_zero(1).then_some(UTF_16LE) }
 }
 
 /// A file to which rows were appended in another encoding.
@@ -73,7 +71,8 @@ fn mixed(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         text.push_str(chunk.valid());
-        text.push_str(&WINDOWS_1252.decode_without_bom_handling(chunk.invalid()).0);
+        let (other, _) = WINDOWS_1252.decode_without_bom_handling(chunk.invalid());
+        text.push_str(&other);
     }
     text
 }
@@ -88,7 +87,7 @@ fn guess(words: &[&[u8]], known: &[&str]) -> &'static Encoding {
         // The detector mistakes a few CJK characters for these, which spreadsheets do not write.
         rare if [IBM866, ISO_8859_5].contains(&rare) && sample.len() < FEW_BYTES => {
             let is_common = |encoding: &&'static Encoding| {
-                let text = encoding.decode_without_bom_handling(&sample).0;
+                let (text, _) = encoding.decode_without_bom_handling(&sample);
                 text.chars()
                     .all(|letter| letter.is_ascii() || ('\u{3040}'..='\u{9fff}').contains(&letter))
             };
@@ -97,7 +96,7 @@ fn guess(words: &[&[u8]], known: &[&str]) -> &'static Encoding {
         usual => usual,
     };
     let hits = |encoding: &&'static Encoding| {
-        let text = encoding.decode_without_bom_handling(&sample).0;
+        let (text, _) = encoding.decode_without_bom_handling(&sample);
         known.iter().filter(|word| !word.is_ascii() && text.contains(**word)).count()
     };
     // The last of equally good ones wins.

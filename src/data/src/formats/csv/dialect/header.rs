@@ -46,6 +46,15 @@ struct Votes {
     numbers: usize,
 }
 
+/// What speaks for a row as the header, the strongest first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct HeaderScore {
+    has_no_categories: bool,
+    has_no_units: bool,
+    is_no_remark: bool,
+    different_names: usize,
+}
+
 struct Table<'a> {
     records: &'a Records,
     kinds: Vec<Kind<'a>>,
@@ -111,7 +120,8 @@ impl<'a> Table<'a> {
     fn votes(&self, row: usize) -> Votes {
         let mut votes = Votes::default();
         for (cell, kind) in self.records.cells(row).zip(&self.kinds) {
-            let repeats = |texts: &BTreeMap<&str, usize>| texts.get(cell).is_some_and(|n| *n > 1);
+            let repeats =
+                |texts: &BTreeMap<&str, usize>| texts.get(cell).is_some_and(|count| *count > 1);
             match kind {
                 _ if cell.is_empty() => {}
                 Kind::Numbers(_) if Numeral::is_number(cell) => votes.numbers += 1,
@@ -151,15 +161,15 @@ impl<'a> Table<'a> {
     }
 
     /// Ranks the rows above the samples: the header has a different name for each column.
-    fn header_score(&self, row: usize) -> (bool, bool, bool, usize) {
+    fn header_score(&self, row: usize) -> HeaderScore {
         let names: BTreeSet<&str> = self.records.cells(row).take(self.kinds.len()).collect();
         let is_remark = self.records.cell(row, 0).starts_with("# ");
-        (
-            self.votes(row).categories == 0,
-            !self.has_units(row),
-            !is_remark,
-            names.iter().filter(|name| !name.is_empty()).count(),
-        )
+        HeaderScore {
+            has_no_categories: self.votes(row).categories == 0,
+            has_no_units: !self.has_units(row),
+            is_no_remark: !is_remark,
+            different_names: names.iter().filter(|name| !name.is_empty()).count(),
+        }
     }
 
     fn has_units(&self, row: usize) -> bool {
@@ -224,7 +234,8 @@ impl<'a> Kind<'a> {
                 false => *texts.entry(cell).or_default() += 1,
             }
         }
-        let words: usize = texts.iter().filter(|(text, _)| !is_missing(text)).map(|(_, n)| n).sum();
+        let words: usize =
+            texts.iter().filter(|(text, _)| !is_missing(text)).map(|(_, count)| count).sum();
         let unique = texts.values().filter(|count| **count == 1).count();
         if numbers > 0 && numbers >= words.min(texts.len() + 1) {
             Self::Numbers(texts)

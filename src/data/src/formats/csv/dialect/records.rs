@@ -31,10 +31,16 @@ pub(crate) struct Records {
     /// The cells one after the other, and the end of each.
     text: String,
     ends: Vec<u32>,
-    /// The line and the cells of each row.
-    rows: Vec<(usize, Range<usize>)>,
+    rows: Vec<Row>,
     stray_quote: Option<usize>,
     is_truncated: bool,
+}
+
+#[derive(Debug)]
+struct Row {
+    line: usize,
+    /// Positions in [`Records::ends`].
+    cells: Range<usize>,
 }
 
 /// A lower bound of the rows of `text`, counted without memory and to just above `most`.
@@ -107,7 +113,7 @@ impl Records {
         if self.text.len() == length {
             self.ends.truncate(first);
         } else {
-            self.rows.push((line, first..self.ends.len()));
+            self.rows.push(Row { line, cells: first..self.ends.len() });
         }
     }
 
@@ -134,18 +140,18 @@ impl Records {
 
     /// The line in which a row begins, from 1.
     pub(crate) fn line(&self, row: usize) -> usize {
-        self.rows[row].0
+        self.rows[row].line
     }
 
     /// The number of cells of a row.
     pub(crate) fn width(&self, row: usize) -> usize {
-        self.rows[row].1.len()
+        self.rows[row].cells.len()
     }
 
     /// A cell without the spaces around it; empty beyond the end of its row.
     #[inline]
     pub(crate) fn cell(&self, row: usize, column: usize) -> &str {
-        let Some(at) = self.rows[row].1.clone().nth(column) else { return "" };
+        let Some(at) = self.rows[row].cells.clone().nth(column) else { return "" };
         let start = at.checked_sub(1).map_or(0, |before| self.ends[before]);
         self.text.get(start as usize..self.ends[at] as usize).unwrap_or_default()
     }
@@ -245,7 +251,8 @@ impl Cursor<'_> {
         let rest = self.rest.trim_start_matches(' ');
         let next_line = rest.strip_prefix("\r\n").or_else(|| rest.strip_prefix(['\n', '\r']));
         if next_line.is_some() || rest.is_empty() {
-            (self.rest, self.line) = (next_line.unwrap_or_default(), self.line + 1);
+            self.rest = next_line.unwrap_or_default();
+            self.line += 1;
             return false;
         }
         self.rest = &self.rest[1..];

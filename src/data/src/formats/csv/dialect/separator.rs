@@ -26,18 +26,20 @@ pub(super) fn detect<'a>(text: &'a str, names: &[&str]) -> (Syntax, &'a str) {
     };
     let end = (0..=text.len().min(SAMPLE_BYTES)).rev().find(|end| text.is_char_boundary(*end));
     let sample = &text[..end.unwrap_or(0)];
-    let mut best = (0.0, Syntax { separator: NO_SEPARATOR, quote: b'"', width: 1 });
+    let mut best = Syntax { separator: NO_SEPARATOR, quote: b'"', width: 1 };
+    let mut best_score = 0.0;
     let quotes: &[u8] = if sample.contains('"') { b"\"" } else { b"\"'" };
     for (separator, weight) in separators {
         for &quote in quotes {
             let syntax = Syntax { separator, quote, width: 0 };
             let (score, width) = score(&Records::of(sample, syntax, SAMPLE_ROWS));
-            if score * weight > best.0 {
-                best = (score * weight, Syntax { width, ..syntax });
+            if score * weight > best_score {
+                best = Syntax { width, ..syntax };
+                best_score = score * weight;
             }
         }
     }
-    (best.1, text)
+    (best, text)
 }
 
 /// The separator that a line such as `sep=;` declares.

@@ -37,6 +37,16 @@ struct Candidate {
     name: TableName,
 }
 
+/// How well the name of a table fits a split. The least is the best, and the first field counts most.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    has_other_words: bool,
+    depth: usize,
+    confidence: Confidence,
+    /// Of the word among the names of the split.
+    position: usize,
+}
+
 impl Candidate {
     fn folder(&self) -> &str {
         self.member.name.rsplit_once('/').map_or("", |(folder, _)| folder)
@@ -47,14 +57,19 @@ impl Candidate {
     }
 
     /// Ranks it as a split with one of these names: `train` comes before `adult_train`.
-    fn rank(&self, names: &[&str]) -> Option<(bool, usize, Confidence, usize)> {
+    fn rank(&self, names: &[&str]) -> Option<Rank> {
         let stem = &self.name.stem;
         let is_word = |name: &&str| {
             stem.split(|letter: char| !letter.is_alphabetic()).any(|word| word == *name)
         };
         let exact = names.iter().position(|name| name == stem);
         let position = exact.or_else(|| names.iter().position(is_word))?;
-        Some((exact.is_none(), self.depth(), self.name.confidence, position))
+        Some(Rank {
+            has_other_words: exact.is_none(),
+            depth: self.depth(),
+            confidence: self.name.confidence,
+            position,
+        })
     }
 
     fn is_like(&self, other: &Self) -> bool {
@@ -91,7 +106,7 @@ pub(crate) fn choose(path: &Path, test_only: bool) -> Result<Choice, DataError> 
         _ => return Err(several(path, &train)),
     };
     let tests = if is_test { Vec::new() } else { tests_of(first, &tables) };
-    let is_named = first.rank(&TRAIN_NAMES).is_some_and(|(is_word, ..)| !is_word);
+    let is_named = first.rank(&TRAIN_NAMES).is_some_and(|rank| !rank.has_other_words);
     Ok(Choice {
         first: TableFile::within(path, &first.member),
         is_test,

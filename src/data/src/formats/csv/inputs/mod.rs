@@ -170,9 +170,11 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
     let name = &sheet.names()[column];
     if let Some(found) = numbers(sheet, column, &rows.some) {
         let mut found = found?;
-        let all =
-            rows.all.iter().filter_map(|&row| sheet.number(row, column).map(|number| [number; 2]));
-        found.extend(all.reduce(|a, b| [a[0].min(b[0]), a[1].max(b[1])]).into_iter().flatten());
+        // The rows that were not sampled may have the extremes.
+        let all = rows.all.iter().filter_map(|&row| sheet.number(row, column));
+        let ranges = all.map(|number| [number, number]);
+        let extremes = ranges.reduce(|[least, most], [low, high]| [least.min(low), most.max(high)]);
+        found.extend(extremes.into_iter().flatten());
         let profile = Profile::of_numbers(&Column::name_for_numbers(name), found);
         return profile.map(|profile| vec![profile]).ok_or(CONSTANT);
     }
@@ -203,8 +205,8 @@ fn standardised(sheet: &Sheet, column: usize, rows: &[usize]) -> Fitted<Column> 
         return Err(VARIED);
     }
     let input = |text: &&str| {
-        let is_it = |&row: &usize| f64::from(u8::from(sheet.text(row, column) == *text));
-        Column::of(name, Some(text), &rows.iter().map(is_it).collect::<Vec<_>>())
+        let indicator = |&row: &usize| f64::from(u8::from(sheet.text(row, column) == *text));
+        Column::of(name, Some(text), &rows.iter().map(indicator).collect::<Vec<_>>())
     };
     let inputs: Vec<Column> = texts.iter().filter_map(input).collect();
     if inputs.is_empty() { Err(CONSTANT) } else { Ok(inputs) }

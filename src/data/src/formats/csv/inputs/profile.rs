@@ -35,6 +35,15 @@ pub(super) enum Profile {
     },
 }
 
+/// Texts that differ only in case.
+#[derive(Default)]
+struct Category<'a> {
+    rows: usize,
+    /// The most frequent spelling, and the rows that have it.
+    spelling: &'a str,
+    rows_so_spelt: usize,
+}
+
 impl Profile {
     /// `None` for a constant.
     pub(super) fn of_numbers(name: &str, mut numbers: Vec<f64>) -> Option<Self> {
@@ -55,25 +64,28 @@ impl Profile {
             *spellings.entry(text).or_default() += 1;
             rows += 1;
         }
-        let mut merged = BTreeMap::<String, (usize, (usize, &str))>::new();
+        let mut merged = BTreeMap::<String, Category<'_>>::new();
         for (text, count) in spellings {
-            let (all, usual) = merged.entry(folded(text)).or_default();
-            (*all, *usual) = (*all + count, (count, text).max(*usual));
+            let category = merged.entry(folded(text)).or_default();
+            category.rows += count;
+            if (count, text) > (category.rows_so_spelt, category.spelling) {
+                category.spelling = text;
+                category.rows_so_spelt = count;
+            }
         }
         if merged.len() < 2 {
             return Err(super::CONSTANT);
         }
         let are_few = merged.len() <= FEW_TEXTS && merged.len() * 2 <= rows;
-        let is_kept = |(count, text): &(usize, &str)| {
-            (are_few || *count >= MIN_ROWS) && text.len() <= MAX_TEXT_BYTES
+        let is_kept = |category: &Category<'_>| {
+            (are_few || category.rows >= MIN_ROWS) && category.spelling.len() <= MAX_TEXT_BYTES
         };
-        let all = merged.into_values().map(|(count, (_, text))| (count, text));
-        let mut kept: Vec<_> = all.filter(is_kept).collect();
-        if kept.iter().map(|(count, _)| count).sum::<usize>() * 10 < rows {
+        let mut kept: Vec<_> = merged.into_values().filter(is_kept).collect();
+        if kept.iter().map(|category| category.rows).sum::<usize>() * 10 < rows {
             return Err(super::VARIED);
         }
-        kept.sort_by_key(|(count, _)| std::cmp::Reverse(*count));
-        let texts = kept.into_iter().map(|(_, text)| text.to_owned()).collect();
+        kept.sort_by_key(|category| std::cmp::Reverse(category.rows));
+        let texts = kept.into_iter().map(|category| category.spelling.to_owned()).collect();
         Ok(Self::Categories { name: name.to_owned(), texts })
     }
 

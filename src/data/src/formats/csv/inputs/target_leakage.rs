@@ -31,16 +31,20 @@ pub(in crate::formats::csv) fn remark(
             (None, _) if is_date => Cell::Number(0.0),
             (None, _) => sheet.number(row, at).map_or(Cell::Text(""), Cell::Number),
         };
-        gives_label(rows.iter().map(|sample| (cell(sample.row), sample.label)).collect())
+        gives_label(
+            rows.iter()
+                .map(|sample| Labelled { cell: cell(sample.row), label: sample.label })
+                .collect(),
+        )
     };
     let found = Column::by_source(inputs).filter(leaks).take(MAX_NAMED);
     let names: Vec<_> = found.map(|column| shown(Column::source(column))).collect();
     let listed = names.join("` and `");
     let flags = names.join(",");
     let flags = if flags.contains(' ') { format!("\"{flags}\"") } else { flags };
-    let (gives, it) = if names.len() == 1 { ("gives", "it") } else { ("each give", "them") };
+    let (gives, pronoun) = if names.len() == 1 { ("gives", "it") } else { ("each give", "them") };
     (!names.is_empty()).then(|| {
-        format!("`{listed}` {gives} the label away (if new rows will not have {it}, add --ignore {flags})")
+        format!("`{listed}` {gives} the label away (if new rows will not have {pronoun}, add --ignore {flags})")
     })
 }
 
@@ -50,26 +54,46 @@ enum Cell<'a> {
     Number(f64),
 }
 
-/// Whether a few texts, or a few ranges of numbers, each have one label.
-fn gives_label(mut cells: Vec<(Cell<'_>, u8)>) -> bool {
-    let most_frequent = |rows: &[(Cell<'_>, u8)]| {
+struct Labelled<'a> {
+    cell: Cell<'a>,
+    label: u8,
+}
+
+/// The most frequent label of some rows.
+struct Majority {
+    label: u8,
+    rows: usize,
+    /// The number of different labels.
+    classes: usize,
+}
+
+impl Majority {
+    fn of(rows: &[Labelled<'_>]) -> Self {
         let mut counts = BTreeMap::<u8, usize>::new();
-        rows.iter().for_each(|(_, label)| *counts.entry(*label).or_default() += 1);
-        let most =
-            counts.iter().max_by_key(|(_, count)| **count).map(|(label, count)| (*label, *count));
-        (most.unwrap_or_default(), counts.len())
-    };
-    let ((_, largest), classes) = most_frequent(&cells);
-    cells.sort_by(|a, b| a.0.partial_cmp(&b.0).unwrap_or(std::cmp::Ordering::Equal));
+        for row in rows {
+            *counts.entry(row.label).or_default() += 1;
+        }
+        let classes = counts.len();
+        let (label, rows) = counts.into_iter().max_by_key(|(_, count)| *count).unwrap_or_default();
+        Self { label, rows, classes }
+    }
+}
+
+/// Whether a few texts, or a few ranges of numbers, each have one label.
+fn gives_label(mut rows: Vec<Labelled<'_>>) -> bool {
+    let overall = Majority::of(&rows);
+    rows.sort_by(|a, b| a.cell.partial_cmp(&b.cell).unwrap_or(std::cmp::Ordering::Equal));
     let mut wrong = 0;
     let mut ranges = 0;
-    let mut last = None;
-    for equal in cells.chunk_by(|a, b| a.0 == b.0) {
-        let ((label, count), _) = most_frequent(equal);
-        let own = matches!(equal[0].0, Cell::Number(_)).then_some(label);
-        ranges += usize::from(own.is_none() || own != last);
-        (wrong, last) = (wrong + equal.len() - count, own);
+    let mut label_of_range = None;
+    for equal in rows.chunk_by(|a, b| a.cell == b.cell) {
+        let majority = Majority::of(equal);
+        // Only numbers continue a range.
+        let label = matches!(equal[0].cell, Cell::Number(_)).then_some(majority.label);
+        ranges += usize::from(label.is_none() || label != label_of_range);
+        wrong += equal.len() - majority.rows;
+        label_of_range = label;
     }
-    let others = cells.len() - largest;
-    others >= MIN_ROWS / 3 && ranges <= 2 * classes && wrong * TOLERANCE <= others
+    let others = rows.len() - overall.rows;
+    others >= MIN_ROWS / 3 && ranges <= 2 * overall.classes && wrong * TOLERANCE <= others
 }

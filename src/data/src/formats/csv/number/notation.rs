@@ -107,7 +107,8 @@ impl Notation {
 
     /// For a column whose format leaves no doubt.
     pub(crate) fn use_point(&mut self) {
-        (self.mark, self.ambiguous) = (Mark::Point, None);
+        self.mark = Mark::Point;
+        self.ambiguous = None;
     }
 
     /// Reads the cells again whose first reading is not that of the decided notation.

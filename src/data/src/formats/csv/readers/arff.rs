@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, path::Path};
 
-use super::grid::check_size;
+use super::grid::{Size, check_size};
 use crate::{
     error::DataError,
     formats::csv::dialect::{
@@ -44,7 +44,8 @@ pub(super) fn parse(
         };
         records.push_row(number, cells.iter().map(|cell| &**cell));
         let cells = records.cell_count().max(records.count() * attributes.len());
-        check_size(file, text.len(), [records.count(), cells, records.text_length()])?;
+        let size = Size { rows: records.count(), cells, text: records.text_length() };
+        check_size(file, text.len(), size)?;
         if number % REPORTED_ROWS == 0 {
             // A line is a slice of the text.
             watch(

@@ -25,7 +25,7 @@ const CELL_BYTES: u64 = 4;
 pub(super) fn check_size(
     file: &Path,
     length: usize,
-    [rows, cells, text]: [usize; 3],
+    Size { rows, cells, text }: Size,
 ) -> Result<(), DataError> {
     check_counts(file, rows, cells)?;
     if text as u64 > MAX_TEXT {
@@ -51,28 +51,58 @@ pub(super) struct Grid<'a> {
     /// The bytes of the file.
     length: usize,
     text: String,
-    /// The column of each cell, and the end of its text.
-    cells: Vec<(u32, u32)>,
-    /// The line of each row, and its first cell.
-    rows: Vec<(usize, usize)>,
-    /// For each column, whether it has a cell, and whether one is stored as a number.
-    columns: Vec<(bool, bool)>,
+    cells: Vec<Cell>,
+    rows: Vec<Row>,
+    columns: Vec<ColumnUse>,
+}
+
+struct Cell {
+    column: u32,
+    /// The end of its text.
+    end: u32,
+}
+
+struct Row {
+    line: usize,
+    first_cell: usize,
+}
+
+#[derive(Clone, Copy, Default)]
+struct ColumnUse {
+    has_cell: bool,
+    /// Whether a cell is stored as a number.
+    has_number: bool,
+}
+
+/// What a table takes in memory.
+#[derive(Clone, Copy)]
+pub(super) struct Size {
+    pub(super) rows: usize,
+    pub(super) cells: usize,
+    /// In bytes.
+    pub(super) text: usize,
 }
 
 impl<'a> Grid<'a> {
     pub(super) fn new(file: &'a Path, length: usize) -> Self {
-        let (cells, rows, columns) = Default::default();
-        Self { file, length, text: String::new(), cells, rows, columns }
+        Self {
+            file,
+            length,
+            text: String::new(),
+            cells: Vec::new(),
+            rows: Vec::new(),
+            columns: Vec::new(),
+        }
     }
 
     pub(super) fn begin_row(&mut self, line: usize) -> Result<(), DataError> {
-        self.rows.push((line, self.cells.len()));
+        self.rows.push(Row { line, first_cell: self.cells.len() });
         check_counts(self.file, self.rows.len(), 0)
     }
 
     /// The line of the row that is being filled.
     pub(super) fn line(&self) -> Option<usize> {
-        self.rows.last().map(|(line, _)| *line)
+        self.rows.last().map(|row| row.line)
     }
 
     pub(super) fn push(
@@ -84,16 +114,15 @@ impl<'a> Grid<'a> {
         if column >= MAX_PIXELS {
             return Err(too_many_columns(self.file));
         }
-        check_size(
-            self.file,
-            self.length,
-            [0, self.cells.len() + 1, self.text.len() + text.len()],
-        )?;
+        let size =
+            Size { rows: 0, cells: self.cells.len() + 1, text: self.text.len() + text.len() };
+        check_size(self.file, self.length, size)?;
         self.text.push_str(text);
         // Both are within the bounds that were just checked.
-        self.cells.push((column as u32, self.text.len() as u32));
-        self.columns.resize(self.columns.len().max(column + 1), (false, false));
-        self.columns[column] = (true, self.columns[column].1 || is_number);
+        self.cells.push(Cell { column: column as u32, end: self.text.len() as u32 });
+        self.columns.resize(self.columns.len().max(column + 1), ColumnUse::default());
+        self.columns[column].has_cell = true;
+        self.columns[column].has_number |= is_number;
         Ok(())
     }
 
@@ -102,8 +131,8 @@ impl<'a> Grid<'a> {
     }
 
     fn text(&self, cell: usize) -> &str {
-        let start = cell.checked_sub(1).map_or(0, |before| self.cells[before].1);
-        &self.text[start as usize..self.cells[cell].1 as usize]
+        let start = cell.checked_sub(1).map_or(0, |before| self.cells[before].end);
+        &self.text[start as usize..self.cells[cell].end as usize]
     }
 
     /// Whether one of the first cells has this text.
@@ -112,30 +141,32 @@ impl<'a> Grid<'a> {
     }
 
     pub(super) fn filled_columns(&self) -> Vec<usize> {
-        (0..self.columns.len()).filter(|column| self.columns[*column].0).collect()
+        (0..self.columns.len()).filter(|column| self.columns[*column].has_cell).collect()
     }
 
     /// The positions in `columns` of those that have a cell stored as a number.
     pub(super) fn numeric(&self, columns: &[usize]) -> BTreeSet<usize> {
-        let is_numeric = |at: &usize| self.columns.get(columns[*at]).is_some_and(|column| column.1);
+        let is_numeric =
+            |at: &usize| self.columns.get(columns[*at]).is_some_and(|column| column.has_number);
         (0..columns.len()).filter(is_numeric).collect()
     }
 
     /// The cells of each row, with its line.
     fn lines(&self) -> impl Iterator<Item = (usize, Range<usize>)> {
-        let ends = self.rows.iter().skip(1).map(|(_, first)| *first).chain([self.cells.len()]);
-        self.rows.iter().zip(ends).map(|(&(line, first), end)| (line, first..end))
+        let ends = self.rows.iter().skip(1).map(|row| row.first_cell).chain([self.cells.len()]);
+        self.rows.iter().zip(ends).map(|(row, end)| (row.line, row.first_cell..end))
     }
 
     /// The same table with the value of each merge in all of its cells. A title that is alone in its row stays one cell.
     pub(super) fn unmerged(&self, mut merges: Vec<Merge>) -> Result<Self, DataError> {
-        check_size(self.file, self.length, [0, self.rows.len() * self.columns.len(), 0])?;
+        let size = Size { rows: 0, cells: self.rows.len() * self.columns.len(), text: 0 };
+        check_size(self.file, self.length, size)?;
         merges.sort_by_key(|merge| Reverse(*merge.lines.start()));
         let mut filled = Self::new(self.file, self.length);
         // The merges that reach this line, each with its value.
         let mut open: Vec<(Merge, &str)> = Vec::new();
         for (line, cells) in self.lines() {
-            let own = cells.map(|cell| (self.cells[cell].0 as usize, self.text(cell)));
+            let own = cells.map(|cell| (self.cells[cell].column as usize, self.text(cell)));
             let mut row: BTreeMap<usize, &str> = own.collect();
             let is_title = row.len() == 1;
             while let Some(merge) = merges.pop_if(|merge| *merge.lines.start() <= line) {
@@ -148,14 +179,14 @@ impl<'a> Grid<'a> {
             let merged =
                 spans.flat_map(|(merge, value)| merge.columns.clone().map(|at| (at, *value)));
             for (column, value) in merged.take(self.columns.len()) {
-                if self.columns.get(column).is_some_and(|(has_cell, _)| *has_cell) {
+                if self.columns.get(column).is_some_and(|column| column.has_cell) {
                     row.entry(column).or_insert(value);
                 }
             }
             open.truncate(self.columns.len());
             filled.begin_row(line)?;
             for (column, text) in row {
-                filled.push(column, text, self.columns[column].1)?;
+                filled.push(column, text, self.columns[column].has_number)?;
             }
         }
         Ok(filled)
@@ -164,11 +195,12 @@ impl<'a> Grid<'a> {
     /// The rows, with these columns in this order.
     pub(super) fn records(&self, columns: &[usize]) -> Result<Records, DataError> {
         let cells = self.rows.len().saturating_mul(columns.len());
-        check_size(self.file, self.length, [self.rows.len(), cells, self.text.len()])?;
+        let size = Size { rows: self.rows.len(), cells, text: self.text.len() };
+        check_size(self.file, self.length, size)?;
         let mut records = Records::default();
         let mut row = vec![""; MAX_PIXELS];
         for (line, cells) in self.lines() {
-            cells.for_each(|cell| row[self.cells[cell].0 as usize] = self.text(cell));
+            cells.for_each(|cell| row[self.cells[cell].column as usize] = self.text(cell));
             records.push_row(line, columns.iter().map(|column| std::mem::take(&mut row[*column])));
         }
         Ok(records)

@@ -111,15 +111,14 @@ struct Objects<'a> {
 
 impl<'a> Objects<'a> {
     fn new(file: &'a Path, length: usize, keeps_lists: bool) -> Self {
-        let (keys, numbers, order, nested) = Default::default();
         Self {
             file,
             grid: Grid::new(file, length),
             rows: 0,
-            keys,
-            numbers,
-            order,
-            nested,
+            keys: Vec::new(),
+            numbers: HashMap::new(),
+            order: Vec::new(),
+            nested: BTreeSet::new(),
             keeps_lists,
         }
     }

@@ -133,11 +133,19 @@ impl Header {
         let kept_columns = (0..is_kept.len()).filter(|column| is_kept[*column]);
         let numeric = kept_columns.enumerate().filter(|(_, column)| numeric.contains(column));
         let numeric = numeric.map(|(position, _)| position).collect();
-        let (kept, left): (Vec<_>, Vec<_>) =
-            self.columns.into_iter().zip(is_kept).partition(|column| column.1);
-        let label = kept.iter().position(|((_, role), _)| *role == Role::Class);
-        let [kept, left] = [kept, left]
-            .map(|columns| columns.into_iter().map(|((name, _), _)| name).collect::<Vec<_>>());
+        let mut kept = Vec::new();
+        let mut left = Vec::new();
+        let mut label = None;
+        for ((name, role), is_kept) in self.columns.into_iter().zip(is_kept) {
+            if !is_kept {
+                left.push(name);
+                continue;
+            }
+            if role == Role::Class {
+                label.get_or_insert(kept.len());
+            }
+            kept.push(name);
+        }
         let mut parsed = Parsed { label, numeric, ..Parsed::of_rows(kept, rows, self.separator) };
         parsed.remarks.extend((!left.is_empty()).then(|| {
             let columns = counted(left.len(), "column");

@@ -107,26 +107,35 @@ impl TableFile {
     }
 }
 
+/// The member of a zip that is most surely a table.
+struct Best {
+    confidence: Confidence,
+    /// `None` if several are equally sure.
+    index: Option<usize>,
+}
+
 /// The number of the table in a zip; `None` if the zip is an Excel workbook.
 fn only_table(file: &Path, zip: &Archive<Cursor<&[u8]>>) -> Result<Option<usize>, DataError> {
     let mut workbook = None;
-    let mut best = None::<(Confidence, Option<usize>)>;
+    let mut best: Option<Best> = None;
     walk_zip(zip, &mut |member| {
         workbook = workbook.or_else(|| names::workbook(&member.name));
-        let confidence =
+        let by_name =
             TableName::of(&member.name).map(|name| name.confidence.max(Confidence::Other));
-        best = match (best, confidence.or((zip.len() == 1).then_some(Confidence::Possible))) {
-            (Some((old, _)), Some(new)) if new == old => Some((old, None)),
-            (old, Some(new)) if old.is_none_or(|(old, _)| new < old) => Some((new, member.index)),
-            (old, _) => old,
-        };
+        if let Some(confidence) = by_name.or((zip.len() == 1).then_some(Confidence::Possible)) {
+            match &mut best {
+                Some(best) if confidence > best.confidence => {}
+                Some(best) if confidence == best.confidence => best.index = None,
+                _ => best = Some(Best { confidence, index: member.index }),
+            }
+        }
         ControlFlow::Continue(())
     });
     match (workbook, best) {
         (Some(XLSX), _) => Ok(None),
         (Some(form), _) => Err(DataError::Form { path: file.to_owned(), form }),
-        (None, Some((_, Some(index)))) => Ok(Some(index)),
-        (None, Some((_, None))) => {
+        (None, Some(Best { index: Some(index), .. })) => Ok(Some(index)),
+        (None, Some(Best { index: None, .. })) => {
             Err(refused(file, "it is a zip of several tables; unpack it and name one"))
         }
         (None, None) => Err(refused(

@@ -107,7 +107,10 @@ fn flaws_cost_a_cell_or_a_row_and_are_named() {
         [("\"open", "\"closed\""), ("\"open", "5\""), ("\"two\nlines, \"\"ok\"\"\"", "ok")]
     {
         let note = |i| {
-            [(5, first), (40, second)].iter().find(|note| note.0 == i).map_or("ok", |note| note.1)
+            [(5, first), (40, second)]
+                .iter()
+                .find(|(row, _)| *row == i)
+                .map_or("ok", |(_, note)| note)
         };
         says(
             &table("x,note,kind", |i| format!("{i}.5,{},{}", note(i), kind(i))),

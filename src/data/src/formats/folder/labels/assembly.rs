@@ -58,7 +58,7 @@ pub(super) fn assemble<T: FileTree>(
         match label {
             None => {
                 left.count("without a label");
-                unlabelled.insert(path.text.split_once('/').map(|parts| parts.0));
+                unlabelled.insert(path.text.split_once('/').map(|(folder, _)| folder));
             }
             Some(Label { split: None, .. }) => left.count("without a split"),
             Some(Label { split, .. }) if ![train, test].contains(split) => {

@@ -134,7 +134,7 @@ fn choose<'a>(lists: &'a [List<'a>]) -> Result<Vec<(&'a List<'a>, &'a Column)>, 
                     column.labels.iter().filter(|label| !label.is_empty()).collect();
                 // One label for all test images stands in for the answers.
                 let is_blank = own.len() == 1 && column.labels.len() > 2 * known.len();
-                let is_same = chosen.iter().any(|other| other.1.name == column.name);
+                let is_same = chosen.iter().any(|(_, other)| other.name == column.name);
                 let is_other = !is_same && (!column.is_certain || own.is_disjoint(&known));
                 if !(own.is_empty() || is_extra && (is_blank || is_other)) {
                     known.extend(own.into_iter().filter(|_| !list.is_test()));
@@ -174,7 +174,8 @@ fn join(lists: &[(&List<'_>, &Column)], images: &[Path]) -> Result<Labels, Strin
             if composed(&claim.label) != composed(label) {
                 let [image, first, label] =
                     [&images[entry.image].text, &claim.label, label].map(|text| shown(text));
-                let one = lists[claim.list].0.name();
+                let (first_list, _) = lists[claim.list];
+                let one = first_list.name();
                 let other = list.name();
                 return Err(match claim.list == at {
                     true => format!(

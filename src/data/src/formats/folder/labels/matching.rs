@@ -19,6 +19,18 @@ pub(super) enum Match {
     Several(usize, usize),
 }
 
+/// What speaks for an image as the one that a cell names, the strongest first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Fit {
+    has_whole_path: bool,
+    is_below_list: bool,
+    is_in_split: bool,
+    is_in_no_split: bool,
+    /// Both to the letter, also in case.
+    has_name: bool,
+    has_stem: bool,
+}
+
 pub(super) struct Finder<'a> {
     pub(super) paths: &'a [Path],
     /// The images by each of their [`keys`].
@@ -119,14 +131,14 @@ impl<'a> Finder<'a> {
         };
         let fit = |at: usize| {
             let path = &self.paths[at];
-            (
-                path.folded == beside.folded,
-                path.folded.starts_with(list.parent()),
-                path.split() == split.or(Some(Split::Train)),
-                path.split().is_none(),
-                path.file() == named.file(),
-                without_ending(path.file()) == without_ending(named.file()),
-            )
+            Fit {
+                has_whole_path: path.folded == beside.folded,
+                is_below_list: path.folded.starts_with(list.parent()),
+                is_in_split: path.split() == split.or(Some(Split::Train)),
+                is_in_no_split: path.split().is_none(),
+                has_name: path.file() == named.file(),
+                has_stem: without_ending(path.file()) == without_ending(named.file()),
+            }
         };
         let mut fitting: Vec<_> = images.iter().filter(may_be).map(|at| (fit(*at), *at)).collect();
         fitting.sort_unstable();

@@ -26,6 +26,12 @@ const MIN_AVERAGE: usize = 3;
 /// Of this many images, one may lack a label.
 const ONE_IN: usize = 10;
 
+struct Class<'a> {
+    /// The first one that was met.
+    spelling: &'a String,
+    images: usize,
+}
+
 /// The labels, or else why there are none. One class is enough if it is among the `known` ones.
 pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
     let split = |path: &Path| path.split().unwrap_or(Split::Train);
@@ -35,26 +41,28 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
     let is_used = |path: &Path| !has_train || path.split().is_some();
     let found: Vec<_> =
         paths.iter().map(|path| label(path.file()).filter(|_| is_used(path))).collect();
-    let own = || paths.iter().zip(&found).filter(|it| is_used(it.0) && split(it.0) == first);
-    // The spelling and the size of each class.
-    let mut classes = BTreeMap::<String, (&String, usize)>::new();
-    for label in own().filter_map(|it| it.1.as_ref()) {
-        classes.entry(folded(label)).or_insert((label, 0)).1 += 1;
+    let training = || {
+        let images = paths.iter().zip(&found);
+        images.filter(|(path, _)| is_used(path) && split(path) == first)
+    };
+    let mut classes = BTreeMap::<String, Class<'_>>::new();
+    for spelling in training().filter_map(|(_, label)| label.as_ref()) {
+        classes.entry(folded(spelling)).or_insert(Class { spelling, images: 0 }).images += 1;
     }
     let is_known = |name: &str| position(known, name).is_some();
-    classes.retain(|name, class| class.1 > 1 || is_known(name));
-    let class = |label: &Option<String>| Some(classes.get(&folded(label.as_ref()?))?.0);
-    let total = own().count();
-    let labelled = classes.values().map(|it| it.1).sum::<usize>();
+    classes.retain(|name, class| class.images > 1 || is_known(name));
+    let class = |label: &Option<String>| Some(classes.get(&folded(label.as_ref()?))?.spelling);
+    let total = training().count();
+    let labelled: usize = classes.values().map(|class| class.images).sum();
     let splits: BTreeSet<Split> = classes.keys().filter_map(|name| Split::of(name)).collect();
     let are_classes = classes.len() > 1 && labelled >= MIN_AVERAGE * classes.len()
         || !classes.is_empty() && classes.keys().all(|name| is_known(name));
-    let odd =
-        own().find(|it| class(it.1).is_none()).filter(|_| (total - labelled) * ONE_IN > total);
-    let example = own().find(|it| class(it.1).is_some());
-    let (None, Some((example, label)), true, 0 | 1) = (odd, example, are_classes, splits.len())
-    else {
-        let name = odd.or(example).map(|it| it.0.file()).unwrap_or_default();
+    let lacks_many = (total - labelled) * ONE_IN > total;
+    let odd = training().find(|(_, label)| class(label).is_none()).filter(|_| lacks_many);
+    let example = training().find(|(_, label)| class(label).is_some());
+    let are_usable = are_classes && odd.is_none() && splits.len() <= 1;
+    let Some((example, label)) = example.filter(|_| are_usable) else {
+        let name = odd.or(example).map(|(path, _)| path.file()).unwrap_or_default();
         return Err(format!("file names such as {} do not tell classes apart", shown(name)));
     };
     let of_image = |(path, label): (&Path, _)| {
@@ -114,10 +122,10 @@ fn meaningful(text: &str) -> Option<String> {
             || words(word).iter().all(|part| has_word(MEANINGLESS, part))
     };
     let mut text = text.trim_matches(SEPARATORS);
-    while let Some((_, rest)) = text.split_once(SEPARATORS).filter(|it| is_empty(it.0)) {
+    while let Some((_, rest)) = text.split_once(SEPARATORS).filter(|(first, _)| is_empty(first)) {
         text = rest;
     }
-    while let Some((rest, _)) = text.rsplit_once(SEPARATORS).filter(|it| is_empty(it.1)) {
+    while let Some((rest, _)) = text.rsplit_once(SEPARATORS).filter(|(_, last)| is_empty(last)) {
         text = rest;
     }
     (!is_empty(text)).then(|| text.to_owned())

@@ -30,11 +30,11 @@ impl<T: FileTree> Finder<'_, T> {
         };
         let own = self.list(original);
         let photos: BTreeSet<_> =
-            variants::images(&own).map(|file| variants::photo_of(file).0).collect();
+            variants::images(&own).map(|file| variants::photo_of(file).name).collect();
         let repeats = |folder: &&Entry<_>| {
             let inner = self.list(folder);
             let known = variants::images(&inner)
-                .filter(|file| photos.contains(&variants::photo_of(file).0));
+                .filter(|file| photos.contains(&variants::photo_of(file).name));
             share_folders(&inner, &own) || known.count() * 2 > inner.len()
         };
         variants.into_iter().filter(repeats).cloned().collect()

@@ -33,8 +33,15 @@ pub(super) fn folders<S>(entries: &[Entry<S>]) -> Option<(&Entry<S>, Vec<&Entry<
     (!variants.is_empty()).then_some((original, variants))
 }
 
-/// The name of the photo that a file shows, without its ending, and whether the file is marked as a variant.
-pub(super) fn photo_of<S>(file: &Entry<S>) -> (String, bool) {
+/// The photo that a file shows.
+pub(super) struct Photo {
+    /// Without the ending and the marker.
+    pub(super) name: String,
+    /// Whether the file is marked as a variant.
+    is_marked: bool,
+}
+
+pub(super) fn photo_of<S>(file: &Entry<S>) -> Photo {
     let name = name(file);
     let mut parts: Vec<&str> = without_ending(&name).split(SEPARATORS).collect();
     let marker = parts.iter().position(|part| is_marker(part.trim_end_matches(char::is_numeric)));
@@ -45,7 +52,7 @@ pub(super) fn photo_of<S>(file: &Entry<S>) -> (String, bool) {
         Some(_) | None => {}
     }
     parts.retain(|part| !has_word(ORIGINALS, part));
-    (parts.join("_"), marker.is_some())
+    Photo { name: parts.join("_"), is_marked: marker.is_some() }
 }
 
 pub(super) fn images<S>(entries: &[Entry<S>]) -> impl Iterator<Item = &Entry<S>> {
@@ -55,10 +62,10 @@ pub(super) fn images<S>(entries: &[Entry<S>]) -> impl Iterator<Item = &Entry<S>>
 /// The names of those entries of a folder that are variants of its other entries.
 pub(in crate::formats::folder) fn among<S>(entries: &[Entry<S>]) -> BTreeSet<Vec<u8>> {
     let files: Vec<_> = images(entries).map(|file| (file, photo_of(file))).collect();
-    let unmarked = files.iter().filter(|(_, (_, is_marked))| !is_marked);
-    let photos: BTreeSet<&String> = unmarked.map(|(_, (photo, _))| photo).collect();
+    let unmarked = files.iter().filter(|(_, photo)| !photo.is_marked);
+    let photos: BTreeSet<&String> = unmarked.map(|(_, photo)| &photo.name).collect();
     let of_photos =
-        files.iter().filter(|(_, (photo, is_marked))| *is_marked && photos.contains(photo));
+        files.iter().filter(|(_, photo)| photo.is_marked && photos.contains(&photo.name));
     let beside_original = folders(entries).into_iter().flat_map(|(_, variants)| variants);
     let beside_files = super::folders(entries)
         .filter(|folder| !photos.is_empty() && has_word("masks thumbs thumbnails", &name(folder)));

@@ -264,7 +264,9 @@ fn the_flags_of_orange_name_the_label_and_what_is_no_input() {
 fn splits_may_have_any_format_in_a_folder_or_an_archive() {
     let csv = csv();
     let lines = json_lines();
-    let (csv, lines, book) = (csv.as_bytes(), lines.as_bytes(), workbook(&[("One", &sheet(&csv))]));
+    let book = workbook(&[("One", &sheet(&csv))]);
+    let csv = csv.as_bytes();
+    let lines = lines.as_bytes();
     let id = open(zip(&[("train.csv", csv), ("test.csv", csv)])).unwrap().id().to_owned();
     for files in [
         [("Train.xlsx", &book[..]), ("test.xlsx", &book), ("sample_submission.csv", b"id")],

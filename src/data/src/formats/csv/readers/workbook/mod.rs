@@ -31,6 +31,28 @@ const LARGER: usize = 4;
 
 type Workbook<'a> = Xlsx<Cursor<&'a [u8]>>;
 
+/// A sheet that may be the table.
+struct Candidate<'a> {
+    /// Whether it has the first column that is expected.
+    has_column: bool,
+    /// Whether it has the name of the split that is looked for.
+    is_named_as_wanted: bool,
+    name: String,
+    grid: Grid<'a>,
+}
+
+impl Candidate<'_> {
+    fn beats(&self, earlier: &Self) -> bool {
+        if self.has_column != earlier.has_column {
+            self.has_column
+        } else if self.is_named_as_wanted != earlier.is_named_as_wanted {
+            self.is_named_as_wanted
+        } else {
+            self.grid.cell_count() > LARGER * earlier.grid.cell_count()
+        }
+    }
+}
+
 pub(super) fn parse(
     file: &Path,
     bytes: &[u8],
@@ -46,7 +68,7 @@ pub(super) fn parse(
     });
     let names: Vec<String> = sheets.take(MAX_SHEETS).map(|sheet| sheet.name.clone()).collect();
     let wanted = if expected.is_question { &TEST_NAMES[..] } else { &TRAIN_NAMES };
-    let mut best = None::<((bool, bool), String, Grid<'_>)>;
+    let mut best: Option<Candidate<'_>> = None;
     let mut filled = Vec::new();
     for name in names {
         let grid = Grid::new(file, bytes.len());
@@ -56,15 +78,14 @@ pub(super) fn parse(
         }
         filled.push(name.clone());
         let has_column = expected.names.first().is_some_and(|column| grid.begins_with(column));
-        let rank = (has_column, wanted.contains(&name.to_lowercase().as_str()));
-        if best.as_ref().is_none_or(|(old, _, other)| {
-            (rank, grid.cell_count()) > (*old, LARGER * other.cell_count())
-        }) {
-            best = Some((rank, name, grid));
+        let is_named_as_wanted = wanted.contains(&name.to_lowercase().as_str());
+        let candidate = Candidate { has_column, is_named_as_wanted, name, grid };
+        if best.as_ref().is_none_or(|earlier| candidate.beats(earlier)) {
+            best = Some(candidate);
         }
     }
     let empty = "the workbook has no visible sheet with values; open it in Excel and save it again";
-    let (_, name, mut grid) = best.ok_or_else(|| refused(file, empty))?;
+    let Candidate { name, mut grid, .. } = best.ok_or_else(|| refused(file, empty))?;
     if is_current && extras.has_merges {
         grid = grid.unmerged(merges(file, &mut workbook, &name)?)?;
     }
@@ -182,7 +203,8 @@ fn cells<'a>(
 ) -> Result<Grid<'a>, DataError> {
     let mut reader =
         workbook.worksheet_cells_reader(name).map_err(|error| invalid(file, &error))?;
-    let rows = reader.dimensions().end.0 as usize + 1;
+    let (last_row, _) = reader.dimensions().end;
+    let rows = last_row as usize + 1;
     let are_percentages: Vec<bool> = reader.styles().iter().map(values::is_percent).collect();
     while let Some((cell, style)) =
         reader.next_cell_with_style_id().map_err(|error| invalid(file, &error))?
