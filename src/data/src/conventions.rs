@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     backbone_id::BackboneId,
     picture::tones::{Tones, Window},
+    set::sample_kind::SampleKind,
     source::choices::{GroupBy, LabelSource},
 };
 
@@ -18,8 +19,6 @@ pub enum Background {
     Light(u8),
     /// Photos, or drawings of both kinds.
     Varied,
-    /// Photos for tuning, which are resized as pretrained networks expect it. Only [`Conventions`] record this.
-    Photos,
 }
 
 impl Background {
@@ -28,7 +27,7 @@ impl Background {
         match self {
             Self::Dark(_) => Some(["light on dark", "dark on light"]),
             Self::Light(_) => Some(["dark on light", "light on dark"]),
-            Self::Varied | Self::Photos => None,
+            Self::Varied => None,
         }
     }
 }
@@ -42,7 +41,7 @@ pub struct Conventions {
     /// Bits that 16-bit images use, if fewer than all.
     #[doc(hidden)]
     pub bits: Option<u8>,
-    /// The background, and all that came after version 0.2.0, whose fields are fixed. `None` if there is nothing.
+    /// All details, under the name that literals of version 0.2.0 use. `None` if there are none.
     /// Use [`Conventions::details`] and [`Conventions::edit`].
     #[doc(hidden)]
     pub background: Option<Details>,
@@ -59,9 +58,12 @@ pub struct Conventions {
 #[serde(default)]
 #[non_exhaustive]
 pub struct Details {
-    /// Recorded only where the kind of the set does not imply it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub background: Option<Background>,
+    /// Recorded only where the kind of the set does not imply it, and never for fine-tuning.
+    #[serde(skip)]
+    background: Option<Background>,
+    /// Whether the samples are [`SampleKind::Photos`].
+    #[serde(skip)]
+    is_fine_tuning: bool,
     /// Whether photos for tuning are squeezed into their square. A backbone's id says that for itself.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub squeezed: bool,
@@ -96,6 +98,7 @@ pub struct Details {
 
 static NO_DETAILS: Details = Details {
     background: None,
+    is_fine_tuning: false,
     squeezed: false,
     balanced: false,
     temperature: None,
@@ -108,6 +111,16 @@ static NO_DETAILS: Details = Details {
     percentages: Vec::new(),
 };
 
+/// The values of the key `background`, which also says that a run is fine-tuning.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum BackgroundField {
+    Dark(u8),
+    Light(u8),
+    Varied,
+    Photos,
+}
+
 /// Conventions as one JSON object.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -116,6 +129,8 @@ struct Fields {
     label: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     bits: Option<u8>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    background: Option<BackgroundField>,
     #[serde(flatten)]
     details: Details,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -125,15 +140,35 @@ struct Fields {
 }
 
 impl From<Fields> for Conventions {
-    fn from(Fields { label, bits, details, nameless, backbone }: Fields) -> Self {
-        let background = Some(details).filter(|details| *details != NO_DETAILS);
-        Self { label, bits, background, nameless, backbone }
+    fn from(Fields { label, bits, background, mut details, nameless, backbone }: Fields) -> Self {
+        match background {
+            Some(BackgroundField::Dark(paper)) => {
+                details.background = Some(Background::Dark(paper))
+            }
+            Some(BackgroundField::Light(paper)) => {
+                details.background = Some(Background::Light(paper))
+            }
+            Some(BackgroundField::Varied) => details.background = Some(Background::Varied),
+            Some(BackgroundField::Photos) => details.is_fine_tuning = true,
+            None => {}
+        }
+        let details = Some(details).filter(|details| *details != NO_DETAILS);
+        Self { label, bits, background: details, nameless, backbone }
     }
 }
 
 impl From<Conventions> for Fields {
-    fn from(Conventions { label, bits, background, nameless, backbone }: Conventions) -> Self {
-        Self { label, bits, details: background.unwrap_or_default(), nameless, backbone }
+    fn from(conventions: Conventions) -> Self {
+        let Conventions { label, bits, background: details, nameless, backbone } = conventions;
+        let details = details.unwrap_or_default();
+        let background = match details.background {
+            _ if details.is_fine_tuning => Some(BackgroundField::Photos),
+            Some(Background::Dark(paper)) => Some(BackgroundField::Dark(paper)),
+            Some(Background::Light(paper)) => Some(BackgroundField::Light(paper)),
+            Some(Background::Varied) => Some(BackgroundField::Varied),
+            None => None,
+        };
+        Self { label, bits, background, details, nameless, backbone }
     }
 }
 
@@ -170,10 +205,25 @@ impl Conventions {
         conventions
     }
 
-    /// Whether the samples are photos for tuning.
+    /// Records what the samples are, and the background of small images.
     #[doc(hidden)]
-    pub fn has_photos(&self) -> bool {
-        self.details().background == Some(Background::Photos)
+    pub fn record_samples(&mut self, kind: SampleKind, background: Option<Background>) {
+        self.edit(|details| {
+            details.is_fine_tuning = kind == SampleKind::Photos;
+            details.background = background.filter(|_| kind != SampleKind::Photos);
+        });
+    }
+
+    /// Whether the samples are photos, on which a pretrained network is trained further.
+    #[doc(hidden)]
+    pub fn is_fine_tuning(&self) -> bool {
+        self.details().is_fine_tuning
+    }
+
+    /// The background of the training images, unless the kind of the set implies it.
+    #[doc(hidden)]
+    pub fn recorded_background(&self) -> Option<Background> {
+        self.details().background
     }
 
     /// The divisor of the scores, if the model is calibrated.
@@ -191,5 +241,28 @@ impl Conventions {
     #[doc(hidden)]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fine_tuning_and_backgrounds_share_their_released_key() {
+        for (kind, background, written) in [
+            (SampleKind::Photos, Some(Background::Varied), r#""photos""#),
+            (SampleKind::Pixels, Some(Background::Varied), r#""varied""#),
+            (SampleKind::Pixels, Some(Background::Dark(3)), r#"{"dark":3}"#),
+            (SampleKind::Pixels, Some(Background::Light(250)), r#"{"light":250}"#),
+        ] {
+            let mut conventions = Conventions::of_tones(Tones::of_bits(12));
+            conventions.record_samples(kind, background);
+            conventions.edit(|details| details.balanced = true);
+            let json = format!(r#"{{"bits":12,"background":{written},"balanced":true}}"#);
+            assert_eq!(serde_json::to_string(&conventions).unwrap(), json);
+            assert_eq!(serde_json::from_str::<Conventions>(&json).unwrap(), conventions);
+        }
+        assert!(serde_json::from_str::<Conventions>(r#"{"is_fine_tuning":true}"#).is_err());
     }
 }

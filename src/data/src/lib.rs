@@ -40,6 +40,7 @@ pub use set::{
     arrays::ArrayError,
     batches::{BatchSizeError, Batches},
     photos::LostSampleError,
+    sample_kind::SampleKind,
 };
 pub use shape::Shape;
 pub use source::{

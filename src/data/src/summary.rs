@@ -2,6 +2,7 @@
 
 use crate::{
     column::Column,
+    set::sample_kind::SampleKind,
     shape::Shape,
     text::{shown, thousands},
 };
@@ -11,17 +12,16 @@ const MAX_LISTED: usize = 10;
 pub(crate) fn describe(
     shape: &Shape,
     table: &[Column],
-    are_features: bool,
+    kind: SampleKind,
     names: &[String],
     remarks: &[String],
 ) -> String {
-    let (noun, form) = match table.len() {
-        0 if are_features => ("image", format!("{} each", counted(shape.values(), "feature"))),
-        0 => ("image", shape.dims().to_string()),
-        inputs if Column::are_detailed(table) => {
-            ("row", format!("{} each", counted(inputs, "input")))
-        }
-        inputs => ("row", format!("{} each", counted(inputs, "number"))),
+    let each = |count, noun| format!("{} each", counted(count, noun));
+    let (noun, form) = match kind {
+        SampleKind::Pixels | SampleKind::Photos => ("image", shape.dims().to_string()),
+        SampleKind::Features => ("image", each(shape.values(), "feature")),
+        SampleKind::Table if Column::are_detailed(table) => ("row", each(table.len(), "input")),
+        SampleKind::Table => ("row", each(table.len(), "number")),
     };
     let samples = match (shape.train, shape.test) {
         (0, test) => format!("{} to test on, none to train on", counted(test as usize, noun)),
@@ -79,7 +79,7 @@ mod tests {
             describe(
                 &shape(1_234_567, 3),
                 &[],
-                false,
+                SampleKind::Pixels,
                 &names,
                 &["1 file left out: 1 .webp".to_owned()]
             ),
@@ -88,11 +88,11 @@ mod tests {
         );
         let numbers: Vec<_> = (0..12).map(|i| i.to_string()).collect();
         assert_eq!(
-            describe(&shape(0, 12), &[], false, &numbers, &[]),
+            describe(&shape(0, 12), &[], SampleKind::Pixels, &numbers, &[]),
             "found 1 image to test on, none to train on, 2 x 2 RGB, 12 classes"
         );
         let many: Vec<_> = (0..1200).map(|i| format!("c{i}")).collect();
-        let text = describe(&shape(1, 1200), &[], false, &many, &[]);
+        let text = describe(&shape(1, 1200), &[], SampleKind::Pixels, &many, &[]);
         assert!(
             text.ends_with("1,200 classes: c0, c1, c2, c3, c4, c5, c6, c7, c8, c9 and 1,190 more")
         );

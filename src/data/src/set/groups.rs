@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Data, Split, manifest::Manifest, pieces};
+use super::{Data, Split, manifest::Manifest, pieces, sample_kind::SampleKind};
 use crate::{
     images::Images,
     source::hints::Fingerprint,
@@ -85,7 +85,7 @@ impl Data {
         let manifest = Manifest::of(shape.dims(), self.names(), shape.classes, &pieces(&splits))
             .with_table(self.table().to_vec())
             .with_backbone(self.backbone().cloned())
-            .with_photos(self.are_photos());
+            .with_photos(self.sample_kind() == SampleKind::Photos);
         Self::of_manifest("part", manifest, splits).with_conventions(self.conventions.clone())
     }
 }

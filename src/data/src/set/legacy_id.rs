@@ -1,14 +1,15 @@
 //! The ids that sets of files had in format 2, by which its models and stores still name them.
 
-use super::Data;
+use super::{Data, sample_kind::SampleKind};
 use crate::source::kind_of;
 
 impl Data {
     /// Whether this is the set's id, now or in format 2.
     #[doc(hidden)]
     pub fn has_id(&self, id: &str) -> bool {
-        let may_be_legacy = self.manifest().is_some_and(|manifest| !manifest.has_photos())
-            && kind_of(id) == kind_of(self.id());
+        let may_be_legacy =
+            self.manifest().is_some_and(|manifest| manifest.sample_kind() != SampleKind::Photos)
+                && kind_of(id) == kind_of(self.id());
         self.id() == id || may_be_legacy && self.legacy_id() == id
     }
 

@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::sample_kind::SampleKind;
 use crate::{
     backbone_id::BackboneId,
     column::Column,
@@ -94,9 +95,17 @@ impl Manifest {
         Self { pieces, ..self }
     }
 
-    /// Whether the samples are photos for fine-tuning.
-    pub fn has_photos(&self) -> bool {
-        self.photos
+    /// What the samples are.
+    pub fn sample_kind(&self) -> SampleKind {
+        if self.photos {
+            SampleKind::Photos
+        } else if !self.table.is_empty() {
+            SampleKind::Table
+        } else if self.backbone.is_some() {
+            SampleKind::Features
+        } else {
+            SampleKind::Pixels
+        }
     }
 
     fn dims(&self) -> Option<Dims> {

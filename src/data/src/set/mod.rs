@@ -12,6 +12,7 @@ mod legacy_id;
 pub mod manifest;
 pub(crate) mod photos;
 pub(crate) mod pooled;
+pub(crate) mod sample_kind;
 
 use std::{
     fmt,
@@ -30,6 +31,7 @@ use crate::{
 };
 use features::FileHash;
 use manifest::{Content as Pieces, Manifest, PIECE};
+use sample_kind::SampleKind;
 
 /// An open data set; clones share its content.
 #[derive(Clone)]
@@ -146,10 +148,15 @@ impl Data {
         self.manifest().map_or(&[], Manifest::table)
     }
 
-    /// Whether the samples are pixels, rather than rows of a table or features.
+    /// What the samples are.
+    pub fn sample_kind(&self) -> SampleKind {
+        self.manifest().map_or(SampleKind::Pixels, Manifest::sample_kind)
+    }
+
+    /// Whether the samples can be shown as images, unlike rows of a table and features.
     #[doc(hidden)]
     pub fn are_images(&self) -> bool {
-        self.table().is_empty() && self.backbone().is_none()
+        matches!(self.sample_kind(), SampleKind::Pixels | SampleKind::Photos)
     }
 
     /// The dimensions and sizes of the set.
@@ -171,7 +178,7 @@ impl Data {
     pub fn found(&self) -> Option<String> {
         let Content { names, shape, .. } = &*self.content;
         (!self.is_drawn()).then(|| {
-            summary::describe(shape, self.table(), self.backbone().is_some(), names, &self.remarks)
+            summary::describe(shape, self.table(), self.sample_kind(), names, &self.remarks)
         })
     }
 
@@ -208,7 +215,7 @@ impl Data {
     /// The properties in which the classes of images differ; none for tables and generated digits.
     #[doc(hidden)]
     pub fn cues(&self) -> Cues {
-        let has_none = self.is_drawn() || !self.are_images() || self.are_photos();
+        let has_none = self.is_drawn() || self.sample_kind() != SampleKind::Pixels;
         *self.content.cues.get_or_init(|| match has_none {
             true => Cues::default(),
             false => Cues::of(self.shape().dims(), &examples(self.train(1), self.train_labels())),
@@ -220,7 +227,7 @@ impl Data {
     pub fn background(&self) -> Background {
         match self.is_drawn() {
             true => Background::Dark(0),
-            false if self.are_photos() => Background::Varied,
+            false if self.sample_kind() == SampleKind::Photos => Background::Varied,
             false => Background::of_set(
                 self.shape().dims(),
                 &examples(self.train(1), self.train_labels()),

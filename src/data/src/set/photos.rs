@@ -63,12 +63,6 @@ impl Split {
 }
 
 impl Data {
-    /// Whether the samples are photos for fine-tuning.
-    #[doc(hidden)]
-    pub fn are_photos(&self) -> bool {
-        self.manifest().is_some_and(Manifest::has_photos)
-    }
-
     /// The photos in `file`, which has the content that the manifest describes. The caller compares the ids.
     ///
     /// # Errors
@@ -198,7 +192,7 @@ mod tests {
         assert_eq!((batch(&data), batch(&data)[[1, 7]]), (batch(&loaded), 3.0 / 255.0));
         assert_eq!(data.test_batch(&[9], 1), loaded.test_batch(&[9], 1));
         assert_eq!(data.test(1).0.row(2), loaded.test(1).0.row(2));
-        assert!(data.check().is_ok() && data.are_photos());
+        assert!(data.check().is_ok() && data.sample_kind() == crate::SampleKind::Photos);
     }
 
     #[test]

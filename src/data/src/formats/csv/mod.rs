@@ -80,11 +80,9 @@ pub(crate) fn open(
     if tested.is_empty() {
         return Err(too_few_rows(&first, &classes));
     }
-    let mut details = Details {
-        percentages: hints.percentages.clone(),
-        unordered_dates: hints.unordered_dates.clone(),
-        ..Details::default()
-    };
+    let mut details = Details::default();
+    details.percentages.clone_from(&hints.percentages);
+    details.unordered_dates.clone_from(&hints.unordered_dates);
     details.record_choices(hints);
     let mut inputs = reading.table.clone();
     if inputs.is_empty() {
