@@ -56,7 +56,7 @@ pub use crate::{
     conventions::{Background, Details},
     file_type::lfs_pointer,
     formats::{
-        csv::{Questions, Spreadsheet, column_names, first_rows},
+        csv::{PredictionInput, Spreadsheet, column_names, first_rows},
         folder::{FoundImage, images_below, is_container, visit_images},
     },
     frame::{Frame, PHOTO_SIDE, Turn},

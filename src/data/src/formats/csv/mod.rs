@@ -43,7 +43,7 @@ use dialect::parsed::{FITTED, NUMBERS_READ, REPORTED_ROWS, WHOLE};
 use encoder::{BadCell, Encoder};
 use files::{Tables, tables};
 use identifiers::Grouping;
-pub use prediction::Questions;
+pub use prediction::PredictionInput;
 use rows::LabelledRows;
 pub(crate) use sheet::Sheet;
 pub use spreadsheet::Spreadsheet;

@@ -15,14 +15,14 @@ const MAX_NOTED: usize = 3;
 
 /// The rows of a file as samples.
 #[derive(Debug)]
-pub struct Questions {
+pub struct PredictionInput {
     sheet: Sheet,
     samples: Images,
     notes: Vec<Option<String>>,
     remarks: Vec<String>,
 }
 
-impl Questions {
+impl PredictionInput {
     /// Reads a file, labelled or not, for a model with these inputs.
     ///
     /// # Errors

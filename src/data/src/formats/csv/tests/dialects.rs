@@ -170,7 +170,7 @@ fn every_row_is_answered_and_comes_back() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let ask = |text: &str, inputs: &[Column]| {
         std::fs::write(file.path(), text).unwrap();
-        Questions::read(file.path(), inputs, &Hints::default()).unwrap()
+        PredictionInput::read(file.path(), inputs, &Hints::default()).unwrap()
     };
     let asked =
         ask("Price;age\n1,234;old\n2,468;2,5\n", &[column("age", 2.5), column("price", 1234.0)]);

@@ -5,7 +5,7 @@ mod spellings;
 use std::fs;
 
 use crate::{
-    Data, DataError, Hints, Questions, Reading, Rules, Source,
+    Data, DataError, Hints, PredictionInput, Reading, Rules, Source,
     fixtures::{corrupted, gzip, zip},
 };
 
@@ -132,7 +132,7 @@ fn written_back(bytes: impl AsRef<[u8]>) -> String {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), bytes).unwrap();
     let inputs = open(csv()).unwrap().table().to_vec();
-    let asked = Questions::read(file.path(), &inputs, &Hints::default()).unwrap();
+    let asked = PredictionInput::read(file.path(), &inputs, &Hints::default()).unwrap();
     let answers = (0..asked.samples().count()).map(|_| ("a", 1.0));
     String::from_utf8(asked.answered(answers)).unwrap().replace(",a,1.0000", "")
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{csv, open, parts, read, says, sheet, table, workbook, zip_of};
-use crate::{Column, Data, DateOrder, Hints, Questions, Rules};
+use crate::{Column, Data, DateOrder, Hints, PredictionInput, Rules};
 
 fn detailed(bytes: impl AsRef<[u8]>) -> Data {
     read(bytes, &Hints { is_detailed: true, ..Hints::default() }).unwrap()
@@ -13,12 +13,12 @@ fn ask(
     trained: &Data,
     bytes: impl AsRef<[u8]>,
     order: Option<DateOrder>,
-) -> Result<Questions, String> {
+) -> Result<PredictionInput, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), bytes).unwrap();
     let hints = Hints { date_order: order, ..Hints::default() };
     let hints = hints.with_details(trained.conventions().details());
-    Questions::read(file.path(), trained.table(), &hints).map_err(|error| error.to_string())
+    PredictionInput::read(file.path(), trained.table(), &hints).map_err(|error| error.to_string())
 }
 
 fn first_row(trained: &Data, text: &str) -> Vec<u8> {
