@@ -22,7 +22,7 @@ use super::{
     owned_files::{OwnedFiles, layouts},
 };
 use crate::data::{
-    Data,
+    Data, SampleKind,
     assembly::Assembly,
     kind_of,
     manifest::{MAX_MANIFEST, Manifest, PIECE},
@@ -160,7 +160,7 @@ fn read_manifest(folder: &Path, id: &str) -> Option<Manifest> {
 
 /// Reads a set piece by piece; `None` or another id if a piece does not match the manifest.
 fn assemble(id: &str, manifest: &Manifest, mut file: File) -> io::Result<Option<Data>> {
-    if manifest.has_photos() {
+    if manifest.sample_kind() == SampleKind::Photos {
         return match Data::of_file(kind_of(id), manifest.clone(), file) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(None),
             opened => opened.map(Some),

@@ -28,7 +28,7 @@ pub(crate) fn begin_with(mut run: Run, name: &Path, file: Bytes) -> Result<Run, 
     let is_resnet =
         SafeTensors::deserialize(&file).is_ok_and(|it| it.tensor("conv1.weight").is_ok());
     let wrong = |reason: String| ModelError::File { path: name.display().to_string(), reason };
-    let network = match is_resnet && spec.form.conventions.has_photos() {
+    let network = match is_resnet && spec.form.conventions.is_fine_tuning() {
         true => Network::from_resnet(spec.network.clone(), &tensors_in(&file).map_err(wrong)?)?,
         false => of_model(spec, name, &file)?,
     };

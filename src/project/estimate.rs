@@ -37,7 +37,8 @@ impl Project {
     pub fn estimate(&self) -> Result<f64, ProjectError> {
         self.settings()?;
         let threads = Pool::default_threads(1);
-        let is_tuned = || self.model().is_ok_and(|model| model.spec.form.conventions.has_photos());
+        let is_tuned =
+            || self.model().is_ok_and(|model| model.spec.form.conventions.is_fine_tuning());
         if self.given(false).init.is_some() && is_tuned() {
             let photos = self.photo_count();
             let weights = default_weights(Fallback::Allowed);

@@ -56,7 +56,8 @@ impl SpecBuilder {
     /// Checks that the data were read as the settings ask.
     fn check_reading(&self, Spec { form, .. }: &Spec) -> Result<(), SpecError> {
         let is_squeezed = form.frame().is_some_and(|it| it.is_squeezed());
-        let fits = form.conventions.has_photos() || self.crop.is_none_or(|it| it != is_squeezed);
+        let fits =
+            form.conventions.is_fine_tuning() || self.crop.is_none_or(|it| it != is_squeezed);
         require(fits, "crop", is_squeezed, Problem::Crop)?;
         let ignored = self.ignore.as_deref().unwrap_or_default();
         let is_input = |column| ignored.iter().any(|it| it == Column::source(column));
@@ -67,7 +68,7 @@ impl SpecBuilder {
 
     fn check_features(&self, spec: &Spec) -> Result<(), SpecError> {
         let (network, has_features) = (&spec.network, spec.form.backbone().is_some());
-        let are_photos = spec.form.conventions.has_photos();
+        let are_photos = spec.form.conventions.is_fine_tuning();
         require(self.tune.is_none_or(|it| it == are_photos), "tune", "", Problem::Tune)?;
         if are_photos {
             let layers = &network.layers;

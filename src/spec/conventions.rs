@@ -14,17 +14,15 @@ impl Spec {
         // Machines with private images have to agree on a spec without comparing them.
         let measured = (self.placement != Placement::Federated).then(|| data.background());
         let background = measured.filter(|it| *it != self.implied_background());
-        let background = data.are_photos().then_some(Background::Photos).or(background);
         let backbone = data.backbone().cloned();
         self.form.conventions = Conventions { backbone, ..data.conventions().clone() };
-        self.form.conventions.edit(|it| it.background = background);
+        self.form.conventions.record_samples(data.sample_kind(), background);
         self
     }
 
     /// The background of the training images.
     pub(crate) fn background(&self) -> Background {
-        let recorded =
-            self.form.conventions.details().background.filter(|it| *it != Background::Photos);
+        let recorded = self.form.conventions.recorded_background();
         recorded.unwrap_or_else(|| self.implied_background())
     }
 

@@ -7,7 +7,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    data::{BackboneId, Background, Column, Conventions, Data, Frame, PHOTO_SIDE, Reading, Source},
+    data::{BackboneId, Column, Conventions, Data, Frame, PHOTO_SIDE, Reading, Source},
     ff::{Map, NetworkSpec, ResNet},
 };
 
@@ -39,9 +39,8 @@ impl SampleForm {
         let classes = if is_numbered { Vec::new() } else { data.names().to_vec() };
         let (channels, height, width) = (shape.channels, shape.height, shape.columns());
         let backbone = data.backbone().cloned();
-        let background = data.are_photos().then_some(Background::Photos);
         let mut conventions = Conventions { backbone, ..Conventions::default() };
-        conventions.edit(|it| it.background = background);
+        conventions.record_samples(data.sample_kind(), None);
         Self { channels, height, width, classes, table: data.table().to_vec(), conventions }
     }
 
@@ -55,7 +54,7 @@ impl SampleForm {
     pub(crate) fn frame(&self) -> Option<Frame> {
         let tuned = self
             .conventions
-            .has_photos()
+            .is_fine_tuning()
             .then(|| Frame::whole(self.height).squeezed(self.conventions.details().squeezed));
         tuned.or(self.backbone().map(BackboneId::frame))
     }
@@ -72,7 +71,7 @@ impl SampleForm {
     /// Reading options that bring samples as close to this form as possible.
     pub(crate) fn reading(&self, source: &Source) -> Reading {
         let &Self { channels, height, width, .. } = self;
-        if self.conventions.has_photos() {
+        if self.conventions.is_fine_tuning() {
             return Reading::default();
         }
         Reading { table: self.table.clone(), ..source.fitting(channels, height, width) }
@@ -107,7 +106,7 @@ impl SampleForm {
             && self.backbone().is_none_or(|it| {
                 it.is_sound() && !is_table && self.measures() == [1, 1, feature_count(it)]
             })
-            && (!self.conventions.has_photos() || self.are_photos_for(network))
+            && (!self.conventions.is_fine_tuning() || self.are_photos_for(network))
             && names.len() == self.classes.len()
             && names.len() <= network.classes
     }

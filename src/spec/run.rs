@@ -3,7 +3,7 @@
 use super::{
     MAX_SPEC_BYTES, Problem, Spec, SpecBuilder, SpecError, Start, UnfitError, check::require,
 };
-use crate::data::{Data, Details};
+use crate::data::{Data, Details, SampleKind};
 
 /// A checked spec with its open data set.
 #[derive(Clone, Debug)]
@@ -39,7 +39,7 @@ impl SpecBuilder {
         let mut spec = settings.build_without_recipe(data)?.with_conventions(data);
         spec.form.conventions.edit(|it| {
             it.balanced = self.balance == Some(true);
-            it.squeezed = self.crop == Some(false) && data.are_photos();
+            it.squeezed = self.crop == Some(false) && data.sample_kind() == SampleKind::Photos;
         });
         require(spec.canonical().len() <= MAX_SPEC_BYTES, "data", data.id(), Problem::ClassNames)?;
         Ok(spec)
@@ -51,7 +51,7 @@ impl SpecBuilder {
     /// See [`SpecBuilder::build`].
     pub fn check(&self, data: Data) -> Result<Run, SpecError> {
         // Such a run would silently start from random weights.
-        require(!data.are_photos(), "tune", "", Problem::Tune)?;
+        require(data.sample_kind() != SampleKind::Photos, "tune", "", Problem::Tune)?;
         Ok(Run { spec: self.build(&data)?, data, start: None })
     }
 }

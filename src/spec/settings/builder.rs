@@ -137,7 +137,7 @@ macro_rules! builder {
                     date_order: None,
                     balance: spec.form.conventions.details().balanced.then_some(true),
                     crop: spec.form.frame().is_some_and(|it| it.is_squeezed()).then_some(false),
-                    tune: spec.form.conventions.has_photos().then_some(true),
+                    tune: spec.form.conventions.is_fine_tuning().then_some(true),
                     features: spec.form.conventions.backbone.as_ref().map(spec::Features::of),
                     products: network.layers.is_convolutional().then_some(products),
                 };

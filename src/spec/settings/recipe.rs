@@ -9,7 +9,7 @@ use super::{
     tuning::tuning,
 };
 use crate::{
-    data::{Background, Cues, Data, Shape, kind_of},
+    data::{Background, Cues, Data, SampleKind, Shape, kind_of},
     ff::{Architecture, Head, LrSchedule, Map, Norm, Objective, Optimizer, Products},
     spec::{Features, Preset, Spec, SpecError},
 };
@@ -161,7 +161,7 @@ impl SpecBuilder {
     #[must_use]
     pub fn chosen(&self, data: &Data) -> Self {
         let of = |recipe: Preset| recipe.settings(self, data).except(self);
-        if data.are_photos() {
+        if data.sample_kind() == SampleKind::Photos {
             return tuning(self, data).except(self);
         }
         if let Some(recipe) = self.recipe.or((!data.table().is_empty()).then_some(Preset::Tables)) {

@@ -2,7 +2,7 @@
 
 use crate::{
     backbone::{PixelCause, pixel_causes},
-    data::{Data, kind_of},
+    data::{Data, SampleKind, kind_of},
     ff::ResNet,
     train::config::RunConfig,
 };
@@ -10,7 +10,11 @@ use crate::{
 /// `None` unless the samples are pixels that might be photos.
 pub(crate) fn pixel_note(config: &RunConfig, data: &Data) -> Option<String> {
     let are_digits = ["digits", "mnist"].contains(&kind_of(data.id()));
-    if !data.are_images() || data.are_photos() || data.shape().height == 1 || are_digits {
+    if !data.are_images()
+        || data.sample_kind() == SampleKind::Photos
+        || data.shape().height == 1
+        || are_digits
+    {
         return None;
     }
     let causes = pixel_causes(&config.settings, &config.reading, data);

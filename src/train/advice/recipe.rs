@@ -2,7 +2,7 @@
 
 use super::{pixels::pixel_note, tuning::duration_note};
 use crate::{
-    data::{Cues, Data, counted, kind_of},
+    data::{Cues, Data, SampleKind, counted, kind_of},
     events::{EventSink, notes::note},
     ff::Objective,
     spec::{ActivationKind, Placement, Run, Spec, SpecBuilder},
@@ -62,7 +62,7 @@ pub(crate) fn report_recipe(
     for (matters, cue, is_kept, flag) in [
         (handedness, "left and right", !network.flip, "--flip false"),
         (
-            brightness && !data.are_photos(),
+            brightness && data.sample_kind() != SampleKind::Photos,
             "brightness or contrast",
             network.standardized,
             "--keep-brightness true",
@@ -139,7 +139,9 @@ pub(crate) fn machine_limit(config: &RunConfig, run: &Run) -> Option<String> {
         (true, false) => {
             "; on MNIST that costs 1.3 points of accuracy in 1,200 steps, and 0.4 in 4,800"
         }
-        (true, true) if run.data.are_photos() => ", at some cost in accuracy",
+        (true, true) if run.data.sample_kind() == SampleKind::Photos => {
+            ", at some cost in accuracy"
+        }
         (true, true) => "; on 2,000 photos that costs 4 points of accuracy in 5 epochs",
         (false, _) => ", at some cost in accuracy",
     };
@@ -153,13 +155,14 @@ pub(crate) fn machine_limit(config: &RunConfig, run: &Run) -> Option<String> {
 /// Estimates the duration of a convolutional run, and suggests how to shorten it.
 pub(crate) fn report_duration(sink: &mut dyn EventSink, run: &Run, threads: usize) {
     let spec = &run.spec;
-    let is_short = spec.network.steps < MIN_TIMED_STEPS && !run.data.are_photos();
+    let is_short =
+        spec.network.steps < MIN_TIMED_STEPS && run.data.sample_kind() != SampleKind::Photos;
     if !spec.network.layers.is_convolutional() || is_short {
         return;
     }
     let pool = Pool::new(threads);
     let Ok(seconds) = pool.inside(|| bench::whole_run(run, threads, &pool)) else { return };
-    if run.data.are_photos() {
+    if run.data.sample_kind() == SampleKind::Photos {
         return note(sink, duration_note(spec, seconds));
     }
     let mut message =

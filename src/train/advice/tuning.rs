@@ -30,7 +30,8 @@ fn times(seconds: f64, speedup: f64) -> String {
 
 /// Says who can get the photos; `None` unless a node serves any.
 pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<String> {
-    let is_served = spec.form.conventions.has_photos() && spec.placement != Placement::Federated;
+    let is_served =
+        spec.form.conventions.is_fine_tuning() && spec.placement != Placement::Federated;
     let who = match network.secret.is_some() || network.allowed.is_some() {
         true => "the machines that this locked run admits get them",
         false => {
@@ -85,7 +86,7 @@ impl Verdict {
         }
         // A federated model has learnt from other photos too, so it has no quick counterpart here.
         let is_comparable =
-            spec.form.conventions.has_photos() && spec.placement != Placement::Federated;
+            spec.form.conventions.is_fine_tuning() && spec.placement != Placement::Federated;
         let config = config.clone();
         let spec = spec.clone();
         is_comparable.then(|| {

@@ -9,7 +9,8 @@ use crate::{
     },
     cache::seen,
     data::{
-        BackboneId, Data, Frame, Hints, PHOTO_SIDE, Reading, Source, Watch, counted, listed_names,
+        BackboneId, Data, Frame, Hints, PHOTO_SIDE, Reading, SampleKind, Source, Watch, counted,
+        listed_names,
     },
     ff::Objective,
     model::{Model, ModelError, begin_with},
@@ -64,7 +65,7 @@ impl RunConfig {
         let mut inherited = shape_of(&model.spec);
         let layers = &model.spec.network.layers;
         if layers.is_convolutional()
-            && !data.are_photos()
+            && data.sample_kind() != SampleKind::Photos
             && self.settings.wants_convolutions(&data)
         {
             inherited.recipe = Some(Preset::Images);
@@ -76,7 +77,7 @@ impl RunConfig {
     }
 
     fn check_inherited(&self, Spec { form, .. }: &Spec) -> Result<(), FeaturesError> {
-        if self.settings.tune.is_some_and(|tunes| tunes != form.conventions.has_photos()) {
+        if self.settings.tune.is_some_and(|tunes| tunes != form.conventions.is_fine_tuning()) {
             return Err(FeaturesError::TuningInherited);
         }
         if form

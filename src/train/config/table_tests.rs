@@ -6,7 +6,7 @@ use tempfile::TempDir;
 
 use super::{tests::parse, *};
 use crate::{
-    data::{Column, Questions},
+    data::{Column, PredictionInput},
     ff::{Inline, Key, Purpose},
     model::{Judgement, Model},
     train::{TrainOptions, train},
@@ -44,10 +44,10 @@ impl Table {
         (model, judged)
     }
 
-    fn ask(&self, model: &Model, rows: &str) -> Questions {
+    fn ask(&self, model: &Model, rows: &str) -> PredictionInput {
         let file = self.0.path().join("new.csv");
         fs::write(&file, rows).unwrap();
-        Questions::read(&file, &model.spec.form.table, &model.spec.hints()).unwrap()
+        PredictionInput::read(&file, &model.spec.form.table, &model.spec.hints()).unwrap()
     }
 }
 

@@ -44,7 +44,7 @@ pub(crate) fn read_with_hints(
         return by(Rules::V03).ok().filter(|data| data.has_id(&spec.data)).map_or(found, Ok);
     }
     let reading = reading.or(spec.form.reading(source));
-    let with = |hints: &Hints, watch: &mut Watch<'_>| match spec.form.conventions.has_photos() {
+    let with = |hints: &Hints, watch: &mut Watch<'_>| match spec.form.conventions.is_fine_tuning() {
         true => Ok(in_classes_of(spec, read_previews(source, &reading, hints, watch)?)),
         false => Ok(read(source, &reading, hints, watch)?),
     };
@@ -54,7 +54,7 @@ pub(crate) fn read_with_hints(
     });
     let earlier = earlier_rules(spec, source, found.as_ref().ok());
     // Features and photos take long, so they are first made only of sets that have the run's classes.
-    let is_plain = !spec.form.conventions.has_photos() && spec.form.backbone().is_none();
+    let is_plain = !spec.form.conventions.is_fine_tuning() && spec.form.backbone().is_none();
     let may_be_own =
         |data: &Data| is_plain || data.names() == spec.form.names(spec.network.classes);
     let (found, waiting) = match found {

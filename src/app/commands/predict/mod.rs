@@ -12,7 +12,7 @@ use super::shared::{
 };
 use crate::{
     app::{cli::PredictArgs, view::complain},
-    data::{Hints, Questions},
+    data::{Hints, PredictionInput},
     model::{ImageReader, Model},
     system::pool::Pool,
     text::{shown_path, thousands},
@@ -69,7 +69,7 @@ fn rows(model: &Model, args: &PredictArgs, pool: &Pool, answers: &mut Answers) -
     let mut table = None;
     for file in &args.files {
         let name = shown_path(file);
-        let read = Questions::read(file, &model.spec.form.table, &hints);
+        let read = PredictionInput::read(file, &model.spec.form.table, &hints);
         let Ok(questions) = read.inspect_err(|error| answers.fail(&name, &error.to_string()))
         else {
             continue;

@@ -37,7 +37,7 @@ use crate::{
         dashboard::{HOME, asset},
         own_program,
     },
-    data::{MAX_FILE, Questions},
+    data::{MAX_FILE, PredictionInput},
     ff::Inline,
     model::{FileKind, Model, Prediction, UNLIKE},
     project::Project,
@@ -152,7 +152,7 @@ fn predict_row(
     let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
     let file = folder.path().join("row.csv");
     fs::write(&file, table).map_err(failed)?;
-    let questions = Questions::read(&file, &model.spec.form.table, &model.spec.hints())?;
+    let questions = PredictionInput::read(&file, &model.spec.form.table, &model.spec.hints())?;
     let answers = model.probabilities(questions.samples(), &Inline);
     let first = answers
         .rows()
