@@ -3,11 +3,15 @@
 use crate::map::Map;
 use crate::optimizer::{Optimizer, Parameter};
 use crate::shard::ShardState;
-use crate::spec::{NetworkSpec, Shard};
+use crate::spec::{NetworkSpec, Precision, Shard};
 
 /// The earlier name of [`Map`].
 #[deprecated(note = "use `Map`")]
 pub type Frame = Map;
+
+/// The earlier name of [`Precision`].
+#[deprecated(note = "use `Precision`")]
+pub type Products = Precision;
 
 impl Map {
     /// The earlier name of [`Map::positions`].

@@ -5,6 +5,8 @@
 //! fixed order, and threads are an argument ([`Workers`]) that never changes a result. So a
 //! [`NetworkSpec`] and its images determine every byte of the trained [`Network`].
 //!
+//! Throughout this package a gradient is that of the log-likelihood: the loss's, negated. An update adds it.
+//!
 //! - `spec` has the settings of a run, `limits` their bounds, `rng` its random numbers.
 //! - `samples` orders and augments images, and draws wrong labels.
 //! - `layer` and `optimizer` make up a `shard`, and shards a `network`.
@@ -63,7 +65,7 @@ mod tests;
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
 pub use change::{Change, Mean, RowKind};
 #[expect(deprecated, reason = "the old names stay public")]
-pub use deprecated::Frame;
+pub use deprecated::{Frame, Products};
 pub use encoding::{DecodeError, decode, decode_all, encode, encoded_len, round};
 pub use ffp2p_kernels::Kernel;
 pub use layer::Layer;
@@ -81,5 +83,5 @@ pub use samples::{FeedbackTable, augment, epoch_order, negative_labels, whitenin
 pub use shard::{Activations, Fault, FirstInput, ShardState, StepReport, concat};
 pub use spec::{
     Architecture, ArchitectureError, Delta, Encoding, Head, LabelEmbedding, LrSchedule, Negatives,
-    NetworkSpec, Norm, Objective, Products, Shard,
+    NetworkSpec, Norm, Objective, Precision, Shard,
 };

@@ -4,7 +4,7 @@
 
 use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
-    ff::{Architecture, Delta, NetworkSpec, Objective, Products, Rounding},
+    ff::{Architecture, Delta, NetworkSpec, Objective, Precision, Rounding},
     spec::{ActivationKind, SampleForm, Spec, canonical::SPEC_FORMAT},
 };
 
@@ -39,7 +39,7 @@ impl SpecBuilder {
         self.write_to(&mut network);
         // Commands of earlier versions that spell out every setting must still name the same run.
         let is_plain = self.recipe == Some(crate::spec::Preset::Digits) && self.tune != Some(true);
-        let usual = if is_plain { Products::F32 } else { Products::I8 };
+        let usual = if is_plain { Precision::F32 } else { Precision::I8 };
         network.layers = network.layers.with_products(self.products.unwrap_or(usual));
 
         network.batch_size = self.batch_size_or(DEFAULT.batch_size, samples);

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     data::{Background, Cues, Data, SampleKind, Shape, kind_of},
-    ff::{Architecture, Head, LrSchedule, Map, Norm, Objective, Optimizer, Products},
+    ff::{Architecture, Head, LrSchedule, Map, Norm, Objective, Optimizer, Precision},
     spec::{Features, Preset, Spec, SpecError},
 };
 
@@ -195,7 +195,7 @@ impl SpecBuilder {
         let (settings, shape) = (self.clone().or(chosen), data.shape());
         let today = settings.with_defaults(shape.values(), shape.classes, shape.train);
         let (branches, delta) = settings.sharing(today.network.objective, today.chapter_steps);
-        let floats = today.network.layers.is_convolutional().then_some(Products::F32);
+        let floats = today.network.layers.is_convolutional().then_some(Precision::F32);
         let then = Self { products: floats, ..Self::default() }.branches(branches).delta(delta);
         settings.or(then).build_without_recipe(data)
     }

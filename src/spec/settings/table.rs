@@ -53,7 +53,7 @@ macro_rules! settings_table {
             "Speed" {
                 /// Numbers that convolutions multiply in training.
                 /// `i8` is faster than `f32`, and needs convolutions. The model has floats either way.
-                products(NAME): ff::Products, rule: "i8; f32 with `--recipe none`";
+                products(NAME): ff::Precision, rule: "i8; f32 with `--recipe none`";
             }
         }
     };

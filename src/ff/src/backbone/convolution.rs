@@ -2,7 +2,7 @@
 
 use ndarray::Array2;
 
-use crate::layer::{Layer, Operator, Window};
+use crate::layer::{Layer, ProductSpec, Window};
 use crate::map::Map;
 use crate::network::{NetworkError, Tensor, find_tensor};
 use crate::numerics::matrix::flat_mut;
@@ -85,10 +85,10 @@ impl FoldedConvolution {
     /// The pre-activations, with the bias.
     pub(super) fn apply(&self, input: &Maps, buffers: &mut Buffers) -> Maps {
         let layer = Layer::Convolution { channels: self.bias.len(), pools: false };
-        let operator = Operator { window: self.window, ..layer.on(input.map) };
-        let map = operator.output();
+        let product = ProductSpec { window: self.window, ..layer.on(input.map) };
+        let map = product.output();
         let mut values = buffers.take((input.values.nrows(), map.values()));
-        operator.with(|it| it.forward(&self.weights, &input.values, &mut values, buffers, &Inline));
+        product.with(|it| it.forward(&self.weights, &input.values, &mut values, buffers, &Inline));
         for position in flat_mut(&mut values).chunks_exact_mut(map.channels) {
             position.iter_mut().zip(&self.bias).for_each(|(x, bias)| *x += bias);
         }

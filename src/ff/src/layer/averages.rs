@@ -61,7 +61,7 @@ impl Averages {
         averages
     }
 
-    /// Overwrites `maps` with their directions, given those of the averages.
+    /// Overwrites `maps` with their gradients, given those of the averages.
     pub(crate) fn backward(
         self,
         averages: &Array2<f32>,

@@ -5,9 +5,9 @@
 
 use ndarray::Array2;
 
-use super::kind::{Gradient, Kept, Kind, Picks};
 use super::padding::{Padded, Window};
 use super::pooling::{pool, unpool};
+use super::product::{ArgmaxIndices, Backward, ProductOp, SavedTensors};
 use crate::limits::{MAX_MAP, SpecError};
 use crate::map::{Layout, Map};
 use crate::numerics::Buffers;
@@ -39,7 +39,7 @@ pub(super) struct Convolution {
 /// Fills the first slice with the rows of a gradient from the given one on. The second is scratch memory.
 type Rows<'a> = &'a (dyn Fn(usize, &mut [f32], &mut [f32]) + Sync);
 
-impl Kind for Convolution {
+impl ProductOp for Convolution {
     fn output(&self) -> Map {
         let Map { channels, height, width } = self.unpooled;
         let stride = if self.pools { 2 } else { 1 };
@@ -84,33 +84,33 @@ impl Kind for Convolution {
         outputs: &mut Array2<f32>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
-    ) -> Kept {
+    ) -> SavedTensors {
         let filters = Filters::Plain(flat(weights), self.unpooled.channels);
-        let picks = self.convolve(filters, flat(samples), flat_mut(outputs), buffers, workers);
-        Kept { picks, rounded: None }
+        let argmax = self.convolve(filters, flat(samples), flat_mut(outputs), buffers, workers);
+        SavedTensors { argmax, quantized: None }
     }
 
     /// Only for a stride of 1: the others read a layer's input, where the gradient stops.
-    fn input_directions(
+    fn input_gradients(
         &self,
         weights: &Array2<f32>,
-        gradient: Gradient<'_>,
+        backward: Backward<'_>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Array2<f32> {
         assert_eq!(self.window.stride, 1, "no gradient crosses a stride");
-        let (samples, directions) = (gradient.directions.nrows(), flat(&gradient.directions));
+        let (samples, gradients) = (backward.gradients.nrows(), flat(&backward.gradients));
         let unpooled = self.pools.then(|| {
             let mut maps = buffers.take((samples, self.unpooled.values()));
-            self.unpool(directions, &gradient.kept.picks, flat_mut(&mut maps));
+            self.unpool(gradients, &backward.saved.argmax, flat_mut(&mut maps));
             maps
         });
         let mut found = buffers.take((samples, self.input.map.values()));
         let (inputs, outputs) = (self.input.map.channels, self.unpooled.channels);
         let filters = Filters::Rotated { weights: flat(weights), inputs, outputs };
-        let directions = unpooled.as_ref().map_or(directions, |it| flat(it));
+        let gradients = unpooled.as_ref().map_or(gradients, |it| flat(it));
         let backwards = Self::new(Layout::of(self.unpooled), self.window, inputs, false);
-        backwards.convolve(filters, directions, flat_mut(&mut found), buffers, workers);
+        backwards.convolve(filters, gradients, flat_mut(&mut found), buffers, workers);
         buffers.give(unpooled.unwrap_or_default());
         found
     }
@@ -118,15 +118,15 @@ impl Kind for Convolution {
     fn backward(
         &self,
         weights: &mut Parameter,
-        gradient: Gradient<'_>,
+        backward: Backward<'_>,
         rule: &Rule,
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) {
-        let padded = Padded::new(flat(&gradient.inputs), self.input, self.window, buffers, workers);
+        let padded = Padded::new(flat(&backward.inputs), self.input, self.window, buffers, workers);
         let spread = if self.pools { self.tile() * self.unpooled.values() } else { 0 };
         let rows = |first, sums: &mut [f32], spread: &mut [f32]| {
-            self.gradient_rows(&padded, gradient, first, sums, spread);
+            self.gradient_rows(&padded, backward, first, sums, spread);
         };
         self.update(weights, rule, (spread, &rows), buffers, workers);
         padded.recycle(buffers);
@@ -140,12 +140,12 @@ impl Convolution {
         Self { input, window, filter: Layout { map, ..input }, unpooled, pools }
     }
 
-    /// Applies the gradient that `gradient` computes, with `scratch` values of scratch memory.
+    /// Applies the gradient that `gradient_rows` computes, with `scratch` values of scratch memory.
     pub(super) fn update(
         &self,
         weights: &mut Parameter,
         rule: &Rule,
-        (scratch, gradient): (usize, Rows<'_>),
+        (scratch, gradient_rows): (usize, Rows<'_>),
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) {
@@ -157,7 +157,7 @@ impl Convolution {
             for part in part.split(rows) {
                 workers.mark(Mark::Phase(Phase::Gradient));
                 let (sums, scratch) = block.split_at_mut(part.value.len());
-                gradient(part.first_row, sums, scratch);
+                gradient_rows(part.first_row, sums, scratch);
                 workers.mark(Mark::Phase(Phase::Optimizer));
                 rule.apply(part, sums);
             }
@@ -180,25 +180,25 @@ impl Convolution {
         outputs: &mut [f32],
         buffers: &mut Buffers,
         workers: &dyn Workers,
-    ) -> Picks {
+    ) -> ArgmaxIndices {
         let padded = Padded::new(samples, self.input, self.window, buffers, workers);
         let (size, tile) = (self.output().values(), self.tile());
         let count = share(outputs.len() / size, 1, workers);
-        let mut picks = vec![0; if self.pools { outputs.len() } else { 0 }];
+        let mut argmax = vec![0; if self.pools { outputs.len() } else { 0 }];
         let parts = outputs.chunks_mut(count * size).enumerate();
         if self.pools {
             let blocks = buffers.blocks.reserve(parts.len(), tile * self.unpooled.values());
-            let parts = parts.zip(picks.chunks_mut(count * size)).zip(blocks);
-            each(workers, parts, |(((part, outputs), picks), block)| {
-                let tiles = outputs.chunks_mut(tile * size).zip(picks.chunks_mut(tile * size));
-                for (at, (outputs, picks)) in tiles.enumerate() {
+            let parts = parts.zip(argmax.chunks_mut(count * size)).zip(blocks);
+            each(workers, parts, |(((part, outputs), argmax), block)| {
+                let tiles = outputs.chunks_mut(tile * size).zip(argmax.chunks_mut(tile * size));
+                for (at, (outputs, argmax)) in tiles.enumerate() {
                     let maps = &mut block[..outputs.len() / size * self.unpooled.values()];
                     let patches = padded.patches(part * count + at * tile, outputs.len() / size);
                     patches.times(filters, maps);
-                    let pooled = outputs.chunks_exact_mut(size).zip(picks.chunks_exact_mut(size));
-                    for (map, (to, picks)) in maps.chunks_exact(self.unpooled.values()).zip(pooled)
+                    let pooled = outputs.chunks_exact_mut(size).zip(argmax.chunks_exact_mut(size));
+                    for (map, (to, argmax)) in maps.chunks_exact(self.unpooled.values()).zip(pooled)
                     {
-                        pool(self.unpooled, map, to, picks);
+                        pool(self.unpooled, map, to, argmax);
                     }
                 }
             });
@@ -208,35 +208,35 @@ impl Convolution {
             });
         }
         padded.recycle(buffers);
-        picks
+        argmax
     }
 
-    /// Fills `sums` with the rows of `patches^T directions` that start at row `first`.
+    /// Fills `sums` with the rows of `patches^T gradients` that start at row `first`.
     fn gradient_rows(
         &self,
         padded: &Padded,
-        gradient: Gradient<'_>,
+        backward: Backward<'_>,
         first: usize,
         sums: &mut [f32],
         spread: &mut [f32],
     ) {
         let (tile, size) = (self.tile(), self.output().values());
-        for (at, mut directions) in flat(&gradient.directions).chunks(tile * size).enumerate() {
-            let samples = directions.len() / size;
+        for (at, mut gradients) in flat(&backward.gradients).chunks(tile * size).enumerate() {
+            let samples = gradients.len() / size;
             if self.pools {
                 let spread = &mut spread[..samples * self.unpooled.values()];
-                self.unpool(directions, &gradient.kept.picks[at * tile * size..], spread);
-                directions = spread;
+                self.unpool(gradients, &backward.saved.argmax[at * tile * size..], spread);
+                gradients = spread;
             }
-            padded.patches(at * tile, samples).transposed_times(directions, first, sums, at > 0);
+            padded.patches(at * tile, samples).transposed_times(gradients, first, sums, at > 0);
         }
     }
 
-    /// Routes the directions of some samples back to the positions that pooling chose.
-    fn unpool(&self, directions: &[f32], picks: &[u8], maps: &mut [f32]) {
+    /// Routes the gradients of some samples back to the positions that pooling chose.
+    fn unpool(&self, gradients: &[f32], argmax: &[u8], maps: &mut [f32]) {
         let size = self.output().values();
-        let pooled = directions.chunks_exact(size).zip(picks.chunks_exact(size));
+        let pooled = gradients.chunks_exact(size).zip(argmax.chunks_exact(size));
         let maps = maps.chunks_exact_mut(self.unpooled.values());
-        maps.zip(pooled).for_each(|(map, (d, picks))| unpool(self.unpooled, d, picks, map));
+        maps.zip(pooled).for_each(|(map, (d, argmax))| unpool(self.unpooled, d, argmax, map));
     }
 }

@@ -4,7 +4,7 @@
 
 use ndarray::Array2;
 
-use super::kind::{Gradient, Kept, Kind};
+use super::product::{Backward, ProductOp, SavedTensors};
 use crate::map::{Layout, Map};
 use crate::numerics::matrix::{self, matrix_mut};
 use crate::numerics::multiply::multiply;
@@ -21,7 +21,7 @@ pub(super) struct Dense {
     pub(super) units: usize,
 }
 
-impl Kind for Dense {
+impl ProductOp for Dense {
     fn output(&self) -> Map {
         Map::flat(self.units)
     }
@@ -37,39 +37,39 @@ impl Kind for Dense {
         outputs: &mut Array2<f32>,
         _: &mut Buffers,
         workers: &dyn Workers,
-    ) -> Kept {
+    ) -> SavedTensors {
         product(inputs.view(), weights.view(), outputs.view_mut(), workers);
-        Kept::default()
+        SavedTensors::default()
     }
 
-    fn input_directions(
+    fn input_gradients(
         &self,
         weights: &Array2<f32>,
-        gradient: Gradient<'_>,
+        backward: Backward<'_>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Array2<f32> {
-        let mut found = buffers.take(gradient.inputs.dim());
-        product(gradient.directions, weights.t(), found.view_mut(), workers);
+        let mut found = buffers.take(backward.inputs.dim());
+        product(backward.gradients, weights.t(), found.view_mut(), workers);
         found
     }
 
     fn backward(
         &self,
         weights: &mut Parameter,
-        gradient: Gradient<'_>,
+        backward: Backward<'_>,
         rule: &Rule,
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) {
-        update(weights, gradient, &[], rule, &mut buffers.blocks, workers);
+        update(weights, backward, &[], rule, &mut buffers.blocks, workers);
     }
 }
 
-/// Applies the gradient `inputs^T directions`, with `label_rows` added to its first rows.
+/// Applies the gradient `inputs^T gradients`, with `label_rows` added to its first rows.
 pub(crate) fn update(
     weights: &mut Parameter,
-    gradient: Gradient<'_>,
+    backward: Backward<'_>,
     label_rows: &[f32],
     rule: &Rule,
     blocks: &mut Blocks,
@@ -82,9 +82,9 @@ pub(crate) fn update(
         for part in part.split(BLOCK) {
             let from = part.first_row;
             let block = &mut block[..part.value.len()];
-            let inputs = matrix::columns(&gradient.inputs, from..from + block.len() / columns);
+            let inputs = matrix::columns(&backward.inputs, from..from + block.len() / columns);
             workers.mark(Mark::Phase(Phase::Gradient));
-            multiply(inputs.t(), gradient.directions, matrix_mut(block, columns));
+            multiply(inputs.t(), backward.gradients, matrix_mut(block, columns));
             workers.mark(Mark::Phase(Phase::Optimizer));
             let label_rows = label_rows.get(from * columns..).unwrap_or_default();
             block.iter_mut().zip(label_rows).for_each(|(sum, x)| *sum += x);

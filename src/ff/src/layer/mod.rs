@@ -1,21 +1,21 @@
-//! Layers. Each kind of product implements [`Kind`] in its own file and is registered here; `units` combines them.
+//! Layers. Each kind of product implements [`ProductOp`] in its own file and is registered here; `units` combines them.
 
 pub(crate) mod averages;
-mod bytes;
 mod convolution;
 pub(crate) mod dense;
-mod kind;
+mod int8;
 mod padding;
 pub(crate) mod pooling;
-mod rounded;
+mod product;
+mod quantized;
 pub(crate) mod units;
 
-use self::bytes::ByteConvolution;
 use self::convolution::Convolution;
 use self::dense::Dense;
-pub(crate) use self::kind::{Gradient, Kept, Kind, Picks};
+use self::int8::Int8Convolution;
 pub(crate) use self::padding::Window;
-pub(crate) use self::rounded::maps::Sign;
+pub(crate) use self::product::{ArgmaxIndices, Backward, ProductOp, SavedTensors};
+pub(crate) use self::quantized::maps::Sign;
 use crate::map::{Layout, Map};
 
 /// A layer above the input.
@@ -66,34 +66,34 @@ impl Layer {
     }
 
     /// The whole layer, applied to an input.
-    pub(crate) fn on(self, input: Map) -> Operator {
+    pub(crate) fn on(self, input: Map) -> ProductSpec {
         let (input, window) = (Layout::of(input), Window::USUAL);
-        Operator { layer: self, input, shards: 1, window, bytes: None }
+        ProductSpec { layer: self, input, shards: 1, window, int8: None }
     }
 }
 
 /// One of the `shards` equal parts of a layer, applied to an input.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Operator {
+pub(crate) struct ProductSpec {
     pub(crate) layer: Layer,
     pub(crate) input: Layout,
     pub(crate) shards: usize,
     /// What a convolution reads at each position.
     pub(crate) window: Window,
     /// Set if a convolution multiplies bytes: how it rounds its inputs.
-    pub(crate) bytes: Option<Sign>,
+    pub(crate) int8: Option<Sign>,
 }
 
-impl Operator {
+impl ProductSpec {
     /// Calls `f` with the layer's implementation, which lives on the stack.
-    pub(crate) fn with<T>(self, f: impl FnOnce(&dyn Kind) -> T) -> T {
-        let Self { layer, input, shards, window, bytes } = self;
+    pub(crate) fn with<T>(self, f: impl FnOnce(&dyn ProductOp) -> T) -> T {
+        let Self { layer, input, shards, window, int8 } = self;
         match layer {
             Layer::Dense(units) => f(&Dense { input, units: units / shards }),
             Layer::Convolution { channels, pools } => {
                 let floats = Convolution::new(input, window, channels / shards, pools);
-                match bytes.and_then(|sign| ByteConvolution::new(&floats, sign)) {
-                    Some(bytes) => f(&bytes),
+                match int8.and_then(|sign| Int8Convolution::new(&floats, sign)) {
+                    Some(int8) => f(&int8),
                     None => f(&floats),
                 }
             }
@@ -101,6 +101,6 @@ impl Operator {
     }
 
     pub(crate) fn output(self) -> Map {
-        self.with(|kind| kind.output())
+        self.with(|op| op.output())
     }
 }

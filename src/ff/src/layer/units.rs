@@ -3,7 +3,7 @@
 
 use super::averages::Averages;
 use super::padding::Window;
-use super::{Layer, Operator};
+use super::{Layer, ProductSpec};
 use crate::map::{Layout, Map};
 
 /// The max pooling after the first convolution of a ResNet.
@@ -42,7 +42,7 @@ pub(crate) struct Unit {
     /// The value that it reads.
     pub(crate) input: usize,
     pub(crate) averages: Option<Averages>,
-    pub(crate) product: Option<Operator>,
+    pub(crate) product: Option<ProductSpec>,
     /// The shape of the values that are normalised.
     pub(crate) map: Map,
     /// The value that is added to them.
@@ -54,7 +54,7 @@ pub(crate) struct Unit {
 
 impl Unit {
     /// A product with normalisation and ReLU.
-    pub(crate) fn of(names: Names, input: usize, product: Operator) -> Self {
+    pub(crate) fn of(names: Names, input: usize, product: ProductSpec) -> Self {
         let (map, product) = (product.output(), Some(product));
         Self {
             names,
@@ -105,13 +105,13 @@ impl Body {
         shards: usize,
         is_first: bool,
     ) -> Vec<Unit> {
-        let operator =
-            |layer: Layer, input: Layout| Operator { input, shards, ..layer.on(input.map) };
+        let product =
+            |layer: Layer, input: Layout| ProductSpec { input, shards, ..layer.on(input.map) };
         match self {
-            Self::Single => vec![Unit::of(Names::OWN, 0, operator(last, input))],
+            Self::Single => vec![Unit::of(Names::OWN, 0, product(last, input))],
             Self::Pair(first) => {
-                let lower = Unit::of(Names::FIRST, 0, operator(first, input));
-                vec![lower, Unit::of(Names::OWN, 1, operator(last, Layout::of(lower.map)))]
+                let lower = Unit::of(Names::FIRST, 0, product(first, input));
+                vec![lower, Unit::of(Names::OWN, 1, product(last, Layout::of(lower.map)))]
             }
             Self::Stage { .. } => stage(last, input.map, is_first),
         }
@@ -121,7 +121,7 @@ impl Body {
 /// Two residual blocks. The first stage begins with the stem, and the others halve the map.
 fn stage(layer: Layer, input: Map, is_first: bool) -> Vec<Unit> {
     let unit = |names, from: usize, map: Map, side, stride| {
-        Unit::of(names, from, Operator { window: Window { side, stride }, ..layer.on(map) })
+        Unit::of(names, from, ProductSpec { window: Window { side, stride }, ..layer.on(map) })
     };
     let (entry, first) = if is_first {
         let stem = Unit { pools: true, ..unit(with_gain!("stem"), 0, input, 7, 2) };

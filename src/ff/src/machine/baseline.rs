@@ -49,7 +49,7 @@ impl ShardProducts {
         // The error passes back through the other units of a layer, as it does through a head.
         let lowest = spec.units(shard.layer)[0];
         let (name, product) = (lowest.names.weight, lowest.product);
-        let product = product.unwrap_or_else(|| spec.operator(shard.layer));
+        let product = product.unwrap_or_else(|| spec.product(shard.layer));
         let (main, tile) = product.with(|it| (it.weights(), it.tile_rows()));
         let batch = spec.batch_size;
         let is_goodness = spec.objective == Objective::Goodness;

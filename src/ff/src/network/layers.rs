@@ -19,7 +19,7 @@ pub trait Layers {
     /// The spec that the network was made from.
     fn spec(&self) -> &NetworkSpec;
 
-    /// Whether answers may use the faster [`Products`](crate::Products) of training. Otherwise they use floats, as
+    /// Whether answers may use the lower [`Precision`](crate::Precision) of training. Otherwise they use floats, as
     /// other programs do with the exported model.
     fn is_estimate(&self) -> bool {
         false

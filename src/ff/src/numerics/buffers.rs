@@ -17,11 +17,11 @@ const SPARE_ALIKE: usize = 16;
 /// Memory for the steps of any shards, one after the other.
 #[derive(Debug, Default)]
 pub struct Buffers {
-    /// All passes x out: pre-activations, then outputs, then directions.
+    /// All passes x out: pre-activations, then outputs, then gradients.
     pub(crate) h: Array2<f32>,
-    /// Labelled images only, B x out: shared product, then shared directions.
+    /// Labelled images only, B x out: shared product, then shared gradients.
     pub(crate) shared: Array2<f32>,
-    /// Labelled images only, classes x out: directions of the label slots.
+    /// Labelled images only, classes x out: gradients of the label slots.
     pub(crate) slots: Array2<f32>,
     /// One for each row of `h`.
     pub(crate) goodness: Vec<f32>,

@@ -22,7 +22,7 @@ pub enum Phase {
     Forward,
     /// Bias, ReLU, dropout, goodness, and outputs of mean square 1.
     Normalization,
-    /// Directions of the pre-activations, bias and peer normalisation.
+    /// Gradients of the pre-activations, bias and peer normalisation.
     Directions,
     /// The logits of the head, and their error.
     Head,

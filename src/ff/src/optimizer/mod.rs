@@ -1,6 +1,6 @@
 //! The optimisers. A new one needs only this file.
 //!
-//! Gradients are ascent directions, summed over the mini-batch.
+//! Gradients are summed over the mini-batch.
 //!
 //! Rule: [`Rule::apply`] works element by element, so threads may split a tensor anywhere. Work
 //! that needs the whole tensor belongs in [`Rule::finish`].

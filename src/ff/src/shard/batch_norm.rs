@@ -123,23 +123,23 @@ impl BatchNorm {
         });
     }
 
-    /// Turns the `directions` after gain and bias into the products' in place. Returns the gradient of the bias,
+    /// Turns the `gradients` after gain and bias into the products' in place. Returns the gradient of the bias,
     /// then that of the gain. With z the normalised products: gain (d - mean(d) - z mean(d z)) / deviation.
     pub(super) fn backward(
         &self,
         normalized: &Array2<f32>,
         gain: &[f32],
-        directions: &mut Array2<f32>,
+        gradients: &mut Array2<f32>,
         workers: &dyn Workers,
     ) -> Vec<f32> {
         let (channels, (samples, width)) = (self.means.len(), normalized.dim());
-        let (normalized, directions) = (flat(normalized), flat_mut(directions));
+        let (normalized, gradients) = (flat(normalized), flat_mut(gradients));
         let values = share(samples, 1, workers) * width;
         let sums = batch_sums(samples, 2 * channels, workers, &|sample, sums| {
             let (sums, along) = sums.split_at_mut(channels);
             let own = sample * width..(sample + 1) * width;
             let normalized = normalized[own.clone()].chunks_exact(channels);
-            vectorized!(for (d, z) in directions[own].chunks_exact(channels).zip(normalized) {
+            vectorized!(for (d, z) in gradients[own].chunks_exact(channels).zip(normalized) {
                 for (((sum, along), d), z) in sums.iter_mut().zip(&mut *along).zip(d).zip(z) {
                     *sum += d;
                     *along += d * z;
@@ -151,15 +151,15 @@ impl BatchNorm {
         let (means, along) = means.split_at(channels);
         let scales: Vec<f32> =
             self.scales.iter().zip(gain).map(|(scale, gain)| scale * gain).collect();
-        let parts = directions.chunks_mut(values).zip(normalized.chunks(values));
-        each(workers, parts, |(directions, normalized)| {
-            let positions = directions.chunks_exact_mut(channels);
-            vectorized!(for (directions, normalized) in
+        let parts = gradients.chunks_mut(values).zip(normalized.chunks(values));
+        each(workers, parts, |(gradients, normalized)| {
+            let positions = gradients.chunks_exact_mut(channels);
+            vectorized!(for (gradients, normalized) in
                 positions.zip(normalized.chunks_exact(channels))
             {
                 let factors = means.iter().zip(along).zip(&scales);
                 for ((d, z), ((mean, along), scale)) in
-                    directions.iter_mut().zip(normalized).zip(factors)
+                    gradients.iter_mut().zip(normalized).zip(factors)
                 {
                     *d = (*d - mean - z * along) * scale;
                 }
@@ -169,17 +169,17 @@ impl BatchNorm {
     }
 }
 
-/// Takes `directions` back through dropout, whose scale is `slope`, and ReLU.
-pub(super) fn rectify_directions(
+/// Takes `gradients` back through dropout, whose scale is `slope`, and ReLU.
+pub(super) fn rectify_gradients(
     outputs: &Array2<f32>,
     slope: f32,
-    directions: &mut Array2<f32>,
+    gradients: &mut Array2<f32>,
     workers: &dyn Workers,
 ) {
     let values = share(outputs.nrows(), 1, workers) * outputs.ncols();
-    let parts = flat_mut(directions).chunks_mut(values).zip(flat(outputs).chunks(values));
-    each(workers, parts, |(directions, outputs)| {
-        vectorized!(for (d, y) in directions.iter_mut().zip(outputs) {
+    let parts = flat_mut(gradients).chunks_mut(values).zip(flat(outputs).chunks(values));
+    each(workers, parts, |(gradients, outputs)| {
+        vectorized!(for (d, y) in gradients.iter_mut().zip(outputs) {
             *d = keep(slope * *d, *y > 0.0);
         });
     });

@@ -5,17 +5,17 @@
 use ndarray::Array2;
 
 use super::Context;
-use super::batch_norm::{Activation, BatchNorm, rectify_directions};
+use super::batch_norm::{Activation, BatchNorm, rectify_gradients};
 use super::dropout::Dropout;
 use super::state::ShardState;
 use crate::layer::pooling::{pool_overlapping, unpool_overlapping};
 use crate::layer::units::Unit;
-use crate::layer::{Gradient, Kept, Operator, Picks, Sign};
+use crate::layer::{ArgmaxIndices, Backward, ProductSpec, SavedTensors, Sign};
 use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::simd::vectorized;
 use crate::numerics::workers::Phase;
 use crate::optimizer::{Group, Rule};
-use crate::spec::Products;
+use crate::spec::Precision;
 use crate::spec::Wired;
 
 /// How a list of units is run.
@@ -32,11 +32,11 @@ struct Record {
     /// Its input after average pooling.
     averaged: Option<Array2<f32>>,
     /// Its product, as it was computed.
-    product: Option<Operator>,
-    kept: Kept,
+    product: Option<ProductSpec>,
+    saved: SavedTensors,
     norm: BatchNorm,
     normalized: Array2<f32>,
-    pooling_picks: Picks,
+    pooling_argmax: ArgmaxIndices,
     outputs: Array2<f32>,
 }
 
@@ -95,7 +95,7 @@ impl<'a> Pass<'a> {
             let mut record = self.run_unit(cx, state, wired, dropout, is_inference);
             if is_inference {
                 cx.buffers.give(std::mem::take(&mut record.normalized));
-                std::mem::take(&mut record.kept).recycle(cx.buffers);
+                std::mem::take(&mut record.saved).recycle(cx.buffers);
             }
             self.records.push(record);
             self.slope = dropout.scale();
@@ -103,11 +103,11 @@ impl<'a> Pass<'a> {
         self
     }
 
-    fn product(&self, cx: &Context<'_>, unit: &Unit) -> Option<Operator> {
+    fn product(&self, cx: &Context<'_>, unit: &Unit) -> Option<ProductSpec> {
         let reads_pixels = cx.shard.layer == 0 && !self.is_head && unit.input == 0;
         let sign = if reads_pixels && !cx.spec.whiten { Sign::Signed } else { Sign::Unsigned };
-        let uses_bytes = cx.spec.layers.products() == Products::I8;
-        Some(Operator { bytes: uses_bytes.then_some(sign), ..unit.product? })
+        let uses_bytes = cx.spec.layers.products() == Precision::I8;
+        Some(ProductSpec { int8: uses_bytes.then_some(sign), ..unit.product? })
     }
 
     fn run_unit(
@@ -124,11 +124,11 @@ impl<'a> Pass<'a> {
         let (inputs, shape) =
             (averaged.as_ref().unwrap_or(below), (below.nrows(), unit.map.values()));
         let (mut normalized, mut outputs) = (cx.buffers.take(shape), cx.buffers.take(shape));
-        let (product, mut kept) = (self.product(cx, unit), Kept::default());
+        let (product, mut saved) = (self.product(cx, unit), SavedTensors::default());
         match product.zip(wired.weights) {
-            Some((product, (at, _))) => product.with(|kind| {
+            Some((product, (at, _))) => product.with(|op| {
                 let weights = &state.parameter(at).value;
-                kept = kind.forward(weights, inputs, &mut normalized, cx.buffers, cx.workers);
+                saved = op.forward(weights, inputs, &mut normalized, cx.buffers, cx.workers);
             }),
             None => normalized.assign(inputs),
         }
@@ -145,53 +145,53 @@ impl<'a> Pass<'a> {
             dropout,
         };
         norm.activate(&mut normalized, &activation, &mut outputs, cx.workers);
-        let mut pooling_picks = Picks::new();
+        let mut pooling_argmax = ArgmaxIndices::new();
         if unit.pools {
             let mut pooled = cx.buffers.take((shape.0, unit.output().values()));
-            pooling_picks = pool_overlapping(unit.map, &outputs, &mut pooled, cx.workers);
+            pooling_argmax = pool_overlapping(unit.map, &outputs, &mut pooled, cx.workers);
             cx.buffers.give(std::mem::replace(&mut outputs, pooled));
         }
-        Record { averaged, product, kept, norm, normalized, pooling_picks, outputs }
+        Record { averaged, product, saved, norm, normalized, pooling_argmax, outputs }
     }
 
-    /// Trains every unit, given the `directions` of the outputs. Returns those of a head's inputs.
+    /// Trains every unit, given the `gradients` of the outputs. Returns those of a head's inputs.
     pub(super) fn backward(
         &self,
         cx: &mut Context<'_>,
         state: &mut ShardState,
         rule: &Rule,
-        directions: Array2<f32>,
+        gradients: Array2<f32>,
     ) -> Option<Array2<f32>> {
-        let mut all = Directions(vec![None; self.units.len()]);
-        all.0.push(Some(directions));
+        let mut all = Gradients(vec![None; self.units.len()]);
+        all.0.push(Some(gradients));
         for (at, (wired, record)) in self.units.iter().zip(&self.records).enumerate().rev() {
-            let Some(mut directions) = all.0[at + 1].take() else { continue };
+            let Some(mut gradients) = all.0[at + 1].take() else { continue };
             let unit = &wired.unit;
             self.mark(cx, Phase::Directions);
             if unit.rectifies {
                 let slope = if at + 1 == self.units.len() { self.slope } else { 1.0 };
-                rectify_directions(&record.outputs, slope, &mut directions, cx.workers);
+                rectify_gradients(&record.outputs, slope, &mut gradients, cx.workers);
             }
             if unit.pools {
                 let mut spread = cx.buffers.take(record.normalized.dim());
-                let picks = &record.pooling_picks;
-                unpool_overlapping(unit.map, &directions, picks, &mut spread, cx.workers);
-                cx.buffers.give(std::mem::replace(&mut directions, spread));
+                let argmax = &record.pooling_argmax;
+                unpool_overlapping(unit.map, &gradients, argmax, &mut spread, cx.workers);
+                cx.buffers.give(std::mem::replace(&mut gradients, spread));
             }
             if let Some(shortcut) = unit.shortcut {
-                let mut copy = cx.buffers.take(directions.dim());
-                flat_mut(&mut copy).copy_from_slice(flat(&directions));
+                let mut copy = cx.buffers.take(gradients.dim());
+                flat_mut(&mut copy).copy_from_slice(flat(&gradients));
                 all.add(cx, shortcut, copy);
             }
-            train_norm(cx, state, rule, wired, record, &mut directions);
-            if let Some(below) = self.train_product(cx, state, rule, wired, record, directions) {
+            train_norm(cx, state, rule, wired, record, &mut gradients);
+            if let Some(below) = self.train_product(cx, state, rule, wired, record, gradients) {
                 all.add(cx, unit.input, below);
             }
         }
         all.0.swap_remove(0)
     }
 
-    /// Updates a unit's weights. Returns the directions of the value that it read, unless they are not needed.
+    /// Updates a unit's weights. Returns the gradients of the value that it read, unless they are not needed.
     fn train_product(
         &self,
         cx: &mut Context<'_>,
@@ -199,34 +199,28 @@ impl<'a> Pass<'a> {
         rule: &Rule,
         wired: &Wired,
         record: &Record,
-        directions: Array2<f32>,
+        gradients: Array2<f32>,
     ) -> Option<Array2<f32>> {
         let (unit, below) = (&wired.unit, self.value(wired.unit.input));
         let found = match record.product.zip(wired.weights) {
             Some((product, (at, group))) => {
                 self.mark(cx, Phase::Gradient);
                 let inputs = record.averaged.as_ref().unwrap_or(below).view();
-                let gradient =
-                    Gradient { inputs, directions: directions.view(), kept: &record.kept };
+                let backward =
+                    Backward { inputs, gradients: gradients.view(), saved: &record.saved };
                 let (weights, is_needed) =
                     (state.parameter_mut(at), self.is_head || unit.input > 0);
-                let found = product.with(|kind| {
+                let found = product.with(|op| {
                     let found = is_needed.then(|| {
-                        kind.input_directions(&weights.value, gradient, cx.buffers, cx.workers)
+                        op.input_gradients(&weights.value, backward, cx.buffers, cx.workers)
                     });
-                    kind.backward(
-                        weights,
-                        gradient,
-                        &rule.for_group(group),
-                        cx.buffers,
-                        cx.workers,
-                    );
+                    op.backward(weights, backward, &rule.for_group(group), cx.buffers, cx.workers);
                     found
                 });
-                cx.buffers.give(directions);
+                cx.buffers.give(gradients);
                 found?
             }
-            None => directions,
+            None => gradients,
         };
         let Some(averages) = unit.averages else { return Some(found) };
         self.mark(cx, Phase::Directions);
@@ -238,8 +232,8 @@ impl<'a> Pass<'a> {
     /// Recycles everything but the outputs of the last unit.
     pub(crate) fn finish(mut self, cx: &mut Context<'_>) -> Array2<f32> {
         let last = self.records.last_mut().map(|it| std::mem::take(&mut it.outputs));
-        for Record { normalized, outputs, kept, .. } in self.records {
-            kept.recycle(cx.buffers);
+        for Record { normalized, outputs, saved, .. } in self.records {
+            saved.recycle(cx.buffers);
             cx.buffers.give(normalized);
             cx.buffers.give(outputs);
         }
@@ -247,7 +241,7 @@ impl<'a> Pass<'a> {
     }
 }
 
-/// Turns the directions of a unit's normalised values into those of its pre-activations, and updates gain, bias
+/// Turns the gradients of a unit's normalised values into those of its pre-activations, and updates gain, bias
 /// and running statistics.
 fn train_norm(
     cx: &Context<'_>,
@@ -255,10 +249,10 @@ fn train_norm(
     rule: &Rule,
     wired: &Wired,
     record: &Record,
-    directions: &mut Array2<f32>,
+    gradients: &mut Array2<f32>,
 ) {
     let gain = per_channel(state, wired, wired.gain, 1.0);
-    let sums = record.norm.backward(&record.normalized, &gain, directions, cx.workers);
+    let sums = record.norm.backward(&record.normalized, &gain, gradients, cx.workers);
     for (at, sums) in [wired.bias, wired.gain].into_iter().zip(sums.chunks(gain.len())) {
         if let Some(at) = at {
             rule.for_group(Group::Bias).update(state.parameter_mut(at), sums, cx.workers);
@@ -273,10 +267,10 @@ fn per_channel(state: &ShardState, wired: &Wired, at: Option<usize>, absent: f32
     at.map_or_else(|| vec![absent; wired.unit.map.channels], own)
 }
 
-/// The directions of each value, summed over the units that read it, from the last to the first.
-struct Directions(Vec<Option<Array2<f32>>>);
+/// The gradients of each value, summed over the units that read it, from the last to the first.
+struct Gradients(Vec<Option<Array2<f32>>>);
 
-impl Directions {
+impl Gradients {
     fn add(&mut self, cx: &mut Context<'_>, number: usize, more: Array2<f32>) {
         match &mut self.0[number] {
             Some(sums) => {

@@ -162,19 +162,19 @@ impl Scales {
         Self { labelled: scale(energy), neutral: scale(energy / spec.classes as f32) }
     }
 
-    /// The weight gradient of both passes as one product: with d+ and d- the directions (2B x
+    /// The weight gradient of both passes as one product: with d+ and d- the gradients (2B x
     /// width), `shared` = (d+ + d-) / r goes with the pixels, and each label's slot gets s d / r of
     /// the samples that carry it, in batch order, positives first.
     pub(crate) fn gather(
         &self,
-        directions: &[f32],
+        gradients: &[f32],
         input: &FirstInput,
         strength: f32,
         shared: &mut Array2<f32>,
         slots: &mut Array2<f32>,
     ) {
         let width = shared.ncols();
-        let (positive, negative) = directions.split_at(directions.len() / 2);
+        let (positive, negative) = gradients.split_at(gradients.len() / 2);
         let pairs = positive.chunks_exact(width).zip(negative.chunks_exact(width));
         let rows = flat_mut(shared).chunks_exact_mut(width);
         for ((row, (p, n)), scale) in rows.zip(pairs).zip(&self.labelled) {
@@ -183,8 +183,8 @@ impl Scales {
             }
         }
         slots.fill(0.0);
-        for (directions, labels) in [(positive, &input.labels), (negative, &input.negatives)] {
-            let rows = directions.chunks_exact(width).zip(labels).zip(&self.labelled);
+        for (gradients, labels) in [(positive, &input.labels), (negative, &input.negatives)] {
+            let rows = gradients.chunks_exact(width).zip(labels).zip(&self.labelled);
             for ((row, &label), scale) in rows {
                 let slot = usize::from(label) * width;
                 let slot = &mut flat_mut(slots)[slot..slot + width];

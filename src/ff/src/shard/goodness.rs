@@ -4,8 +4,8 @@
 //! are normalised by its own length, and its goodness is taken before that.
 //!
 //! Hinton 2022, section 2, equation 1: p = sigmoid(g - theta), g the sum of the squared outputs.
-//! The directions climb ln p for positive and ln (1 - p) for negative samples. The factor 2 of
-//! d(h^2) is dropped, as in ffnew.m, so they are half the gradient.
+//! The gradients climb ln p for positive and ln (1 - p) for negative samples. The factor 2 of
+//! d(h^2) is dropped, as in ffnew.m, so they are half the true ones.
 
 use super::dropout::Dropout;
 use crate::numerics::reductions::{dot, inverse_rms, relu, sigmoid, softplus, sum, sum_squares};
@@ -53,22 +53,22 @@ pub(crate) fn normalize(h: &[f32], goodness: &[f32], outputs: &mut [f32], worker
     });
 }
 
-/// Backpropagates `directions` d in place through [`normalize`], dropout (scale `slope`) and ReLU.
+/// Backpropagates `gradients` d in place through [`normalize`], dropout (scale `slope`) and ReLU.
 /// With y = h / r over n units: slope (d - y (d y) / n) / r where h > 0, and 0 elsewhere.
 pub(crate) fn unnormalize(
     outputs: &[f32],
     goodness: &[f32],
     slope: f32,
-    directions: &mut [f32],
+    gradients: &mut [f32],
     workers: &dyn Workers,
 ) {
     let width = outputs.len() / goodness.len();
     let rows = share(goodness.len(), 1, workers);
     let inputs = outputs.chunks(rows * width).zip(goodness.chunks(rows));
-    let parts = directions.chunks_mut(rows * width).zip(inputs);
-    each(workers, parts, |(directions, (outputs, goodness))| {
+    let parts = gradients.chunks_mut(rows * width).zip(inputs);
+    each(workers, parts, |(gradients, (outputs, goodness))| {
         let rows = outputs.chunks_exact(width).zip(goodness);
-        for (row, (outputs, &goodness)) in directions.chunks_exact_mut(width).zip(rows) {
+        for (row, (outputs, &goodness)) in gradients.chunks_exact_mut(width).zip(rows) {
             let scale = slope * inverse_rms(goodness, width);
             let along = dot(row, outputs) / width as f32;
             for (d, &y) in row.iter_mut().zip(outputs) {
@@ -99,9 +99,9 @@ pub(crate) fn peer_term(running_means: &mut [f32], positive: &[f32], strength: f
     running_means.iter().map(|own| strength * (mean - own)).collect()
 }
 
-/// Turns the positive and negative outputs (2B x width) into ascent directions: (1 - p) h + peer
+/// Turns the positive and negative outputs (2B x width) into gradients: (1 - p) h + peer
 /// term, and -p h. `slope` is dropout's scale.
-pub(crate) fn directions(
+pub(crate) fn gradients(
     h: &mut [f32],
     goodness: &[f32],
     slope: f32,
@@ -166,7 +166,7 @@ mod tests {
         for far in [30.0, 70.0, 95.0, 200.0] {
             // One positive and one negative sample of four outputs; the threshold is 4.
             let (mut h, goodness) = ([0.5; 8], [4.0 + far, 4.0 - far]);
-            directions(&mut h, &goodness, 1.0, &[0.0; 4], &Inline);
+            gradients(&mut h, &goodness, 1.0, &[0.0; 4], &Inline);
             assert!(h.iter().all(|x| *x == 0.0 || x.is_normal()), "{far}: {h:?}");
             assert_eq!(h[0] != 0.0, far < 60.0);
         }

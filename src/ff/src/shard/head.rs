@@ -8,7 +8,7 @@ use super::Context;
 use super::block::{Mode, Pass};
 use super::state::ShardState;
 use crate::layer::averages::Averages;
-use crate::layer::{Gradient, dense};
+use crate::layer::{Backward, dense};
 use crate::numerics::matrix::flat_mut;
 use crate::numerics::product::times;
 use crate::numerics::reductions::argmax;
@@ -23,9 +23,9 @@ pub(crate) struct Outcome {
     pub(crate) correct: u32,
 }
 
-/// Turns logits (B x classes) into ascent directions of the log-likelihood: smoothed one-hot label
+/// Turns logits (B x classes) into gradients of the log-likelihood: smoothed one-hot label
 /// minus softmax. The reported loss uses the unsmoothed label.
-pub(crate) fn directions(logits: &mut Array2<f32>, labels: &[u8], smoothing: f32) -> Outcome {
+pub(crate) fn gradients(logits: &mut Array2<f32>, labels: &[u8], smoothing: f32) -> Outcome {
     let classes = logits.ncols();
     let share = smoothing / classes as f32;
     let (mut loss, mut correct) = (0.0f64, 0);
@@ -76,7 +76,7 @@ impl<'a> HeadPass<'a> {
         self.averaged.as_ref().map_or(self.hidden.outputs(), |(_, means)| means).view()
     }
 
-    /// Trains the head on its errors (N x classes), and returns the directions of the shard's outputs.
+    /// Trains the head on its errors (N x classes), and returns the gradients of the shard's outputs.
     pub(super) fn backward(
         self,
         cx: &mut Context<'_>,
@@ -86,14 +86,14 @@ impl<'a> HeadPass<'a> {
     ) -> Array2<f32> {
         let features = times(errors.view(), state.head.value.t(), cx.workers);
         state.train_output(cx, rule, self.features(), errors);
-        let mut directions = cx.buffers.take(self.hidden.outputs().dim());
+        let mut gradients = cx.buffers.take(self.hidden.outputs().dim());
         match &self.averaged {
-            Some((averages, _)) => averages.backward(&features, &mut directions, cx.workers),
-            None => directions.assign(&features),
+            Some((averages, _)) => averages.backward(&features, &mut gradients, cx.workers),
+            None => gradients.assign(&features),
         }
-        let directions = self.hidden.backward(cx, state, rule, directions);
+        let gradients = self.hidden.backward(cx, state, rule, gradients);
         self.recycle(cx);
-        directions.expect("a head reads its input")
+        gradients.expect("a head reads its input")
     }
 
     pub(super) fn recycle(self, cx: &mut Context<'_>) {
@@ -121,9 +121,9 @@ impl ShardState {
         features: ArrayView2<'_, f32>,
         errors: &Array2<f32>,
     ) {
-        let gradient = Gradient::new(features.view(), errors.view());
+        let backward = Backward::new(features.view(), errors.view());
         let rule = rule.for_group(Group::Output);
-        dense::update(&mut self.head, gradient, &[], &rule, &mut cx.buffers.blocks, cx.workers);
+        dense::update(&mut self.head, backward, &[], &rule, &mut cx.buffers.blocks, cx.workers);
     }
 }
 
@@ -134,13 +134,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn directions_are_the_gradient_of_the_log_likelihood() {
+    fn gradients_are_the_gradient_of_the_log_likelihood() {
         let logits = array![[0.3f32, -1.2, 2.0], [40.0, 0.0, -900.0]];
         let labels = [1, 0];
         let loss =
-            |logits: &Array2<f32>| f64::from(directions(&mut logits.clone(), &labels, 0.0).loss);
+            |logits: &Array2<f32>| f64::from(gradients(&mut logits.clone(), &labels, 0.0).loss);
         let mut exact = logits.clone();
-        let outcome = directions(&mut exact, &labels, 0.0);
+        let outcome = gradients(&mut exact, &labels, 0.0);
         assert_eq!(outcome.correct, 1);
         for k in 0..3 {
             let (mut more, mut less) = (logits.clone(), logits.clone());
@@ -152,7 +152,7 @@ mod tests {
         }
         assert!(exact.iter().all(|x| x.is_finite()));
         let mut smooth = logits.clone();
-        directions(&mut smooth, &labels, 0.3);
+        gradients(&mut smooth, &labels, 0.3);
         let label = |row: usize, k: usize| f32::from(u8::from(usize::from(labels[row]) == k));
         for ((row, k), x) in smooth.indexed_iter() {
             let expected = exact[[row, k]] + 0.1 - 0.3 * label(row, k);

@@ -1,4 +1,4 @@
-//! The objectives: from a shard's pre-activations to its outputs, losses and ascent directions.
+//! The objectives: from a shard's pre-activations to its outputs, losses and gradients.
 
 use ndarray::Array2;
 
@@ -44,7 +44,7 @@ pub(super) struct Outputs {
 }
 
 impl ShardState {
-    /// For a shard that scales each sample: replaces the pre-activations in `buffers.h` with their directions,
+    /// For a shard that scales each sample: replaces the pre-activations in `buffers.h` with their gradients,
     /// and trains bias and head. `below` are the logits of the lower layers.
     pub(super) fn objective(
         &mut self,
@@ -79,9 +79,9 @@ impl ShardState {
             HeadPass::new(cx, self, &wiring, layer.outputs(), Mode::Training(&Dropout::none()));
         let mut errors =
             self.logits(cx, head.features(), &Array2::zeros((labels.len(), cx.spec.classes)));
-        let outcome = head::directions(&mut errors, labels, cx.spec.label_smoothing);
-        let directions = head.backward(cx, self, rule, &errors);
-        layer.backward(cx, self, rule, directions);
+        let outcome = head::gradients(&mut errors, labels, cx.spec.label_smoothing);
+        let gradients = head.backward(cx, self, rule, &errors);
+        layer.backward(cx, self, rule, gradients);
         let report = StepReport::of_softmax(&outcome, layer.variance());
         report.with(
             Objective::Softmax,
@@ -133,13 +133,13 @@ impl ShardState {
         let strength = cx.spec.peer_normalization;
         let peers = goodness::peer_term(&mut self.statistics, &h[..batch * width], strength);
         let scores = &cx.buffers.goodness[..2 * batch];
-        goodness::directions(h, scores, outputs.slope, &peers, cx.workers);
+        goodness::gradients(h, scores, outputs.slope, &peers, cx.workers);
         let sums = goodness::column_sums(h, width);
         rule.for_group(Group::Bias).update(&mut self.bias, &sums, cx.workers);
         let neutral = rows(&outputs.states, 2 * batch..3 * batch);
         let logits = self.logits(cx, neutral, below);
         let mut errors = logits.clone();
-        let outcome = head::directions(&mut errors, labels, 0.0);
+        let outcome = head::gradients(&mut errors, labels, 0.0);
         let report = StepReport {
             loss: goodness::loss(scores, width),
             head_loss: outcome.loss,
@@ -163,7 +163,7 @@ impl ShardState {
         let Outputs { states, slope } = outputs;
         let zeros = Array2::zeros((labels.len(), cx.spec.classes));
         let mut errors = self.logits(cx, states.view(), &zeros);
-        let outcome = head::directions(&mut errors, labels, cx.spec.label_smoothing);
+        let outcome = head::gradients(&mut errors, labels, cx.spec.label_smoothing);
         product(errors.view(), self.head.value.t(), cx.buffers.h.view_mut(), cx.workers);
         cx.mark(Phase::Directions);
         let Buffers { h, goodness, .. } = cx.buffers;

@@ -11,7 +11,7 @@ use super::dropout::Dropout;
 use super::first_layer::{FirstInput, Labels, Scales};
 use super::objectives::StepReport;
 use super::state::ShardState;
-use crate::layer::{Gradient, dense};
+use crate::layer::{Backward, dense};
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::product::product;
@@ -42,10 +42,10 @@ impl ShardState {
         let result = self.objective(cx, &rule, &below, &input.labels);
         cx.mark(Phase::Directions);
         let Buffers { h, shared, slots, blocks, .. } = buffers;
-        let directions = &flat(h)[..2 * batch * h.ncols()];
-        scales.gather(directions, input, spec.label_strength, shared, slots);
-        let gradient = Gradient::new(input.pixels.view(), shared.view());
-        dense::update(&mut self.weights, gradient, flat(slots), &rule, blocks, workers);
+        let gradients = &flat(h)[..2 * batch * h.ncols()];
+        scales.gather(gradients, input, spec.label_strength, shared, slots);
+        let backward = Backward::new(input.pixels.view(), shared.view());
+        dense::update(&mut self.weights, backward, flat(slots), &rule, blocks, workers);
         self.step += 1;
         result
     }
@@ -82,8 +82,8 @@ impl ShardState {
             cx.mark(Phase::Gradient);
             let count = cx.spec.objective.trained_passes() * labels.len();
             let Buffers { h, blocks, .. } = cx.buffers;
-            let gradient = Gradient::new(rows(inputs, 0..count), rows(h, 0..count));
-            dense::update(&mut self.weights, gradient, &[], &rule, blocks, cx.workers);
+            let backward = Backward::new(rows(inputs, 0..count), rows(h, 0..count));
+            dense::update(&mut self.weights, backward, &[], &rule, blocks, cx.workers);
             result
         } else {
             self.train_units(cx, &rule, inputs, below, labels)

@@ -8,7 +8,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::choices::Products;
+use super::choices::Precision;
 use crate::layer::Layer;
 use crate::layer::units::{Body, Unit};
 use crate::map::{Layout, Map};
@@ -32,7 +32,7 @@ pub struct Architecture {
     layers: Vec<Layer>,
     /// For each layer, the rest of it.
     bodies: Vec<Body>,
-    products: Products,
+    products: Precision,
 }
 
 /// An architecture as two fields of a spec. Scripts read the list of layers, which therefore holds nothing else.
@@ -40,11 +40,11 @@ pub struct Architecture {
 pub(super) struct SpecFields {
     layers: Architecture,
     #[serde(default, skip_serializing_if = "is_f32")]
-    products: Products,
+    products: Precision,
 }
 
-fn is_f32(products: &Products) -> bool {
-    *products == Products::F32
+fn is_f32(products: &Precision) -> bool {
+    *products == Precision::F32
 }
 
 impl SpecFields {
@@ -64,7 +64,7 @@ type Entry = (Body, Layer);
 impl Architecture {
     fn new(input: Map, entries: impl Iterator<Item = Entry>) -> Self {
         let (bodies, layers) = entries.unzip();
-        let new = Self { input, layers, bodies, products: Products::F32 };
+        let new = Self { input, layers, bodies, products: Precision::F32 };
         if new.is_convolutional() { new } else { Self { input: Map::flat(input.values()), ..new } }
     }
 
@@ -140,19 +140,19 @@ impl Architecture {
 
     /// The numbers that its convolutions multiply in training.
     #[must_use]
-    pub fn products(&self) -> Products {
+    pub fn products(&self) -> Precision {
         self.products
     }
 
     /// The layers alone, as their notation has them.
     #[must_use]
     pub fn without_products(&self) -> Self {
-        self.clone().with_products(Products::F32)
+        self.clone().with_products(Precision::F32)
     }
 
     /// The same layers with these products, if they have a convolution.
     #[must_use]
-    pub fn with_products(self, products: Products) -> Self {
+    pub fn with_products(self, products: Precision) -> Self {
         if self.is_convolutional() { Self { products, ..self } } else { self }
     }
 }

@@ -157,9 +157,9 @@ impl Norm {
 
 /// The numbers that convolutions multiply in training. Weights, optimiser, heads and predictions always use floats.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename = "Products", rename_all = "kebab-case")]
 #[non_exhaustive]
-pub enum Products {
+pub enum Precision {
     /// Floats.
     #[default]
     F32,

@@ -42,13 +42,13 @@ impl NetworkSpec {
         self.check_stages()?;
         for at in 0..self.depth() {
             let units = self.layers.units(at, Layout::of(self.layers.map(at)), 1);
-            let operators = units.into_iter().flatten().filter_map(|unit| unit.product);
-            for operator in operators.filter(|it| !it.layer.is_dense()) {
-                if operator.input.map.positions() <= 1 && !self.layers.is_stage(at) {
+            let products = units.into_iter().flatten().filter_map(|unit| unit.product);
+            for product in products.filter(|it| !it.layer.is_dense()) {
+                if product.input.map.positions() <= 1 && !self.layers.is_stage(at) {
                     return Err(SpecError::NoMap);
                 }
-                operator.with(|kind| kind.check())?;
-                if !fits(operator.output()) {
+                product.with(|kind| kind.check())?;
+                if !fits(product.output()) {
                     return Err(SpecError::Map);
                 }
             }

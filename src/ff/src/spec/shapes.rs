@@ -3,7 +3,7 @@
 use super::choices::{LabelEmbedding, Negatives, Norm, Objective};
 use super::{NetworkSpec, Shard};
 use crate::layer::units::{Body, Unit};
-use crate::layer::{Layer, Operator};
+use crate::layer::{Layer, ProductSpec};
 use crate::map::{Layout, Map};
 use crate::samples::whitening::whitened_map;
 
@@ -72,7 +72,7 @@ impl NetworkSpec {
     }
 
     /// The last product of each shard of a layer.
-    pub(crate) fn operator(&self, layer: usize) -> Operator {
+    pub(crate) fn product(&self, layer: usize) -> ProductSpec {
         self.units(layer).pop().and_then(|unit| unit.product).expect("a layer ends with a product")
     }
 

@@ -9,7 +9,7 @@ use super::choices::Head;
 use super::{NetworkSpec, Shard};
 use crate::layer::averages::Averages;
 use crate::layer::units::{Names, Unit};
-use crate::layer::{Layer, Operator};
+use crate::layer::{Layer, ProductSpec};
 use crate::map::{Layout, Map};
 use crate::optimizer::{Group, ParameterSpec};
 
@@ -114,7 +114,7 @@ impl NetworkSpec {
     fn head_units(&self, shard: Shard) -> (Vec<Unit>, Map) {
         let (map, has_stages) = (self.output(shard), self.layers.has_stages());
         let pooled = map.within(if has_stages { STAGE_HEAD_SIDE } else { HEAD_SIDE });
-        let unit = |at: usize, below: Map, product: Operator| Unit {
+        let unit = |at: usize, below: Map, product: ProductSpec| Unit {
             averages: Averages::between(below, product.input.map),
             ..Unit::of(HEAD_NAMES[at], at, product)
         };
@@ -139,7 +139,7 @@ impl NetworkSpec {
                 (vec![unit(0, map, Layer::Dense(HEAD_UNITS).on(pooled))], Map::flat(HEAD_UNITS))
             }
             Head::Conv => {
-                let layer = if self.operator(shard.layer).layer.is_dense() {
+                let layer = if self.product(shard.layer).layer.is_dense() {
                     Layer::Dense(HEAD_FILTERS)
                 } else {
                     Layer::Convolution { channels: HEAD_FILTERS, pools: false }

@@ -75,8 +75,8 @@ fn head_likelihood(state: &ShardState, given: &RunConfig, below: &Array2<f32>, y
     y.iter().enumerate().map(case).sum()
 }
 
-/// The direction a step took, from the smoothed gradient it left behind at step 0.
-fn direction(first: &[f32], at: usize) -> f64 {
+/// The gradient a step took, from the smoothed gradient it left behind at step 0.
+fn gradient(first: &[f32], at: usize) -> f64 {
     f64::from(first[at]) * 10.0 * BATCH as f64
 }
 
@@ -188,16 +188,16 @@ fn outputs_logits_and_reports_are_the_definition() {
 }
 
 #[test]
-fn directions_are_half_the_slope_of_the_likelihood() {
+fn gradients_are_half_the_slope_of_the_likelihood() {
     for step in CASES.into_iter().flat_map(steps) {
         let f = |state: &ShardState| likelihood(state, &step.given) / 2.0;
         for at in (0..step.before.weights.value.len()).step_by(3) {
             let expected = slope(|s| &mut s.weights.value, at, &step.before, &f);
-            close(direction(&step.after.weights.first, at), expected);
+            close(gradient(&step.after.weights.first, at), expected);
         }
         for at in 0..step.before.bias.value.len() {
             let expected = slope(|s| &mut s.bias.value, at, &step.before, &f);
-            close(direction(&step.after.bias.first, at), expected);
+            close(gradient(&step.after.bias.first, at), expected);
         }
     }
 }
@@ -208,7 +208,7 @@ fn the_head_climbs_its_likelihood() {
         let f = |state: &ShardState| head_likelihood(state, &step.given, &step.below, &step.labels);
         for at in 0..step.before.head.value.len() {
             let expected = slope(|s| &mut s.head.value, at, &step.before, &f);
-            close(direction(&step.after.head.first, at), expected);
+            close(gradient(&step.after.head.first, at), expected);
         }
     }
 }
@@ -227,7 +227,7 @@ fn peers_pull_towards_their_mean_even_when_dead() {
     assert!((with.statistics[3] - 0.45).abs() < 1e-6, "0.9 of 0.5 and no output");
     let mean = with.statistics.iter().sum::<f32>() / 32.0;
     for (k, peer) in with.statistics.iter().enumerate() {
-        let pull = direction(&with.bias.first, k) - direction(&without.bias.first, k);
+        let pull = gradient(&with.bias.first, k) - gradient(&without.bias.first, k);
         close(pull, f64::from(0.03 * (mean - peer)) * BATCH as f64);
     }
     assert_eq!(without.bias.first[3], 0.0);

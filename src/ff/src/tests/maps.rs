@@ -101,10 +101,10 @@ fn steps(case: Case) -> Vec<Step> {
 fn products(state: &ShardState, step: &Step) -> Array4<f64> {
     let (spec, layer) = (&step.spec, step.shard.layer);
     let (filter, output) =
-        (spec.operator(layer).with(|it| it.weights().rows), spec.output(step.shard));
+        (spec.product(layer).with(|it| it.weights().rows), spec.output(step.shard));
     let (_, channels, height, width) = step.inputs.dim();
     let weight = |at: usize, k: usize| f64::from(state.weights.value[[filter.offset(at), k]]);
-    if spec.operator(layer).layer.is_dense() {
+    if spec.product(layer).layer.is_dense() {
         return Array4::from_shape_fn((BATCH, output.channels, 1, 1), |(sample, k, _, _)| {
             let read = step.inputs.index_axis(Axis(0), sample);
             read.iter().enumerate().map(|(at, x)| x * weight(at, k)).sum()
@@ -199,7 +199,7 @@ fn logits(state: &ShardState, step: &Step, maps: &Array4<f64>) -> Array2<f64> {
     let has_filters = step.spec.head == Head::Conv;
     let mut read = averaged(maps, if has_filters { 7 } else { 4 });
     for weights in state.hidden.iter().filter(|it| !it.value.is_empty()) {
-        let has_filters = has_filters && !step.spec.operator(step.shard.layer).layer.is_dense();
+        let has_filters = has_filters && !step.spec.product(step.shard.layer).layer.is_dense();
         read = averaged(&hidden(&read, &weights.value, has_filters), 4);
     }
     flattened(&read).dot(&state.head.value.mapv(f64::from))

@@ -1,7 +1,7 @@
 //! Tests of the mathematics as a whole: generated data, and helpers the other test modules share.
 
-mod bytes;
 mod definition;
+mod int8;
 mod local;
 mod maps;
 mod pairs;

@@ -1,4 +1,4 @@
-//! The gradient of the filters: the sum over samples and positions of inputs times directions.
+//! The gradient of the filters: the sum over samples and positions of inputs times gradients.
 //!
 //! A word holds the same value of four samples, so that one instruction adds them.
 //!
@@ -9,16 +9,16 @@ use std::ops::Range;
 use ffp2p_kernels::{COLUMNS, Kernel, Line, Product, Steps, TERMS};
 
 use crate::layer::convolution::Convolution;
-use crate::layer::kind::Gradient;
-use crate::layer::rounded::maps::{ByteMaps, Geometry, Sign};
-use crate::layer::rounded::rounding::{PANEL, ROWS, TOP, put, scales, update_maxima, word};
+use crate::layer::product::Backward;
+use crate::layer::quantized::maps::{Geometry, QuantizedMaps, Sign};
+use crate::layer::quantized::rounding::{PANEL, ROWS, TOP, put, scales, update_maxima, word};
 use crate::numerics::Buffers;
 use crate::numerics::kernel::ranges;
 use crate::numerics::reductions::byte;
 use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, each};
 
-/// Steps of a tile, unless four samples have more positions. The directions of a tile share their scales.
+/// Steps of a tile, unless four samples have more positions. The gradients of a tile share their scales.
 const TILE_STEPS: usize = 512;
 
 /// Steps that are added as integers.
@@ -28,7 +28,7 @@ const PIECE_STEPS: usize = 1024;
 struct Tile {
     inputs: Vec<u8>,
     /// Blocks of filters, with a line for each four samples and position.
-    directions: Vec<Line>,
+    gradients: Vec<Line>,
     lines: usize,
     /// One for each filter.
     scales: Vec<f32>,
@@ -44,8 +44,8 @@ pub(super) struct Factors {
 impl Factors {
     pub(super) fn new(
         layer: &Convolution,
-        inputs: &ByteMaps,
-        gradient: Gradient<'_>,
+        inputs: &QuantizedMaps,
+        backward: Backward<'_>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Self {
@@ -55,8 +55,8 @@ impl Factors {
             let quads = samples.len().div_ceil(TERMS);
             let lines = quads * map.positions();
             let inputs = buffers.bytes.take(quads * TERMS * input.size());
-            let directions = buffers.lines.take(map.channels.div_ceil(COLUMNS) * lines);
-            (samples, Tile { inputs, directions, lines, scales: Vec::new(), steps: Vec::new() })
+            let gradients = buffers.lines.take(map.channels.div_ceil(COLUMNS) * lines);
+            (samples, Tile { inputs, gradients, lines, scales: Vec::new(), steps: Vec::new() })
         };
         let mut tiles: Vec<_> = samples.map(empty).collect();
         let part = tiles.len().div_ceil(workers.count().max(1));
@@ -66,8 +66,8 @@ impl Factors {
         each(workers, parts.zip(blocks), |(tiles, block)| {
             for (samples, tile) in tiles {
                 tile.interleave(inputs, samples.start);
-                let directions = Directions { layer, gradient, scales: &inputs.scales };
-                tile.round(directions, samples.clone(), &mut block[..spread]);
+                let gradients = Gradients { layer, backward, scales: &inputs.scales };
+                tile.round(gradients, samples.clone(), &mut block[..spread]);
                 tile.steps = steps(input, tile.lines);
             }
         });
@@ -105,7 +105,7 @@ impl Factors {
     pub(super) fn recycle(self, buffers: &mut Buffers) {
         for tile in self.tiles {
             buffers.bytes.give(tile.inputs);
-            buffers.lines.give(tile.directions);
+            buffers.lines.give(tile.gradients);
         }
     }
 }
@@ -130,16 +130,16 @@ fn steps(input: Geometry, lines: usize) -> Vec<Vec<Steps>> {
     (0..if input.skips_border() { side * side } else { 1 }).map(of_tap).collect()
 }
 
-/// The directions of a mini-batch. The inputs' `scales` vary along the summed axis, so they are folded in here.
+/// The gradients of a mini-batch. The inputs' `scales` vary along the summed axis, so they are folded in here.
 #[derive(Clone, Copy)]
-struct Directions<'a, 'g> {
+struct Gradients<'a, 'g> {
     layer: &'a Convolution,
-    gradient: Gradient<'g>,
+    backward: Backward<'g>,
     scales: &'a [f32],
 }
 
 impl Tile {
-    fn interleave(&mut self, maps: &ByteMaps, first: usize) {
+    fn interleave(&mut self, maps: &QuantizedMaps, first: usize) {
         let quads = self.inputs.chunks_exact_mut(TERMS * maps.geometry.size());
         for (first, to) in (first..).step_by(TERMS).zip(quads) {
             let [a, b, c, d] = [0, 1, 2, 3].map(|at| maps.sample(first + at));
@@ -150,11 +150,11 @@ impl Tile {
         }
     }
 
-    fn round(&mut self, of: Directions<'_, '_>, samples: Range<usize>, spread: &mut [f32]) {
-        let Directions { layer, gradient, scales: factors } = of;
+    fn round(&mut self, of: Gradients<'_, '_>, samples: Range<usize>, spread: &mut [f32]) {
+        let Gradients { layer, backward, scales: factors } = of;
         let (count, positions) = (layer.unpooled.channels, layer.unpooled.positions());
-        let (mut largest, pooled) = (vec![0; count], gradient.directions.ncols());
-        let all = gradient.directions.to_slice().expect("matrices here are row-major");
+        let (mut largest, pooled) = (vec![0; count], backward.gradients.ncols());
+        let all = backward.gradients.to_slice().expect("matrices here are row-major");
         for sample in samples.clone() {
             vectorized!(update_maxima(
                 &mut largest,
@@ -170,13 +170,13 @@ impl Tile {
             // Missing samples repeat the last one, times zero.
             let [(a, p), (b, q), (c, r), (d, s)] = [0, 1, 2, 3].map(|term| {
                 let (sample, spread) = (quad.start + term, spread.next().unwrap_or_default());
-                let rows = layer.unpooled(gradient, sample.min(quad.end - 1), spread);
+                let rows = layer.unpooled(backward, sample.min(quad.end - 1), spread);
                 (rows.chunks_exact(count), if sample < quad.end { factors[sample] } else { 0.0 })
             });
             let rows = (at * positions..).zip(a.zip(b).zip(c).zip(d));
             vectorized!(for (line, (((a, b), c), d)) in rows {
                 round_words([a, b, c, d], [p, q, r, s], &inverses, &mut words);
-                put(&words, line, &mut self.directions, self.lines);
+                put(&words, line, &mut self.gradients, self.lines);
             });
         }
     }
@@ -190,7 +190,7 @@ impl Tile {
         sums: &mut [i32],
         to: &mut [f32],
     ) {
-        let blocks = self.directions.chunks(PANEL * self.lines).nth(panel).unwrap_or_default();
+        let blocks = self.gradients.chunks(PANEL * self.lines).nth(panel).unwrap_or_default();
         let (right, first) = ((blocks, self.lines), panel * PANEL * COLUMNS);
         let product = Product::new((&self.inputs, starts), steps, right);
         let (columns, mut zeros) = (product.columns(), [0; PANEL * COLUMNS]);

@@ -11,14 +11,14 @@ use crate::numerics::reductions::byte;
 use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, each, share};
 
-pub(in crate::layer) struct ByteFilters {
+pub(in crate::layer) struct QuantizedFilters {
     /// Shaped like the weights.
     bytes: Vec<u8>,
     /// One for each filter.
     scales: Vec<f32>,
 }
 
-impl ByteFilters {
+impl QuantizedFilters {
     pub(in crate::layer) fn new(
         weights: &Array2<f32>,
         buffers: &mut Buffers,

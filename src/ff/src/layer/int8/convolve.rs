@@ -4,10 +4,10 @@ use std::ops::Range;
 
 use ffp2p_kernels::{COLUMNS, Kernel, Line, Product, Steps, TERMS};
 
-use crate::layer::kind::Picks;
 use crate::layer::pooling::pool;
-use crate::layer::rounded::maps::{ByteMaps, Geometry, Sign};
-use crate::layer::rounded::rounding::{PANEL, ROWS};
+use crate::layer::product::ArgmaxIndices;
+use crate::layer::quantized::maps::{Geometry, QuantizedMaps, Sign};
+use crate::layer::quantized::rounding::{PANEL, ROWS};
 use crate::map::Map;
 use crate::numerics::Buffers;
 use crate::numerics::simd::vectorized;
@@ -60,7 +60,7 @@ struct Patches {
 }
 
 pub(super) struct Convolver<'a> {
-    maps: &'a ByteMaps,
+    maps: &'a QuantizedMaps,
     filters: &'a [Line],
     /// One for each filter.
     scales: &'a [f32],
@@ -70,7 +70,7 @@ pub(super) struct Convolver<'a> {
 
 impl<'a> Convolver<'a> {
     pub(super) fn new(
-        maps: &'a ByteMaps,
+        maps: &'a QuantizedMaps,
         filters: &'a [Line],
         scales: &'a [f32],
         pools: bool,
@@ -84,7 +84,7 @@ impl<'a> Convolver<'a> {
         outputs: &mut [f32],
         buffers: &mut Buffers,
         workers: &dyn Workers,
-    ) -> Picks {
+    ) -> ArgmaxIndices {
         let map = Map { channels: self.scales.len(), ..self.maps.geometry.output() };
         let (size, count) = (outputs.len() / self.maps.scales.len(), self.maps.scales.len());
         let part = share(count, 1, workers);
@@ -97,22 +97,22 @@ impl<'a> Convolver<'a> {
                     self.tile(first..first + to.len() / size, to);
                 }
             });
-            return Picks::new();
+            return ArgmaxIndices::new();
         }
-        let mut picks = vec![0; count * size];
+        let mut argmax = vec![0; count * size];
         let blocks = buffers.blocks.reserve(parts.len(), tile * map.values());
-        let parts = parts.zip(picks.chunks_mut(part * size)).zip(blocks);
-        each(workers, parts, |(((at, outputs), picks), block)| {
-            let tiles = outputs.chunks_mut(tile * size).zip(picks.chunks_mut(tile * size));
-            for (first, (outputs, picks)) in (at * part..).step_by(tile).zip(tiles) {
+        let parts = parts.zip(argmax.chunks_mut(part * size)).zip(blocks);
+        each(workers, parts, |(((at, outputs), argmax), block)| {
+            let tiles = outputs.chunks_mut(tile * size).zip(argmax.chunks_mut(tile * size));
+            for (first, (outputs, argmax)) in (at * part..).step_by(tile).zip(tiles) {
                 self.tile(first..first + outputs.len() / size, block);
-                let pooled = outputs.chunks_exact_mut(size).zip(picks.chunks_exact_mut(size));
-                for (values, (to, picks)) in block.chunks_exact(map.values()).zip(pooled) {
-                    pool(map, values, to, picks);
+                let pooled = outputs.chunks_exact_mut(size).zip(argmax.chunks_exact_mut(size));
+                for (values, (to, argmax)) in block.chunks_exact(map.values()).zip(pooled) {
+                    pool(map, values, to, argmax);
                 }
             }
         });
-        picks
+        argmax
     }
 
     fn patches(&self, region: &Region, samples: &Range<usize>) -> Vec<Patches> {

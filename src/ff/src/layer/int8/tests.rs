@@ -3,37 +3,37 @@
 use ndarray::Array2;
 
 use crate::layer::Sign;
-use crate::layer::{Gradient, Layer, Operator, Window};
+use crate::layer::{Backward, Layer, ProductSpec, Window};
 use crate::map::{Layout, Map};
 use crate::numerics::{Buffers, Inline, Workers};
 use crate::optimizer::{Group, Optimizer, Parameter, Rates, Rule};
 use crate::rng::{Key, Purpose, Stream};
 use crate::tests::Scoped;
 
-/// The outputs, the inputs' directions where a layer has them, and the gradient.
+/// The outputs, the inputs' gradients where a layer has them, and the gradient.
 fn products(
-    operator: Operator,
-    [inputs, weights, directions]: &[Array2<f32>; 3],
+    product: ProductSpec,
+    [inputs, weights, gradients]: &[Array2<f32>; 3],
     workers: &dyn Workers,
 ) -> [Vec<f32>; 3] {
     let buffers = &mut Buffers::default();
-    operator.with(|kind| {
-        let mut outputs = Array2::from_elem(directions.dim(), f32::NAN);
-        let kept = kind.forward(weights, inputs, &mut outputs, buffers, workers);
-        let gradient =
-            Gradient { inputs: inputs.view(), directions: directions.view(), kept: &kept };
-        let is_inner = operator.window.stride == 1 && operator.input.groups == 1;
-        let below = is_inner.then(|| kind.input_directions(weights, gradient, buffers, workers));
+    product.with(|op| {
+        let mut outputs = Array2::from_elem(gradients.dim(), f32::NAN);
+        let saved = op.forward(weights, inputs, &mut outputs, buffers, workers);
+        let backward =
+            Backward { inputs: inputs.view(), gradients: gradients.view(), saved: &saved };
+        let is_inner = product.window.stride == 1 && product.input.groups == 1;
+        let below = is_inner.then(|| op.input_gradients(weights, backward, buffers, workers));
         let (mut parameter, rates) =
             (Parameter::new(weights.clone()), Rates { lr: 1.0, decay: 0.0 });
         let rule = Rule::new(Optimizer::Sgd, rates, rates, 0, 1).for_group(Group::Filters);
-        kind.backward(&mut parameter, gradient, &rule, buffers, workers);
+        op.backward(&mut parameter, backward, &rule, buffers, workers);
         let all = |matrix: Array2<f32>| matrix.into_iter().collect();
         [all(outputs), all(below.unwrap_or_default()), parameter.first]
     })
 }
 
-fn random_case(stream: &mut Stream, case: usize) -> (Operator, usize) {
+fn random_case(stream: &mut Stream, case: usize) -> (ProductSpec, usize) {
     let mut pick = |all: &[usize]| all[stream.below(all.len() as u32) as usize];
     // The last cases have several tiles, and several pieces in each.
     let sides: &[usize] = if case < 60 { &[2, 3, 4, 7, 18] } else { &[35] };
@@ -42,7 +42,7 @@ fn random_case(stream: &mut Stream, case: usize) -> (Operator, usize) {
     let window = Window { side: pick(&[1, 3, 3, 7]), stride: pick(&[1, 1, 2]) };
     let pools = window.stride == 1 && pick(&[0, 1]) == 1;
     let layer = Layer::Convolution { channels: pick(&[4, 16, 36, 84]), pools };
-    (Operator { input: Layout { map, groups }, window, ..layer.on(map) }, pick(&[1, 4, 9]))
+    (ProductSpec { input: Layout { map, groups }, window, ..layer.on(map) }, pick(&[1, 4, 9]))
 }
 
 #[test]
@@ -62,15 +62,15 @@ fn bytes_equal_floats_on_numbers_that_need_no_rounding() {
             matrix((count, floats.output().values()), [-1.0, 1.0]),
         ];
         factors[0].column_mut(0).fill(range[1]);
-        let bytes = Operator { bytes: Some(sign), ..floats };
+        let int8 = ProductSpec { int8: Some(sign), ..floats };
         let (exact, found) =
-            (products(floats, &factors, &Inline), products(bytes, &factors, &Inline));
+            (products(floats, &factors, &Inline), products(int8, &factors, &Inline));
         for (at, (exact, found)) in exact.iter().zip(&found).enumerate() {
             let most = exact.iter().fold(0.0, |most: f32, x| most.max(x.abs()));
             let is_near = exact.iter().zip(found).all(|(a, b)| (a - b).abs() <= 1e-5 * most);
-            assert!(is_near && exact.len() == found.len(), "product {at} of {bytes:?}, {count}");
+            assert!(is_near && exact.len() == found.len(), "product {at} of {int8:?}, {count}");
         }
-        assert_eq!(products(bytes, &factors, &Scoped(3)), found);
+        assert_eq!(products(int8, &factors, &Scoped(3)), found);
     }
 }
 
@@ -79,14 +79,14 @@ fn rounding_costs_a_few_percent_and_hides_no_fault() {
     let mut stream = Key::new(2, Purpose::Data).stream();
     let map = Map { channels: 16, height: 9, width: 9 };
     let floats = Layer::Convolution { channels: 32, pools: false }.on(map);
-    let bytes = Operator { bytes: Some(Sign::Unsigned), ..floats };
+    let int8 = ProductSpec { int8: Some(Sign::Unsigned), ..floats };
     // Samples and filters of very different sizes.
     let mut matrix = |shape: (usize, usize)| {
         Array2::from_shape_fn(shape, |(row, _)| stream.normal() * (1 + row % 8 * 3) as f32)
     };
     let mut factors = [matrix((8, map.values())), matrix((9 * 16, 32)), matrix((8, 81 * 32))];
     factors[0].mapv_inplace(|x| x.max(0.0));
-    let (exact, found) = (products(floats, &factors, &Inline), products(bytes, &factors, &Inline));
+    let (exact, found) = (products(floats, &factors, &Inline), products(int8, &factors, &Inline));
     for (exact, found) in exact.iter().zip(&found) {
         let error: f32 = exact.iter().zip(found).map(|(a, b)| (a - b) * (a - b)).sum();
         let share = (error / exact.iter().map(|x| x * x).sum::<f32>()).sqrt();
@@ -95,7 +95,7 @@ fn rounding_costs_a_few_percent_and_hides_no_fault() {
     for (at, fault) in [(0, f32::NAN), (1, f32::INFINITY), (2, f32::NAN)] {
         let mut factors = factors.clone();
         factors[at][(3, 5)] = fault;
-        let spoiled = &products(bytes, &factors, &Inline)[if at == 2 { 2 } else { 0 }];
+        let spoiled = &products(int8, &factors, &Inline)[if at == 2 { 2 } else { 0 }];
         assert!(spoiled.iter().any(|x| !x.is_finite()), "{at}");
     }
 }

@@ -5,10 +5,10 @@ use super::{
 };
 use crate::{
     Architecture, Encoding, Head, Inline, Network, NetworkSpec, Norm, Objective, Optimizer,
-    Products,
+    Precision,
 };
 
-fn spec(layers: &str, optimizer: Optimizer, products: Products) -> NetworkSpec {
+fn spec(layers: &str, optimizer: Optimizer, products: Precision) -> NetworkSpec {
     let layers = layers.parse::<Architecture>().unwrap().with_products(products);
     NetworkSpec {
         layers,
@@ -22,7 +22,7 @@ fn threads_and_machines_change_no_bit() {
     let brief = |layers, optimizer| NetworkSpec {
         steps: 3,
         batch_size: 7,
-        ..spec(layers, optimizer, Products::I8)
+        ..spec(layers, optimizer, Precision::I8)
     };
     for spec in [
         NetworkSpec {
@@ -40,7 +40,7 @@ fn threads_and_machines_change_no_bit() {
 
 #[test]
 fn integers_learn_as_floats_do_and_answer_with_floats() {
-    let [floats, bytes] = [Products::F32, Products::I8].map(|products| {
+    let [floats, bytes] = [Precision::F32, Precision::I8].map(|products| {
         let spec = spec("3x8x8,8c3p2+8c3,12c3", Optimizer::Adam, products);
         trained(&NetworkSpec { lr: 0.01, head_lr: 0.01, ..spec }, &Inline)
     });
@@ -64,7 +64,7 @@ fn integers_learn_as_floats_do_and_answer_with_floats() {
 #[test]
 fn the_model_is_pinned() {
     let hashes = ["3x12x12,16c3p2+20c3,8c3", "3x40x36,20r,72r"].map(|layers| {
-        let spec = NetworkSpec { steps: 3, ..spec(layers, Optimizer::Adam, Products::I8) };
+        let spec = NetworkSpec { steps: 3, ..spec(layers, Optimizer::Adam, Precision::I8) };
         trained(&spec, &Inline).model_hash().to_hex()[..16].to_owned()
     });
     assert!(
@@ -76,10 +76,10 @@ fn the_model_is_pinned() {
 
 #[test]
 fn only_convolutions_have_integers_and_the_notation_omits_them() {
-    let with = |text: &str| text.parse::<Architecture>().unwrap().with_products(Products::I8);
+    let with = |text: &str| text.parse::<Architecture>().unwrap().with_products(Precision::I8);
     assert_eq!(
         (with("784,10").products(), with("1x8x8,4c3").products()),
-        (Products::F32, Products::I8)
+        (Precision::F32, Precision::I8)
     );
     assert_eq!(with("1x8x8,4c3").to_string(), "1x8x8,4c3");
     assert!("1x8x8,4c3,i8".parse::<Architecture>().is_err());
@@ -88,8 +88,8 @@ fn only_convolutions_have_integers_and_the_notation_omits_them() {
 #[test]
 fn a_spec_names_its_products_beside_the_layers() {
     for (products, fields) in [
-        (Products::F32, r#"{"layers":["1x8x8","4c3"],"classes""#),
-        (Products::I8, r#"{"layers":["1x8x8","4c3"],"products":"i8","classes""#),
+        (Precision::F32, r#"{"layers":["1x8x8","4c3"],"classes""#),
+        (Precision::I8, r#"{"layers":["1x8x8","4c3"],"products":"i8","classes""#),
     ] {
         let spec = spec("1x8x8,4c3", Optimizer::Adam, products);
         let text = serde_json::to_string(&spec).unwrap();

@@ -3,8 +3,8 @@
 //! | product | left factor, 7 bits | right factor, 8 bits |
 //! |---|---|---|
 //! | forward | inputs, with a scale for each sample | filters, with a scale for each |
-//! | inputs' directions | directions, with a scale for each sample | the same filters |
-//! | gradient | the same inputs | directions, with a scale for each filter and tile |
+//! | inputs' gradients | gradients, with a scale for each sample | the same filters |
+//! | gradient | the same inputs | gradients, with a scale for each filter and tile |
 //!
 //! Rule: a sum of integers is exact in any order. Only `gradient` adds floats, at places that the layer's shape fixes.
 
@@ -19,11 +19,11 @@ use ndarray::Array2;
 use self::convolve::Convolver;
 use self::gradient::Factors;
 use super::convolution::Convolution;
-use super::kind::{Gradient, Kept, Kind};
 use super::pooling::unpool;
-use super::rounded::Rounded;
-use super::rounded::filters::ByteFilters;
-use super::rounded::maps::{ByteMaps, Geometry, Sign};
+use super::product::{Backward, ProductOp, SavedTensors};
+use super::quantized::Quantized;
+use super::quantized::filters::QuantizedFilters;
+use super::quantized::maps::{Geometry, QuantizedMaps, Sign};
 use crate::limits::SpecError;
 use crate::map::{Layout, Map};
 use crate::numerics::Buffers;
@@ -32,12 +32,12 @@ use crate::numerics::simd::vectorized;
 use crate::numerics::workers::Workers;
 use crate::optimizer::{Parameter, ParameterSpec, Rule};
 
-pub(super) struct ByteConvolution<'a> {
+pub(super) struct Int8Convolution<'a> {
     floats: &'a Convolution,
     input: Geometry,
 }
 
-impl<'a> ByteConvolution<'a> {
+impl<'a> Int8Convolution<'a> {
     /// `None` if the filters do not fill whole words, or a sum could overflow.
     pub(super) fn new(floats: &'a Convolution, sign: Sign) -> Option<Self> {
         let Convolution { input, window, unpooled, .. } = *floats;
@@ -50,26 +50,26 @@ impl<'a> ByteConvolution<'a> {
 }
 
 impl Convolution {
-    /// The directions of one sample before pooling; `spread` is used if needed.
+    /// The gradients of one sample before pooling; `spread` is used if needed.
     #[inline(always)]
     fn unpooled<'a, 'g: 'a>(
         &self,
-        of: Gradient<'g>,
+        of: Backward<'g>,
         sample: usize,
         spread: &'a mut [f32],
     ) -> &'a [f32] {
-        let own = sample * of.directions.ncols()..(sample + 1) * of.directions.ncols();
-        let all = of.directions.to_slice().expect("matrices here are row-major");
+        let own = sample * of.gradients.ncols()..(sample + 1) * of.gradients.ncols();
+        let all = of.gradients.to_slice().expect("matrices here are row-major");
         if !self.pools {
             return &all[own];
         }
         let spread = &mut spread[..self.unpooled.values()];
-        unpool(self.unpooled, &all[own.clone()], &of.kept.picks[own], spread);
+        unpool(self.unpooled, &all[own.clone()], &of.saved.argmax[own], spread);
         spread
     }
 }
 
-impl Kind for ByteConvolution<'_> {
+impl ProductOp for Int8Convolution<'_> {
     fn output(&self) -> Map {
         self.floats.output()
     }
@@ -89,31 +89,31 @@ impl Kind for ByteConvolution<'_> {
         outputs: &mut Array2<f32>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
-    ) -> Kept {
-        let inputs = ByteMaps::of(self.input, samples, buffers, workers);
-        let filters = ByteFilters::new(weights, buffers, workers);
+    ) -> SavedTensors {
+        let inputs = QuantizedMaps::of(self.input, samples, buffers, workers);
+        let filters = QuantizedFilters::new(weights, buffers, workers);
         let lines = filters.forward(self.input, buffers, workers);
         let convolver = Convolver::new(&inputs, &lines, filters.scales(), self.floats.pools);
-        let picks = convolver.run(flat_mut(outputs), buffers, workers);
+        let argmax = convolver.run(flat_mut(outputs), buffers, workers);
         buffers.lines.give(lines);
-        Kept { picks, rounded: Some(Rounded { inputs, filters }) }
+        SavedTensors { argmax, quantized: Some(Quantized { inputs, filters }) }
     }
 
-    fn input_directions(
+    fn input_gradients(
         &self,
         _: &Array2<f32>,
-        gradient: Gradient<'_>,
+        backward: Backward<'_>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Array2<f32> {
         let Convolution { input, window, unpooled, .. } = *self.floats;
         assert_eq!((window.stride, input.groups), (1, 1), "no gradient crosses a layer's input");
-        let (filters, count) = (&rounded(gradient).filters, gradient.directions.nrows());
+        let (filters, count) = (&quantized(backward).filters, backward.gradients.nrows());
         let geometry = Geometry { layout: Layout::of(unpooled), window, sign: Sign::Signed };
-        // The filters' scales vary along the summed axis, so they are folded into the directions.
-        let maps = ByteMaps::new(geometry, count, buffers, workers, &|sample, to, spread| {
+        // The filters' scales vary along the summed axis, so they are folded into the gradients.
+        let maps = QuantizedMaps::new(geometry, count, buffers, workers, &|sample, to, spread| {
             vectorized!({
-                let from = self.floats.unpooled(gradient, sample, spread);
+                let from = self.floats.unpooled(backward, sample, spread);
                 let channels = unpooled.channels;
                 for (to, from) in to.chunks_exact_mut(channels).zip(from.chunks_exact(channels)) {
                     let all = to.iter_mut().zip(from).zip(filters.scales());
@@ -134,24 +134,24 @@ impl Kind for ByteConvolution<'_> {
     fn backward(
         &self,
         weights: &mut Parameter,
-        gradient: Gradient<'_>,
+        backward: Backward<'_>,
         rule: &Rule,
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) {
-        let inputs = &rounded(gradient).inputs;
-        let factors = Factors::new(self.floats, inputs, gradient, buffers, workers);
+        let inputs = &quantized(backward).inputs;
+        let factors = Factors::new(self.floats, inputs, backward, buffers, workers);
         let rows = |first, sums: &mut [f32], _: &mut [f32]| factors.rows(first, sums);
         self.floats.update(weights, rule, (0, &rows), buffers, workers);
         factors.recycle(buffers);
     }
 }
 
-fn rounded(gradient: Gradient<'_>) -> &Rounded {
-    gradient.kept.rounded.as_ref().expect("the forward pass kept its factors")
+fn quantized(backward: Backward<'_>) -> &Quantized {
+    backward.saved.quantized.as_ref().expect("the forward pass kept its factors")
 }
 
-impl ByteMaps {
+impl QuantizedMaps {
     /// Rounds the rows of a matrix.
     fn of(
         geometry: Geometry,

@@ -2,48 +2,49 @@
 
 use ndarray::{Array2, ArrayView2};
 
-use super::rounded::Rounded;
+use super::quantized::Quantized;
 use crate::limits::SpecError;
 use crate::map::Map;
 use crate::numerics::{Buffers, Workers};
 use crate::optimizer::{Parameter, ParameterSpec, Rule};
 
 /// With max pooling, the position in its window that each output came from; otherwise empty.
-pub(crate) type Picks = Vec<u8>;
+pub(crate) type ArgmaxIndices = Vec<u8>;
 
 /// What the forward pass of a product keeps for the backward pass.
 #[derive(Default)]
-pub(crate) struct Kept {
-    pub(crate) picks: Picks,
-    pub(crate) rounded: Option<Rounded>,
+pub(crate) struct SavedTensors {
+    pub(crate) argmax: ArgmaxIndices,
+    pub(crate) quantized: Option<Quantized>,
 }
 
-impl Kept {
+impl SavedTensors {
     pub(crate) fn recycle(self, buffers: &mut Buffers) {
-        self.rounded.into_iter().for_each(|it| it.recycle(buffers));
+        self.quantized.into_iter().for_each(|it| it.recycle(buffers));
     }
 }
 
 /// What the backward pass of a product needs. Matrices have a row per sample.
 #[derive(Clone, Copy)]
-pub(crate) struct Gradient<'a> {
+pub(crate) struct Backward<'a> {
     pub(crate) inputs: ArrayView2<'a, f32>,
-    /// Ascent directions of the pre-activations.
-    pub(crate) directions: ArrayView2<'a, f32>,
+    /// Gradients of the pre-activations.
+    pub(crate) gradients: ArrayView2<'a, f32>,
     /// What the forward pass returned.
-    pub(crate) kept: &'a Kept,
+    pub(crate) saved: &'a SavedTensors,
 }
 
-impl<'a> Gradient<'a> {
+impl<'a> Backward<'a> {
     /// For a dense product.
-    pub(crate) fn new(inputs: ArrayView2<'a, f32>, directions: ArrayView2<'a, f32>) -> Self {
-        static NOTHING: Kept = Kept { picks: Picks::new(), rounded: None };
-        Self { inputs, directions, kept: &NOTHING }
+    pub(crate) fn new(inputs: ArrayView2<'a, f32>, gradients: ArrayView2<'a, f32>) -> Self {
+        static NOTHING: SavedTensors =
+            SavedTensors { argmax: ArgmaxIndices::new(), quantized: None };
+        Self { inputs, gradients, saved: &NOTHING }
     }
 }
 
 /// A kind of product, sized for one shard. Normalisation, bias, ReLU, dropout and the head are common to all.
-pub(crate) trait Kind {
+pub(crate) trait ProductOp {
     fn output(&self) -> Map;
 
     /// Refuses an unsuitable input. Sizes may come from a peer, so arithmetic must not overflow.
@@ -69,13 +70,13 @@ pub(crate) trait Kind {
         outputs: &mut Array2<f32>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
-    ) -> Kept;
+    ) -> SavedTensors;
 
-    /// The directions of the inputs. Only products inside a layer or a head need them.
-    fn input_directions(
+    /// The gradients of the inputs. Only products inside a layer or a head need them.
+    fn input_gradients(
         &self,
         weights: &Array2<f32>,
-        gradient: Gradient<'_>,
+        backward: Backward<'_>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Array2<f32>;
@@ -84,7 +85,7 @@ pub(crate) trait Kind {
     fn backward(
         &self,
         weights: &mut Parameter,
-        gradient: Gradient<'_>,
+        backward: Backward<'_>,
         rule: &Rule,
         buffers: &mut Buffers,
         workers: &dyn Workers,

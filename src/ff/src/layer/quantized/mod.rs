@@ -4,17 +4,17 @@ pub(super) mod filters;
 pub(super) mod maps;
 pub(super) mod rounding;
 
-use self::filters::ByteFilters;
-use self::maps::ByteMaps;
+use self::filters::QuantizedFilters;
+use self::maps::QuantizedMaps;
 use crate::numerics::Buffers;
 
 /// The factors of a forward product, which the backward pass uses again.
-pub(crate) struct Rounded {
-    pub(super) inputs: ByteMaps,
-    pub(super) filters: ByteFilters,
+pub(crate) struct Quantized {
+    pub(super) inputs: QuantizedMaps,
+    pub(super) filters: QuantizedFilters,
 }
 
-impl Rounded {
+impl Quantized {
     pub(crate) fn recycle(self, buffers: &mut Buffers) {
         self.inputs.recycle(buffers);
         self.filters.recycle(buffers);

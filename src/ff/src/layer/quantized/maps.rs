@@ -122,7 +122,7 @@ impl Geometry {
 pub(in crate::layer) type Source<'a, 'f> =
     &'f (dyn Fn(usize, &mut [f32], &mut [f32]) -> Option<&'a [f32]> + Sync);
 
-pub(in crate::layer) struct ByteMaps {
+pub(in crate::layer) struct QuantizedMaps {
     pub(in crate::layer) geometry: Geometry,
     /// The samples, then a blank one.
     pub(in crate::layer) bytes: Vec<u8>,
@@ -130,7 +130,7 @@ pub(in crate::layer) struct ByteMaps {
     pub(in crate::layer) scales: Vec<f32>,
 }
 
-impl ByteMaps {
+impl QuantizedMaps {
     pub(in crate::layer) fn new(
         geometry: Geometry,
         count: usize,
