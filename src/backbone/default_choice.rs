@@ -8,8 +8,8 @@ use super::{
 };
 use crate::{
     data::{BackboneId, Data, PHOTO_SIDE, Reading, kind_of},
-    ff::ResNet,
-    spec::{Features, Preset, SpecBuilder},
+    ff::Pretrained,
+    spec::{Features, Preset, SpecBuilder, pretrained_of},
 };
 
 /// From this side on, a picture is a photo. Large and mixed sizes have been read at this size.
@@ -51,9 +51,10 @@ pub(crate) fn causes_in_settings(settings: &SpecBuilder, reading: &Reading) -> V
         reading.image_size.map(|side| format!("--image-size {side}")),
     ];
     let dense = settings.layers.as_ref().filter(|it| !it.is_convolutional());
-    let names_pixels = dense.is_some_and(|it| {
-        ![ResNet::FEATURES, ResNet::STAGE_FEATURES].contains(&it.map(0).values())
-    });
+    let pretrained = settings.pretrained();
+    let feature_counts = [pretrained.last_stage_features(), pretrained.features()];
+    let names_pixels =
+        dense.is_some_and(|layers| !feature_counts.contains(&layers.map(0).values()));
     (asking.into_iter().flatten().chain(needing).map(PixelCause::Setting))
         .chain(names_pixels.then_some(PixelCause::DenseLayers))
         .chain(settings.is_federated().then_some(PixelCause::Federated))
@@ -83,9 +84,15 @@ pub(crate) fn pixel_causes(
     causes_in_settings(settings, reading).into_iter().chain(in_images).collect()
 }
 
-/// The side at which the backbone sees photos whose files usually have this shorter side.
+/// The side at which the default backbone sees photos whose files usually have this shorter side.
 pub(crate) fn feature_side(of_files: usize) -> usize {
-    ((of_files + 16) / 32 * 32).clamp(ENLARGED_SIDE, PHOTO_SIDE)
+    side_for(Pretrained::DEFAULT, of_files)
+}
+
+fn side_for(pretrained: &Pretrained, of_files: usize) -> usize {
+    let step = pretrained.side_step;
+    let nearest = (of_files.max(ENLARGED_SIDE) + step / 2) / step * step;
+    pretrained.limit_side(nearest)
 }
 
 /// The backbone that `--features` means for these images.
@@ -95,8 +102,9 @@ pub(crate) fn backbone_for(
     images: &Data,
     fallback: Fallback,
 ) -> Result<Option<BackboneId>, FeaturesError> {
-    // Layers for 512 features mean those of version 0.2.0.
-    if settings.layers.as_ref().is_some_and(|it| it.map(0).values() == ResNet::FEATURES) {
+    // Layers that read the last stage alone mean the features, and by default the weights, of version 0.2.0.
+    let inputs = settings.layers.as_ref().map(|layers| layers.map(0).values());
+    if inputs == Some(settings.pretrained().last_stage_features()) {
         let is_default = *asked == Features::Resnet18;
         return if is_default {
             Ok(Some(BackboneId::resnet18()))
@@ -104,10 +112,11 @@ pub(crate) fn backbone_for(
             resolve(asked, fallback)
         };
     }
+    let Some(weights) = resolve(asked, fallback)? else { return Ok(None) };
     // Federated machines must choose alike without comparing their images.
-    let side = if settings.is_federated() { PHOTO_SIDE } else { feature_side(images.usual_side()) };
-    Ok(resolve(asked, fallback)?
-        .map(|weights| weights.with_stages(side).squeezed(squeezes(settings, images))))
+    let of_files = if settings.is_federated() { PHOTO_SIDE } else { images.usual_side() };
+    let side = side_for(pretrained_of(&weights), of_files);
+    Ok(Some(weights.with_stages(side).squeezed(squeezes(settings, images))))
 }
 
 /// Whether whole photos are squeezed into their square, rather than cropped to it.

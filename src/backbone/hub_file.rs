@@ -2,12 +2,15 @@
 
 use ffp2p_proto::{BlobRef, Hash};
 
-use crate::{data::BackboneId, spec::Spec};
+use crate::{
+    data::BackboneId,
+    ff::{Pretrained, PublishedWeights},
+    spec::{Spec, pretrained_of, published_weights},
+};
 
 pub(super) const HUB: &str = "https://huggingface.co";
 
-/// The repository of the default backbone.
-pub(super) const HUB_REPOSITORY: &str = "timm/resnet18.tv_in1k";
+const FILE_NAME: &str = "model.safetensors";
 
 /// A file on the hub, and the content that it must have.
 #[derive(Clone, Copy, Debug)]
@@ -25,17 +28,11 @@ pub(crate) struct HubFile {
 impl HubFile {
     /// The file of a backbone, unless it is a user's own.
     pub(crate) fn of(id: &BackboneId) -> Option<Self> {
-        let (repository, revision, licence) = match id.weights() {
-            it if it == BackboneId::torchvision() => {
-                (HUB_REPOSITORY, "e8769a038ff68e3e316ddc0bb4c1afe90f894df1", "BSD 3-Clause")
-            }
-            it if it.is_resnet18() => {
-                ("timm/resnet18.a1_in1k", "491b427b45c94c7fb0e78b5474cc919aff584bbf", "Apache 2.0")
-            }
-            _ => return None,
-        };
-        let (title, name) = ("ResNet-18", "model.safetensors");
-        Some(Self { title, licence, repository, revision, name, blob: blob_of(id) })
+        let pretrained = pretrained_of(id);
+        let at = published_weights(pretrained).position(|published| published == id.weights())?;
+        let PublishedWeights { repository, revision, licence, .. } = pretrained.weights[at];
+        let title = pretrained.title;
+        Some(Self { title, licence, repository, revision, name: FILE_NAME, blob: blob_of(id) })
     }
 
     /// Its address on the hub or on a mirror.
@@ -51,7 +48,8 @@ pub(crate) fn blob_of(id: &BackboneId) -> BlobRef {
 
 /// The weights on the hub that have this hash.
 pub(super) fn weights_with_hash(hash: &str) -> Option<BackboneId> {
-    [BackboneId::torchvision(), BackboneId::resnet18()].into_iter().find(|it| it.hash() == hash)
+    let mut all = Pretrained::ALL.iter().copied().flat_map(published_weights);
+    all.find(|id| id.hash() == hash)
 }
 
 /// The weights on the hub from which a run starts, if it does.

@@ -16,7 +16,7 @@ use crate::{
     data::{
         BackboneId, Data, FeatureRow, FileHash, Hints, MAX_FILE, Reading, Source, Watch, counted,
     },
-    spec::feature_count,
+    spec::{feature_count, is_usable},
 };
 
 pub(crate) const ENDING: &str = ".features";
@@ -30,7 +30,7 @@ pub(crate) fn is_features(name: &str) -> bool {
 /// The backbone of the features in `folder`.
 pub(crate) fn pinned_backbone(folder: &Path) -> Option<BackboneId> {
     let id: BackboneId = serde_json::from_slice(&read_bounded(&folder.join(BACKBONE))?).ok()?;
-    Some(id).filter(|it| it.is_sound() && it.side().is_some())
+    Some(id).filter(|id| is_usable(id) && id.side().is_some())
 }
 
 /// Fixes that backbone, or leaves it open again.

@@ -10,7 +10,7 @@ use safetensors::SafeTensors;
 use super::{error::ModelError, trained_network::Model};
 use crate::{
     backbone::tensors_in,
-    ff::{Network, Tensor},
+    ff::{Network, Pretrained, Tensor},
     spec::{Run, Spec, Start, StartName},
 };
 
@@ -19,18 +19,21 @@ fn is_of_head(tensor: &Tensor) -> bool {
     tensor.name.starts_with("heads.") || tensor.name.contains(".head.")
 }
 
-/// The same run, beginning with the model or the pretrained ResNet in `file`, which is called `name` in errors.
+/// The same run, beginning with the model or the pretrained network in `file`, which is called `name` in errors.
 ///
 /// # Errors
 /// If the file is neither, or has other layers.
 pub(crate) fn begin_with(mut run: Run, name: &Path, file: Bytes) -> Result<Run, ModelError> {
     let (spec, start) = (&run.spec, StartName::of(&file));
-    let is_resnet =
-        SafeTensors::deserialize(&file).is_ok_and(|it| it.tensor("conv1.weight").is_ok());
     let wrong = |reason: String| ModelError::File { path: name.display().to_string(), reason };
-    let network = match is_resnet && spec.form.conventions.is_fine_tuning() {
-        true => Network::from_resnet(spec.network.clone(), &tensors_in(&file).map_err(wrong)?)?,
-        false => of_model(spec, name, &file)?,
+    let pretrained =
+        spec.network.layers.pretrained().filter(|_| spec.form.conventions.is_fine_tuning());
+    let network = match pretrained.filter(|pretrained| has_weights_for(pretrained, &file)) {
+        Some(pretrained) => {
+            let tensors = tensors_in(pretrained, &file).map_err(wrong)?;
+            Network::from_published(spec.network.clone(), &tensors)?
+        }
+        None => of_model(spec, name, &file)?,
     };
     if start.blob().is_none() {
         return Err(wrong("a run cannot begin with one of more than 1 GiB".to_owned()));
@@ -38,6 +41,12 @@ pub(crate) fn begin_with(mut run: Run, name: &Path, file: Bytes) -> Result<Run, 
     run.spec.start = Some(start);
     run.start = Some(Start { file, network: network.into() });
     Ok(run)
+}
+
+/// Judged by the first tensor alone, so that an error can name another that is missing.
+fn has_weights_for(pretrained: &Pretrained, file: &[u8]) -> bool {
+    let Ok(file) = SafeTensors::deserialize(file) else { return false };
+    pretrained.tensor_names().first().is_some_and(|name| file.tensor(name).is_ok())
 }
 
 fn of_model(spec: &Spec, name: &Path, file: &[u8]) -> Result<Network, ModelError> {

@@ -72,9 +72,13 @@ impl SpecBuilder {
         require(self.tune.is_none_or(|it| it == are_photos), "tune", "", Problem::Tune)?;
         if are_photos {
             let layers = &network.layers;
-            let is_resnet = layers.has_stages() && layers.channels() == ff::ResNet::STAGES;
             let side = spec.form.height;
-            return require(is_resnet, "layers", layers, Problem::TunedLayers { side });
+            return require(
+                layers.is_whole_pretrained(),
+                "layers",
+                layers,
+                Problem::TunedLayers { side },
+            );
         }
         if let Some(features) = &self.features {
             require(

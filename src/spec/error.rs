@@ -153,7 +153,7 @@ pub enum Problem {
     /// Dense layers on photos that begin with neither the features nor the pixels.
     #[error(
         "they must begin with {} to train on features, or with {pixels} to train on pixels",
-        ff::ResNet::STAGE_FEATURES
+        ff::Pretrained::DEFAULT.features()
     )]
     PhotoInput {
         /// The values of a photo.

@@ -6,9 +6,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::settings::backbones::{feature_count, is_usable};
 use crate::{
-    data::{BackboneId, Column, Conventions, Data, Frame, PHOTO_SIDE, Reading, Source},
-    ff::{Map, NetworkSpec, ResNet},
+    data::{BackboneId, Column, Conventions, Data, Frame, Reading, Source},
+    ff::{Map, NetworkSpec},
 };
 
 /// The form of the samples of a data set.
@@ -103,8 +104,10 @@ impl SampleForm {
             && (network.standardized || !is_table)
             && (!is_table || self.measures() == [1, 1, self.table.len()])
             && self.table.iter().all(Column::is_sound)
-            && self.backbone().is_none_or(|it| {
-                it.is_sound() && !is_table && self.measures() == [1, 1, feature_count(it)]
+            && self.backbone().is_none_or(|backbone| {
+                is_usable(backbone)
+                    && !is_table
+                    && self.measures() == [1, 1, feature_count(backbone)]
             })
             && (!self.conventions.is_fine_tuning() || self.are_photos_for(network))
             && names.len() == self.classes.len()
@@ -112,15 +115,10 @@ impl SampleForm {
     }
 
     fn are_photos_for(&self, network: &NetworkSpec) -> bool {
-        network.layers.has_stages()
-            && self.height == self.width
-            && (BackboneId::MIN_SIDE..=PHOTO_SIDE).contains(&self.height)
+        let pretrained = network.layers.pretrained();
+        self.height == self.width
+            && pretrained.is_some_and(|pretrained| pretrained.sides.contains(&self.height))
     }
-}
-
-/// The number of features that a backbone gives for a photo.
-pub(crate) fn feature_count(backbone: &BackboneId) -> usize {
-    backbone.side().map_or(ResNet::FEATURES, |_| ResNet::STAGE_FEATURES)
 }
 
 impl fmt::Display for SampleForm {

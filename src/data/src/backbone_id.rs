@@ -14,10 +14,13 @@ pub struct BackboneId {
     side: Option<usize>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     squeezed: bool,
+    /// Left out for the default network, so that its ids stay as they were released.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    architecture: Option<String>,
 }
 
 impl BackboneId {
-    /// The largest file, in bytes: five times that of a ResNet-18.
+    /// The largest file, in bytes: five times that of the default weights.
     pub const MAX_BYTES: u64 = 256 << 20;
     /// The smallest side, which the last stage sees as one position.
     pub const MIN_SIDE: usize = 32;
@@ -30,29 +33,37 @@ impl BackboneId {
     /// ResNet-18, trained on ImageNet as in Wightman et al. 2021.
     #[must_use]
     pub fn resnet18() -> Self {
-        Self { file: Self::RESNET18.to_owned(), size: Self::HUB_BYTES, side: None, squeezed: false }
+        Self::of_hash(Self::RESNET18, Self::HUB_BYTES)
     }
 
     /// The default weights: torchvision's ResNet-18, which learns other photos better.
     #[must_use]
     pub fn torchvision() -> Self {
-        Self {
-            file: Self::TORCHVISION.to_owned(),
-            size: Self::HUB_BYTES,
-            side: None,
-            squeezed: false,
-        }
+        Self::of_hash(Self::TORCHVISION, Self::HUB_BYTES)
     }
 
     /// The id of a file with these bytes.
     #[must_use]
     pub fn of(file: &[u8]) -> Self {
-        Self {
-            file: blake3::hash(file).to_hex().to_string(),
-            size: file.len() as u64,
-            side: None,
-            squeezed: false,
-        }
+        Self::of_hash(&blake3::hash(file).to_hex(), file.len() as u64)
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_hash(hash: &str, size: u64) -> Self {
+        Self { file: hash.to_owned(), size, side: None, squeezed: false, architecture: None }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_architecture(self, name: Option<&str>) -> Self {
+        Self { architecture: name.map(str::to_owned), ..self }
+    }
+
+    /// The name of the network that the weights are for, unless it is the default one.
+    #[doc(hidden)]
+    pub fn architecture(&self) -> Option<&str> {
+        self.architecture.as_deref()
     }
 
     /// The same file, with the means of all four stages as features, for photos of `side` x `side` pixels. The side

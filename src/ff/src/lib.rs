@@ -9,8 +9,9 @@
 //!
 //! - `spec` has the settings of a run, `limits` their bounds, `rng` its random numbers.
 //! - `samples` orders and augments images, and draws wrong labels.
-//! - `layer` and `optimizer` make up a `shard`, and shards a `network`.
-//! - `backbone` turns photos into features with a pretrained network.
+//! - `ops` lists a layer's operations, which use the products and poolings of `layer`. `onnx` exports them.
+//! - Operations and an `optimizer` make up a `shard`, and shards a `network`.
+//! - `backbone` describes the pretrained networks, and turns photos into features with them.
 //! - `change` merges the branches of a chapter.
 //! - `encoding` converts activations to bytes and back.
 //! - `numerics` has sums, memory and threads; `machine` measures a processor.
@@ -54,6 +55,8 @@ mod machine;
 mod map;
 mod network;
 mod numerics;
+mod onnx;
+mod ops;
 mod optimizer;
 mod rng;
 mod samples;
@@ -63,6 +66,8 @@ mod spec;
 mod tests;
 
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
+#[doc(hidden)]
+pub use backbone::{FrozenNetwork, Pretrained, PublishedWeights};
 pub use change::{Change, Mean, RowKind};
 #[expect(deprecated, reason = "the old names stay public")]
 pub use deprecated::{Frame, Products};
@@ -77,6 +82,8 @@ pub use network::{
     evaluate, hash_layers, model_hash,
 };
 pub use numerics::{Buffers, Inline, Mark, Phase, Task, Workers};
+#[doc(hidden)]
+pub use onnx::{Attribute, OnnxGraph, OnnxValue};
 pub use optimizer::{Group, Optimizer, Parameter, ParameterSpec};
 pub use rng::{Key, Purpose, Stream};
 pub use samples::{FeedbackTable, augment, epoch_order, negative_labels, whitening_filters};

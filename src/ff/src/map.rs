@@ -19,6 +19,11 @@ impl Map {
         Self { channels, height: 1, width: 1 }
     }
 
+    /// A square in red, green and blue.
+    pub(crate) const fn photo(side: usize) -> Self {
+        Self { channels: 3, height: side, width: side }
+    }
+
     /// Height x width.
     #[must_use]
     pub fn positions(self) -> usize {

@@ -91,7 +91,7 @@ impl FileKind {
 
     /// Checks that the model of a run fits into such a file.
     pub(crate) fn check(self, spec: &Spec) -> std::io::Result<()> {
-        if self == Self::Timm && !timm::suits(spec) {
+        if self == Self::Timm && !spec.network.layers.is_whole_pretrained() {
             return Err(std::io::Error::other(
                 "only a model of --tune is an ordinary ResNet-18; leave --format out",
             ));

@@ -1,4 +1,4 @@
-//! A tuned model as the weights of `resnet18` in timm and torchvision. The heads of the lower stages are left out.
+//! A tuned model as the weights of its pretrained network in timm and torchvision. The heads of the lower stages are left out.
 
 use std::{
     collections::BTreeMap,
@@ -6,22 +6,14 @@ use std::{
 };
 
 use super::safetensors::write_safetensors;
-use crate::{
-    ff::{Network, ResNet, Tensor},
-    spec::Spec,
-};
-
-pub(super) fn suits(spec: &Spec) -> bool {
-    let layers = &spec.network.layers;
-    layers.has_stages() && layers.channels() == ResNet::STAGES
-}
+use crate::ff::{Network, Tensor};
 
 pub(crate) fn write_timm(
     file: &mut impl Write,
     network: &Network,
     metadata: &BTreeMap<String, String>,
 ) -> io::Result<()> {
-    let tensors = network.to_resnet().unwrap_or_default();
+    let tensors = network.to_published().unwrap_or_default();
     let mut metadata = metadata.clone();
     // These describe the tensors of ffp2p's own file.
     metadata.retain(|key, _| !["ffp2p.spec", "ffp2p.model"].contains(&key.as_str()));

@@ -6,11 +6,11 @@ use std::ops::Range;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 
-use crate::{data::Images, ff::ResNet, spec::Spec};
-
-/// The features of the two lowest stages, of the third and of the fourth. Texture and content are judged apart,
-/// because a plain wall is near the average photo in content.
-const LEVELS: [Range<usize>; 3] = [0..192, 192..448, 448..ResNet::STAGE_FEATURES];
+use crate::{
+    data::Images,
+    ff::Pretrained,
+    spec::{Spec, pretrained_of},
+};
 
 const CENTRES: usize = 6;
 const ROUNDS: usize = 8;
@@ -35,46 +35,52 @@ const LIMIT_STEPS: f32 = 170.0;
 /// What the training photos were like.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OodDetector {
-    /// For each level, the distance from the nearest centre that is still usual.
-    limits: [u8; LEVELS.len()],
-    /// Rows of features. The levels of a row are unrelated.
+    /// The features that are judged together. They cover all features, in order.
+    groups: Vec<Range<usize>>,
+    /// For each group, the distance from the nearest centre that is still usual.
+    limits: Vec<u8>,
+    /// Rows of features. The groups of a row are unrelated.
     centres: Vec<u8>,
 }
 
 impl OodDetector {
-    /// `None` if there are too few photos, or these are other features.
+    /// `None` if there are too few photos, or these are not the features of all stages.
     pub(crate) fn of(features: &Images) -> Option<Self> {
-        if features.count() < MIN_PHOTOS || features.width() != ResNet::STAGE_FEATURES {
+        let pretrained = Pretrained::DEFAULT;
+        if features.count() < MIN_PHOTOS || features.width() != pretrained.features() {
             return None;
         }
         let count = features.count().min(MAX_PHOTOS);
         // Classes alternate, so consecutive photos would tie the choice to the number of classes.
         let order = crate::ff::epoch_order(0, 0, count as u32);
         let (held_out, learnt) = order.split_at(count / HELD_OUT);
-        let mut found =
-            Self { limits: [0; LEVELS.len()], centres: vec![0; CENTRES * features.width()] };
-        for (at, level) in LEVELS.iter().enumerate() {
-            let part = |photo: &u32| &features.row(*photo as usize)[level.clone()];
+        let groups = pretrained.detector_groups();
+        let mut limits = Vec::new();
+        let mut rows = vec![0; CENTRES * features.width()];
+        for group in &groups {
+            let part = |photo: &u32| &features.row(*photo as usize)[group.clone()];
             let centres = k_means(&learnt.iter().map(part).collect::<Vec<_>>());
             let mut distances: Vec<f32> =
-                held_out.iter().map(|it| nearest(&centres, part(it)).1).collect();
+                held_out.iter().map(|photo| nearest(&centres, part(photo)).distance).collect();
             distances.sort_by(f32::total_cmp);
             let limit = MARGIN * distances[distances.len() * PERCENTILE / 100];
-            found.limits[at] = (limit.max(MIN_LIMIT) * LIMIT_STEPS).ceil() as u8;
-            for (row, centre) in found.centres.chunks_exact_mut(features.width()).zip(centres) {
-                row[level.clone()].copy_from_slice(&centre);
+            limits.push((limit.max(MIN_LIMIT) * LIMIT_STEPS).ceil() as u8);
+            for (row, centre) in rows.chunks_exact_mut(features.width()).zip(centres) {
+                row[group.clone()].copy_from_slice(&centre);
             }
         }
-        Some(found)
+        Some(Self { groups, limits, centres: rows })
     }
 
     /// The summary that a spec records, if it is well formed.
     pub(crate) fn in_spec(spec: &Spec) -> Option<Self> {
         let bytes = STANDARD.decode(spec.form.conventions.details().ood_detector.as_ref()?).ok()?;
-        let (limits, centres) = bytes.split_first_chunk()?;
-        let is_sound = centres.len() == CENTRES * ResNet::STAGE_FEATURES
-            && spec.form.width == ResNet::STAGE_FEATURES;
-        is_sound.then(|| Self { limits: *limits, centres: centres.to_vec() })
+        let pretrained = pretrained_of(spec.form.backbone()?);
+        let groups = pretrained.detector_groups();
+        let (limits, centres) = bytes.split_at_checked(groups.len())?;
+        let width = pretrained.features();
+        let is_sound = centres.len() == CENTRES * width && spec.form.width == width;
+        is_sound.then(|| Self { groups, limits: limits.to_vec(), centres: centres.to_vec() })
     }
 
     pub(crate) fn to_text(&self) -> String {
@@ -82,17 +88,23 @@ impl OodDetector {
     }
 
     pub(crate) fn accepts(&self, features: &[u8]) -> bool {
-        LEVELS.iter().zip(self.limits).all(|(level, limit)| {
-            let rows = self.centres.chunks_exact(ResNet::STAGE_FEATURES);
-            let centres: Vec<&[u8]> = rows.map(|row| &row[level.clone()]).collect();
-            nearest(&centres, &features[level.clone()]).1 * LIMIT_STEPS <= f32::from(limit)
+        self.groups.iter().zip(&self.limits).all(|(group, limit)| {
+            let rows = self.centres.chunks_exact(self.centres.len() / CENTRES);
+            let centres: Vec<&[u8]> = rows.map(|row| &row[group.clone()]).collect();
+            nearest(&centres, &features[group.clone()]).distance * LIMIT_STEPS <= f32::from(*limit)
         })
     }
 }
 
+#[derive(Default)]
+struct Nearest {
+    centre: usize,
+    distance: f32,
+}
+
 /// The nearest centre, and its distance after both are scaled to length 1. Sums are integers, so that all
 /// machines agree.
-fn nearest(centres: &[impl AsRef<[u8]>], point: &[u8]) -> (usize, f32) {
+fn nearest(centres: &[impl AsRef<[u8]>], point: &[u8]) -> Nearest {
     let dot = |a: &[u8], b: &[u8]| {
         f64::from(a.iter().zip(b).map(|(a, b)| u32::from(*a) * u32::from(*b)).sum::<u32>())
     };
@@ -101,8 +113,9 @@ fn nearest(centres: &[impl AsRef<[u8]>], point: &[u8]) -> (usize, f32) {
         let cosine = dot(centre, point) / (own * dot(centre, centre)).sqrt().max(1.0);
         (2.0 - 2.0 * cosine).max(0.0).sqrt() as f32
     };
-    let all = centres.iter().map(|it| distance(it.as_ref())).enumerate();
-    all.min_by(|a, b| a.1.total_cmp(&b.1)).unwrap_or_default()
+    let distances = centres.iter().map(|centre| distance(centre.as_ref())).enumerate();
+    let all = distances.map(|(centre, distance)| Nearest { centre, distance });
+    all.min_by(|a, b| a.distance.total_cmp(&b.distance)).unwrap_or_default()
 }
 
 /// Lloyd's algorithm, from the first points.
@@ -111,11 +124,14 @@ fn k_means(points: &[&[u8]]) -> Vec<Vec<u8>> {
     for _ in 0..ROUNDS {
         let mut sums = vec![(0, vec![0; points[0].len()]); CENTRES];
         for point in points {
-            let (count, sums) = &mut sums[nearest(&centres, point).0];
+            let (count, sums) = &mut sums[nearest(&centres, point).centre];
             *count += 1;
             sums.iter_mut().zip(*point).for_each(|(sum, it)| *sum += u32::from(*it));
         }
-        for (centre, (count, sums)) in centres.iter_mut().zip(sums).filter(|(_, it)| it.0 > 0) {
+        for (centre, (count, sums)) in centres.iter_mut().zip(sums) {
+            if count == 0 {
+                continue;
+            }
             *centre = sums.iter().map(|sum| ((sum + count / 2) / count) as u8).collect();
         }
     }
@@ -126,9 +142,11 @@ fn k_means(points: &[&[u8]]) -> Vec<Vec<u8>> {
 mod tests {
     use super::*;
 
+    const WIDTH: usize = 960;
+
     /// Features that are high where `period` divides their number, with noise.
     fn photo(period: usize, seed: u64) -> Vec<u8> {
-        let noise = crate::ff::epoch_order(seed, 0, ResNet::STAGE_FEATURES as u32);
+        let noise = crate::ff::epoch_order(seed, 0, WIDTH as u32);
         let value =
             |(at, noise): (usize, u32)| (noise % 40) as u8 + if at % period == 0 { 150 } else { 0 };
         noise.into_iter().enumerate().map(value).collect()
@@ -137,12 +155,11 @@ mod tests {
     #[test]
     fn new_photos_of_each_kind_are_in_distribution_and_others_are_not() {
         let photos = (0..60).flat_map(|seed| photo(2 + seed as usize % 2, seed));
-        let detector =
-            OodDetector::of(&Images::new(ResNet::STAGE_FEATURES, photos.collect())).unwrap();
+        let detector = OodDetector::of(&Images::new(WIDTH, photos.collect())).unwrap();
         assert!((100..120).all(|seed| detector.accepts(&photo(2 + seed as usize % 2, seed))));
-        assert!(!detector.accepts(&photo(7, 1)) && !detector.accepts(&[0; ResNet::STAGE_FEATURES]));
+        assert!(!detector.accepts(&photo(7, 1)) && !detector.accepts(&[0; WIDTH]));
         let mut other_texture = photo(2, 200);
-        other_texture[LEVELS[0].clone()].reverse();
+        other_texture[detector.groups[0].clone()].reverse();
         assert!(!detector.accepts(&other_texture));
     }
 }

@@ -2,8 +2,8 @@
 
 use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
-    data::Shape,
-    ff::{Head, LabelEmbedding, LrSchedule, Negatives, Norm, Objective, Optimizer, ResNet},
+    data::{BackboneId, Shape},
+    ff::{Head, LabelEmbedding, LrSchedule, Negatives, Norm, Objective, Optimizer},
     spec::Classifier,
 };
 
@@ -97,7 +97,11 @@ pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
 }
 
 /// One small layer and one branch: the features need little, and the run takes seconds.
-pub(super) fn for_features(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
+pub(super) fn for_features(
+    given: &SpecBuilder,
+    shape: &Shape,
+    backbone: &BackboneId,
+) -> SpecBuilder {
     let batch_size = given.batch_size_or(FEATURE_BATCH, shape.train);
     let units = given.shards.and_then(|shards| FEATURE_UNITS.checked_next_multiple_of(shards));
     let common = SpecBuilder {
@@ -120,7 +124,7 @@ pub(super) fn for_features(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
         };
     }
     // The features of the lower stages vary little around their means, which batch normalisation removes.
-    let has_stages = shape.values() == ResNet::STAGE_FEATURES && batch_size > 1;
+    let has_stages = backbone.side().is_some() && batch_size > 1;
     let norm =
         (has_stages || given.head.is_some_and(|it| it != Head::Linear)).then_some(Norm::Batch);
     let usual = SpecBuilder { dropout: Some(0.5), label_smoothing: Some(0.1), norm, ..common };

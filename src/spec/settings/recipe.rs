@@ -168,7 +168,7 @@ impl SpecBuilder {
             return of(recipe);
         }
         if let Some(backbone) = data.backbone() {
-            let chosen = for_features(self, &data.shape());
+            let chosen = for_features(self, &data.shape(), backbone);
             return Self { features: Some(Features::of(backbone)), ..chosen }.except(self);
         }
         let allows_recipe =

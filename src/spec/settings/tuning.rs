@@ -2,8 +2,8 @@
 
 use super::builder::SpecBuilder;
 use crate::{
-    data::{BackboneId, Cues, Data, PHOTO_SIDE},
-    ff::{Head, LrSchedule, Objective, Optimizer, ResNet},
+    data::{Cues, Data},
+    ff::{Architecture, Head, LrSchedule, Objective, Optimizer, Pretrained},
     spec::{ActivationKind, Placement},
 };
 
@@ -28,27 +28,27 @@ const FEDERATED_PHOTOS: u32 = 1024;
 
 /// The side at which these images are tuned.
 pub(crate) fn tuning_side(given: &SpecBuilder, images: &Data) -> usize {
-    if let Some(layers) = given.layers.as_ref().filter(|it| it.has_stages()) {
-        return layers.map(0).height.clamp(BackboneId::MIN_SIDE, PHOTO_SIDE);
-    }
-    if given.is_federated() {
-        return CAMERA_SIDE;
-    }
-    side(images.usual_side(), images.shape().train)
+    let pretrained = given.pretrained();
+    let side = match given.layers.as_ref().filter(|layers| layers.has_stages()) {
+        Some(layers) => layers.map(0).height,
+        None if given.is_federated() => CAMERA_SIDE,
+        None => side(pretrained, images.usual_side(), images.shape().train),
+    };
+    pretrained.limit_side(side)
 }
 
-/// Each stage halves the side, so multiples of 32 waste nothing.
-fn side(of_files: usize, photos: u32) -> usize {
-    match (photos, of_files) {
-        (..MANY_PHOTOS, _) => (of_files / 32 * 32).clamp(MIN_SIDE, PHOTO_SIDE),
+fn side(pretrained: &Pretrained, of_files: usize, photos: u32) -> usize {
+    let wanted = match (photos, of_files) {
+        (..MANY_PHOTOS, _) => of_files.max(MIN_SIDE),
         (_, CAMERA_SIDE..) => CAMERA_SIDE,
         _ => MIN_SIDE,
-    }
+    };
+    pretrained.limit_side(wanted / pretrained.side_step * pretrained.side_step)
 }
 
 /// The side and the epochs that the recipe chooses for these photos.
 pub(crate) fn tuning_effort(side_of_files: usize, photos: u32) -> (usize, u64) {
-    let side = side(side_of_files, photos);
+    let side = side(Pretrained::DEFAULT, side_of_files, photos);
     (side, epochs(u64::from(photos), side))
 }
 
@@ -66,15 +66,13 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     // With many photos Adam learns no better, and its moments would triple the traffic.
     let usual = if photos < MANY_PHOTOS { Optimizer::Adam } else { Optimizer::Sgd };
     let optimizer = given.optimizer.unwrap_or(usual);
-    let (batch_size, slowdowns) =
-        if photos < MANY_PHOTOS { (16, [27, 9, 3, 1]) } else { (32, [1; 4]) };
+    let batch_size = if photos < MANY_PHOTOS { 16 } else { 32 };
     let ([lr, branch_lr, head_lr], decay) = match (optimizer, photos) {
         (Optimizer::Sgd, ..MANY_PHOTOS) => ([0.02, 0.03, 0.05], 0.0005),
         (Optimizer::Sgd, _) => ([0.1, 0.15, 0.1], 0.0005),
         (_, ..MANY_PHOTOS) => ([0.0002, 0.0003, 0.003], 0.01),
         (_, _) => ([0.001, 0.0015, 0.003], 0.01),
     };
-    let stages = ResNet::STAGES.iter().zip(slowdowns).map(|(it, slow)| format!(",{it}r/{slow}"));
     let batch_size = given.batch_size_or(batch_size, photos);
     let steps = (u64::from(photos) / batch_size.max(1) as u64).max(1);
     let steps = given.epoch_steps.filter(|_| is_federated).unwrap_or(steps);
@@ -87,7 +85,7 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     let lr = if sharing.branches == Some(2) { branch_lr } else { lr };
     SpecBuilder {
         tune: Some(true),
-        layers: format!("3x{side}x{side}{}", stages.collect::<String>()).parse().ok(),
+        layers: layers(given.pretrained(), side, photos),
         objective: Some(Objective::Softmax),
         head: Some(Head::Mlp),
         epochs: Some(epochs),
@@ -107,6 +105,16 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
         reflect: (shift > 0).then_some(true),
         ..sharing
     }
+}
+
+/// All stages of a pretrained network.
+fn layers(pretrained: &Pretrained, side: usize, photos: u32) -> Option<Architecture> {
+    let mut notation = format!("3x{side}x{side}");
+    for (channels, slowdown) in pretrained.channels.iter().zip(pretrained.slowdowns) {
+        let slowdown = if photos < MANY_PHOTOS { *slowdown } else { 1 };
+        notation += &format!(",{channels}{}/{slowdown}", pretrained.letter);
+    }
+    notation.parse().ok()
 }
 
 /// Photos between checkpoints. Each machine needs several chapters, and a chapter's end costs about a step.
@@ -142,7 +150,10 @@ mod tests {
 
     #[test]
     fn few_large_photos_keep_more_pixels() {
-        assert_eq!([32, 64, 100, 130].map(|files| side(files, 200)), [96, 96, 96, 128]);
+        assert_eq!(
+            [32, 64, 100, 130].map(|files| side(Pretrained::DEFAULT, files, 200)),
+            [96, 96, 96, 128]
+        );
         let efforts = [1, 244, 499, 500, 2000, 50_000].map(|it| tuning_effort(3000, it));
         assert_eq!(efforts, [(224, 12), (224, 9), (224, 4), (128, 12), (128, 7), (128, 3)]);
         assert_eq!(tuning_effort(100, 2000), (96, 12));

@@ -1,5 +1,7 @@
 //! A convolution of a pretrained network, with its batch normalisation folded in. It is never trained.
 
+use std::sync::Arc;
+
 use ndarray::Array2;
 
 use crate::layer::{Layer, ProductSpec, Window};
@@ -11,40 +13,37 @@ use crate::numerics::{Buffers, Inline};
 /// PyTorch's default for batch normalisation.
 const EPSILON: f64 = 1e-5;
 
-/// Feature maps with a row per photo, each stored by row, column and channel.
-pub(super) struct Maps {
-    pub(super) map: Map,
-    pub(super) values: Array2<f32>,
-}
-
 /// Square filters and their bias. The input is padded with `side / 2` zeros.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct FoldedConvolution {
     window: Window,
     /// (Row, column, input channel) x filters.
-    weights: Array2<f32>,
+    weights: Arc<Array2<f32>>,
     bias: Vec<f32>,
 }
 
 impl FoldedConvolution {
-    /// Folds the tensors `NORM.*` into `NAME.weight`, which has `shape` in PyTorch's order.
+    /// Folds the tensors `NORM.*` into `NAME.weight`.
     pub(super) fn load(
         tensors: &[Tensor],
         [name, norm]: [&str; 2],
-        shape: [usize; 4],
-        stride: usize,
+        [filters, inputs]: [usize; 2],
+        window: Window,
     ) -> Result<Self, NetworkError> {
-        let [filters, inputs, side, _] = shape;
-        let weights = find_tensor(tensors, &format!("{name}.weight"), &shape)?;
-        let [gain, shift, mean, variance] = ["weight", "bias", "running_mean", "running_var"]
-            .map(|part| find_tensor(tensors, &format!("{norm}.{part}"), &[filters]));
+        let side = window.side;
+        let weights =
+            find_tensor(tensors, &format!("{name}.weight"), &[filters, inputs, side, side])?;
+        let of_norm = |part: &str| find_tensor(tensors, &format!("{norm}.{part}"), &[filters]);
+        let gains = of_norm("weight")?;
+        let variances = of_norm("running_var")?;
+        let shifts = of_norm("bias")?;
+        let means = of_norm("running_mean")?;
         let scale = |(gain, variance): (&f32, &f32)| {
             f64::from(*gain) / (f64::from(variance.max(0.0)) + EPSILON).sqrt()
         };
-        let scales: Vec<f64> = gain?.iter().zip(variance?).map(scale).collect();
-        let bias = shift?.iter().zip(mean?).zip(&scales);
-        let bias = bias
-            .map(|((shift, mean), scale)| (f64::from(*shift) - f64::from(*mean) * scale) as f32);
+        let scales: Vec<f64> = gains.iter().zip(variances).map(scale).collect();
+        let bias = (0..filters)
+            .map(|at| (f64::from(shifts[at]) - f64::from(means[at]) * scales[at]) as f32);
         let mut folded = Array2::zeros((side * side * inputs, filters));
         let all = weights.chunks_exact(folded.nrows()).zip(&scales);
         for (mut column, (filter, scale)) in folded.columns_mut().into_iter().zip(all) {
@@ -54,7 +53,7 @@ impl FoldedConvolution {
                 }
             }
         }
-        Ok(Self { window: Window { side, stride }, weights: folded, bias: bias.collect() })
+        Ok(Self { window, weights: Arc::new(folded), bias: bias.collect() })
     }
 
     /// The distance between the input positions of neighbouring outputs.
@@ -82,16 +81,68 @@ impl FoldedConvolution {
         Tensor { name: "weight".to_owned(), shape, data: data.collect() }
     }
 
-    /// The pre-activations, with the bias.
-    pub(super) fn apply(&self, input: &Maps, buffers: &mut Buffers) -> Maps {
+    /// The pre-activations, with the bias. Both matrices have a row per photo.
+    pub(super) fn apply(
+        &self,
+        input_map: Map,
+        inputs: &Array2<f32>,
+        buffers: &mut Buffers,
+    ) -> Array2<f32> {
         let layer = Layer::Convolution { channels: self.bias.len(), pools: false };
-        let product = ProductSpec { window: self.window, ..layer.on(input.map) };
-        let map = product.output();
-        let mut values = buffers.take((input.values.nrows(), map.values()));
-        product.with(|it| it.forward(&self.weights, &input.values, &mut values, buffers, &Inline));
-        for position in flat_mut(&mut values).chunks_exact_mut(map.channels) {
+        let product = ProductSpec { window: self.window, ..layer.on(input_map) };
+        let mut outputs = buffers.take((inputs.nrows(), product.output().values()));
+        product.with(|op| op.forward(&self.weights, inputs, &mut outputs, buffers, &Inline));
+        for position in flat_mut(&mut outputs).chunks_exact_mut(self.bias.len()) {
             position.iter_mut().zip(&self.bias).for_each(|(x, bias)| *x += bias);
         }
-        Maps { map, values }
+        outputs
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Key, Purpose};
+
+    #[test]
+    fn a_folded_convolution_equals_its_definition() {
+        let mut stream = Key::new(1, Purpose::Data).stream();
+        for (side, stride) in [(7, 2), (3, 1), (3, 2), (1, 2)] {
+            let mut tensor = |name: &str, shape: &[usize]| {
+                let data = (0..shape.iter().product()).map(|_| 0.1 + stream.unit()).collect();
+                Tensor { name: name.to_owned(), shape: shape.to_vec(), data }
+            };
+            let mut tensors = vec![tensor("c.weight", &[3, 2, side, side])];
+            tensors.extend(
+                ["n.weight", "n.bias", "n.running_mean", "n.running_var"]
+                    .map(|it| tensor(it, &[3])),
+            );
+            let map = Map { channels: 2, height: 42, width: 40 };
+            let values = tensor("", &[map.values()]).data;
+            let input = Array2::from_shape_vec((1, map.values()), values).unwrap();
+            let folded =
+                FoldedConvolution::load(&tensors, ["c", "n"], [3, 2], Window { side, stride })
+                    .unwrap();
+            let found = folded.apply(map, &input, &mut Buffers::default());
+            assert_eq!(found.dim(), (1, 3 * (42 / stride) * (40 / stride)));
+            for (at, found) in found.iter().enumerate() {
+                let (filter, y, x) = (at % 3, at / 3 / (40 / stride), at / 3 % (40 / stride));
+                let term = |tap: usize| {
+                    let y = (y * stride + tap / side % side)
+                        .checked_sub(side / 2)
+                        .filter(|y| *y < 42)?;
+                    let x = (x * stride + tap % side).checked_sub(side / 2).filter(|x| *x < 40)?;
+                    let value = input[[0, (y * 40 + x) * 2 + tap / (side * side)]];
+                    Some(value * tensors[0].data[filter * 2 * side * side + tap])
+                };
+                let sum: f32 = (0..2 * side * side).filter_map(term).sum();
+                let [gain, shift, mean, variance] = [1, 2, 3, 4].map(|it| tensors[it].data[filter]);
+                let expected = (sum - mean) / (variance + 1e-5).sqrt() * gain + shift;
+                assert!(
+                    (found - expected).abs() < 1e-3,
+                    "{side} {stride} {at}: {found} {expected}"
+                );
+            }
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Layers. Each kind of product implements [`ProductOp`] in its own file and is registered here; `units` combines them.
+//! Products and poolings. Each kind of product implements [`ProductOp`] in its own file and is registered here.
 
 pub(crate) mod averages;
 mod convolution;
@@ -8,7 +8,6 @@ mod padding;
 pub(crate) mod pooling;
 mod product;
 mod quantized;
-pub(crate) mod units;
 
 use self::convolution::Convolution;
 use self::dense::Dense;

@@ -1,15 +1,18 @@
-//! Max pooling: 2 x 2, which drops an odd last row or column, and the overlapping one of a ResNet. Ties go to the
+//! Max pooling: 2 x 2, which drops an odd last row or column, and an overlapping one. Ties go to the
 //! first in row order.
 
 use ndarray::Array2;
 
+use super::padding::Window;
 use super::product::ArgmaxIndices;
-use super::units::STEM_POOLING;
 use crate::map::Map;
 use crate::numerics::matrix::{flat, flat_mut};
 use crate::numerics::reductions::keep;
 use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, each, share};
+
+/// The window of the overlapping pooling.
+pub(crate) const OVERLAPPING: Window = Window { side: 3, stride: 2 };
 
 /// The four input positions of output `at`.
 fn corners(map: Map, at: usize) -> [usize; 4] {
@@ -54,14 +57,14 @@ pub(super) fn unpool(map: Map, pooled: &[f32], argmax: &[u8], values: &mut [f32]
 
 /// The input positions of output `at` of the overlapping pooling. Those outside the map repeat the nearest one.
 fn window(map: Map, at: usize) -> [usize; 9] {
-    let across = STEM_POOLING.over(map).width;
+    let across = OVERLAPPING.over(map).width;
     let near = |centre: usize, step: usize, size: usize| (2 * centre + step).clamp(1, size) - 1;
     std::array::from_fn(|tap| {
         near(at / across, tap / 3, map.height) * map.width + near(at % across, tap % 3, map.width)
     })
 }
 
-/// Pools each row of `maps` with [`STEM_POOLING`].
+/// Pools each row of `maps` with [`OVERLAPPING`].
 pub(crate) fn pool_overlapping(
     map: Map,
     maps: &Array2<f32>,

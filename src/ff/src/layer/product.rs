@@ -1,4 +1,4 @@
-//! The interface of a product: what turns a unit's inputs into its pre-activations.
+//! The interface of a product: what turns an operation's inputs into its pre-activations.
 
 use ndarray::{Array2, ArrayView2};
 

@@ -7,6 +7,7 @@ use ndarray::Array2;
 use crate::numerics::matrix::{columns, rows, rows_mut};
 use crate::numerics::product::product;
 use crate::numerics::workers::Workers;
+use crate::ops::Op;
 use crate::rng::{Key, Purpose};
 use crate::spec::{NetworkSpec, Objective, Shard};
 
@@ -46,11 +47,12 @@ fn tiles(count: usize, most: usize) -> impl Iterator<Item = usize> {
 
 impl ShardProducts {
     fn new(spec: &NetworkSpec, shard: Shard) -> Self {
-        // The error passes back through the other units of a layer, as it does through a head.
-        let lowest = spec.units(shard.layer)[0];
-        let (name, product) = (lowest.names.weight, lowest.product);
-        let product = product.unwrap_or_else(|| spec.product(shard.layer));
-        let (main, tile) = product.with(|it| (it.weights(), it.tile_rows()));
+        // The error passes back through the other operations of a layer, as it does through a head.
+        let ops = spec.ops(shard.layer);
+        let lowest = ops.iter().find_map(Op::as_conv_norm_act).expect("a layer has a product");
+        let name = lowest.names.weight;
+        let product = lowest.product.unwrap_or_else(|| spec.product(shard.layer));
+        let (main, tile) = product.with(|op| (op.weights(), op.tile_rows()));
         let batch = spec.batch_size;
         let is_goodness = spec.objective == Objective::Goodness;
         // The first layer multiplies an image once for all passes.

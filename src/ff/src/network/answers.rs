@@ -122,8 +122,8 @@ fn forward<L: Layers>(
     if !layers.is_estimate() {
         spec.layers = spec.layers.without_products();
     }
-    let maps = (0..spec.depth()).flat_map(|layer| spec.units(layer)).map(|unit| unit.map.values());
-    let largest = maps.max().unwrap_or(1);
+    let ops = (0..spec.depth()).flat_map(|layer| spec.ops(layer));
+    let largest = ops.map(|op| op.largest_map().values()).max().unwrap_or(1);
     let images =
         (BLOCK.min(BLOCK_VALUES / largest) / (1 + hypotheses) / usize::from(spec.views)).max(1);
     let group = (GROUP_VALUES / largest).clamp(1, GROUP);
@@ -190,7 +190,7 @@ impl Block {
         for (index, state) in shards_of.iter().enumerate() {
             let cx = &mut Context { spec, shard: Shard { layer, index }, buffers, workers };
             if let (Input::Layer(below), false) = (&self.below, spec.norm.is_rms()) {
-                shards.push(state.infer_units(cx, &below.states));
+                shards.push(state.infer_ops(cx, &below.states));
                 continue;
             }
             self.pre_activations(cx, state);

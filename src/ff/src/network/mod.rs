@@ -7,7 +7,7 @@ mod answers;
 mod evaluate;
 mod hash;
 mod layers;
-mod resnet;
+mod published;
 mod tensors;
 
 pub use answers::{Answers, answer};

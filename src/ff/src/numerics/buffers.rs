@@ -5,7 +5,7 @@
 use ffp2p_kernels::Line;
 use ndarray::{Array1, Array2, Axis, Slice};
 
-/// The maximum number of spare matrices: enough for the four stages of a ResNet.
+/// The maximum number of spare matrices: enough for four stages of a pretrained network.
 const SPARE: usize = 96;
 
 /// A matrix may use the memory of one this many times as large, so that all stages share that of the first.

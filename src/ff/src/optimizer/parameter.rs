@@ -32,9 +32,13 @@ impl Group {
         !matches!(self, Self::Bias | Self::Output)
     }
 
-    /// The group of the same weights in a head's hidden layer.
+    /// The group of the same parameter in a head's hidden layer.
     pub(crate) fn in_head(self) -> Self {
-        if self.is_filters() { Self::HeadFilters } else { Self::HeadWeights }
+        match self {
+            Self::Weights => Self::HeadWeights,
+            Self::Filters => Self::HeadFilters,
+            Self::Bias | Self::HeadWeights | Self::HeadFilters | Self::Output => self,
+        }
     }
 }
 

@@ -32,7 +32,7 @@ pub(super) struct Activation<'a> {
     pub(super) bias: &'a [f32],
     /// Shaped like the outputs.
     pub(super) shortcut: Option<&'a [f32]>,
-    pub(super) rectifies: bool,
+    pub(super) has_relu: bool,
     pub(super) dropout: &'a Dropout,
 }
 
@@ -92,7 +92,7 @@ impl BatchNorm {
         outputs: &mut Array2<f32>,
         workers: &dyn Workers,
     ) {
-        let Activation { gain, bias, shortcut, rectifies, dropout } = *activation;
+        let Activation { gain, bias, shortcut, has_relu, dropout } = *activation;
         let (samples, width) = products.dim();
         let (products, outputs) = (flat_mut(products), flat_mut(outputs));
         let rows = share(samples, 1, workers);
@@ -114,7 +114,7 @@ impl BatchNorm {
                         let added = &all[row * width + at * bias.len()..];
                         y.iter_mut().zip(added).for_each(|(y, x)| *y += x);
                     }
-                    if rectifies {
+                    if has_relu {
                         y.iter_mut().for_each(|y| *y = relu(*y));
                     }
                 }

@@ -10,7 +10,6 @@ use super::goodness::column_sums;
 use crate::numerics::matrix::{columns_mut, flat, flat_mut};
 use crate::numerics::reductions::{inverse_rms, sum, sum_squares};
 use crate::numerics::workers::{Workers, each, share};
-use crate::samples::photo::normalize_photo;
 use crate::samples::whitening::whiten;
 use crate::spec::{LabelEmbedding, NetworkSpec};
 
@@ -46,11 +45,11 @@ impl FirstInput {
 /// and scaling waits for the label. Otherwise rows get mean square 1, unless they are standardised.
 pub(crate) fn prepare(spec: &NetworkSpec, mut pixels: Array2<f32>) -> Array2<f32> {
     let (images, width) = pixels.dim();
-    if spec.layers.has_stages() {
+    if let Some(pretrained) = spec.layers.pretrained() {
         let mut planes = vec![0.0; width];
         for photo in flat_mut(&mut pixels).chunks_exact_mut(width) {
             planes.copy_from_slice(photo);
-            normalize_photo(&planes, photo);
+            pretrained.scaling.apply(&planes, photo);
         }
         return pixels;
     }

@@ -5,12 +5,11 @@
 use ndarray::{Array2, ArrayView2};
 
 use super::Context;
-use super::block::{Mode, Pass};
+use super::pass::{Mode, Pass};
 use super::state::ShardState;
-use crate::layer::averages::Averages;
 use crate::layer::{Backward, dense};
 use crate::numerics::matrix::flat_mut;
-use crate::numerics::product::times;
+use crate::numerics::product::{product, times};
 use crate::numerics::reductions::argmax;
 use crate::numerics::workers::Phase;
 use crate::optimizer::{Group, Rule};
@@ -53,8 +52,6 @@ pub(crate) fn gradients(logits: &mut Array2<f32>, labels: &[u8], smoothing: f32)
 /// The forward pass of a head, up to its output layer.
 pub(super) struct HeadPass<'a> {
     hidden: Pass<'a>,
-    /// The pooling after the hidden layers, and its result.
-    averaged: Option<(Averages, Array2<f32>)>,
 }
 
 impl<'a> HeadPass<'a> {
@@ -66,14 +63,12 @@ impl<'a> HeadPass<'a> {
         mode: Mode<'_>,
     ) -> Self {
         cx.mark(Phase::Head);
-        let hidden = Pass::of_head(&wiring.head, states).forward(cx, state, mode);
-        let averaged = wiring.features.1.map(|it| (it, it.forward(hidden.outputs(), cx.workers)));
-        Self { hidden, averaged }
+        Self { hidden: Pass::of_head(wiring, states).forward(cx, state, mode) }
     }
 
     /// The inputs of the head's output layer.
     pub(super) fn features(&self) -> ArrayView2<'_, f32> {
-        self.averaged.as_ref().map_or(self.hidden.outputs(), |(_, means)| means).view()
+        self.hidden.outputs().view()
     }
 
     /// Trains the head on its errors (N x classes), and returns the gradients of the shard's outputs.
@@ -84,13 +79,9 @@ impl<'a> HeadPass<'a> {
         rule: &Rule,
         errors: &Array2<f32>,
     ) -> Array2<f32> {
-        let features = times(errors.view(), state.head.value.t(), cx.workers);
+        let mut gradients = cx.buffers.take(self.features().dim());
+        product(errors.view(), state.head.value.t(), gradients.view_mut(), cx.workers);
         state.train_output(cx, rule, self.features(), errors);
-        let mut gradients = cx.buffers.take(self.hidden.outputs().dim());
-        match &self.averaged {
-            Some((averages, _)) => averages.backward(&features, &mut gradients, cx.workers),
-            None => gradients.assign(&features),
-        }
         let gradients = self.hidden.backward(cx, state, rule, gradients);
         self.recycle(cx);
         gradients.expect("a head reads its input")

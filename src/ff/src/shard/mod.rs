@@ -4,13 +4,13 @@
 
 pub(crate) mod activations;
 pub(crate) mod batch_norm;
-mod block;
 pub(crate) mod dropout;
 mod fault;
 pub(crate) mod first_layer;
 mod goodness;
 mod head;
 mod objectives;
+mod pass;
 mod state;
 mod step;
 

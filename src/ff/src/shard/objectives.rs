@@ -3,10 +3,10 @@
 use ndarray::Array2;
 
 use super::activations::Activations;
-use super::block::{Mode, Pass};
 use super::dropout::Dropout;
 use super::fault::Fault;
 use super::head::{HeadPass, Outcome};
+use super::pass::{Mode, Pass};
 use super::state::ShardState;
 use super::{Context, goodness, head};
 use crate::numerics::Buffers;
@@ -62,8 +62,8 @@ impl ShardState {
         report.with(cx.spec.objective, Activations { states: outputs.states, logits })
     }
 
-    /// A whole step of a shard with batch normalisation: the head's error is backpropagated through its units.
-    pub(super) fn train_units(
+    /// A whole step of a shard with batch normalisation: the head's error is backpropagated through its operations.
+    pub(super) fn train_ops(
         &mut self,
         cx: &mut Context<'_>,
         rule: &Rule,
@@ -73,8 +73,7 @@ impl ShardState {
     ) -> (Activations, StepReport) {
         let (wiring, dropout) =
             (cx.spec.wiring(cx.shard), Dropout::new(cx.spec, cx.shard, self.step));
-        let layer =
-            Pass::of_layer(&wiring.layer, inputs).forward(cx, self, Mode::Training(&dropout));
+        let layer = Pass::of_layer(&wiring, inputs).forward(cx, self, Mode::Training(&dropout));
         let head =
             HeadPass::new(cx, self, &wiring, layer.outputs(), Mode::Training(&Dropout::none()));
         let mut errors =
@@ -90,10 +89,9 @@ impl ShardState {
     }
 
     /// The outputs and logits of a shard with batch normalisation, by its running statistics.
-    pub(crate) fn infer_units(&self, cx: &mut Context<'_>, inputs: &Array2<f32>) -> Activations {
+    pub(crate) fn infer_ops(&self, cx: &mut Context<'_>, inputs: &Array2<f32>) -> Activations {
         let wiring = cx.spec.wiring(cx.shard);
-        let states =
-            Pass::of_layer(&wiring.layer, inputs).forward(cx, self, Mode::Inference).finish(cx);
+        let states = Pass::of_layer(&wiring, inputs).forward(cx, self, Mode::Inference).finish(cx);
         let head = HeadPass::new(cx, self, &wiring, &states, Mode::Inference);
         let logits =
             self.logits(cx, head.features(), &Array2::zeros((states.nrows(), cx.spec.classes)));

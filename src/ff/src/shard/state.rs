@@ -49,12 +49,12 @@ impl ShardState {
             }
         }
         for wired in spec.wiring(shard).layer {
-            match (wired.gain, wired.unit.product.zip(wired.weights)) {
-                (Some(gain), _) => state.parameter_mut(gain).value.fill(1.0),
-                (None, Some((product, (at, _)))) => {
-                    product.with(|kind| kind.init(shard.index, &mut state.parameter_mut(at).value));
-                }
-                (None, None) => {}
+            let Some(op) = wired.op.as_conv_norm_act() else { continue };
+            let indices = op.indices(wired.first_parameter);
+            if let Some(gain) = indices.gain {
+                state.parameter_mut(gain).value.fill(1.0);
+            } else if let Some((product, weights)) = op.product.zip(indices.weights) {
+                product.with(|op| op.init(shard.index, &mut state.parameter_mut(weights).value));
             }
         }
         state

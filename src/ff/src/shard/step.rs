@@ -6,10 +6,10 @@ use ndarray::Array2;
 
 use super::Context;
 use super::activations::Activations;
-use super::block::{Mode, Pass};
 use super::dropout::Dropout;
 use super::first_layer::{FirstInput, Labels, Scales};
 use super::objectives::StepReport;
+use super::pass::{Mode, Pass};
 use super::state::ShardState;
 use crate::layer::{Backward, dense};
 use crate::numerics::Buffers;
@@ -86,7 +86,7 @@ impl ShardState {
             dense::update(&mut self.weights, backward, &[], &rule, blocks, cx.workers);
             result
         } else {
-            self.train_units(cx, &rule, inputs, below, labels)
+            self.train_ops(cx, &rule, inputs, below, labels)
         };
         self.step += 1;
         result
@@ -143,8 +143,7 @@ impl ShardState {
             return self.finish_forward(cx, step, below);
         }
         let (wiring, dropout) = (cx.spec.wiring(cx.shard), Dropout::new(cx.spec, cx.shard, step));
-        let pass =
-            Pass::of_layer(&wiring.layer, inputs).forward(cx, self, Mode::Training(&dropout));
+        let pass = Pass::of_layer(&wiring, inputs).forward(cx, self, Mode::Training(&dropout));
         Activations { states: pass.finish(cx), logits: below.clone() }
     }
 

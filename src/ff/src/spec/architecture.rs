@@ -8,10 +8,12 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::body::Body;
 use super::choices::Precision;
+use crate::backbone::Pretrained;
 use crate::layer::Layer;
-use crate::layer::units::{Body, Unit};
 use crate::map::{Layout, Map};
+use crate::ops::Op;
 
 /// The shape of the input, and the layers above it.
 ///
@@ -78,25 +80,41 @@ impl Architecture {
         if let Some(Body::Pair(first)) = self.bodies.get(at) { Some(*first) } else { None }
     }
 
-    /// Whether a layer is a stage of a ResNet, such as `64r`. In a valid network, all are then.
+    /// Whether a layer is a stage of a pretrained network, such as `64r`. In a valid network, all are then.
     #[must_use]
     pub fn has_stages(&self) -> bool {
-        (0..self.layers.len()).any(|at| self.is_stage(at))
+        self.pretrained().is_some()
     }
 
-    pub(crate) fn is_stage(&self, at: usize) -> bool {
-        matches!(self.bodies.get(at), Some(Body::Stage { .. }))
+    /// The pretrained network whose stages it has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pretrained(&self) -> Option<&'static Pretrained> {
+        (0..self.layers.len()).find_map(|at| self.pretrained_at(at))
+    }
+
+    /// Whether the layers are all stages of a pretrained network, with their published channels.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_whole_pretrained(&self) -> bool {
+        self.pretrained().is_some_and(|pretrained| self.channels() == pretrained.channels)
+    }
+
+    /// The pretrained network of which layer `at` is a stage.
+    pub(super) fn pretrained_at(&self, at: usize) -> Option<&'static Pretrained> {
+        let Body::Stage { pretrained, .. } = self.bodies.get(at)? else { return None };
+        Some(pretrained)
     }
 
     /// What the learning rate of layer `at` is divided by: the 4 of `64r/4`.
     pub(crate) fn slowdown(&self, at: usize) -> u16 {
-        if let Some(Body::Stage { slowdown }) = self.bodies.get(at) { *slowdown } else { 1 }
+        if let Some(Body::Stage { slowdown, .. }) = self.bodies.get(at) { *slowdown } else { 1 }
     }
 
-    /// The units of one of the `shards` of layer `at`; `None` above the last layer.
-    pub(crate) fn units(&self, at: usize, input: Layout, shards: usize) -> Option<Vec<Unit>> {
+    /// The operations of one of the `shards` of layer `at`; `None` above the last layer.
+    pub(crate) fn ops(&self, at: usize, input: Layout, shards: usize) -> Option<Vec<Op>> {
         let (body, last) = self.entries().nth(at)?;
-        Some(body.units(last, input, shards, at == 0))
+        Some(body.ops(last, input, shards, at))
     }
 
     /// The layers above the input, from the first. A pair or a stage is represented by its last convolution.
@@ -123,7 +141,7 @@ impl Architecture {
         self.entries()
             .take(layers)
             .enumerate()
-            .fold(self.input, |map, (at, (body, last))| body.output(last, map, at == 0))
+            .fold(self.input, |map, (at, (body, last))| body.output(last, map, at))
     }
 
     /// The same layers on a different input.
@@ -231,9 +249,11 @@ impl Word {
 /// Parses `64r` or `64r/4`.
 fn stage(text: &str) -> Option<Entry> {
     let (stage, slowdown) = text.split_once('/').unwrap_or((text, "1"));
-    let channels = stage.strip_suffix('r')?.parse().ok()?;
-    let slowdown = slowdown.parse().ok().filter(|it| *it > 0)?;
-    Some((Body::Stage { slowdown }, Layer::Convolution { channels, pools: false }))
+    let pretrained =
+        Pretrained::ALL.iter().copied().find(|pretrained| stage.ends_with(pretrained.letter))?;
+    let channels = stage.strip_suffix(pretrained.letter)?.parse().ok()?;
+    let slowdown = slowdown.parse().ok().filter(|slowdown| *slowdown > 0)?;
+    Some((Body::Stage { pretrained, slowdown }, Layer::Convolution { channels, pools: false }))
 }
 
 impl fmt::Display for Word {
@@ -272,8 +292,10 @@ impl From<Architecture> for Vec<Word> {
         let layer = |(body, last): Entry| match body {
             Body::Single => Word::of(&last.notation()),
             Body::Pair(first) => Word::Text(format!("{}+{}", first.notation(), last.notation())),
-            Body::Stage { slowdown: 1 } => Word::Text(format!("{}r", last.channels())),
-            Body::Stage { slowdown } => Word::Text(format!("{}r/{slowdown}", last.channels())),
+            Body::Stage { pretrained, slowdown } => {
+                let stage = format!("{}{}", last.channels(), pretrained.letter);
+                Word::Text(if slowdown == 1 { stage } else { format!("{stage}/{slowdown}") })
+            }
         };
         std::iter::once(input).chain(from.entries().map(layer)).collect()
     }

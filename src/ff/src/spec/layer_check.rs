@@ -3,6 +3,7 @@
 use super::{NetworkSpec, Norm, Objective};
 use crate::limits::{MAX_BATCH_MAP, MAX_LAYERS, MAX_MAP, MAX_WIDTH, SpecError};
 use crate::map::{Layout, Map};
+use crate::ops::Op;
 
 impl NetworkSpec {
     /// Units or channels of the layers.
@@ -41,13 +42,13 @@ impl NetworkSpec {
         }
         self.check_stages()?;
         for at in 0..self.depth() {
-            let units = self.layers.units(at, Layout::of(self.layers.map(at)), 1);
-            let products = units.into_iter().flatten().filter_map(|unit| unit.product);
+            let ops = self.layers.ops(at, Layout::of(self.layers.map(at)), 1);
+            let products = ops.iter().flatten().filter_map(Op::product);
             for product in products.filter(|it| !it.layer.is_dense()) {
-                if product.input.map.positions() <= 1 && !self.layers.is_stage(at) {
+                if product.input.map.positions() <= 1 && !self.layers.has_stages() {
                     return Err(SpecError::NoMap);
                 }
-                product.with(|kind| kind.check())?;
+                product.with(|op| op.check())?;
                 if !fits(product.output()) {
                     return Err(SpecError::Map);
                 }
@@ -56,9 +57,10 @@ impl NetworkSpec {
         Ok(())
     }
 
-    /// Stages read a photo as a pretrained ResNet does, and must remain one.
+    /// Stages read a photo as their pretrained network does, and must remain one.
     fn check_stages(&self) -> Result<(), SpecError> {
-        let is_mixed = !(0..self.depth()).all(|at| self.layers.is_stage(at));
+        let pretrained = self.layers.pretrained();
+        let is_mixed = (0..self.depth()).any(|at| self.layers.pretrained_at(at) != pretrained);
         let fixed = "a ResNet has its own way of scaling photos; leave it out";
         let wrong = [
             ("layers", "stages of a ResNet do not mix with other layers", is_mixed),

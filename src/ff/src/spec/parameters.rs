@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::{NetworkSpec, Objective, Shard};
+use crate::ops::{INPUT, Op};
 use crate::optimizer::ParameterSpec;
 
 /// The parameters of a head: two hidden layers and the output.
@@ -68,7 +69,7 @@ impl NetworkSpec {
     /// Multiply-accumulates of a shard's forward pass for one sample, without the head.
     #[must_use]
     pub fn product_macs(&self, shard: Shard) -> u64 {
-        self.wiring(shard).parameters.iter().rev().skip(OF_HEAD).map(ParameterSpec::macs).sum()
+        self.ops(shard.layer).iter().map(Op::macs).sum()
     }
 
     /// Multiply-accumulates of one training step of a shard.
@@ -80,12 +81,12 @@ impl NetworkSpec {
             (Objective::Goodness, _) => (5, 2),
             (Objective::Softmax, _) => (2, 3),
         };
-        let head: u64 =
-            self.wiring(shard).parameters.iter().rev().take(OF_HEAD).map(ParameterSpec::macs).sum();
+        let head = self.head_ops(shard);
+        let output_layer = head.output().values() as u64 * self.classes as u64;
+        let head = head.finish().iter().map(Op::macs).sum::<u64>() + output_layer;
         // These also pass the gradient on.
-        let inner = self.units(shard.layer).into_iter().filter(|unit| unit.input > 0);
-        let inside: u64 =
-            inner.filter_map(|unit| unit.product).map(|it| it.with(|it| it.weights().macs())).sum();
+        let inner = self.ops(shard.layer).into_iter().filter(|op| op.input() != INPUT);
+        let inside: u64 = inner.map(|op| op.macs()).sum();
         let layer = layer_products * self.product_macs(shard) + inside;
         self.batch_size as u64 * (layer + head_products * head)
     }

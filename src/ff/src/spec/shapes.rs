@@ -1,10 +1,11 @@
 //! The shapes of a shard's inputs and outputs.
 
+use super::body::Body;
 use super::choices::{LabelEmbedding, Negatives, Norm, Objective};
 use super::{NetworkSpec, Shard};
-use crate::layer::units::{Body, Unit};
 use crate::layer::{Layer, ProductSpec};
 use crate::map::{Layout, Map};
+use crate::ops::Op;
 use crate::samples::whitening::whitened_map;
 
 impl NetworkSpec {
@@ -63,17 +64,17 @@ impl NetworkSpec {
         }
     }
 
-    /// The units of each shard of a layer. The feedback shard counts as dense.
-    pub(crate) fn units(&self, layer: usize) -> Vec<Unit> {
-        let (input, shards) = (self.input(layer), self.shards_per_layer);
-        let feedback =
-            || Body::Single.units(Layer::Dense(input.map.channels), input, shards, false);
-        self.layers.units(layer, input, shards).unwrap_or_else(feedback)
+    /// The operations of each shard of a layer. The feedback shard counts as dense.
+    pub(crate) fn ops(&self, layer: usize) -> Vec<Op> {
+        let input = self.input(layer);
+        let shards = self.shards_per_layer;
+        let feedback = || Body::Single.ops(Layer::Dense(input.map.channels), input, shards, layer);
+        self.layers.ops(layer, input, shards).unwrap_or_else(feedback)
     }
 
     /// The last product of each shard of a layer.
     pub(crate) fn product(&self, layer: usize) -> ProductSpec {
-        self.units(layer).pop().and_then(|unit| unit.product).expect("a layer ends with a product")
+        self.ops(layer).iter().rev().find_map(Op::product).expect("a layer has a product")
     }
 
     /// The output map of a shard.

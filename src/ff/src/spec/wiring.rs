@@ -1,22 +1,21 @@
-//! The units of a shard and of its head, and where each has its parameters and statistics.
+//! The operations of a shard and of its head, and where each has its parameters and statistics.
 //!
 //! Rule: the order of the parameters is the order in checkpoints, changes and initialisation: the layer's last
-//! unit, its other units, two places for the head's units (0 x 0 if absent), and the head's output.
+//! operation, its others, two places for the head's operations (0 x 0 if absent), and the head's output.
 
 use std::ops::Range;
 
 use super::choices::Head;
 use super::{NetworkSpec, Shard};
-use crate::layer::averages::Averages;
-use crate::layer::units::{Names, Unit};
-use crate::layer::{Layer, ProductSpec};
+use crate::layer::{Layer, Sign};
 use crate::map::{Layout, Map};
+use crate::ops::{ConvNormAct, INPUT, Names, Op, OpList};
 use crate::optimizer::{Group, ParameterSpec};
 
 /// Maps are average-pooled to this side for a head's output layer. It learns faster than 1 or 2.
 const HEAD_SIDE: usize = 4;
 
-/// The same on a stage of a ResNet, which has more channels.
+/// The same on a stage of a pretrained network, which has more channels.
 const STAGE_HEAD_SIDE: usize = 2;
 
 /// The same for a head's first convolution, which benefits from more detail.
@@ -28,115 +27,119 @@ const HEAD_FILTERS: usize = 64;
 /// Units of a head's hidden layer. More would cost more than the layer itself.
 const HEAD_UNITS: usize = 256;
 
-const HEAD_NAMES: [Names; 2] = [
-    Names { weight: "head.weight", bias: None, gain: None },
-    Names { weight: "head.next.weight", bias: None, gain: None },
-];
+const HEAD_NAMES: [Names; 2] =
+    [Names::new("head.weight", None), Names::new("head.next.weight", None)];
 
-/// A unit, with the indices of its parameters in the shard's list.
+/// An operation, with its place in a shard.
 #[derive(Debug, Clone)]
-pub(crate) struct Wired {
-    pub(crate) unit: Unit,
-    pub(crate) weights: Option<(usize, Group)>,
-    pub(crate) bias: Option<usize>,
-    pub(crate) gain: Option<usize>,
+pub(crate) struct WiredOp {
+    pub(crate) op: Op,
+    /// Of its main input.
+    pub(crate) input_sign: Sign,
+    /// The index at which its parameters begin in the shard's list.
+    pub(crate) first_parameter: usize,
     /// Its running means and variances, with batch normalisation.
     pub(crate) statistics: Range<usize>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Wiring {
-    pub(crate) layer: Vec<Wired>,
-    pub(crate) head: Vec<Wired>,
-    /// The input of the head's output layer, and the pooling that gives it.
-    pub(crate) features: (Map, Option<Averages>),
+    pub(crate) layer: Vec<WiredOp>,
+    /// Up to the input of the head's output layer.
+    pub(crate) head: Vec<WiredOp>,
     pub(crate) parameters: Vec<ParameterSpec>,
-}
-
-/// The list of parameters so far.
-struct Declared {
-    parameters: Vec<ParameterSpec>,
+    /// The number of running statistics.
     statistics: usize,
-    has_statistics: bool,
 }
 
-impl Declared {
-    fn push(&mut self, parameter: ParameterSpec) -> usize {
-        self.parameters.push(parameter);
-        self.parameters.len() - 1
+impl Wiring {
+    /// Gives an operation the next free parameters and statistics.
+    fn place(&mut self, op: Op, input_sign: Sign, has_statistics: bool) -> WiredOp {
+        let first_parameter = self.parameters.len();
+        let first_statistic = self.statistics;
+        for parameter in op.parameters(has_statistics) {
+            if parameter.has_statistics {
+                let means_and_variances = parameter.columns.saturating_mul(2);
+                self.statistics = self.statistics.saturating_add(means_and_variances);
+            }
+            self.parameters.push(parameter);
+        }
+        WiredOp { op, input_sign, first_parameter, statistics: first_statistic..self.statistics }
     }
+}
 
-    /// The statistics belong to the bias, or to the weights if there is none.
-    fn unit(&mut self, unit: Unit, group: fn(Group) -> Group) -> Wired {
-        let (Names { weight, bias, gain }, channels) = (unit.names, unit.map.channels);
-        let has_statistics = self.has_statistics;
-        let weights = unit.product.map(|product| {
-            let own = product.with(|kind| kind.weights());
-            let (group, has_statistics) = (group(own.group), has_statistics && bias.is_none());
-            (self.push(ParameterSpec { name: weight, group, has_statistics, ..own }), group)
-        });
-        let bias = bias
-            .map(|name| ParameterSpec { has_statistics, ..ParameterSpec::bias(name, channels) });
-        let bias = bias.map(|it| self.push(it));
-        let gain = gain.map(|name| self.push(ParameterSpec::bias(name, channels)));
-        let start = self.statistics;
-        self.statistics = start.saturating_add(channels.saturating_mul(2));
-        Wired { unit, weights, bias, gain, statistics: start..self.statistics }
+/// The sign of each value of a list.
+fn signs(ops: &[Op], input: Sign) -> Vec<Sign> {
+    let mut signs = vec![input];
+    for op in ops {
+        signs.push(op.output_sign(signs[op.input()]));
     }
+    signs
 }
 
 impl NetworkSpec {
     pub(crate) fn wiring(&self, shard: Shard) -> Wiring {
-        let mut all =
-            Declared { parameters: Vec::new(), statistics: 0, has_statistics: !self.norm.is_rms() };
-        let mut units = self.units(shard.layer);
-        units.rotate_right(1);
-        let mut layer: Vec<Wired> = units.into_iter().map(|it| all.unit(it, |it| it)).collect();
-        layer.rotate_left(1);
+        let has_statistics = !self.norm.is_rms();
+        let mut wiring = Wiring::default();
 
-        let (units, features) = self.head_units(shard);
-        let last = units.last().map_or(self.output(shard), Unit::output);
-        let head: Vec<Wired> = units.into_iter().map(|it| all.unit(it, Group::in_head)).collect();
-        for names in &HEAD_NAMES[head.len()..] {
-            all.push(ParameterSpec::new(
-                names.weight,
+        // Whitening ends with a ReLU, and the encodings between layers have no negative values.
+        let reads_pixels = shard.layer == 0 && !self.whiten;
+        let mut ops = self.ops(shard.layer);
+        let layer_signs = signs(&ops, if reads_pixels { Sign::Signed } else { Sign::Unsigned });
+        let output_sign = layer_signs[ops.len()];
+        assert_eq!(output_sign, Sign::Unsigned, "a layer ends with a ReLU");
+        ops.rotate_right(1);
+        for op in ops {
+            let wired = wiring.place(op, layer_signs[op.input()], has_statistics);
+            wiring.layer.push(wired);
+        }
+        wiring.layer.rotate_left(1);
+
+        let first_of_head = wiring.parameters.len();
+        let head = self.head_ops(shard);
+        let features = Layout::of(head.output());
+        let head = head.finish();
+        let head_signs = signs(&head, output_sign);
+        for op in head {
+            let wired = wiring.place(op, head_signs[op.input()], has_statistics);
+            wiring.head.push(wired);
+        }
+        for parameter in &mut wiring.parameters[first_of_head..] {
+            parameter.group = parameter.group.in_head();
+        }
+        let nothing = Layout::of(Map::flat(0));
+        for absent in &HEAD_NAMES[wiring.parameters.len() - first_of_head..] {
+            wiring.parameters.push(ParameterSpec::new(
+                absent.weight,
                 Group::HeadWeights,
-                Layout::of(Map::flat(0)),
+                nothing,
                 0,
             ));
         }
-        all.push(ParameterSpec::new("output", Group::Output, Layout::of(features), self.classes));
-        let features = (features, Averages::between(last, features));
-        Wiring { layer, head, features, parameters: all.parameters }
+        wiring.parameters.push(ParameterSpec::new("output", Group::Output, features, self.classes));
+        wiring
     }
 
-    /// The units of a shard's head, and the input of its output layer.
-    fn head_units(&self, shard: Shard) -> (Vec<Unit>, Map) {
-        let (map, has_stages) = (self.output(shard), self.layers.has_stages());
+    /// The operations of a shard's head, up to the input of its output layer.
+    pub(crate) fn head_ops(&self, shard: Shard) -> OpList {
+        let map = self.output(shard);
+        let has_stages = self.layers.has_stages();
         let pooled = map.within(if has_stages { STAGE_HEAD_SIDE } else { HEAD_SIDE });
-        let unit = |at: usize, below: Map, product: ProductSpec| Unit {
-            averages: Averages::between(below, product.input.map),
-            ..Unit::of(HEAD_NAMES[at], at, product)
-        };
+        let mut ops = OpList::new(map);
         match self.head {
-            // It folds into the single linear layer of an ordinary ResNet.
+            // It folds into the single linear layer that the pretrained network ends with.
             _ if has_stages && shard.layer + 1 == self.depth() => {
-                let means = map.within(1);
-                let centred = Unit {
-                    names: Names { bias: Some("head.bias"), ..HEAD_NAMES[0] },
-                    input: 0,
-                    averages: Averages::between(map, means),
-                    product: None,
-                    map: means,
-                    shortcut: None,
-                    rectifies: false,
-                    pools: false,
-                };
-                (vec![centred], means)
+                let names = Names { bias: Some("head.bias"), ..HEAD_NAMES[0] };
+                let means = ops.average(INPUT, map.within(1));
+                ops.push(ConvNormAct::norm_only(names, means, ops.map(means)));
             }
-            Head::Linear => (Vec::new(), pooled),
+            Head::Linear => {
+                ops.average(INPUT, pooled);
+            }
             Head::Mlp => {
-                (vec![unit(0, map, Layer::Dense(HEAD_UNITS).on(pooled))], Map::flat(HEAD_UNITS))
+                let means = ops.average(INPUT, pooled);
+                let product = Layer::Dense(HEAD_UNITS).on(pooled);
+                ops.push(ConvNormAct::new(HEAD_NAMES[0], means, product));
             }
             Head::Conv => {
                 let layer = if self.product(shard.layer).layer.is_dense() {
@@ -144,17 +147,23 @@ impl NetworkSpec {
                 } else {
                     Layer::Convolution { channels: HEAD_FILTERS, pools: false }
                 };
-                let first = unit(0, map, layer.on(map.within(FILTERED_SIDE)));
-                let filtered = Map { channels: HEAD_FILTERS, ..pooled };
-                (vec![first, unit(1, first.map, layer.on(filtered))], filtered)
+                let inputs = [map.within(FILTERED_SIDE), Map { channels: HEAD_FILTERS, ..pooled }];
+                let mut below = INPUT;
+                for (names, input) in HEAD_NAMES.into_iter().zip(inputs) {
+                    let means = ops.average(below, input);
+                    below = ops.push(ConvNormAct::new(names, means, layer.on(input)));
+                }
             }
         }
+        ops
     }
 
     /// The inputs of a head's hidden layers and of its output layer, after average pooling.
     #[must_use]
     pub fn head_maps(&self, shard: Shard) -> (Vec<Map>, Map) {
-        let (units, features) = self.head_units(shard);
-        (units.iter().map(|it| it.product.map_or(it.map, |it| it.input.map)).collect(), features)
+        let head = self.head_ops(shard);
+        let features = head.output();
+        let input = |op: &ConvNormAct| op.product.map_or(op.map, |product| product.input.map);
+        (head.finish().iter().filter_map(Op::as_conv_norm_act).map(input).collect(), features)
     }
 }

@@ -8,6 +8,7 @@ use super::proto::{
     AttributeProto, EntryProto, ExtentProto, GraphProto, ModelProto, NodeProto, OperatorSetProto,
     ShapeProto, TensorProto, TensorTypeProto, TypeProto, ValueProto,
 };
+use crate::ff::{Attribute, OnnxGraph, OnnxValue};
 
 /// The format and operator versions that onnxruntime has supported since 2022.
 const IR_VERSION: i64 = 8;
@@ -22,47 +23,26 @@ pub(super) enum Number {
     F64 = 11,
 }
 
-/// The name of a value in the graph.
-pub(super) type Value = String;
-
-/// An attribute of an operation.
-pub(super) enum Setting {
-    Float(f32),
-    Int(i64),
-    Ints(Vec<i64>),
-}
-
 #[derive(Default)]
 pub(super) struct Graph {
     inner: GraphProto,
     count: usize,
 }
 
-impl Graph {
-    fn name(&mut self, of: &str) -> Value {
-        self.count += 1;
-        format!("{of}{}", self.count)
-    }
-
-    /// Adds an operation and returns its output.
-    pub(super) fn op(&mut self, kind: &str, inputs: &[&Value]) -> Value {
-        self.op_with(kind, inputs, [])
-    }
-
-    /// As [`Graph::op`], with attributes.
-    pub(super) fn op_with<const N: usize>(
+impl OnnxGraph for Graph {
+    fn op_with(
         &mut self,
         kind: &str,
-        inputs: &[&Value],
-        settings: [(&str, Setting); N],
-    ) -> Value {
+        inputs: &[&OnnxValue],
+        attributes: impl IntoIterator<Item = (&'static str, Attribute)>,
+    ) -> OnnxValue {
         let output = self.name(&kind.to_lowercase());
-        let attribute = settings.map(|(name, setting)| {
+        let attribute = attributes.into_iter().map(|(name, attribute)| {
             let none = AttributeProto { name: name.to_owned(), ..AttributeProto::default() };
-            match setting {
-                Setting::Float(f) => AttributeProto { f: Some(f), kind: 1, ..none },
-                Setting::Int(i) => AttributeProto { i: Some(i), kind: 2, ..none },
-                Setting::Ints(ints) => AttributeProto { ints, kind: 7, ..none },
+            match attribute {
+                Attribute::Float(f) => AttributeProto { f: Some(f), kind: 1, ..none },
+                Attribute::Int(i) => AttributeProto { i: Some(i), kind: 2, ..none },
+                Attribute::Ints(ints) => AttributeProto { ints, kind: 7, ..none },
             }
         });
         self.inner.node.push(NodeProto {
@@ -70,37 +50,39 @@ impl Graph {
             output: vec![output.clone()],
             name: output.clone(),
             op_type: kind.to_owned(),
-            attribute: attribute.into(),
+            attribute: attribute.collect(),
         });
         output
     }
 
-    pub(super) fn cast(&mut self, value: &Value, to: Number) -> Value {
-        self.op_with("Cast", &[value], [("to", Setting::Int(to as i64))])
+    fn floats(&mut self, shape: &[usize], values: &[f32]) -> OnnxValue {
+        let bytes = values.iter().flat_map(|value| value.to_le_bytes()).collect();
+        self.constant(Number::F32, shape, bytes)
+    }
+
+    fn ints(&mut self, values: &[i64]) -> OnnxValue {
+        let bytes = values.iter().flat_map(|value| value.to_le_bytes()).collect();
+        self.constant(Number::I64, &[values.len()], bytes)
+    }
+}
+
+impl Graph {
+    fn name(&mut self, of: &str) -> OnnxValue {
+        self.count += 1;
+        format!("{of}{}", self.count)
+    }
+
+    pub(super) fn cast(&mut self, value: &OnnxValue, to: Number) -> OnnxValue {
+        self.op_with("Cast", &[value], [("to", Attribute::Int(to as i64))])
     }
 
     /// An operation between a value and a scalar.
-    pub(super) fn scalar_op(&mut self, kind: &str, value: &Value, scalar: f32) -> Value {
+    pub(super) fn scalar_op(&mut self, kind: &str, value: &OnnxValue, scalar: f32) -> OnnxValue {
         let scalar = self.number(scalar);
         self.op(kind, &[value, &scalar])
     }
 
-    /// One row per sample.
-    pub(super) fn flatten(&mut self, values: &Value) -> Value {
-        self.op_with("Flatten", &[values], [("axis", Setting::Int(1))])
-    }
-
-    /// `x W^T + b` for the inputs `[x, W]` or `[x, W, b]`.
-    pub(super) fn linear(&mut self, inputs: &[&Value]) -> Value {
-        self.op_with("Gemm", inputs, [("transB", Setting::Int(1))])
-    }
-
-    pub(super) fn reshape(&mut self, values: &Value, shape: &[i64]) -> Value {
-        let shape = self.ints(shape);
-        self.op("Reshape", &[values, &shape])
-    }
-
-    fn constant(&mut self, number: Number, shape: &[usize], raw_data: Vec<u8>) -> Value {
+    fn constant(&mut self, number: Number, shape: &[usize], raw_data: Vec<u8>) -> OnnxValue {
         let name = self.name("constant");
         let dims = shape.iter().map(|&extent| extent as i64).collect();
         let data_type = number as i32;
@@ -108,24 +90,14 @@ impl Graph {
         name
     }
 
-    pub(super) fn floats(&mut self, shape: &[usize], values: &[f32]) -> Value {
-        let bytes = values.iter().flat_map(|value| value.to_le_bytes()).collect();
-        self.constant(Number::F32, shape, bytes)
-    }
-
     /// A scalar constant.
-    pub(super) fn number(&mut self, value: f32) -> Value {
+    pub(super) fn number(&mut self, value: f32) -> OnnxValue {
         self.floats(&[], &[value])
     }
 
-    pub(super) fn doubles(&mut self, values: &[f64]) -> Value {
+    pub(super) fn doubles(&mut self, values: &[f64]) -> OnnxValue {
         let bytes = values.iter().flat_map(|value| value.to_le_bytes()).collect();
         self.constant(Number::F64, &[values.len()], bytes)
-    }
-
-    pub(super) fn ints(&mut self, values: &[i64]) -> Value {
-        let bytes = values.iter().flat_map(|value| value.to_le_bytes()).collect();
-        self.constant(Number::I64, &[values.len()], bytes)
     }
 
     /// The type of an input or output, with a variable batch size.
@@ -138,13 +110,13 @@ impl Graph {
         ValueProto { name: name.to_owned(), kind: Some(TypeProto { tensor }) }
     }
 
-    pub(super) fn input(&mut self, name: &str, number: Number, sample: &[usize]) -> Value {
+    pub(super) fn input(&mut self, name: &str, number: Number, sample: &[usize]) -> OnnxValue {
         self.inner.input.push(Self::value(name, number, sample));
         name.to_owned()
     }
 
     /// An input of RGB images of any height and width.
-    pub(super) fn photo_input(&mut self, name: &str) -> Value {
+    pub(super) fn photo_input(&mut self, name: &str) -> OnnxValue {
         let mut input = Self::value(name, Number::U8, &[3]);
         let shape = input.kind.as_mut().and_then(|kind| kind.tensor.as_mut()?.shape.as_mut());
         let sides = ["height", "width"]
@@ -156,7 +128,13 @@ impl Graph {
         name.to_owned()
     }
 
-    pub(super) fn output(&mut self, name: &str, value: &Value, number: Number, sample: &[usize]) {
+    pub(super) fn output(
+        &mut self,
+        name: &str,
+        value: &OnnxValue,
+        number: Number,
+        sample: &[usize],
+    ) {
         self.inner.node.push(NodeProto {
             input: vec![value.clone()],
             output: vec![name.to_owned()],

@@ -11,10 +11,13 @@ use std::{collections::BTreeMap, io};
 
 use crate::{
     data::Column,
-    ff::{LabelEmbedding, Network, NetworkError, NetworkSpec, Norm, Objective, ResNet, Tensor},
+    ff::{
+        Attribute, FrozenNetwork, LabelEmbedding, Network, NetworkError, NetworkSpec, Norm,
+        Objective, OnnxGraph as _, OnnxValue, Pretrained, ResNet, Tensor,
+    },
     spec::{Classifier, Spec},
 };
-use graph::{Graph, Number, Setting, Value};
+use graph::{Graph, Number};
 use layers::Tensors;
 
 /// Standardised bytes: the value of the mean, and the steps per standard deviation.
@@ -31,38 +34,43 @@ pub(crate) fn to_onnx(
     metadata: &BTreeMap<String, String>,
 ) -> io::Result<Vec<u8>> {
     let mut graph = Graph::default();
-    let bytes = input(&mut graph, spec, backbone);
-    let scores = match network.to_resnet() {
-        Some(tensors) => by_stages(&mut graph, spec, &tensors, &bytes).map_err(io::Error::other)?,
+    let bytes = input(&mut graph, spec, backbone.map(AsRef::as_ref));
+    let scores = match spec.network.layers.pretrained().zip(network.to_published()) {
+        Some((pretrained, tensors)) => {
+            by_stages(&mut graph, spec, pretrained, &tensors, &bytes).map_err(io::Error::other)?
+        }
         None => by_layers(&mut graph, spec, &network.tensors(), &bytes),
     };
     let divisor = spec.form.conventions.divisor();
     let scores = divisor.map(|it| graph.scalar_op("Mul", &scores, 1.0 / it)).unwrap_or(scores);
-    let axis = || ("axis", Setting::Int(1));
+    let axis = || ("axis", Attribute::Int(1));
     let probabilities = graph.op_with("Softmax", &[&scores], [axis()]);
-    let label = graph.op_with("ArgMax", &[&scores], [axis(), ("keepdims", Setting::Int(0))]);
+    let label = graph.op_with("ArgMax", &[&scores], [axis(), ("keepdims", Attribute::Int(0))]);
     graph.output("label", &label, Number::I64, &[]);
     graph.output("probabilities", &probabilities, Number::F32, &[spec.network.classes]);
     Ok(graph.finish(metadata))
 }
 
-/// The scores of an ordinary ResNet, whose last two tensors are those of `fc`.
+/// The scores of a tuned network, from its tensors under their published names.
 fn by_stages(
     graph: &mut Graph,
     spec: &Spec,
+    pretrained: &'static Pretrained,
     tensors: &[Tensor],
-    bytes: &Value,
-) -> Result<Value, NetworkError> {
-    let resnet = ResNet::with_stages(tensors, &spec.network.layers.channels())?;
-    let means = backbone::last_means(graph, &resnet, bytes);
+    bytes: &OnnxValue,
+) -> Result<OnnxValue, NetworkError> {
+    let layers = &spec.network.layers;
+    let frozen = FrozenNetwork::new(pretrained, &layers.channels(), tensors)?;
+    let maps = frozen.write_onnx(graph, layers.map(0), bytes);
+    let means = graph.op("GlobalAveragePool", &[maps.last().unwrap_or(bytes)]);
     let rows = graph.flatten(&means);
-    let fc = tensors.iter().filter(|it| it.name.starts_with("fc."));
-    let fc: Vec<Value> = fc.map(|it| graph.floats(&it.shape, &it.data)).collect();
-    let inputs: Vec<&Value> = [&rows].into_iter().chain(&fc).collect();
-    Ok(graph.linear(&inputs))
+    let [.., weight, bias] = tensors else { unreachable!("the classifier comes last") };
+    let weight = graph.floats(&weight.shape, &weight.data);
+    let bias = graph.floats(&bias.shape, &bias.data);
+    Ok(graph.linear(&[&rows, &weight, &bias]))
 }
 
-fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &Value) -> Value {
+fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &OnnxValue) -> OnnxValue {
     let (network, max) = (&spec.network, graph.number(255.0));
     let pixels = graph.op("Div", &[bytes, &max]);
     let tensors = Tensors::new(network, owned);
@@ -92,13 +100,13 @@ fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &Value) ->
 
 /// The input as whole numbers from 0 to 255. `image` takes bytes; `row` takes raw numbers, with categories
 /// one-hot.
-fn input(graph: &mut Graph, spec: &Spec, backbone: Option<&ResNet>) -> Value {
+fn input(graph: &mut Graph, spec: &Spec, backbone: Option<&FrozenNetwork>) -> OnnxValue {
     let form = &spec.form;
-    let float = |graph: &mut Graph, value: &Value| graph.cast(value, Number::F32);
+    let float = |graph: &mut Graph, value: &OnnxValue| graph.cast(value, Number::F32);
     if let Some(frame) = form.frame() {
         let pixels = backbone::photo(graph, frame);
         let found = form.backbone().zip(backbone);
-        found.map(|(id, resnet)| backbone::features(graph, id, resnet, &pixels)).unwrap_or(pixels)
+        found.map(|(id, frozen)| backbone::features(graph, id, frozen, &pixels)).unwrap_or(pixels)
     } else if form.table.is_empty() {
         let image = graph.input("image", Number::U8, &[form.channels, form.height, form.width]);
         float(graph, &image)
@@ -126,7 +134,7 @@ fn input(graph: &mut Graph, spec: &Spec, backbone: Option<&ResNet>) -> Value {
 }
 
 /// The input `row`, with each number repeated for the ramps of its column.
-fn row_input(graph: &mut Graph, inputs: &[Column]) -> Value {
+fn row_input(graph: &mut Graph, inputs: &[Column]) -> OnnxValue {
     let fields = Column::fields(inputs).count();
     let row = graph.input("row", Number::F64, &[fields]);
     if fields == inputs.len() {
@@ -134,14 +142,14 @@ fn row_input(graph: &mut Graph, inputs: &[Column]) -> Value {
     }
     let each = Column::fields(inputs).zip(0..).flat_map(|((_, count), at)| vec![at; count]);
     let each = graph.ints(&each.collect::<Vec<_>>());
-    graph.op_with("Gather", &[&row, &each], [("axis", Setting::Int(1))])
+    graph.op_with("Gather", &[&row, &each], [("axis", Attribute::Int(1))])
 }
 
 /// Flattens the samples, and applies contrast normalisation or standardisation.
-fn prepared(graph: &mut Graph, network: &NetworkSpec, pixels: &Value) -> Value {
+fn prepared(graph: &mut Graph, network: &NetworkSpec, pixels: &OnnxValue) -> OnnxValue {
     let mut rows = graph.flatten(pixels);
     if network.contrast_normalization {
-        let mean = graph.op_with("ReduceMean", &[&rows], [("axes", Setting::Ints(vec![1]))]);
+        let mean = graph.op_with("ReduceMean", &[&rows], [("axes", Attribute::Ints(vec![1]))]);
         let centred = graph.op("Sub", &[&rows, &mean]);
         rows = scaled(graph, &centred, 1);
     }
@@ -155,19 +163,19 @@ fn prepared(graph: &mut Graph, network: &NetworkSpec, pixels: &Value) -> Value {
 }
 
 /// As [`prepared`], then scaled to mean square 1 unless the samples are standardised.
-fn unlabelled(graph: &mut Graph, network: &NetworkSpec, pixels: &Value) -> Value {
+fn unlabelled(graph: &mut Graph, network: &NetworkSpec, pixels: &OnnxValue) -> OnnxValue {
     let rows = prepared(graph, network, pixels);
     if network.standardized { rows } else { scaled(graph, &rows, 1) }
 }
 
 /// Scales each of a row's `groups` equal parts to mean square 1.
-fn scaled(graph: &mut Graph, rows: &Value, groups: usize) -> Value {
+fn scaled(graph: &mut Graph, rows: &OnnxValue, groups: usize) -> OnnxValue {
     let parts = match groups {
         1 => rows.clone(),
         _ => graph.reshape(rows, &[0, groups as i64, -1]),
     };
     let squares = graph.op("Mul", &[&parts, &parts]);
-    let mean = graph.op_with("ReduceMean", &[&squares], [("axes", Setting::Ints(vec![-1]))]);
+    let mean = graph.op_with("ReduceMean", &[&squares], [("axes", Attribute::Ints(vec![-1]))]);
     let tiny = graph.number(TINY);
     let mean = graph.op("Add", &[&mean, &tiny]);
     let root = graph.op("Sqrt", &[&mean]);
@@ -179,9 +187,9 @@ fn scaled(graph: &mut Graph, rows: &Value, groups: usize) -> Value {
 fn with_labels(
     graph: &mut Graph,
     network: &NetworkSpec,
-    pixels: &Value,
+    pixels: &OnnxValue,
     labels: &[Vec<f32>],
-) -> Value {
+) -> OnnxValue {
     let (classes, rows) = (network.classes, prepared(graph, network, pixels));
     let width = network.layers.map(0).values();
     let (empty, width) = match network.label_embedding {
@@ -207,7 +215,12 @@ fn with_labels(
 }
 
 /// The mean scores of the views of an image, by a network with batch normalisation.
-fn by_views(graph: &mut Graph, spec: &Spec, tensors: &Tensors<'_>, pixels: &Value) -> Value {
+fn by_views(
+    graph: &mut Graph,
+    spec: &Spec,
+    tensors: &Tensors<'_>,
+    pixels: &OnnxValue,
+) -> OnnxValue {
     let (network, form) = (&spec.network, &spec.form);
     let views = usize::from(network.views);
     let images =
@@ -219,6 +232,6 @@ fn by_views(graph: &mut Graph, spec: &Spec, tensors: &Tensors<'_>, pixels: &Valu
     }
     // The views are stacked along the batch axis.
     let each = graph.reshape(&logits, &[views as i64, -1, network.classes as i64]);
-    let axes = [("axes", Setting::Ints(vec![0])), ("keepdims", Setting::Int(0))];
+    let axes = [("axes", Attribute::Ints(vec![0])), ("keepdims", Attribute::Int(0))];
     graph.op_with("ReduceMean", &[&each], axes)
 }

@@ -1,0 +1,72 @@
+//! From the id of a backbone, or from a setting, to the description of its network.
+
+use super::builder::SpecBuilder;
+use crate::{data::BackboneId, ff::Pretrained};
+
+/// The network of this name, unless it is the default one, which ids and file names never spell out.
+pub(crate) fn further_network(name: &str) -> Option<&'static Pretrained> {
+    Pretrained::named(name).filter(|pretrained| *pretrained != Pretrained::DEFAULT)
+}
+
+/// The network that a backbone's weights are for. An untrusted id must pass [`is_usable`] first.
+pub(crate) fn pretrained_of(backbone: &BackboneId) -> &'static Pretrained {
+    backbone.architecture().and_then(further_network).unwrap_or(Pretrained::DEFAULT)
+}
+
+/// Whether an untrusted id is well formed, and names a known network at a side that it can read.
+pub(crate) fn is_usable(backbone: &BackboneId) -> bool {
+    backbone.is_sound()
+        && backbone.architecture().is_none_or(|name| further_network(name).is_some())
+        && pretrained_of(backbone).sides.contains(&backbone.frame().side())
+}
+
+/// The id of a file, as weights for this network.
+pub(crate) fn weights_for(pretrained: &Pretrained, file: BackboneId) -> BackboneId {
+    file.with_architecture((pretrained != Pretrained::DEFAULT).then_some(pretrained.name))
+}
+
+/// The ids of a network's published weights, the default ones first.
+pub(crate) fn published_weights(pretrained: &Pretrained) -> impl Iterator<Item = BackboneId> {
+    let files = pretrained.weights.iter();
+    files.map(|file| weights_for(pretrained, BackboneId::of_hash(file.hash, file.size)))
+}
+
+/// The number of features that a backbone gives for a photo.
+pub(crate) fn feature_count(backbone: &BackboneId) -> usize {
+    let pretrained = pretrained_of(backbone);
+    match backbone.side() {
+        Some(_) => pretrained.features(),
+        None => pretrained.last_stage_features(),
+    }
+}
+
+impl SpecBuilder {
+    /// The network that `--layers` or `--features` names.
+    pub(crate) fn pretrained(&self) -> &'static Pretrained {
+        let of_layers = self.layers.as_ref().and_then(|layers| layers.pretrained());
+        let of_features = || further_network(&self.features.as_ref()?.to_string());
+        of_layers.or_else(of_features).unwrap_or(Pretrained::DEFAULT)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_released_ids_are_those_of_the_default_network() {
+        let released = [BackboneId::torchvision(), BackboneId::resnet18()];
+        assert!(published_weights(Pretrained::DEFAULT).eq(released));
+        let text = serde_json::to_string(&BackboneId::of_hash("ab", 1).with_stages(96)).unwrap();
+        assert_eq!(text, r#"{"file":"ab","size":1,"side":96}"#);
+    }
+
+    #[test]
+    fn an_id_names_only_a_known_further_network() {
+        let id = BackboneId::torchvision().with_stages(96);
+        assert!(is_usable(&id));
+        for name in ["unknown", Pretrained::DEFAULT.name] {
+            assert!(!is_usable(&id.clone().with_architecture(Some(name))), "{name}");
+        }
+    }
+}
