@@ -50,7 +50,7 @@ pub(crate) fn causes_in_settings(settings: &SpecBuilder, reading: &Reading) -> V
         (settings.recipe == Some(Preset::Digits)).then(|| "--recipe none".to_owned()),
         reading.image_size.map(|side| format!("--image-size {side}")),
     ];
-    let dense = settings.layers.as_ref().filter(|it| !it.is_convolutional());
+    let dense = settings.layers.as_ref().filter(|layers| !layers.is_convolutional());
     let pretrained = settings.pretrained();
     let feature_counts = [pretrained.last_stage_features(), pretrained.features()];
     let names_pixels =

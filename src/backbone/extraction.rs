@@ -77,7 +77,9 @@ pub(super) fn of_image_files(
         work.flush();
     }
     let rows = files.iter().zip(work.features.chunks_exact(feature_count(id)));
-    Ok(rows.map(|(it, row)| (!work.missing.contains_key(&key(it))).then(|| row.to_vec())).collect())
+    Ok(rows
+        .map(|(file, row)| (!work.missing.contains_key(&key(file))).then(|| row.to_vec()))
+        .collect())
 }
 
 /// The cache key of a file's features. Those of [`Turn::Last`] are the keys of version 0.2.0.
@@ -174,13 +176,15 @@ impl<'a, 'w> Extraction<'a, 'w> {
         prepare: &'a Prepare<'a>,
         watch: &'a mut Watch<'w>,
     ) -> Self {
-        let (mut missing, mut count) = (BTreeMap::<_, Vec<_>>::new(), 0);
+        let mut missing = BTreeMap::<_, Vec<_>>::new();
+        let mut count = 0;
         for key in keys {
             missing.entry(key).or_default().push(count);
             count += 1;
         }
         let pool = Pool::new(Pool::default_threads(1).min(MAX_THREADS));
-        let (batch, features) = (BTreeMap::new(), vec![0; count * feature_count(backbone.0)]);
+        let batch = BTreeMap::new();
+        let features = vec![0; count * feature_count(backbone.0)];
         let mut work = Self {
             backbone,
             prepare,
@@ -234,7 +238,8 @@ impl<'a, 'w> Extraction<'a, 'w> {
     }
 
     fn flush(&mut self) {
-        let (prepare, (id, backbone)) = (self.prepare, self.backbone);
+        let prepare = self.prepare;
+        let (id, backbone) = self.backbone;
         let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
         let parts: Vec<_> = batch.chunks(batch.len().div_ceil(self.pool.count()).max(1)).collect();
         let found = self.pool.map(&parts, |part| {

@@ -44,13 +44,14 @@ pub(crate) fn pin_backbone(folder: &Path, id: Option<&BackboneId>) -> io::Result
 }
 
 fn read_bounded(path: &Path) -> Option<Vec<u8>> {
-    path.metadata().ok().filter(|it| it.is_file() && it.len() <= MAX_FILE)?;
+    path.metadata().ok().filter(|metadata| metadata.is_file() && metadata.len() <= MAX_FILE)?;
     fs::read(path).ok()
 }
 
 fn visible(folder: &Path) -> impl Iterator<Item = (String, PathBuf)> + use<> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let named = entries.filter_map(|it| Some((it.file_name().into_string().ok()?, it.path())));
+    let named =
+        entries.filter_map(|entry| Some((entry.file_name().into_string().ok()?, entry.path())));
     named.filter(|(name, _)| !name.starts_with('.'))
 }
 
@@ -76,8 +77,8 @@ impl Pooled {
     pub(crate) fn find(source: &Source) -> Option<Self> {
         let Source::Folder { path: folder } = source else { return None };
         let backbone = pinned_backbone(folder)?;
-        let classes = visible(&folder.join(SPLITS[0])).filter(|it| it.1.is_dir());
-        let mut classes: Vec<_> = classes.map(|it| it.0).collect();
+        let classes = visible(&folder.join(SPLITS[0])).filter(|entry| entry.1.is_dir());
+        let mut classes: Vec<_> = classes.map(|entry| entry.0).collect();
         classes.sort();
         classes.truncate(usize::from(u8::MAX) + 1);
         let mut examples = Vec::new();
@@ -92,7 +93,7 @@ impl Pooled {
                 }));
             }
         }
-        let has_features = examples.iter().any(|it| it.is_features);
+        let has_features = examples.iter().any(|example| example.is_features);
         has_features.then(|| Self { folder: folder.clone(), backbone, classes, examples })
     }
 
@@ -107,14 +108,16 @@ impl Pooled {
         hints: &Hints,
         watch: &mut Watch<'_>,
     ) -> Result<Data, FeaturesError> {
-        let row = |it: &Example, file: FileHash, features| FeatureRow {
+        let row = |example: &Example, file: FileHash, features| FeatureRow {
             file,
-            name: it.path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
-            label: it.label,
-            is_test: it.is_test,
+            name: example.path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            label: example.label,
+            is_test: example.is_test,
             features,
         };
-        let (mut rows, mut photos, mut files) = (Vec::new(), Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut photos = Vec::new();
+        let mut files = Vec::new();
         for example in &self.examples {
             let Some(bytes) = read_bounded(&example.path) else { continue };
             let file = *blake3::hash(&bytes).as_bytes();
@@ -127,11 +130,16 @@ impl Pooled {
         }
         let remote = rows.len();
         let mut visit = |offer: &mut dyn FnMut(&[u8])| {
-            photos.iter().filter_map(|it| read_bounded(&it.path)).for_each(|it| offer(&it));
+            photos
+                .iter()
+                .filter_map(|photo| read_bounded(&photo.path))
+                .for_each(|bytes| offer(&bytes));
         };
         let computed = of_image_files(&files, &self.backbone, &mut visit, watch)?;
         let own = photos.iter().zip(files).zip(computed);
-        rows.extend(own.filter_map(|((it, file), features)| Some(row(it, file, features?))));
+        rows.extend(
+            own.filter_map(|((example, file), features)| Some(row(example, file, features?))),
+        );
         let mut remarks = vec![format!("{} stayed on other machines", counted(remote, "photo"))];
         let unusable = self.examples.len() - rows.len();
         remarks.extend((unusable > 0).then(|| format!("{} left out", counted(unusable, "file"))));

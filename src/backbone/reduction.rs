@@ -46,10 +46,15 @@ fn of_files(
 ) -> io::Result<bool> {
     // Duplicates have several samples.
     let mut missing = BTreeMap::<FileHash, Vec<usize>>::new();
-    images.files().iter().zip(0..).for_each(|(it, at)| missing.entry(*it).or_default().push(at));
+    images
+        .files()
+        .iter()
+        .zip(0..)
+        .for_each(|(file, at)| missing.entry(*file).or_default().push(at));
     let pool = Pool::new(Pool::default_threads(1).min(MAX_THREADS));
     let tones = images.conventions().tones();
-    let (mut done, mut written) = (0, Ok(()));
+    let mut done = 0;
+    let mut written = Ok(());
     let mut flush = |batch: Vec<(Vec<usize>, Vec<u8>)>| {
         let photos = pool.map(&batch, |(_, file)| photo(file, tones, frame).ok());
         for ((samples, _), photo) in batch.iter().zip(photos) {
@@ -63,7 +68,9 @@ fn of_files(
     // An unreadable file matters only if it is a sample, which the count reveals.
     let _ = images_below(path, &mut |_, file| {
         let Ok(file) = file else { return };
-        batch.extend(missing.remove(blake3::hash(file).as_bytes()).map(|it| (it, file.to_vec())));
+        batch.extend(
+            missing.remove(blake3::hash(file).as_bytes()).map(|samples| (samples, file.to_vec())),
+        );
         if batch.len() >= BATCH * pool.count() {
             flush(mem::take(&mut batch));
         }
@@ -80,7 +87,7 @@ fn of_pixels(
 ) -> io::Result<()> {
     let threads = Pool::default_threads(1);
     let splits = [images.train(threads), images.test(threads).0];
-    let total = splits.iter().map(|it| it.count()).sum();
+    let total = splits.iter().map(|split| split.count()).sum();
     let rows = splits.into_iter().flat_map(|split| (0..split.count()).map(|at| split.row(at)));
     rows.enumerate().try_for_each(|(sample, row)| {
         watch(sample + 1, total);

@@ -69,7 +69,7 @@ impl Backbone {
     /// If it is not there.
     pub fn cached(id: &BackboneId) -> Result<Arc<Self>, FeaturesError> {
         let latest = LATEST.lock().clone();
-        if let Some(latest) = latest.filter(|it| it.id == id.weights()) {
+        if let Some(latest) = latest.filter(|latest| latest.id == id.weights()) {
             return Ok(latest);
         }
         let file = weights_file(id)?;
@@ -154,12 +154,13 @@ pub(crate) fn resolve(
     if let Some(id) = hash.and_then(weights_with_hash) {
         return Ok(Some(id));
     }
-    let cached = hash.and_then(|hash| models::model_path(hash).ok()).filter(|it| it.exists());
+    let cached = hash.and_then(|hash| models::model_path(hash).ok()).filter(|path| path.exists());
     Ok(Some(Backbone::import(cached.as_ref().unwrap_or(path))?.id.clone()))
 }
 
 pub(crate) fn default_weights(fallback: Fallback) -> BackboneId {
-    let (best, earlier) = (BackboneId::torchvision(), BackboneId::resnet18());
+    let best = BackboneId::torchvision();
+    let earlier = BackboneId::resnet18();
     let falls_back = fallback == Fallback::Allowed
         && cached_file(&best).is_none()
         && cached_file(&earlier).is_some();

@@ -24,7 +24,8 @@ fn is_of_head(tensor: &Tensor) -> bool {
 /// # Errors
 /// If the file is neither, or has other layers.
 pub(crate) fn begin_with(mut run: Run, name: &Path, file: Bytes) -> Result<Run, ModelError> {
-    let (spec, start) = (&run.spec, StartName::of(&file));
+    let spec = &run.spec;
+    let start = StartName::of(&file);
     let wrong = |reason: String| ModelError::File { path: name.display().to_string(), reason };
     let pretrained =
         spec.network.layers.pretrained().filter(|_| spec.form.conventions.is_fine_tuning());
@@ -55,7 +56,10 @@ fn of_model(spec: &Spec, name: &Path, file: &[u8]) -> Result<Network, ModelError
     let same_classes = names(spec) == names(&model.spec);
     let known = model.network.tensors();
     let same = |tensor: &Tensor| {
-        known.iter().find(|it| it.name == tensor.name && it.shape == tensor.shape).cloned()
+        known
+            .iter()
+            .find(|candidate| candidate.name == tensor.name && candidate.shape == tensor.shape)
+            .cloned()
     };
     let tensors = Network::init(spec.network.clone()).tensors().into_iter().map(|tensor| {
         if is_of_head(&tensor) && !same_classes {

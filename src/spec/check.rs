@@ -38,7 +38,8 @@ impl SpecBuilder {
 
     fn check_counts(&self, spec: &Spec, shape: &Shape) -> Result<(), SpecError> {
         let ff::NetworkSpec { classes, batch_size, steps_per_epoch, .. } = spec.network;
-        let (least, samples) = (shape.classes, shape.train);
+        let least = shape.classes;
+        let samples = shape.train;
         let fits = (least..=MAX_CLASSES).contains(&classes);
         require(fits, "classes", classes, Problem::Classes { least })?;
         let up_to = |most: u64, setting, value: u64, problem| {
@@ -55,21 +56,22 @@ impl SpecBuilder {
 
     /// Checks that the data were read as the settings ask.
     fn check_reading(&self, Spec { form, .. }: &Spec) -> Result<(), SpecError> {
-        let is_squeezed = form.frame().is_some_and(|it| it.is_squeezed());
+        let is_squeezed = form.frame().is_some_and(|frame| frame.is_squeezed());
         let fits =
-            form.conventions.is_fine_tuning() || self.crop.is_none_or(|it| it != is_squeezed);
+            form.conventions.is_fine_tuning() || self.crop.is_none_or(|crops| crops != is_squeezed);
         require(fits, "crop", is_squeezed, Problem::Crop)?;
         let ignored = self.ignore.as_deref().unwrap_or_default();
-        let is_input = |column| ignored.iter().any(|it| it == Column::source(column));
+        let is_input = |column| ignored.iter().any(|name| name == Column::source(column));
         let fits = ignored.is_empty()
             || !form.table.is_empty() && !Column::by_source(&form.table).any(is_input);
         require(fits, "ignore", ignored.join(","), Problem::Ignore)
     }
 
     fn check_features(&self, spec: &Spec) -> Result<(), SpecError> {
-        let (network, has_features) = (&spec.network, spec.form.backbone().is_some());
+        let network = &spec.network;
+        let has_features = spec.form.backbone().is_some();
         let are_photos = spec.form.conventions.is_fine_tuning();
-        require(self.tune.is_none_or(|it| it == are_photos), "tune", "", Problem::Tune)?;
+        require(self.tune.is_none_or(|tunes| tunes == are_photos), "tune", "", Problem::Tune)?;
         if are_photos {
             let layers = &network.layers;
             let side = spec.form.height;
@@ -114,7 +116,7 @@ impl SpecBuilder {
             let setting = setting_of(&error);
             return Err(SpecError { setting, value: given(setting), problem: error.into() });
         }
-        let is_used = self.products.is_none_or(|it| it == network.layers.products());
+        let is_used = self.products.is_none_or(|precision| precision == network.layers.products());
         let unused =
             ff::SpecError::Alone("products", "only convolutions use integers; leave it out");
         require(is_used, "products", given("products"), unused.into())?;

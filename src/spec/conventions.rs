@@ -13,7 +13,7 @@ impl Spec {
     pub(super) fn with_conventions(mut self, data: &Data) -> Self {
         // Machines with private images have to agree on a spec without comparing them.
         let measured = (self.placement != Placement::Federated).then(|| data.background());
-        let background = measured.filter(|it| *it != self.implied_background());
+        let background = measured.filter(|background| *background != self.implied_background());
         let backbone = data.backbone().cloned();
         self.form.conventions = Conventions { backbone, ..data.conventions().clone() };
         self.form.conventions.record_samples(data.sample_kind(), background);
@@ -37,8 +37,8 @@ impl Spec {
 
     /// Hints for reading ambiguous files as the training did.
     pub(crate) fn hints(&self) -> Hints {
-        let (label, classes) =
-            (self.form.conventions.label.clone(), self.form.names(self.network.classes));
+        let label = self.form.conventions.label.clone();
+        let classes = self.form.names(self.network.classes);
         Hints { label, classes, tones: Some(self.form.conventions.tones()), ..Hints::default() }
             .with_details(self.form.conventions.details())
     }

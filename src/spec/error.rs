@@ -180,7 +180,7 @@ pub enum Problem {
         megabytes(*limit),
         shards.map_or_else(
             || "choose narrower layers, or ones that --shards can split".to_owned(),
-            |it| format!("split the layers with --shards {it}")
+            |shards| format!("split the layers with --shards {shards}")
         )
     )]
     LargeShard {

@@ -38,7 +38,9 @@ impl SampleForm {
         let shape = data.shape();
         let is_numbered = data.names().iter().enumerate().all(|(i, name)| *name == i.to_string());
         let classes = if is_numbered { Vec::new() } else { data.names().to_vec() };
-        let (channels, height, width) = (shape.channels, shape.height, shape.columns());
+        let channels = shape.channels;
+        let height = shape.height;
+        let width = shape.columns();
         let backbone = data.backbone().cloned();
         let mut conventions = Conventions { backbone, ..Conventions::default() };
         conventions.record_samples(data.sample_kind(), None);

@@ -37,9 +37,9 @@ impl SpecBuilder {
     pub(super) fn build_valid(&self, data: &Data) -> Result<Spec, SpecError> {
         let settings = self.clone().or(self.chosen(data));
         let mut spec = settings.build_without_recipe(data)?.with_conventions(data);
-        spec.form.conventions.edit(|it| {
-            it.balanced = self.balance == Some(true);
-            it.squeezed = self.crop == Some(false) && data.sample_kind() == SampleKind::Photos;
+        spec.form.conventions.edit(|details| {
+            details.balanced = self.balance == Some(true);
+            details.squeezed = self.crop == Some(false) && data.sample_kind() == SampleKind::Photos;
         });
         require(spec.canonical().len() <= MAX_SPEC_BYTES, "data", data.id(), Problem::ClassNames)?;
         Ok(spec)
@@ -80,7 +80,9 @@ fn rebuild(original: &Spec, changed: SpecBuilder, data: &Data) -> Result<Spec, S
     let mut spec = changed.or(SpecBuilder::of(original)).build_valid(data)?;
     let &Details { balanced, squeezed, .. } = spec.form.conventions.details();
     spec.form.conventions = original.form.conventions.clone();
-    spec.form.conventions.edit(|it| (it.balanced, it.squeezed) = (balanced, squeezed));
+    spec.form
+        .conventions
+        .edit(|details| (details.balanced, details.squeezed) = (balanced, squeezed));
     spec.rounding = original.rounding;
     spec.start = original.start.clone();
     Ok(spec.named_as(original, data))

@@ -53,7 +53,7 @@ impl fmt::Debug for Start {
 impl Start {
     /// The state of a shard before the first step.
     pub(crate) fn state(&self, shard: Shard) -> Option<ShardState> {
-        let position = self.network.spec().shards().iter().position(|it| *it == shard)?;
+        let position = self.network.spec().shards().iter().position(|listed| *listed == shard)?;
         self.network.shards().get(position).cloned()
     }
 }

@@ -173,7 +173,8 @@ fn branches_need_a_placement_by_chapter_and_enough_steps() {
         assert!(wrong == setting && error.contains(says), "{error}");
     }
     // An untrusted spec is refused by the same rule.
-    let (placement, activations) = (Placement::SingleLayer, ActivationKind::Refreshed);
+    let placement = Placement::SingleLayer;
+    let activations = ActivationKind::Refreshed;
     let rounded = Spec { placement, ..spec(&by_chapter()) };
     assert!(Spec::from_canonical(&rounded.canonical()).is_ok());
     assert!(Spec::from_canonical(&Spec { activations, ..rounded }.canonical()).is_err());

@@ -45,7 +45,7 @@ impl Spec {
         require(!(is_row && network.flip), "flip", "", Problem::Rows)?;
         require(!(is_row && network.views > 1), "views", "", Problem::Rows)?;
         let has_single_values = network.head == Head::Mlp
-            || network.shards().into_iter().any(|it| network.output(it).positions() == 1);
+            || network.shards().into_iter().any(|shard| network.output(shard).positions() == 1);
         let is_blank = network.batch_size == 1 && network.norm == Norm::Batch && has_single_values;
         require(!is_blank, "batch_size", 1, Problem::BatchOfOne)?;
         let inputs = network.layers.map(0).values();
@@ -66,8 +66,8 @@ impl Spec {
         if bytes <= limit {
             return Ok(());
         }
-        let mut batches = network.shards().into_iter().map(|it| ff::encoded_len(network, it));
-        if batches.any(|it| it as u64 == bytes) {
+        let mut batches = network.shards().into_iter().map(|shard| ff::encoded_len(network, shard));
+        if batches.any(|length| length as u64 == bytes) {
             return require(
                 false,
                 "batch_size",
@@ -114,8 +114,11 @@ mod tests {
 
     #[test]
     fn useless_settings_are_refused_but_their_stored_specs_open() {
-        let (digits, wide, narrow) = (Data::open("digits:40+10").unwrap(), table(6), table(2));
-        let (plain, goodness) = (Spec::builder, || Spec::builder().objective(Objective::Goodness));
+        let digits = Data::open("digits:40+10").unwrap();
+        let wide = table(6);
+        let narrow = table(2);
+        let plain = Spec::builder;
+        let goodness = || Spec::builder().objective(Objective::Goodness);
         for (settings, data, blamed) in [
             (layers("784,8").norm(Norm::Batch).batch_size(1), &digits, "batch_size"),
             (layers("1x28x28,4c3,8").batch_size(1), &digits, "batch_size"),

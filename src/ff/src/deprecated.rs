@@ -27,14 +27,14 @@ impl NetworkSpec {
     #[deprecated(note = "use `parameters`")]
     #[must_use]
     pub fn tensor_shapes(&self, shard: Shard) -> [(usize, usize); 5] {
-        self.common_parameters(shard).map(|it| it.shape())
+        self.common_parameters(shard).map(|parameter| parameter.shape())
     }
 
     /// The optimisers of [`NetworkSpec::parameters`], without those of pairs and stages.
     #[deprecated(note = "use `parameters`")]
     #[must_use]
     pub fn optimizers(&self, shard: Shard) -> [Optimizer; 5] {
-        self.common_parameters(shard).map(|it| self.optimizer.for_group(it.group))
+        self.common_parameters(shard).map(|parameter| self.optimizer.for_group(parameter.group))
     }
 }
 

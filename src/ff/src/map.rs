@@ -63,8 +63,10 @@ impl Layout {
 
     /// The offset of the `at`-th value in PyTorch's order (channel, row, column).
     pub(crate) fn offset(self, at: usize) -> usize {
-        let (positions, channels) = (self.map.positions(), self.channels());
-        let (channel, position) = (at / positions, at % positions);
+        let positions = self.map.positions();
+        let channels = self.channels();
+        let channel = at / positions;
+        let position = at % positions;
         ((channel / channels) * positions + position) * channels + channel % channels
     }
 }

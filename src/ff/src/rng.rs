@@ -175,7 +175,8 @@ mod tests {
 
     #[test]
     fn an_item_has_its_own_numbers() {
-        let (mut walk, mut jump) = (stream(), stream());
+        let mut walk = stream();
+        let mut jump = stream();
         for item in 0..40 {
             let here: Vec<u32> = (0..16).map(|_| walk.bits()).collect();
             jump.at(item);
@@ -186,7 +187,8 @@ mod tests {
 
     #[test]
     fn blocks_of_bytes_do_not_overlap() {
-        let (mut walk, mut jump) = (stream(), stream());
+        let mut walk = stream();
+        let mut jump = stream();
         let mut all = [0; 192];
         walk.fill(0, &mut all);
         for (index, whole) in all.as_chunks::<64>().0.iter().enumerate() {

@@ -66,9 +66,9 @@ impl From<Format> for FileKind {
 impl FileKind {
     /// The kind for a file's extension.
     pub(crate) fn of(path: &Path) -> Self {
-        let is_page = path
-            .extension()
-            .is_some_and(|it| it.eq_ignore_ascii_case("html") || it.eq_ignore_ascii_case("htm"));
+        let is_page = path.extension().is_some_and(|ending| {
+            ending.eq_ignore_ascii_case("html") || ending.eq_ignore_ascii_case("htm")
+        });
         if is_page { Self::Html } else { Format::of(path).into() }
     }
 
@@ -130,7 +130,9 @@ pub(super) fn only_written(bytes: &[u8]) -> Option<&'static str> {
     match start {
         // The fields 1 and 2: version and producer.
         [0x08, _, 0x12, ..] => Some("ONNX"),
-        [b'P', b'K', 3, 4, rest @ ..] if rest.windows(4).any(|it| it == b".npy") => Some("npz"),
+        [b'P', b'K', 3, 4, rest @ ..] if rest.windows(4).any(|window| window == b".npy") => {
+            Some("npz")
+        }
         _ => None,
     }
 }

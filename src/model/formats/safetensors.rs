@@ -23,10 +23,12 @@ pub(crate) fn write_safetensors(
     metadata: &BTreeMap<String, String>,
 ) -> io::Result<()> {
     tensors.sort_by(|a, b| a.name.cmp(&b.name));
-    let (mut header, mut start) = (format!(r#"{{"__metadata__":{}"#, json!(metadata)), 0);
+    let mut header = format!(r#"{{"__metadata__":{}"#, json!(metadata));
+    let mut start = 0;
     for tensor in &tensors {
         let end = start + size_of::<f32>() * tensor.shape.iter().product::<usize>();
-        let (name, shape) = (json!(tensor.name), json!(tensor.shape));
+        let name = json!(tensor.name);
+        let shape = json!(tensor.shape);
         header +=
             &format!(r#",{name}:{{"dtype":"F32","shape":{shape},"data_offsets":[{start},{end}]}}"#);
         start = end;
@@ -73,7 +75,8 @@ mod tests {
         let spec = Spec::builder().layers([784, 6, 4]).shards(2).build(&data).unwrap();
         let network = Network::init(spec.network);
         let words = (0..20).map(|i| (format!("key {i}"), format!("\"value\" {i}\n")));
-        let (metadata, mut file) = (words.collect(), Vec::new());
+        let metadata = words.collect();
+        let mut file = Vec::new();
         write_safetensors(&mut file, network.tensor_views(), &metadata).unwrap();
         let back = from_safetensors(&SafeTensors::deserialize(&file).unwrap()).unwrap();
         assert_eq!(crate::ff::model_hash(&back), network.model_hash());

@@ -120,13 +120,13 @@ fn nearest(centres: &[impl AsRef<[u8]>], point: &[u8]) -> Nearest {
 
 /// Lloyd's algorithm, from the first points.
 fn k_means(points: &[&[u8]]) -> Vec<Vec<u8>> {
-    let mut centres: Vec<Vec<u8>> = points[..CENTRES].iter().map(|it| it.to_vec()).collect();
+    let mut centres: Vec<Vec<u8>> = points[..CENTRES].iter().map(|point| point.to_vec()).collect();
     for _ in 0..ROUNDS {
         let mut sums = vec![(0, vec![0; points[0].len()]); CENTRES];
         for point in points {
             let (count, sums) = &mut sums[nearest(&centres, point).centre];
             *count += 1;
-            sums.iter_mut().zip(*point).for_each(|(sum, it)| *sum += u32::from(*it));
+            sums.iter_mut().zip(*point).for_each(|(sum, feature)| *sum += u32::from(*feature));
         }
         for (centre, (count, sums)) in centres.iter_mut().zip(sums) {
             if count == 0 {

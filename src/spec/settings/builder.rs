@@ -104,7 +104,7 @@ macro_rules! builder {
                 let mut found = Vec::new();
                 $($($(
                     let needs_pixels: fn(&$type) -> bool = $pixels;
-                    if let Some(value) = self.$name.as_ref().filter(|it| needs_pixels(it)) {
+                    if let Some(value) = self.$name.as_ref().filter(|given| needs_pixels(given)) {
                         found.push((stringify!($name), as_text!($placeholder, value)));
                     }
                 )?)*)*
@@ -136,12 +136,12 @@ macro_rules! builder {
                     labels: None,
                     date_order: None,
                     balance: spec.form.conventions.details().balanced.then_some(true),
-                    crop: spec.form.frame().is_some_and(|it| it.is_squeezed()).then_some(false),
+                    crop: spec.form.frame().is_some_and(|frame| frame.is_squeezed()).then_some(false),
                     tune: spec.form.conventions.is_fine_tuning().then_some(true),
                     features: spec.form.conventions.backbone.as_ref().map(spec::Features::of),
                     products: network.layers.is_convolutional().then_some(products),
                 };
-                Self { layers: all.layers.map(|it| it.without_products()), ..all }
+                Self { layers: all.layers.map(|layers| layers.without_products()), ..all }
             }
         }
 

@@ -158,7 +158,8 @@ mod tests {
         assert_eq!(sharing(epochs(1).branches(2).delta(Delta::U8)), (2, Delta::U8));
         assert_eq!(sharing(epochs(1).placement(Placement::Federated)), (4, Delta::U8));
         let convolutions: Architecture = "1x28x28,8c3".parse().unwrap();
-        let convolutions = [13, 14].map(|it| sharing(epochs(it).layers(convolutions.clone())));
+        let convolutions =
+            [13, 14].map(|count| sharing(epochs(count).layers(convolutions.clone())));
         assert_eq!(convolutions, [(1, Delta::U8), (4, Delta::U8)]);
     }
 

@@ -81,7 +81,7 @@ pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
     let epoch = u64::from(shape.train) / batch_size as u64;
     let steps = epoch.saturating_mul(given.epochs.unwrap_or(PAPER_EPOCHS));
     let is_adaptive = given.objective != Some(Objective::Softmax)
-        && given.branches.is_none_or(|it| it == 1)
+        && given.branches.is_none_or(|branches| branches == 1)
         && !given.is_federated();
     SpecBuilder {
         layers: Some(layers),
@@ -126,7 +126,7 @@ pub(super) fn for_features(
     // The features of the lower stages vary little around their means, which batch normalisation removes.
     let has_stages = backbone.side().is_some() && batch_size > 1;
     let norm =
-        (has_stages || given.head.is_some_and(|it| it != Head::Linear)).then_some(Norm::Batch);
+        (has_stages || given.head.is_some_and(|head| head != Head::Linear)).then_some(Norm::Batch);
     let usual = SpecBuilder { dropout: Some(0.5), label_smoothing: Some(0.1), norm, ..common };
     let are_many = has_stages && shape.train >= MANY_PHOTOS && !given.is_federated();
     let own = are_many.then(|| for_many_photos(given, shape));
@@ -148,8 +148,11 @@ fn for_many_photos(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
 /// Whether the objective is goodness, or a setting is given that only goodness has.
 fn wants_goodness(given: &SpecBuilder) -> bool {
     let is_implied = given.classifier == Some(Classifier::Goodness)
-        || given.negatives.is_some_and(|it| it != Negatives::None)
-        || given.label_embedding.is_some_and(|it| it != LabelEmbedding::None)
-        || [given.label_strength, given.peer_normalization].iter().flatten().any(|it| *it != 0.0);
-    given.objective.map_or(is_implied, |it| it == Objective::Goodness)
+        || given.negatives.is_some_and(|negatives| negatives != Negatives::None)
+        || given.label_embedding.is_some_and(|embedding| embedding != LabelEmbedding::None)
+        || [given.label_strength, given.peer_normalization]
+            .iter()
+            .flatten()
+            .any(|strength| *strength != 0.0);
+    given.objective.map_or(is_implied, |objective| objective == Objective::Goodness)
 }

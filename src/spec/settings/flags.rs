@@ -47,7 +47,8 @@ pub(crate) fn typed_settings(spec: &Spec, data_classes: Option<usize>) -> Vec<Se
     let implies_recipe = !spec.form.table.is_empty()
         || spec.form.backbone().is_some()
         || may_be_photos && *layers == defaults::layers(layers.map(0).values());
-    let (flag, value) = ("recipe".to_owned(), name_of(&Preset::Digits));
+    let flag = "recipe".to_owned();
+    let value = name_of(&Preset::Digits);
     let plain = Setting { flag, value, is_default: !implies_recipe };
     let data = data_setting(&spec.data).into_iter().chain([plain]);
     data.chain(settings(spec, data_classes)).filter(|setting| !setting.is_default).collect()
@@ -67,7 +68,7 @@ mod tests {
 
     #[test]
     fn generated_data_have_a_flag() {
-        let given = |id: &str| data_setting(id).map(|it| (it.value, it.is_default));
+        let given = |id: &str| data_setting(id).map(|setting| (setting.value, setting.is_default));
         let digits = "digits:v1:60000+10000:0";
         assert_eq!(given(digits), Some(("digits:60000+10000".to_owned(), true)));
         assert_eq!(given("digits:v1:20+5:9"), Some(("digits:20+5:9".to_owned(), false)));

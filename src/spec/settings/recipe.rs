@@ -110,7 +110,8 @@ impl Preset {
 /// Convolutions, with all augmentation and normalisation that preserves the `cues` which separate the classes.
 fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> SpecBuilder {
     // Pairs have been measured only in colour, and cannot be split.
-    let pairs = effort.pairs && shape.channels == 3 && given.shards.is_none_or(|it| it == 1);
+    let pairs =
+        effort.pairs && shape.channels == 3 && given.shards.is_none_or(|shards| shards == 1);
     let layers = given.layers.clone().unwrap_or_else(|| convolutions(shape, effort.filters, pairs));
     let is_convolutional = layers.is_convolutional();
     let usual = if is_convolutional { Optimizer::Muon } else { Optimizer::Adam };
@@ -171,8 +172,10 @@ impl SpecBuilder {
             let chosen = for_features(self, &data.shape(), backbone);
             return Self { features: Some(Features::of(backbone)), ..chosen }.except(self);
         }
-        let allows_recipe =
-            self.layers.as_ref().is_none_or(|it| it.is_convolutional() && self.objective.is_none());
+        let allows_recipe = self
+            .layers
+            .as_ref()
+            .is_none_or(|layers| layers.is_convolutional() && self.objective.is_none());
         if !allows_recipe
             || self.objective == Some(Objective::Goodness)
             || !self.wants_convolutions(data)
@@ -192,7 +195,8 @@ impl SpecBuilder {
             None if data.table().is_empty() => Self::default(),
             _ => self.chosen(data),
         };
-        let (settings, shape) = (self.clone().or(chosen), data.shape());
+        let settings = self.clone().or(chosen);
+        let shape = data.shape();
         let today = settings.with_defaults(shape.values(), shape.classes, shape.train);
         let (branches, delta) = settings.sharing(today.network.objective, today.chapter_steps);
         let floats = today.network.layers.is_convolutional().then_some(Precision::F32);
@@ -203,7 +207,8 @@ impl SpecBuilder {
     /// Whether the data are images that dense layers learn badly.
     pub(crate) fn wants_convolutions(&self, data: &Data) -> bool {
         let shape = data.shape();
-        let (height, columns) = (shape.height, shape.columns());
+        let height = shape.height;
+        let columns = shape.columns();
         if ["digits", "mnist"].contains(&kind_of(data.id())) || height.min(columns) < LEAST_SIDE {
             return false;
         }
@@ -299,7 +304,8 @@ mod tests {
     fn a_handful_of_samples_is_a_batch() {
         let data = Data::open("digits:30+10").unwrap();
         for recipe in [None, Some(Preset::Images), Some(Preset::Tables)] {
-            let settings = recipe.map_or_else(Spec::builder, |it| Spec::builder().preset(it));
+            let settings =
+                recipe.map_or_else(Spec::builder, |preset| Spec::builder().preset(preset));
             assert_eq!(
                 settings.branches(1).build(&data).unwrap().network.batch_size,
                 30,

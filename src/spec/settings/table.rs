@@ -67,7 +67,7 @@ macro_rules! first_settings {
                 /// Preset for the settings that you leave out.
                 /// `none`, also called `digits`, keeps the plain defaults. `paper` is the experiment on MNIST by Aktemur et al.
                 recipe(NAME): $recipe, rule: "by the data",
-                    pixels: |it| matches!(it, spec::Preset::Images | spec::Preset::Paper);
+                    pixels: |preset| matches!(preset, spec::Preset::Images | spec::Preset::Paper);
 
                 /// Train on the outputs of a pretrained network, not on pixels.
                 /// `resnet18`, `none`, or a safetensors file with other weights for a ResNet-18. Other machines
@@ -99,7 +99,7 @@ macro_rules! first_settings {
                 /// `64r` is a stage of a ResNet-18, and `64r/4` one that learns at a quarter of the rate.
                 layers(LIST): ff::Architecture => network.layers,
                     rule: "the input, then 500,500,500,500", inherited: true,
-                    pixels: |it| it.is_convolutional();
+                    pixels: |layers| layers.is_convolutional();
 
                 /// Loss of each layer.
                 /// `goodness` is Forward-Forward, and `softmax` a local cross-entropy.
@@ -148,7 +148,7 @@ macro_rules! first_settings {
                 /// Rule for updating the weights.
                 /// `sgd` uses momentum. `muon` needs convolutions.
                 optimizer(NAME): ff::Optimizer = ff::Optimizer::Sgd => network.optimizer,
-                    inherited: true, pixels: |it| *it == ff::Optimizer::Muon;
+                    inherited: true, pixels: |optimizer| *optimizer == ff::Optimizer::Muon;
 
                 /// Learning rate of the layers.
                 /// With the softmax objective, the default is multiplied by the square root of `--branches`.
@@ -184,7 +184,7 @@ macro_rules! first_settings {
             "Images" {
                 /// Shift each image at random by up to N pixels in each direction.
                 /// Less than the image's side, and at most 64.
-                shift(N): usize = 0 => network.shift, pixels: |it| *it > 0;
+                shift(N): usize = 0 => network.shift, pixels: |shift| *shift > 0;
 
                 /// Fill the border of shifted images with their reflection, not with black.
                 /// Needs `--shift`.
@@ -199,7 +199,7 @@ macro_rules! first_settings {
 
                 /// Blank a random square of N x N pixels in each image.
                 /// Less than the image's side, and at most 128.
-                cutout(N): usize = 0 => network.cutout, pixels: |it| *it > 0;
+                cutout(N): usize = 0 => network.cutout, pixels: |cutout| *cutout > 0;
 
                 /// Subtract each image's mean and divide by its standard deviation.
                 contrast_normalization(BOOL): bool = false => network.contrast_normalization,
@@ -216,7 +216,7 @@ macro_rules! first_settings {
 
                 /// Average the predictions for N versions of each image.
                 /// 1, or with convolutions 2 (also mirrored) or 6 (both also shifted by a pixel).
-                views(N): u8 = 1 => network.views, pixels: |it| *it > 1;
+                views(N): u8 = 1 => network.views, pixels: |views| *views > 1;
             }
 
             "Sharing the work" {

@@ -58,7 +58,8 @@ fn epochs(photos: u64, side: usize) -> u64 {
 }
 
 pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
-    let (side, is_federated) = (data.shape().height, given.is_federated());
+    let side = data.shape().height;
+    let is_federated = given.is_federated();
     let (photos, cues) = match is_federated {
         true => (FEDERATED_PHOTOS, Cues::default()),
         false => (data.shape().train, data.cues()),
@@ -132,7 +133,7 @@ fn sharing(
 ) -> SpecBuilder {
     let most = (CHAPTER_PHOTOS / batch_size.max(1) as u64).max(1);
     let chapter_steps = steps_per_epoch.div_ceil(steps_per_epoch.div_ceil(most).max(1));
-    let splits = given.placement.is_none_or(|it| it == Placement::AllLayers)
+    let splits = given.placement.is_none_or(|placement| placement == Placement::AllLayers)
         && given.branches != Some(1)
         && given.activations != Some(ActivationKind::Refreshed)
         && given.chapter_steps.unwrap_or(chapter_steps) > 1
@@ -154,7 +155,7 @@ mod tests {
             [32, 64, 100, 130].map(|files| side(Pretrained::DEFAULT, files, 200)),
             [96, 96, 96, 128]
         );
-        let efforts = [1, 244, 499, 500, 2000, 50_000].map(|it| tuning_effort(3000, it));
+        let efforts = [1, 244, 499, 500, 2000, 50_000].map(|photos| tuning_effort(3000, photos));
         assert_eq!(efforts, [(224, 12), (224, 9), (224, 4), (128, 12), (128, 7), (128, 3)]);
         assert_eq!(tuning_effort(100, 2000), (96, 12));
     }

@@ -74,7 +74,8 @@ impl<const HAS_DOT: bool> Vector for Neon<HAS_DOT> {
         // SAFETY: as above.
         Self(unsafe {
             // The left bytes have seven bits, so they are valid as signed ones, and two products fit into 16 bits.
-            let (left, right) = (vreinterpretq_s8_s32(left.0), vreinterpretq_s8_s32(right.0));
+            let left = vreinterpretq_s8_s32(left.0);
+            let right = vreinterpretq_s8_s32(right.0);
             if HAS_DOT {
                 sdot(self.0, left, right)
             } else {

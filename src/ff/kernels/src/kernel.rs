@@ -76,7 +76,7 @@ impl Kernel {
         let left: Vec<u8> = (0..400).map(number).collect();
         let mut right = [Line::default(); 5 * LINES];
         for (at, word) in right.iter_mut().flat_map(Line::words).enumerate() {
-            let signed = |it: u8| if at % 3 == 0 { it.wrapping_neg() } else { it };
+            let signed = |byte: u8| if at % 3 == 0 { byte.wrapping_neg() } else { byte };
             *word = u32::from_le_bytes([0, 1, 2, 3].map(|term| signed(number(4 * at + term))));
         }
         let rows = [0, 1, 30, 64, 99, 150, 200, 251, 300];
@@ -106,7 +106,7 @@ impl Kernel {
     pub fn chosen() -> Self {
         static CHOSEN: OnceLock<Kernel> = OnceLock::new();
         let mut all = Self::preferred().into_iter().chain(Self::ALL.iter().copied());
-        *CHOSEN.get_or_init(|| all.find(|it| it.works()).unwrap_or(Self::Plain))
+        *CHOSEN.get_or_init(|| all.find(|kernel| kernel.works()).unwrap_or(Self::Plain))
     }
 
     /// Overwrites `sums` with the result, row by row. A kernel that is not available computes as the plain one.

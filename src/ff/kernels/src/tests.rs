@@ -3,7 +3,7 @@
 use crate::{COLUMNS, Kernel, Line, MAX_STEPS, Product, Steps};
 
 fn available() -> impl Iterator<Item = Kernel> {
-    Kernel::ALL.iter().copied().filter(|it| it.is_available())
+    Kernel::ALL.iter().copied().filter(|kernel| kernel.is_available())
 }
 
 fn result(kernel: Kernel, product: &Product<'_>) -> Vec<i32> {
@@ -71,7 +71,8 @@ fn the_longest_sums_of_the_extremes_are_exact() {
 fn steps_outside_a_factor_are_refused() {
     let is_refused = |row: usize, step: (usize, usize), count: usize| {
         let steps: Steps = std::iter::repeat_n(step, count).collect();
-        let (rows, right) = ([0, row], [Line::default(); 4]);
+        let rows = [0, row];
+        let right = [Line::default(); 4];
         std::panic::catch_unwind(|| Product::new((&[0; 10], &rows), &steps, (&right, 2))).is_err()
     };
     assert!(!is_refused(3, (3, 1), 1));

@@ -57,7 +57,8 @@ unsafe fn tile<V: Vector, const R: usize, const N: usize>(
     first: usize,
     to: &mut [i32],
 ) {
-    let (left, right) = (product.left.as_ptr(), product.right.as_ptr().cast::<u32>());
+    let left = product.left.as_ptr();
+    let right = product.right.as_ptr().cast::<u32>();
     // SAFETY: `Product::new` has checked that a word at any row and step lies in the left factor, and that any
     // step's line lies in each block. A register lies within a line, because its lanes divide the line.
     let sums = unsafe {

@@ -72,11 +72,12 @@ impl FoldedConvolution {
     #[must_use]
     pub fn filters(&self) -> Tensor {
         let side = self.window.side;
-        let (taps, rows) = (side * side, self.weights.nrows());
+        let taps = side * side;
+        let rows = self.weights.nrows();
         let inputs = rows / taps;
         let columns = self.weights.columns().into_iter();
-        let data =
-            columns.flat_map(|it| (0..rows).map(move |at| it[at % taps * inputs + at / taps]));
+        let data = columns
+            .flat_map(|filter| (0..rows).map(move |at| filter[at % taps * inputs + at / taps]));
         let shape = vec![self.bias.len(), inputs, side, side];
         Tensor { name: "weight".to_owned(), shape, data: data.collect() }
     }
@@ -115,7 +116,7 @@ mod tests {
             let mut tensors = vec![tensor("c.weight", &[3, 2, side, side])];
             tensors.extend(
                 ["n.weight", "n.bias", "n.running_mean", "n.running_var"]
-                    .map(|it| tensor(it, &[3])),
+                    .map(|name| tensor(name, &[3])),
             );
             let map = Map { channels: 2, height: 42, width: 40 };
             let values = tensor("", &[map.values()]).data;
@@ -126,7 +127,9 @@ mod tests {
             let found = folded.apply(map, &input, &mut Buffers::default());
             assert_eq!(found.dim(), (1, 3 * (42 / stride) * (40 / stride)));
             for (at, found) in found.iter().enumerate() {
-                let (filter, y, x) = (at % 3, at / 3 / (40 / stride), at / 3 % (40 / stride));
+                let filter = at % 3;
+                let y = at / 3 / (40 / stride);
+                let x = at / 3 % (40 / stride);
                 let term = |tap: usize| {
                     let y = (y * stride + tap / side % side)
                         .checked_sub(side / 2)
@@ -136,7 +139,8 @@ mod tests {
                     Some(value * tensors[0].data[filter * 2 * side * side + tap])
                 };
                 let sum: f32 = (0..2 * side * side).filter_map(term).sum();
-                let [gain, shift, mean, variance] = [1, 2, 3, 4].map(|it| tensors[it].data[filter]);
+                let [gain, shift, mean, variance] =
+                    [1, 2, 3, 4].map(|index| tensors[index].data[filter]);
                 let expected = (sum - mean) / (variance + 1e-5).sqrt() * gain + shift;
                 assert!(
                     (found - expected).abs() < 1e-3,

@@ -203,7 +203,8 @@ fn exponent(most: f32, top: f32) -> i8 {
     let bits = (most / top).to_bits();
     let floor = (bits >> 23) as i32 - 127;
     let exponent = floor + i32::from(bits & 0x007f_ffff != 0);
-    let (&least, &greatest) = (EXPONENTS.start(), EXPONENTS.end());
+    let &least = EXPONENTS.start();
+    let &greatest = EXPONENTS.end();
     let exponent = exponent.clamp(least, greatest);
     // A row whose maximum is at most half a step counts as zeros.
     if most * powers(exponent as i8).1 > 0.5 { exponent as i8 } else { ZEROS }
@@ -249,7 +250,7 @@ mod tests {
                     let most = largest(&before);
                     let error = before.iter().zip(&row).map(|(x, y)| (x - y).abs());
                     let allowed = most * if delta == Delta::U8 { 0.02 } else { 0.3 } + 1e-20;
-                    assert!(error.clone().all(|it| it <= allowed), "{before:?} {row:?}");
+                    assert!(error.clone().all(|error| error <= allowed), "{before:?} {row:?}");
                     let mut again = row.clone();
                     grid.round(&mut again, kind);
                     assert_eq!(again, row, "{delta:?} {kind:?}");
@@ -279,7 +280,8 @@ mod tests {
         let read = |delta: Delta, bytes: &[u8], width, kind| {
             delta.read_row(bytes, width, kind, &mut Vec::new())
         };
-        let (signed, squares) = (RowKind::Signed, RowKind::Squares);
+        let signed = RowKind::Signed;
+        let squares = RowKind::Squares;
         assert!(read(Delta::U8, &[0, 1, 255], 2, signed));
         assert!(!read(Delta::U8, &[0, 1], 2, signed) && !read(Delta::U8, &[0, 1, 2, 3], 2, signed));
         assert!(!read(Delta::U8, &[100, 1, 2], 2, signed), "its power of two is too large");

@@ -231,7 +231,10 @@ mod tests {
         let spec = NetworkSpec { lr: 0.5, ..spec(Optimizer::Sgd, Delta::U8) };
         let (start, end) = states(&spec, 0.25);
         let change = Change::between(&spec, SHARD, &start, end);
-        assert!(change.parameters.iter().all(|it| it.first.is_empty()), "it is not sent");
+        assert!(
+            change.parameters.iter().all(|parameter| parameter.first.is_empty()),
+            "it is not sent"
+        );
         // Each of two branches took five steps at a rate of one half.
         let state = change.applied(&spec, &start, 0..10, 2);
         assert!(state.weights.first.iter().all(|first| (first - 0.1).abs() < 0.001));

@@ -174,7 +174,8 @@ pub fn decode_all(
     old: Option<Activations>,
 ) -> Result<Activations, DecodeError> {
     let (rows, logits) = counts(spec, shard);
-    let (width, expected) = (spec.width(shard), encoded_len(spec, shard));
+    let width = spec.width(shard);
+    let expected = encoded_len(spec, shard);
     let found = shards.iter().map(|bytes| bytes.as_ref().len());
     if let Some(found) = found.into_iter().find(|&found| found != expected) {
         return Err(DecodeError::Length { expected, found });

@@ -55,7 +55,8 @@ impl Averages {
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Array2<f32> {
-        let (channels, width) = (self.input.channels, self.output.values());
+        let channels = self.input.channels;
+        let width = self.output.values();
         let mut averages = buffers.take((maps.nrows(), width));
         averages.fill(0.0);
         let samples = share(maps.nrows(), 1, workers);
@@ -86,7 +87,8 @@ impl Averages {
         maps: &mut Array2<f32>,
         workers: &dyn Workers,
     ) {
-        let (channels, width) = (self.input.channels, self.output.values());
+        let channels = self.input.channels;
+        let width = self.output.values();
         let samples = share(maps.nrows(), 1, workers);
         let parts = flat_mut(maps).chunks_mut(samples * self.input.values());
         let parts = parts.zip(flat(averages).chunks(samples * width));

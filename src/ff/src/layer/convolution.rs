@@ -99,16 +99,18 @@ impl ProductOp for Convolution {
         workers: &dyn Workers,
     ) -> Array2<f32> {
         assert_eq!(self.window.stride, 1, "no gradient crosses a stride");
-        let (samples, gradients) = (backward.gradients.nrows(), flat(&backward.gradients));
+        let samples = backward.gradients.nrows();
+        let gradients = flat(&backward.gradients);
         let unpooled = self.pools.then(|| {
             let mut maps = buffers.take((samples, self.unpooled.values()));
             self.unpool(gradients, &backward.saved.argmax, flat_mut(&mut maps));
             maps
         });
         let mut found = buffers.take((samples, self.input.map.values()));
-        let (inputs, outputs) = (self.input.map.channels, self.unpooled.channels);
+        let inputs = self.input.map.channels;
+        let outputs = self.unpooled.channels;
         let filters = Filters::Rotated { weights: flat(weights), inputs, outputs };
-        let gradients = unpooled.as_ref().map_or(gradients, |it| flat(it));
+        let gradients = unpooled.as_ref().map_or(gradients, |maps| flat(maps));
         let backwards = Self::new(Layout::of(self.unpooled), self.window, inputs, false);
         backwards.convolve(filters, gradients, flat_mut(&mut found), buffers, workers);
         buffers.give(unpooled.unwrap_or_default());
@@ -149,7 +151,8 @@ impl Convolution {
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) {
-        let (channels, all) = (self.unpooled.channels, self.filter.map.values());
+        let channels = self.unpooled.channels;
+        let all = self.filter.map.values();
         let parts = rule.parts(weights, share(all, ROWS, workers));
         let rows = (GRADIENT_VALUES / channels).max(1).next_multiple_of(ROWS).min(all);
         let blocks = buffers.blocks.reserve(parts.len(), rows * channels + scratch);
@@ -182,7 +185,8 @@ impl Convolution {
         workers: &dyn Workers,
     ) -> ArgmaxIndices {
         let padded = Padded::new(samples, self.input, self.window, buffers, workers);
-        let (size, tile) = (self.output().values(), self.tile());
+        let size = self.output().values();
+        let tile = self.tile();
         let count = share(outputs.len() / size, 1, workers);
         let mut argmax = vec![0; if self.pools { outputs.len() } else { 0 }];
         let parts = outputs.chunks_mut(count * size).enumerate();
@@ -220,7 +224,8 @@ impl Convolution {
         sums: &mut [f32],
         spread: &mut [f32],
     ) {
-        let (tile, size) = (self.tile(), self.output().values());
+        let tile = self.tile();
+        let size = self.output().values();
         for (at, mut gradients) in flat(&backward.gradients).chunks(tile * size).enumerate() {
             let samples = gradients.len() / size;
             if self.pools {

@@ -66,7 +66,8 @@ impl Layer {
 
     /// The whole layer, applied to an input.
     pub(crate) fn on(self, input: Map) -> ProductSpec {
-        let (input, window) = (Layout::of(input), Window::USUAL);
+        let input = Layout::of(input);
+        let window = Window::USUAL;
         ProductSpec { layer: self, input, shards: 1, window, int8: None }
     }
 }

@@ -25,7 +25,7 @@ impl Window {
 
     /// The positions at which it is applied to a map.
     pub(crate) fn over(self, map: Map) -> Map {
-        let [height, width] = [map.height, map.width].map(|it| it.div_ceil(self.stride));
+        let [height, width] = [map.height, map.width].map(|side| side.div_ceil(self.stride));
         Map { height, width, ..map }
     }
 }
@@ -49,9 +49,12 @@ impl Padded {
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Self {
-        let (Map { height, width, .. }, channels) = (layout.map, layout.channels());
-        let (border, count) = (window.side / 2, samples.len() / layout.map.values());
-        let (row, margin) = ((width + 2 * border) * channels, border * channels);
+        let Map { height, width, .. } = layout.map;
+        let channels = layout.channels();
+        let border = window.side / 2;
+        let count = samples.len() / layout.map.values();
+        let row = (width + 2 * border) * channels;
+        let margin = border * channels;
         let plane = (height + 2 * border) * row;
         let size = layout.groups * plane + ROWS;
         let mut values = buffers.take((count, size));
@@ -72,8 +75,10 @@ impl Padded {
         });
         let output = window.over(layout.map);
         let start = |at: usize| {
-            let (sample, position) = (at / output.positions(), at % output.positions());
-            let (y, x) = (position / output.width, position % output.width);
+            let sample = at / output.positions();
+            let position = at % output.positions();
+            let y = position / output.width;
+            let x = position % output.width;
             sample * size + window.stride * (y * row + x * channels)
         };
         let line = |at: usize| at / window.side * plane + at % window.side * row;
@@ -110,9 +115,10 @@ mod tests {
             [(6, 4, 5), (6, 1, 1)].map(|(channels, height, width)| Map { channels, height, width });
         let mut buffers = Buffers::default();
         for (groups, window, map) in [1, 2, 6].into_iter().flat_map(|groups| {
-            windows.into_iter().flat_map(move |it| maps.map(|map| (groups, it, map)))
+            windows.into_iter().flat_map(move |window| maps.map(|map| (groups, window, map)))
         }) {
-            let (layout, Window { side, stride }) = (Layout { map, groups }, window);
+            let layout = Layout { map, groups };
+            let Window { side, stride } = window;
             let filter = Layout { map: Map { height: side, width: side, ..map }, groups };
             let samples: Vec<f32> = (1..=2 * map.values()).map(|at| at as f32).collect();
             // Stale memory must not show.

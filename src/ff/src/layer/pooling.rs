@@ -29,7 +29,8 @@ pub(super) fn pool(map: Map, values: &[f32], pooled: &mut [f32], argmax: &mut [u
         let [a, b, c, d] =
             corners(map, at).map(|position| &values[position * channels..][..channels]);
         for k in 0..channels {
-            let (mut best, mut index) = (a[k], 0);
+            let mut best = a[k];
+            let mut index = 0;
             for (corner, value) in [(1, b[k]), (2, c[k]), (3, d[k])] {
                 (best, index) = if value > best { (value, corner) } else { (best, index) };
             }
@@ -71,7 +72,9 @@ pub(crate) fn pool_overlapping(
     pooled: &mut Array2<f32>,
     workers: &dyn Workers,
 ) -> ArgmaxIndices {
-    let (channels, size, count) = (map.channels, pooled.ncols(), share(maps.nrows(), 1, workers));
+    let channels = map.channels;
+    let size = pooled.ncols();
+    let count = share(maps.nrows(), 1, workers);
     let mut argmax = vec![0; pooled.len()];
     let outputs = flat_mut(pooled).chunks_mut(count * size).zip(argmax.chunks_mut(count * size));
     each(
@@ -108,7 +111,9 @@ pub(crate) fn unpool_overlapping(
     maps: &mut Array2<f32>,
     workers: &dyn Workers,
 ) {
-    let (channels, size, count) = (map.channels, pooled.ncols(), share(maps.nrows(), 1, workers));
+    let channels = map.channels;
+    let size = pooled.ncols();
+    let count = share(maps.nrows(), 1, workers);
     let outputs = flat(pooled).chunks(count * size).zip(argmax.chunks(count * size));
     let parts = flat_mut(maps).chunks_mut(count * map.values()).zip(outputs);
     each(workers, parts, |(maps, (pooled, argmax))| {
@@ -135,7 +140,8 @@ mod tests {
         // One channel, 3 x 5 positions: the last row and the last column are left out.
         let map = Map { channels: 1, height: 3, width: 5 };
         let values = [1., 2., 7., 7., 9., 3., 0., 7., 7., 9., 9., 9., 9., 9., 9.];
-        let (mut pooled, mut argmax) = ([0.0; 2], [9; 2]);
+        let mut pooled = [0.0; 2];
+        let mut argmax = [9; 2];
         pool(map, &values, &mut pooled, &mut argmax);
         assert_eq!((pooled, argmax), ([3., 7.], [2, 0]));
         let mut spread = [5.0; 15];
@@ -147,7 +153,8 @@ mod tests {
     fn channels_are_pooled_apart() {
         let map = Map { channels: 2, height: 2, width: 2 };
         let values = [1., 8., 2., 7., 3., 6., 4., 5.];
-        let (mut pooled, mut argmax) = ([0.0; 2], [9; 2]);
+        let mut pooled = [0.0; 2];
+        let mut argmax = [9; 2];
         pool(map, &values, &mut pooled, &mut argmax);
         assert_eq!((pooled, argmax), ([4., 8.], [3, 0]));
     }

@@ -20,7 +20,7 @@ pub(crate) struct SavedTensors {
 
 impl SavedTensors {
     pub(crate) fn recycle(self, buffers: &mut Buffers) {
-        self.quantized.into_iter().for_each(|it| it.recycle(buffers));
+        self.quantized.into_iter().for_each(|factors| factors.recycle(buffers));
     }
 }
 

@@ -60,14 +60,18 @@ impl ShardProducts {
             (true, 1..) => (3 * batch, 2 * batch),
             (true, 0) | (false, _) => (batch, batch),
         };
-        let (weights, positions, rows) = (main.shape(), main.uses, tile.unwrap_or(forward));
+        let weights = main.shape();
+        let positions = main.uses;
+        let rows = tile.unwrap_or(forward);
         let mut stream = Key::new(spec.seed, Purpose::Data).stream();
         let mut random = |shape| Array2::from_shape_simple_fn(shape, || stream.normal());
-        let others = spec.parameters(shard).filter(|it| it.name != name && it.macs() > 0);
-        let head = others.map(|it| HeadProduct {
-            inputs: random((batch * it.uses, it.shape().0)),
-            weights: random(it.shape()),
-            outputs: random((batch * it.uses, it.columns)),
+        let others = spec
+            .parameters(shard)
+            .filter(|parameter| parameter.name != name && parameter.macs() > 0);
+        let head = others.map(|parameter| HeadProduct {
+            inputs: random((batch * parameter.uses, parameter.shape().0)),
+            weights: random(parameter.shape()),
+            outputs: random((batch * parameter.uses, parameter.columns)),
         });
         Self {
             head: head.collect(),
@@ -105,7 +109,10 @@ impl ShardProducts {
     fn macs(&self) -> u64 {
         let products = self.weights.len() * self.count.iter().sum::<usize>();
         let passes = 2 + usize::from(self.through_head);
-        let head = self.head.iter().map(|it| passes * it.weights.len() * it.outputs.nrows());
+        let head = self
+            .head
+            .iter()
+            .map(|product| passes * product.weights.len() * product.outputs.nrows());
         (products + head.sum::<usize>()) as u64
     }
 }

@@ -144,7 +144,8 @@ fn forward<L: Layers>(
     for start in (0..pixels.nrows()).step_by(group) {
         let end = pixels.nrows().min(start + group);
         let starts = (start..end).step_by(images);
-        let mut blocks: Vec<Block> = starts.map(|it| block(it, end.min(it + images))).collect();
+        let mut blocks: Vec<Block> =
+            starts.map(|start| block(start, end.min(start + images))).collect();
         for layer in 0..spec.depth() {
             let shards = layers.layer(layer)?;
             for block in &mut blocks {

@@ -40,7 +40,7 @@ impl Evaluation {
             samples: labels.len() as u32,
             softmax_correct: correct(&answers.softmax, labels),
             goodness_correct: correct(&answers.goodness, labels),
-            layers_correct: answers.layers.iter().map(|it| correct(it, labels)).collect(),
+            layers_correct: answers.layers.iter().map(|scores| correct(scores, labels)).collect(),
         }
     }
 }

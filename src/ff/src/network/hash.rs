@@ -67,7 +67,8 @@ pub fn hash_layers<L: Layers>(layers: &mut L) -> Result<blake3::Hash, L::Error> 
     // `heads.*` sorts before `layers.*`, and the tensors of a layer stay together.
     let (heads, others) = all.split_at(spec.depth());
     for entry in heads {
-        let (heads, rows) = (layers.heads(entry.layer)?, entry.row_order());
+        let heads = layers.heads(entry.layer)?;
+        let rows = entry.row_order();
         add(&mut hasher, &entry.name, &entry.shape, entry.head_values(heads.iter(), &rows));
     }
     for entries in others.chunk_by(|a, b| a.layer == b.layer) {

@@ -46,7 +46,7 @@ enum Source {
 pub(super) fn entries(spec: &NetworkSpec, layer: usize) -> Vec<Entry> {
     let mut entries = Vec::new();
     let parameters = spec.statistics_ranges(Shard { layer, index: 0 }).enumerate();
-    for (at, (parameter, ranges)) in parameters.filter(|(_, (it, _))| it.size() > 0) {
+    for (at, (parameter, ranges)) in parameters.filter(|(_, (parameter, _))| parameter.size() > 0) {
         let mut add =
             |name, shape, source| entries.push(Entry { name, shape, layer, parameter, source });
         let (rows, columns) = parameter.shape();
@@ -64,7 +64,7 @@ pub(super) fn entries(spec: &NetworkSpec, layer: usize) -> Vec<Entry> {
         };
         add(format!("layers.{layer}.{}", parameter.name), shape, Source::Parameter(at));
         if parameter.has_statistics {
-            let prefix = parameter.name.trim_end_matches(|it| it != '.');
+            let prefix = parameter.name.trim_end_matches(|letter| letter != '.');
             for (name, range) in ["running_mean", "running_var"].into_iter().zip(ranges) {
                 let name = format!("layers.{layer}.{prefix}{name}");
                 add(name, vec![units], Source::Statistics(range));
@@ -91,13 +91,13 @@ impl Entry {
         match &self.source {
             Source::Parameter(at) => {
                 let parameters = shards.filter_map(|shard| shard.iter().nth(*at));
-                let columns = parameters.flat_map(|it| it.value.columns());
+                let columns = parameters.flat_map(|parameter| parameter.value.columns());
                 Box::new(columns.flat_map(|column| rows.iter().map(move |row| column[*row])))
             }
             Source::Statistics(range) => {
-                Box::new(shards.flat_map(|it| &it.statistics[range.clone()]).copied())
+                Box::new(shards.flat_map(|shard| &shard.statistics[range.clone()]).copied())
             }
-            Source::Head => Box::new(self.head_values(shards.map(|it| &it.head.value), rows)),
+            Source::Head => Box::new(self.head_values(shards.map(|shard| &shard.head.value), rows)),
         }
     }
 
@@ -116,11 +116,12 @@ impl Entry {
 
     /// The inverse of [`Entry::values`].
     fn load(&self, values: &[f32], shards: &mut [ShardState]) {
-        let (rows, count) = (self.row_order(), shards.len());
+        let rows = self.row_order();
+        let count = shards.len();
         match &self.source {
             Source::Parameter(at) => {
                 let parameters = shards.iter_mut().filter_map(|shard| shard.iter_mut().nth(*at));
-                let columns = parameters.flat_map(|it| it.value.columns_mut());
+                let columns = parameters.flat_map(|parameter| parameter.value.columns_mut());
                 for (mut column, values) in columns.zip(values.chunks(rows.len())) {
                     rows.iter().zip(values).for_each(|(row, x)| column[*row] = *x);
                 }
@@ -160,7 +161,8 @@ impl Tensor {
     /// The same tensor as a view.
     #[must_use]
     pub fn view(&self) -> TensorView<'_> {
-        let (name, shape) = (self.name.clone(), self.shape.clone());
+        let name = self.name.clone();
+        let shape = self.shape.clone();
         TensorView { name, shape, values: Values::Plain(&self.data) }
     }
 }
@@ -187,7 +189,8 @@ impl Network {
         let spec = self.spec();
         let of_layer = |(layer, shards)| {
             entries(spec, layer).into_iter().map(move |entry| {
-                let (name, shape) = (entry.name.clone(), entry.shape.clone());
+                let name = entry.name.clone();
+                let shape = entry.shape.clone();
                 TensorView { name, shape, values: Values::OfShards(entry, shards) }
             })
         };
@@ -220,7 +223,8 @@ impl Network {
         for layer in 0..spec.depth() {
             // Find the tensors first, so that a spec alone cannot cause a large allocation.
             let entries = entries(&spec, layer);
-            let values = entries.iter().map(|it| find_tensor(tensors, &it.name, &it.shape));
+            let values =
+                entries.iter().map(|entry| find_tensor(tensors, &entry.name, &entry.shape));
             let values = values.collect::<Result<Vec<_>, _>>()?;
             let zeros = |index| ShardState::zeros(&spec, Shard { layer, index });
             let mut states: Vec<_> = (0..spec.shards_per_layer).map(zeros).collect();

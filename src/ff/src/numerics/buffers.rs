@@ -38,7 +38,7 @@ pub(crate) struct Spare<T>(Vec<Vec<T>>);
 impl<T: Clone + Default> Spare<T> {
     /// A vector with arbitrary contents.
     pub(crate) fn take(&mut self, len: usize) -> Vec<T> {
-        match self.0.iter().rposition(|it| it.len() == len) {
+        match self.0.iter().rposition(|vector| vector.len() == len) {
             Some(at) => self.0.remove(at),
             None => vec![T::default(); len],
         }
@@ -60,7 +60,10 @@ impl Blocks {
     /// `count` blocks of at least `size` values.
     pub(crate) fn reserve(&mut self, count: usize, size: usize) -> &mut [Vec<f32>] {
         self.0.resize_with(self.0.len().max(count), Vec::new);
-        self.0.iter_mut().filter(|block| block.len() < size).for_each(|it| it.resize(size, 0.0));
+        self.0
+            .iter_mut()
+            .filter(|block| block.len() < size)
+            .for_each(|block| block.resize(size, 0.0));
         &mut self.0[..count]
     }
 }
@@ -97,7 +100,7 @@ impl Buffers {
     /// Recycles a matrix.
     pub fn give(&mut self, matrix: Array2<f32>) {
         let (values, _) = matrix.into_raw_vec_and_offset();
-        let alike = self.spare.iter().filter(|it| it.len() == values.len()).count();
+        let alike = self.spare.iter().filter(|spare| spare.len() == values.len()).count();
         if values.is_empty() || alike >= SPARE_ALIKE {
             return;
         }
@@ -134,8 +137,8 @@ mod tests {
     fn the_smallest_memory_that_fits_is_reused() {
         let mut buffers = Buffers::default();
         let matrices = [10, 40, 20].map(|rows| buffers.take((rows, 5)));
-        let pointers = matrices.each_ref().map(|it| it.as_ptr());
-        matrices.into_iter().for_each(|it| buffers.give(it));
+        let pointers = matrices.each_ref().map(|matrix| matrix.as_ptr());
+        matrices.into_iter().for_each(|matrix| buffers.give(matrix));
         for (shape, used) in [
             ((10, 5), Some(0)),
             ((3, 17), Some(2)),
@@ -144,7 +147,7 @@ mod tests {
             ((5, 40), Some(1)),
         ] {
             let matrix = buffers.take(shape);
-            assert_eq!(pointers.iter().position(|it| *it == matrix.as_ptr()), used);
+            assert_eq!(pointers.iter().position(|pointer| *pointer == matrix.as_ptr()), used);
             assert_eq!(matrix.as_slice().map(<[f32]>::len), Some(shape.0 * shape.1));
             if used.is_some() {
                 buffers.give(matrix);

@@ -48,7 +48,8 @@ fn dispatch(
         return general_mat_mul(1.0, &a, &b, f32::from(u8::from(add)), &mut c);
     }
     let inner = a.ncols();
-    let (a, b) = (Factor::of(&a), Factor::of(&b));
+    let a = Factor::of(&a);
+    let b = Factor::of(&b);
     let rows = c.axis_iter_mut(Axis(0)).map(|row| row.into_slice().expect("contiguous rows"));
     arch.dispatch(Product { a, b, c: rows.collect(), inner, add });
 }
@@ -84,7 +85,8 @@ impl WithSimd for Product<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(mut self, simd: S) {
         let columns = self.c.first().map_or(0, |row| row.len());
-        let (mut panel, mut packed) = (Panel::new(self.inner, columns), Vec::new());
+        let mut panel = Panel::new(self.inner, columns);
+        let mut packed = Vec::new();
         for inner in ranges(0..self.inner, DEPTH) {
             let add = self.add || inner.start > 0;
             for (block, c) in self.c.chunks_mut(BLOCK).enumerate() {

@@ -59,7 +59,8 @@ impl Filters<'_> {
                 }
             }
             Self::Rotated { weights, inputs, outputs } => {
-                let (last, mut panel) = (weights.len() / (inputs * outputs) - 1, panel);
+                let last = weights.len() / (inputs * outputs) - 1;
+                let mut panel = panel;
                 for (tap, part) in pieces(rows, outputs) {
                     let filters = &weights[(last - tap) * inputs * outputs..];
                     for part in ranges(part, LINE) {
@@ -109,11 +110,13 @@ impl Patches<'_> {
 
     /// `c = patches filters`, row-major.
     pub(crate) fn times(self, filters: Filters<'_>, c: &mut [f32]) {
-        let (arch, columns) = (arch(), filters.columns());
+        let arch = arch();
+        let columns = filters.columns();
         if !matches!(arch, Arch::Scalar) {
             return arch.dispatch(Forward { patches: self, filters, c });
         }
-        let (inner, mut b) = (0..self.columns(), vec![0.0; self.columns() * columns]);
+        let inner = 0..self.columns();
+        let mut b = vec![0.0; self.columns() * columns];
         filters.pack(&inner, &(0..columns), &mut b);
         for (starts, c) in self.starts.chunks(BLOCK).zip(c.chunks_mut(BLOCK * columns)) {
             let a = Patches { starts, ..self }.written(&inner);
@@ -123,7 +126,8 @@ impl Patches<'_> {
 
     /// Writes or adds the rows of `patches^T b` from `first` on to `c`. Both `b` and `c` are row-major.
     pub(crate) fn transposed_times(self, b: &[f32], first: usize, c: &mut [f32], add: bool) {
-        let (arch, columns) = (arch(), b.len() / self.starts.len());
+        let arch = arch();
+        let columns = b.len() / self.starts.len();
         let rows = first..first + c.len() / columns;
         if !matches!(arch, Arch::Scalar) {
             return arch.dispatch(Backward { patches: self, rows, b, c, add });
@@ -145,7 +149,9 @@ impl WithSimd for Forward<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) {
         let Self { patches, filters, c } = self;
-        let (depth, width, values) = (patches.columns(), filters.columns(), patches.values);
+        let depth = patches.columns();
+        let width = filters.columns();
+        let values = patches.values;
         let mut panel = Panel::new(depth, width);
         for (starts, c) in patches.starts.chunks(BLOCK).zip(c.chunks_mut(BLOCK * width)) {
             let mut c: Vec<&mut [f32]> = c.chunks_exact_mut(width).collect();
@@ -202,11 +208,14 @@ impl WithSimd for Backward<'_> {
     #[inline(always)]
     fn with_simd<S: Simd>(self, simd: S) {
         let Self { patches, rows, b, c, add } = self;
-        let (depth, width) = (patches.starts.len(), b.len() / patches.starts.len());
-        let (mut panel, runs) = (Panel::new(depth, width), patches.runs(&rows));
+        let depth = patches.starts.len();
+        let width = b.len() / patches.starts.len();
+        let mut panel = Panel::new(depth, width);
+        let runs = patches.runs(&rows);
         let mut c: Vec<&mut [f32]> = c.chunks_exact_mut(width).collect();
         for inner in ranges(0..depth, DEPTH) {
-            let (starts, add) = (&patches.starts[inner.clone()], add || inner.start > 0);
+            let starts = &patches.starts[inner.clone()];
+            let add = add || inner.start > 0;
             for columns in panels::<S>(width) {
                 let packed = panel.rows::<S>(inner.len(), columns.len());
                 Filters::Plain(b, width).pack(&inner, &columns, packed);
@@ -255,10 +264,13 @@ mod tests {
             let lines: Vec<usize> = (0..lines).map(|at| at * (line_len + 11)).collect();
             let values = random(starts[count - 1] + lines[lines.len() - 1] + line_len + ROWS);
             let patches = Patches { values: &values, starts: &starts, lines: &lines, line_len };
-            let (depth, all) = (patches.columns(), patches.written(&(0..patches.columns())));
-            let (weights, b) = (random(depth * width), random(count * width));
+            let depth = patches.columns();
+            let all = patches.written(&(0..patches.columns()));
+            let weights = random(depth * width);
+            let b = random(count * width);
 
-            let (mut found, mut expected) = (random(count * width), Array2::zeros((count, width)));
+            let mut found = random(count * width);
+            let mut expected = Array2::zeros((count, width));
             patches.times(Filters::Plain(&weights, width), &mut found);
             multiply(all.view(), matrix(&weights, width), expected.view_mut());
             assert_eq!(found, flat(&expected));
@@ -274,7 +286,8 @@ mod tests {
 
             let mut expected = matrix(&weights, width).to_owned();
             multiply_add(all.t(), matrix(&b, width), expected.view_mut());
-            let (first, mut found) = (depth / 3, weights.clone());
+            let first = depth / 3;
+            let mut found = weights.clone();
             patches.transposed_times(&b, first, &mut found[first * width..], true);
             assert_eq!(found[first * width..], flat(&expected)[first * width..]);
         }

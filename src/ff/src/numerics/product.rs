@@ -51,7 +51,8 @@ pub(crate) fn times_transposed(a: ArrayView2<'_, f32>, workers: &dyn Workers) ->
     each(workers, strips.chunks_mut(part), |strips| {
         for (at, c) in strips {
             let first = *at * STRIP;
-            let (left, right) = (rows(&a, first..first + c.nrows()), rows(&a, first..size));
+            let left = rows(&a, first..first + c.nrows());
+            let right = rows(&a, first..size);
             multiply(left, right.t(), columns_mut(c, first..size));
         }
     });

@@ -8,7 +8,7 @@ use pulp::Arch;
 /// so that one machine can stand in for an older one.
 pub(crate) fn arch() -> Arch {
     #[cfg(target_arch = "x86_64")]
-    if crate::Kernel::preferred().is_some_and(|it| it != crate::Kernel::Avx512Vnni)
+    if crate::Kernel::preferred().is_some_and(|kernel| kernel != crate::Kernel::Avx512Vnni)
         && let Some(simd) = pulp::x86::V3::try_new()
     {
         return Arch::V3(simd);

@@ -106,7 +106,8 @@ mod tests {
     #[test]
     fn inline_keeps_the_order() {
         let order = std::sync::Mutex::new(Vec::new());
-        let (first, second) = (|| order.lock().unwrap().push(1), || order.lock().unwrap().push(2));
+        let first = || order.lock().unwrap().push(1);
+        let second = || order.lock().unwrap().push(2);
         Inline.run(vec![Box::new(first), Box::new(second)]);
         assert_eq!(order.into_inner().unwrap(), [1, 2]);
     }

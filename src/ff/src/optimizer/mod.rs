@@ -256,8 +256,8 @@ mod tests {
     fn muon_steps_do_not_depend_on_the_size_of_the_gradient() {
         let mut filters = Parameter::new(Array2::zeros((3, 2)));
         rule(Optimizer::Muon, 0.0).update(&mut filters, &[8.0, 0.0, 0.0, 0.4, 0.0, 0.0], &Inline);
-        let lengths = filters.value.columns().into_iter().map(|it| it.dot(&it).sqrt());
-        assert!(lengths.into_iter().all(|it| (0.3..0.65).contains(&it)), "{filters:?}");
+        let lengths = filters.value.columns().into_iter().map(|filter| filter.dot(&filter).sqrt());
+        assert!(lengths.into_iter().all(|length| (0.3..0.65).contains(&length)), "{filters:?}");
         assert!(filters.second.is_empty() && (filters.first[0] - 0.2).abs() < 1e-6);
     }
 

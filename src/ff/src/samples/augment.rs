@@ -28,7 +28,8 @@ impl Transform {
 
     /// Pads with zeros, or with `reflects` by reflection without repeating the edge.
     fn apply(&self, shape: Map, reflects: bool, from: &[f32], to: &mut [f32]) {
-        let (width, plane) = (shape.width, shape.width * shape.height);
+        let width = shape.width;
+        let plane = shape.width * shape.height;
         let origins =
             |by, size| (0..size).map(move |position| origin(position, by, size, reflects));
         let columns: Vec<Option<usize>> = origins(self.shift.0, width)
@@ -54,7 +55,8 @@ fn cut_out(shape: Map, side: usize, stream: &mut Stream, image: &mut [f32]) {
         let centre = stream.below(size as u32) as usize;
         (centre.saturating_sub(side / 2), (centre + side.div_ceil(2)).min(size))
     };
-    let (rows, (start, end)) = (range(shape.height), range(shape.width));
+    let rows = range(shape.height);
+    let (start, end) = range(shape.width);
     for plane in image.chunks_exact_mut(shape.height * shape.width) {
         let mean = sum(plane) / plane.len() as f32;
         let rows = plane.chunks_exact_mut(shape.width).take(rows.1).skip(rows.0);
@@ -68,7 +70,8 @@ const SHIFTS: [(isize, isize); MAX_VIEWS as usize / 2] = [(0, 0), (1, 1), (-1, -
 /// A test-time view of raw images (N x D). View 0 is the original; odd views are mirrored.
 pub(crate) fn view_of(shape: Map, images: &Array2<f32>, view: usize) -> Array2<f32> {
     let change = Transform { shift: SHIFTS[view / 2 % SHIFTS.len()], flip: view % 2 == 1 };
-    let (width, mut seen) = (images.ncols(), Array2::zeros(images.dim()));
+    let width = images.ncols();
+    let mut seen = Array2::zeros(images.dim());
     let both = flat_mut(&mut seen).chunks_exact_mut(width).zip(flat(images).chunks_exact(width));
     both.for_each(|(to, from)| change.apply(shape, true, from, to));
     seen
@@ -199,10 +202,11 @@ mod tests {
             augment(&spec, epoch, &samples, SHAPE, &mut pixels);
             pixels.column(0).iter().map(|first| *first > 0.0).collect()
         };
-        let (even, odd) = (mirrored(0), mirrored(1));
+        let even = mirrored(0);
+        let odd = mirrored(1);
         assert!(even.iter().zip(&odd).all(|(even, odd)| even != odd));
         assert_eq!(mirrored(2), even);
-        assert!((150..250).contains(&even.iter().filter(|it| **it).count()));
+        assert!((150..250).contains(&even.iter().filter(|is_mirrored| **is_mirrored).count()));
     }
 
     #[test]

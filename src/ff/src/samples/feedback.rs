@@ -133,7 +133,7 @@ mod tests {
             let spec = NetworkSpec { negative_temperature, ..spec() };
             let mut table = FeedbackTable::init(6_000);
             table.learn(&spec, &samples, &[0; 6_000], &logits).unwrap();
-            [1, 2, 3].map(|class| table.labels().iter().filter(|it| **it == class).count())
+            [1, 2, 3].map(|class| table.labels().iter().filter(|label| **label == class).count())
         };
         assert!(counts(1e4).iter().all(|count| (1_850..2_150).contains(count)));
         let total: f64 = [4.0, 0.0, -4.0].map(|x: f64| (x / 4.0).exp()).iter().sum();
@@ -150,11 +150,14 @@ mod tests {
             table.learn(&spec(), samples, &[1; 4], &logits).unwrap();
             table.labels
         };
-        let (one, other) = (draw(&[7, 8, 9, 10], 0), draw(&[10, 30, 31, 32], 0));
+        let one = draw(&[7, 8, 9, 10], 0);
+        let other = draw(&[10, 30, 31, 32], 0);
         assert_eq!(one[10], other[10]);
         let entries = |step| draw(&[7, 8, 9, 10], step)[7..11].to_vec();
         assert!((1..9).any(|epoch| entries(epoch) != entries(0)));
-        assert!(one.iter().enumerate().all(|(at, &it)| (it == NONE) != (7..11).contains(&at)));
+        assert!(
+            one.iter().enumerate().all(|(at, &label)| (label == NONE) != (7..11).contains(&at))
+        );
     }
 
     #[test]

@@ -77,7 +77,8 @@ mod tests {
     fn negatives_belong_to_the_sample() {
         let labels = [1; 100];
         let samples: Vec<u32> = (0..100).collect();
-        let (fixed, random) = (spec(Negatives::Fixed), spec(Negatives::Random));
+        let fixed = spec(Negatives::Fixed);
+        let random = spec(Negatives::Random);
         let whole = negative_labels(&random, 2, &samples, &labels, None);
         assert_eq!(
             negative_labels(&random, 2, &samples[40..60], &labels[40..60], None),

@@ -53,7 +53,8 @@ pub fn whitening_filters(planes: usize) -> Vec<f32> {
 
 /// Whitens planar images (N x D) into channels-last maps. The edge is padded by replication.
 pub(crate) fn whiten(image: Map, pixels: &Array2<f32>) -> Array2<f32> {
-    let (positions, values) = (image.positions(), VALUES * image.channels);
+    let positions = image.positions();
+    let values = VALUES * image.channels;
     let mut whitened = Array2::zeros((pixels.nrows(), values * positions));
     let mut colours = vec![0.0; image.values()];
     let images = flat(pixels).chunks_exact(image.values());
@@ -83,10 +84,12 @@ fn compare<'a>(
 ) {
     let positions = (0..height).flat_map(|y| (0..width).map(move |x| (y, x)));
     for ((y, x), to) in positions.zip(to) {
-        let (row, below) = (y * width, (y + 1).min(height - 1) * width);
+        let row = y * width;
+        let below = (y + 1).min(height - 1) * width;
         let right = (x + 1).min(width - 1);
         let [a, b, c, d] = [row + x, row + right, below + x, below + right].map(|at| colour[at]);
-        let (above, under) = ([a + b, a - b], [c + d, c - d]);
+        let above = [a + b, a - b];
+        let under = [c + d, c - d];
         let values =
             [above[0] + under[0], above[1] + under[1], above[0] - under[0], above[1] - under[1]];
         for ((value, factor), to) in values.iter().zip(factors).zip(to.chunks_exact_mut(2)) {

@@ -52,7 +52,8 @@ impl BatchNorm {
     /// From a mini-batch with a row per sample.
     pub(crate) fn measure(products: &Array2<f32>, channels: usize, workers: &dyn Workers) -> Self {
         let (samples, width) = products.dim();
-        let (count, products) = (products.len() / channels, flat(products));
+        let count = products.len() / channels;
+        let products = flat(products);
         let mean = |sum: f64| (sum / count as f64) as f32;
         let positions = |sample: usize| products[sample * width..][..width].chunks_exact(channels);
         let sums = batch_sums(samples, channels, workers, &|sample, sums| {
@@ -94,7 +95,8 @@ impl BatchNorm {
     ) {
         let Activation { gain, bias, shortcut, has_relu, dropout } = *activation;
         let (samples, width) = products.dim();
-        let (products, outputs) = (flat_mut(products), flat_mut(outputs));
+        let products = flat_mut(products);
+        let outputs = flat_mut(outputs);
         let rows = share(samples, 1, workers);
         let parts = products.chunks_mut(rows * width).zip(outputs.chunks_mut(rows * width));
         each(workers, parts.enumerate(), |(part, (products, outputs))| {
@@ -132,8 +134,10 @@ impl BatchNorm {
         gradients: &mut Array2<f32>,
         workers: &dyn Workers,
     ) -> Vec<f32> {
-        let (channels, (samples, width)) = (self.means.len(), normalized.dim());
-        let (normalized, gradients) = (flat(normalized), flat_mut(gradients));
+        let channels = self.means.len();
+        let (samples, width) = normalized.dim();
+        let normalized = flat(normalized);
+        let gradients = flat_mut(gradients);
         let values = share(samples, 1, workers) * width;
         let sums = batch_sums(samples, 2 * channels, workers, &|sample, sums| {
             let (sums, along) = sums.split_at_mut(channels);

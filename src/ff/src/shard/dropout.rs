@@ -22,7 +22,8 @@ pub(crate) struct Dropout {
 
 impl Dropout {
     pub(crate) fn new(spec: &NetworkSpec, shard: Shard, step: u64) -> Self {
-        let (layer, shard) = (shard.layer as u32, shard.index as u32);
+        let layer = shard.layer as u32;
+        let shard = shard.index as u32;
         let key = Key { layer, shard, epoch: step, ..Key::new(spec.seed, Purpose::Dropout) };
         let below = (spec.dropout * DRAWS + 0.5) as u16;
         let left = 1.0 - f32::from(below) / DRAWS;

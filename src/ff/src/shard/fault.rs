@@ -62,7 +62,7 @@ mod tests {
             let reported = reports.iter().map(|report| report.fault);
             let kept = network.shards().iter().map(ShardState::fault);
             let faults = reported.chain(kept).enumerate();
-            if let Some((at, fault)) = faults.filter_map(|(at, it)| Some((at, it?))).next() {
+            if let Some((at, fault)) = faults.filter_map(|(at, fault)| Some((at, fault?))).next() {
                 return Some((at % spec.shards().len(), step + 1, fault));
             }
         }
@@ -71,8 +71,9 @@ mod tests {
 
     #[test]
     fn a_fault_names_its_part() {
-        let of =
-            |change: fn(&mut NetworkSpec)| first_fault(change).map(|(shard, _, it)| (shard, it));
+        let of = |change: fn(&mut NetworkSpec)| {
+            first_fault(change).map(|(shard, _, fault)| (shard, fault))
+        };
         assert_eq!(of(|_| ()), None);
         assert_eq!(of(|spec| spec.head_weight_decay = 1e3), Some((0, Fault::Head)));
         assert_eq!(of(|spec| spec.head_lr = f32::MAX), Some((0, Fault::Head)));

@@ -132,7 +132,8 @@ impl<'a> Labels<'a> {
         label: &(impl Fn(usize, usize) -> Option<u8> + Sync),
         workers: &dyn Workers,
     ) {
-        let (width, images) = (self.total.len(), scales.labelled.len());
+        let width = self.total.len();
+        let images = scales.labelled.len();
         let rows = share(z.len() / width, 1, workers);
         let parts = z.chunks_mut(rows * width).enumerate();
         each(workers, parts, |(part, z)| {

@@ -165,7 +165,8 @@ mod tests {
     fn samples_far_on_the_right_side_leave_no_subnormal_numbers() {
         for far in [30.0, 70.0, 95.0, 200.0] {
             // One positive and one negative sample of four outputs; the threshold is 4.
-            let (mut h, goodness) = ([0.5; 8], [4.0 + far, 4.0 - far]);
+            let mut h = [0.5; 8];
+            let goodness = [4.0 + far, 4.0 - far];
             gradients(&mut h, &goodness, 1.0, &[0.0; 4], &Inline);
             assert!(h.iter().all(|x| *x == 0.0 || x.is_normal()), "{far}: {h:?}");
             assert_eq!(h[0] != 0.0, far < 60.0);

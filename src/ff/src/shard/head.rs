@@ -27,11 +27,14 @@ pub(crate) struct Outcome {
 pub(crate) fn gradients(logits: &mut Array2<f32>, labels: &[u8], smoothing: f32) -> Outcome {
     let classes = logits.ncols();
     let share = smoothing / classes as f32;
-    let (mut loss, mut correct) = (0.0f64, 0);
+    let mut loss = 0.0f64;
+    let mut correct = 0;
     for (row, &label) in flat_mut(logits).chunks_exact_mut(classes).zip(labels) {
-        let (label, best) = (usize::from(label), argmax(row));
+        let label = usize::from(label);
+        let best = argmax(row);
         correct += u32::from(best == label);
-        let (top, own) = (row[best], row[label]);
+        let top = row[best];
+        let own = row[label];
         let mut total = 0.0;
         for x in row.iter_mut() {
             *x = libm::expf(*x - top);
@@ -134,7 +137,8 @@ mod tests {
         let outcome = gradients(&mut exact, &labels, 0.0);
         assert_eq!(outcome.correct, 1);
         for k in 0..3 {
-            let (mut more, mut less) = (logits.clone(), logits.clone());
+            let mut more = logits.clone();
+            let mut less = logits.clone();
             more[[0, k]] += 1e-2;
             less[[0, k]] -= 1e-2;
             let slope = (loss(&more) - loss(&less)) / 2e-2;

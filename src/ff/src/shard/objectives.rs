@@ -71,8 +71,8 @@ impl ShardState {
         below: &Array2<f32>,
         labels: &[u8],
     ) -> (Activations, StepReport) {
-        let (wiring, dropout) =
-            (cx.spec.wiring(cx.shard), Dropout::new(cx.spec, cx.shard, self.step));
+        let wiring = cx.spec.wiring(cx.shard);
+        let dropout = Dropout::new(cx.spec, cx.shard, self.step);
         let layer = Pass::of_layer(&wiring, inputs).forward(cx, self, Mode::Training(&dropout));
         let head =
             HeadPass::new(cx, self, &wiring, layer.outputs(), Mode::Training(&Dropout::none()));
@@ -125,7 +125,8 @@ impl ShardState {
         below: &Array2<f32>,
         labels: &[u8],
     ) -> (Array2<f32>, StepReport) {
-        let (batch, width) = (labels.len(), self.statistics.len());
+        let batch = labels.len();
+        let width = self.statistics.len();
         cx.mark(Phase::Directions);
         let h = &mut flat_mut(&mut cx.buffers.h)[..2 * batch * width];
         let strength = cx.spec.peer_normalization;
@@ -166,8 +167,8 @@ impl ShardState {
         cx.mark(Phase::Directions);
         let Buffers { h, goodness, .. } = cx.buffers;
         goodness::unnormalize(flat(states), goodness, *slope, flat_mut(h), cx.workers);
-        let (sums, magnitude) =
-            (goodness::column_sums(flat(h), h.ncols()), goodness::mean(goodness));
+        let sums = goodness::column_sums(flat(h), h.ncols());
+        let magnitude = goodness::mean(goodness);
         self.train_output(cx, rule, states.view(), &errors);
         rule.for_group(Group::Bias).update(&mut self.bias, &sums, cx.workers);
         StepReport::of_softmax(&outcome, magnitude)

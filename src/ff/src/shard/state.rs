@@ -65,7 +65,10 @@ impl ShardState {
         let mean = if spec.norm.is_rms() { INITIAL_PEER_MEAN } else { 0.0 };
         let mut statistics = vec![mean; spec.statistics(shard)];
         spec.variances(shard).for_each(|at| statistics[at] = 1.0);
-        Self::new(spec.parameters(shard).map(|it| Array2::zeros(it.shape())), statistics)
+        Self::new(
+            spec.parameters(shard).map(|parameter| Array2::zeros(parameter.shape())),
+            statistics,
+        )
     }
 
     /// As [`ShardState::from_parts`], at step 0 and without optimiser state.
@@ -78,13 +81,13 @@ impl ShardState {
     #[must_use]
     pub fn only_weights(self) -> Self {
         let (parameters, statistics) = self.into_parts();
-        Self::new(parameters.into_iter().map(|it| it.value), statistics)
+        Self::new(parameters.into_iter().map(|parameter| parameter.value), statistics)
     }
 
     /// As [`ShardState::only_weights`] of a clone, without copying the optimiser state.
     #[must_use]
     pub fn copy_weights(&self) -> Self {
-        Self::new(self.iter().map(|it| it.value.clone()), self.statistics.clone())
+        Self::new(self.iter().map(|parameter| parameter.value.clone()), self.statistics.clone())
     }
 
     /// A shard from parameters in the order of [`NetworkSpec::parameters`]. Use

@@ -142,7 +142,8 @@ impl ShardState {
             self.multiply(cx, inputs);
             return self.finish_forward(cx, step, below);
         }
-        let (wiring, dropout) = (cx.spec.wiring(cx.shard), Dropout::new(cx.spec, cx.shard, step));
+        let wiring = cx.spec.wiring(cx.shard);
+        let dropout = Dropout::new(cx.spec, cx.shard, step);
         let pass = Pass::of_layer(&wiring, inputs).forward(cx, self, Mode::Training(&dropout));
         Activations { states: pass.finish(cx), logits: below.clone() }
     }
@@ -168,7 +169,8 @@ impl ShardState {
     /// As [`ShardState::multiply`], for the three passes over images with label slots.
     fn multiply_labelled(&self, cx: &mut Context<'_>, input: &FirstInput) -> Scales {
         cx.mark(Phase::Forward);
-        let (batch, weights) = (input.labels.len(), &self.weights.value);
+        let batch = input.labels.len();
+        let weights = &self.weights.value;
         cx.buffers.fit(cx.spec.objective.passes() * batch, weights.ncols());
         cx.buffers.fit_first(batch, weights.ncols(), cx.spec.classes);
         let Buffers { h, shared, .. } = cx.buffers;

@@ -181,7 +181,7 @@ impl From<Vec<usize>> for Architecture {
         let input = widths.first().copied().unwrap_or(0);
         Self::new(
             Map::flat(input),
-            widths.into_iter().skip(1).map(|it| (Body::Single, Layer::Dense(it))),
+            widths.into_iter().skip(1).map(|width| (Body::Single, Layer::Dense(width))),
         )
     }
 }

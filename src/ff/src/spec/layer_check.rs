@@ -44,7 +44,7 @@ impl NetworkSpec {
         for at in 0..self.depth() {
             let ops = self.layers.ops(at, Layout::of(self.layers.map(at)), 1);
             let products = ops.iter().flatten().filter_map(Op::product);
-            for product in products.filter(|it| !it.layer.is_dense()) {
+            for product in products.filter(|product| !product.layer.is_dense()) {
                 if product.input.map.positions() <= 1 && !self.layers.has_stages() {
                     return Err(SpecError::NoMap);
                 }

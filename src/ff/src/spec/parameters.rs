@@ -32,8 +32,9 @@ impl NetworkSpec {
     /// The number of a shard's weights, without biases and the head's output, which are small.
     #[must_use]
     pub fn weight_count(&self, shard: Shard) -> usize {
-        let weights = self.parameters(shard).filter(|it| it.group.is_hidden_weights());
-        weights.map(|it| it.size()).fold(0, usize::saturating_add)
+        let weights =
+            self.parameters(shard).filter(|parameter| parameter.group.is_hidden_weights());
+        weights.map(|parameter| parameter.size()).fold(0, usize::saturating_add)
     }
 
     /// Each parameter with the ranges of its running means and variances in a shard's statistics.

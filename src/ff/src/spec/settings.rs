@@ -289,7 +289,8 @@ impl NetworkSpec {
                 ("peer_normalization", self.peer_normalization != 0.0),
             ],
         };
-        let (adaptive, temperature) = (self.feedback_shard().is_some(), self.negative_temperature);
+        let adaptive = self.feedback_shard().is_some();
+        let temperature = self.negative_temperature;
         let is_valid = temperature.is_finite() && temperature >= MIN_TEMPERATURE;
         if !is_valid || !(adaptive || temperature == 1.0) {
             return Err(SpecError::Temperature);

@@ -91,7 +91,8 @@ fn slope(
     state: &ShardState,
     f: &dyn Fn(&ShardState) -> f64,
 ) -> f64 {
-    let (mut more, mut less) = (state.clone(), state.clone());
+    let mut more = state.clone();
+    let mut less = state.clone();
     let step = 1e-4;
     let values = [&mut more, &mut less].map(|s| &mut tensor(s).as_slice_mut().unwrap()[at]);
     let [up, down] = values;
@@ -130,7 +131,8 @@ fn steps((shards, dropout, label_embedding): (usize, f32, LabelEmbedding)) -> Ve
     };
     let input = batch(&spec, 0);
     let nothing = Array2::zeros((BATCH, spec.classes));
-    let (mut buffers, mut below) = (Buffers::default(), None::<Activations>);
+    let mut buffers = Buffers::default();
+    let mut below = None::<Activations>;
     let mut steps = Vec::new();
     for layer in 0..2 {
         let mut outs = Vec::new();
@@ -217,8 +219,10 @@ fn the_head_climbs_its_likelihood() {
 fn peers_pull_towards_their_mean_even_when_dead() {
     let spec = tiny(Optimizer::Sgd, Encoding::F32, 1);
     let off = NetworkSpec { peer_normalization: 0.0, ..spec.clone() };
-    let (shard, input) = (Shard { layer: 0, index: 0 }, batch(&spec, 0));
-    let (mut with, mut buffers) = (ShardState::init(&spec, shard), Buffers::default());
+    let shard = Shard { layer: 0, index: 0 };
+    let input = batch(&spec, 0);
+    let mut with = ShardState::init(&spec, shard);
+    let mut buffers = Buffers::default();
     with.bias.value[[0, 3]] = -100.0;
     let mut without = with.clone();
     with.train_first(&spec, shard, &input, &mut buffers, &Inline);

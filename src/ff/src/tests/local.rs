@@ -79,7 +79,8 @@ fn steps((shards, dropout): (usize, f32)) -> Vec<Step> {
                 }
             };
             let inputs = below.as_ref().map_or(&input.pixels, |below| &below.states);
-            let (inputs, labels) = (inputs.mapv(f64::from), input.labels.clone());
+            let inputs = inputs.mapv(f64::from);
+            let labels = input.labels.clone();
             outs.push(out.clone());
             let mask = mask(&spec, shard);
             steps.push(Step { before, after, inputs, mask, labels, out, report });
@@ -123,8 +124,10 @@ fn climbs(
             (f64::from(*value), likelihood(&state, step))
         };
         // Small enough that hardly any unit crosses the kink of its ReLU.
-        let ((up, more), (down, less)) = (moved(1e-6), moved(-1e-6));
-        let (expected, found) = ((more - less) / (up - down), f64::from(first[at]) * 160.0);
+        let (up, more) = moved(1e-6);
+        let (down, less) = moved(-1e-6);
+        let expected = (more - less) / (up - down);
+        let found = f64::from(first[at]) * 160.0;
         assert!((found - expected).abs() < 2e-3 * expected.abs().max(0.5), "{found} {expected}");
     }
 }
@@ -175,7 +178,8 @@ const PINNED: [&str; 3] = ["a01fe97265eb9bf6", "e3db9ac8cbf6de2c", "f91196beebfb
 fn every_layer_learns() {
     for (optimizer, shards) in [(Optimizer::Sgd, 1), (Optimizer::Adam, 2)] {
         let default = local(optimizer, Encoding::U8, shards);
-        let (lr, head_lr) = (2.0 * default.lr, 2.0 * default.head_lr);
+        let lr = 2.0 * default.lr;
+        let head_lr = 2.0 * default.head_lr;
         let spec = NetworkSpec { lr, head_lr, steps: 300, ..default };
         let mut network = Network::init(spec.clone());
         for step in 0..spec.steps {

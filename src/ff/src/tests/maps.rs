@@ -81,15 +81,18 @@ fn steps(case: Case) -> Vec<Step> {
             };
             let read = below.as_ref().map_or(&input.pixels, |below| &below.states);
             let layout = spec.input(layer);
-            let (height, width) = (layout.map.height, layout.map.width);
+            let height = layout.map.height;
+            let width = layout.map.width;
             let shape = (BATCH, layout.map.channels, height, width);
             let value = |(sample, channel, y, x): (usize, usize, usize, usize)| {
                 let at = (channel * height + y) * width + x;
                 f64::from(read[[sample, layout.offset(at)]])
             };
-            let (inputs, mask) = (Array4::from_shape_fn(shape, value), mask(&spec, shard));
+            let inputs = Array4::from_shape_fn(shape, value);
+            let mask = mask(&spec, shard);
             outs.push(out.clone());
-            let (spec, labels) = (spec.clone(), input.labels.clone());
+            let spec = spec.clone();
+            let labels = input.labels.clone();
             steps.push(Step { spec, shard, before, after, inputs, mask, labels, out, report });
         }
         below = Some(concat(&outs));
@@ -99,9 +102,10 @@ fn steps(case: Case) -> Vec<Step> {
 
 /// The pooled pre-activations: samples x channels x rows x columns.
 fn products(state: &ShardState, step: &Step) -> Array4<f64> {
-    let (spec, layer) = (&step.spec, step.shard.layer);
-    let (filter, output) =
-        (spec.product(layer).with(|it| it.weights().rows), spec.output(step.shard));
+    let spec = &step.spec;
+    let layer = step.shard.layer;
+    let filter = spec.product(layer).with(|op| op.weights().rows);
+    let output = spec.output(step.shard);
     let (_, channels, height, width) = step.inputs.dim();
     let weight = |at: usize, k: usize| f64::from(state.weights.value[[filter.offset(at), k]]);
     if spec.product(layer).layer.is_dense() {
@@ -146,13 +150,15 @@ fn forward(state: &ShardState, step: &Step) -> (Array4<f64>, Array2<f64>) {
 /// Maps averaged to at most `most` positions a side.
 fn averaged(maps: &Array4<f64>, most: usize) -> Array4<f64> {
     let (samples, channels, height, width) = maps.dim();
-    let (rows, columns) = (height.min(most), width.min(most));
+    let rows = height.min(most);
+    let columns = width.min(most);
     let side = |at: usize, count: usize, side: usize| {
         let end = ((at + 1) * side).div_ceil(count);
         at * side / count..end
     };
     Array4::from_shape_fn((samples, channels, rows, columns), |(sample, k, y, x)| {
-        let (y, x) = (side(y, rows, height), side(x, columns, width));
+        let y = side(y, rows, height);
+        let x = side(x, columns, width);
         let count = (y.len() * x.len()) as f64;
         let positions = y.flat_map(|y| x.clone().map(move |x| (y, x)));
         positions.map(|(y, x)| maps[[sample, k, y, x]]).sum::<f64>() / count
@@ -163,7 +169,8 @@ fn averaged(maps: &Array4<f64>, most: usize) -> Array4<f64> {
 fn flattened(maps: &Array4<f64>) -> Array2<f64> {
     let (samples, channels, height, width) = maps.dim();
     Array2::from_shape_fn((samples, height * width * channels), |(sample, at)| {
-        let (position, k) = (at / channels, at % channels);
+        let position = at / channels;
+        let k = at % channels;
         maps[[sample, k, position / width, position % width]]
     })
 }
@@ -175,9 +182,12 @@ fn hidden(maps: &Array4<f64>, weights: &Array2<f32>, has_filters: bool) -> Array
     let patches = || {
         let shape = (samples * rows * columns, 9 * channels);
         Array2::from_shape_fn(shape, |(row, at)| {
-            let (sample, position) = (row / (rows * columns), row % (rows * columns));
-            let (tap, k) = (at / channels, at % channels);
-            let (y, x) = (position / columns + tap / 3, position % columns + tap % 3);
+            let sample = row / (rows * columns);
+            let position = row % (rows * columns);
+            let tap = at / channels;
+            let k = at % channels;
+            let y = position / columns + tap / 3;
+            let x = position % columns + tap % 3;
             let is_inside = (1..=height).contains(&y) && (1..=width).contains(&x);
             if is_inside { maps[[sample, k, y - 1, x - 1]] } else { 0.0 }
         })
@@ -198,7 +208,7 @@ fn hidden(maps: &Array4<f64>, weights: &Array2<f32>, has_filters: bool) -> Array
 fn logits(state: &ShardState, step: &Step, maps: &Array4<f64>) -> Array2<f64> {
     let has_filters = step.spec.head == Head::Conv;
     let mut read = averaged(maps, if has_filters { 7 } else { 4 });
-    for weights in state.hidden.iter().filter(|it| !it.value.is_empty()) {
+    for weights in state.hidden.iter().filter(|weights| !weights.value.is_empty()) {
         let has_filters = has_filters && !step.spec.product(step.shard.layer).layer.is_dense();
         read = averaged(&hidden(&read, &weights.value, has_filters), 4);
     }
@@ -247,8 +257,10 @@ fn climbs(step: &Step, tensor: fn(&mut ShardState) -> &mut Array2<f32>, first: &
             (f64::from(*value), likelihood(&state, step))
         };
         // Small enough that hardly any unit crosses the kink of its ReLU.
-        let ((up, more), (down, less)) = (moved(1e-6), moved(-1e-6));
-        let (expected, found) = ((more - less) / (up - down), f64::from(first[at]) * 160.0);
+        let (up, more) = moved(1e-6);
+        let (down, less) = moved(-1e-6);
+        let expected = (more - less) / (up - down);
+        let found = f64::from(first[at]) * 160.0;
         assert!((found - expected).abs() < 3e-3 * expected.abs().max(0.5), "{found} {expected}");
     }
 }

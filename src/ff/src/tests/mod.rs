@@ -114,7 +114,8 @@ fn assert_shards_match_network(spec: &NetworkSpec) {
     let buffers = &mut Buffers::default();
     let mut states = Network::init(spec.clone()).into_shards();
     for step in 0..spec.steps {
-        let (input, mut lower) = (batch(spec, step), Vec::new());
+        let input = batch(spec, step);
+        let mut lower = Vec::new();
         for (shard, state) in spec.shards().into_iter().zip(&mut states) {
             if shard.layer == 0 {
                 let (out, _) = state.train_first(spec, shard, &input, buffers, &Inline);
@@ -130,7 +131,8 @@ fn assert_shards_match_network(spec: &NetworkSpec) {
 
 /// The gradient of each parameter of a layer is the slope of its loss, by finite differences. For plain SGD.
 fn assert_gradients_are_slopes(spec: &NetworkSpec, layer: usize) {
-    let (input, shard) = (batch(spec, 500), Shard { layer, index: 0 });
+    let input = batch(spec, 500);
+    let shard = Shard { layer, index: 0 };
     let mut network = trained(&NetworkSpec { steps: 5, lr: 0.3, ..spec.clone() }, &Inline);
     let below =
         (layer > 0).then(|| network.forward(0, 0, &Below::Images(&input), &Inline).remove(0));
@@ -144,9 +146,11 @@ fn assert_gradients_are_slopes(spec: &NetworkSpec, layer: usize) {
     };
     let before = network.into_shards().remove(layer).only_weights();
     let (after, _) = step(before.clone());
-    for (at, parameter) in after.iter().enumerate().filter(|(_, it)| !it.value.is_empty()) {
+    for (at, parameter) in
+        after.iter().enumerate().filter(|(_, parameter)| !parameter.value.is_empty())
+    {
         // The first step leaves a tenth of the gradient as momentum.
-        let length = parameter.first.iter().map(|it| it * it).sum::<f32>().sqrt();
+        let length = parameter.first.iter().map(|moment| moment * moment).sum::<f32>().sqrt();
         let loss = |by: f32| {
             let mut state = before.clone();
             let values = state.parameter_mut(at).value.iter_mut();

@@ -28,7 +28,8 @@ fn a_pair_computes_what_its_two_layers_do() {
         tensors.extend(Network::init(singles.clone()).tensors());
         let singles = Network::from_tensors(singles, &tensors).unwrap();
         let (pixels, _) = images(pair.spec(), 99);
-        let [one, other] = [pair, singles].map(|it| it.answer(&pixels, false, &Inline).softmax);
+        let [one, other] =
+            [pair, singles].map(|network| network.answer(&pixels, false, &Inline).softmax);
         assert_eq!(one, other);
     }
 }

@@ -71,7 +71,8 @@ fn it_learns() {
     for optimizer in OPTIMIZERS {
         for encoding in ENCODINGS {
             let default = tiny(optimizer, encoding, 2);
-            let (lr, head_lr) = (4.0 * default.lr, 10.0 * default.head_lr);
+            let lr = 4.0 * default.lr;
+            let head_lr = 10.0 * default.head_lr;
             let spec = NetworkSpec { lr, head_lr, steps: 300, ..default };
             let mut network = Network::init(spec.clone());
             let (first, _) = network.train_step(&batch(&spec, 0), &Inline);

@@ -80,15 +80,16 @@ fn the_ordinary_resnet_has_the_same_answers_and_starts_a_new_run() {
     let spec = spec("3x20x20,4r,6r", Optimizer::Adam);
     let network = trained(&NetworkSpec { lr: 0.01, head_lr: 0.01, ..spec.clone() }, &Inline);
     let usual = network.to_resnet().unwrap();
-    let find = |name: &str| &usual.iter().find(|it| it.name == name).unwrap().data;
+    let find = |name: &str| &usual.iter().find(|tensor| tensor.name == name).unwrap().data;
     let photo: Vec<u8> = images(&spec, 99).0.row(0).iter().map(|x| (255.0 * x) as u8).collect();
     let resnet = ResNet::with_stages(&usual, &[4, 6]).unwrap();
     let features = resnet.stage_features(&[&photo, &[7; 1200]], 20);
     assert_eq!(features[0], resnet.stage_features(&[&photo], 20)[0]);
     let pixels = Array2::from_shape_fn((1, photo.len()), |(_, at)| f32::from(photo[at]) / 255.0);
     for (class, logit) in network.answer(&pixels, false, &Inline).softmax.iter().enumerate() {
-        let means =
-            features[0][4..].iter().map(|it| (f32::from(*it) / resnet.stage_scales()[1]).powi(2));
+        let means = features[0][4..]
+            .iter()
+            .map(|feature| (f32::from(*feature) / resnet.stage_scales()[1]).powi(2));
         let sum: f32 = means.zip(&find("fc.weight")[6 * class..]).map(|(x, w)| x * w).sum();
         // Features are rounded to bytes.
         assert!((sum + find("fc.bias")[class] - logit).abs() < 0.05, "{sum} {logit}");

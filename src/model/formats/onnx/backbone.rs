@@ -76,7 +76,7 @@ fn weights(graph: &mut Graph, frame: Frame, length: &OnnxValue, short: &OnnxValu
     let side = graph.ints(&[frame.resized() as i64]);
     let resized = graph.op("Mul", &[length, &side]);
     let resized = graph.op("Div", &[&resized, short]);
-    let [length, resized] = [length, &resized].map(|it| graph.cast(it, Number::F32));
+    let [length, resized] = [length, &resized].map(|size| graph.cast(size, Number::F32));
     let scale = graph.op("Div", &[&length, &resized]);
     let offset = graph.scalar_op("Sub", &resized, frame.side() as f32);
     let offset = graph.scalar_op("Mul", &offset, 0.5);
@@ -85,8 +85,9 @@ fn weights(graph: &mut Graph, frame: Frame, length: &OnnxValue, short: &OnnxValu
     let centres = graph.floats(&[frame.side(), 1], &centres);
     let centres = graph.op("Add", &[&centres, &offset]);
     let centres = graph.op("Mul", &[&centres, &scale]);
-    let (first, end, step) =
-        (graph.number(0.5), graph.op("Squeeze", &[&length]), graph.number(1.0));
+    let first = graph.number(0.5);
+    let end = graph.op("Squeeze", &[&length]);
+    let step = graph.number(1.0);
     let positions = graph.op("Range", &[&first, &end, &step]);
     let distances = graph.op("Sub", &[&positions, &centres]);
     let distances = graph.op("Abs", &[&distances]);

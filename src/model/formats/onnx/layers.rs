@@ -36,7 +36,8 @@ impl<'a> Tensors<'a> {
 
     /// A dense layer's outputs before normalisation.
     fn dense(&self, graph: &mut Graph, layer: usize, rows: &OnnxValue) -> OnnxValue {
-        let (weight, bias) = (self.of(graph, layer, "weight"), self.of(graph, layer, "bias"));
+        let weight = self.of(graph, layer, "weight");
+        let bias = self.of(graph, layer, "bias");
         let product = graph.linear(&[rows, &weight, &bias]);
         graph.op("Relu", &[&product])
     }
@@ -99,7 +100,8 @@ impl<'a> Tensors<'a> {
 
 /// Selects rows and columns of images.
 fn gathered(graph: &mut Graph, pixels: &OnnxValue, [rows, columns]: [Vec<i64>; 2]) -> OnnxValue {
-    let (rows, columns) = (graph.ints(&rows), graph.ints(&columns));
+    let rows = graph.ints(&rows);
+    let columns = graph.ints(&columns);
     let values = graph.op_with("Gather", &[pixels, &rows], [("axis", Attribute::Int(2))]);
     graph.op_with("Gather", &[&values, &columns], [("axis", Attribute::Int(3))])
 }
@@ -125,7 +127,8 @@ pub(super) fn views(
 ) -> OnnxValue {
     let view = |view: usize| {
         let indices = |size: usize, is_mirrored: bool| {
-            let (last, shift) = (size as i64 - 1, [0, 1, -1][view / 2 % 3]);
+            let last = size as i64 - 1;
+            let shift = [0, 1, -1][view / 2 % 3];
             // Padding by reflection.
             let from =
                 (0..=last).map(|at: i64| (at - shift).abs()).map(|at| at.min(2 * last - at).max(0));

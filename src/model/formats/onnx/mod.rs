@@ -42,7 +42,8 @@ pub(crate) fn to_onnx(
         None => by_layers(&mut graph, spec, &network.tensors(), &bytes),
     };
     let divisor = spec.form.conventions.divisor();
-    let scores = divisor.map(|it| graph.scalar_op("Mul", &scores, 1.0 / it)).unwrap_or(scores);
+    let scores =
+        divisor.map(|divisor| graph.scalar_op("Mul", &scores, 1.0 / divisor)).unwrap_or(scores);
     let axis = || ("axis", Attribute::Int(1));
     let probabilities = graph.op_with("Softmax", &[&scores], [axis()]);
     let label = graph.op_with("ArgMax", &[&scores], [axis(), ("keepdims", Attribute::Int(0))]);
@@ -71,7 +72,8 @@ fn by_stages(
 }
 
 fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &OnnxValue) -> OnnxValue {
-    let (network, max) = (&spec.network, graph.number(255.0));
+    let network = &spec.network;
+    let max = graph.number(255.0);
     let pixels = graph.op("Div", &[bytes, &max]);
     let tensors = Tensors::new(network, owned);
     match (network.norm, network.objective, spec.classifier) {
@@ -116,9 +118,10 @@ fn input(graph: &mut Graph, spec: &Spec, backbone: Option<&FrozenNetwork>) -> On
             form.table.iter().map(|column| column.mean).collect(),
             form.table.iter().map(|column| column.deviation).collect(),
         ];
-        let (means, deviations) = (graph.doubles(&means), graph.doubles(&deviations));
-        let [steps, centre, min, max] =
-            [f64::from(STEPS), f64::from(MEAN) + 0.5, 0.0, 255.0].map(|it| graph.doubles(&[it]));
+        let means = graph.doubles(&means);
+        let deviations = graph.doubles(&deviations);
+        let [steps, centre, min, max] = [f64::from(STEPS), f64::from(MEAN) + 0.5, 0.0, 255.0]
+            .map(|number| graph.doubles(&[number]));
         // Missing values are NaN, the only value that differs from itself.
         let is_present = graph.op("Equal", &[&row, &row]);
         let row = graph.op("Where", &[&is_present, &row, &means]);
@@ -190,7 +193,8 @@ fn with_labels(
     pixels: &OnnxValue,
     labels: &[Vec<f32>],
 ) -> OnnxValue {
-    let (classes, rows) = (network.classes, prepared(graph, network, pixels));
+    let classes = network.classes;
+    let rows = prepared(graph, network, pixels);
     let width = network.layers.map(0).values();
     let (empty, width) = match network.label_embedding {
         LabelEmbedding::Append => {
@@ -221,7 +225,8 @@ fn by_views(
     tensors: &Tensors<'_>,
     pixels: &OnnxValue,
 ) -> OnnxValue {
-    let (network, form) = (&spec.network, &spec.form);
+    let network = &spec.network;
+    let form = &spec.form;
     let views = usize::from(network.views);
     let images =
         if views == 1 { pixels.clone() } else { layers::views(graph, form, views, pixels) };

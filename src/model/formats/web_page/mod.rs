@@ -36,7 +36,7 @@ const GENERIC_STEMS: [&str; 7] = ["download", "export", "index", "model", "out",
 /// The title of the page in this file. If it is empty, the page makes one of its classes.
 fn title(path: &Path) -> String {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-    let is_generic = GENERIC_STEMS.iter().any(|it| it.eq_ignore_ascii_case(&stem));
+    let is_generic = GENERIC_STEMS.iter().any(|generic| generic.eq_ignore_ascii_case(&stem));
     if is_generic || stem.starts_with('.') { String::new() } else { stem.trim().to_owned() }
 }
 
@@ -69,6 +69,6 @@ mod tests {
     #[test]
     fn the_title_is_the_stem_unless_that_says_nothing() {
         let titles = ["site/Our pets.html", "Model.html", "site/index.htm", ".html"];
-        assert_eq!(titles.map(|it| title(Path::new(it))), ["Our pets", "", "", ""]);
+        assert_eq!(titles.map(|path| title(Path::new(path))), ["Our pets", "", "", ""]);
     }
 }

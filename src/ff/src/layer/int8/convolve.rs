@@ -34,13 +34,16 @@ fn regions(input: Geometry) -> Vec<Region> {
         }
         runs
     };
-    let (map, output, mut all) = (input.layout.map, input.output(), Vec::new());
+    let map = input.layout.map;
+    let output = input.output();
+    let mut all = Vec::new();
     for (rows, down) in runs(output.height, map.height) {
         for (columns, across) in runs(output.width, map.width) {
             let bytes = across.start * input.channels()..across.end * input.channels();
             let words = bytes.start / TERMS..bytes.end.div_ceil(TERMS);
             let of_row = |y: usize| {
-                let (byte, line) = (y * input.row(), y * input.words());
+                let byte = y * input.row();
+                let line = y * input.words();
                 words.clone().map(move |word| (byte + TERMS * word, line + word))
             };
             let steps = down.clone().flat_map(of_row).collect();
@@ -86,7 +89,8 @@ impl<'a> Convolver<'a> {
         workers: &dyn Workers,
     ) -> ArgmaxIndices {
         let map = Map { channels: self.scales.len(), ..self.maps.geometry.output() };
-        let (size, count) = (outputs.len() / self.maps.scales.len(), self.maps.scales.len());
+        let size = outputs.len() / self.maps.scales.len();
+        let count = self.maps.scales.len();
         let part = share(count, 1, workers);
         let tile = part.div_ceil(part.div_ceil((TILE_PATCHES / map.positions()).max(1)));
         let parts = outputs.chunks_mut(part * size).enumerate();
@@ -116,10 +120,13 @@ impl<'a> Convolver<'a> {
     }
 
     fn patches(&self, region: &Region, samples: &Range<usize>) -> Vec<Patches> {
-        let (input, scales) = (self.maps.geometry, &self.maps.scales);
-        let (output, size) = (input.output(), input.size());
+        let input = self.maps.geometry;
+        let scales = &self.maps.scales;
+        let output = input.output();
+        let size = input.size();
         let blank = (input.sign == Sign::Signed).then_some(scales.len() * size);
-        let (mut all, mut next) = (Vec::new(), Patches::default());
+        let mut all = Vec::new();
+        let mut next = Patches::default();
         for (at, sample) in samples.clone().enumerate() {
             for y in region.rows.clone() {
                 for x in region.columns.clone() {
@@ -133,15 +140,17 @@ impl<'a> Convolver<'a> {
             }
         }
         all.extend((!next.starts.is_empty()).then_some(next));
-        all.iter_mut().for_each(|it| it.starts.extend(blank));
+        all.iter_mut().for_each(|patches| patches.starts.extend(blank));
         all
     }
 
     /// Writes the maps of some samples before pooling.
     fn tile(&self, samples: Range<usize>, to: &mut [f32]) {
-        let (count, kernel) = (self.scales.len(), Kernel::chosen());
+        let count = self.scales.len();
+        let kernel = Kernel::chosen();
         let lines = self.filters.len() / count.div_ceil(COLUMNS);
-        let patches: Vec<_> = self.regions.iter().map(|it| self.patches(it, &samples)).collect();
+        let patches: Vec<_> =
+            self.regions.iter().map(|region| self.patches(region, &samples)).collect();
         let mut sums = vec![0; ROWS * PANEL * COLUMNS];
         let panels = self.filters.chunks(PANEL * lines).zip(self.scales.chunks(PANEL * COLUMNS));
         for (first, (panel, scales)) in (0..).step_by(PANEL * COLUMNS).zip(panels) {

@@ -49,7 +49,9 @@ impl Factors {
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Self {
-        let (input, map, count) = (inputs.geometry, layer.unpooled, inputs.scales.len());
+        let input = inputs.geometry;
+        let map = layer.unpooled;
+        let count = inputs.scales.len();
         let samples = ranges(0..count, TERMS * (TILE_STEPS / map.positions()).max(1));
         let empty = |samples: Range<usize>| {
             let quads = samples.len().div_ceil(TERMS);
@@ -76,16 +78,18 @@ impl Factors {
 
     /// Overwrites `to` with the rows of the gradient from `first` on.
     pub(super) fn rows(&self, first: usize, to: &mut [f32]) {
-        let (input, count) = (self.input, self.tiles[0].scales.len());
+        let input = self.input;
+        let count = self.tiles[0].scales.len();
         let start = |row: usize| {
-            let ((tap, channel), side) = (input.tap_and_channel(row), input.window.side);
+            let (tap, channel) = input.tap_and_channel(row);
+            let side = input.window.side;
             let byte = tap / side * input.row() + tap % side * input.channels() + channel;
             (if input.skips_border() { tap } else { 0 }, TERMS * byte)
         };
         let rows: Vec<(usize, usize)> = (first..first + to.len() / count).map(start).collect();
         let runs = rows.chunk_by(|a, b| a.0 == b.0).flat_map(|run| run.chunks(ROWS));
         let runs: Vec<(usize, Vec<usize>)> =
-            runs.map(|run| (run[0].0, run.iter().map(|it| it.1).collect())).collect();
+            runs.map(|run| (run[0].0, run.iter().map(|row| row.1).collect())).collect();
         to.fill(0.0);
         let mut sums = vec![0; ROWS * PANEL * COLUMNS];
         for tile in &self.tiles {
@@ -93,7 +97,8 @@ impl Factors {
                 let mut done = 0;
                 for (tap, starts) in &runs {
                     for steps in &tile.steps[*tap] {
-                        let (rows, to) = ((&starts[..], input.sign), &mut to[done * count..]);
+                        let rows = (&starts[..], input.sign);
+                        let to = &mut to[done * count..];
                         tile.add(rows, steps, panel, &mut sums, to);
                     }
                     done += starts.len();
@@ -112,7 +117,9 @@ impl Factors {
 
 /// See [`Tile::steps`].
 fn steps(input: Geometry, lines: usize) -> Vec<Vec<Steps>> {
-    let (map, output, side) = (input.layout.map, input.output(), input.window.side);
+    let map = input.layout.map;
+    let output = input.output();
+    let side = input.window.side;
     let positions = (0..output.height).flat_map(|y| (0..output.width).map(move |x| (y, x)));
     let of_tap = |tap: usize| {
         let is_inside = |(y, x): (usize, usize)| {
@@ -122,7 +129,8 @@ fn steps(input: Geometry, lines: usize) -> Vec<Vec<Steps>> {
         let corner = |(y, x)| is_inside((y, x)).then(|| input.corner(y, x));
         let corners: Vec<Option<usize>> = positions.clone().map(corner).collect();
         let quads = (0..).step_by(input.size());
-        let all = quads.flat_map(|start| corners.iter().map(move |it| Some(start + (*it)?)));
+        let all =
+            quads.flat_map(|start| corners.iter().map(move |corner| Some(start + (*corner)?)));
         let mut all = all.zip(0..lines).map(|(byte, line)| Some((TERMS * byte?, line)));
         let piece = |_| all.by_ref().take(PIECE_STEPS).flatten().collect();
         (0..lines.div_ceil(PIECE_STEPS)).map(piece).collect()
@@ -152,8 +160,10 @@ impl Tile {
 
     fn round(&mut self, of: Gradients<'_, '_>, samples: Range<usize>, spread: &mut [f32]) {
         let Gradients { layer, backward, scales: factors } = of;
-        let (count, positions) = (layer.unpooled.channels, layer.unpooled.positions());
-        let (mut largest, pooled) = (vec![0; count], backward.gradients.ncols());
+        let count = layer.unpooled.channels;
+        let positions = layer.unpooled.positions();
+        let mut largest = vec![0; count];
+        let pooled = backward.gradients.ncols();
         let all = backward.gradients.to_slice().expect("matrices here are row-major");
         for sample in samples.clone() {
             vectorized!(update_maxima(
@@ -169,7 +179,8 @@ impl Tile {
             let mut spread = spread.chunks_mut(layer.unpooled.values());
             // Missing samples repeat the last one, times zero.
             let [(a, p), (b, q), (c, r), (d, s)] = [0, 1, 2, 3].map(|term| {
-                let (sample, spread) = (quad.start + term, spread.next().unwrap_or_default());
+                let sample = quad.start + term;
+                let spread = spread.next().unwrap_or_default();
                 let rows = layer.unpooled(backward, sample.min(quad.end - 1), spread);
                 (rows.chunks_exact(count), if sample < quad.end { factors[sample] } else { 0.0 })
             });
@@ -191,13 +202,16 @@ impl Tile {
         to: &mut [f32],
     ) {
         let blocks = self.gradients.chunks(PANEL * self.lines).nth(panel).unwrap_or_default();
-        let (right, first) = ((blocks, self.lines), panel * PANEL * COLUMNS);
+        let right = (blocks, self.lines);
+        let first = panel * PANEL * COLUMNS;
         let product = Product::new((&self.inputs, starts), steps, right);
-        let (columns, mut zeros) = (product.columns(), [0; PANEL * COLUMNS]);
+        let columns = product.columns();
+        let mut zeros = [0; PANEL * COLUMNS];
         let sums = &mut sums[..starts.len() * columns];
         Kernel::chosen().multiply(&product, sums);
         if sign == Sign::Signed {
-            let (blank, steps) = ([sign.zero(); TERMS], steps.without_offsets());
+            let blank = [sign.zero(); TERMS];
+            let steps = steps.without_offsets();
             let product = Product::new((&blank, &[0]), &steps, right);
             Kernel::chosen().multiply(&product, &mut zeros[..columns]);
         }

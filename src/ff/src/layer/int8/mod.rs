@@ -108,7 +108,8 @@ impl ProductOp for Int8Convolution<'_> {
     ) -> Array2<f32> {
         let Convolution { input, window, unpooled, .. } = *self.floats;
         assert_eq!((window.stride, input.groups), (1, 1), "no gradient crosses a layer's input");
-        let (filters, count) = (&quantized(backward).filters, backward.gradients.nrows());
+        let filters = &quantized(backward).filters;
+        let count = backward.gradients.nrows();
         let geometry = Geometry { layout: Layout::of(unpooled), window, sign: Sign::Signed };
         // The filters' scales vary along the summed axis, so they are folded into the gradients.
         let maps = QuantizedMaps::new(geometry, count, buffers, workers, &|sample, to, spread| {
@@ -159,7 +160,8 @@ impl QuantizedMaps {
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Self {
-        let (layout, all) = (geometry.layout, flat(samples));
+        let layout = geometry.layout;
+        let all = flat(samples);
         Self::new(geometry, samples.nrows(), buffers, workers, &|sample, to, _| {
             let own = &all[sample * to.len()..][..to.len()];
             if layout.groups == 1 {

@@ -24,8 +24,8 @@ fn products(
             Backward { inputs: inputs.view(), gradients: gradients.view(), saved: &saved };
         let is_inner = product.window.stride == 1 && product.input.groups == 1;
         let below = is_inner.then(|| op.input_gradients(weights, backward, buffers, workers));
-        let (mut parameter, rates) =
-            (Parameter::new(weights.clone()), Rates { lr: 1.0, decay: 0.0 });
+        let mut parameter = Parameter::new(weights.clone());
+        let rates = Rates { lr: 1.0, decay: 0.0 };
         let rule = Rule::new(Optimizer::Sgd, rates, rates, 0, 1).for_group(Group::Filters);
         op.backward(&mut parameter, backward, &rule, buffers, workers);
         let all = |matrix: Array2<f32>| matrix.into_iter().collect();
@@ -37,7 +37,8 @@ fn random_case(stream: &mut Stream, case: usize) -> (ProductSpec, usize) {
     let mut pick = |all: &[usize]| all[stream.below(all.len() as u32) as usize];
     // The last cases have several tiles, and several pieces in each.
     let sides: &[usize] = if case < 60 { &[2, 3, 4, 7, 18] } else { &[35] };
-    let (groups, channels) = (pick(&[1, 1, 3]), pick(&[1, 2, 5, 20]));
+    let groups = pick(&[1, 1, 3]);
+    let channels = pick(&[1, 2, 5, 20]);
     let map = Map { channels: groups * channels, height: pick(sides), width: pick(sides) };
     let window = Window { side: pick(&[1, 3, 3, 7]), stride: pick(&[1, 1, 2]) };
     let pools = window.stride == 1 && pick(&[0, 1]) == 1;
@@ -58,13 +59,13 @@ fn bytes_equal_floats_on_numbers_that_need_no_rounding() {
         let range = if sign == Sign::Signed { [-63.0, 63.0] } else { [0.0, 127.0] };
         let mut factors = [
             matrix((count, floats.input.map.values()), range),
-            matrix(floats.with(|it| it.weights().shape()), [-127.0, 127.0]),
+            matrix(floats.with(|op| op.weights().shape()), [-127.0, 127.0]),
             matrix((count, floats.output().values()), [-1.0, 1.0]),
         ];
         factors[0].column_mut(0).fill(range[1]);
         let int8 = ProductSpec { int8: Some(sign), ..floats };
-        let (exact, found) =
-            (products(floats, &factors, &Inline), products(int8, &factors, &Inline));
+        let exact = products(floats, &factors, &Inline);
+        let found = products(int8, &factors, &Inline);
         for (at, (exact, found)) in exact.iter().zip(&found).enumerate() {
             let most = exact.iter().fold(0.0, |most: f32, x| most.max(x.abs()));
             let is_near = exact.iter().zip(found).all(|(a, b)| (a - b).abs() <= 1e-5 * most);
@@ -86,7 +87,8 @@ fn rounding_costs_a_few_percent_and_hides_no_fault() {
     };
     let mut factors = [matrix((8, map.values())), matrix((9 * 16, 32)), matrix((8, 81 * 32))];
     factors[0].mapv_inplace(|x| x.max(0.0));
-    let (exact, found) = (products(floats, &factors, &Inline), products(int8, &factors, &Inline));
+    let exact = products(floats, &factors, &Inline);
+    let found = products(int8, &factors, &Inline);
     for (exact, found) in exact.iter().zip(&found) {
         let error: f32 = exact.iter().zip(found).map(|(a, b)| (a - b) * (a - b)).sum();
         let share = (error / exact.iter().map(|x| x * x).sum::<f32>()).sqrt();

@@ -57,8 +57,11 @@ impl QuantizedFilters {
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Vec<Line> {
-        let (count, side, channels) = (self.scales.len(), input.window.side, input.channels());
-        let (lines, zeros) = (side * input.words(), vec![0; count]);
+        let count = self.scales.len();
+        let side = input.window.side;
+        let channels = input.channels();
+        let lines = side * input.words();
+        let zeros = vec![0; count];
         let mut rows: Vec<&[u8]> = Vec::with_capacity(lines * TERMS);
         for y in 0..side {
             for tap in y * side..(y + 1) * side {
@@ -69,7 +72,8 @@ impl QuantizedFilters {
         }
         let mut all = buffers.lines.take(count.div_ceil(COLUMNS) * lines);
         each(workers, all.chunks_mut(PANEL * lines).enumerate(), |(panel, blocks)| {
-            let (first, mut words) = (panel * PANEL * COLUMNS, [0; PANEL * COLUMNS]);
+            let first = panel * PANEL * COLUMNS;
+            let mut words = [0; PANEL * COLUMNS];
             vectorized!(for (at, [a, b, c, d]) in rows.as_chunks().0.iter().enumerate() {
                 let terms = a[first..].iter().zip(&b[first..]).zip(&c[first..]).zip(&d[first..]);
                 for (to, (((a, b), c), d)) in words.iter_mut().zip(terms) {
@@ -88,7 +92,8 @@ impl QuantizedFilters {
         buffers: &mut Buffers,
         workers: &dyn Workers,
     ) -> Vec<Line> {
-        let (words, of_row) = (self.bytes.as_chunks::<TERMS>().0, self.scales.len() / TERMS);
+        let words = self.bytes.as_chunks::<TERMS>().0;
+        let of_row = self.scales.len() / TERMS;
         let lines = words.len() / inputs;
         let mut all = buffers.lines.take(inputs.div_ceil(COLUMNS) * lines);
         each(workers, all.chunks_mut(lines).enumerate(), |(block, to)| {

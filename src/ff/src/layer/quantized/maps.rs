@@ -88,13 +88,15 @@ impl Geometry {
 
     /// The row of the weights for a tap and a channel.
     pub(in crate::layer) fn weight_row(self, tap: usize, channel: usize) -> usize {
-        let (taps, channels) = (self.window.side * self.window.side, self.layout.channels());
+        let taps = self.window.side * self.window.side;
+        let channels = self.layout.channels();
         (channel / channels * taps + tap) * channels + channel % channels
     }
 
     /// The inverse of [`Geometry::weight_row`].
     pub(in crate::layer) fn tap_and_channel(self, row: usize) -> (usize, usize) {
-        let (taps, channels) = (self.window.side * self.window.side, self.layout.channels());
+        let taps = self.window.side * self.window.side;
+        let channels = self.layout.channels();
         (row / channels % taps, row / channels / taps * channels + row % channels)
     }
 
@@ -102,8 +104,10 @@ impl Geometry {
     #[inline(always)]
     fn round(self, values: &[f32], to: &mut [u8]) -> f32 {
         let largest = values.iter().fold(0, |most, x| magnitude(*x).max(most));
-        let ((scale, inverse), zero) = (scales(largest, self.sign.top()), self.sign.zero());
-        let (border, mut done) = (self.window.side / 2, 0);
+        let (scale, inverse) = scales(largest, self.sign.top());
+        let zero = self.sign.zero();
+        let border = self.window.side / 2;
+        let mut done = 0;
         for (y, from) in values.chunks_exact(self.layout.map.width * self.channels()).enumerate() {
             let start = (y + border) * self.row() + border * self.channels();
             to[done..start].fill(zero);
@@ -138,8 +142,10 @@ impl QuantizedMaps {
         workers: &dyn Workers,
         source: Source<'_, '_>,
     ) -> Self {
-        let (size, values) = (geometry.size(), geometry.layout.map.values());
-        let (mut bytes, mut scales) = (buffers.bytes.take((count + 1) * size), vec![0.0; count]);
+        let size = geometry.size();
+        let values = geometry.layout.map.values();
+        let mut bytes = buffers.bytes.take((count + 1) * size);
+        let mut scales = vec![0.0; count];
         let (samples, blank) = bytes.split_at_mut(count * size);
         blank.fill(geometry.sign.zero());
         let part = share(count, 1, workers);
