@@ -45,12 +45,14 @@ pub(crate) fn extract_turned(
     if !images.are_images() {
         return Err(FeaturesError::NotImages);
     }
-    let (id, backbone) = (backbone, Backbone::cached(backbone)?);
+    let id = backbone;
+    let network = Backbone::cached(id)?;
+    let backbone = Loaded { id, network: &network };
     let features = match source {
         Some(Source::Folder { path }) if !images.files().is_empty() => {
-            of_files(&images, path, (id, &backbone), turn, watch)?
+            of_files(&images, path, backbone, turn, watch)?
         }
-        _ => of_pixels(&images, (id, &backbone), watch),
+        _ => of_pixels(&images, backbone, watch),
     };
     Ok(images.with_features(id.clone(), feature_count(id), features))
 }
@@ -68,10 +70,11 @@ pub(super) fn of_image_files(
     if files.is_empty() {
         return Ok(Vec::new());
     }
-    let backbone = Backbone::cached(id)?;
+    let network = Backbone::cached(id)?;
+    let backbone = Loaded { id, network: &network };
     let key = |file: &FileHash| file_key(file, Tones::default(), Turn::First);
     let prepare = |file: &[u8]| photo(file, Tones::default(), id.frame()).ok();
-    let mut work = Extraction::new(files.iter().map(key), (id, &backbone), &prepare, watch);
+    let mut work = Extraction::new(files.iter().map(key), backbone, &prepare, watch);
     if !work.missing.is_empty() {
         visit(&mut |file| work.offer(key(blake3::hash(file).as_bytes()), file));
         work.flush();
@@ -114,12 +117,12 @@ fn of_files(
     let tones = images.conventions().tones();
     // Without turned files both orders give the same features, and older caches serve as they are.
     let [own, other] =
-        match backbone.0.side().is_some() || turn == Turn::First && images.has_turned_files() {
+        match backbone.id.side().is_some() || turn == Turn::First && images.has_turned_files() {
             true => [Turn::First, Turn::Last],
             false => [Turn::Last, Turn::First],
         };
     let key = |file: &FileHash| file_key(file, tones, own);
-    let prepare = |file: &[u8]| photo(file, tones, backbone.0.frame().turned(own)).ok();
+    let prepare = |file: &[u8]| photo(file, tones, backbone.id.frame().turned(own)).ok();
     let mut work = Extraction::new(images.files().iter().map(key), backbone, &prepare, watch);
     if !work.missing.is_empty() {
         work.find_twins(
@@ -135,19 +138,24 @@ fn of_files(
 
 fn of_pixels(images: &Data, backbone: Loaded<'_>, watch: &mut Watch<'_>) -> Vec<u8> {
     let threads = Pool::default_threads(1);
-    let splits = [images.train(threads), images.test(threads).0];
+    let (test, _) = images.test(threads);
+    let splits = [images.train(threads), test];
     let rows = || splits.into_iter().flat_map(|split| (0..split.count()).map(|at| split.row(at)));
     let shape = images.shape();
     let salt = blake3::hash(format!("{} {}", shape.channels, shape.height).as_bytes());
     let key = |row: &[u8]| *blake3::keyed_hash(salt.as_bytes(), row).as_bytes();
-    let prepare = |row: &[u8]| Some(images.as_photo(row, backbone.0.frame()));
+    let prepare = |row: &[u8]| Some(images.as_photo(row, backbone.id.frame()));
     let mut work = Extraction::new(rows().map(key), backbone, &prepare, watch);
     rows().for_each(|row| work.offer(key(row), row));
     work.finish().unwrap_or_default()
 }
 
 /// The kind of features, and the network that computes them.
-type Loaded<'a> = (&'a BackboneId, &'a Backbone);
+#[derive(Clone, Copy)]
+struct Loaded<'a> {
+    id: &'a BackboneId,
+    network: &'a Backbone,
+}
 
 /// Turns a file or an image into the backbone's input.
 type Prepare<'a> = dyn Fn(&[u8]) -> Option<Vec<u8>> + Sync + 'a;
@@ -184,7 +192,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         }
         let pool = Pool::new(Pool::default_threads(1).min(MAX_THREADS));
         let batch = BTreeMap::new();
-        let features = vec![0; count * feature_count(backbone.0)];
+        let features = vec![0; count * feature_count(backbone.id)];
         let mut work = Self {
             backbone,
             prepare,
@@ -197,7 +205,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             batch,
             features,
         };
-        let cache = PhotoCache::of_user(backbone.0);
+        let cache = PhotoCache::of_user(backbone.id);
         let cache =
             cache.inspect_err(|error| tracing::debug!(%error, "features are not cached")).ok();
         cache.iter().for_each(|cache| cache.read(|key, features| work.put(key, features)));
@@ -239,13 +247,13 @@ impl<'a, 'w> Extraction<'a, 'w> {
 
     fn flush(&mut self) {
         let prepare = self.prepare;
-        let (id, backbone) = self.backbone;
+        let Loaded { id, network } = self.backbone;
         let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
         let parts: Vec<_> = batch.chunks(batch.len().div_ceil(self.pool.count()).max(1)).collect();
         let found = self.pool.map(&parts, |part| {
             let photos = part.iter().filter_map(|(key, image)| Some((*key, prepare(image)?)));
             let (keys, photos): (Vec<_>, Vec<_>) = photos.unzip();
-            (keys, backbone.features(id, &photos.iter().map(Vec::as_slice).collect::<Vec<_>>()))
+            (keys, network.features(id, &photos.iter().map(Vec::as_slice).collect::<Vec<_>>()))
         });
         for (keys, features) in found {
             for (key, features) in keys.iter().zip(features.chunks_exact(feature_count(id))) {

@@ -77,8 +77,8 @@ impl Pooled {
     pub(crate) fn find(source: &Source) -> Option<Self> {
         let Source::Folder { path: folder } = source else { return None };
         let backbone = pinned_backbone(folder)?;
-        let classes = visible(&folder.join(SPLITS[0])).filter(|entry| entry.1.is_dir());
-        let mut classes: Vec<_> = classes.map(|entry| entry.0).collect();
+        let classes = visible(&folder.join(SPLITS[0])).filter(|(_, path)| path.is_dir());
+        let mut classes: Vec<_> = classes.map(|(name, _)| name).collect();
         classes.sort();
         classes.truncate(usize::from(u8::MAX) + 1);
         let mut examples = Vec::new();

@@ -86,7 +86,8 @@ fn of_pixels(
     watch: &mut Watch<'_>,
 ) -> io::Result<()> {
     let threads = Pool::default_threads(1);
-    let splits = [images.train(threads), images.test(threads).0];
+    let (test, _) = images.test(threads);
+    let splits = [images.train(threads), test];
     let total = splits.iter().map(|split| split.count()).sum();
     let rows = splits.into_iter().flat_map(|split| (0..split.count()).map(|at| split.row(at)));
     rows.enumerate().try_for_each(|(sample, row)| {

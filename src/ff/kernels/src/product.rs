@@ -78,10 +78,11 @@ impl<'a> Product<'a> {
         steps: &'a Steps,
         (right, lines): (&'a [Line], usize),
     ) -> Self {
+        let (last_byte, last_line) = steps.reach;
         let last = rows.iter().copied().max().unwrap_or(0);
-        let end = last.saturating_add(steps.reach.0).saturating_add(TERMS);
+        let end = last.saturating_add(last_byte).saturating_add(TERMS);
         assert!(end <= left.len(), "the steps lie within the left factor");
-        assert!(steps.reach.1 < lines && right.len().is_multiple_of(lines), "and within a block");
+        assert!(last_line < lines && right.len().is_multiple_of(lines), "and within a block");
         assert!(steps.list.len() <= MAX_STEPS, "the sums fit");
         Self { left, rows, steps: &steps.list, right, lines }
     }

@@ -80,7 +80,7 @@ pub(crate) struct ProductSpec {
     pub(crate) shards: usize,
     /// What a convolution reads at each position.
     pub(crate) window: Window,
-    /// Set if a convolution multiplies bytes: how it rounds its inputs.
+    /// Set if a convolution multiplies 8-bit integers: the sign of its inputs.
     pub(crate) int8: Option<Sign>,
 }
 

@@ -61,6 +61,7 @@ impl ShardProducts {
             (true, 0) | (false, _) => (batch, batch),
         };
         let weights = main.shape();
+        let (fan_in, fan_out) = weights;
         let positions = main.uses;
         let rows = tile.unwrap_or(forward);
         let mut stream = Key::new(spec.seed, Purpose::Data).stream();
@@ -69,16 +70,16 @@ impl ShardProducts {
             .parameters(shard)
             .filter(|parameter| parameter.name != name && parameter.macs() > 0);
         let head = others.map(|parameter| HeadProduct {
-            inputs: random((batch * parameter.uses, parameter.shape().0)),
+            inputs: random((batch * parameter.uses, parameter.rows.map.values())),
             weights: random(parameter.shape()),
             outputs: random((batch * parameter.uses, parameter.columns)),
         });
         Self {
             head: head.collect(),
-            inputs: random((rows, weights.0)),
-            transposed: random((rows, weights.0)).reversed_axes(),
+            inputs: random((rows, fan_in)),
+            transposed: random((rows, fan_in)).reversed_axes(),
             weights: random(weights),
-            outputs: random((rows, weights.1)),
+            outputs: random((rows, fan_out)),
             gradient: random(weights),
             count: [forward * positions, backward * positions],
             through_head: !is_goodness,

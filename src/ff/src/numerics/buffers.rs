@@ -85,7 +85,8 @@ impl Clone for Buffers {
 impl Buffers {
     /// A row-major matrix with arbitrary contents.
     pub(crate) fn take(&mut self, shape: (usize, usize)) -> Array2<f32> {
-        let len = shape.0 * shape.1;
+        let (rows, columns) = shape;
+        let len = rows * columns;
         let sizes = self.spare.iter().map(Vec::len).enumerate().rev();
         let fitting =
             sizes.filter(|(_, size)| (len..=len.saturating_mul(MAX_EXCESS)).contains(size));

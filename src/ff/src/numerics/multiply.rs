@@ -99,7 +99,14 @@ impl WithSimd for Product<'_> {
                     for (at, c) in c.chunks_mut(ROWS).enumerate() {
                         if let Factor::Rows(rows) = &self.a {
                             let rows = &rows[block * BLOCK + at * ROWS..][..c.len()];
-                            multiply_tile(simd, Rows(rows, inner.start), b, c, &columns, add);
+                            multiply_tile(
+                                simd,
+                                Rows { rows, start: inner.start },
+                                b,
+                                c,
+                                &columns,
+                                add,
+                            );
                         } else {
                             let a = Packed(&packed[at * inner.len()..][..inner.len()]);
                             multiply_tile(simd, a, b, c, &columns, add);
@@ -112,13 +119,16 @@ impl WithSimd for Product<'_> {
 }
 
 /// Some rows of the left factor, and the first inner index.
-struct Rows<'a>(&'a [&'a [f32]], usize);
+struct Rows<'a> {
+    rows: &'a [&'a [f32]],
+    start: usize,
+}
 
 impl Left for Rows<'_> {
     #[inline(always)]
     fn add_to<S: Simd, const V: usize>(self, simd: S, b: &[[S::f32s; V]], sums: &mut Sums<S, V>) {
         // Missing rows repeat the last one; their sums are discarded.
-        let row = |at: usize| &self.0[at.min(self.0.len() - 1)][self.1..];
+        let row = |at: usize| &self.rows[at.min(self.rows.len() - 1)][self.start..];
         add_rows(simd, [row(0), row(1), row(2), row(3), row(4), row(5)], b, sums);
     }
 }

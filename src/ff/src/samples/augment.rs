@@ -30,13 +30,14 @@ impl Transform {
     fn apply(&self, shape: Map, reflects: bool, from: &[f32], to: &mut [f32]) {
         let width = shape.width;
         let plane = shape.width * shape.height;
+        let (right, down) = self.shift;
         let origins =
             |by, size| (0..size).map(move |position| origin(position, by, size, reflects));
-        let columns: Vec<Option<usize>> = origins(self.shift.0, width)
+        let columns: Vec<Option<usize>> = origins(right, width)
             .map(|x| x.map(|x| if self.flip { width - 1 - x } else { x }))
             .collect();
         for (from, to) in from.chunks_exact(plane).zip(to.chunks_exact_mut(plane)) {
-            for (y, row) in origins(self.shift.1, shape.height).zip(to.chunks_exact_mut(width)) {
+            for (y, row) in origins(down, shape.height).zip(to.chunks_exact_mut(width)) {
                 let Some(y) = y else {
                     row.fill(0.0);
                     continue;
@@ -55,12 +56,12 @@ fn cut_out(shape: Map, side: usize, stream: &mut Stream, image: &mut [f32]) {
         let centre = stream.below(size as u32) as usize;
         (centre.saturating_sub(side / 2), (centre + side.div_ceil(2)).min(size))
     };
-    let rows = range(shape.height);
-    let (start, end) = range(shape.width);
+    let (top, bottom) = range(shape.height);
+    let (left, right) = range(shape.width);
     for plane in image.chunks_exact_mut(shape.height * shape.width) {
         let mean = sum(plane) / plane.len() as f32;
-        let rows = plane.chunks_exact_mut(shape.width).take(rows.1).skip(rows.0);
-        rows.for_each(|row| row[start..end].fill(mean));
+        let rows = plane.chunks_exact_mut(shape.width).take(bottom).skip(top);
+        rows.for_each(|row| row[left..right].fill(mean));
     }
 }
 

@@ -50,8 +50,11 @@ fn is_f32(products: &Precision) -> bool {
 }
 
 impl SpecFields {
-    pub(super) fn serialize<S: Serializer>(it: &Architecture, to: S) -> Result<S::Ok, S::Error> {
-        Serialize::serialize(&Self { layers: it.clone(), products: it.products }, to)
+    pub(super) fn serialize<S: Serializer>(
+        layers: &Architecture,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        Serialize::serialize(&Self { layers: layers.clone(), products: layers.products }, to)
     }
 
     pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<Architecture, D::Error> {

@@ -77,7 +77,9 @@ fn steps(case: Case) -> Vec<Step> {
             let before = after.clone();
             let (out, report) = match &below {
                 None => after.train_first(&spec, shard, &input, &mut buffers, &Inline),
-                Some(it) => after.train(&spec, shard, it, &input.labels, &mut buffers, &Inline),
+                Some(below) => {
+                    after.train(&spec, shard, below, &input.labels, &mut buffers, &Inline)
+                }
             };
             let read = below.as_ref().map_or(&input.pixels, |below| &below.states);
             let layout = spec.input(layer);

@@ -1,4 +1,4 @@
-//! The product of the patches of byte maps with packed filters.
+//! The product of the patches of quantized maps with packed filters.
 
 use std::ops::Range;
 
@@ -81,7 +81,7 @@ impl<'a> Convolver<'a> {
         Self { maps, filters, scales, pools, regions: regions(maps.geometry) }
     }
 
-    /// Overwrites `outputs`, and returns the picks of the pooling.
+    /// Overwrites `outputs`, and returns the argmax indices of the pooling.
     pub(super) fn run(
         &self,
         outputs: &mut [f32],

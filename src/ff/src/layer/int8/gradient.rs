@@ -1,9 +1,11 @@
 //! The gradient of the filters: the sum over samples and positions of inputs times gradients.
 //!
-//! A word holds the same value of four samples, so that one instruction adds them.
+//! The summed axis is packed with K = 4: a word holds the same value of four samples, so that one instruction adds
+//! them.
 //!
 //! Rule: tiles and their pieces are added as floats in batch order, and their sizes depend only on the layer.
 
+use std::array;
 use std::ops::Range;
 
 use ffp2p_kernels::{COLUMNS, Kernel, Line, Product, Steps, TERMS};
@@ -27,7 +29,7 @@ const PIECE_STEPS: usize = 1024;
 /// The factors of some samples.
 struct Tile {
     inputs: Vec<u8>,
-    /// Blocks of filters, with a line for each four samples and position.
+    /// Packed: blocks of filters, with a line for each four samples and position.
     gradients: Vec<Line>,
     lines: usize,
     /// One for each filter.
@@ -69,7 +71,7 @@ impl Factors {
             for (samples, tile) in tiles {
                 tile.interleave(inputs, samples.start);
                 let gradients = Gradients { layer, backward, scales: &inputs.scales };
-                tile.round(gradients, samples.clone(), &mut block[..spread]);
+                tile.quantize(gradients, samples.clone(), &mut block[..spread]);
                 tile.steps = steps(input, tile.lines);
             }
         });
@@ -80,26 +82,16 @@ impl Factors {
     pub(super) fn rows(&self, first: usize, to: &mut [f32]) {
         let input = self.input;
         let count = self.tiles[0].scales.len();
-        let start = |row: usize| {
-            let (tap, channel) = input.tap_and_channel(row);
-            let side = input.window.side;
-            let byte = tap / side * input.row() + tap % side * input.channels() + channel;
-            (if input.skips_border() { tap } else { 0 }, TERMS * byte)
-        };
-        let rows: Vec<(usize, usize)> = (first..first + to.len() / count).map(start).collect();
-        let runs = rows.chunk_by(|a, b| a.0 == b.0).flat_map(|run| run.chunks(ROWS));
-        let runs: Vec<(usize, Vec<usize>)> =
-            runs.map(|run| (run[0].0, run.iter().map(|row| row.1).collect())).collect();
+        let runs = runs_of_rows(input, first..first + to.len() / count);
         to.fill(0.0);
         let mut sums = vec![0; ROWS * PANEL * COLUMNS];
         for tile in &self.tiles {
             for panel in 0..count.div_ceil(PANEL * COLUMNS) {
                 let mut done = 0;
-                for (tap, starts) in &runs {
+                for Run { tap, starts } in &runs {
                     for steps in &tile.steps[*tap] {
-                        let rows = (&starts[..], input.sign);
                         let to = &mut to[done * count..];
-                        tile.add(rows, steps, panel, &mut sums, to);
+                        tile.add(starts, input.sign, steps, panel, &mut sums, to);
                     }
                     done += starts.len();
                 }
@@ -113,6 +105,30 @@ impl Factors {
             buffers.lines.give(tile.gradients);
         }
     }
+}
+
+/// Neighbouring rows of the gradient that take the same steps, and so are multiplied together.
+struct Run {
+    /// An index into [`Tile::steps`].
+    tap: usize,
+    /// Where each row starts in a tile's inputs.
+    starts: Vec<usize>,
+}
+
+fn runs_of_rows(input: Geometry, rows: Range<usize>) -> Vec<Run> {
+    let side = input.window.side;
+    let mut runs: Vec<Run> = Vec::new();
+    for row in rows {
+        let (tap, channel) = input.tap_and_channel(row);
+        let byte = tap / side * input.row() + tap % side * input.channels() + channel;
+        let start = TERMS * byte;
+        let tap = if input.skips_border() { tap } else { 0 };
+        match runs.last_mut() {
+            Some(run) if run.tap == tap && run.starts.len() < ROWS => run.starts.push(start),
+            _ => runs.push(Run { tap, starts: vec![start] }),
+        }
+    }
+    runs
 }
 
 /// See [`Tile::steps`].
@@ -158,8 +174,9 @@ impl Tile {
         }
     }
 
-    fn round(&mut self, of: Gradients<'_, '_>, samples: Range<usize>, spread: &mut [f32]) {
-        let Gradients { layer, backward, scales: factors } = of;
+    /// Quantizes and packs the gradients of the tile's samples.
+    fn quantize(&mut self, of: Gradients<'_, '_>, samples: Range<usize>, spread: &mut [f32]) {
+        let Gradients { layer, backward, scales: input_scales } = of;
         let count = layer.unpooled.channels;
         let positions = layer.unpooled.positions();
         let mut largest = vec![0; count];
@@ -169,25 +186,25 @@ impl Tile {
             vectorized!(update_maxima(
                 &mut largest,
                 &all[sample * pooled..][..pooled],
-                factors[sample]
+                input_scales[sample]
             ));
         }
-        let inverses: Vec<f32>;
-        (self.scales, inverses) = largest.into_iter().map(|most| scales(most, TOP)).unzip();
+        let inverse_scales: Vec<f32>;
+        (self.scales, inverse_scales) = largest.into_iter().map(|most| scales(most, TOP)).unzip();
         let mut words = vec![0; count.next_multiple_of(COLUMNS)];
         for (at, quad) in ranges(samples, TERMS).enumerate() {
             let mut spread = spread.chunks_mut(layer.unpooled.values());
             // Missing samples repeat the last one, times zero.
-            let [(a, p), (b, q), (c, r), (d, s)] = [0, 1, 2, 3].map(|term| {
-                let sample = quad.start + term;
-                let spread = spread.next().unwrap_or_default();
-                let rows = layer.unpooled(backward, sample.min(quad.end - 1), spread);
-                (rows.chunks_exact(count), if sample < quad.end { factors[sample] } else { 0.0 })
+            let quad_scales: [f32; TERMS] =
+                array::from_fn(|term| input_scales[quad.clone()].get(term).copied().unwrap_or(0.0));
+            let maps: [&[f32]; TERMS] = array::from_fn(|term| {
+                let sample = (quad.start + term).min(quad.end - 1);
+                layer.unpooled(backward, sample, spread.next().unwrap_or_default())
             });
-            let rows = (at * positions..).zip(a.zip(b).zip(c).zip(d));
-            vectorized!(for (line, (((a, b), c), d)) in rows {
-                round_words([a, b, c, d], [p, q, r, s], &inverses, &mut words);
-                put(&words, line, &mut self.gradients, self.lines);
+            vectorized!(for position in 0..positions {
+                let rows = maps.map(|map| &map[position * count..][..count]);
+                quantize_and_pack(rows, quad_scales, &inverse_scales, &mut words);
+                put(&words, at * positions + position, &mut self.gradients, self.lines);
             });
         }
     }
@@ -195,7 +212,8 @@ impl Tile {
     /// Adds the product of some rows and a panel of filters to the rows of `to`.
     fn add(
         &self,
-        (starts, sign): (&[usize], Sign),
+        starts: &[usize],
+        sign: Sign,
         steps: &Steps,
         panel: usize,
         sums: &mut [i32],
@@ -222,12 +240,25 @@ impl Tile {
     }
 }
 
+/// For each filter, quantizes the gradients of four samples at one position, and packs them into one word.
 #[inline(always)]
-fn round_words(rows: [&[f32]; TERMS], factors: [f32; TERMS], inverses: &[f32], to: &mut [u32]) {
-    let ([a, b, c, d], [p, q, r, s]) = (rows, factors);
-    let terms = a.iter().zip(b).zip(c).zip(d).zip(inverses);
-    for (to, ((((a, b), c), d), by)) in to.iter_mut().zip(terms) {
-        *to = word([byte(p * a * by), byte(q * b * by), byte(r * c * by), byte(s * d * by)]);
+fn quantize_and_pack(
+    gradients: [&[f32]; TERMS],
+    input_scales: [f32; TERMS],
+    inverse_scales: &[f32],
+    words: &mut [u32],
+) {
+    let [first, second, third, fourth] = gradients;
+    let by_filter = first.iter().zip(second).zip(third).zip(fourth).zip(inverse_scales);
+    for (packed, ((((first, second), third), fourth), inverse_scale)) in
+        words.iter_mut().zip(by_filter)
+    {
+        *packed = word([
+            byte(input_scales[0] * first * inverse_scale),
+            byte(input_scales[1] * second * inverse_scale),
+            byte(input_scales[2] * third * inverse_scale),
+            byte(input_scales[3] * fourth * inverse_scale),
+        ]);
     }
 }
 

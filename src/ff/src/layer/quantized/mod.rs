@@ -1,4 +1,4 @@
-//! Inputs and filters rounded to 8-bit integers, laid out as the kernels read them.
+//! Inputs and filters quantized to 8-bit integers, laid out as the kernels read them.
 
 pub(super) mod filters;
 pub(super) mod maps;
