@@ -1,6 +1,5 @@
-//! From the id of a backbone, or from a setting, to the description of its network.
+//! From the id of a backbone to the description of its network.
 
-use super::builder::SpecBuilder;
 use crate::{data::BackboneId, ff::Pretrained};
 
 /// The network of this name, unless it is the default one, which ids and file names never spell out.
@@ -37,15 +36,6 @@ pub(crate) fn feature_count(backbone: &BackboneId) -> usize {
     match backbone.side() {
         Some(_) => pretrained.features(),
         None => pretrained.last_stage_features(),
-    }
-}
-
-impl SpecBuilder {
-    /// The network that `--layers` or `--features` names.
-    pub(crate) fn pretrained(&self) -> &'static Pretrained {
-        let of_layers = self.layers.as_ref().and_then(|layers| layers.pretrained());
-        let of_features = || further_network(&self.features.as_ref()?.to_string());
-        of_layers.or_else(of_features).unwrap_or(Pretrained::DEFAULT)
     }
 }
 

@@ -1,5 +1,6 @@
 //! [`SpecBuilder`], generated from the table of settings.
 
+use super::backbones::further_network;
 use std::collections::BTreeMap;
 
 use super::table::settings_table;
@@ -189,5 +190,12 @@ impl SpecBuilder {
     #[must_use]
     pub fn to_flags(&self) -> Vec<String> {
         self.by_flag().into_iter().flat_map(|(flag, text)| [format!("--{flag}"), text]).collect()
+    }
+
+    /// The network that `--layers` or `--features` names.
+    pub(crate) fn pretrained(&self) -> &'static ff::Pretrained {
+        let of_layers = self.layers.as_ref().and_then(|layers| layers.pretrained());
+        let of_features = || further_network(&self.features.as_ref()?.to_string());
+        of_layers.or_else(of_features).unwrap_or(ff::Pretrained::DEFAULT)
     }
 }

@@ -38,13 +38,21 @@ fn stage(ops: &mut OpList, _: usize, channels: usize) {
 }
 
 const SIDE: usize = 12;
+const STEPS: u64 = 20;
 const PHOTOS: usize = 8;
 const LAYERS: &str = "3x12x12,4t/2,8t";
 
 fn spec(precision: Precision) -> NetworkSpec {
     let layers = LAYERS.parse::<crate::Architecture>().unwrap().with_products(precision);
     let usual = NetworkSpec::default_for(Objective::Softmax, Optimizer::Adam, layers, 2);
-    NetworkSpec { head: Head::Mlp, batch_size: PHOTOS, lr: 0.01, head_lr: 0.01, ..usual }
+    NetworkSpec {
+        head: Head::Mlp,
+        batch_size: PHOTOS,
+        steps: STEPS,
+        lr: 0.01,
+        head_lr: 0.01,
+        ..usual
+    }
 }
 
 fn photos() -> Array2<u8> {
@@ -61,7 +69,7 @@ fn tuned(precision: Precision) -> Network {
     let labels: Vec<u8> = (0..PHOTOS as u8).map(|photo| photo % 2).collect();
     let input = FirstInput::new(&spec, pixels(), labels, Vec::new());
     let mut network = Network::init(spec);
-    for _ in 0..20 {
+    for _ in 0..STEPS {
         network.train_step(&input, &Inline);
     }
     network
