@@ -107,6 +107,10 @@ impl Backbone {
         self.resnet.as_ref().expect("the backbone is a ResNet-18")
     }
 
+    pub(crate) fn frozen(&self) -> &FrozenNetwork {
+        &self.frozen
+    }
+
     /// The features of decoded photos, as `id` defines them.
     pub(crate) fn features(&self, id: &BackboneId, photos: &[&[u8]]) -> Vec<u8> {
         let Some(side) = id.side() else {

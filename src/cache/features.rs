@@ -14,7 +14,8 @@ use ffp2p_files::{LockedFile, claim_private_folder, open_private_file};
 use super::files::{CONTENT, SHORT_HASH, data_folder};
 use crate::{
     data::{BackboneId, FileHash},
-    ff::{ResNet, Rounding},
+    ff::Rounding,
+    spec::feature_count,
 };
 
 /// Raise this when preprocessing or quantisation changes for all photos.
@@ -22,9 +23,24 @@ const VERSION: u32 = 1;
 const HASH: usize = size_of::<FileHash>();
 /// A larger file starts again empty.
 const MAX_RECORDS: u64 = 2_000_000;
-/// How the names of the folders begin, and the features in each of their records. The longer name comes last.
-const KINDS: [(&str, usize); 2] =
-    [("features-", ResNet::FEATURES), ("features-stages-", ResNet::STAGE_FEATURES)];
+
+/// How the name of a backbone's folder begins.
+fn folder_prefix(backbone: &BackboneId) -> String {
+    let network = backbone.architecture().map_or_else(String::new, |name| format!("{name}-"));
+    let stages = if backbone.side().is_some() { "stages-" } else { "" };
+    format!("features-{network}{stages}")
+}
+
+/// The features in each record of the folder with this name.
+#[cfg(feature = "net")]
+fn features_in(folder: &str) -> Option<usize> {
+    let kinds = crate::ff::Pretrained::ALL.iter().flat_map(|pretrained| {
+        let last_stage = crate::spec::weights_for(pretrained, BackboneId::of(&[]));
+        [last_stage.clone().with_stages(*pretrained.sides.end()), last_stage]
+    });
+    let matching = kinds.filter(|kind| folder.starts_with(&folder_prefix(kind)));
+    matching.max_by_key(|kind| folder_prefix(kind).len()).as_ref().map(feature_count)
+}
 
 /// A record is the photo's hash, its features, and the hash of both.
 fn record_len(features: usize) -> usize {
@@ -40,14 +56,14 @@ pub(crate) struct PhotoCache {
 impl PhotoCache {
     /// It lies among the data sets, so `ffp2p data` lists and removes it.
     pub(crate) fn of_user(backbone: &BackboneId) -> io::Result<Self> {
-        let (kind, features) = KINDS[usize::from(backbone.side().is_some())];
+        let kind = folder_prefix(backbone);
         let side = backbone.side().map_or_else(String::new, |side| format!(" {side}"));
         let fit = if backbone.frame().is_squeezed() { " squeezed" } else { "" };
         let key = format!("{VERSION} {} {}{side}{fit}", backbone.hash(), Rounding::measured());
         let name = format!("{kind}{}", &blake3::hash(key.as_bytes()).to_hex()[..SHORT_HASH]);
         let folder = data_folder()?.join(name);
         claim_private_folder(&folder)?;
-        Self::open(&folder.join(CONTENT), features)
+        Self::open(&folder.join(CONTENT), feature_count(backbone))
     }
 
     fn open(path: &Path, features: usize) -> io::Result<Self> {
@@ -104,8 +120,7 @@ pub(crate) fn erase(keys: &std::collections::BTreeSet<[u8; KEY_START]>) {
     };
     let sets = data_folder().and_then(std::fs::read_dir).into_iter().flatten().flatten();
     for set in sets {
-        let is_of = |kind: &str| set.file_name().as_encoded_bytes().starts_with(kind.as_bytes());
-        if let Some((_, features)) = KINDS.into_iter().rfind(|(kind, _)| is_of(kind)) {
+        if let Some(features) = features_in(&set.file_name().to_string_lossy()) {
             // The end of the file is an error too.
             drop(erase(&set.path().join(CONTENT), record_len(features)));
         }
@@ -116,23 +131,25 @@ pub(crate) fn erase(keys: &std::collections::BTreeSet<[u8; KEY_START]>) {
 mod tests {
     use super::*;
 
+    const FEATURES: usize = 512;
+
     #[test]
     fn damaged_and_cut_records_are_skipped() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("content");
         let add = |number: u8| {
-            PhotoCache::open(&path, ResNet::FEATURES)
+            PhotoCache::open(&path, FEATURES)
                 .unwrap()
-                .add(&[number; HASH], &[number; ResNet::FEATURES])
+                .add(&[number; HASH], &[number; FEATURES])
                 .unwrap();
         };
         (1..=3).for_each(add);
         let mut bytes = std::fs::read(&path).unwrap();
         bytes[100] ^= 1;
-        std::fs::write(&path, &bytes[..3 * record_len(ResNet::FEATURES) - 1]).unwrap();
+        std::fs::write(&path, &bytes[..3 * record_len(FEATURES) - 1]).unwrap();
         add(4);
         let mut found = Vec::new();
-        PhotoCache::open(&path, ResNet::FEATURES)
+        PhotoCache::open(&path, FEATURES)
             .unwrap()
             .read(|photo, features| found.push((photo[0], features[511])));
         assert_eq!(found, [(2, 2), (4, 4)]);

@@ -9,7 +9,7 @@ use super::report_parts::{
     BatchCost, CachedData, DataStatus, Finding, Interface, Met, Multicast, NewcomerSpeed,
     PeerStatus, PhaseCost, Remedy, RunFacts, ShardStatus, Stall, Trainer, Tried,
 };
-use crate::ff::{Architecture, Objective, Products};
+use crate::ff::{Architecture, Objective, Precision};
 
 /// One JSON object, with its name in kebab-case under `event`.
 #[derive(Debug, Serialize)]
@@ -211,7 +211,7 @@ pub(crate) enum Report {
         /// The input and the layers, as a list.
         layers: Architecture,
         /// As `--products`.
-        products: Products,
+        products: Precision,
         /// The kernel for integers.
         kernel: &'static str,
         /// Samples per step.

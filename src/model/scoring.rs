@@ -29,7 +29,7 @@ const MIN_CONVOLUTIONAL: usize = 50;
 const BLOCK: usize = 1_000;
 const BLOCK_VALUES: usize = 1 << 21;
 
-/// Networks up to this size stay decoded while they are scored.
+/// Networks up to this size stay decoded while they are scored: a tuned one does.
 const KEPT_WEIGHTS: usize = 12 << 20;
 
 /// Returns the score and confusion matrix after `epoch`, which may stand for a part of the last score.

@@ -205,7 +205,7 @@ impl Model {
         let metadata = self.metadata(&self.hash().to_string());
         let backbone = self.spec.form.backbone().filter(|_| format.is_complete());
         let backbone = backbone.map(Backbone::cached).transpose()?;
-        let backbone = backbone.as_deref().map(Backbone::network);
+        let backbone = backbone.as_deref().map(Backbone::frozen);
         let onnx = || to_onnx(&self.spec, backbone, network, &metadata);
         let fill = |file: &mut fs::File| match format {
             FileKind::Safetensors => write_safetensors(file, network.tensor_views(), &metadata),

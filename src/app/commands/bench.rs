@@ -10,7 +10,7 @@ use crate::{
         report_parts::{BatchCost, PhaseCost},
         reports::Report,
     },
-    ff::{Kernel, Phase, Products},
+    ff::{Kernel, Phase, Precision},
     spec::Spec,
     system::pool::Pool,
     train::{
@@ -89,7 +89,7 @@ fn table(spec: &Spec, threads: usize, cost: &StepCost) {
     let layers = &spec.network.layers;
     let batch = spec.network.batch_size;
     line(&format!("layers {layers}, {batch} samples a step, threads {threads}"));
-    if layers.products() == Products::I8 {
+    if layers.products() == Precision::I8 {
         line(&format!("integer products, kernel {}", super::shared::kernel::describe()));
     }
     line(&format!(

@@ -45,8 +45,7 @@ pub(crate) struct OodDetector {
 
 impl OodDetector {
     /// `None` if there are too few photos, or these are not the features of all stages.
-    pub(crate) fn of(features: &Images) -> Option<Self> {
-        let pretrained = Pretrained::DEFAULT;
+    pub(crate) fn of(pretrained: &Pretrained, features: &Images) -> Option<Self> {
         if features.count() < MIN_PHOTOS || features.width() != pretrained.features() {
             return None;
         }
@@ -155,7 +154,8 @@ mod tests {
     #[test]
     fn new_photos_of_each_kind_are_in_distribution_and_others_are_not() {
         let photos = (0..60).flat_map(|seed| photo(2 + seed as usize % 2, seed));
-        let detector = OodDetector::of(&Images::new(WIDTH, photos.collect())).unwrap();
+        let detector =
+            OodDetector::of(Pretrained::DEFAULT, &Images::new(WIDTH, photos.collect())).unwrap();
         assert!((100..120).all(|seed| detector.accepts(&photo(2 + seed as usize % 2, seed))));
         assert!(!detector.accepts(&photo(7, 1)) && !detector.accepts(&[0; WIDTH]));
         let mut other_texture = photo(2, 200);

@@ -1,9 +1,8 @@
 //! [`SpecBuilder`], generated from the table of settings.
 
-use super::backbones::further_network;
 use std::collections::BTreeMap;
 
-use super::table::settings_table;
+use super::{backbones::further_network, table::settings_table};
 use crate::{
     ff::{self, NetworkSpec},
     spec::{self, Placement, Spec},

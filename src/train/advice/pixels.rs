@@ -3,7 +3,7 @@
 use crate::{
     backbone::{PixelCause, pixel_causes},
     data::{Data, SampleKind, kind_of},
-    ff::ResNet,
+    ff::Pretrained,
     train::config::RunConfig,
 };
 
@@ -51,7 +51,7 @@ fn way(causes: &[PixelCause]) -> String {
         match cause {
             PixelCause::Setting(flag) => flags.push(flag.as_str()),
             PixelCause::DenseLayers => {
-                steps.push(format!("begin --layers with {}", ResNet::STAGE_FEATURES))
+                steps.push(format!("begin --layers with {}", Pretrained::DEFAULT.features()))
             }
             PixelCause::Federated
             | PixelCause::NoFolder

@@ -13,7 +13,7 @@ use ndarray::Array2;
 use crate::{
     data::BatchSizeError,
     ff::{
-        Activations, FirstInput, Network, NetworkSpec, Phase, ProductBaseline, Products, Shard,
+        Activations, FirstInput, Network, NetworkSpec, Phase, Precision, ProductBaseline, Shard,
         Workers, decode, encode,
     },
     model::scored_samples,
@@ -44,7 +44,7 @@ const INTEGER_GAIN: f64 = 2.8;
 
 /// How many times as fast a step of this network is as one with floats. All other work takes equally long.
 pub(crate) fn gain(network: &NetworkSpec) -> f64 {
-    if network.layers.products() == Products::I8 { INTEGER_GAIN } else { 1.0 }
+    if network.layers.products() == Precision::I8 { INTEGER_GAIN } else { 1.0 }
 }
 
 /// The cost of a step.

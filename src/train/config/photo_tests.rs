@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use super::{tests::parse, *};
-use crate::ff::{Key, Purpose, ResNet};
+use crate::ff::{Key, Pretrained, Purpose};
 use crate::{
     backbone::{PixelCause, pixel_causes},
     data::{BackboneId, Data, Source},
@@ -44,7 +44,7 @@ fn harmless_settings_keep_features_and_build() {
     let folder = tempfile::tempdir().unwrap();
     let photos = pictures(folder.path(), 64, |_, _, tone| tone);
     let backbone = BackboneId::torchvision().with_stages(96);
-    let width = ResNet::STAGE_FEATURES;
+    let width = Pretrained::DEFAULT.features();
     let features = photos.clone().with_features(backbone, width, vec![0; 40 * width]);
     let harmless = "optimizer=adam optimizer=sgd objective=softmax objective=goodness shards=2 shards=5 \
                     activations=refreshed layers=960,64,64 recipe=tables norm=batch norm=rms head=mlp head=conv \

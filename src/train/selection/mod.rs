@@ -9,7 +9,7 @@ use crate::{
     data::{Column, Data, gather},
     ff::{Answers, Inline, Objective},
     model::OodDetector,
-    spec::{MAX_SPEC_BYTES, Placement, Run, Spec, SpecBuilder},
+    spec::{MAX_SPEC_BYTES, Placement, Run, Spec, SpecBuilder, pretrained_of},
     system::pool::Pool,
     train::{schedule::Schedule, sequential::Sequential},
 };
@@ -60,8 +60,8 @@ pub(crate) fn refined(mut run: Run, settings: &SpecBuilder) -> Run {
         }
         run.spec.form.conventions.edit(|details| details.temperature = Some(fit.hundredths));
     }
-    if run.spec.form.backbone().is_some() {
-        let ood_detector = OodDetector::of(run.data.train(1)).map(|detector| detector.to_text());
+    if let Some(pretrained) = run.spec.form.backbone().map(pretrained_of) {
+        let ood_detector = OodDetector::of(pretrained, run.data.train(1)).map(|detector| detector.to_text());
         run.spec.form.conventions.edit(|details| details.ood_detector = ood_detector);
     }
     if run.spec.canonical().len() > MAX_SPEC_BYTES {

@@ -84,8 +84,9 @@ fn describe(model: &Model) {
     if let Some(backbone) = spec.form.backbone() {
         let name = HubFile::of(backbone).map_or(backbone.hash(), |file| file.repository);
         let side = backbone.frame().side();
+        let title = crate::spec::pretrained_of(backbone).title;
         line(&format!(
-            "backbone  ResNet-18 ({name}), which turns a photo of {side} x {side} into these features"
+            "backbone  {title} ({name}), which turns a photo of {side} x {side} into these features"
         ));
     }
     if let Some([learnt, opposite]) = spec.background().in_words() {

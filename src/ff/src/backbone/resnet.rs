@@ -122,13 +122,6 @@ impl ResNet {
     }
 }
 
-#[doc(hidden)]
-impl AsRef<FrozenNetwork> for ResNet {
-    fn as_ref(&self) -> &FrozenNetwork {
-        &self.frozen
-    }
-}
-
 impl Network {
     /// A network whose stages have the weights of a ResNet, and whose heads are new.
     ///

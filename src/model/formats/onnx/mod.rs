@@ -13,7 +13,7 @@ use crate::{
     data::Column,
     ff::{
         Attribute, FrozenNetwork, LabelEmbedding, Network, NetworkError, NetworkSpec, Norm,
-        Objective, OnnxGraph as _, OnnxValue, Pretrained, ResNet, Tensor,
+        Objective, OnnxGraph as _, OnnxValue, Pretrained, Tensor,
     },
     spec::{Classifier, Spec},
 };
@@ -29,12 +29,12 @@ const TINY: f32 = 1e-12;
 
 pub(crate) fn to_onnx(
     spec: &Spec,
-    backbone: Option<&ResNet>,
+    backbone: Option<&FrozenNetwork>,
     network: &Network,
     metadata: &BTreeMap<String, String>,
 ) -> io::Result<Vec<u8>> {
     let mut graph = Graph::default();
-    let bytes = input(&mut graph, spec, backbone.map(AsRef::as_ref));
+    let bytes = input(&mut graph, spec, backbone);
     let scores = match spec.network.layers.pretrained().zip(network.to_published()) {
         Some((pretrained, tensors)) => {
             by_stages(&mut graph, spec, pretrained, &tensors, &bytes).map_err(io::Error::other)?
