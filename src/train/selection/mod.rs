@@ -61,7 +61,8 @@ pub(crate) fn refined(mut run: Run, settings: &SpecBuilder) -> Run {
         run.spec.form.conventions.edit(|details| details.temperature = Some(fit.hundredths));
     }
     if let Some(pretrained) = run.spec.form.backbone().map(pretrained_of) {
-        let ood_detector = OodDetector::of(pretrained, run.data.train(1)).map(|detector| detector.to_text());
+        let ood_detector =
+            OodDetector::of(pretrained, run.data.train(1)).map(|detector| detector.to_text());
         run.spec.form.conventions.edit(|details| details.ood_detector = ood_detector);
     }
     if run.spec.canonical().len() > MAX_SPEC_BYTES {
