@@ -88,6 +88,9 @@ pub enum Features {
 }
 
 impl Features {
+    /// What photos get unless the settings say otherwise.
+    pub(crate) const DEFAULT: &Self = &Self::Resnet18;
+
     /// The setting that names this backbone.
     pub(crate) fn of(backbone: &BackboneId) -> Self {
         let is_default =

@@ -90,14 +90,19 @@ pub(crate) fn check_with_best_weights(
     let mut lacks_default = false;
     let best = with_backbone(supply, sink, |sink| {
         let run = given.check_with(Fallback::Refused, &mut file_progress(sink));
-        lacks_default = matches!(&run, Err(SpecArgsError::Features(FeaturesError::Missing { id, .. })) if *id == BackboneId::torchvision());
+        lacks_default = match &run {
+            Err(SpecArgsError::Features(FeaturesError::Missing { id, .. })) => {
+                *id == default_weights(Fallback::Refused)
+            }
+            _ => false,
+        };
         run
     });
     match best {
         Err(error)
             if lacks_default
                 && given.init.is_none()
-                && default_weights(Fallback::Allowed).is_resnet18() =>
+                && default_weights(Fallback::Allowed) != default_weights(Fallback::Refused) =>
         {
             let why = error.to_string().replacen("the pretrained network", "a better one", 1);
             note(sink, format!("using the pretrained network of an earlier version: {why}"));

@@ -4,6 +4,7 @@ use crate::{
     backbone::{PixelCause, pixel_causes},
     data::{Data, SampleKind, kind_of},
     ff::Pretrained,
+    spec::Features,
     train::config::RunConfig,
 };
 
@@ -21,7 +22,7 @@ pub(crate) fn pixel_note(config: &RunConfig, data: &Data) -> Option<String> {
     let (why, way) = if config.init.is_some() {
         ("the model of --init reads pixels".to_owned(), "start without --init".to_owned())
     } else if causes.is_empty() {
-        ("this run was begun on them".to_owned(), "add --features resnet18".to_owned())
+        ("this run was begun on them".to_owned(), format!("add --features {}", Features::DEFAULT))
     } else {
         (causes.iter().map(why).collect::<Vec<_>>().join(", and "), way(&causes))
     };
@@ -64,7 +65,7 @@ fn way(causes: &[PixelCause]) -> String {
     }
     if needs_asking {
         let scope = if causes.contains(&PixelCause::Federated) { " on every machine" } else { "" };
-        steps.push(format!("add --features resnet18{scope}"));
+        steps.push(format!("add --features {}{scope}", Features::DEFAULT));
     }
     steps.join(", and ")
 }

@@ -90,7 +90,7 @@ impl RunConfig {
         let own = form.backbone().map(BackboneId::weights);
         let is_same = match &self.settings.features {
             None => true,
-            Some(Features::Resnet18) => {
+            Some(asked) if asked == Features::DEFAULT => {
                 own.is_some_and(|weights| backbone::HubFile::of(&weights).is_some())
             }
             Some(asked) => backbone::resolve(asked, Fallback::Allowed)? == own,
@@ -105,7 +105,7 @@ impl RunConfig {
         fallback: Fallback,
         watch: &mut Watch<'_>,
     ) -> Result<Run, SpecArgsError> {
-        let asked = self.settings.features.as_ref().unwrap_or(&Features::Resnet18);
+        let asked = self.settings.features.as_ref().unwrap_or(Features::DEFAULT);
         let weights = backbone::resolve(asked, fallback)?.ok_or(FeaturesError::NothingToTune)?;
         let sides = BackboneId::MIN_SIDE..=PHOTO_SIDE;
         if let Some(side) = self.reading.image_size.filter(|side| !sides.contains(side)) {
@@ -141,7 +141,7 @@ impl RunConfig {
             self.hints()
         };
         let images = reading::read_previews(&source, &reading, &hints, watch)?;
-        let asked = self.settings.features.as_ref().unwrap_or(&Features::Resnet18);
+        let asked = self.settings.features.as_ref().unwrap_or(Features::DEFAULT);
         let backbone = backbone::backbone_for(asked, &plain, &images, Fallback::Allowed)?;
         let backbone = backbone.ok_or(FeaturesError::NothingToTune)?;
         let data = backbone::extract(images, Some(&source), &backbone, watch)?;
@@ -204,7 +204,7 @@ impl RunConfig {
         }
         let data = self.read_files(source, watch)?;
         let by_default = || match pixel_causes(&self.settings, &self.reading, &data).is_empty() {
-            true => &Features::Resnet18,
+            true => Features::DEFAULT,
             false => &Features::None,
         };
         let asked = asked.unwrap_or_else(by_default);
