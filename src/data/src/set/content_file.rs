@@ -36,6 +36,9 @@ fn checksum(sample: &[u8]) -> Checksum {
     std::array::from_fn(|at| hash.as_bytes()[at])
 }
 
+// Programs rely on `Data` being unwind safe. It is: every use of the file begins with a seek.
+impl std::panic::RefUnwindSafe for ContentFile {}
+
 impl ContentFile {
     pub(super) fn scan(mut file: File, shape: Shape) -> io::Result<Scanned> {
         file.rewind()?;
