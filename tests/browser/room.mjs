@@ -80,6 +80,7 @@ export function room(program, names) {
         if (await started.ended !== 0) throw new Error(`ffp2p ${args.join(' ')}: ${started.lines.at(-1)}`);
         return started.lines;
       },
+      curl: (...args) => ip('netns', 'exec', space, 'curl', '--silent', '--noproxy', '*', ...args),
       sentBytes: () => JSON.parse(ip('-n', space, '-s', '-j', 'link', 'show', 'eth0'))[0].stats64.tx.bytes,
       browser() {
         const executablePath = join(home, 'browser');

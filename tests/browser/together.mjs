@@ -86,15 +86,10 @@ async function refusals(guest, link, ended, hostAddress) {
   await refuses('a long name', `${link}/name`, 'x'.repeat(41), '1 to 40');
   for (let number = 3; number <= 40; number++) await request(guest, `${link}/name`, `pupil ${number}`);
   await refuses('a name too many', `${link}/name`, 'one more', 'enough names');
-  // Requests come faster than they are earned, so some round is refused.
-  const flood = await guest.evaluate(async () => {
-    for (let round = 0; round < 100; round++) {
-      const refused = (await Promise.all(Array.from({ length: 200 }, () => fetch('/x/y')))).find((it) => it.status === 429);
-      if (refused) return refused.text();
-    }
-    return '';
-  });
-  check(flood.includes('too much at once'), `a flood of requests: ${flood.trim()}`);
+  // A browser on a busy machine is too slow to use up its requests.
+  const answers = phone.curl(`${new URL(link).origin}/x/[1-3000]`).split('\n');
+  const refusal = answers.find((line) => line.includes('too much at once'));
+  check(refusal, `a flood of requests: ${refusal}`);
 }
 
 async function accuracy(model) {
