@@ -48,8 +48,11 @@ fn hold(reason: &str, wait: impl FnOnce()) -> std::io::Result<()> {
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()?;
+    let _input = inhibitor.stdin.take();
+    // It exits at once where systemd refuses, and must not stay a zombie.
+    thread::Builder::new().spawn(move || inhibitor.wait())?;
     wait();
-    inhibitor.wait().map(drop)
+    Ok(())
 }
 
 /// Passes events on, and keeps the computer awake from a long reading or the start of a run until its end.

@@ -22,14 +22,32 @@ impl OutputArgs {
     }
 }
 
-/// Chains the sinks. With the default store, the run's folder gets a summary, and a log unless `--log` is given.
+/// The sinks of a process that trains.
 pub(crate) fn event_sinks(
     output: &OutputArgs,
     page_by_default: bool,
     is_default_store: bool,
 ) -> Result<Box<dyn EventSink>, CommandError> {
-    let mut sink: Box<dyn EventSink> =
-        Box::new(AwakeWhileTraining::new(view::for_stdout(output.json)));
+    let screen = AwakeWhileTraining::new(view::for_stdout(output.json));
+    chain(Box::new(screen), output, page_by_default, is_default_store)
+}
+
+/// The sinks of `up`. Its nodes keep the computer awake, so that they are its only child processes.
+pub(crate) fn supervisor_sinks(
+    output: &OutputArgs,
+    page_by_default: bool,
+    is_default_store: bool,
+) -> Result<Box<dyn EventSink>, CommandError> {
+    chain(view::for_stdout(output.json), output, page_by_default, is_default_store)
+}
+
+/// Chains the sinks. With the default store, the run's folder gets a summary, and a log unless `--log` is given.
+fn chain(
+    mut sink: Box<dyn EventSink>,
+    output: &OutputArgs,
+    page_by_default: bool,
+    is_default_store: bool,
+) -> Result<Box<dyn EventSink>, CommandError> {
     if let Some(path) = &output.log {
         sink = Box::new(Logged::to_file(sink, path)?);
     } else if let Some(runs) = StateDir::of_user().ok().filter(|_| is_default_store) {

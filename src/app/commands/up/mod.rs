@@ -12,7 +12,7 @@ use super::shared::{
     backbone::check_given,
     checks::{check_ending, check_out, thread_count},
     error::CommandError,
-    event_sinks::event_sinks,
+    event_sinks::supervisor_sinks,
     protocol_config::protocol_config,
     run_notes::RunNotes,
     signals::Signals,
@@ -57,7 +57,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     // A wrong spec is reported once, here, not by every node.
     let given = args.spec.clone().read()?;
-    let mut sink = event_sinks(&args.output, true, args.store.is_none())?;
+    let mut sink = supervisor_sinks(&args.output, true, args.store.is_none())?;
     let runtime = runtime()?;
     let announced = announce(&args, &given, secret.as_deref(), &runtime)?;
     let run = check_given(&given, args.store.as_deref(), None, &mut *sink)?;
