@@ -8,6 +8,9 @@
 
 #[cfg(target_arch = "aarch64")]
 mod arm;
+mod fixed;
+#[cfg(target_arch = "x86_64")]
+mod grouped;
 mod kernel;
 mod product;
 #[cfg(test)]
@@ -17,5 +20,6 @@ mod tiles;
 #[cfg(target_arch = "x86_64")]
 mod x86;
 
+pub use fixed::FixedFactor;
 pub use kernel::Kernel;
 pub use product::{COLUMNS, Line, MAX_STEPS, Product, Steps, TERMS};

@@ -1,6 +1,6 @@
 //! Every kernel that this processor can run, against the definition.
 
-use crate::{COLUMNS, Kernel, Line, MAX_STEPS, Product, Steps};
+use crate::{COLUMNS, FixedFactor, Kernel, Line, MAX_STEPS, Product, Steps};
 
 fn available() -> impl Iterator<Item = Kernel> {
     Kernel::ALL.iter().copied().filter(|kernel| kernel.is_available())
@@ -50,6 +50,36 @@ fn all_edges_equal_the_definition() {
         let product = Product::new((&left, &rows), &steps, (&right, 7));
         for kernel in available() {
             assert_eq!(result(kernel, &product), result(Kernel::Plain, &product), "{kernel:?}");
+        }
+    }
+}
+
+#[test]
+fn a_fixed_factor_equals_the_definition_where_16_bits_nearly_overflow() {
+    const LINES: usize = 23;
+    let mut state = 1_u64;
+    let steps: Steps = (0..LINES).map(|line| (4 * line, line)).collect();
+    // The first row has only the largest number. Eight weights of 32 fit with it, and eight of 33 do not.
+    let left: Vec<u8> =
+        (0..400).map(|at| if at < 4 * LINES { 127 } else { (at * at % 128) as u8 }).collect();
+    for (lowest, count) in
+        [(32, 1), (33, 1), (-33, 1), (31, 2), (20, 20), (-40, 20), (-70, 141), (-127, 255)]
+    {
+        let right = lines(3 * LINES, || {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            (lowest + (state >> 33) as i32 % count) as i8
+        });
+        for (kernel, rows) in available().flat_map(|kernel| [0, 1, 4, 9].map(|rows| (kernel, rows)))
+        {
+            let rows: Vec<usize> = (0..rows).map(|row| 37 * row).collect();
+            let product = Product::new((&left, &rows), &steps, (&right[LINES..], LINES));
+            let mut sums = vec![-1; rows.len() * product.columns()];
+            FixedFactor::new(kernel, right.clone(), LINES).multiply(
+                (&left, &rows),
+                1..3,
+                &mut sums,
+            );
+            assert_eq!(sums, result(Kernel::Plain, &product), "{kernel:?}, from {lowest}");
         }
     }
 }
