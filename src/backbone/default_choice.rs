@@ -4,12 +4,12 @@
 
 use super::{
     error::FeaturesError,
-    weights::{Fallback, resolve},
+    names::{Fallback, default_weights, resolve},
 };
 use crate::{
     data::{BackboneId, Data, PHOTO_SIDE, Reading, kind_of},
-    ff::Pretrained,
-    spec::{Features, Preset, SpecBuilder, pretrained_of},
+    ff::{Map, Pretrained},
+    spec::{Features, Preset, SpecBuilder, default_feature_count, pretrained_of},
 };
 
 /// From this side on, a picture is a photo. Large and mixed sizes have been read at this size.
@@ -21,6 +21,11 @@ const FEW_PER_CLASS: u32 = 200;
 
 /// Smaller photos are enlarged to this side, and gain nothing from more.
 const ENLARGED_SIDE: usize = 96;
+
+/// A second network sees this much of the first one's side. With more, the default would take much longer.
+const SECOND_SIDE_PERCENT: usize = 70;
+/// With less, its features make the model worse.
+const MIN_SECOND_SIDE: usize = 84;
 
 /// Why images are trained on as pixels.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +57,8 @@ pub(crate) fn causes_in_settings(settings: &SpecBuilder, reading: &Reading) -> V
     ];
     let dense = settings.layers.as_ref().filter(|layers| !layers.is_convolutional());
     let pretrained = settings.pretrained();
-    let feature_counts = [pretrained.last_stage_features(), pretrained.features()];
+    let feature_counts =
+        [pretrained.last_stage_features(), pretrained.features(), default_feature_count()];
     let names_pixels =
         dense.is_some_and(|layers| !feature_counts.contains(&layers.map(0).values()));
     (asking.into_iter().flatten().chain(needing).map(PixelCause::Setting))
@@ -78,45 +84,60 @@ pub(crate) fn pixel_causes(
         None
     } else if !gains {
         Some(PixelCause::Small(side))
+    } else if shape.values() == default_feature_count()
+        && settings.layers.as_ref().is_some_and(|layers| layers.map(0) == Map::flat(shape.values()))
+    {
+        // The pictures happen to have as many values as the features.
+        Some(PixelCause::DenseLayers)
     } else {
         images.are_drawings().then_some(PixelCause::Drawings)
     };
     causes_in_settings(settings, reading).into_iter().chain(in_images).collect()
 }
 
-/// The side at which the default backbone sees photos whose files usually have this shorter side.
-pub(crate) fn feature_side(of_files: usize) -> usize {
-    side_for(Pretrained::DEFAULT, of_files)
+/// The features of these weights for photos whose files usually have this shorter side.
+pub(crate) fn sized(weights: &BackboneId, of_files: usize) -> BackboneId {
+    let mut wanted = of_files.max(ENLARGED_SIDE);
+    let with_side = |network: BackboneId| {
+        let pretrained = pretrained_of(&network);
+        let step = pretrained.side_step;
+        let side = pretrained.limit_side((wanted + step / 2) / step * step);
+        wanted = (side * SECOND_SIDE_PERCENT / 100).max(MIN_SECOND_SIDE);
+        network.with_stages(side)
+    };
+    weights
+        .weights()
+        .networks()
+        .map(with_side)
+        .reduce(BackboneId::beside)
+        .expect("an id has a network")
 }
 
-fn side_for(pretrained: &Pretrained, of_files: usize) -> usize {
-    let step = pretrained.side_step;
-    let nearest = (of_files.max(ENLARGED_SIDE) + step / 2) / step * step;
-    pretrained.limit_side(nearest)
-}
-
-/// The backbone that `--features` means for these images.
+/// The backbone that `--features`, or its absence, means for these images.
 pub(crate) fn backbone_for(
-    asked: &Features,
+    asked: Option<&Features>,
     settings: &SpecBuilder,
     images: &Data,
     fallback: Fallback,
 ) -> Result<Option<BackboneId>, FeaturesError> {
-    // Layers that read the last stage alone mean the features, and by default the weights, of version 0.2.0.
+    // Layers that read the features of an earlier version mean those, and by default its weights.
     let inputs = settings.layers.as_ref().map(|layers| layers.map(0).values());
-    if inputs == Some(settings.pretrained().last_stage_features()) {
-        let is_default = *asked == Features::Resnet18;
-        return if is_default {
-            Ok(Some(BackboneId::resnet18()))
-        } else {
-            resolve(asked, fallback)
+    if inputs == Some(Pretrained::DEFAULT.last_stage_features()) {
+        return match asked.filter(|asked| **asked != Features::Resnet18) {
+            Some(asked) => resolve(asked, fallback),
+            None => Ok(Some(BackboneId::resnet18())),
         };
     }
-    let Some(weights) = resolve(asked, fallback)? else { return Ok(None) };
+    let implied = (inputs == Some(Pretrained::DEFAULT.features())).then_some(&Features::Resnet18);
+    let weights = match asked.or(implied) {
+        Some(asked) => resolve(asked, fallback)?,
+        // Typed layers would not fit the features of a stand-in.
+        None if inputs.is_some() => Some(default_weights(Fallback::Refused)),
+        None => Some(default_weights(fallback)),
+    };
     // Federated machines must choose alike without comparing their images.
     let of_files = if settings.is_federated() { PHOTO_SIDE } else { images.usual_side() };
-    let side = side_for(pretrained_of(&weights), of_files);
-    Ok(Some(weights.with_stages(side).squeezed(squeezes(settings, images))))
+    Ok(weights.map(|weights| sized(&weights, of_files).squeezed(squeezes(settings, images))))
 }
 
 /// Whether whole photos are squeezed into their square, rather than cropped to it.

@@ -54,6 +54,11 @@ pub enum FeaturesError {
     /// Tuning was asked for without a pretrained network.
     #[error("--tune starts from a pretrained network; leave --features none out")]
     NothingToTune,
+    /// Tuning was asked for with a network that only runs frozen.
+    #[error(
+        "--tune: these features cannot be tuned; leave --features out to tune a ResNet-18, or leave --tune out"
+    )]
+    NotTunable,
     /// Tuning was asked for at an impossible size.
     #[error("--image-size {side}: with --tune, choose {} to {PHOTO_SIDE}", BackboneId::MIN_SIDE)]
     TuningSide {

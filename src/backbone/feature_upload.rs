@@ -8,20 +8,20 @@ use std::{collections::BTreeMap, mem::take, path::Path};
 
 use serde::{Deserialize, Serialize};
 
-use super::{default_choice::feature_side, error::FeaturesError, extraction::of_image_files};
+use super::{default_choice::sized, error::FeaturesError, extraction::of_image_files};
 use crate::{
     data::{
         BackboneId, FileHash, PHOTO_SIDE, Watch, counted, images_below, listed_names, shorter_side,
         visit_images,
     },
-    spec::feature_count,
+    spec::{feature_count, is_usable},
     text::position,
 };
 
 /// The photos of one machine, at most.
 pub(crate) const MAX_UPLOAD_PHOTOS: usize = 5_000;
-/// Holds that many records, and a header with 256 classes.
-pub(crate) const MAX_UPLOAD_BYTES: u64 = 6 << 20;
+/// Holds that many records of any backbone, and a header with 256 classes.
+pub(crate) const MAX_UPLOAD_BYTES: u64 = 32 << 20;
 /// Files of other classes that an upload names, at most.
 const MAX_WITHHELD: usize = 4 * MAX_UPLOAD_PHOTOS;
 /// Earlier names of classes that a machine remembers.
@@ -182,8 +182,9 @@ impl FeatureUpload {
         watch: &mut Watch<'_>,
     ) -> Result<(Self, Vec<String>), FeaturesError> {
         let mut listing = Listing::of(folder, classes)?;
-        let own_side = || feature_side(listing.sides.iter().copied().max().unwrap_or(PHOTO_SIDE));
-        let backbone = backbone.clone().with_stages(backbone.side().unwrap_or_else(own_side));
+        let own_side = listing.sides.iter().copied().max().unwrap_or(PHOTO_SIDE);
+        let backbone =
+            if backbone.side().is_some() { backbone.clone() } else { sized(backbone, own_side) };
         let files: Vec<_> = listing.photos.keys().take(MAX_UPLOAD_PHOTOS).copied().collect();
         let mut visit = |take_file: &mut dyn FnMut(&[u8])| {
             // A file that cannot be read again counts as unusable below.
@@ -218,7 +219,7 @@ impl FeatureUpload {
         let upload = Self { header, records: bytes[end + 1..].to_vec() };
         let count = upload.photos().count();
         let backbone = upload.backbone();
-        let is_sound = backbone.is_sound()
+        let is_sound = is_usable(backbone)
             && backbone.side().is_some()
             && count <= MAX_UPLOAD_PHOTOS
             && upload.header.withheld.len() <= MAX_WITHHELD

@@ -6,6 +6,7 @@ use crate::{
     data::BackboneId,
     ff::{Pretrained, PublishedWeights},
     spec::{Spec, pretrained_of, published_weights},
+    text::megabytes,
 };
 
 pub(super) const HUB: &str = "https://huggingface.co";
@@ -26,13 +27,21 @@ pub(crate) struct HubFile {
 }
 
 impl HubFile {
-    /// The file of a backbone, unless it is a user's own.
+    /// The file of one network, unless it is a user's own.
     pub(crate) fn of(id: &BackboneId) -> Option<Self> {
         let pretrained = pretrained_of(id);
         let at = published_weights(pretrained).position(|published| published == id.weights())?;
         let PublishedWeights { repository, revision, licence, .. } = pretrained.weights[at];
         let title = pretrained.title;
         Some(Self { title, licence, repository, revision, name: FILE_NAME, blob: blob_of(id) })
+    }
+
+    /// What the user is told before a download.
+    pub(crate) fn describe(files: &[Self]) -> String {
+        let describe = |Self { title, repository, licence, blob, .. }: &Self| {
+            format!("{title} ({repository}, {}, {licence} licence)", megabytes(blob.size))
+        };
+        files.iter().map(describe).collect::<Vec<_>>().join(" and ")
     }
 
     /// Its address on the hub or on a mirror.

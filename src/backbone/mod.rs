@@ -23,14 +23,14 @@ mod extraction;
 #[cfg(feature = "net")]
 pub(crate) mod feature_upload;
 mod hub_file;
+mod names;
 #[cfg(feature = "net")]
 pub(crate) mod pooled;
 mod reduction;
 mod weights;
 
 pub(crate) use default_choice::{
-    MIN_PHOTO_SIDE, PixelCause, backbone_for, causes_in_settings, feature_side, pixel_causes,
-    squeezes,
+    MIN_PHOTO_SIDE, PixelCause, backbone_for, causes_in_settings, pixel_causes, sized, squeezes,
 };
 pub use error::FeaturesError;
 pub use extraction::extract;
@@ -38,8 +38,7 @@ pub(crate) use extraction::extract_turned;
 #[cfg(feature = "net")]
 pub(crate) use extraction::forget_photos;
 pub(crate) use hub_file::{HubFile, blob_of, initial_weights};
+pub(crate) use names::{Fallback, default_weights, resolve, tunable_weights};
 pub(crate) use reduction::reduce;
 pub use weights::Backbone;
-pub(crate) use weights::{
-    Fallback, cached_file, default_weights, resolve, tensors_in, weights_file,
-};
+pub(crate) use weights::{cached_file, missing_networks, tensors_in, weights_file};

@@ -3,7 +3,6 @@
 use std::{fmt::Display, fs::File, io::Read as _, path::Path, sync::Arc};
 
 use bytes::Bytes;
-use ffp2p_proto::Hash;
 use parking_lot::Mutex;
 use safetensors::{Dtype, SafeTensors};
 
@@ -13,20 +12,20 @@ use super::{
 };
 use crate::{
     cache::models,
-    data::{BackboneId, PHOTO_SIDE},
+    data::{BackboneId, PHOTO_SIDE, rescaled},
     ff::{FrozenNetwork, Pretrained, ResNet, Tensor},
-    spec::{Features, further_network, pretrained_of, published_weights, weights_for},
+    spec::{is_usable, pretrained_of, weights_for},
     text::{megabytes, shown, shown_path},
 };
 
 /// Characters shown of a tensor's name.
 const MAX_SHOWN: usize = 100;
 
-/// A pretrained network that turns photos into features.
+/// A pretrained network that turns photos into features, or two side by side.
 #[derive(Debug)]
 pub struct Backbone {
     id: BackboneId,
-    frozen: FrozenNetwork,
+    networks: Vec<FrozenNetwork>,
     /// The same weights, for [`Backbone::network`].
     resnet: Option<ResNet>,
 }
@@ -35,7 +34,7 @@ pub struct Backbone {
 static LATEST: Mutex<Option<Arc<Backbone>>> = Mutex::new(None);
 
 impl Backbone {
-    /// Reads weights in timm's or torchvision's layout, and caches the file for models that need it.
+    /// Reads a ResNet-18 in timm's layout or a DINOv2 in that of `transformers`, and caches the file for models that need it.
     ///
     /// # Errors
     /// If it is not such a safetensors file, or cannot be cached.
@@ -54,7 +53,9 @@ impl Backbone {
                 ))
             })?;
         let pretrained = recognize(&bytes).map_err(wrong)?;
-        let backbone = Self::parse(pretrained, &bytes).map_err(wrong)?;
+        let network = parse(pretrained, &bytes).map_err(wrong)?;
+        let backbone =
+            Self::remembered(weights_for(pretrained, BackboneId::of(&bytes)), vec![network]);
         models::keep_model(blob_of(&backbone.id), &bytes).map_err(|error| {
             wrong(format!(
                 "it cannot be cached ({error}); name a writable folder in XDG_CACHE_HOME"
@@ -68,28 +69,30 @@ impl Backbone {
     /// # Errors
     /// If it is not there.
     pub fn cached(id: &BackboneId) -> Result<Arc<Self>, FeaturesError> {
+        let weights = id.weights();
         let latest = LATEST.lock().clone();
-        if let Some(latest) = latest.filter(|latest| latest.id == id.weights()) {
+        if let Some(latest) = latest.filter(|latest| latest.id == weights) {
             return Ok(latest);
         }
-        let file = weights_file(id)?;
         let wrong = |reason| FeaturesError::File { path: id.hash().into(), reason };
-        if id.architecture().is_some_and(|name| further_network(name).is_none()) {
+        if !is_usable(&weights) {
             return Err(wrong(
                 "this version does not know its network; install a newer one".into(),
             ));
         }
-        Self::parse(pretrained_of(id), &file).map_err(wrong)
+        let mut networks = Vec::new();
+        for network in weights.networks() {
+            let file = cached_file(&network).ok_or_else(|| missing(&weights))?;
+            networks.push(parse(pretrained_of(&network), &file).map_err(wrong)?);
+        }
+        Ok(Self::remembered(weights, networks))
     }
 
-    fn parse(pretrained: &'static Pretrained, bytes: &[u8]) -> Result<Arc<Self>, String> {
-        let tensors = tensors_in(pretrained, bytes)?;
-        let frozen = FrozenNetwork::new(pretrained, pretrained.channels, &tensors)
-            .map_err(|error| not_weights_for(pretrained, &error))?;
-        let id = weights_for(pretrained, BackboneId::of(bytes));
-        let backbone = Arc::new(Self { id, resnet: ResNet::of(&frozen), frozen });
+    fn remembered(id: BackboneId, networks: Vec<FrozenNetwork>) -> Arc<Self> {
+        let resnet = networks.iter().find_map(ResNet::of);
+        let backbone = Arc::new(Self { id, networks, resnet });
         *LATEST.lock() = Some(Arc::clone(&backbone));
-        Ok(backbone)
+        backbone
     }
 
     /// The id of its file.
@@ -98,29 +101,56 @@ impl Backbone {
         &self.id
     }
 
-    /// Its layers.
+    /// The layers of its ResNet-18.
     ///
     /// # Panics
-    /// If it is no ResNet-18. This version knows no other network.
+    /// If it has none, as with `--features dinov2`.
     #[must_use]
     pub fn network(&self) -> &ResNet {
-        self.resnet.as_ref().expect("the backbone is a ResNet-18")
+        self.resnet.as_ref().expect("the backbone has a ResNet-18")
     }
 
-    pub(crate) fn frozen(&self) -> &FrozenNetwork {
-        &self.frozen
+    pub(crate) fn frozen(&self) -> &[FrozenNetwork] {
+        &self.networks
     }
 
     /// The features of decoded photos, as `id` defines them.
     pub(crate) fn features(&self, id: &BackboneId, photos: &[&[u8]]) -> Vec<u8> {
-        let Some(side) = id.side() else {
-            let features = |photo: &&[u8]| self.frozen.last_stage_features(photo, PHOTO_SIDE);
-            return photos.iter().flat_map(features).collect();
-        };
-        // Small photos share their products, as far as their maps fit the processor's cache.
-        let together = photos.chunks((PHOTO_SIDE * PHOTO_SIDE / (side * side)).max(1));
-        together.flat_map(|photos| self.frozen.features(photos, side).concat()).collect()
+        let mut rows = vec![Vec::new(); photos.len()];
+        for (at, (network, frozen)) in id.networks().zip(&self.networks).enumerate() {
+            let features = if at == 0 {
+                features_of(frozen, &network, photos)
+            } else {
+                let resized: Vec<_> = photos
+                    .iter()
+                    .map(|photo| rescaled(photo, id.frame(), network.frame()))
+                    .collect();
+                features_of(
+                    frozen,
+                    &network,
+                    &resized.iter().map(Vec::as_slice).collect::<Vec<_>>(),
+                )
+            };
+            rows.iter_mut().zip(features).for_each(|(row, features)| row.extend(features));
+        }
+        rows.concat()
     }
+}
+
+fn features_of(frozen: &FrozenNetwork, id: &BackboneId, photos: &[&[u8]]) -> Vec<Vec<u8>> {
+    let side = id.frame().side();
+    if id.is_last_stage_only() {
+        return photos.iter().map(|photo| frozen.last_stage_features(photo, side)).collect();
+    }
+    // Small photos share their products, as far as their maps fit the processor's cache.
+    let together = photos.chunks((PHOTO_SIDE * PHOTO_SIDE / (side * side)).max(1));
+    together.flat_map(|photos| frozen.features(photos, side)).collect()
+}
+
+fn parse(pretrained: &'static Pretrained, bytes: &[u8]) -> Result<FrozenNetwork, String> {
+    let tensors = tensors_in(pretrained, bytes)?;
+    FrozenNetwork::new(pretrained, pretrained.channels, &tensors)
+        .map_err(|error| not_weights_for(pretrained, &error))
 }
 
 /// The floating-point tensors of a file. Batch normalisation also stores an integer, which nothing needs.
@@ -132,43 +162,6 @@ pub(crate) fn tensors_in(pretrained: &Pretrained, bytes: &[u8]) -> Result<Vec<Te
         Tensor { name: name.to_owned(), shape: view.shape().to_vec(), data }
     });
     Ok(tensors.collect())
-}
-
-/// Whether the weights of version 0.2.0 may stand in for the default ones, if only they are in the cache.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fallback {
-    Allowed,
-    Refused,
-}
-
-/// The weights that `--features` names. A hash names a file in the cache.
-pub(crate) fn resolve(
-    features: &Features,
-    fallback: Fallback,
-) -> Result<Option<BackboneId>, FeaturesError> {
-    let path = match features {
-        Features::None => return Ok(None),
-        Features::Resnet18 => return Ok(Some(default_weights(fallback))),
-        Features::File(path) => path,
-    };
-    if let Some(pretrained) = path.to_str().and_then(further_network) {
-        return Ok(published_weights(pretrained).next());
-    }
-    let hash = path.to_str().filter(|name| Hash::from_hex(name).is_some());
-    if let Some(id) = hash.and_then(weights_with_hash) {
-        return Ok(Some(id));
-    }
-    let cached = hash.and_then(|hash| models::model_path(hash).ok()).filter(|path| path.exists());
-    Ok(Some(Backbone::import(cached.as_ref().unwrap_or(path))?.id.clone()))
-}
-
-pub(crate) fn default_weights(fallback: Fallback) -> BackboneId {
-    let best = BackboneId::torchvision();
-    let earlier = BackboneId::resnet18();
-    let falls_back = fallback == Fallback::Allowed
-        && cached_file(&best).is_none()
-        && cached_file(&earlier).is_some();
-    if falls_back { earlier } else { best }
 }
 
 /// The network whose weights a file holds. The file must have no others: a deeper or richer variant has every tensor
@@ -185,6 +178,7 @@ fn recognize(bytes: &[u8]) -> Result<&'static Pretrained, String> {
     let classifier = format!("{}.", pretrained.classifier);
     let is_expected = |name: &str| {
         used.iter().any(|used| used == name)
+            || pretrained.unused.contains(&name)
             || name.starts_with(&classifier)
             || name.ends_with(".num_batches_tracked")
     };
@@ -205,10 +199,12 @@ fn not_weights_for(pretrained: &Pretrained, error: &dyn Display) -> String {
 
 /// The name under which users copy published weights into the cache by hand.
 fn copied_name(id: &BackboneId) -> String {
-    format!("{}.safetensors", pretrained_of(id).name)
+    // Networks with the same weights share the file.
+    let first = weights_with_hash(id.hash());
+    format!("{}.safetensors", pretrained_of(first.as_ref().unwrap_or(id)).name)
 }
 
-/// The backbone's file, if the cache has it.
+/// The file of one network, if the cache has it.
 pub(crate) fn cached_file(id: &BackboneId) -> Option<Bytes> {
     let copied = || models::read_verified(&models::model_path(&copied_name(id)).ok()?, blob_of(id));
     models::kept_model(blob_of(id)).or_else(copied)
@@ -219,14 +215,22 @@ pub(crate) fn weights_file(id: &BackboneId) -> Result<Bytes, FeaturesError> {
     cached_file(id).ok_or_else(|| missing(&id.weights()))
 }
 
+/// The networks of a backbone that the cache lacks.
+pub(crate) fn missing_networks(id: &BackboneId) -> Vec<BackboneId> {
+    id.weights().networks().filter(|network| cached_file(network).is_none()).collect()
+}
+
 fn missing(id: &BackboneId) -> FeaturesError {
-    let (what, name) = match HubFile::of(id) {
-        Some(file) => (file.address(HUB, file.revision), copied_name(id)),
-        None => {
-            ("the file that --features named for the training".to_owned(), id.hash().to_owned())
-        }
+    let copy = |id: &BackboneId| {
+        let (what, name) = match HubFile::of(id) {
+            Some(file) => (file.address(HUB, file.revision), copied_name(id)),
+            None => {
+                ("the file that --features named for the training".to_owned(), id.hash().to_owned())
+            }
+        };
+        let place = models::model_path(&name).map_or(name, |path| shown_path(&path));
+        format!("{what} ({}) to {place}", megabytes(id.size()))
     };
-    let place = models::model_path(&name).map_or(name, |path| shown_path(&path));
-    let advice = format!("copy {what} ({}) to {place}", megabytes(id.size()));
-    FeaturesError::Missing { id: id.clone(), advice }
+    let copies: Vec<String> = missing_networks(id).iter().map(copy).collect();
+    FeaturesError::Missing { id: id.clone(), advice: format!("copy {}", copies.join(" and ")) }
 }

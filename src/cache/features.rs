@@ -14,8 +14,8 @@ use ffp2p_files::{LockedFile, claim_private_folder, open_private_file};
 use super::files::{CONTENT, SHORT_HASH, data_folder};
 use crate::{
     data::{BackboneId, FileHash},
-    ff::Rounding,
-    spec::feature_count,
+    ff::{Pretrained, Rounding},
+    spec::{feature_count, pretrained_of},
 };
 
 /// Raise this when preprocessing or quantisation changes for all photos.
@@ -26,7 +26,10 @@ const MAX_RECORDS: u64 = 2_000_000;
 
 /// How the name of a backbone's folder begins.
 fn folder_prefix(backbone: &BackboneId) -> String {
-    let network = backbone.architecture().map_or_else(String::new, |name| format!("{name}-"));
+    let names: Vec<&str> =
+        backbone.networks().map(|network| pretrained_of(&network).name).collect();
+    let network =
+        if names == [Pretrained::DEFAULT.name] { String::new() } else { names.join("-") + "-" };
     let stages = if backbone.side().is_some() { "stages-" } else { "" };
     format!("features-{network}{stages}")
 }
@@ -34,10 +37,15 @@ fn folder_prefix(backbone: &BackboneId) -> String {
 /// The features in each record of the folder with this name.
 #[cfg(feature = "net")]
 fn features_in(folder: &str) -> Option<usize> {
-    let kinds = crate::ff::Pretrained::ALL.iter().flat_map(|pretrained| {
-        let last_stage = crate::spec::weights_for(pretrained, BackboneId::of(&[]));
-        [last_stage.clone().with_stages(*pretrained.sides.end()), last_stage]
-    });
+    let weights = || {
+        Pretrained::ALL
+            .iter()
+            .map(|pretrained| crate::spec::weights_for(pretrained, BackboneId::of(&[])))
+    };
+    let singles = || weights().map(|weights| weights.with_stages(BackboneId::MIN_SIDE));
+    let pairs =
+        singles().flat_map(|first| singles().map(move |second| first.clone().beside(second)));
+    let kinds = weights().chain(singles()).chain(pairs);
     let matching = kinds.filter(|kind| folder.starts_with(&folder_prefix(kind)));
     matching.max_by_key(|kind| folder_prefix(kind).len()).as_ref().map(feature_count)
 }
@@ -59,7 +67,10 @@ impl PhotoCache {
         let kind = folder_prefix(backbone);
         let side = backbone.side().map_or_else(String::new, |side| format!(" {side}"));
         let fit = if backbone.frame().is_squeezed() { " squeezed" } else { "" };
-        let key = format!("{VERSION} {} {}{side}{fit}", backbone.hash(), Rounding::measured());
+        let mut key = format!("{VERSION} {} {}{side}{fit}", backbone.hash(), Rounding::measured());
+        for second in backbone.networks().skip(1) {
+            key += &format!(" {} {}", second.hash(), second.frame().resized());
+        }
         let name = format!("{kind}{}", &blake3::hash(key.as_bytes()).to_hex()[..SHORT_HASH]);
         let folder = data_folder()?.join(name);
         claim_private_folder(&folder)?;

@@ -8,10 +8,11 @@ use super::{
 };
 use crate::{
     backbone::{
-        Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_weights, feature_side,
+        Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, default_weights,
         pooled::{Pooled, is_features},
+        sized, tunable_weights,
     },
-    data::{PHOTO_SIDE, Tones, photo, shorter_side},
+    data::{BackboneId, PHOTO_SIDE, Tones, photo, shorter_side},
     system::pool::Pool,
     text::shown,
     train::{
@@ -25,7 +26,7 @@ const MIN_PHOTOS: usize = 5;
 /// Photos that are timed.
 const TIMED: usize = 3;
 /// Seconds for the features of a photo, until the backbone is here to be timed.
-const USUAL_FEATURES: f64 = 0.06;
+const USUAL_FEATURES: f64 = 0.08;
 /// Seconds to start a node and to train on features.
 const OVERHEAD: f64 = 4.0;
 
@@ -41,7 +42,7 @@ impl Project {
             || self.model().is_ok_and(|model| model.spec.form.conventions.is_fine_tuning());
         if self.given(false).init.is_some() && is_tuned() {
             let photos = self.photo_count();
-            let weights = default_weights(Fallback::Allowed);
+            let weights = tunable_weights(Fallback::Allowed);
             if let Some(seconds) = bench::tuning_seconds(&weights, photos, self.photo_side()?) {
                 return Ok(OVERHEAD + seconds / threads as f64);
             }
@@ -67,6 +68,19 @@ impl Project {
     pub(crate) fn needs_backbone(&self) -> bool {
         let is_large = || self.photo_side().is_ok_and(|side| side >= MIN_PHOTO_SIDE);
         !self.has_table() && (is_large() || Pooled::find(&self.source()).is_some())
+    }
+
+    /// The weights behind its contributed features, or else behind its model. A project keeps them.
+    pub(crate) fn own_weights(&self) -> Option<BackboneId> {
+        match Pooled::find(&self.source()) {
+            Some(pooled) => Some(pooled.backbone().weights()),
+            None => self.model().ok()?.spec.form.backbone().map(BackboneId::weights),
+        }
+    }
+
+    /// Those, or else the best ones that are at hand.
+    pub(crate) fn weights(&self) -> BackboneId {
+        self.own_weights().unwrap_or_else(|| default_weights(Fallback::Allowed))
     }
 
     /// About as many as it trains on.
@@ -113,7 +127,7 @@ impl Project {
         let id = match Pooled::find(&self.source()) {
             Some(pooled) => pooled.backbone().clone(),
             None if side < MIN_PHOTO_SIDE => return Ok(None),
-            None => default_weights(Fallback::Allowed).with_stages(feature_side(side)),
+            None => sized(&self.weights(), side),
         };
         let began = Instant::now();
         let pixels: Vec<_> = timed

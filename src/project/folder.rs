@@ -19,7 +19,10 @@ use super::{
     error::{ProjectError, failed, refused},
     names::{known, listed, numbered, unused},
 };
-use crate::{backbone::pooled::Pooled, data::Source, text::shown_path, train::config::RunConfig};
+use crate::{
+    backbone::pooled::Pooled, data::Source, spec::Features, text::shown_path,
+    train::config::RunConfig,
+};
 
 const MAX_PROJECTS: usize = 1000;
 const SETTINGS: &str = "settings.json";
@@ -296,6 +299,12 @@ impl Project {
         let init = Some(self.model_path()).filter(|model| continues && model.exists());
         let mut given =
             RunConfig { data: Some(self.source().to_string()), init, ..RunConfig::default() };
+        if self.contributors_path().exists() && Pooled::find(&self.source()).is_none() {
+            // It never continues its model, but keeps that model's network.
+            let own =
+                self.model().ok().and_then(|model| model.spec.form.backbone().map(Features::of));
+            given.settings.features = own.filter(|own| *own != Features::for_photos());
+        }
         let example = fs::read_to_string(self.folder.join(EXAMPLE));
         if example.is_ok_and(|count| count == self.example_count().to_string()) {
             given.settings.epochs = Some(EXAMPLE_EPOCHS);

@@ -5,6 +5,7 @@ use std::{fmt, path::PathBuf};
 pub use ffp2p_proto::Placement;
 use serde::{Deserialize, Serialize};
 
+use super::settings::backbones::{feature_count, named_weights, pretrained_of};
 use crate::{data::BackboneId, ff::Objective};
 
 /// The activations that a layer outputs for the next one.
@@ -83,24 +84,36 @@ pub enum Features {
     None,
     /// ResNet-18, trained on ImageNet.
     Resnet18,
-    /// Other weights for a ResNet-18: a safetensors file, or its hash once it is cached.
+    /// Other weights for a known network: a safetensors file, or its hash once it is cached.
     File(PathBuf),
+    /// Another published network, such as `dinov2`, or two side by side, such as `resnet18-i8+dinov2`.
+    Named(String),
 }
 
 impl Features {
-    /// What photos get unless the settings say otherwise.
-    pub(crate) const DEFAULT: &Self = &Self::Resnet18;
+    /// What `--tune` starts from unless the settings say otherwise.
+    pub(crate) const FOR_TUNING: &Self = &Self::Resnet18;
+
+    /// What photos get unless the settings say otherwise (docs/reference/RESULTS.md, "The default for photos").
+    pub(crate) fn for_photos() -> Self {
+        Self::Named("resnet18-i8+dinov2".to_owned())
+    }
 
     /// The setting that names this backbone.
     pub(crate) fn of(backbone: &BackboneId) -> Self {
-        let is_default =
-            backbone.side().is_some() && backbone.weights() == BackboneId::torchvision();
-        if is_default || backbone.is_resnet18() {
-            Self::Resnet18
-        } else {
-            Self::File(backbone.hash().into())
-        }
+        let name = |network: BackboneId| {
+            let name = pretrained_of(&network).name;
+            let is_default =
+                !network.is_last_stage_only() && named_weights(name) == Some(network.weights());
+            if is_default || network.is_resnet18() { name } else { network.hash() }.to_owned()
+        };
+        backbone.networks().map(name).collect::<Vec<_>>().join("+").into()
     }
+}
+
+/// The number of features that photos get by default.
+pub(crate) fn default_feature_count() -> usize {
+    named_weights(&Features::for_photos().to_string()).as_ref().map_or(0, feature_count)
 }
 
 impl From<String> for Features {
@@ -108,6 +121,7 @@ impl From<String> for Features {
         match text.as_str() {
             "none" => Self::None,
             "resnet18" => Self::Resnet18,
+            name if named_weights(name).is_some() => Self::Named(text),
             _ => Self::File(text.into()),
         }
     }
@@ -119,6 +133,7 @@ impl fmt::Display for Features {
             Self::None => f.write_str("none"),
             Self::Resnet18 => f.write_str("resnet18"),
             Self::File(path) => path.display().fmt(f),
+            Self::Named(name) => f.write_str(name),
         }
     }
 }

@@ -3,6 +3,7 @@
 use ffp2p_proto::MAX_SHARDS;
 
 use super::canonical::{MAX_CLASSES, MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_WEIGHTS, SPEC_FORMAT};
+use super::choices::default_feature_count;
 use crate::{ff, text::megabytes};
 
 /// An invalid setting.
@@ -153,7 +154,7 @@ pub enum Problem {
     /// Dense layers on photos that begin with neither the features nor the pixels.
     #[error(
         "they must begin with {} to train on features, or with {pixels} to train on pixels",
-        ff::Pretrained::DEFAULT.features()
+        default_feature_count()
     )]
     PhotoInput {
         /// The values of a photo.

@@ -216,7 +216,7 @@ fn a_file_that_is_no_backbone_is_refused() {
         ("--features=se", "no use for its tensor layer4.1.se.fc1.weight)"),
         ("--features=34", "layer1.2.bn1.bias and 1 more"),
         ("--features=pets/cat/0.png", "not a ResNet-18"),
-        ("--features=resnet50", "write resnet18, none"),
+        ("--features=resnet50", "write resnet18, resnet18-i8, dinov2, none"),
     ] {
         let Outcome { code, err, .. } =
             said(on(folder.path(), "cache", &["train", "--data=folder:pets", flag]));
@@ -234,7 +234,7 @@ fn pixels_come_with_their_cause_and_the_way_to_features() {
         (
             "--layers=8000,4 --out=m",
             "--layers begins with the number of pixels",
-            "begin --layers with 960",
+            "begin --layers with 4032",
         ),
         ("--init=m", "the model of --init reads pixels", "start without --init"),
         (

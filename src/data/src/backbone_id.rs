@@ -17,10 +17,13 @@ pub struct BackboneId {
     /// Left out for the default network, so that its ids stay as they were released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     architecture: Option<String>,
+    /// A second network, whose features follow. It sees the first one's square, resized to its own side.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    beside: Option<Box<Self>>,
 }
 
 impl BackboneId {
-    /// The largest file, in bytes: five times that of the default weights.
+    /// The largest file, in bytes: about three times that of DINOv2.
     pub const MAX_BYTES: u64 = 256 << 20;
     /// The smallest side, which the last stage sees as one position.
     pub const MIN_SIDE: usize = 32;
@@ -36,7 +39,7 @@ impl BackboneId {
         Self::of_hash(Self::RESNET18, Self::HUB_BYTES)
     }
 
-    /// The default weights: torchvision's ResNet-18, which learns other photos better.
+    /// Torchvision's ResNet-18, which learns other photos better.
     #[must_use]
     pub fn torchvision() -> Self {
         Self::of_hash(Self::TORCHVISION, Self::HUB_BYTES)
@@ -51,7 +54,14 @@ impl BackboneId {
     #[doc(hidden)]
     #[must_use]
     pub fn of_hash(hash: &str, size: u64) -> Self {
-        Self { file: hash.to_owned(), size, side: None, squeezed: false, architecture: None }
+        Self {
+            file: hash.to_owned(),
+            size,
+            side: None,
+            squeezed: false,
+            architecture: None,
+            beside: None,
+        }
     }
 
     #[doc(hidden)]
@@ -64,6 +74,26 @@ impl BackboneId {
     #[doc(hidden)]
     pub fn architecture(&self) -> Option<&str> {
         self.architecture.as_deref()
+    }
+
+    /// This network with a second one beside it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn beside(self, second: Self) -> Self {
+        Self { beside: Some(Box::new(second)), ..self }
+    }
+
+    /// The id of each network alone, in the order of their features.
+    #[doc(hidden)]
+    pub fn networks(&self) -> impl Iterator<Item = Self> {
+        let all = std::iter::successors(Some(self), |id| id.beside.as_deref());
+        all.map(|id| Self { beside: None, ..id.clone() })
+    }
+
+    /// Whether the features are those of version 0.2.0.
+    #[doc(hidden)]
+    pub fn is_last_stage_only(&self) -> bool {
+        self.side.is_none() && self.architecture.is_none()
     }
 
     /// The same file, with the means of all four stages as features, for photos of `side` x `side` pixels. The side
@@ -85,10 +115,11 @@ impl BackboneId {
         self.side
     }
 
-    /// The id of the file alone.
+    /// The id of the files alone.
     #[must_use]
     pub fn weights(&self) -> Self {
-        Self { side: None, squeezed: false, ..self.clone() }
+        let beside = self.beside.as_ref().map(|second| Box::new(second.weights()));
+        Self { side: None, squeezed: false, beside, ..self.clone() }
     }
 
     #[doc(hidden)]
@@ -96,7 +127,7 @@ impl BackboneId {
         self.side.map_or(Frame::TIMM, |side| Frame::whole(side).squeezed(self.squeezed))
     }
 
-    /// BLAKE3 of the file, in hexadecimal digits.
+    /// BLAKE3 of the file, in hexadecimal digits. Of two networks side by side, this is the first one's.
     #[must_use]
     pub fn hash(&self) -> &str {
         &self.file
@@ -120,5 +151,6 @@ impl BackboneId {
         blake3::Hash::from_hex(&self.file).is_ok_and(|hash| hash.to_hex().as_str() == self.file)
             && (1..=Self::MAX_BYTES).contains(&self.size)
             && self.side.is_none_or(|side| (Self::MIN_SIDE..=PHOTO_SIDE).contains(&side))
+            && self.beside.iter().all(|second| second.beside.is_none() && second.is_sound())
     }
 }

@@ -62,7 +62,7 @@ pub use crate::{
     frame::{Frame, PHOTO_SIDE, Turn},
     limits::MAX_FILE,
     picture::{
-        is_turned, photo, picture, png_file, preview, reframed, shorter_side,
+        is_turned, photo, picture, png_file, preview, reframed, rescaled, shorter_side,
         tones::{Tones, Window},
     },
     probes::Cues,

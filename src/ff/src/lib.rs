@@ -65,9 +65,9 @@ mod spec;
 #[cfg(test)]
 mod tests;
 
-pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
 #[doc(hidden)]
-pub use backbone::{FrozenNetwork, Pretrained, PublishedWeights};
+pub use backbone::{Fidelity, FrozenNetwork, Pretrained, PublishedWeights};
+pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
 pub use change::{Change, Mean, RowKind};
 #[expect(deprecated, reason = "the old names stay public")]
 pub use deprecated::{Frame, Products};

@@ -7,9 +7,8 @@ use std::ops::Range;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 
 use crate::{
-    data::Images,
-    ff::Pretrained,
-    spec::{Spec, pretrained_of},
+    data::{BackboneId, Images},
+    spec::{Spec, feature_count, pretrained_of},
 };
 
 const CENTRES: usize = 6;
@@ -29,43 +28,75 @@ const PERCENTILE: usize = 98;
 /// Photos of one scene are so close to each other that a limit from them alone would reject the next one.
 const MIN_LIMIT: f32 = 0.15;
 
-/// A limit is stored as a byte; distances are at most the square root of 2.
+/// A limit is stored as a byte; distances seldom exceed the square root of 2.
 const LIMIT_STEPS: f32 = 170.0;
+
+/// Features that are judged together.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Group {
+    /// Where they are in a photo's features, and in a row of centres.
+    features: Range<usize>,
+    in_centres: Range<usize>,
+    zero_point: u8,
+}
+
+/// `None` unless the backbone gives the features of all stages.
+fn groups_of(backbone: &BackboneId) -> Option<Vec<Group>> {
+    let mut groups = Vec::new();
+    let mut first = 0;
+    let mut stored = 0;
+    for network in backbone.networks() {
+        network.side()?;
+        let pretrained = pretrained_of(&network);
+        for own in pretrained.detector_groups() {
+            groups.push(Group {
+                features: first + own.start..first + own.end,
+                in_centres: stored..stored + own.len(),
+                zero_point: pretrained.zero_point(),
+            });
+            stored += own.len();
+        }
+        first += pretrained.features();
+    }
+    Some(groups)
+}
 
 /// What the training photos were like.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OodDetector {
-    /// The features that are judged together. They cover all features, in order.
-    groups: Vec<Range<usize>>,
+    groups: Vec<Group>,
     /// For each group, the distance from the nearest centre that is still usual.
     limits: Vec<u8>,
-    /// Rows of features. The groups of a row are unrelated.
+    /// Rows with the features of each group in turn. The groups of a row are unrelated.
     centres: Vec<u8>,
 }
 
 impl OodDetector {
     /// `None` if there are too few photos, or these are not the features of all stages.
-    pub(crate) fn of(pretrained: &Pretrained, features: &Images) -> Option<Self> {
-        if features.count() < MIN_PHOTOS || features.width() != pretrained.features() {
+    pub(crate) fn of(backbone: &BackboneId, features: &Images) -> Option<Self> {
+        if features.count() < MIN_PHOTOS || features.width() != feature_count(backbone) {
             return None;
         }
         let count = features.count().min(MAX_PHOTOS);
         // Classes alternate, so consecutive photos would tie the choice to the number of classes.
         let order = crate::ff::epoch_order(0, 0, count as u32);
         let (held_out, learnt) = order.split_at(count / HELD_OUT);
-        let groups = pretrained.detector_groups();
+        let groups = groups_of(backbone)?;
+        let width = groups.last()?.in_centres.end;
         let mut limits = Vec::new();
-        let mut rows = vec![0; CENTRES * features.width()];
+        let mut rows = vec![0; CENTRES * width];
         for group in &groups {
-            let part = |photo: &u32| &features.row(*photo as usize)[group.clone()];
-            let centres = k_means(&learnt.iter().map(part).collect::<Vec<_>>());
-            let mut distances: Vec<f32> =
-                held_out.iter().map(|photo| nearest(&centres, part(photo)).distance).collect();
+            let part = |photo: &u32| &features.row(*photo as usize)[group.features.clone()];
+            let centres = k_means(&learnt.iter().map(part).collect::<Vec<_>>(), group.zero_point);
+            let mut distances: Vec<f32> = held_out
+                .iter()
+                .map(|photo| nearest(&centres, part(photo), group.zero_point).distance)
+                .collect();
             distances.sort_by(f32::total_cmp);
             let limit = MARGIN * distances[distances.len() * PERCENTILE / 100];
             limits.push((limit.max(MIN_LIMIT) * LIMIT_STEPS).ceil() as u8);
-            for (row, centre) in rows.chunks_exact_mut(features.width()).zip(centres) {
-                row[group.clone()].copy_from_slice(&centre);
+            for (row, centre) in rows.chunks_exact_mut(width).zip(centres) {
+                row[group.in_centres.clone()].copy_from_slice(&centre);
             }
         }
         Some(Self { groups, limits, centres: rows })
@@ -74,11 +105,12 @@ impl OodDetector {
     /// The summary that a spec records, if it is well formed.
     pub(crate) fn in_spec(spec: &Spec) -> Option<Self> {
         let bytes = STANDARD.decode(spec.form.conventions.details().ood_detector.as_ref()?).ok()?;
-        let pretrained = pretrained_of(spec.form.backbone()?);
-        let groups = pretrained.detector_groups();
+        let backbone = spec.form.backbone()?;
+        let groups = groups_of(backbone)?;
         let (limits, centres) = bytes.split_at_checked(groups.len())?;
-        let width = pretrained.features();
-        let is_sound = centres.len() == CENTRES * width && spec.form.width == width;
+        let width = groups.last()?.in_centres.end;
+        let is_sound =
+            centres.len() == CENTRES * width && spec.form.width == feature_count(backbone);
         is_sound.then(|| Self { groups, limits: limits.to_vec(), centres: centres.to_vec() })
     }
 
@@ -89,8 +121,9 @@ impl OodDetector {
     pub(crate) fn accepts(&self, features: &[u8]) -> bool {
         self.groups.iter().zip(&self.limits).all(|(group, limit)| {
             let rows = self.centres.chunks_exact(self.centres.len() / CENTRES);
-            let centres: Vec<&[u8]> = rows.map(|row| &row[group.clone()]).collect();
-            nearest(&centres, &features[group.clone()]).distance * LIMIT_STEPS <= f32::from(*limit)
+            let centres: Vec<&[u8]> = rows.map(|row| &row[group.in_centres.clone()]).collect();
+            let nearest = nearest(&centres, &features[group.features.clone()], group.zero_point);
+            nearest.distance * LIMIT_STEPS <= f32::from(*limit)
         })
     }
 }
@@ -103,9 +136,10 @@ struct Nearest {
 
 /// The nearest centre, and its distance after both are scaled to length 1. Sums are integers, so that all
 /// machines agree.
-fn nearest(centres: &[impl AsRef<[u8]>], point: &[u8]) -> Nearest {
+fn nearest(centres: &[impl AsRef<[u8]>], point: &[u8], zero_point: u8) -> Nearest {
+    let value = |byte: &u8| i32::from(*byte) - i32::from(zero_point);
     let dot = |a: &[u8], b: &[u8]| {
-        f64::from(a.iter().zip(b).map(|(a, b)| u32::from(*a) * u32::from(*b)).sum::<u32>())
+        f64::from(a.iter().zip(b).map(|(a, b)| value(a) * value(b)).sum::<i32>())
     };
     let own = dot(point, point);
     let distance = |centre: &[u8]| {
@@ -118,12 +152,12 @@ fn nearest(centres: &[impl AsRef<[u8]>], point: &[u8]) -> Nearest {
 }
 
 /// Lloyd's algorithm, from the first points.
-fn k_means(points: &[&[u8]]) -> Vec<Vec<u8>> {
+fn k_means(points: &[&[u8]], zero_point: u8) -> Vec<Vec<u8>> {
     let mut centres: Vec<Vec<u8>> = points[..CENTRES].iter().map(|point| point.to_vec()).collect();
     for _ in 0..ROUNDS {
         let mut sums = vec![(0, vec![0; points[0].len()]); CENTRES];
         for point in points {
-            let (count, sums) = &mut sums[nearest(&centres, point).centre];
+            let (count, sums) = &mut sums[nearest(&centres, point, zero_point).centre];
             *count += 1;
             sums.iter_mut().zip(*point).for_each(|(sum, feature)| *sum += u32::from(*feature));
         }
@@ -154,12 +188,15 @@ mod tests {
     #[test]
     fn new_photos_of_each_kind_are_in_distribution_and_others_are_not() {
         let photos = (0..60).flat_map(|seed| photo(2 + seed as usize % 2, seed));
-        let detector =
-            OodDetector::of(Pretrained::DEFAULT, &Images::new(WIDTH, photos.collect())).unwrap();
+        let detector = OodDetector::of(
+            &BackboneId::torchvision().with_stages(96),
+            &Images::new(WIDTH, photos.collect()),
+        )
+        .unwrap();
         assert!((100..120).all(|seed| detector.accepts(&photo(2 + seed as usize % 2, seed))));
         assert!(!detector.accepts(&photo(7, 1)) && !detector.accepts(&[0; WIDTH]));
         let mut other_texture = photo(2, 200);
-        other_texture[detector.groups[0].clone()].reverse();
+        other_texture[detector.groups[0].features.clone()].reverse();
         assert!(!detector.accepts(&other_texture));
     }
 }

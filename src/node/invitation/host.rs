@@ -4,13 +4,13 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, OnceLock},
+    sync::Arc,
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
-use ffp2p_net::{BlobSource, Config, Event, Handle, MAX_BULLETIN, MachineId};
+use ffp2p_net::{Config, Event, Handle, MAX_BULLETIN, MachineId};
 use ffp2p_proto::{BlobRef, Hash, NodeId};
 use parking_lot::Mutex;
 use tokio::{
@@ -20,13 +20,9 @@ use tokio::{
 };
 
 use super::states::{HostState, MemberState, POLL_INTERVAL, POLL_TIMEOUT, contributor_id, encoded};
-use crate::{
-    backbone::{blob_of, cached_file},
-    data::BackboneId,
-    node::{
-        JoinError, NodeError, description::invitation::announcement,
-        joining::network::runtime::runtime,
-    },
+use crate::node::{
+    JoinError, NodeError, description::invitation::announcement,
+    joining::network::runtime::runtime, sharing::ServedWeights,
 };
 
 /// The least time between two fetches from one member.
@@ -66,26 +62,6 @@ struct Peer {
 /// The peers of this invitation, which the limit on connections bounds. Each holds one upload at most.
 type Peers = BTreeMap<NodeId, Peer>;
 
-/// Serves the pretrained network, so that members need no internet.
-struct Weights {
-    backbone: BackboneId,
-    file: OnceLock<Bytes>,
-}
-
-impl BlobSource for Weights {
-    fn get(&self, hash: &Hash) -> Option<Bytes> {
-        if *hash != blob_of(&self.backbone).hash {
-            return None;
-        }
-        if let Some(file) = self.file.get() {
-            return Some(file.clone());
-        }
-        // A missing file is not remembered: the host itself may get it only later.
-        let file = cached_file(&self.backbone)?;
-        Some(self.file.get_or_init(|| file).clone())
-    }
-}
-
 /// It ends the invitation when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Inviter {
@@ -104,8 +80,7 @@ impl Inviter {
             return Err(JoinError::Input(text.to_owned()));
         }
         let network = Config { run: Some(announcement(name)), visits: false, ..network };
-        let weights =
-            Arc::new(Weights { backbone: state.backbone.weights(), file: OnceLock::new() });
+        let weights = Arc::new(ServedWeights::of(&state.backbone));
         let peers = Arc::<Mutex<Peers>>::default();
         let shared = Arc::clone(&peers);
         let (stop, stopped) = oneshot::channel();

@@ -22,8 +22,7 @@ use super::{
     states::{HostState, MemberState, POLL_INTERVAL, POLL_TIMEOUT, Round, contributor_id, encoded},
 };
 use crate::{
-    backbone::{blob_of, cached_file},
-    cache::models::keep_model,
+    backbone::missing_networks,
     data::{counted, listed_names},
     events::{EventSink, notes::note},
     node::{
@@ -35,7 +34,7 @@ use crate::{
             network::defaults::{as_visitor, on_any_port},
             search::await_run,
         },
-        sharing::fetch_model,
+        sharing::fetch_weights,
     },
     spec::Run,
     text::shown,
@@ -296,14 +295,12 @@ impl Member {
         if !photos.take_change(host_state) {
             return Ok(());
         }
-        let weights = host_state.backbone.weights();
+        let missing = missing_networks(&host_state.backbone);
         let visitor = on_any_port(&as_visitor(self.network.clone()));
-        if cached_file(&weights).is_none() {
+        if !missing.is_empty() {
             note(sink, format!("asking {} for the pretrained network", self.invitation.host_name));
-            let fetched =
-                fetch_model(self.invitation.as_member(), blob_of(&weights), visitor.clone()).await;
-            // Otherwise it is looked for elsewhere below.
-            drop(fetched.map(|file| keep_model(blob_of(&weights), &file)));
+            // What the host lacks is looked for elsewhere below.
+            fetch_weights(&self.invitation.as_member(), &missing, &visitor).await;
         }
         let supply = Supply::on(&visitor, self.may_download);
         match with_backbone(supply, sink, |sink| photos.upload(host_state, sink)) {

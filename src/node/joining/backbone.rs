@@ -7,12 +7,15 @@ use std::path::Path;
 use bytes::Bytes;
 use ffp2p_net::Config;
 
-use super::{discovery::discover_runs, network::runtime::runtime};
+use super::{
+    discovery::{FoundRun, discover_runs},
+    network::runtime::runtime,
+};
 use crate::{
     backbone::{
         Backbone, Fallback, FeaturesError, HubFile, blob_of, default_weights,
         download::{DownloadError, Hub, notes::download_notes},
-        initial_weights,
+        initial_weights, missing_networks, tunable_weights,
     },
     cache::models::keep_model,
     data::BackboneId,
@@ -81,28 +84,28 @@ pub(crate) fn check_or_resume(
     }
 }
 
-/// Falls back to the weights of version 0.2.0 only after the default ones could not be had.
+/// Falls back to the weights of an earlier version only after the default ones could not be had.
 pub(crate) fn check_with_best_weights(
     given: &RunConfig,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
-    let mut lacks_default = false;
+    let mut lacking = None;
     let best = with_backbone(supply, sink, |sink| {
         let run = given.check_with(Fallback::Refused, &mut file_progress(sink));
-        lacks_default = match &run {
-            Err(SpecArgsError::Features(FeaturesError::Missing { id, .. })) => {
-                *id == default_weights(Fallback::Refused)
-            }
-            _ => false,
-        };
+        if let Err(SpecArgsError::Features(FeaturesError::Missing { id, .. })) = &run {
+            lacking = Some(id.clone());
+        }
         run
     });
+    let has_stand_in = |weights: fn(Fallback) -> BackboneId| {
+        lacking == Some(weights(Fallback::Refused)) && lacking != Some(weights(Fallback::Allowed))
+    };
     match best {
-        Err(error)
-            if lacks_default
-                && given.init.is_none()
-                && default_weights(Fallback::Allowed) != default_weights(Fallback::Refused) =>
+        Err(error @ JoinError::NoBackbone { .. })
+            if given.init.is_none()
+                && (has_stand_in(tunable_weights)
+                    || given.settings.features.is_none() && has_stand_in(default_weights)) =>
         {
             let why = error.to_string().replacen("the pretrained network", "a better one", 1);
             note(sink, format!("using the pretrained network of an earlier version: {why}"));
@@ -133,34 +136,50 @@ pub(crate) fn with_backbone<T, E: Into<JoinError>>(
 
 /// Puts the backbone into the cache. An error completes the sentence of [`JoinError::NoBackbone`].
 fn get(id: &BackboneId, supply: Supply<'_>, sink: &mut dyn EventSink) -> Result<(), String> {
-    let from_peers = || {
-        // The caller may be inside a runtime already.
-        let file = std::thread::scope(|scope| scope.spawn(|| from_peers(id, supply)).join().ok())??;
-        note(
-            sink,
-            format!("fetched the pretrained network ({}) from a peer", megabytes(id.size())),
-        );
-        Some(file)
-    };
     let hub = Hub::of_user();
-    let on_hub = HubFile::of(id);
-    match on_hub.and_then(|file| hub.cached_by_client(&file)).or_else(from_peers) {
-        Some(file) => {
-            keep_model(blob_of(id), &file).map_err(|error| format!("it cannot be cached ({error})"))
+    let mut downloads = Vec::new();
+    // Only searched once, because that takes seconds.
+    let mut runs = None;
+    for network in missing_networks(id) {
+        let from_peers = || {
+            // The caller may be inside a runtime already.
+            let file = std::thread::scope(|scope| {
+                scope.spawn(|| from_peers(&network, supply, &mut runs)).join().ok()
+            })??;
+            note(
+                sink,
+                format!(
+                    "fetched the pretrained network ({}) from a peer",
+                    megabytes(network.size())
+                ),
+            );
+            Some(file)
+        };
+        let on_hub = HubFile::of(&network);
+        match on_hub.and_then(|file| hub.cached_by_client(&file)).or_else(from_peers) {
+            Some(file) => keep_model(blob_of(&network), &file)
+                .map_err(|error| format!("it cannot be cached ({error})"))?,
+            None => downloads.push(on_hub.ok_or("no peer has it")?),
         }
-        None => from_hub(&hub, &on_hub.ok_or("no peer has it")?, supply, sink),
     }
+    if downloads.is_empty() { Ok(()) } else { from_hub(&hub, &downloads, supply, sink) }
 }
 
-fn from_peers(id: &BackboneId, supply: Supply<'_>) -> Option<Bytes> {
+fn from_peers(
+    id: &BackboneId,
+    supply: Supply<'_>,
+    runs: &mut Option<Vec<FoundRun>>,
+) -> Option<Bytes> {
     let mut network = supply.network.cloned().or_else(supply.usual_network)?;
     let has_it = |spec: &Spec| {
-        spec.form.backbone().map(BackboneId::weights).or_else(|| initial_weights(spec)).as_ref()
-            == Some(id)
+        let own = spec.form.backbone().cloned().or_else(|| initial_weights(spec));
+        own.is_some_and(|own| own.networks().any(|network| network.hash() == id.hash()))
     };
     runtime().ok()?.block_on(async {
-        let runs = discover_runs(&network).await.ok()?.runs;
-        let runs = runs.iter().filter_map(|run| Some((run.id, run.spec.as_ref().ok()?)));
+        if runs.is_none() {
+            *runs = Some(discover_runs(&network).await.ok()?.runs);
+        }
+        let runs = runs.iter().flatten().filter_map(|run| Some((run.id, run.spec.as_ref().ok()?)));
         for (run, spec) in runs.filter(|(_, spec)| has_it(spec)).take(MAX_RUNS) {
             aim(&mut network, run);
             let run = run_info(spec, &network, None, None);
@@ -174,7 +193,7 @@ fn from_peers(id: &BackboneId, supply: Supply<'_>) -> Option<Bytes> {
 
 fn from_hub(
     hub: &Hub,
-    file: &HubFile,
+    files: &[HubFile],
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), String> {
@@ -182,12 +201,13 @@ fn from_hub(
         return Err(format!("{variable} forbids downloading it"));
     }
     let failed = |error: DownloadError| format!("it cannot be downloaded ({error})");
-    let HubFile { title, repository, licence, blob, .. } = file;
-    let size = megabytes(blob.size);
     let host = hub.host().map_err(failed)?;
-    let what = format!("{title} ({repository}, {size}, {licence} licence) from {host}");
-    if !(supply.may_download)(&what) {
+    let describe = |files: &[HubFile]| format!("{} from {host}", HubFile::describe(files));
+    if !(supply.may_download)(&describe(files)) {
         return Err("its download was declined".to_owned());
     }
-    hub.download(file, &mut download_notes(sink, &what, blob.size)).map_err(failed)
+    files.iter().try_for_each(|file| {
+        hub.download(file, &mut download_notes(sink, &describe(&[*file]), file.blob.size))
+            .map_err(failed)
+    })
 }

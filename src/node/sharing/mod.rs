@@ -10,8 +10,10 @@ mod fetching;
 mod model_file;
 mod pieces;
 mod serving;
+mod weights;
 
 pub(crate) use fetch_log::{FetchLog, Fetched};
 pub(crate) use fetching::{Wanted, fetch};
 pub(crate) use model_file::fetch_model;
 pub(crate) use serving::{Demand, Serving, manifest};
+pub(crate) use weights::{ServedWeights, fetch_weights};

@@ -5,7 +5,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, OnceLock,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -14,10 +14,12 @@ use bytes::Bytes;
 use ffp2p_net::{BlobSource, cut};
 use ffp2p_proto::{Hash, NodeId};
 
-use super::fetch_log::{FetchLog, Fetched};
+use super::{
+    fetch_log::{FetchLog, Fetched},
+    weights::ServedWeights,
+};
 use crate::{
-    backbone::{blob_of, cached_file},
-    data::{BackboneId, Data, manifest::MAX_MANIFEST},
+    data::{Data, manifest::MAX_MANIFEST},
     spec::Run,
 };
 
@@ -44,9 +46,7 @@ pub(crate) struct Serving {
     set: Option<Set>,
     /// The initial model.
     start: Option<(Hash, Bytes)>,
-    backbone: Option<BackboneId>,
-    /// Read from the cache on the first request, because most peers never need it.
-    backbone_file: OnceLock<Option<Bytes>>,
+    weights: ServedWeights,
     demand: Arc<Demand>,
     log: Arc<FetchLog>,
 }
@@ -70,10 +70,10 @@ impl Serving {
             }),
         });
         let start = run.start.as_ref().map(|start| (Hash::of(&start.file), start.file.clone()));
-        let backbone = run.spec.form.backbone().cloned();
+        let weights = run.spec.form.backbone().map(ServedWeights::of).unwrap_or_default();
         let demand = Arc::default();
         let log = Arc::default();
-        Self { store, set, start, backbone, backbone_file: OnceLock::new(), demand, log }
+        Self { store, set, start, weights, demand, log }
     }
 
     pub(crate) fn log(&self) -> Arc<FetchLog> {
@@ -90,11 +90,7 @@ impl Serving {
         let start = self.start.as_ref().filter(|(name, _)| name == hash);
         let start = start.map(|(_, file)| file.clone());
         let own = start.or_else(|| self.set.as_ref().and_then(|set| set.get(hash)));
-        let own = own.or_else(|| {
-            let backbone =
-                self.backbone.as_ref().filter(|backbone| blob_of(backbone).hash == *hash)?;
-            self.backbone_file.get_or_init(|| cached_file(backbone)).clone()
-        });
+        let own = own.or_else(|| self.weights.get(hash));
         let asked = if own.is_some() { &self.demand.inputs } else { &self.demand.checkpoints };
         asked.store(true, Ordering::Relaxed);
         own
@@ -129,7 +125,7 @@ impl BlobSource for Serving {
         self.store.on_served(hash, to);
         if self.set.as_ref().is_some_and(|set| set.hash == *hash || set.pieces.contains_key(hash)) {
             self.log.record(to, Fetched::Data);
-        } else if self.backbone.as_ref().is_none_or(|backbone| blob_of(backbone).hash != *hash) {
+        } else if !self.weights.contains(hash) {
             self.log.record(to, Fetched::Model);
         }
     }

@@ -16,9 +16,9 @@ use serde::Serialize;
 use super::Contributor;
 use crate::{
     backbone::{
-        feature_side,
         feature_upload::{FeatureUpload, FileTag},
         pooled::{ENDING, Pooled, pin_backbone, pinned_backbone},
+        sized,
     },
     data::BackboneId,
     project::{
@@ -259,8 +259,7 @@ impl Project {
         if may_have_features && pinned_backbone(&folder).is_some() || !folder.exists() {
             return Ok(());
         }
-        let side = self.side_of_photos()?.map(feature_side);
-        let id = side.map(|side| weights.weights().with_stages(side));
+        let id = self.side_of_photos()?.map(|side| sized(weights, side));
         pin_backbone(&folder, id.as_ref()).map_err(failed(&folder))
     }
 
@@ -279,7 +278,12 @@ impl Project {
         let count = delivery.photos().count();
         let (own, all) = self.own_and_all(&machine.id);
         if count > 0 && *given != wanted {
-            if given.weights() != wanted {
+            if given.weights() != wanted.weights() {
+                return refused(
+                    "its features are of another network than the host's; install the host's version of ffp2p",
+                );
+            }
+            if wanted.side().is_some() {
                 return refused(
                     "its features are of another size than the others'; they are computed again",
                 );

@@ -7,16 +7,18 @@ pub(crate) fn further_network(name: &str) -> Option<&'static Pretrained> {
     Pretrained::named(name).filter(|pretrained| *pretrained != Pretrained::DEFAULT)
 }
 
-/// The network that a backbone's weights are for. An untrusted id must pass [`is_usable`] first.
+/// The network that a backbone's weights are for; of two, the first. An untrusted id must pass [`is_usable`] first.
 pub(crate) fn pretrained_of(backbone: &BackboneId) -> &'static Pretrained {
     backbone.architecture().and_then(further_network).unwrap_or(Pretrained::DEFAULT)
 }
 
 /// Whether an untrusted id is well formed, and names a known network at a side that it can read.
 pub(crate) fn is_usable(backbone: &BackboneId) -> bool {
-    backbone.is_sound()
-        && backbone.architecture().is_none_or(|name| further_network(name).is_some())
-        && pretrained_of(backbone).sides.contains(&backbone.frame().side())
+    let is_known = |network: BackboneId| {
+        network.architecture().is_none_or(|name| further_network(name).is_some())
+            && pretrained_of(&network).sides.contains(&network.frame().side())
+    };
+    backbone.is_sound() && backbone.networks().all(is_known)
 }
 
 /// The id of a file, as weights for this network.
@@ -32,10 +34,19 @@ pub(crate) fn published_weights(pretrained: &Pretrained) -> impl Iterator<Item =
 
 /// The number of features that a backbone gives for a photo.
 pub(crate) fn feature_count(backbone: &BackboneId) -> usize {
-    let pretrained = pretrained_of(backbone);
-    match backbone.side() {
-        Some(_) => pretrained.features(),
-        None => pretrained.last_stage_features(),
+    let count = |network: BackboneId| match network.is_last_stage_only() {
+        true => pretrained_of(&network).last_stage_features(),
+        false => pretrained_of(&network).features(),
+    };
+    backbone.networks().map(count).sum()
+}
+
+/// The default weights of the network that `text` names, or of two with a `+` between them.
+pub(crate) fn named_weights(text: &str) -> Option<BackboneId> {
+    let named = |name| published_weights(Pretrained::named(name)?).next();
+    match text.split_once('+') {
+        Some((first, second)) => Some(named(first)?.beside(named(second)?)),
+        None => named(text),
     }
 }
 

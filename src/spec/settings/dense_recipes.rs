@@ -28,6 +28,10 @@ const FEATURE_STEPS: u64 = 500;
 const MANY_PHOTOS: u32 = 1000;
 const MANY_CLASSES: usize = 32;
 
+/// Adam moves every weight alike, so a layer with this many inputs needs a lower rate.
+const MANY_FEATURES: usize = 3000;
+const MANY_FEATURES_RATE: f32 = 0.0005;
+
 /// A weaker label drowns among the normalised features.
 const FEATURE_LABEL_STRENGTH: f32 = 5.0;
 
@@ -127,7 +131,9 @@ pub(super) fn for_features(
     let has_stages = backbone.side().is_some() && batch_size > 1;
     let norm =
         (has_stages || given.head.is_some_and(|head| head != Head::Linear)).then_some(Norm::Batch);
-    let usual = SpecBuilder { dropout: Some(0.5), label_smoothing: Some(0.1), norm, ..common };
+    let is_adam = given.optimizer.is_none_or(|optimizer| optimizer == Optimizer::Adam);
+    let lr = (is_adam && shape.values() >= MANY_FEATURES).then_some(MANY_FEATURES_RATE);
+    let usual = SpecBuilder { lr, dropout: Some(0.5), label_smoothing: Some(0.1), norm, ..common };
     let are_many = has_stages && shape.train >= MANY_PHOTOS && !given.is_federated();
     let own = are_many.then(|| for_many_photos(given, shape));
     own.unwrap_or_default().or(usual).or(tables(given, shape))

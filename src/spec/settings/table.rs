@@ -70,9 +70,10 @@ macro_rules! first_settings {
                     pixels: |preset| matches!(preset, spec::Preset::Images | spec::Preset::Paper);
 
                 /// Train on the outputs of a pretrained network, not on pixels.
-                /// `resnet18`, `none`, or a safetensors file with other weights for a ResNet-18. Other machines
-                /// receive only the features. With `--tune` it names the initial weights.
-                features(NETWORK): spec::Features, rule: "resnet18 for photos", inherited: true;
+                /// `resnet18`, `resnet18-i8`, `dinov2`, a safetensors file with other weights for one, two of these
+                /// with a `+` between them, or `none`. Other machines receive only the features.
+                /// With `--tune` it names the initial weights.
+                features(NETWORK): spec::Features, rule: "resnet18-i8+dinov2 for photos, resnet18 with --tune", inherited: true;
                 /// Number of classes, if the data have no samples of the last ones.
                 /// At most 256.
                 classes(N): usize => network.classes, rule: "as in the data";
@@ -93,7 +94,7 @@ macro_rules! first_settings {
 
             "Layers and objective" {
                 /// Layer widths, starting with the input.
-                /// For example `784,500,500`, or `960,256` on features. Convolutions start with channels x height x width, as in
+                /// For example `784,500,500`, or `4032,256` on features. Convolutions start with channels x height x width, as in
                 /// `3x32x32,64c3p2,500`: `64c3` is 64 filters of 3 x 3, and `p2` adds 2 x 2 pooling. They need
                 /// the softmax objective. `64c3p2+64c3` is a pair of convolutions that share one head.
                 /// `64r` is a stage of a ResNet-18, and `64r/4` one that learns at a quarter of the rate.

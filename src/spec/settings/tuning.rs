@@ -113,7 +113,7 @@ fn layers(pretrained: &Pretrained, side: usize, photos: u32) -> Option<Architect
     let mut notation = format!("3x{side}x{side}");
     for (channels, slowdown) in pretrained.channels.iter().zip(pretrained.slowdowns) {
         let slowdown = if photos < MANY_PHOTOS { *slowdown } else { 1 };
-        notation += &format!(",{channels}{}/{slowdown}", pretrained.letter);
+        notation += &format!(",{channels}{}/{slowdown}", pretrained.letter?);
     }
     notation.parse().ok()
 }

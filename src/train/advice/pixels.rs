@@ -3,8 +3,7 @@
 use crate::{
     backbone::{PixelCause, pixel_causes},
     data::{Data, SampleKind, kind_of},
-    ff::Pretrained,
-    spec::Features,
+    spec::{Features, default_feature_count},
     train::config::RunConfig,
 };
 
@@ -22,7 +21,10 @@ pub(crate) fn pixel_note(config: &RunConfig, data: &Data) -> Option<String> {
     let (why, way) = if config.init.is_some() {
         ("the model of --init reads pixels".to_owned(), "start without --init".to_owned())
     } else if causes.is_empty() {
-        ("this run was begun on them".to_owned(), format!("add --features {}", Features::DEFAULT))
+        (
+            "this run was begun on them".to_owned(),
+            format!("add --features {}", Features::for_photos()),
+        )
     } else {
         (causes.iter().map(why).collect::<Vec<_>>().join(", and "), way(&causes))
     };
@@ -52,7 +54,7 @@ fn way(causes: &[PixelCause]) -> String {
         match cause {
             PixelCause::Setting(flag) => flags.push(flag.as_str()),
             PixelCause::DenseLayers => {
-                steps.push(format!("begin --layers with {}", Pretrained::DEFAULT.features()))
+                steps.push(format!("begin --layers with {}", default_feature_count()))
             }
             PixelCause::Federated
             | PixelCause::NoFolder
@@ -65,7 +67,7 @@ fn way(causes: &[PixelCause]) -> String {
     }
     if needs_asking {
         let scope = if causes.contains(&PixelCause::Federated) { " on every machine" } else { "" };
-        steps.push(format!("add --features {}{scope}", Features::DEFAULT));
+        steps.push(format!("add --features {}{scope}", Features::for_photos()));
     }
     steps.join(", and ")
 }

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use crate::{
-    backbone::Backbone,
+    backbone::{Backbone, Fallback, tunable_weights},
     data::{BackboneId, Frame},
     ff::Kernel,
     spec::tuning_effort,
@@ -28,6 +28,9 @@ pub(crate) fn tuning_seconds(
     side_of_files: usize,
 ) -> Option<f64> {
     let (side, epochs) = tuning_effort(side_of_files, photos);
+    // Features of other networks say nothing about the one that is tuned.
+    let first = weights.networks().find(|network| network.architecture().is_none());
+    let weights = &first.unwrap_or_else(|| tunable_weights(Fallback::Allowed));
     let network = Backbone::cached(weights).ok()?;
     let id = weights.weights().with_stages(side);
     let blank = vec![0; Frame::whole(side).values()];

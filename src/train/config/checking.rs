@@ -14,7 +14,7 @@ use crate::{
     },
     ff::Objective,
     model::{Model, ModelError, begin_with},
-    spec::{Features, Preset, Problem, Run, Spec, shape_of, tuning_side},
+    spec::{Features, Preset, Problem, Run, Spec, pretrained_of, shape_of, tuning_side},
     text::position,
     train::{reading, selection},
 };
@@ -90,9 +90,15 @@ impl RunConfig {
         let own = form.backbone().map(BackboneId::weights);
         let is_same = match &self.settings.features {
             None => true,
-            Some(asked) if asked == Features::DEFAULT => {
-                own.is_some_and(|weights| backbone::HubFile::of(&weights).is_some())
-            }
+            // Scripts name it with any model that had the default features.
+            Some(Features::Resnet18) => own.is_some_and(|weights| {
+                [
+                    BackboneId::resnet18(),
+                    BackboneId::torchvision(),
+                    backbone::default_weights(Fallback::Refused),
+                ]
+                .contains(&weights)
+            }),
             Some(asked) => backbone::resolve(asked, Fallback::Allowed)? == own,
         };
         if is_same { Ok(()) } else { Err(FeaturesError::Inherited) }
@@ -105,8 +111,11 @@ impl RunConfig {
         fallback: Fallback,
         watch: &mut Watch<'_>,
     ) -> Result<Run, SpecArgsError> {
-        let asked = self.settings.features.as_ref().unwrap_or(Features::DEFAULT);
+        let asked = self.settings.features.as_ref().unwrap_or(Features::FOR_TUNING);
         let weights = backbone::resolve(asked, fallback)?.ok_or(FeaturesError::NothingToTune)?;
+        if weights.networks().count() > 1 || pretrained_of(&weights).letter.is_none() {
+            return Err(FeaturesError::NotTunable.into());
+        }
         let sides = BackboneId::MIN_SIDE..=PHOTO_SIDE;
         if let Some(side) = self.reading.image_size.filter(|side| !sides.contains(side)) {
             return Err(FeaturesError::TuningSide { side }.into());
@@ -141,7 +150,7 @@ impl RunConfig {
             self.hints()
         };
         let images = reading::read_previews(&source, &reading, &hints, watch)?;
-        let asked = self.settings.features.as_ref().unwrap_or(Features::DEFAULT);
+        let asked = self.settings.features.as_ref();
         let backbone = backbone::backbone_for(asked, &plain, &images, Fallback::Allowed)?;
         let backbone = backbone.ok_or(FeaturesError::NothingToTune)?;
         let data = backbone::extract(images, Some(&source), &backbone, watch)?;
@@ -203,11 +212,9 @@ impl RunConfig {
             self.settings.check_for_features().map_err(SpecArgsError::Spec)?;
         }
         let data = self.read_files(source, watch)?;
-        let by_default = || match pixel_causes(&self.settings, &self.reading, &data).is_empty() {
-            true => Features::DEFAULT,
-            false => &Features::None,
-        };
-        let asked = asked.unwrap_or_else(by_default);
+        if asked.is_none() && !pixel_causes(&self.settings, &self.reading, &data).is_empty() {
+            return Ok(data);
+        }
         match backbone::backbone_for(asked, &self.settings, &data, fallback)? {
             Some(backbone) => Ok(backbone::extract(data, Some(source), &backbone, watch)?),
             None => Ok(data),

@@ -7,9 +7,9 @@ mod temperature;
 
 use crate::{
     data::{Column, Data, gather},
-    ff::{Answers, Inline, Objective},
+    ff::{Answers, Inline, Objective, Pretrained},
     model::OodDetector,
-    spec::{MAX_SPEC_BYTES, Placement, Run, Spec, SpecBuilder, pretrained_of},
+    spec::{MAX_SPEC_BYTES, Placement, Run, Spec, SpecBuilder},
     system::pool::Pool,
     train::{schedule::Schedule, sequential::Sequential},
 };
@@ -60,9 +60,9 @@ pub(crate) fn refined(mut run: Run, settings: &SpecBuilder) -> Run {
         }
         run.spec.form.conventions.edit(|details| details.temperature = Some(fit.hundredths));
     }
-    if let Some(pretrained) = run.spec.form.backbone().map(pretrained_of) {
+    if let Some(backbone) = run.spec.form.backbone() {
         let ood_detector =
-            OodDetector::of(pretrained, run.data.train(1)).map(|detector| detector.to_text());
+            OodDetector::of(backbone, run.data.train(1)).map(|detector| detector.to_text());
         run.spec.form.conventions.edit(|details| details.ood_detector = ood_detector);
     }
     if run.spec.canonical().len() > MAX_SPEC_BYTES {
@@ -79,7 +79,12 @@ fn best_trial(run: &Run, may_shorten: bool) -> Option<(u64, Fit)> {
     let Run { spec, data, .. } = run;
     let macs = spec.network.shards().into_iter().map(|shard| spec.network.step_macs(shard));
     let macs = macs.fold(0, u64::saturating_add).saturating_mul(spec.network.steps);
-    if macs > MAX_MACS || data.shape().train < MIN_SAMPLES {
+    // More features take longer to compute, so longer trials go unnoticed beside them.
+    let allowance = spec
+        .form
+        .backbone()
+        .map_or(1, |_| spec.form.width.div_ceil(Pretrained::DEFAULT.features()));
+    if macs > MAX_MACS * allowance as u64 || data.shape().train < MIN_SAMPLES {
         return None;
     }
     let is_long_enough = |epochs: &u64| epochs * spec.network.steps_per_epoch >= MIN_STEPS;

@@ -9,7 +9,7 @@ use crate::{
         view::line,
     },
     backbone::{HubFile, initial_weights},
-    data::{Column, kind_of, listed_names},
+    data::{BackboneId, Column, kind_of, listed_names},
     events::{report_parts::Trainer, reports::Report},
     model::{Model, ModelError, Trainers, trainers},
     spec::{Setting, typed_settings},
@@ -81,10 +81,10 @@ fn describe(model: &Model) {
     line(&format!("run       {}", spec.run_id()));
     line(&format!("tells     {} classes apart: {listed}{rest}", names.len()));
     line(&format!("sees      {}", spec.form));
-    if let Some(backbone) = spec.form.backbone() {
-        let name = HubFile::of(backbone).map_or(backbone.hash(), |file| file.repository);
+    for backbone in spec.form.backbone().into_iter().flat_map(BackboneId::networks) {
+        let name = HubFile::of(&backbone).map_or(backbone.hash(), |file| file.repository);
         let side = backbone.frame().side();
-        let title = crate::spec::pretrained_of(backbone).title;
+        let title = crate::spec::pretrained_of(&backbone).title;
         line(&format!(
             "backbone  {title} ({name}), which turns a photo of {side} x {side} into these features"
         ));

@@ -16,15 +16,14 @@ use super::{
     training::run_name,
 };
 use crate::{
-    backbone::{HubFile, cached_file},
-    data::{BackboneId, Column, listed_names},
+    backbone::{Fallback, HubFile, default_weights, missing_networks},
+    data::{Column, listed_names},
     project::{MAX_UNDO_STEPS, Project, Step, Trained, TrainingJob},
     store::{
         KeptRun,
         kept::{listing::kept_runs, summary::Summary},
     },
     system::pool::Pool,
-    text::megabytes,
     train::advice::tuning::offer,
 };
 
@@ -145,13 +144,10 @@ fn qr_code(text: &str) -> Vec<String> {
 /// The seconds that training will take, and the download that it needs first.
 pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
     let seconds = project.estimate()?;
-    let id = BackboneId::torchvision();
-    let is_missing = project.needs_backbone() && cached_file(&id).is_none();
-    let download = HubFile::of(&id).filter(|_| is_missing).map(
-        |HubFile { title, repository, licence, .. }| {
-            format!("{title} ({repository}, {}, {licence} licence)", megabytes(id.size()))
-        },
-    );
+    let weights = project.own_weights().unwrap_or_else(|| default_weights(Fallback::Refused));
+    let missing = if project.needs_backbone() { missing_networks(&weights) } else { Vec::new() };
+    let files: Vec<HubFile> = missing.iter().filter_map(HubFile::of).collect();
+    let download = (!files.is_empty()).then(|| HubFile::describe(&files));
     Ok(json!({ "seconds": seconds, "download": download, "tuning": tuning(project) }))
 }
 

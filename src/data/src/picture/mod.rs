@@ -32,7 +32,7 @@ use tones::{Converter, Seen, Tones};
 pub use encode::png_file;
 pub use flaw::ImageFlaw;
 pub(crate) use model_input::enlarged;
-pub use model_input::{photo, picture, preview, reframed, shorter_side};
+pub use model_input::{photo, picture, preview, reframed, rescaled, shorter_side};
 use raster::{Raster, Target, damaged};
 
 /// Memory that the PNG decoder may allocate besides the pixels, bytes.

@@ -78,6 +78,11 @@ pub(crate) fn enlarged(dims: Dims, planes: &[u8], frame: Frame) -> Vec<u8> {
     planes.repeat(3 / dims.channels)
 }
 
+/// A photo in the square of `from`, resized to that of `to`.
+pub fn rescaled(photo: &[u8], from: Frame, to: Frame) -> Vec<u8> {
+    enlarged(Dims { height: from.side(), columns: from.side(), channels: 3 }, photo, to)
+}
+
 fn check_length(file: &[u8]) -> Result<(), ImageFlaw> {
     if file.len() as u64 > MAX_FILE { Err(ImageFlaw::Heavy) } else { Ok(()) }
 }

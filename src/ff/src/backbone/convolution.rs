@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use ndarray::Array2;
 
-use crate::layer::{Layer, ProductSpec, Window};
+use super::fidelity::Fidelity;
+use crate::layer::{Layer, PackedFilters, ProductSpec, Window};
 use crate::map::Map;
 use crate::network::{NetworkError, Tensor, find_tensor};
 use crate::numerics::matrix::flat_mut;
+use crate::numerics::reductions::{byte, nearest};
 use crate::numerics::{Buffers, Inline};
+use crate::onnx::{OnnxGraph, OnnxValue};
 
 /// PyTorch's default for batch normalisation.
 const EPSILON: f64 = 1e-5;
@@ -20,6 +23,8 @@ pub struct FoldedConvolution {
     /// (Row, column, input channel) x filters.
     weights: Arc<Array2<f32>>,
     bias: Vec<f32>,
+    /// Set if it multiplies 8-bit integers. `weights` are then rounded alike.
+    packed: Option<Arc<PackedFilters>>,
 }
 
 impl FoldedConvolution {
@@ -53,7 +58,33 @@ impl FoldedConvolution {
                 }
             }
         }
-        Ok(Self { window, weights: Arc::new(folded), bias: bias.collect() })
+        Ok(Self { window, weights: Arc::new(folded), bias: bias.collect(), packed: None })
+    }
+
+    /// The same with integer products, for inputs with the channels of `input` that are not negative.
+    pub(super) fn quantized(mut self, input: Map) -> Self {
+        let packed = PackedFilters::new(&self.weights, input, self.window);
+        for row in flat_mut(Arc::make_mut(&mut self.weights)).chunks_exact_mut(self.bias.len()) {
+            for (weight, scale) in row.iter_mut().zip(packed.scales()) {
+                *weight = steps(*weight, *scale) * scale;
+            }
+        }
+        Self { packed: Some(Arc::new(packed)), ..self }
+    }
+
+    pub(crate) fn window(&self) -> Window {
+        self.window
+    }
+
+    /// Adds the filters that it multiplies with to a graph.
+    pub(crate) fn write_filters(&self, graph: &mut impl OnnxGraph) -> OnnxValue {
+        let Tensor { shape, data, .. } = self.filters();
+        let Some(packed) = &self.packed else { return graph.floats(&shape, &data) };
+        let mut bytes = Vec::new();
+        for (filter, scale) in data.chunks_exact(self.weights.nrows()).zip(packed.scales()) {
+            bytes.extend(filter.iter().map(|weight| byte(steps(*weight, *scale))));
+        }
+        graph.quantized(&shape, bytes, packed.scales())
     }
 
     /// The distance between the input positions of neighbouring outputs.
@@ -87,17 +118,29 @@ impl FoldedConvolution {
         &self,
         input_map: Map,
         inputs: &Array2<f32>,
+        fidelity: Fidelity,
         buffers: &mut Buffers,
     ) -> Array2<f32> {
         let layer = Layer::Convolution { channels: self.bias.len(), pools: false };
         let product = ProductSpec { window: self.window, ..layer.on(input_map) };
         let mut outputs = buffers.take((inputs.nrows(), product.output().values()));
-        product.with(|op| op.forward(&self.weights, inputs, &mut outputs, buffers, &Inline));
+        if let Some(packed) = &self.packed
+            && fidelity == Fidelity::Fast
+        {
+            packed.forward(input_map, inputs, &mut outputs, buffers);
+        } else {
+            product.with(|op| op.forward(&self.weights, inputs, &mut outputs, buffers, &Inline));
+        }
         for position in flat_mut(&mut outputs).chunks_exact_mut(self.bias.len()) {
             position.iter_mut().zip(&self.bias).for_each(|(x, bias)| *x += bias);
         }
         outputs
     }
+}
+
+/// The integer that stands for a weight.
+fn steps(weight: f32, scale: f32) -> f32 {
+    if scale > 0.0 { nearest(weight * (1.0 / scale)) } else { 0.0 }
 }
 
 #[cfg(test)]
@@ -124,7 +167,7 @@ mod tests {
             let folded =
                 FoldedConvolution::load(&tensors, ["c", "n"], [3, 2], Window { side, stride })
                     .unwrap();
-            let found = folded.apply(map, &input, &mut Buffers::default());
+            let found = folded.apply(map, &input, Fidelity::Fast, &mut Buffers::default());
             assert_eq!(found.dim(), (1, 3 * (42 / stride) * (40 / stride)));
             for (at, found) in found.iter().enumerate() {
                 let filter = at % 3;

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
 
+use super::readout::Readout;
 use crate::map::Map;
 use crate::ops::{Op, OpList};
 use crate::samples::photo::PixelScaling;
@@ -15,8 +16,8 @@ pub struct Pretrained {
     pub name: &'static str,
     /// Its name in messages.
     pub title: &'static str,
-    /// What marks its stages in `--layers`: the `r` of `64r`.
-    pub letter: char,
+    /// What marks its stages in `--layers`: the `r` of `64r`. A network without one cannot be tuned.
+    pub letter: Option<char>,
     /// The files of its weights, the default one first.
     pub weights: &'static [PublishedWeights],
     /// The sides of the square photos that it can read.
@@ -24,16 +25,21 @@ pub struct Pretrained {
     /// Sides that are multiples of this waste nothing.
     pub side_step: usize,
     pub(crate) scaling: PixelScaling,
+    /// Whether its frozen products are in 8-bit integers. Those of tokens always are.
+    pub is_quantized: bool,
     /// The channels of each stage's output.
     pub channels: &'static [usize],
+    pub(crate) readout: Readout,
     /// What each stage's learning rate is divided by if there are few photos to tune on.
     pub slowdowns: &'static [u16],
     /// The stages whose features are judged together when unfamiliar photos are detected.
     pub(crate) detector_stages: &'static [Range<usize>],
     /// The name of the linear module that follows the mean of the last stage.
     pub classifier: &'static str,
-    /// Lists the operations of a stage, given its number from 0 and its channels. The last must end with a ReLU,
-    /// because activations are sent unsigned. Only those that read the stage's input may have a stride.
+    /// Other tensors that its files have, and that features do not need.
+    pub unused: &'static [&'static str],
+    /// Lists the operations of a stage, given its number from 0 and its channels. For tuning, the last must end with a
+    /// ReLU, because activations are sent unsigned, and only those that read the stage's input may have a stride.
     pub(crate) stage: fn(&mut OpList, usize, usize),
 }
 
@@ -58,13 +64,19 @@ impl Pretrained {
     /// The number of features of all stages.
     #[must_use]
     pub fn features(&self) -> usize {
-        self.channels.iter().sum()
+        self.readout.features(self.channels.iter().sum())
+    }
+
+    /// The byte of a feature that is zero.
+    #[must_use]
+    pub fn zero_point(&self) -> u8 {
+        self.readout.zero_point()
     }
 
     /// The number of features of the last stage.
     #[must_use]
     pub fn last_stage_features(&self) -> usize {
-        self.channels.last().copied().unwrap_or(0)
+        self.readout.features(self.channels.last().copied().unwrap_or(0))
     }
 
     /// The nearest side that it can read.
@@ -76,7 +88,7 @@ impl Pretrained {
     /// The features that are judged together when unfamiliar photos are detected.
     #[must_use]
     pub fn detector_groups(&self) -> Vec<Range<usize>> {
-        let offset = |stage: usize| self.channels[..stage].iter().sum();
+        let offset = |stage: usize| self.readout.features(self.channels[..stage].iter().sum());
         self.detector_stages.iter().map(|stages| offset(stages.start)..offset(stages.end)).collect()
     }
 

@@ -1,44 +1,41 @@
 //! A pretrained network with fixed weights, which turns photos into features.
 //!
-//! Rule: it uses the ordered matrix product, so features are the same bytes wherever models are.
-
-use std::mem;
+//! Rule: it uses the ordered matrix product or exact sums of integers, so features are the same bytes wherever models are.
 
 use ndarray::Array2;
 
 use super::convolution::FoldedConvolution;
 use super::description::Pretrained;
-use crate::layer::pooling::pool_overlapping;
+use super::fidelity::Fidelity;
+use super::frozen_op::{FrozenOp, run_stage};
+use super::readout::Quantizer;
+use crate::layer::Sign;
 use crate::map::Map;
 use crate::network::{NetworkError, Tensor};
+use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut};
-use crate::numerics::reductions::relu;
-use crate::numerics::{Buffers, Inline};
 use crate::onnx::nodes::{Weights, write_ops};
 use crate::onnx::{OnnxGraph, OnnxValue};
-use crate::ops::{ConvNormAct, Names, Op};
+use crate::ops::{Names, Op};
 
-/// The largest feature of the pattern in a lower stage, and in the last one. Those of the last stage vary far more
-/// between photos, and would drown the others. Their sizes differ between weights, so no fixed scale would do.
-const LOWER_PEAK: f32 = 190.0;
-const LAST_PEAK: f32 = 48.0;
+/// The side of the test pattern that calibrates the features.
 const PATTERN_SIDE: usize = 96;
 
-/// A pretrained network without its classifier. A feature is the mean of a channel, stored as the byte nearest to a
-/// scale times its square root: most are small, and the root gives them finer steps.
+/// A pretrained network without its classifier.
 #[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct FrozenNetwork {
     pretrained: &'static Pretrained,
     channels: Vec<usize>,
     /// By stage and operation.
-    convolutions: Vec<Vec<Option<FoldedConvolution>>>,
-    scales: Vec<f32>,
+    weights: Vec<Vec<FrozenOp>>,
+    /// By stage.
+    quantizers: Vec<Quantizer>,
 }
 
 impl FrozenNetwork {
     /// The scale of [`FrozenNetwork::last_stage_features`].
-    pub const LAST_STAGE_SCALE: f32 = 64.0;
+    pub(super) const LAST_STAGE_SCALE: f32 = 64.0;
 
     /// Stages with these channels, from tensors with their published names. Other tensors are ignored.
     ///
@@ -49,15 +46,26 @@ impl FrozenNetwork {
         channels: &[usize],
         tensors: &[Tensor],
     ) -> Result<Self, NetworkError> {
-        let mut convolutions = Vec::new();
-        let stages = pretrained.stages(channels, pretrained.smallest_photo());
-        for (stage, ops) in stages.iter().enumerate() {
-            let loaded = ops.iter().map(|op| load(op, stage, tensors).transpose());
-            convolutions.push(loaded.collect::<Result<_, _>>()?);
+        let mut weights = Vec::new();
+        let mut signs = vec![Sign::Signed];
+        for (stage, ops) in
+            pretrained.stages(channels, pretrained.smallest_photo()).iter().enumerate()
+        {
+            let mut loaded = Vec::new();
+            for op in ops {
+                let sign = signs[op.input()];
+                // Signed inputs, such as the photo, would keep only six bits.
+                let quantizes = pretrained.is_quantized && sign == Sign::Unsigned;
+                loaded.push(FrozenOp::load(op, stage, tensors, quantizes)?);
+                signs.push(op.output_sign(sign));
+            }
+            // The last value is the input of the next stage.
+            signs.drain(..ops.len());
+            weights.push(loaded);
         }
         let channels = channels.to_vec();
-        let network = Self { pretrained, channels, convolutions, scales: Vec::new() };
-        Ok(Self { scales: network.calibrated_scales(), ..network })
+        let network = Self { pretrained, channels, weights, quantizers: Vec::new() };
+        Ok(Self { quantizers: network.calibrate(), ..network })
     }
 
     /// Its description.
@@ -66,10 +74,12 @@ impl FrozenNetwork {
         self.pretrained
     }
 
-    /// The scale of each stage in [`FrozenNetwork::features`].
-    #[must_use]
-    pub fn stage_scales(&self) -> &[f32] {
-        &self.scales
+    /// The scale of each stage that has a single one.
+    pub(super) fn stage_scales(&self) -> Vec<f32> {
+        let scale = |quantizer: &Quantizer| {
+            if let Quantizer::Scale(scale) = quantizer { Some(*scale) } else { None }
+        };
+        self.quantizers.iter().filter_map(scale).collect()
     }
 
     /// For each photo of `side` x `side` pixels, the features of every stage, from the lowest.
@@ -78,11 +88,17 @@ impl FrozenNetwork {
     /// If a photo is not three planes of that size.
     #[must_use]
     pub fn features(&self, photos: &[&[u8]], side: usize) -> Vec<Vec<u8>> {
+        self.features_with(photos, side, Fidelity::Fast)
+    }
+
+    /// As [`FrozenNetwork::features`], with a choice of fidelity.
+    #[must_use]
+    pub fn features_with(&self, photos: &[&[u8]], side: usize, fidelity: Fidelity) -> Vec<Vec<u8>> {
         let of_photo = |stages: Vec<Vec<f32>>| {
-            let stages = stages.into_iter().zip(&self.scales);
-            stages.flat_map(|(roots, scale)| quantize(roots, *scale)).collect()
+            let stages = stages.into_iter().zip(&self.quantizers);
+            stages.flat_map(|(features, quantizer)| quantizer.apply(&features)).collect()
         };
-        self.roots(photos, side).into_iter().map(of_photo).collect()
+        self.pooled(photos, side, fidelity).into_iter().map(of_photo).collect()
     }
 
     /// The features of one photo from the last stage alone.
@@ -91,8 +107,8 @@ impl FrozenNetwork {
     /// As [`FrozenNetwork::features`].
     #[must_use]
     pub fn last_stage_features(&self, photo: &[u8], side: usize) -> Vec<u8> {
-        let roots = self.roots(&[photo], side).concat().pop().unwrap_or_default();
-        quantize(roots, Self::LAST_STAGE_SCALE).collect()
+        let pooled = self.pooled(&[photo], side, Fidelity::Fast).concat().pop().unwrap_or_default();
+        Quantizer::Scale(Self::LAST_STAGE_SCALE).apply(&pooled)
     }
 
     /// Adds its nodes to a graph, and returns the output of each stage. `pixels` are 0 to 255, in the shape `input`.
@@ -109,11 +125,36 @@ impl FrozenNetwork {
         let centred = graph.op("Sub", &[pixels, &means]);
         let mut below = graph.op("Div", &[&centred, &deviations]);
         let mut outputs = Vec::new();
-        for (ops, convolutions) in self.stages(input).iter().zip(&self.convolutions) {
-            below = write_ops(graph, ops, Weights::Folded(convolutions), below);
+        for (ops, weights) in self.stages(input).iter().zip(&self.weights) {
+            below = write_ops(graph, ops, Weights::Frozen(weights), below);
             outputs.push(below.clone());
         }
         outputs
+    }
+
+    /// Adds its nodes to a graph, and returns the features of each stage before their rounding. They are those of
+    /// [`FrozenNetwork::features`] or, with `is_last_stage_only`, of [`FrozenNetwork::last_stage_features`].
+    pub fn write_features(
+        &self,
+        graph: &mut impl OnnxGraph,
+        side: usize,
+        pixels: &OnnxValue,
+        is_last_stage_only: bool,
+    ) -> Vec<OnnxValue> {
+        let input = Map::photo(side);
+        let outputs = self.write_onnx(graph, input, pixels);
+        let fixed = [Quantizer::Scale(Self::LAST_STAGE_SCALE)];
+        let quantizers = if is_last_stage_only { &fixed[..] } else { &self.quantizers };
+        let stages = self.stages(input).into_iter().zip(&outputs);
+        let mut features = Vec::new();
+        for ((ops, output), quantizer) in
+            stages.skip(outputs.len() - quantizers.len()).zip(quantizers)
+        {
+            let map = ops.last().map_or(input, Op::output);
+            let pooled = self.pretrained.readout.write_onnx(graph, map, output);
+            features.push(quantizer.write_onnx(graph, &pooled));
+        }
+        features
     }
 
     /// The convolution with these names, if the stage has it.
@@ -122,15 +163,14 @@ impl FrozenNetwork {
             |op: &Op| op.as_conv_norm_act().is_some_and(|op| op.names.weight == names.weight);
         let stages = self.stages(self.pretrained.smallest_photo());
         let at = stages.get(stage)?.iter().position(has_names)?;
-        self.convolutions[stage][at].as_ref()
+        Some(self.weights[stage][at].convolution())
     }
 
     fn stages(&self, input: Map) -> Vec<Vec<Op>> {
         self.pretrained.stages(&self.channels, input)
     }
 
-    /// The scales with which a fixed pattern reaches [`LOWER_PEAK`] and [`LAST_PEAK`].
-    fn calibrated_scales(&self) -> Vec<f32> {
+    fn calibrate(&self) -> Vec<Quantizer> {
         let pixel = |at: usize| {
             let plane = at / (PATTERN_SIDE * PATTERN_SIDE);
             let y = at / PATTERN_SIDE % PATTERN_SIDE;
@@ -139,16 +179,12 @@ impl FrozenNetwork {
             (64 + patch % 128) as u8
         };
         let pattern: Vec<u8> = (0..3 * PATTERN_SIDE * PATTERN_SIDE).map(pixel).collect();
-        let stages = self.roots(&[&pattern], PATTERN_SIDE).concat();
-        let scale = |(at, roots): (usize, &Vec<f32>)| {
-            let peak = if at + 1 < stages.len() { LOWER_PEAK } else { LAST_PEAK };
-            peak / roots.iter().copied().fold(f32::EPSILON, f32::max)
-        };
-        stages.iter().enumerate().map(scale).collect()
+        let stages = self.pooled(&[&pattern], PATTERN_SIDE, Fidelity::Fast).concat();
+        (0..stages.len()).map(|stage| self.pretrained.readout.calibrate(stage, &stages)).collect()
     }
 
-    /// The square root of the mean, by photo, stage and channel.
-    fn roots(&self, photos: &[&[u8]], side: usize) -> Vec<Vec<Vec<f32>>> {
+    /// The features as floats, by photo and stage.
+    fn pooled(&self, photos: &[&[u8]], side: usize, fidelity: Fidelity) -> Vec<Vec<Vec<f32>>> {
         let input = Map::photo(side);
         let mut below = Array2::zeros((photos.len(), input.values()));
         let rows = flat_mut(&mut below).chunks_exact_mut(input.values());
@@ -158,89 +194,14 @@ impl FrozenNetwork {
             self.pretrained.scaling.apply(&planes, row);
         }
         let buffers = &mut Buffers::default();
-        let mut roots = vec![Vec::new(); photos.len()];
-        for (ops, convolutions) in self.stages(input).iter().zip(&self.convolutions) {
-            below = run_stage(ops, convolutions, below, buffers);
+        let mut pooled = vec![Vec::new(); photos.len()];
+        for (ops, weights) in self.stages(input).iter().zip(&self.weights) {
+            below = run_stage(ops, weights, below, fidelity, buffers);
             let map = ops.last().map_or(input, Op::output);
-            for (roots, values) in roots.iter_mut().zip(flat(&below).chunks(map.values())) {
-                roots.push(roots_of_means(map, values));
+            for (pooled, values) in pooled.iter_mut().zip(flat(&below).chunks(map.values())) {
+                pooled.push(self.pretrained.readout.pool(map, values));
             }
         }
-        roots
+        pooled
     }
-}
-
-/// The weights of an operation, if it has any.
-fn load(
-    op: &Op,
-    stage: usize,
-    tensors: &[Tensor],
-) -> Option<Result<FoldedConvolution, NetworkError>> {
-    let op = op.as_conv_norm_act()?;
-    let product = op.product?;
-    let [convolution, norm] = op.names.published?.in_stage(stage);
-    let channels = [op.map.channels, product.input.map.channels];
-    Some(FoldedConvolution::load(tensors, [&convolution, &norm], channels, product.window))
-}
-
-/// The output of a stage. All matrices have a row per photo.
-fn run_stage(
-    ops: &[Op],
-    convolutions: &[Option<FoldedConvolution>],
-    input: Array2<f32>,
-    buffers: &mut Buffers,
-) -> Array2<f32> {
-    let mut values = vec![input];
-    for (at, (op, convolution)) in ops.iter().zip(convolutions).enumerate() {
-        let output = match op {
-            Op::ConvNormAct(op) => run_conv_norm_act(op, convolution.as_ref(), &values, buffers),
-            Op::AveragePool { input, pooling } => {
-                pooling.forward(&values[*input], buffers, &Inline)
-            }
-        };
-        for (number, earlier) in values.iter_mut().enumerate() {
-            if !ops[at + 1..].iter().any(|later| later.reads(number)) {
-                buffers.give(mem::take(earlier));
-            }
-        }
-        values.push(output);
-    }
-    values.pop().unwrap_or_default()
-}
-
-fn run_conv_norm_act(
-    op: &ConvNormAct,
-    convolution: Option<&FoldedConvolution>,
-    values: &[Array2<f32>],
-    buffers: &mut Buffers,
-) -> Array2<f32> {
-    let (product, convolution) =
-        op.product.zip(convolution).expect("a stage normalises only published convolutions");
-    let mut outputs = convolution.apply(product.input.map, &values[op.input], buffers);
-    if let Some(shortcut) = op.shortcut {
-        outputs += &values[shortcut];
-    }
-    // Max pooling and ReLU commute, and the pooled map is smaller.
-    if op.pools {
-        let mut pooled = buffers.take((outputs.nrows(), op.output().values()));
-        pool_overlapping(op.map, &outputs, &mut pooled, &Inline);
-        buffers.give(mem::replace(&mut outputs, pooled));
-    }
-    if op.has_relu {
-        outputs.mapv_inplace(relu);
-    }
-    outputs
-}
-
-/// For each channel of one photo's map, the square root of its mean.
-fn roots_of_means(map: Map, values: &[f32]) -> Vec<f32> {
-    let mut sums = vec![0.0; map.channels];
-    for position in values.chunks_exact(map.channels) {
-        sums.iter_mut().zip(position).for_each(|(sum, x)| *sum += x);
-    }
-    sums.into_iter().map(|sum: f32| (sum / map.positions() as f32).sqrt()).collect()
-}
-
-fn quantize(roots: Vec<f32>, scale: f32) -> impl Iterator<Item = u8> {
-    roots.into_iter().map(move |root| (scale * root + 0.5) as u8)
 }

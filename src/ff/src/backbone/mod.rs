@@ -3,26 +3,35 @@
 
 mod convolution;
 mod description;
+mod dinov2;
+mod fidelity;
 mod frozen;
+mod frozen_op;
+mod readout;
 mod resnet;
 mod resnet18;
 #[cfg(test)]
 mod tiny_tests;
+mod tokens;
 
 pub use self::convolution::FoldedConvolution;
 pub use self::description::{Pretrained, PublishedWeights};
+pub use self::fidelity::Fidelity;
 pub use self::frozen::FrozenNetwork;
+pub(crate) use self::frozen_op::FrozenOp;
 pub use self::resnet::{ResNet, ResidualBlock};
 
 impl Pretrained {
-    /// All pretrained networks. The first is the default.
+    /// All pretrained networks.
     pub const ALL: &[&Self] = &[
         &resnet18::RESNET18,
+        &resnet18::RESNET18_I8,
+        &dinov2::DINOV2,
         #[cfg(test)]
         &tiny_tests::TINY,
     ];
 
-    /// The network that is meant where none is named.
+    /// The network that is meant where an id or `--tune` names none.
     pub const DEFAULT: &Self = Self::ALL[0];
 
     /// The network with this name.
@@ -31,13 +40,12 @@ impl Pretrained {
         Self::ALL.iter().copied().find(|pretrained| pretrained.name == name)
     }
 
-    /// The network whose weights a file holds, judged by the names of its tensors. A deeper network may have all
-    /// the tensors of a shallower one, so the largest match wins.
+    /// The network that has most of its tensors in a file, and of equal ones the first; `None` if none has any.
     #[must_use]
     pub fn recognize(has_tensor: impl Fn(&str) -> bool) -> Option<&'static Self> {
-        let is_complete =
-            |pretrained: &&Self| pretrained.tensor_names().iter().all(|name| has_tensor(name));
-        let complete = Self::ALL.iter().copied().filter(is_complete);
-        complete.max_by_key(|pretrained| pretrained.tensor_names().len())
+        let found = |pretrained: &&Self| {
+            pretrained.tensor_names().iter().filter(|name| has_tensor(name)).count()
+        };
+        Self::ALL.iter().copied().rev().max_by_key(found).filter(|best| found(best) > 0)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::convolution::FoldedConvolution;
 use super::frozen::FrozenNetwork;
-use super::resnet18::{BLOCKS, CHANNELS, DOWNSAMPLE, RESNET18, STEM};
+use super::resnet18::{BLOCKS, CHANNELS, DOWNSAMPLE, RESNET18, RESNET18_I8, STEM};
 use crate::limits::SpecError;
 use crate::map::Map;
 use crate::network::{Network, NetworkError, Tensor};
@@ -26,6 +26,7 @@ pub struct ResNet {
     frozen: FrozenNetwork,
     stem: FoldedConvolution,
     blocks: Vec<ResidualBlock>,
+    scales: Vec<f32>,
 }
 
 impl ResNet {
@@ -66,12 +67,13 @@ impl ResNet {
     #[doc(hidden)]
     #[must_use]
     pub fn of(frozen: &FrozenNetwork) -> Option<Self> {
-        if *frozen.pretrained() != RESNET18 {
+        if ![RESNET18, RESNET18_I8].contains(frozen.pretrained()) {
             return None;
         }
         let find = |stage, names| frozen.convolution(stage, names).cloned();
         let mut blocks = Vec::new();
-        for stage in 0..frozen.stage_scales().len() {
+        let scales = frozen.stage_scales();
+        for stage in 0..scales.len() {
             let mut shortcut = find(stage, DOWNSAMPLE);
             for [first, second] in BLOCKS {
                 blocks.push(ResidualBlock {
@@ -81,7 +83,7 @@ impl ResNet {
                 });
             }
         }
-        Some(Self { stem: find(0, STEM)?, blocks, frozen: frozen.clone() })
+        Some(Self { stem: find(0, STEM)?, blocks, scales, frozen: frozen.clone() })
     }
 
     /// The first convolution. A ReLU and 3 x 3 max pooling with stride 2 follow it.
@@ -108,7 +110,7 @@ impl ResNet {
     /// What takes the place of [`ResNet::SCALE`] for each stage in [`ResNet::stage_features`].
     #[must_use]
     pub fn stage_scales(&self) -> &[f32] {
-        self.frozen.stage_scales()
+        &self.scales
     }
 
     /// For each photo of `side` x `side` pixels, the features of every stage, from the lowest. Several small photos

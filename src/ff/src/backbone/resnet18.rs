@@ -1,6 +1,7 @@
 //! ResNet-18 (He et al. 2016), with the tensor names of torchvision and timm.
 
 use super::description::{Pretrained, PublishedWeights};
+use super::readout::Readout;
 use crate::layer::Window;
 use crate::ops::{ConvNormAct, INPUT, Names, OpList, pretrained_names};
 use crate::samples::photo::PixelScaling;
@@ -10,7 +11,7 @@ pub(super) const CHANNELS: [usize; 4] = [64, 128, 256, 512];
 pub(super) const RESNET18: Pretrained = Pretrained {
     name: "resnet18",
     title: "ResNet-18",
-    letter: 'r',
+    letter: Some('r'),
     weights: &[
         PublishedWeights {
             repository: "timm/resnet18.tv_in1k",
@@ -30,13 +31,20 @@ pub(super) const RESNET18: Pretrained = Pretrained {
     sides: 32..=224,
     side_step: 32,
     scaling: PixelScaling::IMAGENET,
+    is_quantized: false,
     channels: &CHANNELS,
+    readout: Readout::RootsOfMeans,
     slowdowns: &[27, 9, 3, 1],
     // Texture and content are judged apart, because a plain wall is near the average photo in content.
     detector_stages: &[0..2, 2..3, 3..4],
     classifier: "fc",
+    unused: &[],
     stage,
 };
+
+/// The same weights with integer products. It has its own name, because its features are other bytes.
+pub(super) const RESNET18_I8: Pretrained =
+    Pretrained { name: "resnet18-i8", letter: None, is_quantized: true, ..RESNET18 };
 
 pub(super) const STEM: Names = pretrained_names!("stem", "conv1", "bn1");
 pub(super) const DOWNSAMPLE: Names =

@@ -4,6 +4,7 @@ use ndarray::Array2;
 
 use super::description::Pretrained;
 use super::frozen::FrozenNetwork;
+use super::readout::Readout;
 use crate::layer::{Sign, Window};
 use crate::ops::{ConvNormAct, INPUT, OpList, pretrained_names};
 use crate::samples::photo::PixelScaling;
@@ -15,15 +16,18 @@ use crate::{
 pub(super) const TINY: Pretrained = Pretrained {
     name: "tiny",
     title: "TinyNet",
-    letter: 't',
+    letter: Some('t'),
     weights: &[],
     sides: 8..=64,
     side_step: 4,
     scaling: PixelScaling { means: [0.5; 3], deviations: [0.25; 3] },
+    is_quantized: false,
     channels: &[4, 8],
+    readout: Readout::RootsOfMeans,
     slowdowns: &[2, 1],
     detector_stages: &[0..1, 1..2],
     classifier: "classifier",
+    unused: &[],
     stage,
 };
 
@@ -169,6 +173,10 @@ impl OnnxGraph for Nodes {
         format!("{shape:?}")
     }
 
+    fn signed_bytes(&mut self, shape: &[usize], _: Vec<u8>) -> OnnxValue {
+        format!("{shape:?}")
+    }
+
     fn ints(&mut self, values: &[i64]) -> OnnxValue {
         format!("{values:?}")
     }
@@ -193,4 +201,17 @@ fn its_onnx_graph_follows() {
     ];
     assert_eq!(nodes.0, expected);
     assert_eq!(outputs, ["%6", "%10"]);
+}
+
+#[test]
+fn its_features_in_integers_are_near_those_in_floats() {
+    const QUANTIZED: Pretrained = Pretrained { is_quantized: true, ..TINY };
+    let network = tuned(Precision::F32);
+    let quantized = FrozenNetwork::new(&QUANTIZED, TINY.channels, &network.to_published().unwrap());
+    let photos = photos();
+    let photos: Vec<&[u8]> = photos.as_slice().unwrap().chunks(photos.ncols()).collect();
+    let [floats, integers] = [frozen(&network), quantized.unwrap()]
+        .map(|network| network.features(&photos, SIDE).concat());
+    let largest_error = floats.iter().zip(integers).map(|(a, b)| a.abs_diff(b)).max().unwrap();
+    assert!((1..=3).contains(&largest_error), "{largest_error}");
 }

@@ -7,11 +7,12 @@ mod int8;
 mod padding;
 pub(crate) mod pooling;
 mod product;
-mod quantized;
+pub(crate) mod quantized;
 
 use self::convolution::Convolution;
 use self::dense::Dense;
 use self::int8::Int8Convolution;
+pub(crate) use self::int8::packed::PackedFilters;
 pub(crate) use self::padding::Window;
 pub(crate) use self::product::{ArgmaxIndices, Backward, ProductOp, SavedTensors};
 pub(crate) use self::quantized::maps::Sign;

@@ -9,6 +9,7 @@ use ndarray::Array2;
 
 use super::{Network, NetworkError};
 use crate::map::Map;
+use crate::numerics::reductions::all;
 use crate::optimizer::{Group, ParameterSpec};
 use crate::shard::ShardState;
 use crate::spec::{NetworkSpec, Shard};
@@ -260,7 +261,7 @@ pub(crate) fn find_tensor<'a>(
         tensor.name == name
             && tensor.shape == shape
             && tensor.data.len() == shape.iter().product::<usize>()
-            && tensor.data.iter().all(|x| x.is_finite())
+            && all(&tensor.data, f32::is_finite)
     };
     let error = || NetworkError::Tensor { name: name.to_owned(), shape: shape.to_vec() };
     Ok(&tensors.iter().find(fits).ok_or_else(error)?.data)

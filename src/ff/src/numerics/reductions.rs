@@ -22,6 +22,7 @@ fn reduce(mut lanes: [f32; LANES]) -> f32 {
     lanes[0]
 }
 
+#[inline]
 pub(crate) fn sum(row: &[f32]) -> f32 {
     let mut lanes = [0.0; LANES];
     let chunks = row.chunks_exact(LANES);
@@ -82,6 +83,21 @@ fn max_of(row: &[f32], size: impl Fn(f32) -> f32) -> f32 {
         }
     }
     lanes.into_iter().fold(0.0, larger)
+}
+
+/// The lowest and the highest entry of a row.
+#[inline(always)]
+pub(crate) fn extremes(row: &[f32]) -> [f32; 2] {
+    // Integers in the order of the floats, whose minimum and maximum vectorise. The mapping is its own inverse.
+    let ordered = |bits: i32| bits ^ ((bits >> 31) & i32::MAX);
+    let mut lowest = i32::MAX;
+    let mut highest = i32::MIN;
+    for x in row {
+        let key = ordered(x.to_bits().cast_signed());
+        lowest = lowest.min(key);
+        highest = highest.max(key);
+    }
+    [lowest, highest].map(|key| f32::from_bits(ordered(key).cast_unsigned()))
 }
 
 /// Whether every entry passes. `Iterator::all` stops early, and so does not vectorise.

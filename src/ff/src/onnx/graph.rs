@@ -30,9 +30,39 @@ pub trait OnnxGraph {
     /// A constant list.
     fn ints(&mut self, values: &[i64]) -> OnnxValue;
 
+    /// A constant tensor of bytes in two's complement, converted to floats.
+    fn signed_bytes(&mut self, shape: &[usize], bytes: Vec<u8>) -> OnnxValue;
+
+    /// Such a tensor, times a scale for each index of its first axis.
+    fn quantized(&mut self, shape: &[usize], bytes: Vec<u8>, scales: &[f32]) -> OnnxValue {
+        let integers = self.signed_bytes(shape, bytes);
+        let mut of_scales = vec![1; shape.len()];
+        of_scales[0] = scales.len();
+        let scales = self.floats(&of_scales, scales);
+        self.op("Mul", &[&integers, &scales])
+    }
+
     /// A node without attributes.
     fn op(&mut self, kind: &str, inputs: &[&OnnxValue]) -> OnnxValue {
         self.op_with(kind, inputs, [])
+    }
+
+    /// An operation between a value and a scalar.
+    fn scalar_op(&mut self, kind: &str, value: &OnnxValue, scalar: f32) -> OnnxValue {
+        let scalar = self.floats(&[], &[scalar]);
+        self.op(kind, &[value, &scalar])
+    }
+
+    /// The same values with their axes in this order.
+    fn transpose(&mut self, values: &OnnxValue, axes: &[i64]) -> OnnxValue {
+        self.op_with("Transpose", &[values], [("perm", Attribute::Ints(axes.to_vec()))])
+    }
+
+    /// Reshapes to a batch of samples with this shape.
+    fn reshape_samples(&mut self, values: &OnnxValue, sample: &[usize]) -> OnnxValue {
+        let extents = sample.iter().map(|extent| *extent as i64);
+        let shape: Vec<i64> = [-1].into_iter().chain(extents).collect();
+        self.reshape(values, &shape)
     }
 
     /// One row per sample.

@@ -5,7 +5,7 @@
 use ndarray::linalg::kron;
 
 use super::graph::{Attribute, OnnxGraph, OnnxValue};
-use crate::backbone::FoldedConvolution;
+use crate::backbone::{FoldedConvolution, FrozenOp};
 use crate::layer::averages::{Averages, averaging_matrix};
 use crate::layer::pooling::OVERLAPPING;
 use crate::layer::{Layer, Window};
@@ -17,8 +17,8 @@ const EPSILON: f32 = 1e-5;
 /// Where a list of operations has its weights.
 #[derive(Clone, Copy)]
 pub(crate) enum Weights<'a> {
-    /// A frozen stage: by operation, with the normalisation folded in.
-    Folded(&'a [Option<FoldedConvolution>]),
+    /// A frozen stage: by operation.
+    Frozen(&'a [FrozenOp]),
     /// A trained layer.
     Layer(LayerTensors<'a>),
     /// The heads of a layer's shards, side by side.
@@ -92,18 +92,28 @@ impl<G: OnnxGraph> Writer<'_, G> {
         let output = match op {
             Op::ConvNormAct(op) => self.conv_norm_act(&op, at, &input),
             Op::AveragePool { pooling, .. } => self.average_pool(pooling, &input),
+            Op::Tokens(op) => {
+                let Weights::Frozen(frozen) = self.weights else {
+                    unreachable!("a transformer is always frozen")
+                };
+                let output = frozen[at].tokens().write_onnx(self.graph, &op, &input);
+                self.add_shortcut(output, op.shortcut())
+            }
         };
         self.values[number] = Some(output.clone());
         output
     }
 
+    fn add_shortcut(&mut self, output: OnnxValue, shortcut: Option<usize>) -> OnnxValue {
+        let Some(shortcut) = shortcut else { return output };
+        let shortcut = self.value(shortcut);
+        self.graph.op("Add", &[&output, &shortcut])
+    }
+
     fn conv_norm_act(&mut self, op: &ConvNormAct, at: usize, input: &OnnxValue) -> OnnxValue {
         let graph = &mut *self.graph;
         let mut output = match self.weights {
-            Weights::Folded(convolutions) => {
-                let convolution = convolutions[at].as_ref().expect("a stage has convolutions");
-                folded_convolution(graph, convolution, input)
-            }
+            Weights::Frozen(frozen) => folded_convolution(graph, frozen[at].convolution(), input),
             Weights::Layer(tensors) => {
                 let products = layer_product(graph, op, tensors, input);
                 let bias = tensors.per_channel(graph, op, op.names.bias, 0.0);
@@ -115,10 +125,7 @@ impl<G: OnnxGraph> Writer<'_, G> {
                 batch_norm(graph, op, tensors, &products, &bias)
             }
         };
-        if let Some(shortcut) = op.shortcut {
-            let shortcut = self.value(shortcut);
-            output = self.graph.op("Add", &[&output, &shortcut]);
-        }
+        output = self.add_shortcut(output, op.shortcut);
         if op.has_relu {
             output = self.graph.op("Relu", &[&output]);
         }
@@ -136,9 +143,9 @@ impl<G: OnnxGraph> Writer<'_, G> {
         let across = averaging_matrix(from.width, to.width);
         let means = kron(&down, &across);
         let means = self.graph.floats(means.shape(), means.as_slice().unwrap_or_default());
-        let planes = reshape_samples(self.graph, input, &[from.positions()]);
+        let planes = self.graph.reshape_samples(input, &[from.positions()]);
         let planes = self.graph.linear(&[&planes, &means]);
-        reshape_samples(self.graph, &planes, &[shards * to.channels, to.height, to.width])
+        self.graph.reshape_samples(&planes, &[shards * to.channels, to.height, to.width])
     }
 }
 
@@ -147,11 +154,9 @@ fn folded_convolution(
     convolution: &FoldedConvolution,
     input: &OnnxValue,
 ) -> OnnxValue {
-    let filters = convolution.filters();
-    let weight = graph.floats(&filters.shape, &filters.data);
+    let weight = convolution.write_filters(graph);
     let bias = graph.floats(&[convolution.bias().len()], convolution.bias());
-    let window = Window { side: filters.shape[2], stride: convolution.stride() };
-    graph.op_with("Conv", &[input, &weight, &bias], attributes_of(window))
+    graph.op_with("Conv", &[input, &weight, &bias], attributes_of(convolution.window()))
 }
 
 fn layer_product(
@@ -192,7 +197,7 @@ fn grouped_product(
     let inputs = weights.shape[1];
     let (side, input) = match weights.shape.get(2) {
         Some(side) => (*side, input.clone()),
-        None => (1, reshape_samples(graph, input, &[shards * inputs, 1, 1])),
+        None => (1, graph.reshape_samples(input, &[shards * inputs, 1, 1])),
     };
     let weight = graph.floats(&[outputs, inputs, side, side], &weights.data);
     let [kernel, _, pads] = attributes_of(Window { side, stride: 1 });
@@ -218,11 +223,4 @@ fn batch_norm(
 fn attributes_of(Window { side, stride }: Window) -> [(&'static str, Attribute); 3] {
     let ints = |number: usize, count: usize| Attribute::Ints(vec![number as i64; count]);
     [("kernel_shape", ints(side, 2)), ("strides", ints(stride, 2)), ("pads", ints(side / 2, 4))]
-}
-
-/// Reshapes to a batch of samples with this shape.
-fn reshape_samples(graph: &mut impl OnnxGraph, values: &OnnxValue, sample: &[usize]) -> OnnxValue {
-    let extents = sample.iter().map(|extent| *extent as i64);
-    let shape: Vec<i64> = [-1].into_iter().chain(extents).collect();
-    graph.reshape(values, &shape)
 }

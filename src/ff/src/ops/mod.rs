@@ -3,11 +3,13 @@
 //!
 //! Value 0 is the input of the list, and value n the output of its n-th operation. An operation declares here what
 //! it reads, its output, its parameters and its cost. It is trained in `shard/pass`, runs frozen in
-//! `backbone/frozen.rs`, and is exported in `onnx/nodes.rs`.
+//! `backbone/frozen_op.rs`, and is exported in `onnx/nodes.rs`.
 
 mod conv_norm_act;
+mod tokens;
 
 pub(crate) use self::conv_norm_act::{ConvNormAct, Indices, Modules, Names, pretrained_names};
+pub(crate) use self::tokens::{Embedding, NormLinearAct, TokenKind, TokenOp, weight_and_bias};
 use crate::layer::averages::Averages;
 use crate::layer::{Layer, ProductSpec, Sign, Window};
 use crate::map::Map;
@@ -21,6 +23,7 @@ pub(crate) const INPUT: usize = 0;
 pub(crate) enum Op {
     ConvNormAct(ConvNormAct),
     AveragePool { input: usize, pooling: Averages },
+    Tokens(TokenOp),
 }
 
 impl Op {
@@ -29,6 +32,7 @@ impl Op {
         match self {
             Self::ConvNormAct(op) => op.input,
             Self::AveragePool { input, .. } => *input,
+            Self::Tokens(op) => op.input,
         }
     }
 
@@ -37,6 +41,7 @@ impl Op {
         match self {
             Self::ConvNormAct(op) => op.input == number || op.shortcut == Some(number),
             Self::AveragePool { input, .. } => *input == number,
+            Self::Tokens(op) => op.input == number || op.shortcut() == Some(number),
         }
     }
 
@@ -44,6 +49,7 @@ impl Op {
         match self {
             Self::ConvNormAct(op) => op.output(),
             Self::AveragePool { pooling, .. } => pooling.output,
+            Self::Tokens(op) => op.output(),
         }
     }
 
@@ -56,7 +62,7 @@ impl Op {
     pub(crate) fn output_sign(&self, input: Sign) -> Sign {
         match self {
             Self::ConvNormAct(op) if op.has_relu => Sign::Unsigned,
-            Self::ConvNormAct(_) => Sign::Signed,
+            Self::ConvNormAct(_) | Self::Tokens(_) => Sign::Signed,
             Self::AveragePool { .. } => input,
         }
     }
@@ -65,7 +71,7 @@ impl Op {
     pub(crate) fn parameters(&self, has_statistics: bool) -> Vec<ParameterSpec> {
         match self {
             Self::ConvNormAct(op) => op.parameters(has_statistics),
-            Self::AveragePool { .. } => Vec::new(),
+            Self::AveragePool { .. } | Self::Tokens(_) => Vec::new(),
         }
     }
 
@@ -74,6 +80,7 @@ impl Op {
         match self {
             Self::ConvNormAct(op) => op.weights().map_or(0, |weights| weights.macs()),
             Self::AveragePool { .. } => 0,
+            Self::Tokens(op) => op.macs(),
         }
     }
 
@@ -82,6 +89,9 @@ impl Op {
         match self {
             Self::ConvNormAct(op) => op.published_names(stage),
             Self::AveragePool { .. } => Vec::new(),
+            Self::Tokens(op) => {
+                op.tensor_names().into_iter().map(|name| (name.clone(), name)).collect()
+            }
         }
     }
 
@@ -132,6 +142,12 @@ impl OpList {
     /// Returns the number of the output.
     pub(crate) fn push(&mut self, op: ConvNormAct) -> usize {
         self.ops.push(Op::ConvNormAct(op));
+        self.ops.len()
+    }
+
+    /// Appends an operation of a transformer. Returns the number of its output, which has these channels.
+    pub(crate) fn tokens(&mut self, input: usize, channels: usize, kind: TokenKind) -> usize {
+        self.ops.push(Op::Tokens(TokenOp { input, input_map: self.map(input), channels, kind }));
         self.ops.len()
     }
 

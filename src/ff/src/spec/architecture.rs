@@ -252,9 +252,11 @@ impl Word {
 /// Parses `64r` or `64r/4`.
 fn stage(text: &str) -> Option<Entry> {
     let (stage, slowdown) = text.split_once('/').unwrap_or((text, "1"));
-    let pretrained =
-        Pretrained::ALL.iter().copied().find(|pretrained| stage.ends_with(pretrained.letter))?;
-    let channels = stage.strip_suffix(pretrained.letter)?.parse().ok()?;
+    let pretrained = Pretrained::ALL
+        .iter()
+        .copied()
+        .find(|pretrained| stage.ends_with(pretrained.letter.as_slice()))?;
+    let channels = stage.strip_suffix(pretrained.letter?)?.parse().ok()?;
     let slowdown = slowdown.parse().ok().filter(|slowdown| *slowdown > 0)?;
     Some((Body::Stage { pretrained, slowdown }, Layer::Convolution { channels, pools: false }))
 }
@@ -296,7 +298,8 @@ impl From<Architecture> for Vec<Word> {
             Body::Single => Word::of(&last.notation()),
             Body::Pair(first) => Word::Text(format!("{}+{}", first.notation(), last.notation())),
             Body::Stage { pretrained, slowdown } => {
-                let stage = format!("{}{}", last.channels(), pretrained.letter);
+                let mut stage = last.channels().to_string();
+                stage.extend(pretrained.letter);
                 Word::Text(if slowdown == 1 { stage } else { format!("{stage}/{slowdown}") })
             }
         };

@@ -5,7 +5,7 @@
 use super::graph::{Graph, Number};
 use crate::{
     data::{BackboneId, Frame},
-    ff::{Attribute, FrozenNetwork, Map, OnnxGraph as _, OnnxValue},
+    ff::{Attribute, FrozenNetwork, OnnxGraph as _, OnnxValue},
 };
 
 /// Adds the input `image`, and returns its square as whole numbers from 0 to 255.
@@ -19,22 +19,19 @@ pub(super) fn photo(graph: &mut Graph, frame: Frame) -> OnnxValue {
 pub(super) fn features(
     graph: &mut Graph,
     id: &BackboneId,
-    frozen: &FrozenNetwork,
+    frozen: &[FrozenNetwork],
     pixels: &OnnxValue,
 ) -> OnnxValue {
-    let side = id.frame().side();
-    let mut maps = frozen.write_onnx(graph, Map { channels: 3, height: side, width: side }, pixels);
-    let mut scales = frozen.stage_scales();
-    if id.side().is_none() {
-        maps = maps.pop().into_iter().collect();
-        scales = &[FrozenNetwork::LAST_STAGE_SCALE];
+    let mut each = Vec::new();
+    for (at, (id, network)) in id.networks().zip(frozen).enumerate() {
+        let own = if at == 0 { pixels.clone() } else { square(graph, pixels, id.frame()) };
+        each.extend(network.write_features(
+            graph,
+            id.frame().side(),
+            &own,
+            id.is_last_stage_only(),
+        ));
     }
-    let scaled = |(map, scale): (&OnnxValue, &f32)| {
-        let means = graph.op("GlobalAveragePool", &[map]);
-        let roots = graph.op("Sqrt", &[&means]);
-        graph.scalar_op("Mul", &roots, *scale)
-    };
-    let each: Vec<OnnxValue> = maps.iter().zip(scales).map(scaled).collect();
     let scaled =
         graph.op_with("Concat", &each.iter().collect::<Vec<_>>(), [("axis", Attribute::Int(1))]);
     as_bytes(graph, &scaled)
@@ -63,7 +60,7 @@ fn square(graph: &mut Graph, pixels: &OnnxValue, frame: Frame) -> OnnxValue {
     let [down, across] = [height, width].map(|length| {
         weights(graph, frame, &length, if frame.is_squeezed() { &length } else { &short })
     });
-    let across = graph.op_with("Transpose", &[&across], [("perm", Attribute::Ints(vec![1, 0]))]);
+    let across = graph.transpose(&across, &[1, 0]);
     let narrow = graph.op("MatMul", &[pixels, &across]);
     let narrow = as_bytes(graph, &narrow);
     let small = graph.op("MatMul", &[&down, &narrow]);

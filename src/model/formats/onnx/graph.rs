@@ -19,6 +19,7 @@ const OPSET: i64 = 17;
 pub(super) enum Number {
     F32 = 1,
     U8 = 2,
+    I8 = 3,
     I64 = 7,
     F64 = 11,
 }
@@ -60,6 +61,11 @@ impl OnnxGraph for Graph {
         self.constant(Number::F32, shape, bytes)
     }
 
+    fn signed_bytes(&mut self, shape: &[usize], bytes: Vec<u8>) -> OnnxValue {
+        let integers = self.constant(Number::I8, shape, bytes);
+        self.cast(&integers, Number::F32)
+    }
+
     fn ints(&mut self, values: &[i64]) -> OnnxValue {
         let bytes = values.iter().flat_map(|value| value.to_le_bytes()).collect();
         self.constant(Number::I64, &[values.len()], bytes)
@@ -74,12 +80,6 @@ impl Graph {
 
     pub(super) fn cast(&mut self, value: &OnnxValue, to: Number) -> OnnxValue {
         self.op_with("Cast", &[value], [("to", Attribute::Int(to as i64))])
-    }
-
-    /// An operation between a value and a scalar.
-    pub(super) fn scalar_op(&mut self, kind: &str, value: &OnnxValue, scalar: f32) -> OnnxValue {
-        let scalar = self.number(scalar);
-        self.op(kind, &[value, &scalar])
     }
 
     fn constant(&mut self, number: Number, shape: &[usize], raw_data: Vec<u8>) -> OnnxValue {

@@ -33,7 +33,24 @@ function readNode(bytes) {
   return { inputs: inputs.map(text), output: text(output), kind: text(kind), settings: Object.fromEntries(attributes.map(fields).map(setting)) };
 }
 
-let nodes, constants;
+let nodes, constants, lastReaders;
+
+/** Runs the nodes whose inputs are known, and returns the others. A value is dropped once nothing will read it. */
+function evaluate(values) {
+  const waiting = [];
+  const awaited = new Set();
+  for (const node of nodes) {
+    const { inputs, output, kind, settings } = node;
+    if (inputs.every((input) => values.has(input))) {
+      values.set(output, OPERATORS[kind](inputs.map((it) => values.get(it)), settings));
+      for (const input of inputs) if (lastReaders.get(input) === node && !awaited.has(input)) values.delete(input);
+    } else {
+      waiting.push(node);
+      for (const input of inputs) awaited.add(input);
+    }
+  }
+  return waiting;
+}
 
 /** Loads the graph, and returns the model's metadata. */
 function load(encoded) {
@@ -42,16 +59,18 @@ function load(encoded) {
   for (let at = 0; at < bytes.length; at++) bytes[at] = binary.charCodeAt(at);
   const { 7: [graph], 14: metadata } = fields(bytes);
   const { 1: operations, 5: tensors } = fields(graph);
-  [nodes, constants] = [operations.map(readNode), tensors.map(readTensor)];
+  nodes = operations.map(readNode);
+  lastReaders = new Map(nodes.flatMap((node) => node.inputs.map((input) => [input, node])));
+  constants = new Map(tensors.map(readTensor));
+  // Weights that are stored as bytes become floats only once.
+  nodes = evaluate(constants);
   return Object.fromEntries(metadata.map(fields).map((entry) => [text(entry[1][0]), text(entry[2]?.[0])]));
 }
 
 /** The probabilities of the classes for one sample. */
 function run(name, input) {
   const values = new Map([...constants, [name, input]]);
-  for (const { inputs, output, kind, settings } of nodes) {
-    values.set(output, OPERATORS[kind](inputs.map((it) => values.get(it)), settings));
-  }
+  evaluate(values);
   return [...values.get('probabilities').data];
 }
 

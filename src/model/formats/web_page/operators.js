@@ -1,7 +1,7 @@
 // The ONNX operators that ffp2p writes. A tensor is { shape, type, data }, in row-major order.
 
-const [FLOAT, INTEGER, DOUBLE] = [1, 7, 11];
-const arrayOf = (type) => (type === FLOAT ? Float32Array : Float64Array);
+const [FLOAT, SIGNED_BYTE, INTEGER, DOUBLE] = [1, 3, 7, 11];
+const arrayOf = (type) => ({ [FLOAT]: Float32Array, [SIGNED_BYTE]: Int8Array })[type] ?? Float64Array;
 const count = (shape) => shape.reduce((all, extent) => all * extent, 1);
 const zeros = (shape, type = FLOAT) => ({ shape, type, data: new (arrayOf(type))(count(shape)) });
 const range = (length) => Array.from({ length }, (_, at) => at);
@@ -25,7 +25,7 @@ const elementwise = (combine) => (inputs) => {
   const result = zeros(shape, inputs[0].type);
   const spread = ({ data, shape: own }) => {
     if (data.length === result.data.length) return data;
-    return data.length === 1 ? new Float64Array(result.data.length).fill(data[0]) : Float64Array.from(offsets(own, shape), (at) => data[at]);
+    return data.length === 1 ? new Float64Array(result.data.length).fill(data[0]) : new Float64Array(offsets(own, shape)).map((at) => data[at]);
   };
   const [a, b = a, c = a] = inputs.map(spread);
   for (let at = 0; at < a.length; at++) result.data[at] = combine(a[at], b[at], c[at]);
@@ -147,6 +147,34 @@ function matMul([a, b]) {
 const add = elementwise((a, b) => a + b);
 const mapped = (x, change) => ({ ...x, data: x.data.map(change) });
 
+/** Changes each row along the last axis. */
+function byRows(x, change) {
+  const result = zeros(x.shape);
+  const length = x.shape.at(-1);
+  for (let at = 0; at < x.data.length; at += length) result.data.set(change(x.data.subarray(at, at + length)), at);
+  return result;
+}
+
+function transpose([x], { perm }) {
+  const shape = perm.map((axis) => x.shape[axis]);
+  const strides = perm.map((axis) => count(x.shape.slice(axis + 1)));
+  return mapped(zeros(shape), (_, to) => {
+    let from = 0;
+    for (let axis = shape.length - 1; axis >= 0; axis--) {
+      from += (to % shape[axis]) * strides[axis];
+      to = Math.floor(to / shape[axis]);
+    }
+    return x.data[from];
+  });
+}
+
+/** The error function, by Abramowitz and Stegun, 7.1.26. */
+function erf(x) {
+  const t = 1 / (1 + 0.3275911 * Math.abs(x));
+  const series = t * (0.254829592 + t * (-0.284496736 + t * (1.421413741 + t * (-1.453152027 + t * 1.061405429))));
+  return Math.sign(x) * (1 - series * Math.exp(-x * x));
+}
+
 const OPERATORS = {
   Abs: ([x]) => mapped(x, Math.abs),
   Add: add,
@@ -163,6 +191,7 @@ const OPERATORS = {
   Conv: convolve,
   Div: elementwise((a, b) => a / b),
   Equal: elementwise((a, b) => a === b),
+  Erf: ([x]) => mapped(x, erf),
   Flatten: ([x]) => ({ ...x, shape: [x.shape[0], count(x.shape.slice(1))] }),
   Floor: ([x]) => mapped(x, Math.floor),
   Gather([x, { data: indices }], { axis = 0 }) {
@@ -179,6 +208,11 @@ const OPERATORS = {
   },
   GlobalAveragePool: ([x]) => OPERATORS.ReduceMean([{ ...x, shape: [...x.shape.slice(0, 2), count(x.shape.slice(2)), 1] }], { axis: 2 }),
   Identity: ([x]) => x,
+  LayerNormalization: ([x, gain], { epsilon }) => byRows(x, (row) => {
+    const mean = sum(row) / row.length;
+    const deviation = Math.sqrt(sum(row.map((value) => (value - mean) ** 2)) / row.length + epsilon);
+    return row.map((value, at) => ((value - mean) / deviation) * gain.data[at]);
+  }),
   MatMul: matMul,
   Max: elementwise((a, b) => Math.max(a, b)),
   MaxPool: pool,
@@ -199,17 +233,16 @@ const OPERATORS = {
   },
   Round: ([x]) => mapped(x, (value) => (Math.abs(value % 1) === 0.5 ? 2 * Math.round(value / 2) : Math.round(value))),
   Shape: ([x]) => ({ shape: [x.shape.length], type: INTEGER, data: Float64Array.from(x.shape) }),
-  // The page asks about one sample at a time.
-  Softmax([x]) {
-    const powers = mapped(x, (value) => Math.exp(value - Math.max(...x.data)));
-    return mapped(powers, (value) => value / sum(powers.data));
-  },
+  Softmax: ([x]) => byRows(x, (row) => {
+    const highest = Math.max(...row);
+    const powers = row.map((value) => Math.exp(value - highest));
+    const total = sum(powers);
+    return powers.map((value) => value / total);
+  }),
   Sqrt: ([x]) => mapped(x, Math.sqrt),
   Squeeze: ([x]) => ({ ...x, shape: x.shape.filter((extent) => extent !== 1) }),
   Sub: elementwise((a, b) => a - b),
   Sum: (inputs) => inputs.reduce((all, x) => add([all, x])),
-  Transpose({ 0: { data, shape: [rows, columns] } }) {
-    return mapped(zeros([columns, rows]), (_, at) => data[(at % rows) * columns + Math.floor(at / rows)]);
-  },
+  Transpose: transpose,
   Where: elementwise((condition, a, b) => (condition ? a : b)),
 };

@@ -18,7 +18,6 @@ use crate::{
             training::{Announced, Phase, Training, run_name},
         },
     },
-    backbone::{Fallback, default_weights},
     data::BackboneId,
     node::invitation::{
         host::{ConnectedMember, Inviter},
@@ -93,7 +92,7 @@ impl OpenInvitation {
         link: String,
         token: String,
     ) -> Result<Self, PageError> {
-        let weights = default_weights(Fallback::Allowed);
+        let weights = project.weights();
         let name = run_name(project);
         project.choose_backbone(&weights)?;
         let inviter =

@@ -10,6 +10,7 @@
 
 mod convolve;
 mod gradient;
+pub(super) mod packed;
 #[cfg(test)]
 mod tests;
 

@@ -2,7 +2,7 @@
 
 pub(super) mod filters;
 pub(super) mod maps;
-pub(super) mod rounding;
+pub(crate) mod rounding;
 
 use self::filters::QuantizedFilters;
 use self::maps::QuantizedMaps;

@@ -5,17 +5,17 @@
 use ffp2p_kernels::{COLUMNS, Line, TERMS};
 
 /// The largest number of a right factor, and of a left one without signs.
-pub(in crate::layer) const TOP: f32 = 127.0;
+pub(crate) const TOP: f32 = 127.0;
 
 /// Blocks of a right factor that are multiplied at a time.
-pub(in crate::layer) const PANEL: usize = 4;
+pub(crate) const PANEL: usize = 4;
 
 /// Rows of a left factor that are multiplied at a time, so that their sums stay in the cache.
 pub(in crate::layer) const ROWS: usize = 96;
 
 /// Magnitudes are ordered as their bits are, and NaN comes last.
 #[inline(always)]
-pub(in crate::layer) fn magnitude(x: f32) -> u32 {
+pub(crate) fn magnitude(x: f32) -> u32 {
     x.abs().to_bits()
 }
 
@@ -28,7 +28,7 @@ pub(in crate::layer) fn update_maxima(largest: &mut [u32], rows: &[f32], factor:
 }
 
 /// The scale that takes `top` to the `largest` magnitude, and its inverse. Negligible values get zeros.
-pub(in crate::layer) fn scales(largest: u32, top: f32) -> (f32, f32) {
+pub(crate) fn scales(largest: u32, top: f32) -> (f32, f32) {
     let scale = f32::from_bits(largest) / top;
     if scale < f32::MIN_POSITIVE { (0.0, 0.0) } else { (scale, 1.0 / scale) }
 }

@@ -16,6 +16,8 @@ use crate::ops::{INPUT, Op};
 use crate::optimizer::{ParameterSpec, Rule};
 use crate::spec::{WiredOp, Wiring};
 
+const ONLY_FROZEN: &str = "a transformer has no letter in --layers, so no spec trains it";
+
 /// How a list of operations is run.
 #[derive(Clone, Copy)]
 pub(crate) enum Mode<'a> {
@@ -98,6 +100,7 @@ impl<'a> Pass<'a> {
                     let outputs = pooling.forward(self.value(*input), cx.buffers, cx.workers);
                     Record { outputs, saved: None }
                 }
+                Op::Tokens(_) => unreachable!("{ONLY_FROZEN}"),
             };
             self.records.push(record);
         }
@@ -128,6 +131,7 @@ impl<'a> Pass<'a> {
                     cx.buffers.give(gradients);
                     sums.add(cx, *input, input_gradients);
                 }
+                Op::Tokens(_) => unreachable!("{ONLY_FROZEN}"),
             }
         }
         sums.by_value.swap_remove(INPUT)

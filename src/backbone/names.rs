@@ -1,0 +1,96 @@
+//! From the value of `--features`, or its absence, to the ids of weights.
+
+use std::path::Path;
+
+use ffp2p_proto::Hash;
+
+use super::{
+    error::FeaturesError,
+    hub_file::weights_with_hash,
+    weights::{Backbone, cached_file, missing_networks},
+};
+use crate::{
+    cache::models,
+    data::BackboneId,
+    spec::{Features, named_weights},
+};
+
+/// Whether the default of an earlier version may stand in for today's, if only that one is in the cache.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fallback {
+    Allowed,
+    Refused,
+}
+
+/// The weights that `--features` names.
+pub(crate) fn resolve(
+    features: &Features,
+    fallback: Fallback,
+) -> Result<Option<BackboneId>, FeaturesError> {
+    let path = match features {
+        Features::None => return Ok(None),
+        Features::Resnet18 => return Ok(Some(tunable_weights(fallback))),
+        Features::File(path) => path,
+        Features::Named(name) => Path::new(name),
+    };
+    let pair = path.to_str().and_then(|text| text.split_once('+')).filter(|_| !path.is_file());
+    Ok(Some(match pair {
+        Some((first, second)) => {
+            resolve_one(Path::new(first))?.beside(resolve_one(Path::new(second))?)
+        }
+        None => resolve_one(path)?,
+    }))
+}
+
+/// The name of a network, the hash of a published or cached file, or a path.
+fn resolve_one(path: &Path) -> Result<BackboneId, FeaturesError> {
+    let name = path.to_str().filter(|name| !name.contains('+'));
+    let hash = name.filter(|name| Hash::from_hex(name).is_some());
+    if let Some(id) = name.and_then(named_weights).or_else(|| weights_with_hash(hash?)) {
+        return Ok(id);
+    }
+    let cached = hash.and_then(|hash| models::model_path(hash).ok()).filter(|path| path.exists());
+    Ok(Backbone::import(cached.as_deref().unwrap_or(path))?.id().clone())
+}
+
+/// The weights that `--tune` starts from.
+pub(crate) fn tunable_weights(fallback: Fallback) -> BackboneId {
+    best_at_hand(BackboneId::torchvision(), fallback)
+}
+
+/// The weights that give photos their features.
+pub(crate) fn default_weights(fallback: Fallback) -> BackboneId {
+    let best = named_weights(&Features::for_photos().to_string());
+    best_at_hand(best.expect("the default networks are published"), fallback)
+}
+
+fn best_at_hand(best: BackboneId, fallback: Fallback) -> BackboneId {
+    if fallback == Fallback::Refused || missing_networks(&best).is_empty() {
+        return best;
+    }
+    let earlier = [BackboneId::torchvision(), BackboneId::resnet18()];
+    earlier.into_iter().find(|weights| cached_file(weights).is_some()).unwrap_or(best)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::feature_count;
+
+    #[test]
+    fn a_name_gives_an_id_that_gives_the_name() {
+        for (name, features) in [
+            ("resnet18", 960),
+            ("resnet18-i8", 960),
+            ("dinov2", 3072),
+            ("resnet18-i8+dinov2", 4032),
+        ] {
+            let asked = Features::from(name.to_owned());
+            let id = resolve(&asked, Fallback::Refused).unwrap().unwrap().with_stages(224);
+            assert_eq!((Features::of(&id), feature_count(&id)), (asked, features));
+        }
+        for wrong in ["dinov2+", "+dinov2", "dinov2+none", "dinov2+dinov2+dinov2"] {
+            assert!(resolve(&wrong.to_owned().into(), Fallback::Refused).is_err(), "{wrong}");
+        }
+    }
+}

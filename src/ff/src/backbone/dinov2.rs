@@ -1,0 +1,93 @@
+//! DINOv2 ViT-S/14 (Oquab et al. 2023), with the tensor names of `transformers`.
+
+use super::description::{Pretrained, PublishedWeights};
+use super::readout::{Readout, TokenScales};
+use crate::ops::{Embedding, INPUT, NormLinearAct, OpList, TokenKind};
+use crate::samples::photo::PixelScaling;
+
+pub(super) const DINOV2: Pretrained = Pretrained {
+    name: "dinov2",
+    title: "DINOv2",
+    letter: None,
+    weights: &[PublishedWeights {
+        repository: "facebook/dinov2-small",
+        revision: "ed25f3a31f01632728cabb09d1542f84ab7b0056",
+        licence: "Apache 2.0",
+        hash: "8b32450d810ab3239793e7e99ac1dcf8c401a051e0d9e4566a371a8558f45e5f",
+        size: 88_249_960,
+    }],
+    sides: 42..=224,
+    side_step: EMBEDDING.patch,
+    scaling: PixelScaling::IMAGENET,
+    is_quantized: true,
+    channels: &[384; 4],
+    // Lower blocks differ less between photos, so they get finer steps. The scales also weight the features in training.
+    readout: Readout::Tokens(&[
+        TokenScales { class_token: 64.0, patches: 40.0 },
+        TokenScales { class_token: 96.0, patches: 64.0 },
+        TokenScales { class_token: 112.0, patches: 64.0 },
+        TokenScales { class_token: 24.0, patches: 24.0 },
+    ]),
+    slowdowns: &[],
+    detector_stages: &[0..1, 3..4],
+    classifier: "classifier",
+    unused: &["embeddings.mask_token", "layernorm.weight", "layernorm.bias"],
+    stage,
+};
+
+const BLOCKS_PER_STAGE: usize = 3;
+const HEAD_CHANNELS: usize = 64;
+const MLP_RATIO: usize = 4;
+
+const EMBEDDING: Embedding = Embedding {
+    patch: 14,
+    grid: 37,
+    projection: "embeddings.patch_embeddings.projection",
+    class_token: "embeddings.cls_token",
+    positions: "embeddings.position_embeddings",
+};
+
+/// Three blocks. The first stage begins with the embedding.
+fn stage(ops: &mut OpList, stage: usize, channels: usize) {
+    let mut tokens = INPUT;
+    if stage == 0 {
+        tokens = ops.tokens(INPUT, channels, TokenKind::Embedding(EMBEDDING));
+    }
+    for number in stage * BLOCKS_PER_STAGE..(stage + 1) * BLOCKS_PER_STAGE {
+        tokens = block(ops, number, tokens, channels);
+    }
+}
+
+fn block(ops: &mut OpList, block: usize, input: usize, channels: usize) -> usize {
+    let linear = |modules| NormLinearAct {
+        blocks: "encoder.layer",
+        block,
+        modules,
+        ..NormLinearAct::default()
+    };
+    let qkv = NormLinearAct {
+        norm: Some("norm1"),
+        ..linear(&[
+            "attention.attention.query",
+            "attention.attention.key",
+            "attention.attention.value",
+        ])
+    };
+    let qkv = ops.tokens(input, 3 * channels, TokenKind::Linear(qkv));
+    let attended =
+        ops.tokens(qkv, channels, TokenKind::Attention { heads: channels / HEAD_CHANNELS });
+    let projection = NormLinearAct {
+        layer_scale: Some("layer_scale1.lambda1"),
+        shortcut: Some(input),
+        ..linear(&["attention.output.dense"])
+    };
+    let middle = ops.tokens(attended, channels, TokenKind::Linear(projection));
+    let up = NormLinearAct { norm: Some("norm2"), has_gelu: true, ..linear(&["mlp.fc1"]) };
+    let hidden = ops.tokens(middle, MLP_RATIO * channels, TokenKind::Linear(up));
+    let down = NormLinearAct {
+        layer_scale: Some("layer_scale2.lambda1"),
+        shortcut: Some(middle),
+        ..linear(&["mlp.fc2"])
+    };
+    ops.tokens(hidden, channels, TokenKind::Linear(down))
+}

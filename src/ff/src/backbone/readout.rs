@@ -1,0 +1,145 @@
+//! How the output of a stage becomes features: it is pooled over the photo, and each value is stored as a byte.
+
+use super::tokens::functions::{standardize, write_layer_norm};
+use crate::map::Map;
+use crate::onnx::{OnnxGraph, OnnxValue};
+
+/// The largest root of the test pattern in a lower stage, and in the last one. Those of the last stage vary far more
+/// between photos, and would drown the others. Their sizes differ between weights, so no fixed scale would do.
+const LOWER_PEAK: f32 = 190.0;
+const LAST_PEAK: f32 = 48.0;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Readout {
+    /// The square root of each channel's mean. Most means are small, and the root gives them finer steps.
+    RootsOfMeans,
+    /// The class token and the mean of the patches, after each token is standardised. They are stored as their
+    /// difference from those of the test pattern, with these scales for each stage.
+    Tokens(&'static [TokenScales]),
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TokenScales {
+    pub(super) class_token: f32,
+    pub(super) patches: f32,
+}
+
+impl Readout {
+    pub(super) fn features(self, channels: usize) -> usize {
+        match self {
+            Self::RootsOfMeans => channels,
+            Self::Tokens(_) => 2 * channels,
+        }
+    }
+
+    /// The byte that stands for zero.
+    pub(super) fn zero_point(self) -> u8 {
+        match self {
+            Self::RootsOfMeans => 0,
+            Self::Tokens(_) => 128,
+        }
+    }
+
+    /// The features of one photo's map, as floats.
+    pub(super) fn pool(self, map: Map, values: &[f32]) -> Vec<f32> {
+        match self {
+            Self::RootsOfMeans => means(values, map.channels).map(f32::sqrt).collect(),
+            Self::Tokens(_) => {
+                let mut tokens = values.to_vec();
+                tokens.chunks_exact_mut(map.channels).for_each(standardize);
+                let (class_token, patches) = tokens.split_at(map.channels);
+                class_token.iter().copied().chain(means(patches, map.channels)).collect()
+            }
+        }
+    }
+
+    /// [`Readout::pool`] as nodes. The result has the shape samples x features x 1 x 1.
+    pub(super) fn write_onnx(
+        self,
+        graph: &mut impl OnnxGraph,
+        map: Map,
+        values: &OnnxValue,
+    ) -> OnnxValue {
+        match self {
+            Self::RootsOfMeans => {
+                let means = graph.op("GlobalAveragePool", &[values]);
+                graph.op("Sqrt", &[&means])
+            }
+            Self::Tokens(_) => {
+                let Map { channels, height: count, .. } = map;
+                let tokens = write_layer_norm(graph, values, &vec![1.0; channels]);
+                let tokens = graph.reshape_samples(&tokens, &[count, channels]);
+                // The first row picks the class token, and the second averages the others.
+                let mut weights = vec![0.0; 2 * count];
+                weights[0] = 1.0;
+                weights[count + 1..].fill(1.0 / (count - 1) as f32);
+                let weights = graph.floats(&[2, count], &weights);
+                let pooled = graph.op("MatMul", &[&weights, &tokens]);
+                graph.reshape_samples(&pooled, &[2 * channels, 1, 1])
+            }
+        }
+    }
+
+    /// The quantizer of a stage, given the features of the test pattern in all stages.
+    pub(super) fn calibrate(self, stage: usize, of_pattern: &[Vec<f32>]) -> Quantizer {
+        let features = &of_pattern[stage];
+        match self {
+            Self::RootsOfMeans => {
+                let peak = if stage + 1 < of_pattern.len() { LOWER_PEAK } else { LAST_PEAK };
+                Quantizer::Scale(peak / features.iter().copied().fold(f32::EPSILON, f32::max))
+            }
+            Self::Tokens(scales) => {
+                let TokenScales { class_token, patches } = scales[stage];
+                let scales =
+                    [class_token, patches].map(|scale| vec![scale; features.len() / 2]).concat();
+                let zero = f32::from(self.zero_point());
+                let offsets =
+                    features.iter().zip(&scales).map(|(x, scale)| zero - scale * x).collect();
+                Quantizer::Affine { scales, offsets }
+            }
+        }
+    }
+}
+
+fn means(values: &[f32], channels: usize) -> impl Iterator<Item = f32> {
+    let mut sums = vec![0.0_f32; channels];
+    for position in values.chunks_exact(channels) {
+        sums.iter_mut().zip(position).for_each(|(sum, x)| *sum += x);
+    }
+    let count = (values.len() / channels) as f32;
+    sums.into_iter().map(move |sum| sum / count)
+}
+
+/// Maps the features of a stage to the range of a byte.
+#[derive(Debug, Clone)]
+pub(super) enum Quantizer {
+    Scale(f32),
+    /// A scale and an offset for each feature.
+    Affine {
+        scales: Vec<f32>,
+        offsets: Vec<f32>,
+    },
+}
+
+impl Quantizer {
+    pub(super) fn apply(&self, features: &[f32]) -> Vec<u8> {
+        let scaled = |(at, x): (usize, &f32)| match self {
+            Self::Scale(scale) => scale * x,
+            Self::Affine { scales, offsets } => scales[at] * x + offsets[at],
+        };
+        features.iter().enumerate().map(scaled).map(|x| (x + 0.5) as u8).collect()
+    }
+
+    /// The nodes before the rounding.
+    pub(super) fn write_onnx(&self, graph: &mut impl OnnxGraph, features: &OnnxValue) -> OnnxValue {
+        match self {
+            Self::Scale(scale) => graph.scalar_op("Mul", features, *scale),
+            Self::Affine { scales, offsets } => {
+                let [scales, offsets] =
+                    [scales, offsets].map(|values| graph.floats(&[1, values.len(), 1, 1], values));
+                let scaled = graph.op("Mul", &[features, &scales]);
+                graph.op("Add", &[&scaled, &offsets])
+            }
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Self-attention. It stays in floats: it is a small part of the work, and its softmax amplifies errors.
+
+use super::functions::softmax;
+use crate::map::Map;
+use crate::numerics::matrix::{columns, columns_mut, matrix, matrix_mut};
+use crate::numerics::multiply::multiply;
+use crate::numerics::simd::vectorized;
+use crate::onnx::{Attribute, OnnxGraph, OnnxValue};
+
+fn score_factor(head_channels: usize) -> f32 {
+    1.0 / (head_channels as f32).sqrt()
+}
+
+/// `map` is the shape of one photo's output.
+pub(super) fn run(map: Map, heads: usize, inputs: &[f32], outputs: &mut [f32]) {
+    let Map { channels, height: tokens, .. } = map;
+    let head_channels = channels / heads;
+    let mut scores = vec![0.0; tokens * tokens];
+    let photos = inputs.chunks_exact(3 * map.values()).zip(outputs.chunks_exact_mut(map.values()));
+    for (input, output) in photos {
+        let input = matrix(input, 3 * channels);
+        let mut output = matrix_mut(output, channels);
+        for first in (0..channels).step_by(head_channels) {
+            let starts = [first, channels + first, 2 * channels + first];
+            let [queries, keys, values] =
+                starts.map(|start| columns(&input, start..start + head_channels));
+            multiply(queries, keys.t(), matrix_mut(&mut scores, tokens));
+            vectorized!(softmax(&mut scores, tokens, score_factor(head_channels)));
+            let of_head = columns_mut(&mut output, first..first + head_channels);
+            multiply(matrix(&scores, tokens), values, of_head);
+        }
+    }
+}
+
+pub(super) fn write_onnx(
+    graph: &mut impl OnnxGraph,
+    map: Map,
+    heads: usize,
+    input: &OnnxValue,
+) -> OnnxValue {
+    let head_channels = map.channels / heads;
+    let by_token = graph.reshape_samples(input, &[map.height, 3 * heads, head_channels]);
+    let by_head = graph.transpose(&by_token, &[0, 2, 1, 3]);
+    let [queries, keys, values] = [0, heads, 2 * heads].map(|first| {
+        let indices: Vec<i64> = (first as i64..).take(heads).collect();
+        let indices = graph.ints(&indices);
+        graph.op_with("Gather", &[&by_head, &indices], [("axis", Attribute::Int(1))])
+    });
+    let queries = graph.scalar_op("Mul", &queries, score_factor(head_channels));
+    let keys = graph.transpose(&keys, &[0, 1, 3, 2]);
+    let scores = graph.op("MatMul", &[&queries, &keys]);
+    let weights = graph.op_with("Softmax", &[&scores], [("axis", Attribute::Int(3))]);
+    let attended = graph.op("MatMul", &[&weights, &values]);
+    let by_token = graph.transpose(&attended, &[0, 2, 1, 3]);
+    graph.reshape_samples(&by_token, &[map.channels])
+}

@@ -1,0 +1,127 @@
+//! From a photo to its tokens, in floats.
+
+use ndarray::Array2;
+
+use crate::map::{Layout, Map};
+use crate::network::{NetworkError, Tensor, find_tensor};
+use crate::numerics::matrix::{matrix, matrix_mut};
+use crate::numerics::multiply::multiply_add;
+use crate::onnx::{Attribute, OnnxGraph, OnnxValue};
+use crate::ops::{Embedding, weight_and_bias};
+
+#[derive(Debug, Clone)]
+pub(crate) struct FrozenEmbedding {
+    op: Embedding,
+    /// (Row, column, colour) x channels.
+    projection: Array2<f32>,
+    bias: Vec<f32>,
+    /// With its position embedding.
+    class_token: Vec<f32>,
+    /// Those of the patches, on the published grid.
+    positions: Vec<f32>,
+}
+
+impl FrozenEmbedding {
+    pub(super) fn load(
+        op: Embedding,
+        channels: usize,
+        tensors: &[Tensor],
+    ) -> Result<Self, NetworkError> {
+        let [weight, bias] = weight_and_bias(op.projection);
+        let filters = find_tensor(tensors, &weight, &[channels, 3, op.patch, op.patch])?;
+        let bias = find_tensor(tensors, &bias, &[channels])?.to_vec();
+        let class_token = find_tensor(tensors, op.class_token, &[1, 1, channels])?;
+        let positions = find_tensor(tensors, op.positions, &[1, 1 + op.grid * op.grid, channels])?;
+        let patch = Layout::of(Map::photo(op.patch));
+        let mut projection = Array2::zeros((patch.map.values(), channels));
+        for (at, weights) in matrix(filters, patch.map.values()).columns().into_iter().enumerate() {
+            projection.row_mut(patch.offset(at)).assign(&weights);
+        }
+        let class_token =
+            class_token.iter().zip(positions).map(|(x, position)| x + position).collect();
+        Ok(Self { op, projection, bias, class_token, positions: positions[channels..].to_vec() })
+    }
+
+    /// What does not depend on the photo: the class token, and the bias and position of `grid` x `grid` patches.
+    fn offsets(&self, grid: usize) -> Vec<f32> {
+        let channels = self.bias.len();
+        let mut offsets = [self.class_token.clone(), self.bias.repeat(grid * grid)].concat();
+        for (at, token) in offsets.chunks_exact_mut(channels).skip(1).enumerate() {
+            for (row, down) in bicubic_taps(at / grid, self.op.grid, grid) {
+                for (column, across) in bicubic_taps(at % grid, self.op.grid, grid) {
+                    let position = &self.positions[(row * self.op.grid + column) * channels..];
+                    token.iter_mut().zip(position).for_each(|(sum, x)| *sum += down * across * x);
+                }
+            }
+        }
+        offsets
+    }
+
+    /// Pixels beyond the last whole patch are ignored, as by a convolution.
+    pub(super) fn run(&self, photo: Map, inputs: &[f32], outputs: &mut [f32]) {
+        let (patch_values, channels) = self.projection.dim();
+        let side = self.op.patch;
+        let grid = photo.height / side;
+        let offsets = self.offsets(grid);
+        let mut patches = Vec::new();
+        for (pixels, tokens) in
+            inputs.chunks_exact(photo.values()).zip(outputs.chunks_exact_mut(offsets.len()))
+        {
+            patches.clear();
+            for at in 0..grid * grid {
+                let rows = pixels.chunks_exact(3 * photo.width).skip(at / grid * side);
+                for row in rows.take(side) {
+                    patches.extend_from_slice(&row[at % grid * 3 * side..][..3 * side]);
+                }
+            }
+            tokens.copy_from_slice(&offsets);
+            let of_patches = matrix_mut(&mut tokens[channels..], channels);
+            multiply_add(matrix(&patches, patch_values), self.projection.view(), of_patches);
+        }
+    }
+
+    pub(super) fn write_onnx(
+        &self,
+        graph: &mut impl OnnxGraph,
+        photo: Map,
+        pixels: &OnnxValue,
+    ) -> OnnxValue {
+        let channels = self.bias.len();
+        let side = self.op.patch;
+        let grid = photo.height / side;
+        let tokens = 1 + grid * grid;
+        let patch = Layout::of(Map::photo(side));
+        let mut filters = Vec::new();
+        for filter in self.projection.columns() {
+            filters.extend((0..filter.len()).map(|at| filter[patch.offset(at)]));
+        }
+        let filters = graph.floats(&[channels, 3, side, side], &filters);
+        let window =
+            ["kernel_shape", "strides"].map(|name| (name, Attribute::Ints(vec![side as i64; 2])));
+        let projected = graph.op_with("Conv", &[pixels, &filters], window);
+        let planes = graph.reshape_samples(&projected, &[grid * grid]);
+        // A column of zeros makes room for the class token.
+        let pads = graph.ints(&[0, 1, 0, 0]);
+        let padded = graph.op("Pad", &[&planes, &pads]);
+        let by_channel = graph.reshape_samples(&padded, &[channels, tokens]);
+        let by_token = graph.transpose(&by_channel, &[0, 2, 1]);
+        let offsets = graph.floats(&[1, tokens, channels], &self.offsets(grid));
+        let embedded = graph.op("Add", &[&by_token, &offsets]);
+        graph.reshape_samples(&embedded, &[channels])
+    }
+}
+
+/// The indices and weights for output `at`, when PyTorch resizes an axis of `from` values to `to`. Unlike the
+/// resizing of photos, that has no antialiasing, and repeats the border.
+fn bicubic_taps(at: usize, from: usize, to: usize) -> [(usize, f32); 4] {
+    const A: f32 = -0.75;
+    let centre = (at as f32 + 0.5) * from as f32 / to as f32 - 0.5;
+    [-1.0, 0.0, 1.0, 2.0].map(|step| {
+        let index = centre.floor() + step;
+        let weight = match (index - centre).abs() {
+            x @ ..1.0 => ((A + 2.0) * x - (A + 3.0)) * x * x + 1.0,
+            x => A * (((x - 5.0) * x + 8.0) * x - 4.0),
+        };
+        ((index as usize).min(from - 1), weight)
+    })
+}
