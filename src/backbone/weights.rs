@@ -13,8 +13,9 @@ use super::{
 use crate::{
     cache::models,
     data::{BackboneId, PHOTO_SIDE, rescaled},
-    ff::{FrozenNetwork, Pretrained, ResNet, Tensor},
+    ff::{Fidelity, FrozenNetwork, Pretrained, ResNet, Tensor, Workers as _},
     spec::{is_usable, pretrained_of, weights_for},
+    system::pool::Pool,
     text::{megabytes, shown, shown_path},
 };
 
@@ -114,12 +115,27 @@ impl Backbone {
         &self.networks
     }
 
+    /// As [`Backbone::features`], on all threads of a pool.
+    pub(crate) fn features_on(&self, pool: &Pool, id: &BackboneId, photos: &[&[u8]]) -> Vec<u8> {
+        let parts: Vec<_> = photos.chunks(photos.len().div_ceil(pool.count()).max(1)).collect();
+        pool.map(&parts, |part| self.features(id, part)).concat()
+    }
+
     /// The features of decoded photos, as `id` defines them.
     pub(crate) fn features(&self, id: &BackboneId, photos: &[&[u8]]) -> Vec<u8> {
+        self.features_with(id, photos, Fidelity::Fast)
+    }
+
+    pub(crate) fn features_with(
+        &self,
+        id: &BackboneId,
+        photos: &[&[u8]],
+        fidelity: Fidelity,
+    ) -> Vec<u8> {
         let mut rows = vec![Vec::new(); photos.len()];
         for (at, (network, frozen)) in id.networks().zip(&self.networks).enumerate() {
             let features = if at == 0 {
-                features_of(frozen, &network, photos)
+                features_of(frozen, &network, photos, fidelity)
             } else {
                 let resized: Vec<_> = photos
                     .iter()
@@ -129,6 +145,7 @@ impl Backbone {
                     frozen,
                     &network,
                     &resized.iter().map(Vec::as_slice).collect::<Vec<_>>(),
+                    fidelity,
                 )
             };
             rows.iter_mut().zip(features).for_each(|(row, features)| row.extend(features));
@@ -137,14 +154,19 @@ impl Backbone {
     }
 }
 
-fn features_of(frozen: &FrozenNetwork, id: &BackboneId, photos: &[&[u8]]) -> Vec<Vec<u8>> {
+fn features_of(
+    frozen: &FrozenNetwork,
+    id: &BackboneId,
+    photos: &[&[u8]],
+    fidelity: Fidelity,
+) -> Vec<Vec<u8>> {
     let side = id.frame().side();
     if id.is_last_stage_only() {
         return photos.iter().map(|photo| frozen.last_stage_features(photo, side)).collect();
     }
     // Small photos share their products, as far as their maps fit the processor's cache.
     let together = photos.chunks((PHOTO_SIDE * PHOTO_SIDE / (side * side)).max(1));
-    together.flat_map(|photos| frozen.features(photos, side)).collect()
+    together.flat_map(|photos| frozen.features_with(photos, side, fidelity)).collect()
 }
 
 fn parse(pretrained: &'static Pretrained, bytes: &[u8]) -> Result<FrozenNetwork, String> {
@@ -217,7 +239,10 @@ pub(crate) fn weights_file(id: &BackboneId) -> Result<Bytes, FeaturesError> {
 
 /// The networks of a backbone that the cache lacks.
 pub(crate) fn missing_networks(id: &BackboneId) -> Vec<BackboneId> {
-    id.weights().networks().filter(|network| cached_file(network).is_none()).collect()
+    let mut missing: Vec<_> =
+        id.weights().networks().filter(|network| cached_file(network).is_none()).collect();
+    missing.dedup_by_key(|network| blob_of(network));
+    missing
 }
 
 fn missing(id: &BackboneId) -> FeaturesError {

@@ -1,4 +1,4 @@
-//! Turns image files into a model's samples, exactly as its training did.
+//! Turns image files into a model's samples, as its training did. Features are precise, as those of its exports are.
 
 use std::sync::Arc;
 
@@ -6,6 +6,7 @@ use super::ood_detector::OodDetector;
 use crate::{
     backbone::{Backbone, FeaturesError},
     data::{BackboneId, Background, Frame, ImageFlaw, Images, Tones, photo, picture},
+    ff::Fidelity,
     spec::Spec,
     system::pool::Pool,
 };
@@ -61,9 +62,9 @@ impl ImageReader {
     /// The samples for decoded images.
     pub(crate) fn samples(&self, images: &[Vec<u8>], pool: &Pool) -> Images {
         let values = match &self.backbone {
-            Some((id, backbone)) => {
-                pool.map(images, |image| backbone.features(id, &[image])).concat()
-            }
+            Some((id, backbone)) => pool
+                .map(images, |image| backbone.features_with(id, &[image], Fidelity::Precise))
+                .concat(),
             None => images.concat(),
         };
         Images::new(self.measures.iter().product(), values)
